@@ -98,6 +98,7 @@ impl Bucket {
                 result => result.map(Some).map_err(|error| self.http.explain(&error)),
             }
         };
+
         self.clients.with(attempt).await
     }
 
@@ -141,7 +142,8 @@ impl Bucket {
             let (e_tag, version) = revision.tag.split_once('\n').unwrap_or_default();
             PutMode::Update(UpdateVersion { e_tag: part(e_tag), version: part(version) })
         });
-        let (payload, mode) = (&PutPayload::from(bytes), &mode);
+        let payload = &PutPayload::from(bytes);
+        let mode = &mode;
         let written = self.request(|client| async move {
             client.put_opts(path, payload.clone(), mode.clone().into()).await
         });
@@ -180,7 +182,9 @@ impl ObjectStore for Bucket {
 
     async fn list_prefix(&self, directory: &str, prefix: &str) -> Result<Vec<Listed>, Failure> {
         let start: String = format!("{}/{directory}/", self.config.root());
-        let (wanted, mut found, mut page_token) = (&format!("{start}{prefix}"), Vec::new(), None);
+        let wanted = &format!("{start}{prefix}");
+        let mut found = Vec::new();
+        let mut page_token = None;
         loop {
             let options = &PaginatedListOptions { page_token, ..PaginatedListOptions::default() };
             let page = self
@@ -193,6 +197,7 @@ impl ObjectStore for Bucket {
                 break;
             }
         }
+
         let entry = |meta: &ObjectMeta| {
             let name: &str = meta
                 .location
@@ -202,6 +207,7 @@ impl ObjectStore for Bucket {
                 .filter(|name| !name.contains('/'))?;
             let mut entry = Listed::new(format!("{directory}/{name}"));
             entry.age = self.http.age(meta.last_modified.timestamp());
+
             // Sessions come and go, and only views list a whole directory of other objects.
             if prefix.is_empty() && directory != "session" {
                 let e_tag = meta.e_tag.as_deref().map(|tag| tag.trim_matches('"'));
@@ -212,6 +218,7 @@ impl ObjectStore for Bucket {
             }
             Some(entry)
         };
+
         Ok(found.iter().filter_map(entry).collect())
     }
 

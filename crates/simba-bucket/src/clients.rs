@@ -42,7 +42,10 @@ pub(crate) fn refreshed<C: Debug + Send + Sync + 'static, S: Client>(
 ) -> Clients {
     let last: Arc<Mutex<Option<Provider<C>>>> = Arc::default();
     Credentials::new(move |is_refused: bool| {
-        let (http, find, build, last) = (http.clone(), find.clone(), build.clone(), Arc::clone(&last));
+        let http = http.clone();
+        let find = find.clone();
+        let build = build.clone();
+        let last = Arc::clone(&last);
         async move {
             let last = || last.lock();
             let known: Option<Provider<C>> = last().take().filter(|_| !is_refused);
@@ -50,12 +53,14 @@ pub(crate) fn refreshed<C: Debug + Send + Sync + 'static, S: Client>(
                 Some(known) => known,
                 None => on_thread(move || find().map_err(unavailable)).await?,
             };
+
             let client = if is_anonymous {
                 build(Arc::clone(&provider))
             } else {
                 provider.get_credential().await.and_then(|credential| build(Arc::new(Fixed(credential))))
             };
             let value: Box<dyn Client> = Box::new(client.map_err(|error| http.explain(&error))?);
+
             *last() = Some(provider);
             Ok(Fetched { value, refresh_in: CREDENTIALS_POLL })
         }

@@ -45,13 +45,16 @@ pub(crate) fn open(config: &BucketConfig, env: &Settings) -> Result<(Clients, Ht
                 Ok::<_, String>(Arc::clone(store.map_err(|error| error.to_string())?.credentials()))
             };
             find()?;
+
             let skips = builder.get_config_value(&$key::SkipSignature).unwrap_or_default().to_lowercase();
             let is_anonymous: bool = ["1", "true", "on", "yes", "y"].contains(&&*skips);
+
             let builder = builder.with_retry(once()).with_http_connector(http.clone());
             let build = move |provider| builder.clone().with_credentials(provider).build();
             Ok((clients::refreshed(http.for_credentials(), is_anonymous, find, build), http))
         }};
     }
+
     match config.cloud {
         Cloud::Amazon => build!(amazon, AmazonS3ConfigKey),
         Cloud::Google => build!(google, GoogleConfigKey),

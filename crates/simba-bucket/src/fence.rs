@@ -50,7 +50,9 @@ pub async fn write(
     value: &[u8],
     limit: Duration,
 ) -> Result<Written, Failure> {
-    let (path, bytes) = (Bucket::parse(key)?, [format!("{token}\n").as_bytes(), value].concat());
+    let path = Bucket::parse(key)?;
+    let bytes = [format!("{token}\n").as_bytes(), value].concat();
+
     let write = async {
         loop {
             let found = bucket
@@ -60,6 +62,7 @@ pub async fn write(
             if let Some((highest, _)) = highest.filter(|(highest, _)| *highest > token) {
                 return Ok(Written::Stale { highest });
             }
+
             if bucket
                 .write(&path, bytes.clone(), found.as_ref().map(|(_, object)| &object.revision))
                 .await?
@@ -69,6 +72,7 @@ pub async fn write(
             }
         }
     };
+
     timeout(limit, write).await.map_err(|_| no_answer(bucket.place(), Effect::Unknown))?
 }
 

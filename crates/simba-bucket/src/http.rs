@@ -27,7 +27,7 @@ use simba_store::{CertificateCheck, Tls, TlsFiles, TlsParameters, cryptography, 
 
 use crate::{
     BucketConfig,
-    response::{self, Asked, element},
+    response::{self, RequestKind, element},
 };
 
 /// Outside a cloud nothing answers at its metadata address, and the user should learn soon that credentials
@@ -166,6 +166,7 @@ impl Http {
         if let Some(last) = pool.idle.iter().rposition(|(kind, _)| *kind == (route, has_tls)) {
             return Ok(pool.idle.remove(last).1);
         }
+
         let unfit = |error: &dyn Error| {
             self.failure(FailureKind::Unsuitable, Effect::None, with_sources(error.to_string(), error))
         };
@@ -183,6 +184,7 @@ impl Http {
                 .with_root_certificates(RootCertStore::empty())
                 .with_no_client_auth()
         };
+
         let builder = Client::builder().tls_backend_preconfigured(tls).redirect(redirect::Policy::none());
         let builder = match route {
             Route::Loopback => builder.no_proxy(),
@@ -197,16 +199,19 @@ impl Http {
         // The URL may hold a signature.
         let error: reqwest::Error = error.without_url();
         let effect: Effect = if error.is_connect() { Effect::None } else { Effect::Unknown };
+
         if let Some(why) = self.0.tls.explain(&error).filter(|_| error.is_connect()) {
             // The next connection reads the CA file again.
             self.pool().tls = None;
             return self.failure(FailureKind::Unreachable, effect, why);
         }
+
         // A new pod's metadata server refuses connections for some seconds.
         if self.1 == Peer::Credentials {
             let why: String = with_sources(error.to_string(), &error);
             return self.failure(FailureKind::Unreachable, Effect::None, format!("{NO_CREDENTIALS} ({why})"));
         }
+
         let advice: &str = if error.is_connect() {
             "; check the endpoint's host and port, and whether it is http:// or https://"
         } else {
@@ -221,19 +226,24 @@ impl Http {
         let url = Url::parse(&parts.uri.to_string()).map_err(|error| unsent(&error))?;
         let route: Route = self.route(&url)?;
         let body = body.collect().await.map_err(|error| unsent(&error))?.to_bytes();
-        let (kind, asked) =
-            ((route, url.scheme() == "https"), Asked::of(&parts.method, url.query().unwrap_or_default()));
+
+        let kind = (route, url.scheme() == "https");
+        let asked = RequestKind::of(&parts.method, url.query().unwrap_or_default());
         let client: Client = self.client(kind)?;
         let request = client.request(parts.method, url).headers(parts.headers).body(body);
+
         let broken = |error| self.broken(error);
         let mut received = request.send().await.map_err(broken)?;
-        let (status, headers) = (received.status(), std::mem::take(received.headers_mut()));
+        let status = received.status();
+        let headers = std::mem::take(received.headers_mut());
         let body = received.bytes().await.map_err(broken)?;
+
         // MinIO closes the connection after a refused write, without saying so. The next write on it would
         // have an unknown outcome.
-        if status.is_success() || asked != Asked::Write {
+        if status.is_success() || asked != RequestKind::Write {
             self.pool().idle.push((kind, client));
         }
+
         let text = String::from_utf8_lossy(&body);
         if self.1 == Peer::Store {
             response::check(self.place(), asked, status, &headers, &text)?;
@@ -245,8 +255,10 @@ impl Http {
         } else if !status.is_success() {
             return Err(self.no_credentials(route, status, &text));
         }
+
         let mut response = HttpResponse::new(body.into());
-        (*response.status_mut(), *response.headers_mut()) = (status, headers);
+        *response.status_mut() = status;
+        *response.headers_mut() = headers;
         Ok(response)
     }
 

@@ -79,7 +79,8 @@ impl KeySource {
 fn parse(json: &[u8], now: u64) -> Result<(AwsCredential, Duration), String> {
     let json: Value = serde_json::from_slice(json).unwrap_or_default();
     let text = |name: &str| json[name].as_str().map(str::to_owned).ok_or(format!("it gave no {name}"));
-    let (key_id, secret_key) = (text("AccessKeyId")?, text("SecretAccessKey")?);
+    let key_id = text("AccessKeyId")?;
+    let secret_key = text("SecretAccessKey")?;
     let token = text("SessionToken").or(text("Token")).ok();
     let expiry = text("Expiration").ok().map(|text| text.parse::<Timestamp>()).transpose();
     let left = expiry

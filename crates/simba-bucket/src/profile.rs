@@ -57,10 +57,13 @@ fn file(env: &Settings, variable: &str, name: &str) -> Result<String, String> {
 }
 
 fn section(text: &str, wanted: &str) -> Settings {
-    let (mut settings, mut is_wanted, mut service) = (Settings::new(), false, String::new());
+    let mut settings = Settings::new();
+    let mut is_wanted = false;
+    let mut service = String::new();
     for line in text.lines().filter(|line| !line.trim().starts_with(['#', ';'])) {
         if let Some((header, _)) = line.trim().strip_prefix('[').and_then(|rest| rest.split_once(']')) {
-            (is_wanted, service) = (header.trim() == wanted, String::new());
+            is_wanted = header.trim() == wanted;
+            service = String::new();
         } else if let Some((name, value)) = line.split_once('=').filter(|_| is_wanted) {
             // A name without a value is a service, and the indented lines below it are its settings.
             service.retain(|_| line.starts_with([' ', '\t']));

@@ -1,19 +1,20 @@
-//! What a response proves. It counts as a fact only if it has the form that S3, Google and Azure give it.
+//! Classifies responses. Only one in the format of S3, Google or Azure is trusted, because a proxy may have
+//! answered instead.
 
 use reqwest::{Method, StatusCode, header::HeaderMap};
 use simba_backend::Failure;
 use simba_store::{foreign_response, http_failure};
 
-/// What a request asks for.
+/// The kind of a request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Asked {
+pub(crate) enum RequestKind {
     Read,
     List,
     Write,
     Delete,
 }
 
-impl Asked {
+impl RequestKind {
     pub(crate) fn of(method: &Method, query: &str) -> Self {
         match *method {
             Method::PUT => Self::Write,
@@ -36,7 +37,7 @@ pub(crate) fn element<'a>(body: &'a str, name: &str) -> &'a str {
 /// Fails unless the store itself reports a success, a missing object or an unmet condition.
 pub(crate) fn check(
     place: &str,
-    asked: Asked,
+    asked: RequestKind,
     status: StatusCode,
     headers: &HeaderMap,
     body: &str,
@@ -49,20 +50,21 @@ pub(crate) fn check(
     let is_object =
         header("etag").is_some() && !header("content-type").is_some_and(|kind| kind.starts_with("text/"));
     let is_success = match asked {
-        Asked::List => body.contains("<ListBucketResult") || body.contains("<EnumerationResults"),
-        Asked::Read => has_id || is_object,
-        Asked::Write => header("etag").is_some() && (has_id || body.is_empty()),
-        Asked::Delete => has_id || status == StatusCode::NO_CONTENT,
+        RequestKind::List => body.contains("<ListBucketResult") || body.contains("<EnumerationResults"),
+        RequestKind::Read => has_id || is_object,
+        RequestKind::Write => header("etag").is_some() && (has_id || body.is_empty()),
+        RequestKind::Delete => has_id || status == StatusCode::NO_CONTENT,
     };
+
     let code: &str = header("x-ms-error-code").unwrap_or_else(|| element(body, "Code"));
     // Some errors have the status of another kind of failure.
     let (like, advice): (u16, &str) = match (status.as_u16(), code) {
         (200..=299, _) if is_success => return Ok(()),
         // Some servers refuse a second create this way.
-        (304, _) if is_success && asked == Asked::Write => return Ok(()),
+        (304, _) if is_success && asked == RequestKind::Write => return Ok(()),
         (200..=299, _) | (_, "") => return Err(foreign_response(place, status)),
         (404, "NoSuchBucket" | "ContainerNotFound") => (404, "; create the bucket"),
-        (404, _) if asked == Asked::List => (404, "; the endpoint must not contain the bucket's name"),
+        (404, _) if asked == RequestKind::List => (404, "; the endpoint must not contain the bucket's name"),
         (404, "NoSuchKey" | "BlobNotFound") => return Ok(()),
         (
             409,
@@ -72,7 +74,7 @@ pub(crate) fn check(
             | "BlobAlreadyExists",
         )
         | (412, "PreconditionFailed" | "ConditionNotMet")
-            if asked == Asked::Write =>
+            if asked == RequestKind::Write =>
         {
             return Ok(());
         }
@@ -90,6 +92,7 @@ pub(crate) fn check(
         (_, "RequestTimeout") => (408, ""),
         (status, _) => (status, ""),
     };
+
     let message: &str = Some(element(body, "Message")).filter(|text| !text.is_empty()).unwrap_or(code);
     Err(http_failure(like, format!("{place}: {status}: {message}{advice}")))
 }
@@ -100,7 +103,7 @@ mod tests {
 
     use super::*;
 
-    fn checked(asked: Asked, status: u16, headers: &[(&str, &str)], body: &str) -> Result<(), Failure> {
+    fn checked(asked: RequestKind, status: u16, headers: &[(&str, &str)], body: &str) -> Result<(), Failure> {
         let headers =
             headers.iter().map(|(name, value)| (name.parse().unwrap(), value.parse().unwrap())).collect();
         check("s3://b", asked, StatusCode::from_u16(status).unwrap(), &headers, body)
@@ -109,7 +112,7 @@ mod tests {
     #[test]
     fn a_page_of_a_proxy_proves_nothing_whatever_its_status() {
         let page = [("etag", "\"1\""), ("content-type", "text/html")];
-        for asked in [Asked::Read, Asked::List, Asked::Write, Asked::Delete] {
+        for asked in [RequestKind::Read, RequestKind::List, RequestKind::Write, RequestKind::Delete] {
             for status in [200, 301, 302, 304, 400, 401, 403, 404, 409, 412, 501] {
                 for (headers, body) in [(&page[..], "<html>Sorry</html>"), (&[], "{}"), (&[], "")] {
                     let failure = checked(asked, status, headers, body).unwrap_err();
@@ -126,12 +129,12 @@ mod tests {
     #[test]
     fn the_code_of_an_error_decides_what_it_means() {
         for (asked, status, code, advice) in [
-            (Asked::Read, 404, "NoSuchKey", None),
-            (Asked::Write, 409, "BlobAlreadyExists", None),
-            (Asked::List, 404, "NoSuchKey", Some("the bucket's name")),
-            (Asked::Write, 409, "BlobImmutableDueToPolicy", Some("immutable")),
-            (Asked::Write, 412, "LeaseIdMissing", Some("leased")),
-            (Asked::Read, 301, "PermanentRedirect", Some("is in eu-west-1")),
+            (RequestKind::Read, 404, "NoSuchKey", None),
+            (RequestKind::Write, 409, "BlobAlreadyExists", None),
+            (RequestKind::List, 404, "NoSuchKey", Some("the bucket's name")),
+            (RequestKind::Write, 409, "BlobImmutableDueToPolicy", Some("immutable")),
+            (RequestKind::Write, 412, "LeaseIdMissing", Some("leased")),
+            (RequestKind::Read, 301, "PermanentRedirect", Some("is in eu-west-1")),
         ] {
             let body = format!("<Error><Code>{code}</Code></Error>");
             match (checked(asked, status, &[("x-amz-bucket-region", "eu-west-1")], &body), advice) {

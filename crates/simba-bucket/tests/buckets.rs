@@ -48,7 +48,8 @@ fn the_fenced_object_passes_the_fencing_kit(url: &str) {
 }
 
 fn the_fenced_writer_refuses_a_lower_token(url: &str) {
-    let (bucket, highest) = (bucket(url), FencingToken::new(i64::MAX as u64).unwrap());
+    let bucket = bucket(url);
+    let highest = FencingToken::new(i64::MAX as u64).unwrap();
     let write = |token, value: &[u8]| wait(fence::write(&bucket, "ledger/eu", token, value, PLENTY)).unwrap();
     assert_eq!([write(FencingToken::FIRST, b""), write(highest, b"\n\xff")], [fence::Written::Accepted; 2]);
     assert_eq!(write(FencingToken::FIRST, b"late"), fence::Written::Stale { highest });
@@ -67,7 +68,8 @@ fn the_fenced_writer_leaves_an_object_without_a_token_alone(url: &str) {
 }
 
 fn the_server_dates_a_session_object_and_a_close_removes_it(url: &str) {
-    let (backend, begun) = (BucketBackend::new(bucket(url)), now());
+    let backend = BucketBackend::new(bucket(url));
+    let begun = now();
     let session = wait(backend.open(LEASE, &owner(), PLENTY)).unwrap().session;
     let read = wait(backend.store().get(&format!("session/{session}"))).unwrap().unwrap().age;
     let listed = wait(backend.store().list("session")).unwrap()[0].age;
@@ -110,7 +112,8 @@ fn on_minio() {
 /// MinIO accepts `If-Match` on a missing object, so the renewal itself succeeds.
 #[test]
 fn thorough_on_minio_one_renewal_notices_the_loss_of_all_objects() {
-    let (mut server, lease) = (Minio::start(), Duration::from_secs(600));
+    let mut server = Minio::start();
+    let lease = Duration::from_secs(600);
     let names: Vec<LeaseName> = (0..5).map(|number| format!("job-{number}").parse().unwrap()).collect();
     let win_all = |url: &str| {
         let backend = BucketBackend::new(bucket(url));

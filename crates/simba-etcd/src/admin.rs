@@ -1,5 +1,5 @@
-//! What people do with leases: list them, release one by force, and raise its token. An eviction is the end
-//! of a session, see `session.rs`.
+//! Calls for operators: list leases, release one by force, and raise its token. An eviction closes a session;
+//! see `session.rs`.
 
 use std::time::Duration;
 
@@ -28,23 +28,27 @@ pub(crate) async fn inspect(
     let all = context.layout.records_like(&query.prefix);
     let wanted = i64::from(query.limit.max(1));
     let first = match &query.after {
-        // The next possible key after a key is the same one with a zero.
+        // Appending a zero byte gives the next possible key.
         Some(after) if after.as_str() >= query.prefix.as_str() => format!("{all}{after}\0"),
         _ => format!("{all}{}", query.prefix),
     };
+
     let range_end = behind(&format!("{all}{}", query.prefix));
-    // One more than the page holds tells whether there are more.
+    // One extra record shows whether there is another page.
     let page = RangeRequest { key: first.into(), range_end, limit: wanted + 1, ..RangeRequest::default() };
     if page.key >= page.range_end {
         return Ok(Inspection { leases: Vec::new(), more: false });
     }
+
     let response = client.txn(vec![get_range(page)]).await?;
     let records = read_at(&response.responses, 0);
     let wanted = usize::try_from(wanted).unwrap_or(usize::MAX);
     let shown = records.iter().take(wanted).map(|record| Ok((name(record, &all)?, LastTerm::read(record)?)));
     let shown: Vec<(LeaseName, LastTerm)> = shown.collect::<Result<_, &'static str>>()?;
+
     let sessions = shown.iter().filter_map(|(_, last)| last.owner).collect();
     let owners = owners(context, &mut client, &sessions).await?;
+
     let leases = shown.into_iter().map(|(name, last)| {
         let held = last.owner.and_then(|session| held(session, last.since, owners.get(&session)?));
         LeaseRecord { name, token: last.token, held }
@@ -63,8 +67,8 @@ fn held(id: i64, since: u64, session: &OwnerSession) -> Option<HeldRecord> {
     })
 }
 
-/// The present term of a name and its owner. It counts also if `h/NAME` is gone while the owner does not
-/// know: a person may have deleted it, or etcd has ended the session too early.
+/// The current term of a name, and its owner. It counts even if `h/NAME` is gone, because the owner may not
+/// know: an operator has deleted the key, or etcd has expired the session too early.
 async fn present(
     context: &Context,
     client: &mut Client,
@@ -89,6 +93,7 @@ pub(crate) async fn force_release(
     let layout = &context.layout;
     // The highest possible token cannot be raised, and no revision comes near it.
     let raised = term.next().unwrap_or(term);
+
     loop {
         let Some((found, owner)) = present(context, &mut client, name).await? else {
             return Ok(Forced::Free);
@@ -96,10 +101,12 @@ pub(crate) async fn force_release(
         if found.token != term {
             return Ok(Forced::Other { token: found.token });
         }
-        let tell = vec![delete(&layout.owned(owner, name)), put(&layout.forced(owner), "", owner)];
-        let tell = nested(when(vec![exists(&layout.session(owner))], tell));
-        let free = vec![delete(&layout.holder(name)), record_release(layout, name, raised), tell];
+
+        let notify_owner = vec![delete(&layout.owned(owner, name)), put(&layout.forced(owner), "", owner)];
+        let notify_owner = nested(when(vec![exists(&layout.session(owner))], notify_owner));
+        let free = vec![delete(&layout.holder(name)), record_release(layout, name, raised), notify_owner];
         let request = when(vec![written_at(&layout.record(name), found.written)], free);
+
         // Otherwise the name has changed since it was read.
         if client.call(request).await?.succeeded {
             return Ok(Forced::Freed { token: raised });
@@ -111,8 +118,8 @@ pub(crate) async fn force_release(
 ///
 /// A free name gets a later era. If a session has the name, it gets a new term of it in that era, in two
 /// transactions: the first one deletes `h/NAME`, which alone has the old token. In between nobody else can
-/// take the name, as after a person has deleted the key. If this process ends there, the owner's renewal puts
-/// the key back.
+/// take the name, as after an operator has deleted the key. If this process ends there, the owner's renewal
+/// puts the key back.
 pub(crate) async fn raise_token(
     context: &Context,
     mut client: Client,
@@ -120,13 +127,16 @@ pub(crate) async fn raise_token(
     above: FencingToken,
 ) -> Result<FencingToken, Fault> {
     let layout = &context.layout;
-    let (holder, record) = (layout.holder(name), layout.record(name));
+    let holder = layout.holder(name);
+    let record = layout.record(name);
     let era = Era::above(above).map_err(Fault::Refused)?;
+
     loop {
         let last = client.get(&record).await?.as_ref().map(LastTerm::read).transpose()?;
         if let Some(last) = last.filter(|last| last.token >= above) {
             return Ok(last.token);
         }
+
         let written = written_at(&record, last.map_or(0, |last| last.written));
         let Some((term, owner)) = present(context, &mut client, name).await? else {
             let free = era.token(1).ok_or("an era has no token")?;
@@ -137,8 +147,10 @@ pub(crate) async fn raise_token(
             }
             continue;
         };
+
         let old = vec![written.clone(), made_at(&holder, Era::transaction(term.token))];
         client.call(when(old, vec![delete(&holder)])).await?;
+
         // The owner may still believe in a session that is over. Then the name stays its own, in the new era.
         let new = TxnRequest {
             compare: vec![exists(&layout.session(owner))],
@@ -146,6 +158,7 @@ pub(crate) async fn raise_token(
             failure: vec![put(&record, LastTerm::owned_by(owner, era, wall_millis()), 0)],
         };
         let request = when(vec![written, made_at(&holder, 0)], vec![nested(new)]);
+
         let response = client.call(request).await?;
         if response.succeeded {
             let revision = response.header.as_ref().map_or(0, |header| header.revision);

@@ -10,10 +10,10 @@
 //! The session's own lease carries the keys of a few names. The keys of others are attached to further
 //! leases, each for a few names: the carriers. The session renews them together with its own. They hold
 //! nothing that safety depends on: if one ends too early, the guard of the session still keeps its names from
-//! others (see `guard.rs`). The session then puts the names back as if a person had deleted them.
+//! others (see `guard.rs`). The session then puts the names back as if an operator had deleted them.
 //!
-//! `o/SESSION/NAME` tells the carrier of a name: it is attached to the same one. So nothing is lost with the
-//! memory.
+//! `o/SESSION/NAME` is attached to the carrier of its name, so the cache of carriers can be rebuilt from
+//! etcd.
 //!
 //! # Its limits
 //! * Earlier versions end only the session's own lease when they evict a session. The other names are free
@@ -37,7 +37,7 @@ use crate::{
 /// How many names the session's own lease carries: more keys are attached to it than those of names.
 const OWN: usize = 8;
 
-/// Finds room for the names of some transactions: for each the lease to attach them to.
+/// Chooses a carrier for each transaction. `sizes` has the number of new names in each.
 pub(crate) async fn carriers(
     context: &Context,
     client: &mut Client,
@@ -47,12 +47,15 @@ pub(crate) async fn carriers(
     if !context.config.has_checked_user() {
         return Ok(vec![session; sizes.len()]);
     }
+
     let mut carried = context.session(session, |own| own.holdings.carried().clone());
     carried.entry(session).or_default();
     let mut found = Vec::with_capacity(sizes.len());
+
     if sizes.iter().sum::<usize>() > OWN && !context.session(session, |own| own.has_counters) {
         make_counters(context, client, session).await?;
     }
+
     for size in sizes {
         let has_room =
             |(id, names): &(&i64, &usize)| **names + size <= if **id == session { OWN } else { CHUNK };
@@ -66,9 +69,11 @@ pub(crate) async fn carriers(
                 new
             }
         };
+
         *carried.entry(carrier).or_default() += size;
         found.push(carrier);
     }
+
     Ok(found)
 }
 
@@ -91,7 +96,8 @@ async fn grant(client: &mut Client, session: i64) -> Result<i64, Status> {
     Ok(id)
 }
 
-/// Fails if the session lives. Then one of its carriers was missing, and the next call takes others.
+/// Call this when etcd reports a missing lease. Fails if the session is alive: then a carrier was missing,
+/// and the next call chooses others.
 pub(crate) async fn must_be_over(context: &Context, client: &Client, session: i64) -> Result<(), Status> {
     let read = RangeRequest { key: context.layout.session(session).into(), ..RangeRequest::default() };
     if client.clone().call(read).await?.kvs.is_empty() {

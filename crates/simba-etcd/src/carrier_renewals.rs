@@ -24,17 +24,18 @@ pub(crate) struct CarrierRenewals(Arc<State>);
 #[derive(Debug, Default)]
 struct State {
     is_busy: AtomicBool,
-    /// Whether etcd did not know one of them any more.
+    /// Whether etcd has reported a carrier as expired.
     is_lost: AtomicBool,
 }
 
 impl CarrierRenewals {
-    /// Renews these, unless the last renewals are still under way.
+    /// Renews `carriers`, unless the last renewals are still in flight.
     pub(crate) fn start(&self, client: &Client, carriers: BTreeSet<i64>, limit: Duration) {
         if carriers.is_empty() || self.0.is_busy.swap(true, Ordering::Relaxed) {
             return;
         }
-        let (state, client) = (Arc::clone(&self.0), client.clone());
+        let state = Arc::clone(&self.0);
+        let client = client.clone();
         tokio::spawn(async move {
             // The next renewal tries again what has failed or took too long.
             if let Ok(Ok(false)) = tokio::time::timeout(limit, renew(&client, carriers)).await {
@@ -44,8 +45,8 @@ impl CarrierRenewals {
         });
     }
 
-    /// Whether one was found gone since the last call. Then the list of the session's leases tells which
-    /// names it carried.
+    /// Whether a carrier has expired since the last call. Listing the session's leases then shows which names
+    /// it carried.
     pub(crate) fn has_lost(&self) -> bool {
         self.0.is_lost.swap(false, Ordering::Relaxed)
     }
@@ -56,7 +57,8 @@ async fn renew(client: &Client, leases: BTreeSet<i64>) -> Result<bool, Status> {
     let leases: Vec<i64> = leases.into_iter().collect();
     let mut streams = JoinSet::new();
     for part in leases.chunks(leases.len().div_ceil(STREAMS)) {
-        let (mut client, part) = (client.clone(), part.to_vec());
+        let mut client = client.clone();
+        let part = part.to_vec();
         streams.spawn(async move {
             let requests = part.iter().map(|id| LeaseKeepAliveRequest { id: *id }).collect();
             client.ask_open_stream(requests).await

@@ -1,5 +1,5 @@
-//! The wall clock, for the time since which a lease is held. People read it, and so do the members of a group
-//! that share a label.
+//! The wall clock, for the time since which a lease is held. Operators read that time, and so do the members
+//! of a group that share a label.
 
 use std::time::{SystemTime, UNIX_EPOCH};
 

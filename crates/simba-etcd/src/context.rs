@@ -1,7 +1,7 @@
-//! What all calls of a store share: its configuration, the names of its keys, and what it remembers of
+//! The state that all calls of a store share: its configuration, the names of its keys, and a cache of
 //! sessions.
 //!
-//! The memory only saves reads. It may be lost at any time.
+//! The cache only saves reads. It may be cleared at any time.
 
 use std::{
     collections::{BTreeMap, HashMap},
@@ -22,7 +22,7 @@ pub(crate) struct Context {
     pub(crate) places: Arc<Places>,
     /// The sessions of this process, by their leases.
     own: Mutex<HashMap<i64, SessionMemory>>,
-    /// The owners of the sessions that calls have met.
+    /// The owners of the sessions that appeared in replies.
     owners: Mutex<HashMap<i64, Arc<Owner>>>,
     /// `None` until this client has used a keyed lock.
     families: Mutex<Option<Families>>,
@@ -31,8 +31,8 @@ pub(crate) struct Context {
 /// The number of names that each lease carries.
 pub(crate) type Carried = BTreeMap<i64, usize>;
 
-/// How many sessions are remembered. A process has one or two of its own, and meets those that hold what it
-/// waits for.
+/// The capacity of the cache. A process has one or two sessions of its own, and sees those that hold the
+/// leases that it waits for.
 const REMEMBERED: usize = 1_024;
 
 fn make_room<T>(sessions: &mut HashMap<i64, T>, session: i64) {
@@ -56,7 +56,7 @@ impl Context {
         self.families.lock().is_some()
     }
 
-    /// Reads or changes what is remembered of a session of this process.
+    /// Reads or changes the cached state of one of this process's sessions.
     pub(crate) fn session<T>(&self, session: i64, act: impl FnOnce(&mut SessionMemory) -> T) -> T {
         let mut own = self.own.lock();
         make_room(&mut own, session);
@@ -74,12 +74,12 @@ impl Context {
     }
 }
 
-/// What is remembered of a session.
+/// The cached state of a session.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct SessionMemory {
     pub(crate) seen: Option<Seen>,
     pub(crate) holdings: Holdings,
-    /// Whether `holdings` has every lease that the session was told of.
+    /// Whether `holdings` has every lease that was reported to the session.
     pub(crate) is_complete: bool,
     /// Leases that may be gone without a release. Each stays here until a keep-alive has checked or restored
     /// it: a timeout or a hedged request can cancel the keep-alive that noticed it, and etcd has no list from
@@ -92,7 +92,7 @@ pub(crate) struct SessionMemory {
 }
 
 impl SessionMemory {
-    /// Calls may finish in another order than etcd has done them: what was seen later stays.
+    /// Keeps the later revision, because replies may arrive in another order than etcd ran the calls.
     pub(crate) fn see(&mut self, seen: Seen) {
         if self.seen.is_none_or(|before| before.revision <= seen.revision) {
             self.seen = Some(seen);
@@ -125,7 +125,8 @@ impl SessionMemory {
 
     /// Lets the next keep-alive list the leases, because these have changed.
     pub(crate) fn look_again(&mut self, changed: &[Grant]) {
-        (self.seen, self.is_complete) = (None, false);
+        self.seen = None;
+        self.is_complete = false;
         changed.iter().for_each(|grant| self.holdings.remove(grant));
     }
 
@@ -183,9 +184,9 @@ impl Seen {
 /// The leases that a session is known to own, and which of them a keep-alive looks at next.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Holdings {
-    /// Each with its token and its carrier.
+    /// The token and the carrier of each lease.
     leases: BTreeMap<LeaseName, (FencingToken, i64)>,
-    /// One without names stays, and has room for the next ones.
+    /// An empty carrier stays here, for reuse.
     carried: Carried,
     sampler: Sampler,
 }
@@ -216,7 +217,7 @@ impl Holdings {
         self.carried.entry(carrier).or_default();
     }
 
-    /// A later term of the name stays.
+    /// Removes a lease, unless it has a later term by now.
     pub(crate) fn remove(&mut self, grant: &Grant) {
         if self.leases.get(&grant.name).is_some_and(|(token, _)| *token == grant.token) {
             let gone = self.leases.remove(&grant.name);

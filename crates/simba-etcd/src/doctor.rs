@@ -24,8 +24,10 @@ use crate::{
 const DEFAULT_QUOTA: i64 = 2 * 1024 * 1024 * 1024;
 
 pub(crate) async fn examine(context: &Context, connection: &Connection, limit: Duration) -> Examination {
-    let (config, deadline) = (&context.config, Deadline::after(limit));
+    let config = &context.config;
+    let deadline = Deadline::after(limit);
     let key: Vec<u8> = context.layout.nothing().into();
+
     let mut times = Vec::new();
     for _ in 0..9 {
         let before = deadline.left();
@@ -38,6 +40,7 @@ pub(crate) async fn examine(context: &Context, connection: &Connection, limit: D
         }
         times.push(before.saturating_sub(deadline.left()));
     }
+
     times.sort_unstable();
     let median = times[times.len() / 2];
     let mut findings = vec![Finding::ok(format!(
@@ -45,6 +48,7 @@ pub(crate) async fn examine(context: &Context, connection: &Connection, limit: D
         config.shown(),
         median.as_secs_f64() * 1e3
     ))];
+
     let seen = call(connection, deadline.left(), |mut client| {
         let first =
             RangeRequest { key: key.clone(), revision: 1, count_only: true, ..RangeRequest::default() };
@@ -58,6 +62,7 @@ pub(crate) async fn examine(context: &Context, connection: &Connection, limit: D
     });
     let (is_relayed, members, alarms, first) =
         seen.await.unwrap_or_else(|_| (false, None, None, Err(Status::unavailable(""))));
+
     let statuses = statuses(config, deadline).await;
     findings.extend(judge(config, &statuses, members.as_ref(), alarms.as_ref()));
     findings.extend(compaction(&first));
@@ -69,6 +74,7 @@ pub(crate) async fn examine(context: &Context, connection: &Connection, limit: D
         ));
     }
     findings.extend(compare_hosts(connection, Need::All, deadline.left()).await);
+
     let count = members.as_ref().map_or(1, |list| list.members.len());
     Examination { findings, tokens: Some(promise(count)) }
 }
@@ -98,6 +104,7 @@ fn judge(
 ) -> Vec<Finding> {
     let mut findings = Vec::new();
     let is_cluster = members.map_or(statuses.len() > 1, |list| list.members.len() > 1);
+
     for (at, status) in statuses {
         match status {
             Ok(status) => {
@@ -110,6 +117,7 @@ fn judge(
                     )
                 }));
                 findings.push(size(at, status));
+
                 if status.leader == 0 {
                     findings.push(Finding::fail(
                         format!("{at} has no leader"),
@@ -133,6 +141,7 @@ fn judge(
             )),
         }
     }
+
     let clusters: BTreeSet<u64> = statuses
         .iter()
         .filter_map(|(_, status)| Some(status.as_ref().ok()?.header.as_ref()?.cluster_id))
@@ -143,6 +152,7 @@ fn judge(
             "compare `etcdctl endpoint status --cluster` of each member, and remove those of other clusters from the URL",
         ));
     }
+
     findings.push(count(statuses.len(), members));
     findings.extend(alarm(alarms));
     findings.push(Finding::ok(if config.broadcast {
@@ -153,18 +163,21 @@ fn judge(
     findings.push(Finding::ok(
         "leases expire by the etcd leader's monotonic clock; a new leader restarts the countdown of every lease",
     ));
+
     findings
 }
 
 fn version(config: &EtcdConfig, at: &str, status: &StatusResponse, is_cluster: bool) -> Finding {
     let version = &status.version;
     let advice = "use 3.4.31, 3.5.13, 3.6 or later";
+
     match versions::numbers(version) {
         Some(numbers) if numbers < (3, 4, 0) => {
             return Finding::fail(format!("{at}: version {version}"), advice);
         }
         _ => {}
     }
+
     let Some(fault) = versions::fault_of_leases(version) else {
         return Finding::ok(format!("{at}: version {version}"));
     };
@@ -194,7 +207,7 @@ fn size(at: &str, status: &StatusResponse) -> Finding {
     Finding::ok(text)
 }
 
-/// Whether etcd forgets old revisions, by an answer about the first one.
+/// Reports whether etcd compacts its history, given the reply to a read of revision 1.
 fn compaction(first: &Result<RangeResponse, Status>) -> Option<Finding> {
     match first {
         Err(error) if error.message().contains("compacted") => {
@@ -222,6 +235,7 @@ fn count(named: usize, members: Option<&MemberListResponse>) -> Finding {
             "run `etcdctl member list` on one of them, and compare it with the URL",
         );
     };
+
     let voting = list.members.iter().filter(|member| !member.is_learner).count();
     match voting {
         _ if named > list.members.len() => Finding::new(
@@ -260,6 +274,7 @@ fn alarm(alarms: Option<&AlarmResponse>) -> Vec<Finding> {
     if alarms.alarms.is_empty() {
         return vec![Finding::ok("no alarms")];
     }
+
     let raised = alarms.alarms.iter().map(|raised| match raised.alarm() {
         AlarmType::Nospace => Finding::fail(
             "the database is full (alarm NOSPACE): no session can be opened, and no run claimed",
@@ -312,7 +327,7 @@ mod tests {
     }
 
     #[test]
-    fn what_cannot_be_seen_is_no_fault() {
+    fn a_status_that_cannot_be_read_is_only_a_note() {
         let denied =
             judge(&config(), &[("a".into(), Err("etcdserver: permission denied".into()))], None, None);
         assert_eq!(worst(&denied), Level::Note, "{denied:?}");
@@ -328,11 +343,13 @@ mod tests {
         let find = |config: &EtcdConfig, status: StatusResponse, count, alarms: &AlarmResponse| {
             worst(&judge(config, &[("a".into(), Ok(status))], Some(&members(count)), Some(alarms)))
         };
+
         assert_eq!(find(&config(), status("3.5.30"), 1, &quiet), Level::Note, "one member");
         assert_eq!(find(&config(), status("3.4.23"), 1, &quiet), Level::Note);
         assert_eq!(find(&config(), status("3.4.23"), 3, &quiet), Level::Fail);
         assert_eq!(find(&config().any_version(true), status("3.4.23"), 3, &quiet), Level::Warn);
         assert_eq!(find(&config(), status("3.3.1"), 1, &quiet), Level::Fail);
+
         let full = StatusResponse { db_size: DEFAULT_QUOTA - 1, ..status("3.5.30") };
         assert_eq!(find(&config(), full, 1, &quiet), Level::Warn);
         let own = StatusResponse {
@@ -341,12 +358,14 @@ mod tests {
             ..status("3.6.9")
         };
         assert_eq!(find(&config(), own, 1, &quiet), Level::Note);
+
         let of = |cluster_id| {
             let header = Some(ResponseHeader { cluster_id, ..ResponseHeader::default() });
             ("a".into(), Ok(StatusResponse { header, ..status("3.5.30") }))
         };
         assert_eq!(worst(&judge(&config(), &[of(1), of(2)], Some(&members(3)), Some(&quiet))), Level::Fail);
         assert_eq!(worst(&judge(&config(), &[of(1), of(1)], Some(&members(3)), Some(&quiet))), Level::Note);
+
         let lost = StatusResponse { leader: 0, ..status("3.5.30") };
         assert_eq!(find(&config(), lost, 1, &quiet), Level::Fail);
         let learner = StatusResponse { is_learner: true, ..status("3.5.30") };
@@ -358,6 +377,7 @@ mod tests {
         }
         let silent = judge(&config(), &[("a".into(), Err("frozen".into()))], None, None);
         assert_eq!(worst(&silent), Level::Warn);
+
         assert_eq!(count(3, Some(&members(3))).level, Level::Ok);
         assert_eq!(count(2, Some(&members(3))).level, Level::Note);
         assert_eq!(count(2, Some(&members(1))).level, Level::Warn, "two clusters that nobody has used yet");

@@ -1,4 +1,5 @@
-//! What an error of a member or of the connection proves.
+//! Classifies the errors of a member or a connection: their kind, and whether the call may have had an
+//! effect.
 
 use std::error::Error;
 
@@ -37,27 +38,27 @@ impl From<Failure> for Fault {
     }
 }
 
-/// An error before anything was asked of the store: nothing was done.
+/// Converts an error that occurred before the call was sent, so the call had no effect.
 pub(crate) fn before(config: &EtcdConfig, error: &Status) -> Failure {
     Failure { effect: Effect::None, ..during(config, error) }
 }
 
-/// An error of a call.
+/// Converts an error that occurred after the call was sent.
 pub(crate) fn during(config: &EtcdConfig, error: &Status) -> Failure {
     let (kind, effect, advice) = judge(error.code(), error.message());
-    // Only the sources tell what the connection met.
+    // Only the error's sources say why the connection failed.
     let text = with_sources(format!("{}: {}", config.shown(), error.message()), error);
     Failure::new(kind, effect, format!("{text}; {advice}"))
 }
 
-/// No connection to a member, for this reason.
+/// Converts a failure to connect to a member.
 pub(crate) fn unreached(config: &EtcdConfig, at: &Address, error: &(dyn Error + 'static)) -> Failure {
     let why = config.tls.as_ref().and_then(|tls| tls.explain(error));
     let why = why.unwrap_or_else(|| format!("{}; {REACH}", with_sources(error.to_string(), error)));
     Failure::new(FailureKind::Unreachable, Effect::None, format!("{}: {at}: {why}", config.shown()))
 }
 
-/// Whether the member has judged the call, so that its connection is good.
+/// Whether the error is the member's own reply, which proves that the connection works.
 pub(crate) fn is_answer(error: &Status) -> bool {
     let (kind, effect, _) = judge(error.code(), error.message());
     error.message().starts_with("etcdserver:")
@@ -67,7 +68,7 @@ pub(crate) fn is_answer(error: &Status) -> bool {
         && !error.message().contains("no leader")
 }
 
-/// The member does not know our user's token any more, and has done nothing.
+/// Whether the member has rejected our authentication token as expired. The call then had no effect.
 pub(crate) fn has_forgotten_user(error: &Status) -> bool {
     error.code() == Code::Unauthenticated || OLD_TOKEN.iter().any(|words| error.message().contains(words))
 }
@@ -76,7 +77,7 @@ pub(crate) fn has_forgotten_user(error: &Status) -> bool {
 /// words.
 const OLD_TOKEN: [&str; 2] = ["auth: revision in header is old", "revision of auth store is old"];
 
-/// The lease of the session is over.
+/// Whether the session's etcd lease has expired.
 pub(crate) fn is_over(error: &Status) -> bool {
     error.code() == Code::NotFound && error.message().contains("lease not found")
 }
@@ -91,8 +92,9 @@ pub(crate) const FULL: &str = "compact and defragment it or raise --quota-backen
 /// Many errors of etcd share a code, so their texts tell them apart.
 fn judge(code: Code, text: &str) -> (FailureKind, Effect, &'static str) {
     const USER: &str = "check the user and the password in the URL";
-    const PASSES: &str = "this is temporary";
+    const TEMPORARY: &str = "this is temporary";
     const NEW_TOKEN: &str = "this is temporary: the next call gets a new authentication token";
+
     let known: [(&str, FailureKind, &str); 14] = [
         ("invalid user ID or password", FailureKind::Denied, USER),
         ("user name is empty", FailureKind::Denied, USER),
@@ -111,7 +113,7 @@ fn judge(code: Code, text: &str) -> (FailureKind, Effect, &'static str) {
             "grant the user the privileges that `simba schema grants` lists",
         ),
         ("database space exceeded", FailureKind::Busy, FULL),
-        ("too many requests", FailureKind::Busy, PASSES),
+        ("too many requests", FailureKind::Busy, TEMPORARY),
         (
             "too many operations in txn request",
             FailureKind::Unsuitable,
@@ -127,13 +129,16 @@ fn judge(code: Code, text: &str) -> (FailureKind, Effect, &'static str) {
             FailureKind::Unsuitable,
             "the members' data is inconsistent: see etcd's documentation on data corruption",
         ),
-        ("unhealthy cluster", FailureKind::Busy, PASSES),
+        ("unhealthy cluster", FailureKind::Busy, TEMPORARY),
     ];
     if let Some(&(_, kind, advice)) = known.iter().find(|(words, ..)| text.contains(words)) {
         return (kind, Effect::None, advice);
     }
+
     match code {
-        Code::Unavailable if text.starts_with("etcdserver:") => (FailureKind::Busy, Effect::Unknown, PASSES),
+        Code::Unavailable if text.starts_with("etcdserver:") => {
+            (FailureKind::Busy, Effect::Unknown, TEMPORARY)
+        }
         Code::DeadlineExceeded => (FailureKind::TimedOut, Effect::Unknown, SLOW),
         Code::InvalidArgument | Code::OutOfRange | Code::Unimplemented => (
             FailureKind::Unsuitable,
@@ -147,7 +152,7 @@ fn judge(code: Code, text: &str) -> (FailureKind, Effect, &'static str) {
 
 const SLOW: &str = "the server may be overloaded, unreachable or without a quorum, or the URL may have the wrong TLS setting";
 
-/// The call's time is over.
+/// The failure of a call that has timed out.
 pub(crate) fn timed_out(config: &EtcdConfig, effect: Effect) -> Failure {
     Failure::new(FailureKind::TimedOut, effect, format!("{}: timed out; {SLOW}", config.shown()))
 }

@@ -1,4 +1,4 @@
-//! What a client remembers of the families of keyed locks.
+//! A client's cache of the families of keyed locks.
 
 use std::collections::HashMap;
 

@@ -116,7 +116,7 @@ async fn write_fenced(
         if let Some(recorded) = recorded {
             let text = std::str::from_utf8(&recorded.value).ok();
             let highest = text.and_then(|text| text.parse::<FencingToken>().ok());
-            // Another form, with a leading zero say, is not ours.
+            // Simba writes only the canonical form: a leading zero, for example, comes from another program.
             match highest.filter(|highest| Some(highest.to_string().as_str()) == text) {
                 Some(highest) if highest > token => return Ok(Written::Stale { highest }),
                 Some(_) => {}

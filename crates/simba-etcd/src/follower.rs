@@ -21,7 +21,7 @@ use crate::{
     watches::{Deletions, Watch, Watches},
 };
 
-/// The names that one notification lists. With more, the engine looks for itself.
+/// The most names that one notification lists. Beyond that, the engine retries all candidates.
 const LISTED: usize = 64;
 
 pub(crate) struct EtcdQueues {
@@ -38,21 +38,25 @@ impl Queues for EtcdQueues {
     const PASSES_BEHIND: usize = 1;
 
     async fn list(&self, waiter: &Waiter) -> Result<(Vec<Place>, usize), Status> {
-        let (samples, joined) =
-            (self.layout.queue_samples(waiter.session, &waiter.name), waiter.place.created);
-        let (all, mut tried): (&str, usize) = (&samples[2], 0);
+        let samples = self.layout.queue_samples(waiter.session, &waiter.name);
+        let joined = waiter.place.created;
+        let all: &str = &samples[2];
+        let mut tried: usize = 0;
+
         let last_two = |sample: &str| {
             let last = places(sample, SortOrder::Descend, 2);
             get_range(RangeRequest { max_create_revision: joined - 1, ..last })
         };
         let count = get_range(RangeRequest { count_only: true, ..places(all, SortOrder::None, 0) });
         let place = |key: &KeyValue| Place { key: key.key_text(), created: key.create_revision };
+
         loop {
             // A session that is the first of its samples reads the whole queue at once.
             let compare = samples[tried..2].iter().map(|sample| none_made_before(sample, joined)).collect();
             let [success, failure] =
                 [all, &samples[tried]].map(|sample| vec![last_two(sample), count.clone()]);
             let read = self.client.clone().call(TxnRequest { compare, success, failure }).await?;
+
             let ahead: Vec<Place> = read_at(&read.responses, 0).iter().map(place).collect();
             match ahead.len() {
                 2 => return Ok((ahead, count_at(&read.responses, 1).max(2))),
@@ -72,15 +76,18 @@ impl Queues for EtcdQueues {
         let holder: String = self.layout.holder(&waiter.name);
         let mut watched: Vec<&String> = ahead.iter().map(|place| &place.key).collect();
         watched.extend(with_lease.then_some(&holder));
+
         open.retain(|key, _| watched.contains(&key));
         for key in watched {
             if !open.contains_key(key) {
                 open.insert(key.clone(), self.watches.open(key, Vec::new(), deletions).await);
             }
         }
+
         let mut reads = vec![get(&holder), get(&waiter.place.key)];
         reads.extend(ahead.iter().map(|place| get(&place.key)));
         let found = self.client.clone().txn(reads).await?;
+
         // A session that has left and joined again has the same key, and stands behind this one.
         let exists = |place: &Place, at: usize| {
             read_at(&found.responses, at).first().is_some_and(|key| key.create_revision == place.created)
@@ -108,11 +115,14 @@ impl Queues for EtcdQueues {
     }
 
     async fn report_releases(&self, with_keys: bool, sink: &HintSink) -> Result<Infallible, Status> {
-        let (named, keyed) = (self.layout.holders(), self.layout.keyed_holders());
-        let (mut open, mut deletions) = (Vec::new(), Deletions::default());
+        let named = self.layout.holders();
+        let keyed = self.layout.keyed_holders();
+        let mut open = Vec::new();
+        let mut deletions = Deletions::default();
         for prefix in [&named].into_iter().chain(with_keys.then_some(&keyed)) {
             open.push(self.watches.open(prefix, behind(prefix), &deletions).await);
         }
+
         sink.send(Hint::Missed);
         loop {
             let freed: Vec<KeyValue> = deletions.next().await;
@@ -120,6 +130,7 @@ impl Queues for EtcdQueues {
                 sink.send(Hint::Missed);
                 continue;
             }
+
             for key in &freed {
                 match name(key, &named).or_else(|_| name(key, &keyed)) {
                     Ok(name) if self.places.is_queued(&name) => {}

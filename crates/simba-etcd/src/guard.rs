@@ -1,12 +1,12 @@
 //! Keeps the names of a session from others when etcd ends the session too early.
 //!
 //! # The problem
-//! Only the leader measures the time of a lease, and it revokes expired leases. A leader that stood still
-//! while the others chose a new one wakes up with its old account. There every session has expired that it
-//! has not heard of for a lease time. Its successor carries out its revocations. So a session ends that has
-//! just been renewed: its node believes the promise, and its names are free. Since 3.4.31 and 3.5.13 a leader
-//! first checks whether it still leads, unless it has just ticked, as it does first after a sleep. 3.5.16
-//! ended sessions in 2 of 40 wakes, and 3.4.23 in 4 of 40.
+//! Only the etcd leader measures the time of a lease, and it revokes expired leases. A leader that was paused
+//! while the others elected a new one resumes with its old timers. By those, every session has expired that
+//! it has not heard from for a lease duration, and its successor applies its revocations. So a session that
+//! was just renewed is revoked: its node still relies on the renewal, but its names are free. Since 3.4.31
+//! and 3.5.13 a leader first checks whether it still leads, unless it has just ticked, which is the first
+//! thing it does after a pause. 3.5.16 revoked sessions after 2 of 40 pauses, and 3.4.23 after 4 of 40.
 //!
 //! # What does not help
 //! * A longer lease, or more renewals: a leader may stand still for any time.
@@ -50,15 +50,15 @@ use crate::{
 /// What the transaction of a renewal does with the guard.
 #[derive(Clone, Debug)]
 pub(crate) enum GuardRenewal {
-    /// It stays on a lease of this term, which was renewed.
+    /// The guard stays on a lease of this Raft term, which was renewed.
     Stays(GuardLease),
-    /// It moves to a new lease, if it is where we believe: a transaction that comes late must not take it
-    /// back to an older lease. Its value tells people its owner when the session does not exist any more.
+    /// The guard moves to a new lease, provided that it is still on `from`: a delayed transaction must not
+    /// move it back to an older lease. `value` shows operators the owner once the session is gone.
     Moves { from: i64, to: GuardLease, value: Vec<u8> },
     /// There is nothing to guard.
     Unneeded,
-    /// We believe it on a lease that is younger than the answer to the renewal. Then that answer is old, or
-    /// the cluster was restored from a backup and counts its terms from the beginning.
+    /// The cached guard has a later Raft term than the reply to the renewal. So that reply is stale, or the
+    /// cluster was restored from a backup and has restarted its terms.
     Overtaken,
 }
 
@@ -73,6 +73,7 @@ pub(crate) async fn renew(
     if seconds <= 0 {
         return Ok(GuardRenewal::Unneeded);
     }
+
     let guard = context.session(session, |known| known.guard);
     if guard.is_some_and(|guard| guard.term > term) {
         return Ok(GuardRenewal::Overtaken);
@@ -83,14 +84,16 @@ pub(crate) async fn renew(
             return Ok(GuardRenewal::Stays(guard));
         }
     }
+
     let record = client.get(&context.layout.session(session)).await?;
     let Some(record) = record else { return Ok(GuardRenewal::Unneeded) };
     let lease = new_lease()?;
     let ttl = seconds + relay::spare_seconds(client).await?;
     client.call(LeaseGrantRequest { ttl, id: lease }).await?;
+
     let from = guard.map_or(0, |guard| guard.id);
-    // The transaction may be given up and come late. So the next renewal must not rely on where the guard
-    // was.
+    // The transaction may time out and still commit later. So the next renewal must not rely on the guard's
+    // old lease.
     context.session(session, |known| known.guard = Some(GuardLease { id: from, term: 0 }));
     Ok(GuardRenewal::Moves { from, to: GuardLease { id: lease, term }, value: record.value })
 }
@@ -103,11 +106,12 @@ fn is_renewed(renewed: Renewed, term: u64, seconds: i64) -> bool {
 impl GuardRenewal {
     /// Its part of the transaction. It always holds a write, because etcd commits nothing else.
     pub(crate) fn part(&self, layout: &Layout, session: i64) -> RequestOp {
-        let (guard, nothing) = (layout.guard(session), delete(&layout.nothing()));
+        let guard = layout.guard(session);
+        let nothing = delete(&layout.nothing());
         let (compare, success) = match self {
             Self::Stays(lease) => (vec![attached_to(&guard, lease.id)], nothing.clone()),
             Self::Moves { from, to, value } => {
-                // A session that is over needs none.
+                // An expired session needs no guard.
                 let compare = vec![attached_to(&guard, *from), exists(&layout.session(session))];
                 (compare, put(&guard, value.as_slice(), to.id))
             }
@@ -123,7 +127,7 @@ impl GuardRenewal {
             Self::Stays(guard) | Self::Moves { to: guard, .. } if holds => Some(*guard),
             Self::Stays(_) | Self::Moves { .. } => {
                 let found = part.and_then(|part| read_at(&part.responses, 1).first());
-                // Nobody knows how old it is.
+                // The Raft term of this lease is unknown.
                 Some(GuardLease { id: found.map_or(0, |kv| kv.lease), term: 0 })
             }
             Self::Unneeded => return true,

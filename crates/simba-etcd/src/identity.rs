@@ -23,7 +23,8 @@ pub(crate) async fn identify(
     new: Option<StoreId>,
     limit: Duration,
 ) -> Result<Identity, Failure> {
-    let (config, deadline) = (&context.config, Deadline::after(limit));
+    let config = &context.config;
+    let deadline = Deadline::after(limit);
     let state = call(connection, limit, |client| find(&context.layout, client, new)).await?;
     let split = compare_hosts(connection, Need::Most { own: state.id() }, deadline.left() / 2).await;
     let hosts: Vec<_> = config.addresses.iter().map(ToString::to_string).collect();
@@ -47,10 +48,12 @@ pub(crate) async fn replace(
 
 /// Reads the identity. A store without one gets `new` in the same transaction.
 async fn find(layout: &Layout, mut client: Client, new: Option<StoreId>) -> Result<IdentityState, Fault> {
-    let (key, records) = (layout.identity(), layout.records());
+    let key = layout.identity();
+    let records = layout.records();
     let range_end = behind(&records);
     let first_record = RangeRequest { key: records.into(), range_end, limit: 1, ..RangeRequest::default() };
     let read = vec![get_range(first_record), get(&key)];
+
     let request = match new {
         Some(new) => TxnRequest {
             compare: vec![made_at(&key, 0)],
@@ -60,6 +63,7 @@ async fn find(layout: &Layout, mut client: Client, new: Option<StoreId>) -> Resu
         None => TxnRequest { success: read, ..TxnRequest::default() },
     };
     let response = client.call(request).await?;
+
     let is_empty = read_at(&response.responses, 0).is_empty();
     let found = if new.is_some() && response.succeeded {
         new

@@ -21,8 +21,8 @@ use crate::{
     },
 };
 
-/// How often one call renews the session: again if the leader changes meanwhile, or if a person took a lease
-/// away.
+/// The most renewals in one call. It renews again if the etcd leader changes meanwhile, or if an operator has
+/// deleted a lease.
 const TRIES: u32 = 4;
 
 pub(crate) async fn keep_alive(
@@ -37,21 +37,25 @@ pub(crate) async fn keep_alive(
         let answer = renewed.answer();
         let term = answer.by().map_or(0, |seat| seat.term);
         let guard = guard::renew(context, &mut client, lease, term, renewed.ttl).await?;
+
         // If the caller knows another version, or nothing is remembered, everything counts as changed.
         let (seen, sample) = context.session(lease, |own| {
             let is_intact = !own.carriers.has_lost() && own.suspects.is_empty();
             (own.seen.filter(|_| is_intact), own.holdings.sample())
         });
         let seen = seen.filter(|seen| Some(seen.version) == known);
+
         let committed = client.call(proof(&context.layout, lease, &guard, seen, &sample)).await?;
         let record = read_at(&committed.responses, SESSION).first();
         let proof = answer.and(seat(&client, committed.header.as_ref()), record.is_some());
+
         let revision = committed.header.as_ref().map_or(0, |header| header.revision);
         if seen.is_some_and(|seen| revision < seen.revision) {
             // Somebody has restored a backup from before that.
             context.session(lease, SessionMemory::forget_leases);
             continue;
         }
+
         let (time, record) = match (proof, record) {
             (Proof::Lives(time), Some(record)) => (time, record),
             (Proof::Nothing, _) => continue,
@@ -63,17 +67,21 @@ pub(crate) async fn keep_alive(
         if !guard.holds(context, lease, nested_at(&committed.responses, GUARD)) {
             continue;
         }
+
         let remaining = time.min(SessionRecord::read(record)?.granted);
         let owned = owned(context, lease, &committed, sample)?;
+
         // The renewal is proven. These reads wait behind acquires in the member's queue, and the next
         // keep-alive can finish them.
         let restored = tokio::time::timeout(deadline.left() / 2, put_back(context, &mut client, lease)).await;
         if restored.unwrap_or(Ok(false))? {
             continue;
         }
+
         renew_carriers(context, &client, lease, remaining / 2);
         return Ok(KeepAlive::Alive { remaining, owned });
     }
+
     Err(Status::unavailable("etcdserver: leader changed while a session was renewed").into())
 }
 
@@ -98,7 +106,8 @@ fn proof(
     }
     let held = |(name, token): &(_, _)| made_at(&layout.holder(name), Era::transaction(*token));
     compare.extend(sample.iter().map(held));
-    let (guard, session) = (guard.part(layout, lease), get(&layout.session(lease)));
+    let guard = guard.part(layout, lease);
+    let session = get(&layout.session(lease));
     let changed = [get_all(&layout.counters(lease)), get_all(&layout.all_owned(lease))];
     let success = vec![guard, session];
     TxnRequest { compare, failure: [&success[..], &changed].concat(), success }
@@ -134,8 +143,8 @@ async fn put_back(context: &Context, client: &mut Client, lease: i64) -> Result<
     }
 }
 
-/// The operations that tell a session about leases that a person took away. A lease that the session has
-/// released is none of them.
+/// The operations that notify a session of leases that an operator has deleted. They skip leases that the
+/// session has released.
 async fn missed(
     layout: &Layout,
     client: &mut Client,
@@ -161,7 +170,8 @@ async fn missed(
 /// somebody has it already, it goes from the list.
 fn give_back(layout: &Layout, lease: i64, n: usize, name: &LeaseName, token: FencingToken) -> RequestOp {
     let revision = Era::transaction(token);
-    let (holder, owned) = (layout.holder(name), layout.owned(lease, name));
+    let holder = layout.holder(name);
+    let owned = layout.owned(lease, name);
     // Each has a counter of its own, because a transaction must not write a key twice.
     let counter = layout.missed(lease, n);
     let lost = when(
@@ -175,8 +185,8 @@ fn give_back(layout: &Layout, lease: i64, n: usize, name: &LeaseName, token: Fen
     })
 }
 
-/// What the session owns, unless nothing has changed. The version alone would prove nothing: a restored
-/// backup may come to the same version with other leases.
+/// The session's leases, unless nothing has changed. The version alone would prove nothing: a restored backup
+/// may reach the same version with other leases.
 fn owned(
     context: &Context,
     lease: i64,

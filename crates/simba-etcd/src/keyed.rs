@@ -49,18 +49,22 @@ pub(crate) async fn sweep(context: &Context, mut client: Client) -> Result<(), F
     let layout = &context.layout;
     let all = layout.records_like(LeaseName::KEYED);
     let mut key: Vec<u8> = all.clone().into();
+
     loop {
         let page = client
             .call(RangeRequest { key, range_end: behind(&all), limit: PAGE, ..RangeRequest::default() })
             .await?;
+
         let held = |record| {
             let last = LastTerm::read(record).ok()?;
             Some((name(record, &all).ok()?, last.owner?, last.written))
         };
         let mut terms: Vec<(LeaseName, i64, i64)> = page.kvs.iter().filter_map(held).collect();
+
         let sessions: BTreeSet<i64> = terms.iter().map(|(_, owner, _)| *owner).collect();
         let living = owners(context, &mut client, &sessions).await?;
         terms.retain(|(_, owner, _)| !living.contains_key(owner));
+
         for part in terms.chunks(CHUNK) {
             let forget = |(name, owner, written): &(LeaseName, i64, i64)| {
                 let record = layout.record(name);
@@ -73,6 +77,7 @@ pub(crate) async fn sweep(context: &Context, mut client: Client) -> Result<(), F
             };
             client.txn(part.iter().map(forget).collect()).await?;
         }
+
         match page.kvs.last() {
             Some(last) if i64::try_from(page.kvs.len()) == Ok(PAGE) => key = [&last.key[..], &[0]].concat(),
             _ => return Ok(()),

@@ -78,7 +78,7 @@
 //!
 //! Only this transaction tells that a session has expired, never the keep-alive itself.
 //!
-//! A second transaction handles an `h/NAME` that a person deleted. It compares once more and puts the name
+//! A second transaction handles an `h/NAME` that an operator deleted. It compares once more and puts the name
 //! back, as a later term of the same session that the owner does not know. The owner then ends its own term,
 //! and releases the unknown one like every lease that nothing explains. So nobody else gets the name before
 //! its owner has ended its work.
@@ -153,7 +153,7 @@ impl Layout {
         self.counter(lease, 0xff)
     }
 
-    /// The counter of the n-th lease that a person took away.
+    /// The counter of the n-th lease that an operator has deleted.
     pub(crate) fn missed(&self, lease: i64, n: usize) -> String {
         self.counter(lease, 0x80 + n)
     }

@@ -33,8 +33,7 @@ use crate::{
     },
 };
 
-/// The transactions of a batch that are under way at once. Then one disk write of a majority covers many of
-/// them.
+/// The most transactions of a batch in flight. etcd commits concurrent transactions with one disk write.
 const AT_ONCE: usize = 16;
 
 /// Divides a batch into the parts of its transactions. An empty batch has one part, which finds out whether
@@ -57,6 +56,7 @@ async fn commit(
         let compare = vec![exists(&context.layout.session(lease))];
         when(compare, success)
     };
+
     let mut results = vec![TxnResponse::default(); batch.len()];
     let mut waiting = batch.into_iter().map(whole).enumerate();
     let mut under_way = JoinSet::new();
@@ -67,7 +67,8 @@ async fn commit(
             let mut client = client.clone();
             under_way.spawn(async move { (n, client.call(request).await) });
         }
-        // An early return ends the tasks too.
+
+        // Returning early aborts the remaining tasks.
         let Some(done) = under_way.join_next().await else { return Ok(Some(results)) };
         let (n, result) = done.map_err(|error| Status::unknown(error.to_string()))?;
         match result {
@@ -76,12 +77,13 @@ async fn commit(
             // Nothing of the transaction was done.
             Err(error) if is_over(&error) => break,
             Err(error) => {
-                // A person may have deleted them.
+                // An operator may have deleted the counters.
                 context.session(lease, |own| own.has_counters = false);
                 return Err(error);
             }
         }
     }
+
     context.session(lease, SessionMemory::forget_leases);
     Ok(None)
 }
@@ -100,7 +102,7 @@ fn after(context: &Context, lease: i64, result: &TxnResponse, count: usize) -> P
     Ok((seen.version, revision))
 }
 
-/// What became of a name.
+/// The result of trying to acquire one name.
 enum Attempt {
     Won {
         token: FencingToken,
@@ -113,7 +115,7 @@ enum Attempt {
     Abandoned(Abandoned),
     /// A keyed lock whose record or family has changed since they were read.
     Changed,
-    /// It is free, and kept for those who wait for it.
+    /// The name is free, but reserved for its queue.
     Kept {
         kept: Kept,
         token: Option<FencingToken>,
@@ -135,7 +137,7 @@ struct Abandoned {
 pub(crate) struct Judged {
     steps: Steps,
     outcomes: HashMap<LeaseName, Outcome>,
-    /// The names that the session does not wait for, and that are kept for others.
+    /// The names that the session does not wait for, and that are reserved for others.
     pub(crate) kept: HashMap<LeaseName, Kept>,
 }
 
@@ -167,7 +169,9 @@ pub(crate) async fn acquire(
         |name, last| Wanted { name, last, family: None, plan: mode.plan(&context.places, lease, name) };
     let once: BTreeSet<&LeaseName> = names.iter().collect();
     let mut wanted: Vec<Wanted<'_>> = once.into_iter().map(|name| want(name, None)).collect();
-    let (mut steps, mut attempts) = (Steps::default(), HashMap::new());
+
+    let mut steps = Steps::default();
+    let mut attempts = HashMap::new();
     // The second round is for abandoned names: now it is known whose guard to compare. A key may need a third
     // for its family.
     for round in 0..3 {
@@ -177,10 +181,12 @@ pub(crate) async fn acquire(
         for wanted in &mut wanted {
             wanted.family = keyed::family(context, &mut client, wanted.name).await?;
         }
+
         let Some(judged) = attempt(context, &client, lease, &wanted, &mut steps).await? else {
             return Ok(None);
         };
         attempts.extend(judged);
+
         let abandoned = attempts.iter().filter_map(|(name, attempt)| match attempt {
             Attempt::Abandoned(abandoned) => Some(want(*name, Some(*abandoned))),
             Attempt::Changed => Some(want(*name, None)),
@@ -191,6 +197,7 @@ pub(crate) async fn acquire(
             break;
         }
     }
+
     let others = attempts.values().filter_map(|attempt| match attempt {
         Attempt::Held { by, .. } => Some(*by),
         Attempt::Kept { kept, .. } => kept.session(),
@@ -200,11 +207,13 @@ pub(crate) async fn acquire(
     // This only adds the owners to the refusals, so it must not use up the call's time.
     let owners = tokio::time::timeout(limit / 2, owners(context, &mut client, &others)).await;
     let owners = owners.ok().and_then(Result::ok).unwrap_or_default();
+
     let held = |by: Option<i64>, token| {
         let session = by.and_then(|by| owners.get(&by));
         let holder = session.and_then(|session| session.owner.clone());
         Outcome::Held(Held { holder, token, remaining: session.map(OwnerSession::at_most) })
     };
+
     let mut judged = Judged { steps, ..Judged::default() };
     for (name, attempt) in attempts {
         let outcome = match attempt {
@@ -225,6 +234,7 @@ pub(crate) async fn acquire(
         };
         judged.outcomes.insert(name.clone(), outcome);
     }
+
     Ok(Some(judged))
 }
 
@@ -232,7 +242,7 @@ pub(crate) async fn acquire(
 struct Wanted<'a> {
     name: &'a LeaseName,
     last: Option<Abandoned>,
-    /// That of a keyed lock.
+    /// The family, if this is a keyed lock.
     family: Option<Family>,
     plan: QueuePlan,
 }
@@ -251,6 +261,7 @@ async fn attempt<'a>(
         parts.iter().map(new).collect()
     });
     let carriers = carriers(context, &mut client.clone(), lease, &sizes).await?;
+
     let each = |(part, carrier): (&&[Wanted<'_>], &i64)| {
         let one = |(n, wanted): (usize, &Wanted<'_>)| {
             take(&context.layout, [lease, *carrier], wanted, count(context, lease, n))
@@ -264,6 +275,7 @@ async fn attempt<'a>(
         }
         return Ok(None);
     };
+
     let mut attempts = Vec::new();
     for ((part, result), carrier) in parts.iter().zip(&results).zip(carriers) {
         let (version, revision) = after(context, lease, result, part.len())?;
@@ -271,11 +283,13 @@ async fn attempt<'a>(
         for (n, Wanted { name, last, family, plan }) in part.iter().enumerate() {
             let judged = nested_at(&result.responses, n).map(innermost).ok_or("an outcome is missing")?;
             won += u64::from(judged.succeeded);
+
             let refusal = Refusal::read(nested_at(&judged.responses, QUEUE), revision);
             let joined = refusal.joined;
             let attempt =
                 read_attempt([lease, carrier], era_after(*last, *family), judged, refusal, revision)?;
             let attempt = attempt.or(family.map(|_| Attempt::Changed)).ok_or("a held lease has no owner")?;
+
             match attempt {
                 Attempt::Won { .. } => drop(context.places.leave(lease, name)),
                 // The session needs its reservation for the second round.
@@ -290,10 +304,12 @@ async fn attempt<'a>(
                     }
                 }
             }
+
             attempts.push((*name, attempt));
         }
         steps.add(won, version);
     }
+
     context.session(lease, |own| {
         for (name, attempt) in &attempts {
             if let Attempt::Won { token, carrier } = attempt {
@@ -301,6 +317,7 @@ async fn attempt<'a>(
             }
         }
     });
+
     Ok(Some(attempts))
 }
 
@@ -334,7 +351,8 @@ fn take(
     Wanted { name, last, family, plan }: &Wanted<'_>,
     count: RequestOp,
 ) -> TxnRequest {
-    let (holder, record) = (layout.holder(name), layout.record(name));
+    let holder = layout.holder(name);
+    let record = layout.record(name);
     let mut success = own(layout, [lease, carrier], name, era_after(*last, *family), count);
     if plan.has_place {
         success.push(delete(&layout.place(lease, name)));
@@ -342,12 +360,14 @@ fn take(
     if let Condition::NoTermSince(_, Some(passed)) = &plan.condition {
         success.push(delete(passed));
     }
+
     let other: Option<i64> = last.and_then(|last| last.by).filter(|by| *by != lease);
     let reads = |queue: TxnRequest| -> Vec<RequestOp> {
         let guard: Option<RequestOp> = other.map(|other| get(&layout.guard(other)));
         [get(&holder), get(&record), nested(queue)].into_iter().chain(guard).collect()
     };
     let failure: Vec<RequestOp> = reads(TxnRequest::default());
+
     let same_family =
         name.family().zip(*family).map(|(of, family)| written_at(&layout.family(of), family.written));
     let if_open: TxnRequest = if let Some(last) = last {
@@ -366,6 +386,7 @@ fn take(
         let known = vec![value_below(&record, LastTerm::OWNED), value_above(&record, LastTerm::FIRST_ERA)];
         TxnRequest { compare: known, success, failure: vec![nested(new)] }
     };
+
     TxnRequest {
         compare: is_open(layout, lease, name, &plan.condition),
         success: vec![nested(if_open)],
@@ -373,7 +394,7 @@ fn take(
     }
 }
 
-// The places in a refusal of what is about the queue, and of the guard of the last owner.
+// Indexes in the response to a refused acquire: the queue's transaction, and the last owner's guard.
 const QUEUE: usize = 2;
 const GUARD: usize = 3;
 
@@ -393,12 +414,14 @@ fn read_attempt(
     if judged.succeeded {
         return token(era, revision).map(|token| Some(Attempt::Won { token, carrier }));
     }
+
     if let Some(holder) = read_at(&judged.responses, 0).first() {
         let token = token(read_era(holder)?, holder.create_revision)?;
         // The holder's own key may be attached to another lease than its session's.
         let record = read_at(&judged.responses, 1).first().map(LastTerm::read).transpose()?;
         let by = record.filter(|last| last.written == holder.create_revision).and_then(|last| last.owner);
         let by = by.unwrap_or(holder.lease);
+
         // After a lost reply a retry finds its own lease.
         return Ok(Some(if by == lease {
             Attempt::Won { token, carrier: holder.lease }
@@ -406,12 +429,14 @@ fn read_attempt(
             Attempt::Held { by, token }
         }));
     }
+
     let last = read_at(&judged.responses, 1).first().map(LastTerm::read).transpose()?;
     let is_guarded = !read_at(&judged.responses, GUARD).is_empty();
-    // That lasts as long as the lease of the guard.
+    // The name stays held until the guard's lease expires.
     if let Some((by, token)) = last.filter(|_| is_guarded).and_then(|last| Some((last.owner?, last.token))) {
         return Ok(Some(Attempt::Held { by, token }));
     }
+
     if let Some(kept) = refusal.kept {
         return Ok(Some(Attempt::Kept { kept, token: last.map(|last| last.token) }));
     }
@@ -480,12 +505,13 @@ pub(crate) fn record_release(layout: &Layout, name: &LeaseName, token: FencingTo
 
 /// The transaction that releases one name, if this session has it with this token.
 fn free(layout: &Layout, lease: i64, grant: &Grant, count: RequestOp) -> TxnRequest {
-    let (holder, record) = (layout.holder(&grant.name), layout.record(&grant.name));
+    let holder = layout.holder(&grant.name);
+    let record = layout.record(&grant.name);
     let owned = layout.owned(lease, &grant.name);
     let revision = Era::transaction(grant.token);
     let owner = format!("{}{lease:016x}", LastTerm::OWNED);
     let rest = vec![delete(&owned), record_release(layout, &grant.name, grant.token), count];
-    // A person may have deleted `h/NAME`. That frees nothing: the name stays its last owner's while that
+    // An operator may have deleted `h/NAME`. That frees nothing: the name stays its last owner's while that
     // session lives.
     let mut is_last_owner = vec![made_at(&holder, 0), written_at(&record, revision)];
     // A space follows the session, and `!` sorts after that.

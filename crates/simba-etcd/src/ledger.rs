@@ -22,12 +22,15 @@ pub(crate) async fn claim(
     let guard = guard.map(|(kind, version)| {
         (context.layout.versioned(kind, grant.name.as_str()), version.0.cast_signed())
     });
-    let (layout, began) = (&context.layout, Era::transaction(grant.token));
-    let (session, holder, key) =
-        (layout.session(lease), layout.holder(&grant.name), layout.claim(&grant.name));
+    let layout = &context.layout;
+    let began = Era::transaction(grant.token);
+    let session = layout.session(lease);
+    let holder = layout.holder(&grant.name);
+    let key = layout.claim(&grant.name);
     let owned = layout.owned(lease, &grant.name);
     let claim = Claim { planned, token: grant.token, finished: false };
-    // First as if there were no claim yet. If there is one, the response holds it.
+
+    // The first round assumes that there is no claim yet. If there is one, the response contains it.
     let mut revision = 0;
     loop {
         let mut request = TxnRequest {
@@ -44,24 +47,28 @@ pub(crate) async fn claim(
             request.compare.push(written_at(record, *version));
             request.failure.push(get(record));
         }
+
         let response = client.call(request).await?;
         if response.succeeded {
             return Ok(Some(Claimed::Granted));
         }
-        let read = |at| read_at(&response.responses, at).first();
-        let is_owner = read(2).is_some()
-            && read(1).is_some_and(|holder| holder.create_revision == began)
-            && read(3).is_some_and(|owned| owned.mod_revision == began);
+
+        // In the order of `request.failure`.
+        let [last_claim, holder, session, owned, guard_record] =
+            std::array::from_fn(|index| read_at(&response.responses, index).first());
+        let is_owner = session.is_some()
+            && holder.is_some_and(|holder| holder.create_revision == began)
+            && owned.is_some_and(|owned| owned.mod_revision == began);
         if !is_owner {
             return Ok(Some(Claimed::NotOwner));
         }
-        if guard
-            .as_ref()
-            .is_some_and(|(_, version)| read(4).map_or(0, |record| record.mod_revision) != *version)
-        {
+
+        let guard_version = guard_record.map_or(0, |record| record.mod_revision);
+        if guard.as_ref().is_some_and(|(_, expected)| guard_version != *expected) {
             return Ok(None);
         }
-        revision = match read(0) {
+
+        revision = match last_claim {
             Some(last) => {
                 let standing = read_claim(&last.value)?;
                 if !standing.gives_way(planned, grant.token, repeat) {
@@ -69,7 +76,7 @@ pub(crate) async fn claim(
                 }
                 last.mod_revision
             }
-            // A person has deleted it since the last round.
+            // An operator has deleted the claim since the last round.
             None => 0,
         };
     }

@@ -1,5 +1,5 @@
-//! Finds the owners of leases, and how long their sessions live. Where etcd has ended a session before its
-//! node could know, its guard tells; see `guard.rs`.
+//! Finds the owners of leases, and the remaining time of their sessions. If etcd has revoked a session too
+//! early, both come from its guard; see `guard.rs`.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -34,7 +34,7 @@ impl OwnerSession {
         Duration::from_secs(self.left.max(0).unsigned_abs())
     }
 
-    /// Rounded up, so that an attempt at that time finds it over.
+    /// The remaining time, rounded up so that an attempt at that time finds the session expired.
     pub(crate) fn at_most(&self) -> Duration {
         let seconds = if self.left < 0 { 0 } else { (self.left + 1).min(self.granted.max(1)) };
         Duration::from_secs(seconds.unsigned_abs())
@@ -45,7 +45,7 @@ impl OwnerSession {
     }
 }
 
-/// Those of these sessions that live, or whose node may believe so.
+/// Looks up the sessions that are alive, or whose node may still believe so.
 pub(crate) async fn owners(
     context: &Context,
     client: &mut Client,
@@ -70,10 +70,11 @@ async fn living(
     client: &mut Client,
     sessions: &BTreeSet<i64>,
 ) -> Result<BTreeMap<i64, OwnerSession>, Status> {
-    // The memory may be lost at any time, also during this call, and an owner that is missing here would look
-    // like none.
+    // Copy the cached owners first: the cache may be cleared during this call, and a missing owner would look
+    // like no owner.
     let remembered = sessions.iter().filter_map(|session| Some((*session, context.owner(*session)?)));
     let mut known: BTreeMap<i64, Arc<Owner>> = remembered.collect();
+
     let unknown: Vec<i64> = sessions.iter().copied().filter(|session| !known.contains_key(session)).collect();
     let keys = unknown.iter().map(|session| context.layout.session(*session)).collect();
     for (session, record) in unknown.into_iter().zip(read(client, keys).await?) {
@@ -82,6 +83,7 @@ async fn living(
             known.insert(session, record.owner);
         }
     }
+
     let times = times(client, sessions.iter().copied()).await?;
     let living = times.into_values().filter(|time| time.ttl >= 0).map(|time| {
         let owner = known.remove(&time.id);

@@ -25,9 +25,9 @@ use crate::{
 /// How an acquire treats the queues of its names.
 #[derive(Clone, Debug)]
 pub(crate) enum AcquireMode<'a> {
-    /// The session waits for all but these, and joins the queues of those that it is refused.
+    /// The session waits for all names except these, and joins the queue of each name that it is refused.
     Waits(BTreeSet<&'a LeaseName>),
-    /// It waits for none. These were reserved for others for long enough.
+    /// The session waits for no name. It may take these names, whose reservation for others has run out.
     Tries(HashMap<LeaseName, Kept>),
 }
 
@@ -38,8 +38,10 @@ impl AcquireMode<'_> {
 
     /// Prepares the acquire of one name. If the session waits, it may have a place from now on.
     pub(crate) fn plan(&self, places: &Places, lease: i64, name: &LeaseName) -> QueuePlan {
-        let (position, waits) = (places.position(lease, name), self.waits(name));
-        let (has_place, joins) = (position.is_some(), waits && places.begin_join(lease, name));
+        let position = places.position(lease, name);
+        let waits = self.waits(name);
+        let has_place = position.is_some();
+        let joins = waits && places.begin_join(lease, name);
         let reservation = places.reservation(lease, name, |own| own.filter(Reservation::has_begun));
         let Position { place, ahead } = position.unwrap_or_default();
         let condition = if let Self::Tries(overdue) = self
@@ -82,7 +84,7 @@ pub(crate) enum Condition {
     NoTermSince(i64, Option<String>),
 }
 
-/// A free name that is kept for those who wait for it.
+/// A free name that is reserved for its queue.
 #[derive(Clone, Debug)]
 pub(crate) struct Kept {
     /// A revision at which it was free.
@@ -92,7 +94,7 @@ pub(crate) struct Kept {
 }
 
 impl Kept {
-    /// The session for which it is kept.
+    /// The session for which the name is reserved.
     pub(crate) fn session(&self) -> Option<i64> {
         session_at(&self.first)
     }
@@ -132,8 +134,8 @@ pub(crate) fn is_open(layout: &Layout, lease: i64, name: &LeaseName, condition: 
     compare
 }
 
-/// What follows if a name is not open. A session that waits joins the queue, unless it is the owner itself.
-/// Any other reads the first place, which it may have to pass.
+/// The transaction that runs if a name is held or reserved. A waiting session joins the queue, unless it is
+/// the owner. Any other reads the first place, which it may have to pass.
 pub(crate) fn refusal(layout: &Layout, lease: i64, name: &LeaseName, plan: &QueuePlan) -> TxnRequest {
     let place: String = layout.place(lease, name);
     let is_free = TxnRequest { compare: vec![made_at(&layout.holder(name), 0)], ..TxnRequest::default() };
@@ -186,14 +188,17 @@ pub(crate) async fn pass_first(
     let mut compare: Vec<Compare> = vec![not_written_after(&record, free_at)];
     let success = vec![get_range(places(&layout.queue(name), SortOrder::Ascend, 1)), get(&record)];
     let found: TxnResponse = client.call(when(compare.clone(), success)).await?;
+
     let first: Option<&KeyValue> = read_at(&found.responses, 0).first();
     let Some(first) = first.filter(|first| first.create_revision < joined) else { return Ok(false) };
+
     let key: String = first.key_text();
     compare.push(made_at(&key, first.create_revision));
     // While the guard of the last owner lasts, nobody can take the lease.
     let owner: Option<i64> =
         read_at(&found.responses, 1).first().and_then(|last| LastTerm::read(last).ok()?.owner);
     compare.extend(owner.map(|owner| made_at(&layout.guard(owner), 0)));
+
     sleep(STALLED).await;
     Ok(client.call(when(compare, vec![delete(&key)])).await?.succeeded)
 }

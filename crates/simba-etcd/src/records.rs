@@ -8,7 +8,7 @@ use simba_store::Era;
 
 use crate::rpc::KeyValue;
 
-/// A parsed value, or why it is none.
+/// A parsed value, or the reason why it is invalid.
 pub(crate) type Parsed<T> = Result<T, &'static str>;
 
 /// The layout that this library reads and writes.
@@ -17,7 +17,7 @@ const FORMAT: &str = "1";
 /// The value of `s/SESSION` and `g/SESSION`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct SessionRecord {
-    /// The lease time that each keep-alive promises.
+    /// The lease duration that each keep-alive promises.
     pub(crate) granted: Duration,
     pub(crate) owner: Arc<Owner>,
 }
@@ -90,12 +90,12 @@ impl LastTerm {
     /// The first character of the value until the release. It sorts after every token.
     pub(crate) const OWNED: &str = "s";
 
-    /// What the last tokens of the first era sort after. In a later era the last token begins with a zero, so
-    /// that an acquire reads it. No term has token 1.
+    /// The lower bound of released tokens in the first era. In a later era the value begins with a zero and
+    /// sorts below this, so that an acquire reads it first. No term has token 1.
     pub(crate) const FIRST_ERA: &str = "1";
 
-    /// The times of one era, in milliseconds since 1970. Earlier versions read a time alone, and so read a
-    /// late one.
+    /// The milliseconds that each era adds to the stored time. Versions without eras read the sum as a time
+    /// in the far future.
     const ERA: u64 = 100_000_000_000_000;
 
     /// The value from an acquire to the release. etcd keeps no time of a key: `millis` is the owner's wall

@@ -75,7 +75,7 @@ impl Renewed {
     }
 }
 
-/// Who gave an answer. By way of a proxy that may be any member, so all count as one.
+/// The member and Raft term of a reply. Behind a proxy any member may reply, so all count as one.
 pub(crate) fn seat(client: &Client, header: Option<&ResponseHeader>) -> Option<Seat> {
     let header = header?;
     let member = if client.proxy().is_relayed.get() == Some(&true) { 0 } else { header.member_id };
@@ -86,7 +86,7 @@ pub(crate) fn seat(client: &Client, header: Option<&ResponseHeader>) -> Option<S
 pub(crate) async fn renew(client: &mut Client, lease: i64) -> Result<Renewed, Status> {
     let request = LeaseKeepAliveRequest { id: lease };
     if client.proxy().is_relayed.get() != Some(&true) {
-        // On a new connection both at once, so that the question costs no time.
+        // On a new connection, detect the proxy and renew concurrently, to save a round trip.
         let mut second = client.clone();
         let (is_relayed, renewed) = tokio::join!(is_relayed(&mut second), client.ask_stream(request));
         if !is_relayed? {
@@ -97,6 +97,7 @@ pub(crate) async fn renew(client: &mut Client, lease: i64) -> Result<Renewed, St
             return Ok(Renewed { ttl: renewed.ttl, by: seat(client, renewed.header.as_ref()) });
         }
     }
+
     client.ask_open_stream(vec![request]).await?;
     for _ in 0..=MEMBERS {
         let left = client.call(LeaseTimeToLiveRequest { id: lease, keys: false }).await?;
@@ -105,5 +106,6 @@ pub(crate) async fn renew(client: &mut Client, lease: i64) -> Result<Renewed, St
             return Ok(Renewed { ttl: left.ttl, by: seat(client, header) });
         }
     }
+
     Err(Status::unavailable("etcdserver: leader changed while a lease was renewed"))
 }

@@ -34,20 +34,24 @@ pub(crate) async fn open(
         return Err(refusal.into());
     }
     let spare = spare?;
+
     let id = new_lease()?;
     // etcd takes whole seconds. Rounded up, the leases of a dead node would stay longer than they should.
     let seconds = i64::try_from(lease.max(SHORTEST_LEASE).as_secs()).unwrap_or(i64::MAX);
     let grant = client.call(LeaseGrantRequest { ttl: seconds.saturating_add(spare), id }).await?;
     let granted = lease.min(Duration::from_secs((grant.ttl - spare).max(0).unsigned_abs()));
+
     let record = SessionRecord::write(granted, owner);
     let keys = [context.layout.session(id), context.layout.guard(id)];
     let success = keys.iter().map(|key| put(key, record.as_str(), id)).collect();
     let opened = client.txn(success).await?;
+
     context.session(id, |known| {
         known.seen = opened.header.map(|header| Seen::new(header.revision, &[]));
         known.is_complete = true;
         known.guard = Some(GuardLease { id, term: client.term() });
     });
+
     Ok(Opened { session: session_of(id), granted, remaining: granted })
 }
 
@@ -73,10 +77,14 @@ async fn unsafe_version(context: &Context, client: &mut Client) -> Option<Failur
 
 /// Ends a session, and returns whether there was one.
 ///
-/// Its guard goes first, so that its names are free as soon as the session has gone. The guard goes once more
-/// afterwards, because a renewal in between may have put it back. Of a session that etcd has ended too early
+/// The guard is deleted first, so that the names are free as soon as the session is gone. It is deleted again
+/// afterwards, because a concurrent renewal may have restored it. If etcd has revoked the session too early,
 /// only the guard is left.
 pub(crate) async fn end(context: &Context, mut client: Client, lease: i64) -> Result<bool, Fault> {
+    // Indexes in the response to `last`.
+    const GUARD: usize = 0;
+    const OWNED: usize = 2;
+
     let guard = context.layout.guard(lease);
     let unguard = vec![get(&guard), delete(&guard)];
     // The keys that outlive the session are on carriers, whether or not this client's user needs any.
@@ -87,17 +95,20 @@ pub(crate) async fn end(context: &Context, mut client: Client, lease: i64) -> Re
         success: unguard,
         failure: last.clone(),
     };
+
     let first = client.call(request).await?;
     if !first.succeeded {
-        carrier::free(&mut client, read_at(&first.responses, 2)).await?;
-        return Ok(!read_at(&first.responses, 0).is_empty());
+        carrier::free(&mut client, read_at(&first.responses, OWNED)).await?;
+        return Ok(!read_at(&first.responses, GUARD).is_empty());
     }
+
     let ended = match client.call(LeaseRevokeRequest { id: lease }).await {
         Ok(_) => true,
         Err(error) if is_over(&error) => false,
         Err(error) => return Err(error.into()),
     };
+
     let last = client.txn(last).await?;
-    carrier::free(&mut client, read_at(&last.responses, 2)).await?;
+    carrier::free(&mut client, read_at(&last.responses, OWNED)).await?;
     Ok(ended)
 }

@@ -14,16 +14,19 @@ pub(crate) async fn read(
     mut client: Client,
     query: &RecordQuery,
 ) -> Result<RecordPage, Fault> {
-    let (all, InspectQuery { prefix, after, limit }) =
-        (context.layout.versioned(query.kind, ""), &query.names);
-    // The next possible key after a key is the same one with a zero.
+    let all = context.layout.versioned(query.kind, "");
+    let InspectQuery { prefix, after, limit } = &query.names;
+    // Appending a zero byte gives the next possible key.
     let first = after.as_ref().map(|after| format!("{after}\0")).unwrap_or_default().max(prefix.clone());
-    let (key, range_end) = (format!("{all}{first}").into_bytes(), behind(&format!("{all}{prefix}")));
+    let key = format!("{all}{first}").into_bytes();
+    let range_end = behind(&format!("{all}{prefix}"));
     if key >= range_end {
         return Ok(RecordPage::new());
     }
+
     let page = RangeRequest { key, range_end, limit: i64::from(*limit).max(1), ..RangeRequest::default() };
     let response = client.txn(vec![get_range(page)]).await?;
+
     let record = |kv: &KeyValue| {
         let version = RecordVersion(kv.mod_revision.cast_unsigned());
         let record = Record::unpack(name(kv, &all)?, version, &String::from_utf8_lossy(&kv.value));

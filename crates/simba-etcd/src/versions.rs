@@ -1,6 +1,6 @@
 //! Versions of etcd with known faults.
 
-/// The numbers of a version. What a build adds to them does not count.
+/// The major, minor and patch number of a version, without any build suffix.
 pub(crate) fn numbers(version: &str) -> Option<(u32, u32, u32)> {
     let plain = version.split(['-', '+']).next()?;
     let mut parts = plain.split('.').map(|part| part.parse().ok());
@@ -29,6 +29,7 @@ pub(crate) fn other_faults(version: &str) -> Vec<&'static str> {
         (3, 6, patch) => patch < fixes[2],
         (major, minor, _) => (major, minor) < (3, 4),
     };
+
     let mut found = Vec::new();
     if before([38, 23, 5]) {
         found.push("a keep-alive of a revoked lease may succeed; Simba does not count it");
@@ -41,6 +42,7 @@ pub(crate) fn other_faults(version: &str) -> Vec<&'static str> {
     if matches!(numbers, (3, 5, 0..=2)) {
         found.push("the members' data may be inconsistent after one was killed under load");
     }
+
     found
 }
 

@@ -1,8 +1,8 @@
 //! The connection of the watch. A release, a close and an expiry all delete a key `h/NAME`, and etcd reports
 //! deletions. `follower.rs` has the requests.
 //!
-//! A watch has a connection of its own. A connection that was cut without a word looks like a quiet store, so
-//! the watch asks the member for a sign of life now and then.
+//! A watch has a connection of its own. A half-open connection looks like an idle store, so the watch sends a
+//! progress request after a period of silence.
 
 use std::{sync::Arc, time::Duration};
 
@@ -24,24 +24,27 @@ use crate::{
 
 /// The longest time for a step of the watch. That is the default limit of a call.
 const STEP_TIMEOUT: Duration = Duration::from_secs(5);
-/// The silence after which the watch asks the member for a sign of life. It is below the default renew
-/// interval, after which waiters try anyway.
+/// The silence after which the watch sends a progress request. It is below the default renew interval, after
+/// which waiters try anyway.
 const PING_AFTER: Duration = Duration::from_secs(3);
-/// A member forgets a login that was not used for a while, and then opens no more watches. A login that was
-/// refused earlier is wrong.
+/// An unused authentication token expires, and the member then opens no more watches. A refusal after this
+/// time leads to a new login. An earlier one means that the credentials are wrong.
 const LOGIN: Duration = Duration::from_secs(60);
 
 /// Watches one member after the other. When none is left the engine starts the watch again.
 pub(crate) async fn watch(context: &Context, connector: &EtcdConnector, sink: HintSink) -> Failure {
     let config = &context.config;
     let mut last = timed_out(config, Effect::None);
-    let (hosts, count) = (Hosts::default(), config.addresses.len());
+    let hosts = Hosts::default();
+    let count = config.addresses.len();
+
     let attempt = |index: usize| async move {
         let open = connector
             .log_in(&config.addresses[index], Demand::new(Purpose::Watch, STEP_TIMEOUT), connect)
             .await?;
         Ok((index, open))
     };
+
     for _ in 0..count {
         loop {
             let login = Deadline::after(LOGIN);
@@ -54,12 +57,14 @@ pub(crate) async fn watch(context: &Context, connector: &EtcdConnector, sink: Hi
                 Ok(Err(failure)) => return failure,
                 Err(_) => return timed_out(config, Effect::None),
             };
+
             let is_refused = matches!(last.kind, FailureKind::Denied | FailureKind::Busy);
             if !is_refused || config.user.is_none() || !login.left().is_zero() {
                 break;
             }
         }
     }
+
     last
 }
 
@@ -85,10 +90,11 @@ fn ended(context: &Context) -> Failure {
 async fn listen(context: &Context, client: Client, is_relayed: bool, sink: &HintSink) -> Result<(), Failure> {
     let (requests, queue) = mpsc::unbounded_channel();
     let watches = Watches::new(requests);
-    let (layout, places) = (context.layout.clone(), Arc::clone(&context.places));
+    let layout = context.layout.clone();
+    let places = Arc::clone(&context.places);
     let queues = EtcdQueues { layout, places, client: client.clone(), watches: watches.clone() };
     let notify = async {
-        // A member sends signs of life only on a stream with a watch.
+        // A member answers progress requests only on a stream that has a watch.
         let _quiet = watches.open(&context.layout.nothing(), Vec::new(), &Deletions::default()).await;
         watch_queues(queues, sink).await.unwrap_or_else(Status::internal)
     };
@@ -98,7 +104,7 @@ async fn listen(context: &Context, client: Client, is_relayed: bool, sink: &Hint
     }
 }
 
-/// Passes on what the member sends, until the stream ends.
+/// Dispatches the member's responses until the stream ends.
 async fn receive(
     context: &Context,
     mut client: Client,
@@ -110,6 +116,7 @@ async fn receive(
     let opened = tokio::time::timeout(STEP_TIMEOUT, client.stream(requests)).await;
     let opened = opened.map_err(|_| timed_out(config, Effect::None))?;
     let mut responses = opened.map_err(|error| before(config, &error))?;
+
     let mut has_asked = false;
     loop {
         let patience = if has_asked { STEP_TIMEOUT } else { PING_AFTER };

@@ -46,7 +46,7 @@ struct Stream {
 
 #[derive(Debug, Default)]
 struct Table {
-    /// The first of them was requested, and the others were not.
+    /// The watches to create. Only the first has been requested.
     wanted: VecDeque<Wanted>,
     open: HashMap<i64, Sender>,
 }
@@ -82,7 +82,7 @@ impl Watches {
         self.0.table.lock()
     }
 
-    /// If the stream has ended, whoever reads it notices.
+    /// Sends a request. A closed stream is ignored here, because its reader reports that.
     pub(crate) fn request(&self, of: RequestUnion) {
         drop(self.0.requests.send(WatchRequest { request_union: Some(of) }));
     }
@@ -113,17 +113,18 @@ impl Watches {
         }
     }
 
-    /// Takes what the member has sent.
+    /// Handles a response of the member.
     ///
     /// # Errors
     /// Why etcd has ended a watch.
     pub(crate) fn take(&self, response: WatchResponse) -> Result<(), String> {
         let id = response.watch_id;
         if response.canceled {
-            // It confirms the end of those that were dropped.
+            // etcd also confirms our own cancellation of a dropped watch.
             let is_dropped = !response.created && !self.table().open.contains_key(&id);
             return if is_dropped { Ok(()) } else { Err(response.cancel_reason) };
         }
+
         if response.created {
             let mut table = self.table();
             let confirmed = table.wanted.pop_front();
@@ -131,10 +132,11 @@ impl Watches {
             if let Some(Wanted { deletions, confirm, .. }) = confirmed {
                 table.open.insert(id, deletions);
                 drop(table);
-                // If nobody waits for it any longer, this drops it.
+                // If the caller has stopped waiting, this drops the watch, which cancels it.
                 drop(confirm.send(Watch { id, stream: self.clone() }));
             }
         }
+
         let deleted = response.events.into_iter().filter(|event| event.r#type() == event::EventType::Delete);
         let deleted: Vec<KeyValue> = deleted.filter_map(|event| event.kv).collect();
         if !deleted.is_empty()
@@ -142,6 +144,7 @@ impl Watches {
         {
             drop(deletions.send(deleted));
         }
+
         Ok(())
     }
 }

@@ -83,8 +83,9 @@ fn a_key_that_holds_no_token_lets_nobody_write() {
 // Guarantee: No caller of a fenced writer can set the recorded token itself.
 /// A write to the key of a recorded token would let stale owners in.
 #[test]
-fn nobody_sets_the_recorded_token_by_hand() {
-    let (ledger, nine) = (Ledger::new(), FencingToken::new(9).expect("a token"));
+fn a_fenced_write_cannot_overwrite_the_recorded_token() {
+    let ledger = Ledger::new();
+    let nine = FencingToken::new(9).expect("a token");
     assert_eq!(ledger.write(nine, "9"), Ok(Written::Accepted));
     let key = format!("{KEY}{}", fence::TOKEN);
     let refused = RUNTIME.block_on(fence::write(ledger.store(), &key, nine, "1", LIMIT));

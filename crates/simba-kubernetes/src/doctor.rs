@@ -16,6 +16,7 @@ pub(crate) async fn examine(connector: &Connector) -> Result<Examination, Failur
         connector.place(),
         version["gitVersion"].as_str().unwrap_or("of unknown version")
     ))];
+
     let mut missing: Vec<&str> = Vec::new();
     for verb in VERBS {
         let resource = json!({ "namespace": connector.namespace(), "group": "coordination.k8s.io", "resource": "leases", "verb": verb });
@@ -25,6 +26,7 @@ pub(crate) async fn examine(connector: &Connector) -> Result<Examination, Failur
             .await?;
         missing.extend((reply.json["status"]["allowed"] != true).then_some(verb));
     }
+
     if missing.is_empty() {
         findings.push(Finding::ok(format!("this user may {} Leases", VERBS.join(", "))));
         findings.push(priority(connector).await?);
@@ -32,6 +34,7 @@ pub(crate) async fn examine(connector: &Connector) -> Result<Examination, Failur
         let text = format!("this user may not {} Leases", missing.join(", "));
         findings.push(Finding::fail(text, "apply the Role that `simba schema grants` prints"));
     }
+
     let reason: String = "the cluster's etcd keeps them, and a deleted Lease does not reset its token".into();
     Ok(Examination {
         findings,
@@ -46,6 +49,7 @@ async fn priority(connector: &Connector) -> Result<Finding, Failure> {
     else {
         return Ok(Finding::new(Level::Note, "the server does not report an API priority level", ""));
     };
+
     for name in LEVELS {
         let path = format!("/apis/flowcontrol.apiserver.k8s.io/v1/prioritylevelconfigurations/{name}");
         match connector.request(Method::GET, &path, None).await {
@@ -56,6 +60,7 @@ async fn priority(connector: &Connector) -> Result<Finding, Failure> {
             _ => {}
         }
     }
+
     let text = format!(
         "renewals seem to share their API priority level (UID {uid}) with other workloads, so an overloaded server may reject them with 429"
     );

@@ -26,6 +26,7 @@ use tower::{BoxError, ServiceBuilder};
 pub(crate) fn client(config: &Config, tls: &ClientConfig) -> Result<Client, BoxError> {
     let mut tcp = HttpConnector::new();
     tcp.enforce_http(false);
+
     let encrypted = || HttpsConnectorBuilder::new().with_tls_config(tls.clone()).https_or_http();
     let server = match config.tls_server_name.clone().filter(|name| !name.is_empty()) {
         Some(name) => encrypted().with_server_name_resolver(FixedServerNameResolver::new(name.try_into()?)),
@@ -33,8 +34,10 @@ pub(crate) fn client(config: &Config, tls: &ClientConfig) -> Result<Client, BoxE
     };
     let server = server.enable_http1();
     let Some(url) = &config.proxy_url else { return over(server.wrap_connector(tcp), config) };
+
     let proxy = Matcher::builder().all(url.to_string()).build().intercept(&config.cluster_url);
     let proxy = proxy.ok_or("the proxy's URL must begin with http, https or socks5")?;
+
     if matches!(url.scheme_str(), Some("socks5" | "socks5h")) {
         let mut socks = SocksV5::new(proxy.uri().clone(), tcp);
         if let Some((user, password)) = proxy.raw_auth() {
@@ -42,6 +45,7 @@ pub(crate) fn client(config: &Config, tls: &ClientConfig) -> Result<Client, BoxE
         }
         return over(server.wrap_connector(socks), config);
     }
+
     let tunnel = Tunnel::new(proxy.uri().clone(), encrypted().enable_http1().wrap_connector(tcp));
     over(
         server.wrap_connector(proxy.basic_auth().cloned().into_iter().fold(tunnel, Tunnel::with_auth)),

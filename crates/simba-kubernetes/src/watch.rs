@@ -29,17 +29,21 @@ pub(crate) async fn run(
     report: &(dyn Fn(Change<'_>) + Send + Sync),
 ) -> Result<Infallible, Failure> {
     let silent = |_| no_answer(connector.place(), Effect::None);
+
     // An empty list, for the present resource version.
     let list = connector.request(Method::GET, "?fieldSelector=metadata.name%3Dsimba", None);
     let list: Value = timeout(START_TIMEOUT, list).await.map_err(silent)??.json;
     let mut version: String = list["metadata"]["resourceVersion"].as_str().unwrap_or_default().to_owned();
+
     let selector: String = layout.select_directories(directories, "");
     report(Change::Began);
+
     loop {
         let ended = |why: &str| {
             let text = format!("{}: the watch has ended: {why}", connector.place());
             Failure::new(FailureKind::Unreachable, Effect::None, text)
         };
+
         let path: String = format!(
             "?{selector}&watch=true&allowWatchBookmarks=true&timeoutSeconds={SECONDS}&resourceVersion={version}"
         );
@@ -49,7 +53,10 @@ pub(crate) async fn run(
             return Err(connection
                 .failure(&timeout(START_TIMEOUT, connection.read(response)).await.map_err(silent)??));
         }
-        let (mut body, mut buffer, mut has_events) = (response.into_body(), Vec::new(), false);
+
+        let mut body = response.into_body();
+        let mut buffer = Vec::new();
+        let mut has_events = false;
         while let Some(frame) = timeout(SILENCE_TIMEOUT, body.frame()).await.map_err(silent)? {
             buffer.extend_from_slice(
                 &frame.map_err(|error| connection.broken(&error))?.into_data().unwrap_or_default(),
@@ -58,17 +65,21 @@ pub(crate) async fn run(
                 let event: Value = serde_json::from_slice(&buffer[..end])
                     .map_err(|_| foreign_response(&connection.place, "200 OK"))?;
                 buffer.drain(..=end);
+
                 let lease: &Value = &event["object"];
                 let Some(next) = lease["metadata"]["resourceVersion"].as_str() else {
                     return Err(ended(lease["message"].as_str().unwrap_or("the server gave no reason")));
                 };
-                (version, has_events) = (next.to_owned(), true);
+                version = next.to_owned();
+                has_events = true;
+
                 if let Some((key, object)) = layout.object(lease, None) {
                     let body = (event["type"] != "DELETED").then_some(object.body.as_str());
                     report(Change::Object { key, body });
                 }
             }
         }
+
         // A full watch ends with a bookmark. The caller pauses before it starts again.
         if !has_events {
             return Err(ended("the server has closed it"));

@@ -71,6 +71,7 @@ impl MemoryBackend {
             let freed = store.take_freed_if(!lock(&self.0.watchers).is_empty());
             (result, freed, store.take_turns())
         };
+
         // Outside the lock, because a sink may call the store.
         if !freed.is_empty() || !turns.is_empty() {
             let sinks: Vec<_> = lock(&self.0.watchers).iter().map(|(_, sink)| sink.clone()).collect();
@@ -83,6 +84,7 @@ impl MemoryBackend {
                 }
             }
         }
+
         result
     }
 }
@@ -102,7 +104,8 @@ impl Backend for MemoryBackend {
     }
 
     async fn open(&self, lease: Duration, owner: &Owner, _limit: Duration) -> Result<Opened, Failure> {
-        let (session, owner) = (new_session_id()?, Arc::new(owner.clone()));
+        let session = new_session_id()?;
+        let owner = Arc::new(owner.clone());
         Ok(self.with_store(|store, now| store.open(now, session, lease, owner)))
     }
 
@@ -255,7 +258,8 @@ impl Backend for MemoryBackend {
     async fn examine(&self, _limit: Duration) -> Examination {
         let findings =
             vec![Finding::new(Level::Note, "the leases are in memory, so only this process sees them", "")];
-        let (reason, advice) = ("the store ends with its process".into(), "use a store on a disk".into());
+        let reason = "the store ends with its process".into();
+        let advice = "use a store on a disk".into();
         let tokens = TokenPromise { survives: Survives::WhileItRuns, reason, advice };
         Examination { findings, tokens: Some(tokens) }
     }

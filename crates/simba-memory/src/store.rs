@@ -105,13 +105,16 @@ impl Store {
             self.tell_time(now);
             self.reap(now);
         }
+
         if !self.live(now, session) {
             return KeepAlive::Expired;
         }
         let Some(record) = self.sessions.get_mut(&session) else { return KeepAlive::Expired };
         record.renewed_at = now;
         record.expires_at = now.saturating_add(nanos(record.lease));
-        let (version, lease) = (record.version, record.lease);
+
+        let version = record.version;
+        let lease = record.lease;
         let owned = if known == Some(version) {
             Owned::Unchanged
         } else {
@@ -120,6 +123,7 @@ impl Store {
             };
             Owned::Listed { version, leases: record.owned.iter().filter_map(grant).collect() }
         };
+
         KeepAlive::Alive { remaining: lease, owned }
     }
 
@@ -140,6 +144,7 @@ impl Store {
         if !self.live(now, session) {
             return Acquired::Expired;
         }
+
         let before = self.version(session);
         let mut outcomes = Vec::with_capacity(names.len());
         for name in names {
@@ -153,6 +158,7 @@ impl Store {
             }
             outcomes.push(outcome);
         }
+
         Acquired::Judged { step: VersionStep { before, after: self.version(session) }, outcomes }
     }
 
@@ -168,19 +174,23 @@ impl Store {
             Some((_, token)) => token.next(),
             None => Some(FencingToken::FIRST),
         };
+
         let kept_for = self.queues.kept_for(now, name).filter(|notified| *notified != session);
         if kept_for.is_some_and(|notified| self.live(now, notified)) {
             return Outcome::Held(Held { token: found.map(|(_, token)| token), ..Held::default() });
         }
+
         // After 2^63 terms a name has no tokens left, and nobody gets the lease any more.
         let token = if name.is_keyed() { self.draw(name) } else { token };
         let Some(token) = token else { return Outcome::Held(Held::default()) };
         let token = self.least.map_or(token, |least| token.max(least));
+
         self.leases.insert(name.clone(), Lease { token, session: Some(session), acquired_at: now });
         if let Some(record) = self.sessions.get_mut(&session) {
             record.owned.insert(name.clone());
             record.version.0 += 1;
         }
+
         Outcome::Won { token }
     }
 
@@ -279,6 +289,7 @@ impl Store {
         if let Some(owner) = self.leases.get(name).and_then(|lease| lease.session) {
             self.live(now, owner);
         }
+
         let record = Lease { token: above, session: None, acquired_at: now };
         let lease = self.leases.entry(name.clone()).or_insert(record);
         if lease.token < above {
@@ -288,6 +299,7 @@ impl Store {
                 owner.version.0 += 1;
             }
         }
+
         lease.token
     }
 
@@ -315,6 +327,7 @@ impl Store {
         if !alive || !owns {
             return Claimed::NotOwner;
         }
+
         let claim = Claim { planned, token: grant.token, finished: false };
         match self.claims.get(&grant.name) {
             Some(last) if !last.gives_way(planned, grant.token, repeat) => Claimed::Refused(*last),
@@ -413,7 +426,7 @@ impl Store {
 impl Store {
     /// Whether the session is alive at `now`. Removes it for ever if it is not.
     ///
-    /// If the clock has gone back, the session gets at most its lease time from now on. Otherwise a dead
+    /// If the clock has gone back, the session gets at most its lease duration from now on. Otherwise a dead
     /// owner would keep its leases for as long as the clock has gone back.
     fn live(&mut self, now: u64, session: SessionId) -> bool {
         self.now = now;
@@ -460,7 +473,8 @@ impl Store {
 
     /// Notifies the first waiter for a free lease. Without one, it announces the release to all clients.
     fn announce(&mut self, name: LeaseName) {
-        let (now, sessions) = (self.now, &self.sessions);
+        let now = self.now;
+        let sessions = &self.sessions;
         let lives = |session| sessions.get(&session).is_some_and(|record| record.expires_at > now);
         if !self.queues.notify(&name, now.saturating_add(nanos(Turn::LASTS)), lives) {
             self.freed.push(name);

@@ -1,4 +1,4 @@
-//! Calls for operators. They tell an owner through its session object.
+//! Calls for operators. They notify an owner through its session object.
 
 use std::{sync::atomic::Ordering, time::Duration};
 
@@ -18,7 +18,7 @@ use crate::{
 const IDENTITY: &str = "meta/identity";
 
 impl<S: ObjectStore> Protocol<S> {
-    /// Says so if a lease only looks free. The level is `Ok`, because nothing blocks it.
+    /// Reports a lease that only looks free. The level is `Ok`, because nothing blocks it.
     pub(crate) async fn blockers(&self, call: &Call<'_, S>, name: &LeaseName) -> Result<Blockers, Failure> {
         let lease = call.read::<Lease>(&lease_key(name)).await?;
         let Some(holder) = lease.and_then(|lease| lease.body.holder) else { return Ok(Blockers::new()) };
@@ -43,16 +43,20 @@ impl<S: ObjectStore> Protocol<S> {
     ) -> Result<Forced, Failure> {
         let key: String = lease_key(name);
         let lease: Lease = call.read::<Lease>(&key).await?.map(|stored| stored.body).unwrap_or_default();
-        let (Some(holder), Some(present)) = (&lease.holder, lease.token()) else { return Ok(Forced::Free) };
+        let Some(holder) = &lease.holder else { return Ok(Forced::Free) };
+        let Some(present) = lease.token() else { return Ok(Forced::Free) };
+
         if self.read_session(call, holder.session).await?.is_some_and(|seen| seen.has_ended()) {
             return Ok(Forced::Free);
         }
         if present != token {
             return Ok(Forced::Other { token: present });
         }
-        // The owner first. In the other order, a crash in between would leave an owner that never hears of
-        // it.
-        Self::tell(call, holder.session, name, Some(token.get())).await?;
+
+        // Notify the owner first. In the other order, a crash in between would leave an owner that never
+        // learns of the release.
+        Self::notify_owner(call, holder.session, name, Some(token.get())).await?;
+
         let freed = Forced::Freed { token: token.next().unwrap_or(token) };
         let revoke = |found: Option<&Lease>| match found.and_then(|lease| Some((lease, lease.token()?))) {
             Some((lease, present)) if present == token => (Some(lease.revoked()), freed),
@@ -60,17 +64,19 @@ impl<S: ObjectStore> Protocol<S> {
             _ => (None, freed),
         };
         let forced: Forced = call.update(&key, revoke).await?;
+
         if name.is_keyed()
             && let Some(stored) =
                 call.read::<Lease>(&key).await?.filter(|stored| stored.body.holder.is_none())
         {
             call.delete(&key, &stored.revision).await?;
         }
+
         Ok(forced)
     }
 
     /// Leaves a note in a session object. The node's next renewal is refused, and reads it.
-    async fn tell(
+    async fn notify_owner(
         call: &Call<'_, S>,
         session: SessionId,
         name: &LeaseName,
@@ -112,6 +118,7 @@ impl<S: ObjectStore> Protocol<S> {
         above: FencingToken,
     ) -> Result<FencingToken, Failure> {
         let next: FencingToken = next_token(above)?;
+
         let raise = |found: Option<&Lease>| {
             let lease: Lease = found.cloned().unwrap_or_default();
             if let Some(present) = lease.token().filter(|present| *present >= above) {
@@ -121,10 +128,12 @@ impl<S: ObjectStore> Protocol<S> {
             let token: FencingToken = if owner.is_some() { next } else { above };
             (Some(Lease { token: token.get(), ..lease }), (token, owner))
         };
+
         let (token, owner) = call.update(&lease_key(name), raise).await?;
         if let Some(owner) = owner {
-            Self::tell(call, owner, name, None).await?;
+            Self::notify_owner(call, owner, name, None).await?;
         }
+
         Ok(token)
     }
 

@@ -59,7 +59,8 @@ impl<S: ObjectStore> Protocol<S> {
         pick: impl Fn(LeaseName, T) -> Option<R> + Sync,
     ) -> Result<Vec<R>, Failure> {
         let most: usize = query.limit.max(1) as usize;
-        let (mut listed, mut page) = (matching(call, directory, query).await?.into_iter(), Vec::new());
+        let mut listed = matching(call, directory, query).await?.into_iter();
+        let mut page = Vec::new();
         while page.len() < most && listed.len() > 0 {
             let part: Vec<Listed> = listed.by_ref().take(most - page.len()).collect();
             let objects = self.read_part::<T>(call, query, part).await?;
@@ -82,16 +83,22 @@ impl<S: ObjectStore> Protocol<S> {
             // A read costs less than an empty listing, and fails too if the store is missing.
             None => call.read::<Lease>(&format!("{KEYED}/none")).await.map(|_| Vec::new())?,
         };
-        let (mut listed, mut page, mut seen) =
-            (listed.into_iter(), Listing::default(), ObservedSessions::new());
-        let (limit, half) = (names.limit.max(1) as usize, call.half());
+
+        let mut listed = listed.into_iter();
+        let mut page = Listing::default();
+        let mut seen = ObservedSessions::new();
+        let limit = names.limit.max(1) as usize;
+        let half = call.half();
         let at_once: usize = AT_ONCE * self.store.features().read_batch.max(1);
+
         while listed.len() > 0 && !page.more {
             let part: Vec<Listed> = listed.by_ref().take(at_once.min(limit.saturating_add(1))).collect();
             let leases = self.read_part::<Lease>(call, names, part).await?;
+
             let holders = leases.iter().filter_map(|(_, lease)| Some(lease.body.holder.as_ref()?.session));
             let unseen: BTreeSet<SessionId> = holders.filter(|session| !seen.contains_key(session)).collect();
             seen.extend(self.read_sessions(call, unseen).await?);
+
             page.more = listed.len() > 0 && !page.leases.is_empty() && half.left().is_zero();
             for (name, lease) in leases {
                 let Some(token) = lease.body.token() else { continue };
@@ -99,6 +106,7 @@ impl<S: ObjectStore> Protocol<S> {
                     page.more = true;
                     break;
                 }
+
                 let mut record = LeaseRecord { name, token, held: None };
                 if let Some(holder) = &lease.body.holder {
                     let observed: Option<&Observation> = seen.get(&holder.session);
@@ -108,6 +116,7 @@ impl<S: ObjectStore> Protocol<S> {
                     } else if !observed.is_some_and(Observation::has_ended) {
                         page.expiring.push(LeaseRecord { held, ..record.clone() });
                     }
+
                     if *confirms
                         && record.held.is_none()
                         && self.judge(call, holder, observed.cloned()).await?.has_ended()
@@ -117,6 +126,7 @@ impl<S: ObjectStore> Protocol<S> {
                             .await?;
                     }
                 }
+
                 page.leases.push(record);
             }
         }

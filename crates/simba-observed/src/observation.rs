@@ -162,7 +162,8 @@ mod tests {
     }
 
     fn write(number: u128, renewed: u64, age: Option<u64>) -> Stored<Session> {
-        let (owner, notes) = (simba_tck::rig::owner(), Vec::new());
+        let owner = simba_tck::rig::owner();
+        let notes = Vec::new();
         let body = Session { state: State::Live, owner, lease: seconds(15), renewed, notes };
         Stored { body, stamp: Stamp::new(number), revision: Revision::new(""), age: age.map(seconds) }
     }

@@ -35,7 +35,7 @@ pub(crate) struct Own {
 pub(crate) struct List {
     version: u64,
     owned: BTreeMap<LeaseName, Stored<Lease>>,
-    /// With the token that an operator has revoked.
+    /// The names in doubt, each with the token that an operator has revoked, if any.
     doubts: BTreeMap<LeaseName, Option<u64>>,
     locked: BTreeSet<LeaseName>,
     /// The last lease that a keep-alive has read again.
@@ -57,7 +57,8 @@ impl Drop for NameGuard<'_> {
 
 impl Own {
     pub(crate) fn new(id: SessionId, object: Stored<Session>, sent: Duration) -> Self {
-        let (owner, lease) = (object.body.owner.clone(), object.body.lease);
+        let owner = object.body.owner.clone();
+        let lease = object.body.lease;
         let list = Mutex::new(List { renewed: sent, ..List::default() });
         Self { id, owner, lease, object: object.into(), list, unlocked: Notify::new() }
     }

@@ -71,6 +71,7 @@ impl<S: ObjectStore> Protocol<S> {
             );
             return Err(Failure::new(FailureKind::Unsuitable, Effect::None, text));
         }
+
         let claim = Claim { planned: guarded.planned, token: guarded.grant.token, finished: false };
         let decide = |found: Option<&Lease>| {
             if version(found.and_then(|lease| lease.pause.as_ref())) != guarded.version {
@@ -79,6 +80,7 @@ impl<S: ObjectStore> Protocol<S> {
             let (next, claimed) = self.judge_claim(found, session, claim, guarded.repeat);
             (next, Some(claimed))
         };
+
         unchanged_if_none(call, call.update(&lease_key(&guarded.grant.name), decide).await?)
     }
 
@@ -103,6 +105,7 @@ impl<S: ObjectStore> Protocol<S> {
     ) -> Result<Vec<Record>, Failure> {
         let directory: String = directory(query.kind);
         let pause = |name, lease: Lease| Some(record(name, lease.pause?));
+
         Ok(match (query.only(), query.kind == PAUSE) {
             (Some(name), true) => {
                 let found = call.read::<Lease>(&lease_key(name)).await?;
@@ -128,6 +131,7 @@ impl<S: ObjectStore> Protocol<S> {
             let next = StoredRecord { version: written.0, token: write.token, text: write.text.clone() };
             if version(found) == write.replaces { (Some(next), Some(written)) } else { (None, None) }
         };
+
         let reply = if write.kind == PAUSE {
             let replace_in = |found: Option<&Lease>| {
                 let lease: Lease = found.cloned().unwrap_or_default();
@@ -138,6 +142,7 @@ impl<S: ObjectStore> Protocol<S> {
         } else {
             call.update(&format!("{}/{}", directory(write.kind), write.name), replace).await?
         };
+
         unchanged_if_none(call, reply)
     }
 }

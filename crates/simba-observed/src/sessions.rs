@@ -16,7 +16,8 @@ use crate::{
     protocol::Protocol,
 };
 
-/// The first open has four writes, and each may take nearly as long as a call.
+/// The time limit of the first open, in call limits. It has four writes, and each may take nearly as long as
+/// a call.
 const FIRST_OPEN: u32 = 5;
 
 /// A write whose condition is met may be refused while another one is in progress, but not this often in a
@@ -35,7 +36,10 @@ impl<S: ObjectStore> Protocol<S> {
         if self.node.is_probed.load(Ordering::Relaxed) {
             return self.open(call, lease, owner).await;
         }
-        let (this, owner, limit) = (Arc::clone(self), owner.clone(), call.left() * FIRST_OPEN);
+
+        let this = Arc::clone(self);
+        let owner = owner.clone();
+        let limit = call.left() * FIRST_OPEN;
         let (reply, opened) = oneshot::channel();
         tokio::spawn(async move {
             let call = this.call(limit).retrying_for(limit / FIRST_OPEN);
@@ -43,6 +47,7 @@ impl<S: ObjectStore> Protocol<S> {
                 this.close(&this.call(limit), unwanted.session).await.ok();
             }
         });
+
         let stopped = |_| {
             Failure::new(
                 FailureKind::Unreachable,
@@ -60,7 +65,8 @@ impl<S: ObjectStore> Protocol<S> {
         owner: &Owner,
     ) -> Result<Opened, Failure> {
         let session = SessionId::new(self.node.host.random()?);
-        let (key, sent) = (session_key(session), self.now());
+        let key = session_key(session);
+        let sent = self.now();
         let renewed: u64 = self.node.host.unix_millis();
         let body = Session { state: State::Live, owner: owner.clone(), lease, renewed, notes: Vec::new() };
         let mut stored = self.write_new(call, &key, body, None).await?;
@@ -82,11 +88,12 @@ impl<S: ObjectStore> Protocol<S> {
     ) -> Result<Stored<Session>, Failure> {
         let second = self.write_new(call, key, first.body.clone(), Some(&first)).await?;
         let content = encode(&first.body, &Stamp::new(self.node.host.random()?))?;
+
         for (replaces, what) in
             [(None, "created an object twice"), (Some(&first.revision), "accepted a stale update")]
         {
             if let Some(revision) = call.request(|| self.store.put(key, &content, replaces)).await? {
-                // The sweep removes it otherwise.
+                // If this fails, the sweep removes the object.
                 call.delete(key, &revision).await.ok();
                 let text = format!(
                     "{} ignores the conditions of writes: it {what}, so a lease could have two owners; upgrade the server, or use \
@@ -96,6 +103,7 @@ impl<S: ObjectStore> Protocol<S> {
                 return Err(Failure::new(FailureKind::Unsuitable, Effect::None, text));
             }
         }
+
         self.node.is_probed.store(true, Ordering::Relaxed);
         Ok(second)
     }
@@ -124,6 +132,7 @@ impl<S: ObjectStore> Protocol<S> {
     async fn renew(&self, call: &Call<'_, S>, own: &Own) -> Result<bool, Failure> {
         let key: String = session_key(own.id);
         let mut object = call.in_time(own.object.lock()).await?;
+
         while own.is_alive(self.now()) {
             let sent: Duration = self.now();
             let body =
@@ -146,6 +155,7 @@ impl<S: ObjectStore> Protocol<S> {
                 Write::Refused(_) => break,
             }
         }
+
         Ok(false)
     }
 
@@ -198,9 +208,11 @@ impl<S: ObjectStore> Protocol<S> {
                 Write::Refused(found) => stamps.push(found.map(|found| found.stamp)),
             }
         }
+
         if let Some(revision) = revision(replaces) {
             call.delete(key, revision).await.ok();
         }
+
         // If the object has changed, one of these writes has succeeded unnoticed.
         let is_unchanged: bool =
             stamps.iter().all(|stamp| stamp.as_ref() == replaces.map(|stored| &stored.stamp));

@@ -23,7 +23,7 @@ fn kept(lease: Duration) -> Duration {
     lease.saturating_mul(KEPT).max(MIN_SESSION_AGE)
 }
 
-/// Whether `next` has come. Then it moves on by `period`.
+/// Whether `next` is due. If so, schedules the next time after `period`.
 fn is_due(next: &mut Duration, now: Duration, period: Duration) -> bool {
     let is_due: bool = *next <= now;
     if is_due {
@@ -52,7 +52,7 @@ impl<S: ObjectStore> Protocol<S> {
         let mut listed = call.list(SESSIONS, "").await?;
         listed.retain(|entry| entry.age.is_none_or(|age| age >= MIN_SESSION_AGE));
         let is_old = |(key, stored): &(String, Stored<Session>)| {
-            // Not by the writer's clock, which may be far behind.
+            // The writer's timestamp is not used, because its clock may be far behind.
             let observed = || Some(self.observe(name_in(key).parse().ok()?, stored.clone(), sent).unchanged);
             stored.age.or_else(observed).is_some_and(|age| age >= kept(stored.body.lease))
         };

@@ -65,7 +65,9 @@ impl ObjectStore for Memory {
 
     fn features(&self) -> Features {
         let mut features = Features::default();
-        (features.watch, features.keyed_locks, features.read_batch) = (true, true, 8);
+        features.watch = true;
+        features.keyed_locks = true;
+        features.read_batch = 8;
         features
     }
 

@@ -25,6 +25,7 @@ pub(crate) fn inspection(reply: &[Vec<String>], limit: usize) -> Parsed<Inspecti
         };
         Ok(LeaseRecord { name: name(lease)?, token: token(tok)?, held })
     };
+
     let leases = reply.iter().take(limit).map(record).collect::<Parsed<_>>()?;
     Ok(Inspection { leases, more: reply.len() > limit })
 }

@@ -63,11 +63,12 @@ impl Connector for RedisConnector {
 }
 
 impl RedisConnector {
-    /// Asks the master something first. If it is frozen or wants a password, the caller learns that before it
-    /// sends its call.
+    /// Connects, and probes the master. If it is paused or requires a password, the caller learns that before
+    /// it sends its call.
     async fn log_in(self: Arc<Self>, master: Master, demand: Demand) -> Result<(Dialed, String), Failure> {
         let config = &self.config;
         let mut connection = locate::connect(config, &master.at, Login::UserInDatabase).await?;
+
         let alone = config.topology == Topology::Alone;
         let first = redis::cmd(if alone { "PING" } else { "ROLE" });
         let may_be_master = match first.query_async(&mut connection.commands).await {
@@ -76,6 +77,7 @@ impl RedisConnector {
             Err(error) if config.topology == Topology::Cluster && is_unavailable(&error) => true,
             Err(error) => return Err(before(config, &error)),
         };
+
         let busy = |what: &str| {
             let text = format!("{}: {} {what}; retrying", config.shown(), master.at);
             Err(Failure::new(FailureKind::Busy, Effect::None, text))
@@ -84,12 +86,14 @@ impl RedisConnector {
         if !may_be_master {
             return busy("is not the master yet");
         }
+
         // A frozen server answers when it resumes, and may have been replaced meanwhile.
         let again =
             locate::master_again(config, &self.link, &master.at, &connection.commands, demand.restarted());
         if !alone && again.await?.id != master.id {
             return busy("has just been replaced");
         }
+
         Ok((connection.clone(), master.id.clone()))
     }
 }

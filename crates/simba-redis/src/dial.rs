@@ -47,6 +47,7 @@ pub(crate) async fn dial(
         }
         None => before(config, &error.into()),
     };
+
     Ok(match (at, config.tls.as_ref().map(Tls::load).transpose()?) {
         (Endpoint::Socket(path), _) => Box::pin(connect_unix(path).await.map_err(failed)?),
         (Endpoint::Tcp(at), None) => Box::pin(tcp(at).await.map_err(failed)?),

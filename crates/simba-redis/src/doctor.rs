@@ -35,6 +35,7 @@ pub(crate) async fn examine(
         "{} reachable, {median:.2} ms median latency of 9 requests",
         config.shown()
     ))];
+
     let facts = call(pool, deadline.left(), facts).await.unwrap_or_else(|failure| {
         findings.push(Finding::new(
             Level::Note,
@@ -46,10 +47,12 @@ pub(crate) async fn examine(
     if !facts.0.is_empty() {
         findings.extend(judge(config, &facts));
     }
+
     let time = |mut connection| async move { redis::cmd("TIME").query_async(&mut connection).await };
     if let Ok::<(i64, i64), _>((seconds, micros)) = call(pool, deadline.left(), time).await {
         findings.extend(clock_findings(seconds.saturating_mul(1_000_000).saturating_add(micros)));
     }
+
     findings.push(cache::examine_keys(config, pool, deadline.left()).await);
     findings.extend(compare_hosts(config, &pool.connector().link, Need::All, deadline.left()).await);
     Examination { findings, tokens: Some(promise(config, &facts)) }
@@ -124,6 +127,7 @@ fn judge(config: &RedisConfig, facts: &Facts) -> Vec<Finding> {
         Some(_) => Finding::ok(format!("server version {version}")),
         None => Finding::new(Level::Note, "the server does not report its version", "use Redis 5 or later"),
     }];
+
     findings.push(match facts.get("role") {
         "master" => {
             Finding::ok(format!("the server is a master with {} replicas", facts.number("connected_slaves")))
@@ -138,17 +142,20 @@ fn judge(config: &RedisConfig, facts: &Facts) -> Vec<Finding> {
             "put the master in the URL, or use redis+sentinel:",
         ),
     });
+
     findings.push(match facts.get("maxmemory-policy") {
         "noeviction" => Finding::ok("the server never evicts keys (maxmemory-policy noeviction)"),
         "" => unseen("whether the server evicts keys when its memory is full", "maxmemory-policy noeviction"),
         policy => cache::evicts(policy),
     });
     findings.push(judge_log(config, facts));
+
     if facts.number("connected_slaves") > 0 && facts.number("min-replicas-to-write") == 0 {
         let text = "a master that loses its replicas still accepts writes, and a failover loses them";
         let advice = "set min-replicas-to-write 1 and min-replicas-max-lag below the lease duration";
         findings.push(Finding::new(Level::Note, text, advice));
     }
+
     findings.push(match &config.topology {
         Topology::Alone => Finding::new(
             Level::Note,
@@ -163,10 +170,11 @@ fn judge(config: &RedisConfig, facts: &Facts) -> Vec<Finding> {
     } else {
         "waiting nodes find released leases by polling"
     }));
+
     findings
 }
 
-/// What a crash of the server loses.
+/// Reports which writes a crash of the server loses.
 fn judge_log(config: &RedisConfig, facts: &Facts) -> Finding {
     let or_clock = if config.tokens == Tokens::Clock { "" } else { ", or use tokens=clock" };
     match (facts.get("appendonly"), facts.get("appendfsync")) {
@@ -204,6 +212,7 @@ fn promise(config: &RedisConfig, facts: &Facts) -> TokenPromise {
                 .into(),
         };
     }
+
     let (survives, reason, advice) = match (facts.get("appendonly"), facts.get("appendfsync")) {
         ("yes", "always") => (
             Survives::Crash,
@@ -218,6 +227,7 @@ fn promise(config: &RedisConfig, facts: &Facts) -> TokenPromise {
         ("yes", _) => (Survives::WhileItRuns, LOSES, "use tokens=clock, or appendfsync always"),
         _ => (Survives::WhileItRuns, LOSES, "use tokens=clock, or appendonly yes with appendfsync always"),
     };
+
     TokenPromise { survives, reason: reason.into(), advice: advice.into() }
 }
 
@@ -241,7 +251,7 @@ mod tests {
     }
 
     #[test]
-    fn what_a_user_cannot_see_is_neither_praised_nor_blamed() {
+    fn settings_that_a_user_cannot_read_are_not_judged() {
         let nothing = said("redis://h", &[("redis_version", "7.1.0"), ("role", "master")], &[]);
         assert!(!nothing.contains("never evicts") && !nothing.contains("no append-only file"), "{nothing}");
         assert!(

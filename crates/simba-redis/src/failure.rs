@@ -40,6 +40,7 @@ pub(crate) fn during(config: &RedisConfig, error: &RedisError) -> Failure {
     if error.is_timeout() {
         return no_answer(at, Effect::Unknown);
     }
+
     let (kind, effect, advice) = match error.kind() {
         ErrorKind::AuthenticationFailed => (FailureKind::Denied, Effect::None, LOGIN),
         ErrorKind::Server(server) => {
@@ -69,6 +70,7 @@ pub(crate) fn during(config: &RedisConfig, error: &RedisError) -> Failure {
             "check that the server is running and reachable from this host",
         ),
     };
+
     Failure::new(kind, effect, format!("{at}: {error}; {advice}"))
 }
 
@@ -103,9 +105,9 @@ fn of_line(text: &str) -> Option<ServerError> {
 fn of_words(text: &str) -> Option<(FailureKind, &'static str)> {
     const KNOWN: [(&str, FailureKind, &str); 6] = [
         ("Authentication required", FailureKind::Denied, LOGIN),
-        // The words behind it differ in a Cluster.
+        // The rest of this message differs in a Cluster.
         ("max number of clients", FailureKind::Busy, "retrying; raise maxclients if this persists"),
-        // Envoy's words.
+        // Envoy's error message.
         ("upstream", FailureKind::Busy, "the proxy has no backend server available; retrying"),
         (
             "DB index is out of range",
@@ -123,12 +125,13 @@ fn of_words(text: &str) -> Option<(FailureKind, &'static str)> {
             "this server is not part of a Cluster: write redis:// for a single server",
         ),
     ];
+
     KNOWN.iter().find(|(words, ..)| text.contains(words)).map(|&(_, kind, advice)| (kind, advice))
 }
 
-/// What an error of the server proves. A server that is full, loading or a replica refuses a script before
-/// its first write. A missing right or a key of another type can stop a script in the middle, and its earlier
-/// writes stay.
+/// Whether a script that failed may have had an effect. A server that is full, loading or a replica refuses a
+/// script before its first write. A missing permission or a key of another type can stop a script in the
+/// middle, and its earlier writes stay.
 fn proof(error: &RedisError, kind: FailureKind) -> Effect {
     let inside = error.detail().is_some_and(|text| text.contains("script: "));
     match kind {
@@ -255,6 +258,7 @@ mod tests {
         let old =
             "ERR Error running script (call to f_4ca238f611c9d0ae4e9a75a5dbac22aedc1e1c9d): @user_script:5: ";
         let new = " script: 4ca238f611c9d0ae4e9a75a5dbac22aedc1e1c9d, on @user_script:5.";
+
         for (own, by_server, kind, effect) in [
             ("READONLY You can't write against a read only replica.", true, FailureKind::Busy, Effect::None),
             (
@@ -278,6 +282,7 @@ mod tests {
                 assert_eq!(keeps_connection(&config, &error), !own.starts_with("READONLY"), "{text}");
             }
         }
+
         let fault = answered(&format!("{old}user_script:5: attempt to index a nil value"));
         assert_eq!(fault.code(), Some("ERR"), "{fault}");
     }

@@ -55,12 +55,14 @@ pub async fn write(
         let why = "the field fencing_token records the highest token; use another name for your field";
         return Err((redis::ErrorKind::InvalidClientConfig, why).into());
     }
+
     let script = Script::new(SCRIPT);
     let mut call = script.key(key);
     call.arg(token.to_string());
     for (field, value) in set {
         call.arg(*field).arg(*value);
     }
+
     let recorded: Option<String> = call.invoke_async(connection).await?;
     match recorded.map(|text| text.parse()) {
         None => Ok(Written::Accepted),

@@ -51,7 +51,8 @@ async fn subscriber_as(config: &RedisConfig, at: &Endpoint) -> Result<PubSub, Fa
 /// The user, if there is one, and the password. A user can have none: then every password is right, also an
 /// empty one.
 fn credentials(config: &RedisConfig, login: Login) -> Option<(Option<&str>, &str)> {
-    let (user, password) = (config.user.as_deref(), config.password.as_ref().map(|password| &*password.0));
+    let user = config.user.as_deref();
+    let password = config.password.as_ref().map(|password| &*password.0);
     let wanted = login != Login::Anonymous && (user.is_some() || password.is_some());
     wanted.then(|| (user, password.unwrap_or_default()))
 }
@@ -88,11 +89,13 @@ async fn send_login(
     if commands.is_empty() {
         return Ok(());
     }
+
     let answers = commands.ignore_errors().query_async::<Vec<RedisResult<Value>>>(connection).await;
     for (index, answer) in answers.map_err(|error| before(config, &error))?.into_iter().enumerate() {
         let is_auth = auth.is_some() && index == 0;
         answer.map_err(|error| if is_auth { of_auth(config, &error) } else { before(config, &error) })?;
     }
+
     Ok(())
 }
 
@@ -175,9 +178,11 @@ async fn log_in_and_ask(config: Arc<RedisConfig>, at: Endpoint) -> Result<Master
 async fn ask_sentinel(config: &RedisConfig, at: &Endpoint, master: &str) -> Result<Endpoint, Failure> {
     let mut question = redis::cmd("SENTINEL");
     question.arg("get-master-addr-by-name").arg(master);
+
     let mut connection = connect(config, at, Login::Anonymous).await?;
     let mut answer: Result<Option<(String, u16)>, RedisError> =
         question.query_async(&mut connection.commands).await;
+
     // A Sentinel that wants a password usually has that of the servers. Only a Sentinel that asks for it gets
     // it.
     let has_password: bool = config.password.is_some() || config.password_source.is_set();
@@ -189,6 +194,7 @@ async fn ask_sentinel(config: &RedisConfig, at: &Endpoint, master: &str) -> Resu
             .await?;
         answer = question.query_async(&mut connection.commands).await;
     }
+
     let found = answer.map_err(|error| before(config, &error))?;
     found.map(|(host, port)| Endpoint::Tcp(Address { host, port })).ok_or_else(|| {
         let text = format!(
@@ -230,6 +236,7 @@ async fn ask_cluster(
 fn owner_of(slots: &Value, slot: i64, asked: &Endpoint) -> Option<Master> {
     let Value::Array(ranges) = slots else { return None };
     let text = |value: &Value| redis::from_redis_value_ref::<String>(value).ok();
+
     ranges.iter().find_map(|range| {
         let Value::Array(parts) = range else { return None };
         let [Value::Int(from), Value::Int(to), Value::Array(node), ..] = parts.as_slice() else {
@@ -239,7 +246,8 @@ fn owner_of(slots: &Value, slot: i64, asked: &Endpoint) -> Option<Master> {
         if !(*from..=*to).contains(&slot) {
             return None;
         }
-        // No host stands for the one that was asked. A node that should announce a host name, and has none,
+
+        // An empty host means the node that was asked. A node that should announce a host name, and has none,
         // gives "?".
         let host = match (text(host).filter(|host| !["", "?"].contains(&host.as_str())), asked) {
             (Some(host), _) => host,

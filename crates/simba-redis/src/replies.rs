@@ -65,9 +65,11 @@ pub(crate) fn acquired(reply: Value) -> Parsed<Acquired> {
     };
     let outcomes: String = redis::from_redis_value(outcomes).map_err(|_| "the outcomes are not text")?;
     let holders = holders.into_iter().map(holder).collect::<Parsed<Vec<_>>>()?;
+
     let mut words = outcomes.split(' ');
     let before = version(words.next().unwrap_or_default())?;
     let mut after = before;
+
     let outcome = |word: &str| match word.split_at_checked(1) {
         Some(("W", won)) => {
             after.0 += 1;
@@ -93,6 +95,7 @@ pub(crate) fn acquired(reply: Value) -> Parsed<Acquired> {
         Some(("X", "")) => Ok(Outcome::Held(Held::default())),
         _ => Err("an outcome is unknown"),
     };
+
     let outcomes = words.map(outcome).collect::<Parsed<_>>()?;
     Ok(Acquired::Judged { step: VersionStep { before, after }, outcomes })
 }
@@ -140,7 +143,8 @@ pub(crate) fn claimed(reply: Option<Vec<String>>) -> Parsed<Claimed> {
 
 pub(crate) fn record(reply: &[String]) -> Parsed<Record> {
     let [lease, value] = reply else { return Err("a record has an unexpected number of fields") };
-    let (lease, parts) = (name(lease)?, value.split_once(' '));
+    let lease = name(lease)?;
+    let parts = value.split_once(' ');
     let record = parts
         .and_then(|(version, packed)| Record::unpack(lease, RecordVersion(version.parse().ok()?), packed));
     record.ok_or("a record has an unknown format")

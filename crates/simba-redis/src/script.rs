@@ -45,8 +45,10 @@ impl Scripts {
         let claim = include_str!("scripts/claim.lua");
         let acquire = include_str!("scripts/acquire.lua");
         let and_read = include_str!("scripts/acquire_and_read.lua");
+
         let make = |text: &str| Script::new(&format!("{prelude}\n{text}"));
         let keyed = |text: &str| make(&format!("{}\n{text}", include_str!("scripts/keyed.lua")));
+
         Self {
             open: keyed(include_str!("scripts/open.lua")),
             keep_alive: keyed(include_str!("scripts/keep_alive.lua")),

@@ -41,7 +41,7 @@ const SPELLINGS: [(&str, &str); 18] = [
 /// The parameters that a user may want, for messages.
 const KNOWN: &str = "prefix, tokens, broadcast, db, ca, cert, key";
 
-/// What the part before `://` says.
+/// The topology that the URL's scheme selects.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Form {
     Alone,
@@ -80,10 +80,12 @@ fn place(url: &StoreUrl<'_>, form: Form) -> Result<(Topology, Vec<Endpoint>, Opt
         let path = PathBuf::from(format!("/{}", url.decoded_path()));
         return Ok((Topology::Alone, vec![Endpoint::Socket(path)], None));
     }
+
     let addresses = url.addresses(if form == Form::Sentinel { 26379 } else { 6379 })?;
     if form == Form::Alone && addresses.len() > 1 {
         return Err(KIND.refuse("several hosts need redis+sentinel: or redis+cluster:"));
     }
+
     let path = url.decoded_path();
     let mut path = path.split('/').filter(|part| !part.is_empty()).map(str::to_owned);
     let topology = match form {
@@ -96,15 +98,17 @@ fn place(url: &StoreUrl<'_>, form: Form) -> Result<(Topology, Vec<Endpoint>, Opt
         Form::Cluster => Topology::Cluster,
         Form::Alone | Form::Socket => Topology::Alone,
     };
+
     let db = path.next();
     if path.next().is_some() {
         return Err(KIND.refuse("the part after the hosts is too long"));
     }
+
     Ok((topology, addresses.into_iter().map(Endpoint::Tcp).collect(), db))
 }
 
-/// The database, which may stand in the path and in a parameter.
-fn number_of(parameter: Option<String>, path: Option<String>) -> Result<i64, UrlError> {
+/// The database number, from the path or from a parameter.
+fn database_number(parameter: Option<String>, path: Option<String>) -> Result<i64, UrlError> {
     let number = |text: String| match text.parse::<u32>() {
         Ok(number) => Ok(i64::from(number)),
         Err(_) => Err(KIND.refuse("the database must be a number")),
@@ -112,7 +116,7 @@ fn number_of(parameter: Option<String>, path: Option<String>) -> Result<i64, Url
     Ok(one_of("databases", parameter.map(number).transpose()?, path.map(number).transpose()?)?.unwrap_or(0))
 }
 
-/// A value that may stand in two places of the URL.
+/// Merges a value that the URL can give in two places. The two must agree.
 fn one_of<T: PartialEq>(what: &str, one: Option<T>, other: Option<T>) -> Result<Option<T>, UrlError> {
     match (one, other) {
         (Some(one), Some(other)) if one != other => Err(KIND.refuse(format!("it has two {what}; keep one"))),
@@ -120,7 +124,7 @@ fn one_of<T: PartialEq>(what: &str, one: Option<T>, other: Option<T>) -> Result<
     }
 }
 
-/// A part of the login, which may stand before the host and in a parameter.
+/// The user or the password, from before the host or from a parameter.
 fn login(url: &mut StoreUrl<'_>, name: &str) -> Result<Option<String>, UrlError> {
     let before = if name == "user" { url.user.take() } else { url.password.take() };
     let parameter = url.take_parameter(name).filter(|text| !text.is_empty());
@@ -139,6 +143,7 @@ fn read_tls(url: &mut StoreUrl<'_>, tls: bool, insecure: bool) -> Result<Option<
             Some(_) => Err(KIND.refuse(format!("{name} must be true or false, or required or none"))),
         }
     };
+
     let checks_name = flag("ssl_check_hostname")?;
     let verifies =
         [flag("ssl_cert_reqs")?, flag("skip_verify")?.map(|skips| !skips), insecure.then_some(false)];
@@ -148,6 +153,7 @@ fn read_tls(url: &mut StoreUrl<'_>, tls: bool, insecure: bool) -> Result<Option<
             KIND.refuse("#insecure and the parameters that verify a certificate require TLS; use rediss")
         );
     }
+
     let check = match (verifies.contains(&Some(false)), checks_name) {
         (true, _) if demands => {
             return Err(KIND.refuse("it both requires and disables certificate verification; keep one"));
@@ -156,6 +162,7 @@ fn read_tls(url: &mut StoreUrl<'_>, tls: bool, insecure: bool) -> Result<Option<
         (false, Some(false)) => CertificateCheck::Authority,
         (false, _) => CertificateCheck::Identity,
     };
+
     let parameters = TlsParameters { ca_only: Some("ssl_check_hostname=false"), ..TlsParameters::USUAL };
     Ok(tls.then(|| Tls::new(files, check, parameters)))
 }
@@ -217,14 +224,18 @@ impl RedisConfig {
         let mut url = StoreUrl::read(KIND, text)?;
         let (tls, form) = form(url.scheme)?;
         url.respell(&SPELLINGS)?;
+
         let (topology, servers, db) = place(&url, form)?;
         let tls = read_tls(&mut url, tls, insecure)?;
-        let (user, password) = (login(&mut url, "user")?, login(&mut url, "password")?.map(Password));
+        let user = login(&mut url, "user")?;
+        let password = login(&mut url, "password")?.map(Password);
         let prefix = if topology == Topology::Cluster { "{simba}:" } else { "simba:" }.to_owned();
-        let db = number_of(url.take_parameter("db"), db)?;
+
+        let db = database_number(url.take_parameter("db"), db)?;
         if topology == Topology::Cluster && db != 0 {
             return Err(KIND.refuse("a Cluster has one database only: remove the database number"));
         }
+
         let mut config = Self {
             topology,
             servers,
@@ -238,14 +249,15 @@ impl RedisConfig {
             tokens: Tokens::default(),
             broadcast: true,
         };
+
         for (name, value) in url.parameters {
             set(&mut config, &name, &value)?;
         }
         Ok(config)
     }
 
-    /// The shortest URL of the same leases, without credentials and without TLS. It is the same for every URL
-    /// of them with these hosts.
+    /// The shortest equivalent URL, without credentials and TLS. All URLs that lead to the same leases
+    /// through the same hosts give the same result.
     ///
     /// ```
     /// use simba_redis::RedisConfig;
@@ -262,6 +274,7 @@ impl RedisConfig {
         if let Some(db) = db {
             parameters.push(format!("db={db}"));
         }
+
         let usual = if self.topology == Topology::Cluster { "{simba}:" } else { "simba:" };
         if self.prefix != usual {
             parameters.push(format!("prefix={}", self.prefix));
@@ -272,11 +285,12 @@ impl RedisConfig {
         if !self.broadcast {
             parameters.push("broadcast=off".to_owned());
         }
+
         let query = if parameters.is_empty() { "" } else { "?" };
         format!("{place}{query}{}", parameters.join("&"))
     }
 
-    /// The URL without its parameters, and the database that needs one.
+    /// The URL without its parameters, and the database number if only a parameter can carry it.
     fn plain_place(&self) -> (String, Option<i64>) {
         let db = Some(self.db).filter(|db| *db != 0);
         if let [Endpoint::Socket(path)] = self.servers.as_slice() {
@@ -284,6 +298,7 @@ impl RedisConfig {
             let found = path.canonicalize().unwrap_or_else(|_| path.clone());
             return (format!("unix://{}", found.display()), db);
         }
+
         let (form, port, master) = match &self.topology {
             Topology::Alone => ("redis", ":6379", None),
             Topology::Sentinel(master) => ("redis+sentinel", ":26379", Some(master.clone())),
@@ -294,6 +309,7 @@ impl RedisConfig {
             host.strip_suffix(port).map(str::to_owned).unwrap_or(host)
         });
         let hosts: Vec<_> = hosts.collect();
+
         let path = master.into_iter().chain(db.map(|db| db.to_string()));
         (path.fold(format!("{form}://{}", hosts.join(",")), |url, part| format!("{url}/{part}")), None)
     }

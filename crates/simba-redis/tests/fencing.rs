@@ -68,7 +68,8 @@ fn tokens_of_every_size_are_compared_exactly() {
     let token = |value| FencingToken::new(value).expect("a token");
     let sizes = [9, 10, 99, 100, (1 << 53) - 1, 1 << 53, (1 << 53) + 1, (1 << 62) + 1, (1 << 63) - 1];
     for pair in sizes.windows(2) {
-        let (low, high) = (token(pair[0]), token(pair[1]));
+        let low = token(pair[0]);
+        let high = token(pair[1]);
         assert_eq!(ledger.write(high, "high"), Ok(Written::Accepted), "{high}");
         assert_eq!(ledger.write(low, "low"), Ok(Written::Refused), "{low} after {high}");
         assert_eq!(ledger.write(high, "again"), Ok(Written::Accepted), "{high} again");
@@ -93,7 +94,7 @@ fn a_field_that_holds_no_token_lets_nobody_write() {
 
 /// A write that sets the recorded token itself would let every stale owner in.
 #[test]
-fn nobody_sets_the_recorded_token_by_hand() {
+fn a_fenced_write_cannot_overwrite_the_recorded_token() {
     let ledger = Ledger::new();
     let token = FencingToken::new(9).expect("a token");
     let refused = RUNTIME.block_on(async {

@@ -60,8 +60,10 @@ impl<D: Installer> KeyedLocks<D> {
         if !names.iter().any(LeaseName::is_keyed) {
             return call(names.into(), limit).await;
         }
+
         let deadline = Deadline::after(limit);
         let (keys, named): (Vec<_>, Vec<_>) = names.iter().cloned().partition(LeaseName::is_keyed);
+
         let acquire_keys = async {
             if !self.addition.require(&self.pool, self.create, deadline.left()).await? {
                 return Err(Failure::new(
@@ -75,10 +77,13 @@ impl<D: Installer> KeyedLocks<D> {
             self.has_drawn.store(true, Ordering::Relaxed);
             acquired.map_err(|failure| self.addition.failed(failure))
         };
+
         if named.is_empty() {
             return acquire_keys.await;
         }
-        let (mut steps, mut both) = (Steps::default(), [Vec::new().into_iter(), Vec::new().into_iter()]);
+
+        let mut steps = Steps::default();
+        let mut both = [Vec::new().into_iter(), Vec::new().into_iter()];
         // If only the keys fail, the reply must still report the leases that were won. The version reveals a
         // key whose reply was lost.
         let replies = [Some(call(named.into(), limit).await?), acquire_keys.await.ok()];
@@ -87,6 +92,7 @@ impl<D: Installer> KeyedLocks<D> {
             steps.add(step.after.0.saturating_sub(step.before.0), step.after);
             *kind = outcomes.into_iter();
         }
+
         let outcome = |name: &LeaseName| {
             both[usize::from(name.is_keyed())].next().unwrap_or(Outcome::Held(Held::default()))
         };

@@ -18,7 +18,9 @@ pub(crate) async fn explained<T, F: Future<Output = Option<String>>>(
     renewal: impl Future<Output = Result<T, Failure>>,
     holders: impl FnOnce(Duration) -> F,
 ) -> Result<T, Failure> {
-    let (last, explanation) = (Deadline::after(limit - limit / 10), OnceLock::new());
+    let last = Deadline::after(limit - limit / 10);
+    let explanation = OnceLock::new();
+
     let explain = async {
         sleep(limit / 3).await;
         // In a box, because every renewal would carry its size.
@@ -29,6 +31,7 @@ pub(crate) async fn explained<T, F: Future<Output = Option<String>>>(
         sleep_until(last.0).await;
         Failure::new(FailureKind::TimedOut, Effect::Unknown, text.clone())
     };
+
     let failure = tokio::select! {
         renewed = renewal => match renewed {
             Ok(answer) => return Ok(answer),
@@ -36,5 +39,6 @@ pub(crate) async fn explained<T, F: Future<Output = Option<String>>>(
         },
         failure = explain => failure,
     };
+
     Err(Failure { message: explanation.into_inner().unwrap_or(failure.message), ..failure })
 }

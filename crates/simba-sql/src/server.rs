@@ -7,7 +7,7 @@ use simba_backend::{
     SchemaState, Version, VersionStep,
 };
 
-/// The failure to create missing tables. A user without that right also needs to know why the tables are
+/// The failure to create missing tables. A user without that privilege also needs to know why the tables are
 /// wanted.
 pub(crate) fn not_made(failure: Failure) -> Failure {
     if failure.kind != FailureKind::Denied {

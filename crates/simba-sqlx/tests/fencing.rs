@@ -108,7 +108,7 @@ macro_rules! on {
             }
 
             #[test]
-            fn what_cannot_be_judged_is_an_error_and_not_a_stale_token() {
+            fn a_write_that_cannot_be_checked_is_an_error_and_not_a_stale_token() {
                 let server = <$server>::new();
                 let ledger = Ledger::new(&server);
                 let table = $fence::FencedTable::new("ledger", "id");
@@ -197,8 +197,11 @@ impl OnSqlite {
 #[test]
 fn a_transaction_learns_whether_its_term_owns_the_lease() {
     let name: LeaseName = "job".parse().expect("a name");
-    let (on_postgres, on_mariadb) = (OnPostgres::new(), OnMariaDb::new());
-    let (postgres_url, mariadb_url) = (on_postgres.new_database(), on_mariadb.new_database());
+    let on_postgres = OnPostgres::new();
+    let on_mariadb = OnMariaDb::new();
+    let postgres_url = on_postgres.new_database();
+    let mariadb_url = on_mariadb.new_database();
+
     let config = simba_sql::postgres::PostgresConfig::from_url(&postgres_url).expect("a URL");
     let store = simba_sql::postgres::PostgresBackend::new(config).expect("a store");
     let node = Node::open(std::sync::Arc::new(store)).expect("a session");
@@ -211,6 +214,7 @@ fn a_transaction_learns_whether_its_term_owns_the_lease() {
             assert_eq!(found.expect("an answer"), expected);
         }
     });
+
     let config = simba_sql::mysql::MysqlConfig::from_url(&mariadb_url).expect("a URL");
     let store = simba_sql::mysql::MysqlBackend::new(config).expect("a store");
     let node = Node::open(std::sync::Arc::new(store)).expect("a session");

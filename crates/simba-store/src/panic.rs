@@ -1,10 +1,10 @@
-//! What a caught panic says.
+//! Extracts the message of a caught panic.
 
 use std::any::Any;
 
 use simba_backend::{Effect, Failure, FailureKind};
 
-/// What a panic carried.
+/// The payload of a panic.
 pub type Panic = Box<dyn Any + Send>;
 
 /// A panic as text.

@@ -140,7 +140,8 @@ fn the_users_ca_replaces_those_of_the_system() {
 
 #[test]
 fn a_renewed_ca_counts_once_it_is_complete() {
-    let (old, new) = (Certificates::for_hosts(&[HOST]), Certificates::for_hosts(&[HOST]));
+    let old = Certificates::for_hosts(&[HOST]);
+    let new = Certificates::for_hosts(&[HOST]);
     let tls = client(Some(&old), Identity);
     assert!(connect(&tls, HOST, &new).is_err());
     fs::write(old.ca(), "-----BEGIN CERTIFICATE-----\nMIIB").unwrap();
@@ -152,7 +153,8 @@ fn a_renewed_ca_counts_once_it_is_complete() {
 
 #[test]
 fn a_file_that_cannot_be_used_is_named_with_the_reason() {
-    let (own, other) = (Certificates::of_kind(Kind::Version1, &[HOST]), Certificates::new());
+    let own = Certificates::of_kind(Kind::Version1, &[HOST]);
+    let other = Certificates::new();
     let load = |ca, cert, key| {
         let tls =
             Tls::new(TlsFiles { ca: Some(ca), identity: Some((cert, key)) }, Identity, TlsParameters::USUAL);

@@ -271,11 +271,13 @@ fn large_tokens_are_kept_apart(resource: Resource) -> Verdict {
 fn check_and_write_are_one_step(resource: Resource) -> Verdict {
     const WRITERS: u64 = 8;
     const ROUNDS: u64 = 200;
+
     for round in 0..ROUNDS {
         let barrier = Arc::new(Barrier::new(usize::try_from(WRITERS).unwrap_or(8)));
         let writers: Vec<_> = (1..=WRITERS)
             .map(|n| {
-                let (resource, barrier) = (Arc::clone(&resource), Arc::clone(&barrier));
+                let resource = Arc::clone(&resource);
+                let barrier = Arc::clone(&barrier);
                 thread::spawn(move || {
                     let value = round * WRITERS + n;
                     barrier.wait();
@@ -283,6 +285,7 @@ fn check_and_write_are_one_step(resource: Resource) -> Verdict {
                 })
             })
             .collect();
+
         let mut highest_accepted = false;
         for (n, writer) in writers.into_iter().enumerate() {
             let written = writer.join().map_err(|_| "a writer panicked".to_owned())??;
@@ -290,8 +293,10 @@ fn check_and_write_are_one_step(resource: Resource) -> Verdict {
                 highest_accepted = written == Written::Accepted;
             }
         }
+
         ensure!(highest_accepted, "round {round}: the highest token was refused");
-        let (present, expected) = (resource.read()?, ((round + 1) * WRITERS).to_string());
+        let present = resource.read()?;
+        let expected = ((round + 1) * WRITERS).to_string();
         ensure!(
             present.as_deref() == Some(expected.as_str()),
             "round {round}: a lower token overwrote a higher one: the value is {}, not {expected:?}",
@@ -306,19 +311,23 @@ fn check_and_write_are_one_step(resource: Resource) -> Verdict {
 fn an_accepted_write_is_never_undone(resource: Resource) -> Verdict {
     const WRITERS: u64 = 8;
     const TURNS: u64 = 200;
+
     let barrier = Arc::new(Barrier::new(usize::try_from(WRITERS).unwrap_or(8)));
     let writers: Vec<_> = (1..=WRITERS)
         .map(|n| {
-            let (resource, barrier) = (Arc::clone(&resource), Arc::clone(&barrier));
+            let resource = Arc::clone(&resource);
+            let barrier = Arc::clone(&barrier);
             thread::spawn(move || {
                 barrier.wait();
                 (0..TURNS).try_fold(0, |seen, turn| write_and_look(&resource, turn * WRITERS + n, seen))
             })
         })
         .collect();
+
     for writer in writers {
         writer.join().map_err(|_| "a writer panicked".to_owned())??;
     }
+
     let highest = TURNS * WRITERS;
     let present = number(&resource)?;
     ensure!(present == highest, "all are done, and the value is that of token {present}, not of {highest}");

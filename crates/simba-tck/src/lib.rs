@@ -104,14 +104,17 @@ fn conclude(cases: impl Iterator<Item = Ready>, at_once: Option<usize>) -> ExitC
         })
     };
     let trials = cases.map(trial).collect();
+
     let mut arguments = libtest_mimic::Arguments::from_args();
     arguments.test_threads = arguments.test_threads.or(at_once);
     let code = libtest_mimic::run(&arguments, trials).exit_code();
+
     let mut times = times.lock();
     times.sort_unstable();
     for (took, name, word) in times.iter().rev().take(SLOWEST) {
-        // Nobody may read the output, which is no fault of the suite.
+        // A closed standard output must not fail the suite.
         writeln!(std::io::stdout(), "test {name} ... {word} <{:.3}s>", took.as_secs_f64()).ok();
     }
+
     code
 }

@@ -26,7 +26,7 @@ pub const DELAY: Duration = Duration::from_secs(3);
 /// The lease duration of sessions that must not expire during a test.
 pub const LEASE: Duration = Duration::from_secs(3_600);
 
-/// All connections belong to it, also between calls.
+/// The runtime of all connections. It keeps driving them between calls.
 static RUNTIME: LazyLock<Runtime> = LazyLock::new(|| Runtime::new().expect("a runtime"));
 
 thread_local! {
@@ -196,12 +196,14 @@ pub fn rush(open: impl Fn() -> Arc<dyn DynBackend> + Sync, nodes: u64, rounds: u
         // The test may interrupt this call too, but it is not the one under test.
         let session = again("a session", |limit| wait(store.open(LEASE, &owner(), limit))).session;
         let node = Node { store, session };
+
         let mut failures = Vec::new();
         for round in 0..rounds {
             // Steps without a common divisor with fifty reach all fifty names.
             let step = [3, 7, 9, 11, 13][usize::try_from((number + round) % 5).expect("a small number")];
             let begin = number * 17 + round * 29;
             let names: Vec<_> = (0..10).map(|n| name(&format!("rush-{}", (begin + n * step) % 50))).collect();
+
             match wait(node.store.acquire(node.session, &names, PLENTY)) {
                 Ok(Acquired::Judged { outcomes, .. }) => {
                     let won = names.into_iter().zip(outcomes).filter_map(|(name, outcome)| match outcome {
@@ -216,6 +218,7 @@ pub fn rush(open: impl Fn() -> Arc<dyn DynBackend> + Sync, nodes: u64, rounds: u
                 Ok(Acquired::Expired) => panic!("the session of node {number} is over"),
                 Err(failure) => failures.push(failure),
             }
+
             if round % 8 == number % 8 {
                 let short = Duration::from_millis(30);
                 let left = wait(node.store.open(short, &owner(), PLENTY)).and_then(|left| {
@@ -225,18 +228,21 @@ pub fn rush(open: impl Fn() -> Arc<dyn DynBackend> + Sync, nodes: u64, rounds: u
                 // A short session may expire during its only call.
                 failures.extend(left.err().filter(|failure| !failure.message.contains("ran out")));
             }
+
             match node.keep_alive(PLENTY) {
                 Ok(KeepAlive::Alive { .. }) => {}
                 Ok(KeepAlive::Expired) => panic!("the session of node {number} is over"),
                 Err(failure) => failures.push(failure),
             }
         }
+
         assert!(
             again("a keep-alive", |limit| node.owned(limit)).is_some(),
             "the session of node {number} is over"
         );
         failures
     };
+
     thread::scope(|scope| {
         let runs = &runs;
         let threads: Vec<_> = (0..nodes).map(|number| scope.spawn(move || runs(number))).collect();
@@ -263,7 +269,7 @@ pub struct Watcher {
     task: JoinHandle<()>,
 }
 
-// Programs may rely on this, and a mutex without poisoning does not imply it.
+// Users' programs may rely on this trait, and a mutex without poisoning does not implement it.
 impl std::panic::RefUnwindSafe for Watcher {}
 impl std::panic::UnwindSafe for Watcher {}
 

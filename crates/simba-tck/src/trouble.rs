@@ -13,7 +13,7 @@ use crate::rig::{LEASE, Node, PLENTY, SHORT, Watcher, again, fails, grant, name,
 /// A server that is killed and restarts with its data ends no term.
 ///
 /// # Panics
-/// If it has, or if a call in between succeeds, is late, or leaves open whether anything was sent.
+/// If the term has ended, or if a call during the outage succeeds, is late, or has an unknown effect.
 pub fn a_restart_ends_no_term<S>(
     node: &Node,
     server: &mut S,
@@ -21,15 +21,18 @@ pub fn a_restart_ends_no_term<S>(
     start_again: impl FnOnce(&mut S),
 ) {
     let token = node.take("a", PLENTY).expect("a free lease");
+
     kill(server);
     for _ in 0..3 {
         let failure = fails(PLENTY, |limit| node.keep_alive(limit));
         assert_eq!(failure.kind, FailureKind::Unreachable, "{failure:?}");
     }
+
     let take = || fails(PLENTY, |limit| node.take("b", limit));
     // The first call may still have a connection.
     let failure = Some(take()).filter(|failure| failure.effect != Effect::Unknown).unwrap_or_else(take);
     assert_eq!((failure.kind, failure.effect), (FailureKind::Unreachable, Effect::None), "{failure:?}");
+
     start_again(server);
     assert_eq!(again("a keep-alive", |limit| node.owned(limit)), Some(vec![grant("a", token)]));
     again("a release", |limit| node.release("a", token, limit));
@@ -37,11 +40,11 @@ pub fn a_restart_ends_no_term<S>(
     assert!(next > token, "tokens rise across the restart: {next} after {token}");
 }
 
-/// Two servers that know nothing of each other stand in one URL. Clients that begin with either learn that
-/// they are two stores, and so does the doctor. `stores` are two clients with the servers `names`.
+/// One URL lists two independent servers. A client detects that they are two stores, whichever it contacts
+/// first, and so does the doctor. `stores` are two clients of the servers `names`.
 ///
 /// # Panics
-/// If one does not.
+/// If a client or the doctor does not detect it.
 pub fn separate_servers_in_one_url_are_found(stores: [Arc<dyn DynBackend>; 2], names: [&str; 2]) {
     let names_both = |text: &str| names.iter().all(|name| text.contains(name));
     for (store, new) in stores.iter().zip(1..) {
@@ -67,7 +70,7 @@ pub fn separate_servers_in_one_url_are_found(stores: [Arc<dyn DynBackend>; 2], n
 /// `stranger` is a client of the same store that has not connected yet.
 ///
 /// # Panics
-/// If it is otherwise.
+/// If one of these rules is broken.
 pub fn a_frozen_server_outlives_no_limit(
     node: &Node,
     stranger: &dyn DynBackend,
@@ -76,13 +79,17 @@ pub fn a_frozen_server_outlives_no_limit(
 ) {
     let token = node.take("a", PLENTY).expect("a free lease");
     assert_eq!(node.owned(PLENTY), Ok(Some(vec![grant("a", token)])));
+
     // The server may execute the calls below once it wakes up.
     let other = Node::open(node.store.clone()).expect("a session");
     let second = other.take("o", PLENTY).expect("a free lease");
+
     freeze();
     // The first calls use a working connection, so their effect is unknown. They go out together, because a
     // timeout closes it.
-    let (store, names, mut taken) = (&node.store, [name("b")], None);
+    let store = &node.store;
+    let names = [name("b")];
+    let mut taken = None;
     let renewed = fails(SHORT, |limit| {
         let both = wait(async {
             tokio::join!(
@@ -96,6 +103,7 @@ pub fn a_frozen_server_outlives_no_limit(
     for failure in [taken.expect("the server is frozen"), renewed] {
         assert_eq!((failure.kind, failure.effect), (FailureKind::TimedOut, Effect::Unknown), "{failure:?}");
     }
+
     let query = InspectQuery { prefix: String::new(), after: None, limit: 10 };
     for failure in [
         fails(SHORT, |limit| node.keep_alive(limit)),
@@ -108,6 +116,7 @@ pub fn a_frozen_server_outlives_no_limit(
     ] {
         assert_eq!((failure.kind, failure.effect), (FailureKind::TimedOut, Effect::None), "{failure:?}");
     }
+
     thaw();
     // Each reply must belong to its own call.
     let owned = again("a keep-alive", |limit| node.owned(limit)).expect("nobody ended the session");
@@ -165,13 +174,16 @@ pub fn the_watch_comes_back<S>(
     let watcher = Watcher::start(watched);
     let hears = |server: &S, when: &str| {
         watcher.waits_for(&Hint::Missed, when);
+
         let node = open(server);
         let token = node.take("w", PLENTY).expect("a free lease");
         node.release("w", token, PLENTY).expect("a release");
         watcher.waits_for(&Hint::Freed(name("w")), when);
+
         wait(node.store.close(node.session, PLENTY)).expect("a close");
         watcher.forget();
     };
+
     hears(server, "at first");
     for (what, trouble) in troubles {
         trouble(server);
@@ -190,7 +202,7 @@ fn queue(waiter: &Node, leases: &[String]) -> Watcher {
     watcher
 }
 
-/// A lease becomes free while the client that waits for it is cut off. The store calls it when it is back.
+/// A lease is released while its waiter is disconnected. The store notifies the waiter when it reconnects.
 ///
 /// # Panics
 /// If it does not.

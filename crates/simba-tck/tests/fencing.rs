@@ -49,6 +49,7 @@ impl FencedResource for Resource {
             *self.state.lock().map_err(|e| e.to_string())? = (token, Some(value.to_owned()));
             return Ok(Written::Accepted);
         }
+
         let mut state = self.state.lock().map_err(|e| e.to_string())?;
         let stale = match self.mistake {
             Mistake::EqualRefused => token <= state.0,
@@ -72,6 +73,7 @@ impl FencedResource for Resource {
             }
             return Ok(Written::Refused);
         }
+
         *state = (token, Some(value.to_owned()));
         Ok(Written::Accepted)
     }

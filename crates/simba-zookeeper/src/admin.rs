@@ -1,4 +1,4 @@
-//! What people do with leases: list them, release one by force, raise its token, and evict a session.
+//! Calls for operators: list leases, release one by force, raise its token, and evict a session.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -13,7 +13,7 @@ use zookeeper_client::Stat;
 
 use crate::{
     clock::ServerTime,
-    connection::{ANY, Op, Read},
+    connection::{ANY, Found, Op, Read},
     failure::{Fault, ROUNDS},
     keyed::delete_terms,
     layout::session_id,
@@ -75,8 +75,10 @@ impl Call<'_> {
         let found = self.connection.read(&reads, Effect::None, self.deadline).await?;
         let mut owners = BTreeMap::new();
         for (id, nodes) in ids.into_iter().zip(found.chunks_exact(2)) {
-            let (Some(_), Some(beat)) = (&nodes[0].stat, &nodes[1].stat) else { continue };
-            let record = SessionRecord::read(&nodes[0].data)
+            let [session @ Found { stat: Some(_), .. }, Found { stat: Some(beat), .. }] = nodes else {
+                continue;
+            };
+            let record = SessionRecord::read(&session.data)
                 .ok_or(Fault::Unreadable("a session has an unknown format"))?;
             owners.insert(id, (record, beat.mtime));
         }
@@ -112,20 +114,23 @@ pub(crate) async fn inspect(call: Call<'_>, query: &InspectQuery) -> Result<Insp
         None if is_keyed => {
             let [families, keys] = shared.layout.keyed_directories();
             let mut names = call.children(&families).await?;
-            // The others are queues.
+            // The children that have a key are queues, not families.
             names.retain(|name| name.key().is_none());
             cache.keep(None, [names, call.children(&keys).await?].concat())
         }
         None => call.all_names().await?,
     };
+
     let (names, more) = cache.page(&all, query);
     if names.is_empty() {
         return Ok(Inspection { leases: Vec::new(), more });
     }
+
     let nodes = call.leases(&names).await?;
     let ids = nodes.iter().filter_map(|[_, held]| Some(held.as_ref()?.ephemeral_owner)).collect();
     let owners = call.owners(ids).await?;
     let time = call.time().await?;
+
     let leases = names.into_iter().zip(nodes).filter_map(|(name, [lease, held])| {
         let held = held.and_then(|held| Some((token_of_held(&held)?, term(&held, &owners, time?)?)));
         let last = lease.as_ref().and_then(token_of_lease).filter(|_| name.key().is_none());
@@ -154,6 +159,7 @@ pub(crate) async fn force_release(
     term: FencingToken,
 ) -> Result<Forced, Fault> {
     let Call { shared: SharedConnection { layout, .. }, ref connection, deadline } = call;
+
     for _ in 0..ROUNDS {
         let nodes = call.leases(std::slice::from_ref(name)).await?;
         let Some([lease, Some(held)]) = nodes.first() else { return Ok(Forced::Free) };
@@ -165,13 +171,15 @@ pub(crate) async fn force_release(
             Some(token) if token != term => return Ok(Forced::Other { token }),
             _ => {}
         }
+
         if name.is_keyed() {
-            let tell = Op::Set(layout.set(owner), Vec::new(), ANY);
-            if delete_terms(&call, &[(name, *held)], Some(tell)).await? {
+            let notify_owner = Op::Set(layout.set(owner), Vec::new(), ANY);
+            if delete_terms(&call, &[(name, *held)], Some(notify_owner)).await? {
                 return Ok(Forced::Freed { token: term.next().unwrap_or(term) });
             }
             continue;
         }
+
         let Some(lease) = lease else { return Ok(Forced::Free) };
         let ops = [
             // Fails if another term has begun since the read.
@@ -179,6 +187,7 @@ pub(crate) async fn force_release(
             Op::Delete(layout.held(name), ANY),
             Op::Set(layout.set(owner), Vec::new(), ANY),
         ];
+
         match connection.commit(&ops, deadline).await {
             Ok(set) => {
                 let raised = set.first().and_then(token_of_lease);
@@ -190,6 +199,7 @@ pub(crate) async fn force_release(
             Err(fault) => return Err(fault),
         }
     }
+
     Err(Fault::contended())
 }
 
@@ -205,6 +215,7 @@ pub(crate) async fn raise_token(
     if name.is_keyed() {
         connection.keyed_directories(deadline).await?;
     }
+
     for _ in 0..ROUNDS {
         let nodes = call.leases(std::slice::from_ref(name)).await?;
         let [lease, held] = nodes.first().cloned().unwrap_or_default();
@@ -212,6 +223,7 @@ pub(crate) async fn raise_token(
         if let Some(present) = present.filter(|present| *present >= above) {
             return Ok(present);
         }
+
         let mut ops = vec![match &lease {
             Some(lease) => Op::Set(layout.lease(name), write_era(era), lease.version),
             None => Op::Create(layout.lease(name), write_era(era)),
@@ -224,6 +236,7 @@ pub(crate) async fn raise_token(
             ops.push(Op::Set(layout.held(name), write_era(era), held.version));
             ops.push(Op::Set(layout.set(held.ephemeral_owner), Vec::new(), ANY));
         }
+
         match connection.commit(&ops, deadline).await {
             Ok(set) => {
                 let raised = match held {
@@ -237,6 +250,7 @@ pub(crate) async fn raise_token(
             Err(fault) => return Err(fault),
         }
     }
+
     Err(Fault::contended())
 }
 
@@ -244,7 +258,7 @@ pub(crate) async fn raise_token(
 pub(crate) async fn evict(call: Call<'_>, id: i64) -> Result<bool, Fault> {
     let Call { shared: SharedConnection { layout, .. }, ref connection, deadline } = call;
     let end = [layout.session(id), layout.set(id), layout.beat(id)].map(|path| Op::Delete(path, ANY));
-    // A person may have deleted a part of it. The session's own node counts.
+    // An operator may have deleted some of the session's znodes, so only `session/<id>` decides.
     let lived =
         connection.try_commit(&end, deadline).await? || connection.try_commit(&end[..1], deadline).await?;
     if lived {
@@ -277,7 +291,7 @@ async fn free_keys(call: &Call<'_>, id: i64) -> Result<(), Fault> {
     Ok(())
 }
 
-/// Frees the leases of a session that is over. What is left after the last round counts as free too.
+/// Frees the leases of an ended session. Any that remain after the last round count as free too.
 async fn free_all(call: &Call<'_>, id: i64) -> Result<(), Fault> {
     let layout = &call.shared.layout;
     for _ in 0..ROUNDS {

@@ -6,7 +6,7 @@ use tokio::time::Instant;
 use zookeeper_client::Stat;
 
 /// Time since the host was started, including suspension. It measures what a keep-alive promises: a clock
-/// that stands still while the host sleeps would promise too much.
+/// that stops while the host sleeps would promise too much.
 pub(crate) fn since_boot() -> Duration {
     Duration::from_nanos(simba_store::platform::boot_nanos())
 }

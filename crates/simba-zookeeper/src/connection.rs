@@ -1,4 +1,4 @@
-//! A connection with its session on the servers, whose requests end in time.
+//! A connection and its ZooKeeper session, with a deadline for each request.
 //!
 //! The client library queues requests while it is disconnected, and cannot cancel one. So each request first
 //! waits for the connection, within the limit of its call. A request that was sent and not answered in time
@@ -104,12 +104,14 @@ impl Connection {
         // The protocol has a signed number of milliseconds.
         let longest = Duration::from_millis(i32::MAX.unsigned_abs().into());
         let timeout = timeout.min(longest);
+
         let addresses = responsive(config, deadline).await;
         let relay = match &config.tls {
             Some(tls) => Some(TlsRelay::open(&addresses, tls).await.map_err(Fault::Failed)?),
             None => None,
         };
         let refusal = relay.as_ref().map(TlsRelay::last_refusal).unwrap_or_default();
+
         let mut connector = Client::connector()
             .with_session_timeout(timeout)
             .with_connection_timeout((timeout / 3).min(SILENCE))
@@ -117,7 +119,8 @@ impl Connection {
         if let Some(relay) = &relay {
             connector = connector.with_auth("ip", relay.secret());
         }
-        // The servers refuse no login, only requests for nodes.
+
+        // ZooKeeper accepts any password at the login, and checks it only against the ACLs of znodes.
         let fetched = config.password_source.log_in(|password| std::future::ready(Ok(password)));
         let fetched = tokio::time::timeout_at(deadline.0, fetched)
             .await
@@ -125,6 +128,7 @@ impl Connection {
         if let Some(digest) = digest(config, fetched.map_err(Fault::Failed)?.as_deref()) {
             connector = connector.with_auth("digest", digest.as_bytes());
         }
+
         let direct = || addresses.iter().map(ToString::to_string).collect::<Vec<_>>().join(",");
         let hosts = relay.as_ref().map_or_else(direct, TlsRelay::hosts);
         let connected = loop {
@@ -136,6 +140,7 @@ impl Connection {
             }
             tokio::time::sleep(TLS_RETRY_PAUSE).await;
         };
+
         if let (Ok(Err(_)) | Err(_), Some(why)) = (&connected, refusal.why()) {
             return Err(Fault::Failed(tls_failed(config, &why)));
         }
@@ -190,7 +195,7 @@ impl Connection {
         self.client.session_id().0
     }
 
-    /// What another connection needs to take over the session.
+    /// The id and password with which another connection can resume the session.
     #[cfg(test)]
     pub(crate) fn credentials(&self) -> zookeeper_client::SessionInfo {
         self.client.session().clone()
@@ -329,8 +334,8 @@ impl Connection {
         Ok(found)
     }
 
-    /// Reads nodes as they are after everything that was written before, in one round trip. `effect` is what
-    /// a call has done so far that times out here.
+    /// Reads znodes after a sync, in one round trip, so the reads see all earlier writes. A timeout is
+    /// reported with `effect`.
     pub(crate) async fn read(
         &self,
         reads: &[Read],
@@ -419,6 +424,7 @@ impl Connection {
                 self.learn_permissions(deadline).await?;
             }
         }
+
         for path in self.config.layout().directories() {
             self.directory(&path, deadline).await?;
         }
@@ -432,7 +438,7 @@ impl Connection {
         Ok(())
     }
 
-    /// Creates a node that stays, and those above it.
+    /// Creates a persistent znode and its ancestors.
     async fn directory(&self, path: &str, deadline: Deadline) -> Result<(), Fault> {
         let permissions = self.permissions();
         let options = CreateMode::Persistent.with_acls(Acls::new(&permissions));
@@ -495,6 +501,7 @@ impl Connection {
         let mut writer = self.client.new_multi_writer();
         let permissions = self.permissions();
         let with_acls = |mode: CreateMode| mode.with_acls(Acls::new(&permissions));
+
         for op in ops {
             let added = match op {
                 Op::Check(path, version) => writer.add_check_version(path, *version),
@@ -511,6 +518,7 @@ impl Connection {
             };
             added.map_err(|error| Fault::of(&self.config, 0, error))?;
         }
+
         Ok(writer)
     }
 

@@ -23,6 +23,7 @@ pub(crate) async fn examine(shared: &SharedConnection, deadline: Deadline) -> Ex
         Ok(connection) => connection,
         Err(failure) => return Examination::failed(failure.message, ""),
     };
+
     let mut times = Vec::new();
     for _ in 0..9 {
         let before = deadline.left();
@@ -31,13 +32,15 @@ pub(crate) async fn examine(shared: &SharedConnection, deadline: Deadline) -> Ex
         }
         times.push(before.saturating_sub(deadline.left()));
     }
+
     times.sort_unstable();
     let median = times[times.len() / 2].as_secs_f64() * 1e3;
     let mut findings = vec![Finding::ok(format!(
         "{}: reachable, {median:.2} ms median latency of 9 requests",
         config.shown()
     ))];
-    // The servers ask for a password only where the nodes are not for everybody.
+
+    // Only a read of a protected znode shows whether the password is right.
     if let Err(fault) = connection.children(&shared.layout.leases(), deadline).await {
         return Examination::failed(shared.failed(&connection, fault).message, "");
     }
@@ -45,6 +48,7 @@ pub(crate) async fn examine(shared: &SharedConnection, deadline: Deadline) -> Ex
         Ok(tick) => tick,
         Err(failure) => return Examination::failed(failure.message, ""),
     };
+
     let mut modes = Vec::new();
     let mut alone = Vec::new();
     let mut is_tick_unknown = false;
@@ -58,6 +62,7 @@ pub(crate) async fn examine(shared: &SharedConnection, deadline: Deadline) -> Ex
             ));
             continue;
         };
+
         findings.extend(version(address, &srvr));
         if let Some(mode) = srvr.lines().find_map(|line| line.strip_prefix("Mode: ")) {
             modes.push(mode.to_owned());
@@ -70,6 +75,7 @@ pub(crate) async fn examine(shared: &SharedConnection, deadline: Deadline) -> Ex
             _ => is_tick_unknown = true,
         }
     }
+
     if is_tick_unknown {
         findings.push(unknown_tick(config, tick));
     }
@@ -83,6 +89,7 @@ pub(crate) async fn examine(shared: &SharedConnection, deadline: Deadline) -> Ex
         ensemble(config, &modes)
     });
     findings.extend(compare_hosts(config, Need::All, deadline.left() / 2).await);
+
     findings.push(Finding::new(
         Level::Note,
         format!("the leases of a dead node are free {:?} after its lease duration", tick.relay().reserve()),
@@ -103,6 +110,7 @@ pub(crate) async fn examine(shared: &SharedConnection, deadline: Deadline) -> Ex
         let advice = "use zks:// in the URL, with the servers' secureClientPort";
         findings.push(Finding::new(Level::Note, "the connection is not encrypted", advice));
     }
+
     Examination { findings, tokens: Some(promise(&modes)) }
 }
 
@@ -110,7 +118,8 @@ fn version(address: &Address, srvr: &str) -> Option<Finding> {
     let text = srvr.lines().find_map(|line| line.strip_prefix("Zookeeper version: "))?;
     let short: String = text.chars().take_while(|c| c.is_ascii_digit() || *c == '.').collect();
     let mut parts = short.split('.').filter_map(|part| part.parse::<u32>().ok());
-    let (major, minor) = (parts.next()?, parts.next()?);
+    let major = parts.next()?;
+    let minor = parts.next()?;
     Some(if (major, minor) < (3, 6) {
         Finding::fail(format!("{address}: server version {short}"), "use ZooKeeper 3.6 or later")
     } else {
@@ -147,6 +156,7 @@ async fn permissions(
     if !are_open(&found) {
         return Some(Finding::ok(format!("only the owners of {base} can change leases")));
     }
+
     let text = format!("anyone who can connect to a server can delete the leases below {base}");
     let advice = if config.has_login() {
         format!(
@@ -206,15 +216,18 @@ fn ensemble(config: &ZooKeeperConfig, modes: &[String]) -> Finding {
             "",
         );
     }
+
     let voters = modes.iter().filter(|mode| *mode == "leader" || *mode == "follower").count();
     if voters == 0 {
         return Finding::new(Level::Note, "no server reports whether it is a leader or a follower", "");
     }
+
     if config.addresses.len() < 3 {
         let text =
             format!("the URL lists {} of the servers; Simba never uses the others", config.addresses.len());
         return Finding::new(Level::Note, text, "list all of them in the URL");
     }
+
     Finding::ok(format!(
         "an ensemble: {voters} of the {} servers in the URL are running and voting",
         config.addresses.len()

@@ -1,4 +1,5 @@
-//! What an error of the servers or of the connection proves.
+//! Classifies the errors of a server or a connection: their kind, and whether the call may have had an
+//! effect.
 
 use simba_backend::{Effect, Failure, FailureKind};
 use zookeeper_client::Error;
@@ -8,7 +9,7 @@ use crate::config::ZooKeeperConfig;
 /// An error code of the servers for which the driver has no name.
 const EPHEMERAL_ON_LOCAL_SESSION: i32 = -120;
 
-/// How often one call reads again what others change.
+/// How often one call retries after a conflict with another client.
 pub(crate) const ROUNDS: u32 = 50;
 
 /// Why a request failed.
@@ -18,7 +19,7 @@ pub(crate) enum Fault {
     Over,
     /// A node is missing, exists already, or has another version. `at` is the step of a transaction.
     Node { at: usize, error: Error },
-    /// A node holds what this library does not write, or a response does not fit its request.
+    /// A znode has an unknown format, or a response does not match its request.
     Unreadable(&'static str),
     /// Anything else, which fails the call.
     Failed(Failure),
@@ -35,7 +36,7 @@ impl Fault {
         }
     }
 
-    /// The failure of a call that cannot handle it.
+    /// Converts a fault that the call cannot handle into its failure.
     pub(crate) fn failed(self, config: &ZooKeeperConfig) -> Failure {
         match self {
             Self::Failed(failure) => failure,
@@ -111,10 +112,11 @@ fn failure(config: &ZooKeeperConfig, error: &Error) -> Failure {
             "check that the server is running and reachable from this host",
         ),
     };
+
     Failure::new(kind, effect, format!("{}: {error}; {advice}", config.shown()))
 }
 
-/// The call's time is over.
+/// The failure of a call that has timed out.
 pub(crate) fn timed_out(config: &ZooKeeperConfig, effect: Effect) -> Failure {
     let text = format!(
         "{}: timed out; the server may be overloaded, unreachable or without a quorum, or the URL may have the wrong TLS setting",
@@ -147,7 +149,7 @@ pub(crate) fn missing(config: &ZooKeeperConfig) -> Failure {
     Failure::new(FailureKind::Unsuitable, Effect::None, text)
 }
 
-/// A node holds what this library does not write.
+/// The failure for a znode with an unknown format.
 pub(crate) fn unreadable(config: &ZooKeeperConfig, what: &str) -> Failure {
     let text = format!(
         "{}: cannot read the znodes below {} ({what}); check that every node runs the same version of Simba",

@@ -92,8 +92,10 @@ async fn write_fenced(
     if path.ends_with(".fence") {
         return Err(Error::Reserved);
     }
+
     let fence = format!("{path}.fence");
     let create = CreateMode::Persistent.with_acls(acls);
+
     loop {
         // A server may be behind and return an old token. Then the transaction fails.
         let recorded = match client.get_data(&fence).await {
@@ -109,6 +111,7 @@ async fn write_fenced(
             Err(error) => return Err(error.into()),
         };
         let exists = client.check_stat(path).await?.is_some();
+
         let mut multi = client.new_multi_writer();
         match recorded {
             Some((highest, _)) if token < highest => return Ok(Written::Stale { highest }),
@@ -120,6 +123,7 @@ async fn write_fenced(
             Some(data) => multi.add_create(path, data, &create)?,
             None => {}
         }
+
         match multi.commit().await {
             Ok(_) => return Ok(Written::Accepted),
             // Another write came between, or the read was old.

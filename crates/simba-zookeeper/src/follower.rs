@@ -72,15 +72,21 @@ impl Queues for ZooKeeperQueues {
             // These are separate reads. If a term begins between them, the watch of the first one reports it.
             paths.extend([self.layout.lease(&waiter.name), self.layout.held(&waiter.name)]);
         }
-        let (mut stats, mut events) = (Vec::new(), Vec::new());
+
+        let mut stats = Vec::new();
+        let mut events = Vec::new();
         for (stat, watch) in self.connection.changes(&paths, Deadline::after(STEP)).await? {
             stats.push(stat);
             events.push(Box::pin(watch.changed()) as _);
         }
+
         let mut stats = stats.into_iter();
         let mut next = || stats.next().flatten();
         let ahead = ahead.iter().filter(|_| next().is_some()).cloned().collect();
-        let (own, lease, held) = (next(), next(), next());
+        let own = next();
+        let lease = next();
+        let held = next();
+
         *watches = Watches { events, lease: lease.as_ref().map(LeaseState::of) };
         let is_free = lease.is_some() && held.is_none();
         Ok(View { ahead, has_place: own.is_some(), is_free, version: watches.version() })
@@ -111,7 +117,7 @@ impl Queues for ZooKeeperQueues {
         pass_first(&self.connection, &queue, &waiter.place.key, version, Deadline::after(STEP)).await
     }
 
-    /// So the acquire needs no read.
+    /// Caches the lease's state, so that the acquire needs no read.
     fn prepare_acquire(&self, waiter: &Waiter, watches: &Watches) {
         if let Some(lease) = watches.lease {
             self.free.released(&waiter.name, lease);
@@ -119,10 +125,12 @@ impl Queues for ZooKeeperQueues {
     }
 
     async fn report_releases(&self, with_keys: bool, sink: &HintSink) -> Result<Infallible, Fault> {
-        let (deadline, [_, keys]) = (Deadline::after(STEP), self.layout.keyed_directories());
+        let deadline = Deadline::after(STEP);
+        let [_, keys] = self.layout.keyed_directories();
         let mut named = self.connection.watch(&self.layout.all_held(), deadline).await?;
         let mut keys = if with_keys { Some(self.connection.watch(&keys, deadline).await?) } else { None };
         sink.send(Hint::Missed);
+
         loop {
             let event: WatchedEvent = tokio::select! {
                 event = named.changed() => event,

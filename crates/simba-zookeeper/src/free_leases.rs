@@ -25,12 +25,12 @@ const MOST: usize = 100_000;
 pub(crate) struct FreeLeases(Mutex<BTreeMap<LeaseName, Remembered>>);
 
 impl FreeLeases {
-    /// Somebody else has the lease.
+    /// Records that another session holds the lease.
     pub(crate) fn refused(&self, name: &LeaseName, node: LeaseState) {
         self.remember(name, Remembered { node, is_free: false });
     }
 
-    /// This process has released it.
+    /// Records that this process has released the lease.
     pub(crate) fn released(&self, name: &LeaseName, node: LeaseState) {
         self.remember(name, Remembered { node, is_free: true });
     }
@@ -46,7 +46,7 @@ impl FreeLeases {
         all.insert(name.clone(), lease);
     }
 
-    /// This process has it, and does not wait for it.
+    /// Forgets a lease that this process has acquired.
     pub(crate) fn won(&self, name: &LeaseName) {
         self.0.lock().remove(name);
     }
@@ -58,7 +58,7 @@ impl FreeLeases {
         }
     }
 
-    /// The watch has ended, and its reports get old.
+    /// Discards the reports of a watch that has stopped, because they become stale.
     pub(crate) fn watch_ended(&self) {
         self.0.lock().values_mut().for_each(|lease| lease.is_free = false);
     }
@@ -83,21 +83,26 @@ mod tests {
         let [a, b] = ["a", "b"].map(|name| LeaseName::new(name).unwrap());
         free.reported(&a, true);
         assert_eq!(free.take(&a), None, "its version is unknown");
+
         let node = |version| LeaseState { version, era: Era::default() };
         free.refused(&a, node(7));
         assert_eq!(free.take(&a), None, "somebody has it");
         free.reported(&a, true);
         free.reported(&b, true);
         assert_eq!((free.take(&a), free.take(&a), free.take(&b)), (Some(node(7)), None, None));
+
         free.reported(&a, true);
         free.reported(&a, false);
         assert_eq!(free.take(&a), None, "somebody has it again");
+
         free.reported(&a, true);
         free.watch_ended();
         assert_eq!(free.take(&a), None, "the report is old");
+
         free.reported(&a, true);
         free.won(&a);
         assert_eq!(free.take(&a), None);
+
         free.released(&a, node(8));
         assert_eq!((free.take(&a), free.take(&a)), (Some(node(8)), None));
     }

@@ -14,10 +14,10 @@ use crate::{
     shared::SharedConnection,
 };
 
-/// How long the session of a connection may be silent that asks only for the identity.
+/// The session timeout of a connection that only reads the identity.
 const SESSION_TIMEOUT: Duration = Duration::from_secs(4);
 
-/// How often the call reads what others write at the same time.
+/// How often the call retries after a conflict with another client.
 const ROUNDS: u32 = 5;
 
 pub(crate) async fn identify(
@@ -65,6 +65,7 @@ async fn find(
 ) -> Result<IdentityState, Fault> {
     let layout = config.layout();
     let reads = [Read::Data(layout.identity()), Read::Stat(layout.leases())];
+
     for _ in 0..ROUNDS {
         let found = connection.read(&reads, Effect::None, deadline).await?;
         let directory = found[1].stat;
@@ -74,15 +75,18 @@ async fn find(
                 .ok_or(Fault::Unreadable("the store's identity has an unknown format"))?;
             return Ok(IdentityState::of(Some(id), new, is_empty));
         }
+
         let Some(id) = new else {
             return Ok(if directory.is_none() { IdentityState::Absent } else { IdentityState::Unnamed });
         };
+
         if directory.is_none() {
             if !config.create {
                 return Err(Fault::Failed(missing(config)));
             }
             connection.directories(deadline).await?;
         }
+
         let create = [Op::Create(layout.identity(), id.to_string().into_bytes())];
         match connection.commit(&create, deadline).await {
             Ok(_) => return Ok(IdentityState::of(new, new, is_empty)),
@@ -94,6 +98,7 @@ async fn find(
             Err(fault) => return Err(fault),
         }
     }
+
     Err(Fault::contended())
 }
 

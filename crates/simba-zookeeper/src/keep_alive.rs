@@ -23,6 +23,7 @@ impl Session {
     ) -> Result<KeepAlive, Failure> {
         let Some(connection) = self.connection() else { return Ok(KeepAlive::Expired) };
         let Some(known) = known else { return self.renew_and_list(&connection, deadline).await };
+
         let known = i32::try_from(known.0).unwrap_or(i32::MAX);
         let sample = self.sample();
         let mut ops = Vec::from(self.renewal());
@@ -37,6 +38,7 @@ impl Session {
             });
             ops.push(held);
         }
+
         let promised = self.promise();
         match connection.commit(&ops, deadline).await {
             Ok(set) => match self.renewed(&connection, promised, &set, deadline).await? {
@@ -45,6 +47,8 @@ impl Session {
             },
             Err(Fault::Node { at: 0 | 1, .. }) => self.over(Fault::Over, KeepAlive::Expired),
             Err(Fault::Node { at, .. }) => {
+                // The two steps of the renewal and the check of `set` come first, then two checks per sampled
+                // lease.
                 if let Some((name, _)) = at.checked_sub(3).and_then(|step| sample.get(step / 2)) {
                     self.miss(&connection, name, known, deadline).await?;
                 }
@@ -59,8 +63,8 @@ impl Session {
         [Op::Check(self.layout.session(self.id), ANY), Op::Set(self.layout.beat(self.id), Vec::new(), ANY)]
     }
 
-    /// Forgets a lease that the session owned and that is gone. If this library took it away, the version has
-    /// risen. If a person deleted it at the servers' own prompt, the version rises here.
+    /// Forgets an owned lease that is gone. If Simba has revoked it, the session's version has already risen.
+    /// If an operator has deleted it in zkCli, this raises the version.
     async fn miss(
         &self,
         connection: &Connection,
@@ -91,6 +95,7 @@ impl Session {
             let busy: BTreeSet<LeaseName> = self.order.names();
             let mut reads = vec![Read::Stat(set.clone()), Read::Ephemerals(self.layout.all_held())];
             reads.extend(busy.iter().map(|name| self.layout.held(name)).chain([set.clone()]).map(Read::Stat));
+
             let owned_before = self.owned().clone();
             let promised = self.promise();
             let (set, found) = match connection.commit_and_read(&self.renewal(), &reads, deadline).await {
@@ -101,6 +106,7 @@ impl Session {
             let Some(remaining) = self.renewed(connection, promised, &set, deadline).await? else {
                 return Ok(KeepAlive::Expired);
             };
+
             let [Found { stat: Some(before), .. }, held, nodes @ .., Found { stat: Some(after), .. }] =
                 &found[..]
             else {
@@ -110,6 +116,7 @@ impl Session {
             if version(before) != version(after) {
                 continue;
             }
+
             let token = |(name, node): (LeaseName, &Found)| Some((name, token_of_held(node.stat.as_ref()?)?));
             let busy: BTreeMap<LeaseName, FencingToken> =
                 busy.into_iter().zip(nodes).filter_map(token).collect();
@@ -122,6 +129,7 @@ impl Session {
                 Err(fault) => return self.over(fault, KeepAlive::Expired),
             }
         }
+
         Err(timed_out(&self.config, Effect::Unknown))
     }
 
@@ -137,7 +145,10 @@ impl Session {
     ) -> Result<Option<Vec<Grant>>, Fault> {
         let held = |path: &String| name_of(path).filter(|name| self.layout.held(name) == *path);
         let names: BTreeSet<LeaseName> = paths.iter().filter_map(held).collect();
-        let (at, mut listed, mut is_whole) = (version(set), BTreeMap::new(), true);
+
+        let at = version(set);
+        let mut listed = BTreeMap::new();
+        let mut is_whole = true;
         let mut unknown = Vec::new();
         self.forget_unless_at(at);
         {
@@ -156,6 +167,7 @@ impl Session {
                 }
             }
         }
+
         if !unknown.is_empty() {
             let (version, leases) = self.look(connection, &unknown, deadline).await?;
             let mut owned = self.owned();
@@ -166,6 +178,7 @@ impl Session {
                     listed.extend(then.map(|token| (nodes.name, *token)));
                     continue;
                 }
+
                 let token = nodes.held.as_ref().and_then(token_of_held);
                 let Some(token) = token else { continue };
                 if let Some(node) = nodes.owned_by(self.id, token) {
@@ -174,6 +187,7 @@ impl Session {
                 }
             }
         }
+
         Ok(is_whole.then(|| listed.into_iter().map(|(name, token)| Grant { name, token }).collect()))
     }
 }

@@ -31,7 +31,7 @@ use crate::{
 };
 
 impl Session {
-    /// The steps that mark so many writes of `set` in the same transaction as the session's own. Without keys
+    /// The steps that mark `count` writes of `set` in the same transaction as the session's own. Without keys
     /// it needs none.
     pub(crate) fn own_changes(&self, count: usize) -> Vec<Op> {
         let count = if self.families.lock().is_empty() { 0 } else { count };
@@ -50,8 +50,8 @@ impl Session {
     ) -> Result<(Vec<Op>, Era), Fault> {
         let record = name.family_record().unwrap_or_else(|| name.clone());
         let family = self.family(connection, &record, deadline).await?;
-        let (mut ops, path) =
-            (vec![Op::Check(self.layout.lease(&record), family.version)], self.layout.lease(name));
+        let mut ops = vec![Op::Check(self.layout.lease(&record), family.version)];
+        let path = self.layout.lease(name);
         // Waiters tell terms apart by the version of the container. Without one, the transaction proves that
         // there still is none.
         match queue.filter(|queue| queue.version != ANY) {
@@ -97,6 +97,7 @@ impl Session {
         if queues.is_empty() {
             return connection.create(&ops, deadline).await;
         }
+
         let reads: Vec<Read> = queues.iter().cloned().map(Read::Stat).collect();
         for _ in 0..ROUNDS {
             let found = connection.read(&reads, Effect::Unknown, deadline).await?;
@@ -104,6 +105,7 @@ impl Session {
             let mut all: Vec<Op> = missing.map(|(path, _)| Op::CreateContainer(path.clone())).collect();
             let containers = all.len();
             all.extend(ops.iter().cloned());
+
             match connection.create(&all, deadline).await {
                 Ok(paths) => return Ok(paths.into_iter().skip(containers).collect()),
                 // Another session has created or deleted one. The first of `ops` checks this session.
@@ -111,6 +113,7 @@ impl Session {
                 Err(fault) => return Err(fault),
             }
         }
+
         Err(Fault::contended())
     }
 
@@ -129,6 +132,7 @@ impl Session {
                 owned.remove(name);
             }
         }
+
         let names: Vec<LeaseName> = grants.iter().map(|grant| grant.name.clone()).collect();
         let set = self.layout.set(self.id);
         for round in 0..ROUNDS {
@@ -136,12 +140,15 @@ impl Session {
                 .lock_writes(if round == 0 { names.len() } else { BATCH }, deadline)
                 .await
                 .map_err(Fault::Failed)?;
-            let (session, before) = (self.layout.session(self.id), self.sent_changes.load(Relaxed));
+
+            let session = self.layout.session(self.id);
+            let before = self.sent_changes.load(Relaxed);
             let (read, found) = self
                 .look_with_owners(connection, &names, &BTreeSet::new(), &mut Owners::new(), deadline)
                 .await?;
             let since = self.sent_changes.load(Relaxed).wrapping_sub(before);
             let [all, own] = read.map(|stat| stat.version.wrapping_add(since));
+
             let mut ops =
                 vec![Op::Check(session.clone(), ANY), Op::Check(set.clone(), all), Op::Check(session, own)];
             let mut freed = 0;
@@ -161,9 +168,11 @@ impl Session {
                 }
                 freed += 1;
             }
+
             if freed == 0 {
                 return Ok(lost);
             }
+
             match connection.commit(&ops, deadline).await {
                 Ok(written) => {
                     if let Some(after) = written.last().map(version) {
@@ -177,6 +186,7 @@ impl Session {
                 Err(fault) => return Err(fault),
             }
         }
+
         Err(Fault::contended())
     }
 }
@@ -188,7 +198,8 @@ pub(crate) async fn delete_terms(
     terms: &[(&LeaseName, Stat)],
     also: Option<Op>,
 ) -> Result<bool, Fault> {
-    let (Call { connection, deadline, .. }, layout) = (call, &call.shared.layout);
+    let Call { connection, deadline, .. } = call;
+    let layout = &call.shared.layout;
     let mark = |(name, held): &(&LeaseName, Stat)| {
         Op::Set(layout.held(name), write_era(read_era(held)), held.version)
     };

@@ -21,8 +21,8 @@ use crate::{
     session::{BATCH, OwnedLease, Session, version},
 };
 
-/// How often a call tries a batch as a whole. Then it tries each name alone: so another node that wants some
-/// of them makes one name fail, and not all.
+/// How often a call tries a batch in one transaction. After that it tries each name separately, so that a
+/// conflict on one name does not fail the others.
 const WHOLE: u32 = 2;
 
 /// How many bytes the paths of a session's leases may take.
@@ -37,16 +37,16 @@ const MOST_PATHS: usize = 1_000_000;
 /// owners.
 const RIVALS: usize = 64;
 
-/// What an acquire has done so far.
+/// The results of an acquire so far.
 #[derive(Default)]
-struct Progress {
+struct AcquireResults {
     steps: Steps,
     outcomes: BTreeMap<LeaseName, Outcome>,
     /// How many free leases the session has no room for.
     left_out: usize,
-    /// Those of the last batches that are free, and kept for others.
+    /// The names of the last batches that are free, but reserved for their queue.
     kept: Vec<LeaseName>,
-    /// Those that are kept for a session which has let its turn pass.
+    /// The names whose first waiter has missed its turn.
     passed: Vec<LeaseName>,
 }
 
@@ -67,7 +67,7 @@ impl Session {
         self.order.enter(names, deadline).await.ok_or_else(|| timed_out(&self.config, Effect::None))
     }
 
-    /// Waits until so many more names may be in flight. With a whole batch, the call is the only one.
+    /// Waits until this many more names may be in flight. A call that asks for a whole batch runs alone.
     pub(crate) async fn lock_writes(
         &self,
         names: usize,
@@ -89,11 +89,13 @@ impl Session {
         let waits = |name: &LeaseName| once.is_some_and(|once| !once.contains(name));
         let wanted: Vec<LeaseName> = names.iter().cloned().collect::<BTreeSet<_>>().into_iter().collect();
         let _order = self.in_order(wanted.iter().cloned().collect(), deadline).await?;
-        let mut progress = Progress::default();
+
+        let mut progress = AcquireResults::default();
         let seen = match self.attempt(&connection, &wanted, &mut progress, deadline).await {
             Ok(seen) => seen,
             Err(fault) => return self.over(fault, Acquired::Expired),
         };
+
         progress.kept.retain(|name| !waits(name));
         let tried = progress.kept.clone();
         let mut retries = Retries::until(deadline);
@@ -104,23 +106,27 @@ impl Session {
             if retry != Retry::Take {
                 let version: Option<i64> = self.cancel_reservations(&kept);
                 if let (Retry::Pass, Some(version)) = (retry, version) {
-                    // The next attempt shows what has become of it.
+                    // The next attempt shows whether this succeeded.
                     drop(pass_first(&connection, &self.layout.lease(&kept[0]), "", version, deadline).await);
                 }
             }
-            // What it may have won without an answer is in the next list of the session's leases.
+
+            // If the failed call has won a lease, the next keep-alive lists it.
             if self.attempt(&connection, &kept, &mut progress, deadline).await.is_err() {
                 break;
             }
         }
         self.cancel_reservations(&tried);
-        let Progress { steps, outcomes, left_out, .. } = progress;
+
+        let AcquireResults { steps, outcomes, left_out, .. } = progress;
         if left_out > 0 && !outcomes.values().any(|outcome| matches!(outcome, Outcome::Won { .. })) {
             return Err(self.full(left_out));
         }
+
         let refused = outcomes.iter().filter(|(_, outcome)| matches!(outcome, Outcome::Held(_)));
         let refused = refused.map(|(name, _)| name).filter(|name| waits(name));
         self.join(&connection, refused.cloned().collect(), deadline).await;
+
         // A lease that was left out counts as held by an unknown owner. So the engine tries it again at the
         // usual pace.
         let outcome = |name| outcomes.get(name).cloned().unwrap_or(Outcome::Held(Held::default()));
@@ -135,10 +141,11 @@ impl Session {
         &self,
         connection: &Connection,
         wanted: &[LeaseName],
-        progress: &mut Progress,
+        progress: &mut AcquireResults,
         deadline: Deadline,
     ) -> Result<Version, Fault> {
         let _writes = self.lock_writes(wanted.len(), deadline).await.map_err(Fault::Failed)?;
+
         let mut batches = wanted.chunks(BATCH);
         let mut batch = batches.next().unwrap_or_default();
         let seen = loop {
@@ -146,28 +153,32 @@ impl Session {
             let Some(next) = batches.next() else { break seen };
             batch = next;
         };
+
         for name in std::mem::take(&mut progress.passed) {
             if let Some(Outcome::Won { .. }) = progress.outcomes.get(&name) {
-                // If that fails, the next release waits for it once more.
+                // If this fails, the stale place delays the next handover by one more turn.
                 drop(remove_first(connection, &self.layout.lease(&name), deadline).await);
             }
         }
+
         Ok(seen)
     }
 
-    /// Those of the free leases that are not kept for others. The session may take the rest after a turn,
-    /// unless a term begins.
-    fn open_to_us(&self, mut free: Vec<LeaseNodes>, progress: &mut Progress) -> Vec<LeaseNodes> {
+    /// Keeps the free leases that are not reserved for other sessions. The session may take the rest after a
+    /// turn, unless a term begins.
+    fn open_to_us(&self, mut free: Vec<LeaseNodes>, progress: &mut AcquireResults) -> Vec<LeaseNodes> {
         free.retain(|LeaseNodes { name, lease, waiting, .. }| {
             let Some(version) = lease.map(|lease| i64::from(lease.version)) else { return true };
             let has_place = self.place(name).is_some();
             if *waiting <= usize::from(has_place) || (!has_place && self.places.is_full(self.id)) {
                 return true;
             }
+
             let reservation = self.places.reservation(self.id, name, |own| {
                 own.take_if(|own| own.version != version);
                 *own.get_or_insert_with(|| Reservation::new(version, false))
             });
+
             if !reservation.has_begun() {
                 progress.kept.push(name.clone());
                 progress.outcomes.insert(name.clone(), Outcome::Held(Held::default()));
@@ -178,6 +189,7 @@ impl Session {
             }
             true
         });
+
         free
     }
 
@@ -189,10 +201,11 @@ impl Session {
         cancelled.first()?.map(|reservation| reservation.version)
     }
 
-    /// Those of the free leases that the session has room for, so that the servers can still end it.
-    fn fitting(&self, mut free: Vec<LeaseNodes>, progress: &mut Progress) -> Vec<LeaseNodes> {
+    /// Keeps the free leases whose paths fit within [`MOST_PATHS`], so that the servers can still expire the
+    /// session.
+    fn fitting(&self, mut free: Vec<LeaseNodes>, progress: &mut AcquireResults) -> Vec<LeaseNodes> {
         let owned = self.owned();
-        // With the slash, and the length that stands before each path.
+        // Each path also has a slash, and a length prefix of four bytes.
         let around = self.layout.all_held().len() + 5;
         let path = |name: &LeaseName| {
             around + name.as_str().len() + if name.is_keyed() { "-keyed".len() } else { 0 }
@@ -215,7 +228,7 @@ impl Session {
     fn as_new(&self, names: &[LeaseName]) -> Vec<LeaseNodes> {
         let is_unknown = |name: &&LeaseName| !self.owned().contains_key(*name) && self.place(name).is_none();
         let new = |name: &LeaseName| LeaseNodes { name: name.clone(), lease: None, held: None, waiting: 0 };
-        self.fitting(names.iter().filter(is_unknown).map(new).collect(), &mut Progress::default())
+        self.fitting(names.iter().filter(is_unknown).map(new).collect(), &mut AcquireResults::default())
     }
 
     /// There was no room for any of the free leases.
@@ -234,24 +247,27 @@ impl Session {
         &self,
         connection: &Connection,
         batch: &[LeaseName],
-        progress: &mut Progress,
+        progress: &mut AcquireResults,
         deadline: Deadline,
     ) -> Result<Version, Fault> {
-        let (mut known_free, mut open) = (Vec::new(), Vec::new());
+        let mut known_free = Vec::new();
+        let mut open = Vec::new();
         for name in batch.iter().cloned() {
             match self.free.take(&name) {
                 Some(node) => known_free.push(LeaseNodes { name, lease: Some(node), held: None, waiting: 0 }),
                 None => open.push(name),
             }
         }
+
         let known_free = self.fitting(known_free, progress);
         if !known_free.is_empty() {
-            // The memory may be old.
+            // The cache may be stale.
             open.extend(self.try_take(connection, &known_free, progress, deadline).await?);
             if open.is_empty() {
                 return Ok(Version::default());
             }
         }
+
         let mut owners = Owners::new();
         let mut at = Version::default();
         for round in 0..ROUNDS {
@@ -269,27 +285,32 @@ impl Session {
                 Err(Fault::Node { .. }) => Vec::new(),
                 Err(fault) => return Err(fault),
             };
+
             let ([set, _], mut leases) = looked?;
             leases.retain(|nodes| !taken.iter().any(|new| new.name == nodes.name));
             at = version(&set);
+
             let free = self.refuse(connection, leases, &mut owners, &mut progress.outcomes, deadline).await?;
             let free = self.open_to_us(free, progress);
             let free = self.fitting(free, progress);
             if free.is_empty() {
                 break;
             }
+
             open.clear();
             let size = if round < WHOLE { free.len() } else { 1 };
             for part in free.chunks(size) {
                 open.extend(self.try_take(connection, part, progress, deadline).await?);
             }
+
             // The leases may have other owners by now.
             owners.clear();
             if open.is_empty() {
                 break;
             }
         }
-        // Open names have changed hands in every round. So another session has them.
+
+        // Any name that is still open has changed its owner in every round, so it counts as held.
         Ok(at)
     }
 
@@ -304,6 +325,7 @@ impl Session {
     ) -> Result<Vec<LeaseNodes>, Fault> {
         let rivals = leases.iter().filter_map(|nodes| Some(nodes.held.as_ref()?.ephemeral_owner));
         let rivals: BTreeSet<i64> = rivals.filter(|id| *id != self.id).collect();
+
         let unknown: BTreeSet<i64> = rivals.iter().copied().filter(|id| !owners.contains_key(id)).collect();
         if !unknown.is_empty() {
             let reads: Vec<_> = self.owner_reads(&unknown).collect();
@@ -311,12 +333,14 @@ impl Session {
             self.add_owners(&unknown, found.into_iter(), owners)?;
         }
         *self.rivals.lock() = rivals.into_iter().take(RIVALS).collect();
+
         let mut free = Vec::new();
         for nodes in leases {
             let Some(held) = &nodes.held else {
                 free.push(nodes);
                 continue;
             };
+
             let token = token_of_held(held);
             let outcome = if held.ephemeral_owner == self.id {
                 match token.zip(nodes.lease) {
@@ -346,6 +370,7 @@ impl Session {
             };
             outcomes.insert(nodes.name, outcome);
         }
+
         Ok(free)
     }
 
@@ -354,7 +379,7 @@ impl Session {
         &self,
         connection: &Connection,
         part: &[LeaseNodes],
-        progress: &mut Progress,
+        progress: &mut AcquireResults,
         deadline: Deadline,
     ) -> Result<Vec<LeaseName>, Fault> {
         match self.take(connection, part, progress, deadline).await {
@@ -369,13 +394,15 @@ impl Session {
         &self,
         connection: &Connection,
         part: &[LeaseNodes],
-        progress: &mut Progress,
+        progress: &mut AcquireResults,
         deadline: Deadline,
     ) -> Result<(), Fault> {
         if part.is_empty() {
             return Ok(());
         }
-        let (mut ops, mut places) = (Vec::with_capacity(part.len() * 4 + 1), BTreeMap::new());
+
+        let mut ops = Vec::with_capacity(part.len() * 4 + 1);
+        let mut places = BTreeMap::new();
         ops.push(Op::Check(self.layout.session(self.id), ANY));
         ops.extend(self.own_changes(part.len()));
         let mut eras = Vec::with_capacity(part.len());
@@ -383,6 +410,7 @@ impl Session {
             if held.is_some() {
                 ops.push(Op::Delete(self.layout.held(name), ANY));
             }
+
             let era = lease.map_or(Era::default(), |lease| lease.era);
             let (first, era) = match lease {
                 _ if name.is_keyed() => self.prepare_key(connection, name, *lease, deadline).await?,
@@ -398,10 +426,12 @@ impl Session {
                 ops.push(Op::Delete(place, ANY));
             }
         }
+
         // If the answer is lost, nothing is certain about any of them.
         for LeaseNodes { name, .. } in part {
             self.owned().remove(name);
         }
+
         let set = connection.commit(&ops, deadline).await.inspect_err(|fault| {
             let Fault::Node { at, .. } = fault else { return };
             // A family was raised.
@@ -413,11 +443,13 @@ impl Session {
                 self.places.leave(self.id, name);
             }
         })?;
+
         // The last step has written the session's own `set`. Its transaction number gives the token of each
         // lease.
         let Some(last) = set.last() else { return Ok(()) };
         progress.steps.add(part.len() as u64, version(last));
         self.count(version(last));
+
         let mut owned = self.owned();
         for (LeaseNodes { name, lease, .. }, era) in part.iter().zip(eras) {
             let node = LeaseState { version: lease.map_or(0, |lease| lease.version + 1), era };
@@ -427,6 +459,7 @@ impl Session {
             self.places.leave(self.id, name);
             progress.outcomes.insert(name.clone(), Outcome::Won { token });
         }
+
         Ok(())
     }
 
@@ -437,11 +470,13 @@ impl Session {
     ) -> Result<ReleaseReport, Failure> {
         let Some(connection) = self.connection() else { return Ok(ReleaseReport::expired()) };
         let _order = self.in_order(grants.iter().map(|grant| grant.name.clone()).collect(), deadline).await?;
+
         let grants: Vec<Grant> = grants.iter().cloned().collect::<BTreeSet<_>>().into_iter().collect();
         let mut steps = Steps::default();
         let mut lost = Vec::new();
         // Keyed locks sort last.
         let (named, keys) = grants.split_at(grants.partition_point(|grant| !grant.name.is_keyed()));
+
         for batch in named.chunks(BATCH).chain(keys.chunks(BATCH)) {
             let released = if batch[0].name.is_keyed() {
                 self.release_keys(&connection, batch, &mut steps, deadline).await
@@ -453,6 +488,7 @@ impl Session {
                 Err(fault) => return self.over(fault, ReleaseReport::expired()),
             }
         }
+
         if let Some(step) = steps.step() {
             return Ok(ReleaseReport::new(Released { step: Some(step) }, lost));
         }
@@ -471,6 +507,7 @@ impl Session {
         deadline: Deadline,
     ) -> Result<Vec<Grant>, Fault> {
         let _writes = self.lock_writes(batch.len(), deadline).await.map_err(Fault::Failed)?;
+
         let mut open = batch.to_vec();
         let mut lost = Vec::new();
         for round in 0..ROUNDS {
@@ -479,6 +516,7 @@ impl Session {
                 lost.extend(open.drain(..).filter(|grant| owned.iter().all(|(own, _)| own != grant)));
             }
             open.clear();
+
             let size = if round < WHOLE { BATCH } else { 1 };
             for part in owned.chunks(size) {
                 let mut ops = vec![Op::Check(self.layout.session(self.id), ANY)];
@@ -488,7 +526,9 @@ impl Session {
                     ops.push(Op::Delete(self.layout.held(&grant.name), ANY));
                     ops.push(Op::Set(self.layout.set(self.id), Vec::new(), ANY));
                 }
-                // Whoever waits for a lease gets it before this session does again.
+
+                // Read the queues too: a lease with waiters must not be cached as free, because they come
+                // first.
                 let queues: Vec<_> =
                     part.iter().map(|(grant, _)| Read::Stat(self.layout.lease(&grant.name))).collect();
                 match connection.commit_and_read(&ops, &queues, deadline).await {
@@ -508,22 +548,25 @@ impl Session {
                     Err(fault) => return Err(fault),
                 }
             }
+
             if open.is_empty() {
                 break;
             }
         }
+
         Ok(lost)
     }
 
-    /// Those of the grants that the session owns, each with the state of its lease.
-    /// Forgets them, because nothing is certain about a lease that is being released.
+    /// Returns the grants that the session owns, each with the state of its lease. Removes them from the
+    /// cache, because the release may have an unknown effect.
     async fn forget_owned(
         &self,
         connection: &Connection,
         grants: &[Grant],
         deadline: Deadline,
     ) -> Result<Vec<(Grant, LeaseState)>, Fault> {
-        let (mut found, mut unknown) = (Vec::new(), Vec::new());
+        let mut found = Vec::new();
+        let mut unknown = Vec::new();
         for grant in grants {
             let mut owned = self.owned();
             match owned.get(&grant.name).copied() {
@@ -536,9 +579,11 @@ impl Session {
                 None => unknown.push(grant.clone()),
             }
         }
+
         if unknown.is_empty() {
             return Ok(found);
         }
+
         let names: Vec<_> = unknown.iter().map(|grant| grant.name.clone()).collect();
         let (_, leases) = self.look(connection, &names, deadline).await?;
         let owned = unknown.into_iter().zip(leases).filter_map(|(grant, nodes)| {

@@ -53,11 +53,13 @@ impl Session {
         deadline: Deadline,
     ) -> Result<Option<Claimed>, Fault> {
         let claim = write_claim(&Claim { planned, token: grant.token, finished: false });
+
         for _ in 0..ROUNDS {
             let Some(version) = self.owned_version(connection, grant, deadline).await? else {
                 return Ok(Some(Claimed::NotOwner));
             };
             let last = last(&self.layout, connection, &grant.name, deadline).await?;
+
             let mut ops = vec![
                 Op::Check(self.layout.session(self.id), ANY),
                 Op::Check(self.layout.lease(&grant.name), version),
@@ -68,6 +70,7 @@ impl Session {
                 ops.extend(versioned::check(self.layout.versioned(kind, &grant.name), version));
             }
             let guards = ops.len();
+
             // Only the owner learns which claim is in the way. So the checks are made in any case.
             let refusal = last.filter(|(last, _)| !last.gives_way(planned, grant.token, repeat));
             if refusal.is_none() {
@@ -77,6 +80,7 @@ impl Session {
                     None => Op::Create(node, claim.clone()),
                 });
             }
+
             match connection.commit(&ops, deadline).await {
                 Ok(_) => {
                     return Ok(Some(refusal.map_or(Claimed::Granted, |(last, _)| Claimed::Refused(last))));
@@ -91,6 +95,7 @@ impl Session {
                 Err(fault) => return Err(fault),
             }
         }
+
         Err(Fault::contended())
     }
 }

@@ -50,12 +50,15 @@ impl Names {
     /// Without the state of their parent, the names serve only one listing.
     pub(crate) fn keep(&self, parent: Option<Stat>, mut names: Vec<LeaseName>) -> Sorted {
         names.sort_unstable();
-        let (names, mut cache) = (Sorted::from(names), self.0.lock());
+        let names = Sorted::from(names);
+
+        let mut cache = self.0.lock();
         // A call that was overtaken must not give its older names to the later pages of another listing.
         if cache.parent.zip(parent).is_none_or(|(kept, read)| kept.pzxid > read.pzxid) {
             cache.cursors.clear();
         }
-        (cache.parent, cache.names) = (parent, Arc::clone(&names));
+        cache.parent = parent;
+        cache.names = Arc::clone(&names);
         names
     }
 

@@ -69,9 +69,12 @@ impl Session {
             names.iter().flat_map(|name| [self.layout.lease(name), self.layout.held(name)]).map(Read::Stat),
         );
         reads.extend(self.owner_reads(ids));
+
         let mut found = connection.read(&reads, Effect::Unknown, deadline).await?.into_iter();
         let mut next = || found.next().and_then(|found| found.stat);
-        let (Some(set), Some(session)) = (next(), next()) else { return Err(Fault::Over) };
+        let set = next().ok_or(Fault::Over)?;
+        let session = next().ok_or(Fault::Over)?;
+
         let mut leases = Vec::with_capacity(names.len());
         for name in names {
             let lease = next();
@@ -84,17 +87,19 @@ impl Session {
             });
         }
         self.add_owners(ids, found, owners)?;
+
         for nodes in &mut leases {
             let is_own = nodes.held.as_ref().is_some_and(|held| held.ephemeral_owner == self.id);
             if is_own && nodes.lease.is_none() {
                 self.restore(connection, nodes, deadline).await?;
             }
         }
+
         Ok(([set, session], leases))
     }
 
-    /// Creates the node of an owned lease again after a person has deleted it. Without the node nothing could
-    /// be done with the lease.
+    /// Creates the node of an owned lease again after an operator has deleted it. Without the node nothing
+    /// could be done with the lease.
     async fn restore(
         &self,
         connection: &Connection,
@@ -104,7 +109,7 @@ impl Session {
         let session = Op::Check(self.layout.session(self.id), ANY);
         let era = nodes.held.as_ref().map(read_era).unwrap_or_default();
         let create = Op::Create(self.layout.lease(&nodes.name), write_era(era));
-        // Otherwise it exists again, or the session is over. The next read tells.
+        // If this fails, the znode exists again or the session has ended. The next read shows which.
         if connection.try_commit(&[session, create], deadline).await? {
             nodes.lease = Some(LeaseState { version: 0, era });
         }
@@ -124,9 +129,10 @@ impl Session {
     ) -> Result<(), Fault> {
         let time = self.time();
         for id in ids {
-            let (Some(session), Some(beat)) = (found.next(), found.next()) else {
-                return Err(Fault::Unreadable("a response is missing"));
-            };
+            let mut next = || found.next().ok_or(Fault::Unreadable("a response is missing"));
+            let session = next()?;
+            let beat = next()?;
+
             let owner = match session.stat {
                 Some(_) => {
                     let record = SessionRecord::read(&session.data)
@@ -139,6 +145,7 @@ impl Session {
             };
             owners.insert(*id, owner);
         }
+
         Ok(())
     }
 
@@ -157,7 +164,7 @@ impl Session {
     }
 }
 
-/// The remaining time of a session that was renewed so long ago, rounded up. If its process has died, it
+/// The remaining time of a session that was renewed `passed` ago, rounded up. If its process has died, it
 /// lives until the servers end it, and that takes about a tick more.
 fn left(record: &SessionRecord, passed: Duration, tick: Duration) -> Duration {
     const MILLI: Duration = Duration::from_millis(1);

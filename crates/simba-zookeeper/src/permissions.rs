@@ -8,8 +8,8 @@
 //!
 //! With a certificate the first node, which holds all others, belongs to the certificate's owner (scheme
 //! `x509`). So does everything below it then. Earlier versions made that node for everybody, and processes
-//! without a certificate may use it still. There the new nodes are for everybody too, until a person closes
-//! the whole tree with `setAcl -R`. A person may also create that node for several certificates.
+//! without a certificate may use it still. There the new nodes are for everybody too, until an operator
+//! closes the whole tree with `setAcl -R`. An operator may also create that node for several certificates.
 
 use std::sync::Arc;
 

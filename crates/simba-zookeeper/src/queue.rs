@@ -22,8 +22,8 @@ pub(crate) async fn list(
     Ok(places.iter().map(|place| format!("{queue}/{place}")).collect())
 }
 
-/// The places of a queue in their order. Their numbers begin again from the lowest after two thousand
-/// million, so only the distance counts.
+/// Sorts the places of a queue. Their 32-bit sequence numbers wrap around, so only the distance between them
+/// counts.
 fn in_order(mut places: Vec<String>) -> Vec<String> {
     let number = |place: &str| place.split_once('-').and_then(|(_, number)| number.parse::<i32>().ok());
     let Some(first) = places.iter().find_map(|place| number(place)) else { return Vec::new() };

@@ -6,7 +6,7 @@ use simba_backend::{FencingToken, NodeLabel, Owner};
 use simba_store::Era;
 use zookeeper_client::Stat;
 
-/// What the state of `lease/<name>` tells.
+/// The version and era of `lease/<name>`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct LeaseState {
     pub(crate) version: i32,
@@ -49,7 +49,7 @@ pub(crate) fn token_of_lease(lease: &Stat) -> Option<FencingToken> {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct SessionRecord {
     pub(crate) owner: Owner,
-    /// The lease time that each keep-alive promises.
+    /// The lease duration that each keep-alive promises.
     pub(crate) granted: Duration,
     /// The time after which the servers end a silent session.
     pub(crate) timeout: Duration,
@@ -61,7 +61,8 @@ const FORMAT: &str = "1";
 impl SessionRecord {
     pub(crate) fn write(&self) -> String {
         let Owner { node, host, pid, version } = &self.owner;
-        let (granted, timeout) = (self.granted.as_micros(), self.timeout.as_micros());
+        let granted = self.granted.as_micros();
+        let timeout = self.timeout.as_micros();
         // The version comes last, because it may hold any text.
         format!("{FORMAT}\n{granted}\n{timeout}\n{node}\n{host}\n{pid}\n{version}")
     }

@@ -55,7 +55,7 @@ pub(crate) struct TlsRelay {
     routes: JoinSet<()>,
 }
 
-/// From a port to a server.
+/// Forwards one local port to one server.
 #[derive(Clone)]
 struct Route {
     to: Address,
@@ -71,13 +71,16 @@ impl TlsRelay {
             Failure::new(FailureKind::Unreachable, Effect::None, text)
         };
         tls.load()?;
-        let (secret, refusal) = (random()?, LastRefusal::default());
+        let secret = random()?;
+        let refusal = LastRefusal::default();
         let mut relay = Self { ports: Vec::new(), secret, refusal, routes: JoinSet::new() };
         for to in servers {
             let listener =
                 TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).await.map_err(|error| failed(&error))?;
             relay.ports.push(listener.local_addr().map_err(|error| failed(&error))?.port());
-            let (to, tls, refusal) = (to.clone(), tls.clone(), relay.refusal.clone());
+            let to = to.clone();
+            let tls = tls.clone();
+            let refusal = relay.refusal.clone();
             relay.routes.spawn(Route { to, tls, secret, refusal }.serve(listener));
         }
         Ok(relay)
@@ -130,6 +133,7 @@ impl Route {
         else {
             return;
         };
+
         let dialled = tokio::time::timeout(HANDSHAKE_TIMEOUT, dial(&self.tls, &self.to)).await;
         let silent = |_| {
             let advice =
@@ -141,16 +145,18 @@ impl Route {
             Err(why) => return self.refusal.set(Some(why)),
         };
         self.refusal.set(None);
+
         let (mut from_server, mut to_server) = split(server);
         let (mut from_client, mut to_client) = client.split();
-        let there = async {
+        let upstream = async {
             to_server.write_all(&greeting).await?;
             copy(&mut from_client, &mut to_server).await
         };
         let ended = tokio::select! {
             ended = copy(&mut from_server, &mut to_client) => ended,
-            ended = there => ended,
+            ended = upstream => ended,
         };
+
         // A server may refuse our certificate only after the first request.
         if let Some(why) = ended.err().and_then(|error| self.tls.explain(&error)) {
             self.refusal.set(Some(format!("{}: {why}", self.to)));
@@ -189,6 +195,7 @@ mod tests {
         let url = format!("zks://{to}?ca={}", certificates.ca().display());
         let tls = crate::ZooKeeperConfig::from_url(&url).unwrap().tls.unwrap();
         let relay = TlsRelay::open(&[to], &tls).await.unwrap();
+
         let greet = async |secret: [u8; 16]| {
             let mut client = TcpStream::connect(relay.hosts()).await.unwrap();
             for _ in 0..2 {
@@ -197,10 +204,12 @@ mod tests {
             }
             client
         };
+
         let mut stranger = greet([7; 16]).await;
         assert_eq!(stranger.read(&mut [0; 1]).await.unwrap_or(0), 0, "the connection is over");
         let called = tokio::time::timeout(Duration::from_millis(100), server.accept()).await;
         assert!(called.is_err(), "no server was called");
+
         let _known = greet(relay.secret).await;
         let called = tokio::time::timeout(HANDSHAKE_TIMEOUT, server.accept()).await;
         assert!(called.is_ok_and(|accepted| accepted.is_ok()), "with the secret one is");
@@ -213,10 +222,8 @@ mod tests {
         let server = simba_services::ZooKeeper::start_with_tls(&certificates);
         let config = crate::ZooKeeperConfig::from_url(&server.url()).unwrap();
         let relay = TlsRelay::open(&config.addresses, &config.tls.unwrap()).await.unwrap();
-        let (at, connector) = (
-            relay.hosts(),
-            zookeeper_client::Client::connector().with_session_timeout(simba_tck::rig::LEASE),
-        );
+        let at = relay.hosts();
+        let connector = zookeeper_client::Client::connector().with_session_timeout(simba_tck::rig::LEASE);
         let client = connector.with_auth("ip", relay.secret()).connect(&at).await.unwrap();
         relay.keep(client.state_watcher());
         let is_free = || std::net::TcpListener::bind(&at).is_ok();

@@ -1,4 +1,4 @@
-//! Keeps silent servers from the client library.
+//! Hides unresponsive servers from the client library.
 //!
 //! The library tries servers in random order, and waits seconds for a silent one. So a new connection first
 //! sends all of them a four-letter word, and leaves out a minority that neither answers nor refuses. Its

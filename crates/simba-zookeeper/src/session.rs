@@ -1,9 +1,9 @@
 //! A session of this process: how it begins, lives and ends.
 //!
 //! The client library keeps a session alive for as long as its connection lives. The contract wants it to end
-//! when nobody renews it. So each session has a task that ends it one lease time after the last keep-alive.
-//! Another task sends the beats that [`Renewals`] needs. If this process stands still, so do both tasks, and
-//! the servers end the session.
+//! when nobody renews it. So each session has a task that ends it one lease duration after the last
+//! keep-alive. Another task sends the beats that [`Renewals`] needs. If this process is paused, so are both
+//! tasks, and the servers end the session.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -111,14 +111,17 @@ impl Session {
         let layout = config.layout();
         let tick = last_tick.find(config, deadline).await?;
         let reserve = tick.relay().reserve();
+
         let opened = since_boot();
         // No server grants a shorter timeout, and it would leave no time to connect.
         let wanted = (lease + reserve).max(Duration::from_secs(1));
         let connection =
             Connection::connect(config, wanted, deadline).await.map_err(|fault| fault.failed(config))?;
-        // It also reports a new connection during this call.
+        // Subscribe now, so that a reconnect during this call is noticed too.
         let states = connection.states();
-        let (id, timeout) = (connection.id(), connection.timeout());
+        let id = connection.id();
+        let timeout = connection.timeout();
+
         let tick = tick.after(wanted, timeout);
         let reserve = Relay::new(tick).reserve();
         let granted = lease.min(timeout.saturating_sub(reserve));
@@ -130,6 +133,7 @@ impl Session {
             );
             return Err(Failure::new(FailureKind::Unsuitable, Effect::None, text));
         }
+
         let record = SessionRecord { owner: owner.clone(), granted, timeout };
         let create = [
             Op::CreateEphemeral(layout.session(id), record.write().into_bytes()),
@@ -138,6 +142,7 @@ impl Session {
             // Returns the servers' time.
             Op::Set(layout.beat(id), Vec::new(), ANY),
         ];
+
         let mut created = connection.commit(&create, deadline).await;
         if matches!(created, Err(Fault::Node { .. })) {
             if !config.create {
@@ -148,6 +153,7 @@ impl Session {
         }
         let set = created.map_err(|fault| fault.failed(config))?;
         let Some(beat) = set.first() else { return Err(timed_out(config, Effect::Unknown)) };
+
         let state = State {
             renewed: now(),
             renewals: Renewals::new(Relay::new(tick), opened, timeout),
@@ -176,8 +182,10 @@ impl Session {
             order: NameOrder::default(),
             writes: Semaphore::new(BATCH),
         });
+
         tokio::spawn(end_in_time(Arc::downgrade(&session)));
         tokio::spawn(send_beats(Arc::downgrade(&session)));
+
         let opened = Opened { session: session_id(id), granted, remaining: granted };
         Ok((session, opened))
     }
@@ -220,8 +228,8 @@ impl Session {
         }
     }
 
-    /// Ends the session for this process. The servers learn it when the last promise is over: until then
-    /// nobody else gets its leases.
+    /// Ends the session for this process. It is closed on the servers only when the last promised time has
+    /// passed, so nobody else gets its leases before then.
     fn run_out(&self) {
         self.places.forget(self.id);
         let mut state = self.state.lock();
@@ -262,8 +270,8 @@ impl Session {
         }
     }
 
-    /// The time that a keep-alive promises that is sent now. It must be asked for before the answer comes: an
-    /// answer may take so long that the beats that prove it are forgotten.
+    /// The remaining time that a keep-alive sent now can promise. Call this before the reply arrives: after a
+    /// slow reply, the beats that prove the promise may be forgotten.
     pub(crate) fn promise(&self) -> Duration {
         let sent = since_boot();
         self.state.lock().renewals.promise(sent).min(self.granted)
@@ -278,14 +286,16 @@ impl Session {
         set: &[Stat],
         deadline: Deadline,
     ) -> Result<Option<Duration>, Failure> {
-        // Before the call waits for anything else.
+        // Take the servers' time before the next await, which would skew it.
         let time = set.first().map(ServerTime::of);
+
         if self.is_doubtful() && self.state.lock().ask_again.is_due() {
             let asked = now();
             if !self.is_own(connection, deadline).await? {
                 self.end();
                 return Ok(None);
             }
+
             let took = now().saturating_duration_since(asked);
             match granted_now(&self.config, self.timeout, took, deadline).await {
                 GrantedNow::Same => self.state.lock().renewals.is_own(),
@@ -297,6 +307,7 @@ impl Session {
                 GrantedNow::Unknown => self.state.lock().ask_again.later(),
             }
         }
+
         let mut state = self.state.lock();
         if state.connection.is_none() {
             return Ok(None);
@@ -334,7 +345,7 @@ impl Session {
         match connection.commit(&alive, deadline).await {
             Ok(_) => self.state.lock().renewals.beat(sent, since_boot()),
             Err(Fault::Over | Fault::Node { .. }) => self.end(),
-            // The next beat follows.
+            // The next beat tries again.
             Err(Fault::Failed(_) | Fault::Unreadable(_)) => {}
         }
     }

@@ -14,7 +14,7 @@ use crate::{
     names::Names,
 };
 
-/// How long its session may be silent.
+/// The timeout of this connection's ZooKeeper session.
 const SESSION_TIMEOUT: Duration = Duration::from_secs(10);
 
 #[derive(Debug)]
@@ -61,8 +61,7 @@ impl SharedConnection {
         result.map_err(|fault| self.failed(&connection, fault))
     }
 
-    /// Makes a call that may be done twice. If its connection has gone, the call is made once more within the
-    /// same limit.
+    /// Makes an idempotent call. If its connection breaks, retries once within the same limit.
     pub(crate) async fn call_with_retry<'a, T, F: Future<Output = Result<T, Fault>>>(
         &'a self,
         limit: Duration,

@@ -1,4 +1,4 @@
-//! The servers' `tickTime`, which a promise must not take for too short; see [`Relay`].
+//! Finds the servers' `tickTime`. Underestimating it would make renewals promise too much; see [`Relay`].
 //!
 //! The URL may name it. Otherwise the store finds it out before each session:
 //!
@@ -26,7 +26,8 @@ use crate::{
 
 /// The servers' default.
 const DEFAULT: Duration = Duration::from_secs(3);
-/// What the store asks for to see the shortest session. With less there would be no time to connect.
+/// The timeout to request in order to learn the servers' minimum. A shorter one would leave no time to
+/// connect.
 const SHORTEST: Duration = Duration::from_secs(1);
 /// How long the servers have to report their settings.
 const SETTINGS_TIMEOUT: Duration = Duration::from_millis(500);
@@ -40,12 +41,12 @@ pub(crate) enum Tick {
     Guessed { shortest: Duration },
 }
 
-/// The tick that was found last. A slow server may need the whole time of a call for it, and then the next
-/// call goes on from there. Later sessions ask again, because people change the settings of servers.
+/// The cached tick. Finding it on a slow server may take a whole call, and the next call then continues from
+/// there. The cache expires, because operators change the servers' settings.
 #[derive(Debug, Default)]
 pub(crate) struct LastTick(Mutex<Option<(Instant, Tick)>>);
 
-/// How long that counts.
+/// How long a [`LastTick`] is valid.
 const TICK_CACHED_FOR: Duration = Duration::from_secs(60);
 
 impl LastTick {
@@ -79,7 +80,7 @@ impl Tick {
         Ok(Self::Guessed { shortest: connection.timeout() })
     }
 
-    /// The tick to count with.
+    /// The tick that promises assume.
     pub(crate) fn assumed(self) -> Duration {
         match self {
             Self::Named(tick) => tick,
@@ -87,7 +88,7 @@ impl Tick {
         }
     }
 
-    /// The tick to count with, after a server has `granted` a session for which the store `wanted` this time.
+    /// The tick that promises assume, once a server has `granted` a timeout in place of the `wanted` one.
     pub(crate) fn after(self, wanted: Duration, granted: Duration) -> Duration {
         match self {
             Self::Guessed { shortest } if granted < wanted && shortest == (granted / 10).max(SHORTEST) => {

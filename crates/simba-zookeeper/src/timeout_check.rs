@@ -54,13 +54,13 @@ pub(crate) enum GrantedNow {
 
 enum ServerAnswer {
     Grants(Duration),
-    /// It does not run, or has no address.
+    /// The server is not running, or its name does not resolve.
     Down,
     Refused,
 }
 
-/// A server is another one than the session's if it is silent for this many times as long as the session's
-/// server took to answer.
+/// A server cannot be the session's own if it stays silent for this multiple of that server's last response
+/// time.
 const TIMES: u32 = 8;
 /// The shortest such silence: the server may have started just now.
 const MIN_SILENCE: Duration = Duration::from_millis(500);
@@ -95,13 +95,15 @@ pub(crate) async fn granted_now(
     // The keep-alive has succeeded, and needs time to return.
     let last = Deadline::after(deadline.left() / 2);
     let begun = now();
+
     let mut asked = JoinSet::new();
     for address in &config.addresses {
         let one = ZooKeeperConfig { addresses: vec![address.clone()], ..config.clone() };
         asked.spawn(ask(Arc::new(one), address.clone(), granted, last));
     }
-    // How long the others have after one has granted the same. A new session takes them longer than an
-    // answer, and about as long as it took that one.
+
+    // The deadline for the other servers, once one has granted the same timeout. Opening a session is slower
+    // than a request, so they get at least as long as that server took.
     let mut silent: Option<Deadline> = None;
     let mut is_refused = false;
     loop {
@@ -121,6 +123,7 @@ pub(crate) async fn granted_now(
             }
         }
     }
+
     if silent.is_some() && !is_refused { GrantedNow::Same } else { GrantedNow::Unknown }
 }
 

@@ -26,6 +26,7 @@ pub(crate) fn check(node: String, version: RecordVersion) -> Vec<Op> {
 pub(crate) async fn read(call: Call<'_>, query: &RecordQuery) -> Result<RecordPage, Fault> {
     let Call { shared, connection, deadline } = call;
     let RecordQuery { kind, names: wanted, .. } = query;
+
     let mut names: Vec<LeaseName> = query.only().cloned().into_iter().collect();
     if names.is_empty() {
         let nodes = connection.children(&shared.layout.fires(), deadline).await?;
@@ -35,6 +36,7 @@ pub(crate) async fn read(call: Call<'_>, query: &RecordQuery) -> Result<RecordPa
         names.sort_unstable();
         names.truncate(wanted.limit.max(1) as usize);
     }
+
     let reads: Vec<_> = names.iter().map(|name| Read::Data(shared.layout.versioned(*kind, name))).collect();
     let mut records = RecordPage::new();
     for (name, node) in names.into_iter().zip(connection.read(&reads, Effect::None, deadline).await?) {
@@ -43,12 +45,14 @@ pub(crate) async fn read(call: Call<'_>, query: &RecordQuery) -> Result<RecordPa
         let record = Record::unpack(name, version, &String::from_utf8_lossy(&node.data));
         records.push(record.ok_or(Fault::Unreadable("a record has an unknown format"))?);
     }
+
     Ok(records)
 }
 
 pub(crate) async fn write(call: Call<'_>, write: &RecordWrite) -> Result<Option<RecordVersion>, Fault> {
     let Call { shared, connection, deadline } = call;
-    let (node, data) = (shared.layout.versioned(write.kind, &write.name), write.packed().into_bytes());
+    let node = shared.layout.versioned(write.kind, &write.name);
+    let data = write.packed().into_bytes();
     let op = match node_version(write.replaces) {
         Some(version) => Op::Set(node, data, version),
         None => Op::Create(node, data),

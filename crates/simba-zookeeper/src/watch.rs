@@ -23,17 +23,22 @@ pub(crate) async fn watch(
     places: &Arc<Places>,
     sink: HintSink,
 ) -> Failure {
-    let (config, deadline) = (&shared.config, Deadline::after(STEP));
+    let config = &shared.config;
+    let deadline = Deadline::after(STEP);
     let connection = match shared.get(deadline).await {
         Ok(connection) => connection,
         Err(failure) => return failure,
     };
+
     let listen = async {
         let mut states = connection.states();
         if config.create {
             connection.directories(deadline).await?;
         }
-        let (layout, places, free) = (config.layout(), Arc::clone(places), Arc::clone(free));
+
+        let layout = config.layout();
+        let places = Arc::clone(places);
+        let free = Arc::clone(free);
         let queues = ZooKeeperQueues { layout, places, free, connection: Arc::clone(&connection) };
         tokio::select! {
             () = connection.retired() => Ok(()),
@@ -45,9 +50,11 @@ pub(crate) async fn watch(
         }
     };
     let ended = listen.await;
+
     // The library may remember watches that the server has lost.
     connection.retire();
     free.watch_ended();
+
     match ended {
         Ok(()) | Err(Fault::Over) => {
             let text = format!("{}: the watch was interrupted; restarting it", config.shown());

@@ -91,9 +91,10 @@ fn a_node_that_holds_no_token_lets_nobody_write() {
 
 /// A write to the node of a recorded token would let every stale owner in.
 #[test]
-fn nobody_sets_the_recorded_token_by_hand() {
+fn a_fenced_write_cannot_overwrite_the_recorded_token() {
     let ledger = Ledger::new();
-    let (nine, path) = (FencingToken::new(9).expect("a token"), format!("{}.fence", ledger.path));
+    let nine = FencingToken::new(9).expect("a token");
+    let path = format!("{}.fence", ledger.path);
     let refused = RUNTIME.block_on(fence::write(ledger.client(), &path, nine, b"1", Acls::anyone_all()));
     assert_eq!(refused, Err(fence::Error::Reserved));
 }

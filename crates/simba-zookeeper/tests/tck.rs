@@ -141,7 +141,8 @@ impl Store for Stage {
 
     /// As `zkCli` would.
     fn tamper_free(&self, name: &LeaseName) -> bool {
-        let (addr, path) = (self.servers.addr().to_string(), format!("{}/held/{name}", self.config.base()));
+        let addr = self.servers.addr().to_string();
+        let path = format!("{}/held/{name}", self.config.base());
         let client = Client::connector().with_session_timeout(PLENTY * 10);
         block_in_place(|| wait(async { client.connect(&addr).await?.delete(&path, None).await })).is_ok()
     }

@@ -48,7 +48,7 @@ pub(crate) use messages::{AlarmMember, Member};
 pub(crate) struct Client {
     grpc: Grpc<Channel>,
     token: Option<MetadataValue<Ascii>>,
-    /// What the member said of itself when the connection was tested with a call that needs a majority.
+    /// The header of the quorum read that tested this connection.
     tested: ResponseHeader,
     /// Shared by the clones of this client.
     proxy: Arc<ProxyState>,
@@ -101,12 +101,12 @@ impl Client {
         Self { grpc, token: None, tested: ResponseHeader::default(), proxy: Arc::default() }
     }
 
-    /// The same, for calls by the user of this token.
+    /// Authenticates all calls with this token.
     pub(crate) fn with_user(self, token: MetadataValue<Ascii>) -> Self {
         Self { token: Some(token), ..self }
     }
 
-    /// The same, after the member has proved in this answer that it has a majority.
+    /// Records the header of the quorum read that tested this connection.
     pub(crate) fn tested(self, header: Option<ResponseHeader>) -> Self {
         Self { tested: header.unwrap_or_default(), ..self }
     }
@@ -121,7 +121,7 @@ impl Client {
         self.tested.raft_term
     }
 
-    /// What is known of the way to the members.
+    /// Whether a proxy is in between, and the Raft terms seen through it.
     pub(crate) fn proxy(&self) -> &ProxyState {
         &self.proxy
     }
@@ -209,14 +209,14 @@ pub(crate) struct ProxyState {
 }
 
 impl ProxyState {
-    /// Whether the member had reported this term before. From now on it has.
+    /// Records the member's Raft term. Returns whether it had reported that term before.
     pub(crate) fn knows(&self, header: &ResponseHeader) -> bool {
         let mut terms = self.terms.lock();
         terms.insert(header.member_id, header.raft_term) == Some(header.raft_term)
     }
 }
 
-/// The other side has ended a stream.
+/// The message for a stream that the server has closed.
 pub(crate) const ENDED: &str = "the stream ended without a response";
 
 /// The end of the range of all keys that begin with `prefix`.
@@ -253,7 +253,8 @@ pub(crate) fn get(key: &str) -> RequestOp {
 
 /// All keys that begin with `prefix`.
 pub(crate) fn get_all(prefix: &str) -> RequestOp {
-    let (key, range_end) = (prefix.into(), behind(prefix));
+    let key = prefix.into();
+    let range_end = behind(prefix);
     op(request_op::Request::RequestRange(RangeRequest { key, range_end, ..RangeRequest::default() }))
 }
 
@@ -261,14 +262,14 @@ pub(crate) const fn get_range(request: RangeRequest) -> RequestOp {
     op(request_op::Request::RequestRange(request))
 }
 
-/// Writes a key. It goes with `lease`, or stays if that is 0.
+/// Writes a key that expires with `lease`, or never if that is 0.
 pub(crate) fn put(key: &str, value: impl Into<Vec<u8>>, lease: i64) -> RequestOp {
     let put = PutRequest { key: key.into(), value: value.into(), lease, ignore_lease: false };
     op(request_op::Request::RequestPut(put))
 }
 
-/// Writes nothing into a key that exists. It stays attached to its lease, and etcd does not look at the other
-/// keys there.
+/// Writes an empty value to an existing key. The key keeps its lease, so etcd does not check the permissions
+/// for the lease's other keys.
 pub(crate) fn touch(key: &str) -> RequestOp {
     let put = PutRequest { key: key.into(), ignore_lease: true, ..PutRequest::default() };
     op(request_op::Request::RequestPut(put))
@@ -334,19 +335,19 @@ pub(crate) fn not_written_after(key: &str, revision: i64) -> Compare {
     compared(key, CompareResult::Less, CompareTarget::Mod, TargetUnion::ModRevision(revision + 1))
 }
 
-/// No key that begins so was written at this revision or after it.
+/// No key with this prefix was written at this revision or after it.
 pub(crate) fn none_written_since(prefix: &str, revision: i64) -> Compare {
     let to = TargetUnion::ModRevision(revision);
     let compare = compared(prefix, CompareResult::Less, CompareTarget::Mod, to);
     Compare { range_end: behind(prefix), ..compare }
 }
 
-/// No key begins so.
+/// No key has this prefix.
 pub(crate) fn none(prefix: &str) -> Compare {
     Compare { range_end: behind(prefix), ..made_at(prefix, 0) }
 }
 
-/// There are keys that begin so, and none was created before this revision.
+/// There are keys with this prefix, and none was created before this revision.
 pub(crate) fn none_made_before(prefix: &str, revision: i64) -> Compare {
     let to = TargetUnion::CreateRevision(revision - 1);
     let compare = compared(prefix, CompareResult::Greater, CompareTarget::Create, to);

@@ -13,17 +13,20 @@ fn a_restored_backup_is_seen_by_the_next_keep_alive() {
     let node = open(&server.url());
     let first = won(&node, "a");
     server.back_up();
-    // The terms of Raft begin again with it, and have come further by now.
+
+    // Advance the Raft term, which the restore will reset.
     for _ in 0..3 {
         server.kill();
         server.start_again();
     }
     again("a keep-alive", |limit| node.keep_alive(limit));
+
     let names: Vec<_> = (0..20).map(|n| name(&format!("later-{n}"))).collect();
     wait(node.store.acquire(node.session, &names, PLENTY)).unwrap();
     let known = Some(Version(21));
     let kept = wait(node.store.keep_alive(node.session, known, PLENTY)).unwrap();
     assert!(matches!(kept, KeepAlive::Alive { owned: Owned::Unchanged, .. }), "{kept:?}");
+
     server.start_from_backup();
     let kept = again("a keep-alive", |limit| wait(node.store.keep_alive(node.session, known, limit)));
     match kept {
@@ -70,6 +73,7 @@ fn the_same_version_after_a_restored_backup_is_no_proof() {
     let node = open(&server.url());
     let tokens = ["a", "b"].map(|lease| FencingToken::new(won(&node, lease)).unwrap());
     server.back_up();
+
     let force =
         |lease, token| again("a release", |limit| wait(node.store.force_release(&name(lease), token, limit)));
     let renew =
@@ -80,6 +84,7 @@ fn the_same_version_after_a_restored_backup_is_no_proof() {
         matches!(heard, KeepAlive::Alive { owned: Owned::Listed { version: Version(3), .. }, .. }),
         "{heard:?}"
     );
+
     server.start_from_backup();
     raise_revisions(&server);
     force("b", tokens[1]);

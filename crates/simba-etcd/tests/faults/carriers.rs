@@ -86,6 +86,7 @@ fn a_renewal_renews_all_leases_of_a_session() {
         let left = shown.split("remaining(").nth(1).and_then(|rest| rest.split('s').next());
         left.expect("the remaining time").parse().expect("seconds")
     };
+
     let mut before = leases(&server, "simba//").into_keys().map(|id| (id, 0)).collect::<BTreeMap<_, _>>();
     for (id, left) in &mut before {
         wait_until("time has passed", || {
@@ -93,6 +94,7 @@ fn a_renewal_renews_all_leases_of_a_session() {
             *left < LEASE.as_secs() - 3
         });
     }
+
     // Only a renewal raises the remaining time.
     wait_until("all are renewed", || {
         let kept = node.keep_alive(PLENTY).unwrap();

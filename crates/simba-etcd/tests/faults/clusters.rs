@@ -48,7 +48,8 @@ fn a_keep_alive_of_a_leader_without_a_majority_does_not_count() {
 /// The other member of the URL belongs to another cluster.
 #[test]
 fn a_session_waits_for_its_own_cluster() {
-    let (mut own, stranger) = (Etcd::start(), Etcd::start());
+    let mut own = Etcd::start();
+    let stranger = Etcd::start();
     let node = open(&format!("etcd://127.0.0.1:{},127.0.0.1:{}", own.port(), stranger.port()));
     let token = won(&node, "a");
     own.kill();
@@ -74,7 +75,8 @@ fn two_clusters_in_one_url_are_two_stores() {
 /// A login was renewed while the own member is away, and the other one is a stranger.
 #[test]
 fn a_store_with_another_login_stays_with_its_cluster() {
-    let (own, stranger) = (Etcd::start(), Etcd::start());
+    let own = Etcd::start();
+    let stranger = Etcd::start();
     let url = format!("etcd://127.0.0.1:{},127.0.0.1:{}", own.port(), stranger.port());
     let config = || EtcdConfig::from_url(&url).unwrap();
     let store = EtcdBackend::new(config()).unwrap();
@@ -121,6 +123,7 @@ fn without_a_majority_nothing_is_answered_and_with_it_all_goes_on() {
     for number in [0, 1] {
         cluster.members()[number].kill();
     }
+
     for _ in 0..4 {
         let failure = fails(SHORT, |limit| node.keep_alive(limit));
         assert!(
@@ -130,6 +133,7 @@ fn without_a_majority_nothing_is_answered_and_with_it_all_goes_on() {
     }
     let failure = fails(SHORT, |limit| wait(store(&cluster.url()).open(LEASE, &owner(), limit)));
     assert_eq!(failure.effect, Effect::None, "{failure:?}");
+
     for number in [0, 1] {
         cluster.members_mut()[number].launch_process();
     }
@@ -188,7 +192,7 @@ fn an_examination_of_three_members_counts_them() {
 
 /// Keep-alives that overlap an election may fail, and never report the session as expired.
 #[test]
-fn b30_leaders_that_change_end_no_session_and_a_hand_does() {
+fn a_session_survives_leader_changes_but_not_a_manual_revocation() {
     let mut cluster = EtcdCluster::start();
     let (node, token) = owner_on(&cluster.url());
     let renew = || {
@@ -199,6 +203,7 @@ fn b30_leaders_that_change_end_no_session_and_a_hand_does() {
         );
         thread::sleep(Duration::from_millis(100));
     };
+
     beside(renew, || {
         for _ in 0..4 {
             let old = leader(&cluster);
@@ -208,6 +213,7 @@ fn b30_leaders_that_change_end_no_session_and_a_hand_does() {
         }
     });
     assert_eq!(again("a keep-alive", |limit| node.owned(limit)), Some(vec![grant("a", token)]));
+
     let revoke = ["lease", "revoke", &format!("{:x}", node.session.get())];
     wait_until("the revocation", || {
         cluster.members()[0].try_ctl(&revoke).err().is_none_or(|error| error.contains("not found"))

@@ -25,7 +25,7 @@ pub(crate) fn takes_over(node: &Node) -> u64 {
 // has run out.
 /// The test revokes a session that was just renewed, as a leader does that was replaced in its sleep.
 #[test]
-fn nobody_gets_what_the_owner_of_a_revoked_session_was_promised() {
+fn a_revoked_session_keeps_its_leases_for_the_promised_time() {
     let server = Etcd::start();
     let url = server.url();
     // The store that renews did not open the session, and does not know how old its lease is.
@@ -49,7 +49,8 @@ fn a_new_leader_moves_the_guard_of_a_session() {
     let node = open(&cluster.url());
     won(&node, "a");
     let old = leader(&cluster);
-    let (old, next) = (&cluster.members()[old], &cluster.members()[(old + 1) % 3]);
+    let next = &cluster.members()[(old + 1) % 3];
+    let old = &cluster.members()[old];
     let guard_after_a_renewal = || {
         again("a keep-alive", |limit| node.keep_alive(limit));
         let shown = next.ctl(&["get", "--prefix", "simba//g/", "-w", "json"]);
@@ -100,7 +101,8 @@ fn a_name_whose_session_was_ended_early_is_shown_as_held() {
 fn a_name_whose_session_was_ended_early_can_be_freed() {
     let (server, _, token) = ended_early();
     let other = open(&server.url());
-    let (lease, one) = (name("a"), grant("a", token).token);
+    let lease = name("a");
+    let one = grant("a", token).token;
     let wrong = wait(other.store.force_release(&lease, one.next().unwrap(), PLENTY));
     assert_eq!(wrong, Ok(Forced::Other { token: one }));
     let forced = wait(other.store.force_release(&lease, one, PLENTY));

@@ -19,10 +19,12 @@ fn listed(node: &Node, known: u64) -> Option<(u64, Vec<(String, u64)>)> {
 
 /// Nobody gets it before its owner has heard of it; and then it is not left to the end of his session.
 #[test]
-fn a_lease_that_was_deleted_by_hand_is_free_when_its_owner_has_heard_of_it() {
+fn a_manually_deleted_lease_is_free_once_its_owner_has_noticed() {
     let server = Etcd::start();
-    let (node, other) = (open(&server.url()), open(&server.url()));
+    let node = open(&server.url());
+    let other = open(&server.url());
     let session = format!("{:016x}", node.session.get());
+
     for (round, deleted) in [vec!["h/a"], vec!["h/a", "o/SESSION/a"]].into_iter().enumerate() {
         let before = round as u64 * 3;
         let token = won(&node, "a");
@@ -30,12 +32,14 @@ fn a_lease_that_was_deleted_by_hand_is_free_when_its_owner_has_heard_of_it() {
             assert_eq!(server.ctl(&["del", &format!("simba//{}", key.replace("SESSION", &session))]), "1");
         }
         assert_eq!(other.take("a", PLENTY), Ok(0), "its owner has heard nothing");
+
         let (version, leases) = listed(&node, before + 1).expect("the owner is told");
         let [(lease, later)] = leases.as_slice() else { panic!("{leases:?}") };
         assert_eq!((version, lease.as_str()), (before + 2, "a"));
         assert!(*later > token, "it is another term's");
         assert_eq!(listed(&node, before + 2), None);
         assert_eq!(other.take("a", PLENTY), Ok(0), "its owner has not given it back");
+
         node.release("a", *later, PLENTY).unwrap();
         let next = won(&other, "a");
         assert!(next > *later);
@@ -45,7 +49,7 @@ fn a_lease_that_was_deleted_by_hand_is_free_when_its_owner_has_heard_of_it() {
 
 /// Without its counts a session begins again at version 0, and comes to the known one again.
 #[test]
-fn a_forced_release_is_told_to_a_session_whose_counts_were_deleted() {
+fn a_forced_release_is_reported_to_a_session_whose_counters_were_deleted() {
     let server = Etcd::start();
     let node = open(&server.url());
     let token = won(&node, "a");
@@ -62,20 +66,23 @@ fn a_forced_release_is_told_to_a_session_whose_counts_were_deleted() {
 /// A keep-alive looks at a few of many leases, and goes on behind them. In the end it finds the one that a
 /// person deleted.
 #[test]
-fn a_change_by_hand_is_found_among_many() {
+fn a_manual_change_is_found_among_many_leases() {
     let server = Etcd::start();
     let node = open(&server.url());
     let names: Vec<_> = (0..200).map(|n| name(&format!("many-{n:03}"))).collect();
     wait(node.store.acquire(node.session, &names, PLENTY)).unwrap();
     assert_eq!(node.owned(PLENTY).unwrap().unwrap().len(), 200);
+
     for (round, victim) in ["many-000", "many-123", "many-199"].iter().enumerate() {
         assert_eq!(server.ctl(&["del", &format!("simba//h/{victim}")]), "1");
         let other = open(&server.url());
         assert_eq!(other.take(victim, PLENTY), Ok(0), "its owner has not given it back");
-        // Without a word of the owner somebody else takes it: there are two who hold it, until the first one
-        // looks.
+
+        // Another session takes the lease unnoticed, so it has two holders until the first one's keep-alive
+        // samples it.
         assert_eq!(server.ctl(&["del", &format!("simba//l/{victim}")]), "1");
         won(&other, victim);
+
         let known = Some(Version(200 + round as u64));
         let calls =
             (1..60).find(|_| match wait(node.store.keep_alive(node.session, known, PLENTY)).unwrap() {
@@ -98,7 +105,7 @@ fn a_change_by_hand_is_found_among_many() {
 /// What a person deleted is won again by the same session before it has missed it: the new term's token
 /// counts.
 #[test]
-fn a_lease_that_was_deleted_by_hand_is_won_again_with_its_new_token() {
+fn a_manually_deleted_lease_is_acquired_again_with_a_new_token() {
     let server = Etcd::start();
     let node = open(&server.url());
     let first = won(&node, "a");
@@ -116,7 +123,7 @@ fn a_lease_that_was_deleted_by_hand_is_won_again_with_its_new_token() {
 
 /// Its owner gives a lease back that a person has deleted: nobody has to wait for the end of his session.
 #[test]
-fn a_lease_that_was_deleted_by_hand_can_be_given_back() {
+fn a_manually_deleted_lease_can_be_released() {
     let server = Etcd::start();
     let node = open(&server.url());
     let token = won(&node, "a");

@@ -30,11 +30,13 @@ fn the_privileges_that_are_listed_are_enough() {
     let url = url_of(&server, "simba:hunter2");
     let watcher = Watcher::start(store(&url));
     watcher.waits_for(&Hint::Missed, "at first");
+
     let node = open(&url);
     let token = won(&node, "a");
     node.keep_alive(PLENTY).unwrap();
     let other = open(&url);
     assert_eq!(other.take("a", PLENTY), Ok(0));
+
     let query = InspectQuery { prefix: String::new(), after: None, limit: 10 };
     let page = wait(node.store.inspect(&query, PLENTY)).unwrap();
     assert!(page.leases[0].held.is_some(), "{page:?}");
@@ -43,12 +45,13 @@ fn the_privileges_that_are_listed_are_enough() {
     won(&other, "b");
     assert_eq!(wait(node.store.evict(other.session, PLENTY)), Ok(true));
     wait(node.store.close(node.session, PLENTY)).unwrap();
+
     let found = wait(node.store.examine(PLENTY));
     assert!(found.tokens.is_some(), "{found:?}");
 }
 
 #[test]
-fn whoever_may_not_is_told_what_to_do_and_no_password_is_shown() {
+fn a_denied_user_gets_advice_without_the_password() {
     let server = Etcd::start();
     guarded(&server);
     let denied = |who: &str| {
@@ -108,7 +111,8 @@ fn a_signed_token_that_is_too_old_costs_no_call() {
 
 #[test]
 fn tls_with_another_ca_or_none_is_refused() {
-    let (certificates, others) = (Certificates::new(), Certificates::new());
+    let certificates = Certificates::new();
+    let others = Certificates::new();
     let server = Etcd::start_with_tls(&certificates);
     won(&open(&server.url()), "a");
     let strange = format!("etcds://127.0.0.1:{}/?ca={}", server.port(), others.ca().display());
@@ -128,7 +132,8 @@ fn a_certificate_is_shown_where_one_is_wanted() {
     let certificates = Certificates::new();
     let ca = certificates.ca().display().to_string();
     let server = Etcd::start_with_tls_for(&certificates, &["--client-cert-auth", "--trusted-ca-file", &ca]);
-    let (cert, key) = (certificates.cert(), certificates.key());
+    let cert = certificates.cert();
+    let key = certificates.key();
     let url = format!("{}&cert={}&key={}", server.url(), cert.display(), key.display());
     won(&Node::open(store(&url)).unwrap(), "a");
     let failure = fails(PLENTY, |limit| wait(store(&server.url()).open(LEASE, &owner(), limit)));

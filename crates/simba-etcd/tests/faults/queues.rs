@@ -7,7 +7,7 @@ use simba_tck::trouble;
 use crate::rig::{PLENTY, Watcher, name, open, proxy, wait, won};
 
 #[test]
-fn who_did_not_hear_of_a_release_is_called_later() {
+fn a_waiter_that_missed_a_release_is_notified_later() {
     let server = Etcd::start();
     let (proxy, url) = proxy(&server);
     let cut = || {
@@ -21,15 +21,17 @@ fn who_did_not_hear_of_a_release_is_called_later() {
 #[test]
 fn who_waits_in_a_queue_hears_of_no_other_release() {
     let server = Etcd::start();
-    let (owner, waiter) = (open(&server.url()), open(&server.url()));
+    let owner = open(&server.url());
+    let waiter = open(&server.url());
     trouble::who_waits_in_a_queue_hears_of_no_other_release(&owner, &waiter);
 }
 
 /// For each place the watch has watches of its own on etcd, so their number has a limit.
 #[test]
-fn who_waits_for_very_many_leases_hears_of_each_release() {
+fn a_waiter_for_very_many_leases_is_notified_of_each_release() {
     let server = Etcd::start();
-    let (owner, waiter) = (open(&server.url()), open(&server.url()));
+    let owner = open(&server.url());
+    let waiter = open(&server.url());
     let places = || server.ctl(&["get", "--prefix", "simba//q/", "--keys-only"]).split_whitespace().count();
     trouble::who_waits_for_very_many_leases_hears_of_each(&owner, &waiter, || assert_eq!(places(), 64));
     assert_eq!(places(), 0, "whoever gets a lease gives up the place");
@@ -41,18 +43,23 @@ fn who_waits_for_very_many_leases_hears_of_each_release() {
 fn a_waiter_is_notified_at_the_front_of_the_queue_and_not_at_the_front_of_its_samples() {
     let server = Etcd::start();
     let owner = open(&server.url());
+
     for (lease, queue) in [("a", [2, 0, 0, 0]), ("b", [1, 0, 0, 0]), ("c", [2, 2, 1, 0]), ("d", [0, 0, 1, 2])]
     {
-        let (waiter, token) = (open(&server.url()), won(&owner, lease));
-        let (own, prefix) = (format!("{:016x}", waiter.session.get()), format!("simba//q/{lease}/"));
+        let waiter = open(&server.url());
+        let token = won(&owner, lease);
+        let own = format!("{:016x}", waiter.session.get());
+        let prefix = format!("simba//q/{lease}/");
         for (n, shared) in queue.into_iter().enumerate() {
             let other = u8::from(own[shared..].starts_with('0'));
             let digits = format!("{}{other}", &own[..shared]);
             assert_eq!(server.ctl(&["put", &format!("{prefix}{digits:0<15}{n}"), "x"]).trim(), "OK");
         }
+
         wait(waiter.store.acquire_or_queue(waiter.session, &[name(lease)], &[], PLENTY)).unwrap();
         let places = || server.ctl(&["get", "--prefix", &prefix, "--keys-only"]).split_whitespace().count();
         assert_eq!(places(), 5);
+
         owner.release(lease, token, PLENTY).unwrap();
         let watcher = Watcher::start(waiter.store.clone());
         watcher.waits_for(&Hint::Freed(name(lease)), "when the silent ones were passed");

@@ -23,9 +23,11 @@ fn a_renewal_by_way_of_a_proxy_counts_from_its_sending() {
     let server = Etcd::start();
     let (slow, _) = proxy(&server);
     let relay = GrpcProxy::start(&[slow.addr()]);
+
     let (token, promised) = with_expiring_owner(&relay.url(), "a", 3, |node, token, lease| {
         slow.delay(Direction::ToClient, Duration::from_millis(300));
-        let (begun, mut promised) = (now(), now());
+        let begun = now();
+        let mut promised = now();
         while begun.elapsed() < lease + Duration::from_millis(500) {
             let sent = now();
             let KeepAlive::Alive { remaining, .. } = node.keep_alive(PLENTY).unwrap() else {
@@ -38,6 +40,7 @@ fn a_renewal_by_way_of_a_proxy_counts_from_its_sending() {
         }
         Some((token, promised))
     });
+
     assert!(takes_over(&open(&server.url())) > token);
     let won = now();
     assert!(won >= promised, "{:?} too early", promised - won);

@@ -19,7 +19,7 @@ fn a_restart_ends_no_term() {
 
 /// Whoever ends in order after a quiet time ends at once: nobody would repeat these calls for him.
 #[test]
-fn b19_connections_that_were_cut_meanwhile_are_replaced() {
+fn connections_that_were_cut_meanwhile_are_replaced() {
     let server = Etcd::start();
     let (proxy, url) = proxy(&server);
     let node = open(&url);
@@ -36,8 +36,10 @@ fn b19_connections_that_were_cut_meanwhile_are_replaced() {
 #[test]
 fn no_call_to_a_frozen_member_outlives_its_limit_and_the_connections_are_replaced() {
     let server = Etcd::start();
-    let (freeze, thaw) = (|| server.process().freeze(), || server.process().thaw());
-    let (node, stranger) = (open(&server.url()), store(&server.url()));
+    let freeze = || server.process().freeze();
+    let thaw = || server.process().thaw();
+    let node = open(&server.url());
+    let stranger = store(&server.url());
     trouble::a_frozen_server_outlives_no_limit(&node, &*stranger, freeze, thaw);
 }
 
@@ -52,7 +54,7 @@ fn connections_that_fell_silent_cost_no_renewal() {
 // Guarantee: A watch for releases that was disconnected reconnects and reports that it missed some.
 /// Who waits hears of a release again after whatever cut the watch, and is told that it missed news.
 #[test]
-fn b13_the_watch_comes_back_after_a_cut_a_silence_and_a_restart() {
+fn the_watch_comes_back_after_a_cut_a_silence_and_a_restart() {
     let mut server = Etcd::start();
     let (proxy, url) = proxy(&server);
     let troubles: [trouble::Trouble<'_, Etcd>; 3] =
@@ -96,6 +98,7 @@ fn a_full_member_is_busy_keeps_sessions_and_says_so() {
     let server = Etcd::start_with(&["--quota-backend-bytes", "1048576"]);
     let node = open(&server.url());
     let token = won(&node, "a");
+
     fill(&server);
     let failure = wait(node.store.open(LEASE, &owner(), PLENTY)).unwrap_err();
     assert_eq!((failure.kind, failure.effect), (FailureKind::Busy, Effect::None), "{failure:?}");
@@ -107,11 +110,13 @@ fn a_full_member_is_busy_keeps_sessions_and_says_so() {
         node.release("b", token, PLENTY).unwrap();
     }
     assert_eq!(node.owned(PLENTY), Ok(Some(vec![grant("a", token)])), "nothing is written by a keep-alive");
+
     let found = wait(node.store.examine(PLENTY));
     assert!(
         found.findings.iter().any(|f| f.level == Level::Fail && f.advice.contains("alarm disarm")),
         "{found:?}"
     );
+
     make_room(&server);
     again("a session", |limit| wait(node.store.open(LEASE, &owner(), limit)));
     again("an acquire", |limit| node.take("b", limit));
@@ -153,7 +158,7 @@ fn a_compaction_harms_nothing() {
 }
 
 #[test]
-fn b28_keys_and_leases_of_others_are_left_as_they_are() {
+fn keys_and_leases_of_others_are_left_as_they_are() {
     let server = Etcd::start();
     let before = [("a", "plain"), ("simba", "x"), ("simba/l/a", "y"), ("simba/staging/l/a", "z")];
     for (key, value) in before {
@@ -161,13 +166,15 @@ fn b28_keys_and_leases_of_others_are_left_as_they_are() {
     }
     let granted = server.ctl(&["lease", "grant", "3600"]);
     let lease = granted.split_whitespace().nth(1).unwrap();
+
     let node = open(&server.url());
     let token = won(&node, "a");
     node.release("a", token, PLENTY).unwrap();
-    // Somebody's number that is no session is not evicted.
+    // Another program's etcd lease is not a session, and is not evicted.
     let foreign = simba_backend::SessionId::new(u128::from_str_radix(lease, 16).unwrap());
     assert_eq!(wait(node.store.evict(foreign, PLENTY)), Ok(false));
     wait(node.store.close(node.session, PLENTY)).unwrap();
+
     for (key, value) in before {
         assert_eq!(server.ctl(&["get", key, "--print-value-only"]), value);
     }
@@ -178,7 +185,7 @@ fn b28_keys_and_leases_of_others_are_left_as_they_are() {
 
 /// A session that nobody renews leaves only the records with the tokens.
 #[test]
-fn what_a_crashed_node_leaves_is_cleared_away() {
+fn the_records_of_a_crashed_node_are_deleted() {
     let server = Etcd::start();
     let keys = || server.ctl(&["get", "--prefix", "simba/", "--keys-only"]);
     let lasting = open(&server.url());

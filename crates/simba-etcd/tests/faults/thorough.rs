@@ -13,10 +13,11 @@ use crate::{
 
 /// More sessions than are remembered: none of their leases is shown as free.
 #[test]
-fn whoever_looks_at_very_many_owners_sees_them_all() {
+fn a_listing_with_very_many_owners_shows_them_all() {
     const OWNERS: usize = 1_100;
     let server = Etcd::start();
     let url = server.url();
+
     thread::scope(|all| {
         for part in 0..8 {
             let store = store(&url);
@@ -27,7 +28,10 @@ fn whoever_looks_at_very_many_owners_sees_them_all() {
             });
         }
     });
-    let (store, mut after, mut held) = (store(&url), None, 0);
+
+    let store = store(&url);
+    let mut after = None;
+    let mut held = 0;
     loop {
         let query = InspectQuery { prefix: "a.".into(), after, limit: 1_000 };
         let page = wait(store.inspect(&query, PLENTY)).unwrap();
@@ -37,12 +41,13 @@ fn whoever_looks_at_very_many_owners_sees_them_all() {
             break;
         }
     }
+
     assert_eq!(held, OWNERS);
 }
 
 /// The leader changes while they do so: a call may fail then, and no session ends.
 #[test]
-fn many_who_want_the_same_names_outlast_their_leaders() {
+fn contending_sessions_survive_leader_changes() {
     let mut cluster = EtcdCluster::start();
     let url = cluster.url();
     thread::scope(|scope| {
@@ -69,15 +74,18 @@ fn a_leader_that_wakes_gives_nobody_a_lease_that_was_promised() {
     let cluster = EtcdCluster::start();
     let rounds = std::env::var("SIMBA_WAKES").map_or(3, |rounds| rounds.parse().unwrap());
     let mut ended = 0;
+
     for _ in 0..rounds {
         let old = leader(&cluster);
-        // Only the others are asked: no call waits for the one that stands still.
+        // The URL lists only the other members, so that no call waits for the paused one.
         let others = (0..3).filter(|number| *number != old);
         let hosts: Vec<_> = others.map(|n| format!("127.0.0.1:{}", cluster.members()[n].port())).collect();
         let url = format!("etcd://{}/?versions=any", hosts.join(","));
         let node = with_expiring_owner(&url, "a", 2, |node, _, _| Some(node));
+
         cluster.members()[old].process().freeze();
-        let (frozen, mut promised) = (now(), now());
+        let frozen = now();
+        let mut promised = now();
         let mut renew = || {
             let sent = now();
             let kept = again("a keep-alive", |limit| node.keep_alive(limit));
@@ -87,17 +95,20 @@ fn a_leader_that_wakes_gives_nobody_a_lease_that_was_promised() {
             }
             kept != KeepAlive::Expired
         };
+
         // Under load the session may expire meanwhile. What was promised holds all the same.
         while frozen.elapsed() < Duration::from_secs(3) && renew() {}
         cluster.members()[old].process().thaw();
-        // Time to say what it believes.
+        // Give the old leader time to revoke the leases that it considers expired.
         thread::sleep(Duration::from_millis(300));
         ended += u32::from(!renew());
+
         let rival = again("a session", |_| Node::open(store(&url)));
         takes_over(&rival);
         let won = now();
         assert!(won >= promised, "{:?} too early", promised - won);
         again("a close", |limit| wait(rival.store.close(rival.session, limit)));
     }
+
     eprintln!("{ended} of {rounds} wakes ended the session");
 }

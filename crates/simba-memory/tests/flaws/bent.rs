@@ -361,6 +361,7 @@ impl Backend for Bent {
     ) -> Result<KeepAlive, Failure> {
         self.enter(limit).await?;
         let promised = self.promised(session);
+
         match self.fault {
             Fault::RenewsNothing => return Ok(self.alive(session)),
             Fault::RenewsInTwoSteps => {
@@ -386,6 +387,7 @@ impl Backend for Bent {
             }
             _ => {}
         }
+
         let known = match self.fault {
             Fault::AlwaysLists => None,
             Fault::BeginsAtOne => known.map(|known| Version(known.0.wrapping_sub(1))),
@@ -397,6 +399,7 @@ impl Backend for Bent {
             let revived = self.is(Fault::RevivedByTheClock) && before_the_end;
             return Ok(if revived { self.alive(session) } else { KeepAlive::Expired });
         };
+
         if let Some((lease, _)) = promised {
             lock(&self.shared.sessions).insert(session, (lease, self.now() + nanos(lease)));
         }
@@ -415,6 +418,7 @@ impl Backend for Bent {
                 _ => {}
             }
         }
+
         let short = self.is(Fault::ShortLease) || self.is(Fault::ShortByAMoment);
         let remaining = promised.filter(|_| short).map_or(remaining, |(lease, _)| lease);
         Ok(KeepAlive::Alive { remaining, owned })
@@ -430,6 +434,7 @@ impl Backend for Bent {
         if self.is(Fault::AcquireRenews) {
             Backend::keep_alive(&self.inner, session, None, limit).await?;
         }
+
         if self.is(Fault::AcquiresInTwoSteps) {
             let mut free = Vec::new();
             for name in names {
@@ -442,6 +447,7 @@ impl Backend for Bent {
                 }
             }
         }
+
         let got = Backend::acquire(&self.inner, session, names, limit).await?;
         let Acquired::Judged { mut step, mut outcomes } = got else {
             if names.is_empty() && self.is(Fault::EmptyBatchLives) {
@@ -453,6 +459,7 @@ impl Backend for Bent {
             }
             return Ok(Acquired::Expired);
         };
+
         let won = step.before != step.after;
         match self.fault {
             Fault::AllOrNothing if outcomes.iter().any(|outcome| matches!(outcome, Outcome::Held(_))) => {
@@ -570,7 +577,8 @@ impl Backend for Bent {
     }
 
     fn watch(&self, sink: HintSink) -> impl Future<Output = Failure> + Send {
-        let (fault, shared) = (self.fault, Arc::clone(&self.shared));
+        let fault = self.fault;
+        let shared = Arc::clone(&self.shared);
         if fault == Fault::WatchNeverEnds {
             std::mem::forget(sink.clone());
         }

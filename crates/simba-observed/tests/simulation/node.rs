@@ -39,7 +39,8 @@ impl Witness {
     }
 
     fn elected(&mut self, term: Term, link: &Link) {
-        let (name, token) = (term.name().clone(), term.token());
+        let name = term.name().clone();
+        let token = term.token();
         if let Some(valid) = self.leader(&name) {
             self.violations.push(format!("two owners of {name}: {valid} and {token}"));
         }
@@ -95,7 +96,9 @@ async fn drive(
     witness: Arc<Mutex<Witness>>,
 ) {
     let backend: Observed<Link> = link.backend();
-    let (mut calls, mut claims) = (JoinSet::new(), JoinSet::new());
+    let mut calls = JoinSet::new();
+    let mut claims = JoinSet::new();
+
     while !engine.is_closed() {
         engine.handle_wakeup(now(&link));
         while let Some(output) = engine.poll_output() {
@@ -115,6 +118,7 @@ async fn drive(
             }
         }
         while engine.poll_wait().is_some() {}
+
         let wait = engine.next_wakeup().map_or(Duration::from_secs(60), |at| at.saturating_since(now(&link)));
         tokio::select! {
             biased;

@@ -41,7 +41,8 @@ impl Objects {
     }
 
     pub(crate) fn list(&self, directory: &str) -> Vec<Listed> {
-        let (inner, start) = (self.0.lock().unwrap(), format!("{directory}/"));
+        let inner = self.0.lock().unwrap();
+        let start = format!("{directory}/");
         let exists = |history: &[Option<Object>]| history.last().is_some_and(Option::is_some);
         let found = inner.history.iter().filter(|(key, history)| key.starts_with(&start) && exists(history));
         found.map(|(key, _)| Listed::new(key)).collect()

@@ -101,7 +101,8 @@ fn a_replica_is_refused() {
 
 #[test]
 fn a_server_that_becomes_a_replica_is_refused_and_serves_again_when_it_is_master() {
-    let (server, other) = (Redis::start(), Redis::start());
+    let server = Redis::start();
+    let other = Redis::start();
     let node = open(&server.url());
     assert_eq!(node.take("a", PLENTY), Ok(1));
     // So the server keeps its own data.

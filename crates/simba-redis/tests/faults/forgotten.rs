@@ -80,7 +80,8 @@ fn names_are_forgotten_page_by_page() {
         let in_2020 = FencingToken::new(1_600_000_000_000_000).unwrap();
         wait(store.raise_token(&name(&format!("order.{n}")), in_2020, PLENTY)).unwrap();
     }
-    let (mut after, mut pages) = (None, Vec::new());
+    let mut after = None;
+    let mut pages = Vec::new();
     loop {
         let names = InspectQuery { prefix: "order.".to_owned(), after, limit: 2 };
         let query = ForgetQuery { names, unused_for: DAY, only_count: false };
@@ -109,7 +110,8 @@ fn names_are_forgotten_page_by_page() {
 #[test]
 fn names_stay_while_a_client_may_count_from_one() {
     let server = Redis::start();
-    let (by_clock, by_counter) = (open(&clock(&server)), open(&server.url()));
+    let by_clock = open(&clock(&server));
+    let by_counter = open(&server.url());
     let refused = |outcome: Result<Forgotten, Failure>, words: &str| {
         let failure = outcome.unwrap_err();
         assert_eq!((failure.kind, failure.effect), (FailureKind::Unsuitable, Effect::None), "{failure:?}");

@@ -33,6 +33,7 @@ pub(crate) fn uses_everything(url: &str) {
     let node = open(url);
     let watcher = Watcher::start(node.store.clone());
     watcher.waits_for(&Hint::Missed, "at first");
+
     let token = node.take("a", PLENTY).unwrap();
     node.keep_alive(PLENTY).unwrap();
     let other = Node::open(node.store.clone()).unwrap();
@@ -41,6 +42,7 @@ pub(crate) fn uses_everything(url: &str) {
     watcher.waits_for(&Hint::Freed(name("a")), "after a release");
     let next = other.take("a", PLENTY).unwrap();
     assert!(next > token);
+
     let many: Vec<_> = (0..1_001).map(|n| name(&format!("b-{n}"))).collect();
     wait(node.store.acquire(node.session, &many, PLENTY)).unwrap();
     assert!(node.owned(PLENTY).unwrap().is_some_and(|owned| owned.len() == many.len()));
@@ -50,6 +52,7 @@ pub(crate) fn uses_everything(url: &str) {
     let forced = wait(node.store.force_release(&name("a"), token, PLENTY)).unwrap();
     assert!(matches!(forced, Forced::Freed { .. }), "{forced:?}");
     assert_eq!(wait(node.store.evict(other.session, PLENTY)), Ok(true));
+
     if url.ends_with("tokens=clock") {
         let in_2020 = FencingToken::new(1_600_000_000_000_000).unwrap();
         wait(node.store.raise_token(&name("old"), in_2020, PLENTY)).unwrap();
@@ -57,6 +60,7 @@ pub(crate) fn uses_everything(url: &str) {
         let query = ForgetQuery { names, unused_for: Duration::from_secs(86_400), only_count: false };
         assert_eq!(wait(node.store.forget_tokens(&query, PLENTY)).unwrap().names, 1);
     }
+
     let found = wait(node.store.examine(PLENTY));
     assert!(found.findings.iter().all(|finding| finding.level < Level::Fail), "{found:?}");
     let unread = found.findings.iter().any(|finding| finding.text.contains("cannot read"));
@@ -104,7 +108,7 @@ fn a_user_without_the_privileges_is_denied_and_nothing_is_written() {
 
 /// Since Redis 7 a new user may use no channel unless it is said. Who waits then polls; no lease is harmed.
 #[test]
-fn a_user_without_the_channel_has_everything_but_the_news() {
+fn a_user_without_the_channel_lacks_only_notifications() {
     let server = Redis::start();
     let password = format!(">{CANARY}");
     assert_eq!(
@@ -112,6 +116,7 @@ fn a_user_without_the_channel_has_everything_but_the_news() {
         "OK"
     );
     let url = format!("redis://app:{CANARY}@127.0.0.1:{}", server.port());
+
     let node = open(&url);
     for token in 1..=3 {
         assert_eq!(node.take("a", PLENTY), Ok(token));
@@ -121,6 +126,7 @@ fn a_user_without_the_channel_has_everything_but_the_news() {
     wait(node.store.close(node.session, PLENTY)).unwrap();
     let next = open(&url);
     assert_eq!(next.take("a", PLENTY), Ok(5), "the closed session blocks nobody");
+
     let failure = wait(node.store.watch(simba_backend::HintSink::new(|_| ())));
     assert_eq!(failure.kind, FailureKind::Denied, "{failure:?}");
     no_canary(&format!("{failure:?}"));
@@ -132,6 +138,7 @@ fn a_wrong_password_is_denied_and_no_password_is_ever_shown() {
     assert_eq!(server.cli(&["config", "set", "requirepass", "right"]), "OK");
     let port = server.port();
     let nobody = free_port();
+
     for (url, kind) in [
         (format!("redis://:{CANARY}@127.0.0.1:{port}"), FailureKind::Denied),
         (format!("redis://app:{CANARY}@127.0.0.1:{port}"), FailureKind::Denied),
@@ -151,6 +158,7 @@ fn a_wrong_password_is_denied_and_no_password_is_ever_shown() {
         no_canary(&format!("{:?}", wait(store.examine(PLENTY))));
         no_canary(&format!("{:?}", wait(store.watch(simba_backend::HintSink::new(|_| ())))));
     }
+
     for url in [
         format!("redis://:{CANARY}@h:port"),
         format!("redis://:{CANARY}@"),
@@ -177,7 +185,8 @@ fn refusal(url: &str) -> Failure {
 
 #[test]
 fn a_certificate_of_an_unknown_ca_is_refused() {
-    let (ours, others) = (Certificates::new(), Certificates::new());
+    let ours = Certificates::new();
+    let others = Certificates::new();
     let server = Redis::start_with_tls(&ours);
     assert_eq!(open(&server.url()).take("a", PLENTY), Ok(1));
     let port = server.port();
@@ -200,7 +209,8 @@ fn a_certificate_is_shown_where_one_is_wanted() {
     let certificates = Certificates::new();
     let server = Redis::start_with_tls(&certificates);
     assert_eq!(server.cli(&["config", "set", "tls-auth-clients", "yes"]), "OK");
-    let (cert, key) = (certificates.cert(), certificates.key());
+    let cert = certificates.cert();
+    let key = certificates.key();
     let url = format!("{}&cert={}&key={}", server.url(), cert.display(), key.display());
     assert_eq!(open(&url).take("a", PLENTY), Ok(1));
     let failure = refusal(&server.url());

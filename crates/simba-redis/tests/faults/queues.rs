@@ -10,6 +10,7 @@ fn the_places_of_dead_standbys_go_while_the_leader_leads() {
     let server = Redis::start();
     let leader = open(&server.url());
     let token = leader.take("job", PLENTY).unwrap();
+
     let asks = |node: &Node| {
         drop(wait(node.store.acquire_or_queue(node.session, &[name("job")], &[], PLENTY)).unwrap())
     };
@@ -20,9 +21,11 @@ fn the_places_of_dead_standbys_go_while_the_leader_leads() {
         asks(&node);
         (node, hears)
     });
+
     let queue = server.cli(&["keys", "*q:job"]);
     let is_queued = |at: usize| server.cli(&["hexists", &queue, &standbys[at].0.session.to_string()]) == "1";
     assert_eq!([0, 1, 2, 3].map(is_queued), [true; 4]);
+
     for (dead, _) in [&standbys[0], &standbys[1], &standbys[3]] {
         wait(dead.store.close(dead.session, PLENTY)).unwrap();
     }
@@ -31,6 +34,7 @@ fn the_places_of_dead_standbys_go_while_the_leader_leads() {
     let (live, hears) = &standbys[2];
     asks(live);
     assert_eq!([0, 1, 2, 3].map(is_queued), [false, false, true, false]);
+
     hears.forget();
     leader.release("job", token, PLENTY).unwrap();
     hears.waits_for(&Hint::Freed(name("job")), "as the first in the queue");

@@ -25,10 +25,12 @@ fn replace(all: &Sentinels, during: impl FnOnce(&(dyn Fn() + Sync))) {
 fn a_master_that_was_replaced_hands_out_no_lease() {
     let all = stable_sentinels();
     let [first, second] = all.servers();
-    let (idle, asking) = (open(&all.url()), open(&all.url()));
+    let idle = open(&all.url());
+    let asking = open(&all.url());
     for (node, lease) in [(&idle, "a"), (&asking, "b")] {
         assert_eq!(node.take(lease, PLENTY), Ok(1));
     }
+
     let renewed = |node: &Node| again("a renewal by the new master", |limit| node.owned(limit)).is_some();
     replace(&all, |thaw| {
         thread::scope(|scope| {
@@ -39,6 +41,7 @@ fn a_master_that_was_replaced_hands_out_no_lease() {
             let late = idle.take("asked-after", PLENTY);
             let asked = asked.join().unwrap();
             eprintln!("asked before: {asked:?}, after: {late:?}, deposed is master: {}", first.is_master());
+
             for (lease, won) in [("asked-before", asked), ("asked-after", late)] {
                 let is_known = !second.cli(&["hget", "simba:terms", lease]).is_empty();
                 assert!(won.is_err() || is_known, "{lease} is a lease of the old master");

@@ -32,7 +32,7 @@ fn connections(server: &Redis) -> BTreeSet<String> {
 // Guarantee: `SCRIPT FLUSH` and a restart that keeps the data end no term. Clients follow the Sentinels to a
 // new master.
 #[test]
-fn b26_scripts_that_the_server_forgets_are_sent_again() {
+fn scripts_that_the_server_forgets_are_sent_again() {
     let server = Redis::start();
     let node = open(&server.url());
     // No call fails, not even the first one, and none is done twice: the tokens are consecutive.
@@ -144,7 +144,7 @@ fn a_server_without_a_free_connection_is_busy() {
 }
 
 #[test]
-fn b19_connections_that_the_server_cuts_are_replaced() {
+fn connections_that_the_server_cuts_are_replaced() {
     let server = Redis::start();
     let node = open(&server.url());
     assert_eq!(node.take("a", PLENTY), Ok(1));
@@ -160,7 +160,7 @@ fn b19_connections_that_the_server_cuts_are_replaced() {
 }
 
 #[test]
-fn b19_an_idle_connection_that_the_server_closed_is_replaced() {
+fn an_idle_connection_that_the_server_closed_is_replaced() {
     let server = Redis::start();
     let node = open(&server.url());
     assert_eq!(node.take("a", PLENTY), Ok(1));
@@ -199,7 +199,8 @@ fn a_restart_that_keeps_nothing_ends_the_session() {
 #[test]
 fn no_call_to_a_frozen_server_outlives_its_limit_and_the_connections_are_replaced() {
     let server = Redis::start();
-    let (node, mut old) = (open(&server.url()), BTreeSet::new());
+    let node = open(&server.url());
+    let mut old = BTreeSet::new();
     let freeze = || {
         old = connections(&server);
         server.process().freeze();
@@ -220,7 +221,7 @@ fn connections_that_fell_silent_cost_no_renewal() {
 
 /// Who waits hears of a release again after whatever cut the watch, and is told that it missed news.
 #[test]
-fn b13_the_watch_comes_back_after_a_cut_a_silence_and_a_restart() {
+fn the_watch_comes_back_after_a_cut_a_silence_and_a_restart() {
     let mut server = Redis::start();
     let (proxy, url) = proxy(&server);
     let troubles: [trouble::Trouble<'_, Redis>; 3] = [
@@ -304,7 +305,7 @@ fn somebody_elses_endless_script_makes_the_server_busy() {
 }
 
 #[test]
-fn b28_keys_of_others_are_left_as_they_are() {
+fn keys_of_others_are_left_as_they_are() {
     let server = Redis::start();
     let before = [("a", "plain"), ("lease:a", "x"), ("simbaa", "y")];
     for (key, value) in before {
@@ -321,7 +322,7 @@ fn b28_keys_of_others_are_left_as_they_are() {
 
 /// However many leases an owner has, its next keep-alive tells of the one that was taken past the contract.
 #[test]
-fn a_change_by_hand_is_found_at_once_among_many() {
+fn a_manual_change_is_found_at_once_among_many_leases() {
     let server = Redis::start();
     let node = open(&server.url());
     let names: Vec<_> = (0..2_000).map(|n| name(&format!("many-{n}"))).collect();
@@ -349,6 +350,7 @@ fn owners_of_terms_that_the_server_has_lost_learn_of_it_at_the_next_renewal() {
     for name in ["x", "y", "z"] {
         assert_eq!(a.take(name, PLENTY), Ok(1));
     }
+
     let learns = |node: &Node, known: u64, owns: &[&str]| {
         let reply = wait(node.store.keep_alive(node.session, Some(Version(known)), PLENTY)).unwrap();
         let mut owns: Vec<_> = owns.iter().map(|name| grant(name, 1)).collect();
@@ -361,6 +363,7 @@ fn owners_of_terms_that_the_server_has_lost_learn_of_it_at_the_next_renewal() {
             other => panic!("it owns {owns:?}, and is told {other:?}"),
         }
     };
+
     // One is deleted, and somebody else gets the lease.
     assert_eq!(server.cli(&["hdel", "simba:terms", "x"]), "1");
     assert_eq!(b.take("x", PLENTY), Ok(1));
@@ -369,6 +372,7 @@ fn owners_of_terms_that_the_server_has_lost_learn_of_it_at_the_next_renewal() {
     // Each is told once; then nothing has changed.
     let unchanged = wait(a.store.keep_alive(a.session, Some(Version(4)), PLENTY)).unwrap();
     assert!(matches!(unchanged, KeepAlive::Alive { owned: Owned::Unchanged, .. }), "{unchanged:?}");
+
     // All of them are gone, twice, and somebody else is the first to come.
     assert_eq!(server.cli(&["del", "simba:terms"]), "1");
     assert_eq!(b.take("y", PLENTY), Ok(1));
@@ -389,7 +393,9 @@ fn lost_records_hide_no_lease_behind_them() {
     for lost in [0, 1, 2, 3, 5, 9] {
         assert_eq!(server.cli(&["hdel", "simba:terms", &format!("of-ten-{lost}")]), "1");
     }
-    let (mut pages, mut after) = (Vec::new(), None);
+
+    let mut pages = Vec::new();
+    let mut after = None;
     loop {
         let query = InspectQuery { prefix: "of-".into(), after, limit: 2 };
         let page = wait(node.store.inspect(&query, PLENTY)).unwrap();
@@ -399,6 +405,7 @@ fn lost_records_hide_no_lease_behind_them() {
             break;
         }
     }
+
     assert_eq!(pages, [2, 2], "the records of six out of ten are lost");
 }
 
@@ -421,6 +428,7 @@ fn a_renewal_runs_as_many_commands_for_a_thousand_leases_as_for_one() {
         let node = open(&server.url());
         let names: Vec<_> = (0..leases).map(|n| name(&format!("of-{leases}-{n}"))).collect();
         wait(node.store.acquire(node.session, &names, PLENTY)).unwrap();
+
         let renew = || {
             let reply = wait(node.store.keep_alive(node.session, Some(Version(leases)), PLENTY));
             assert_eq!(reply, Ok(KeepAlive::Alive { remaining: LEASE, owned: Owned::Unchanged }));
@@ -428,6 +436,7 @@ fn a_renewal_runs_as_many_commands_for_a_thousand_leases_as_for_one() {
         // A renewal whose reply is late is sent twice.
         let cost = (0..20).map(|_| commands(&server, renew)).find(|cost| *cost <= 7);
         assert_eq!(cost, Some(7), "{leases} leases");
+
         let mut token = node.take("a", PLENTY).unwrap();
         node.release("a", token, PLENTY).unwrap();
         assert_eq!(commands(&server, || token = node.take("a", PLENTY).unwrap()), 8, "an acquire");
@@ -443,6 +452,7 @@ fn a_batch_runs_as_many_commands_as_one_lease() {
     let server = Redis::start();
     let node = open(&server.url());
     let names: Vec<_> = (0..500).map(|n| name(&format!("short-{n}"))).collect();
+
     let acquire = || match wait(node.store.acquire(node.session, &names, PLENTY)) {
         Ok(Acquired::Judged { outcomes, .. }) => outcomes,
         other => panic!("{other:?}"),
@@ -455,6 +465,7 @@ fn a_batch_runs_as_many_commands_as_one_lease() {
         let grants: Vec<_> = names.iter().zip(outcomes).map(grant).collect();
         assert!(wait(node.store.release(node.session, &grants, PLENTY)).unwrap().step.is_some());
     };
+
     release(&acquire());
     let mut won = Vec::new();
     assert_eq!(commands(&server, || won = acquire().to_vec()), 7, "an acquire");
@@ -464,7 +475,7 @@ fn a_batch_runs_as_many_commands_as_one_lease() {
 /// Keys of a session that is over and that nobody asks for go by themselves, a minute after its end at the
 /// latest.
 #[test]
-fn what_a_crashed_node_leaves_is_cleared_away() {
+fn the_records_of_a_crashed_node_are_deleted() {
     let server = Redis::start();
     let node = open(&server.url());
     let session = node.session;
@@ -483,6 +494,7 @@ fn what_a_crashed_node_leaves_is_cleared_away() {
 fn tokens_above_lua_numbers(parameters: &str) {
     let server = Redis::start();
     let node = open(&format!("{}{parameters}", server.url()));
+
     for start in
         [(1_u64 << 53) - 2, (1 << 53) - 1, 1 << 53, (1 << 53) + 1, (1 << 62) + 1, i64::MAX.unsigned_abs() - 4]
     {
@@ -501,6 +513,7 @@ fn tokens_above_lua_numbers(parameters: &str) {
             assert_eq!(node.owned(PLENTY), Ok(Some(Vec::new())));
         }
     }
+
     // The very last one is given; then the lease stays free for ever, and nothing wraps round.
     assert_eq!(node.take("a", PLENTY), Ok(i64::MAX.unsigned_abs()));
     node.release("a", i64::MAX.unsigned_abs(), PLENTY).unwrap();
@@ -508,7 +521,7 @@ fn tokens_above_lua_numbers(parameters: &str) {
 }
 
 #[test]
-fn b09_tokens_above_the_exact_numbers_of_lua_are_exact() {
+fn tokens_above_the_exact_numbers_of_lua_are_exact() {
     tokens_above_lua_numbers("");
     // The clock is below such a token, and so counts on from it.
     tokens_above_lua_numbers("?tokens=clock");

@@ -19,6 +19,7 @@ fn every_url_of_a_database_leads_to_the_same_leases() {
     assert_eq!(server.cli(&["acl", "setuser", "open", "on", "nopass", "~*", "&*", "+@all"]), "OK");
     let password = format!(">{CANARY}");
     assert_eq!(server.cli(&["acl", "setuser", "app", "on", &password, "~*", "&*", "+@all"]), "OK");
+
     let port = server.port();
     let first = open(&format!("redis://127.0.0.1:{port}/2"));
     assert_eq!(first.take("a", PLENTY), Ok(1));
@@ -33,6 +34,7 @@ fn every_url_of_a_database_leads_to_the_same_leases() {
         assert_eq!(open(&url).take("a", PLENTY), Ok(0), "{url}: it has an owner");
     }
     assert_eq!(open(&format!("unix://{socket}")).take("a", PLENTY), Ok(1), "another database");
+
     // An old way to write a password.
     let failure = wait(store(&format!("redis://{CANARY}@127.0.0.1:{port}")).open(LEASE, &owner(), PLENTY));
     let failure = failure.unwrap_err();
@@ -44,7 +46,8 @@ fn every_url_of_a_database_leads_to_the_same_leases() {
 fn certificates_are_checked_as_far_as_the_url_says() {
     let ours = Certificates::for_hosts(&["cache.example"]);
     let server = Redis::start_with_tls(&ours);
-    let (port, ca) = (server.port(), ours.ca());
+    let port = server.port();
+    let ca = ours.ca();
     let ca = ca.display();
     for (url, fits) in [
         (format!("rediss://127.0.0.1:{port}/#insecure"), true),

@@ -44,7 +44,8 @@ pub(crate) fn inspect_text(query: &InspectQuery, names: &StoredNames) -> String 
     let wanted = format!("{space}{}", query.prefix);
     let after = query.after.as_ref().map_or_else(String::new, |name| names.key(name)).max(before(&wanted));
     let [after, end] = [after, names.end(query)].map(|text| key(&text));
-    let (behind, limit) = (space.len() + 1, u64::from(query.limit.max(1)) + 1);
+    let behind = space.len() + 1;
+    let limit = u64::from(query.limit.max(1)) + 1;
     format!(
         "{IN_ORDER}; set @simba_rows = (select count(*) from (select 1 from simba_lease l \
             where l.name > {after} and l.name < {end} and locate('/', l.name, {behind}) = 0 order by l.name limit {limit}) page); \

@@ -49,7 +49,7 @@ impl MysqlConnector {
 
 impl Connector for MysqlConnector {
     type Connection = OpenConnection;
-    /// With whether the connection can be used again.
+    /// The failure, and whether the connection can be reused.
     type Error = (Failure, bool);
 
     fn link(&self) -> &Link {
@@ -180,10 +180,10 @@ async fn kill(pool: ConnectionPool, id: u32, server: Arc<Server>) -> Result<(), 
     open.finish(killed.map(|result| result.map_err(failed)))
 }
 
-/// What statements need of the server.
+/// The kind of access that a call needs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Access {
-    /// Not even the tables.
+    /// A connection only; the tables need not exist.
     Server,
     Read,
     Write,
@@ -252,7 +252,7 @@ pub(crate) async fn attempt(
     }
 
     if access >= Access::Read && !open.has_tables {
-        // In a box, because every call would carry its size.
+        // Boxed, or this rarely used future would enlarge that of every call.
         let find = Box::pin(tables::find(
             &connector.link,
             &open.host,

@@ -43,6 +43,7 @@ async fn examine_server(pool: &ConnectionPool, deadline: Deadline) -> Examinatio
     if let Some(failed) = examine_schema(&shown, found, schema::VERSION, "run `simba schema apply`") {
         return failed;
     }
+
     let ping = |limit| async move { run(pool, "do 1".to_owned(), Access::Read, limit).await.map(drop) };
     let median = match round_trip(deadline, ping).await {
         Ok(median) => median,
@@ -51,11 +52,13 @@ async fn examine_server(pool: &ConnectionPool, deadline: Deadline) -> Examinatio
     let mut findings = reachable(&shown, median, schema::VERSION);
     findings.push(Finding::ok("sysdate() advances during a statement"));
     findings.push(Finding::ok("transactions are read committed, as each connection sets them"));
+
     let facts = facts(pool, deadline.left()).await;
     match &facts {
         Ok(facts) => findings.extend(judge(facts, &pool.connector().config)),
         Err(failure) => findings.push(unread_settings(failure)),
     }
+
     findings.push(match counts(pool, deadline.left()).await {
         Ok(counts) => counts.counts(),
         Err(failure) => {
@@ -63,6 +66,7 @@ async fn examine_server(pool: &ConnectionPool, deadline: Deadline) -> Examinatio
             Finding::new(Level::Note, text, "grant this user the privileges that `simba schema grants` lists")
         }
     });
+
     findings.extend(additions::examine(pool, super::additions::ALL, deadline).await);
     findings.extend(blockers::examine(pool, deadline).await);
     findings.extend(compare_hosts(pool.connector(), Need::All, deadline.left()).await);
@@ -94,7 +98,8 @@ async fn counts(pool: &ConnectionPool, limit: Duration) -> Result<Facts, Failure
 async fn pairs(pool: &ConnectionPool, question: &str, limit: Duration) -> Result<Facts, Failure> {
     let results = run(pool, question.to_owned(), Access::Read, limit).await?;
     let pairs = results.iter().flatten().filter_map(|row| {
-        let (name, value): (Option<String>, Option<String>) = (row.get(0)?, row.get(1)?);
+        let name: Option<String> = row.get(0)?;
+        let value: Option<String> = row.get(1)?;
         Some((name?.to_ascii_lowercase(), value?))
     });
     Ok(Facts(pairs.collect()))
@@ -102,6 +107,7 @@ async fn pairs(pool: &ConnectionPool, question: &str, limit: Duration) -> Result
 
 fn judge(facts: &Facts, config: &MysqlConfig) -> Vec<Finding> {
     let mut findings = vec![Finding::ok(format!("server version {}", facts.get("version")))];
+
     let read_only = ["read_only", "super_read_only"].iter().any(|name| facts.is(name, "ON"));
     if read_only {
         let text = "the server accepts no writes: it is a replica or read-only";
@@ -109,6 +115,7 @@ fn judge(facts: &Facts, config: &MysqlConfig) -> Vec<Finding> {
     } else if !facts.get("read_only").is_empty() {
         findings.push(Finding::ok("the server accepts writes"));
     }
+
     if facts.is("wsrep_on", "ON") {
         let text = "the server is a node of a Galera cluster, and each node expires leases by its own clock";
         let advice = "use the same Galera node in every URL, or keep the clock skew between the nodes below --margin, 50 ms by default";
@@ -118,6 +125,7 @@ fn judge(facts: &Facts, config: &MysqlConfig) -> Vec<Finding> {
         let text = "binlog_format is STATEMENT, so read committed transactions cannot write";
         findings.push(Finding::fail(text, "set binlog_format to ROW or MIXED"));
     }
+
     findings.extend(clock_findings(facts.number("clock_us")));
     findings.push(Finding::new(Level::Note, "waiting nodes find released leases by polling", ""));
     findings.extend(judge_threads(facts));
@@ -147,6 +155,7 @@ fn promise(facts: &Facts) -> TokenPromise {
     let needed = needed.into_iter().filter_map(|(name, counts)| counts.then_some(name));
     let (unseen, wrong): (Vec<&str>, Vec<&str>) =
         needed.filter(|name| !facts.is(name, "1")).partition(|name| facts.get(name).is_empty());
+
     if !wrong.is_empty() {
         return TokenPromise {
             survives: Survives::WhileItRuns,
@@ -162,6 +171,7 @@ fn promise(facts: &Facts) -> TokenPromise {
                 .into(),
         };
     }
+
     TokenPromise {
         survives: Survives::Crash,
         reason: "the server writes each token to disk before it replies; a failover may lose the most recent ones, even with \

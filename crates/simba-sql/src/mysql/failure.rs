@@ -71,6 +71,7 @@ fn advice(config: &MysqlConfig, error: &Error) -> &'static str {
 fn of_login(config: &MysqlConfig, error: &DriverError) -> Option<String> {
     const OTHER: &str = "ed25519 or mysql_native_password on MariaDB, caching_sha2_password on MySQL";
     let user = &config.user;
+
     let name = match error {
         DriverError::UnknownAuthPlugin { name } => name.as_str(),
         DriverError::MysqlOldPasswordDisabled => "mysql_old_password",
@@ -82,11 +83,13 @@ fn of_login(config: &MysqlConfig, error: &DriverError) -> Option<String> {
         }
         _ => return None,
     };
+
     let kind = match name {
         "dialog" => "PAM authentication (set pam_use_cleartext_plugin on the server to allow it)",
         "auth_gssapi_client" | "authentication_kerberos_client" => "Kerberos authentication",
         other => &format!("the authentication plugin {other}"),
     };
+
     // For an unknown user, MySQL chooses the kind of password at random, so that an attacker cannot find out
     // who is known.
     Some(format!(
@@ -99,6 +102,7 @@ fn of_login(config: &MysqlConfig, error: &DriverError) -> Option<String> {
 /// have committed just before.
 fn of_server(error: &ServerError) -> (FailureKind, Effect, &'static str) {
     const NONE: Effect = Effect::None;
+
     match error.code {
         1146 | 1305 => (
             FailureKind::Unsuitable,

@@ -27,11 +27,13 @@ pub(crate) async fn identify(
     new: Option<StoreId>,
     limit: Duration,
 ) -> Result<Identity, Failure> {
-    let (config, deadline) = (&pool.connector().config, Deadline::after(limit));
+    let config = &pool.connector().config;
+    let deadline = Deadline::after(limit);
     let place = match &config.server {
         Endpoint::Tcp(_) => format!("mysql://{}/{}", config.hosts(), config.database),
         Endpoint::Socket(_) => config.plain_url(),
     };
+
     // Tables must not be made on the wrong one of two.
     if let Some(found) = compare_hosts(pool.connector(), Need::Most { own: None }, limit).await {
         return Ok(simba_store::identity(place, IdentityState::Unnamed, Some(found)));
@@ -39,11 +41,13 @@ pub(crate) async fn identify(
     if new.is_none() && find_schema(pool, deadline.left()).await? == SchemaState::Missing {
         return Ok(Identity::new(place, IdentityState::Absent));
     }
+
     let access = if new.is_some() && config.create { Access::Create } else { Access::Read };
     let find = || async {
         let results = run(pool, FIND.to_owned(), access, deadline.left()).await?;
         found(&results, new).map_err(|what| unreadable(config.shown(), what))
     };
+
     let mut state = find().await?;
     if let (IdentityState::Unnamed, Some(new)) = (&state, new) {
         // Waits for another client that writes an identity at the same time.
@@ -55,6 +59,7 @@ pub(crate) async fn identify(
             Err(failure) => return Err(failure),
         }
     }
+
     Ok(Identity::new(place, state))
 }
 

@@ -1,7 +1,7 @@
 //! Finds who blocks a lease, a fenced row or a renewal.
 //!
-//! The mark of `check_lease` is a row of `simba_session`, so it proves an open transaction without the
-//! privilege to see the server's locks. Fenced rows have no marks, which would double the application's
+//! `check_lease` writes a *mark*: a row of `simba_session`. It proves that a transaction is open, even to a
+//! user who may not see the server's locks. Fenced rows have no marks, which would double the application's
 //! writes. Their blockers are only reported.
 
 use std::time::Duration;
@@ -50,7 +50,9 @@ pub(crate) fn follow_signs(
 ) {
     let waits = results.pop().and_then(|rows| rows.first()?.get_opt::<String, _>(1)?.ok());
     let has_marks = results.pop().is_some_and(|rows| !rows.is_empty());
-    let (pool, deadline) = (pool.clone(), Deadline::after(limit));
+
+    let pool = pool.clone();
+    let deadline = Deadline::after(limit);
     tokio::spawn(async move {
         let mut found = None;
         if waits.is_some_and(|count| count != "0") {
@@ -61,6 +63,7 @@ pub(crate) fn follow_signs(
                 format!("{}: {}; {}", pool.connector().config.shown(), found.text, found.advice)
             }),
         );
+
         if has_marks {
             let delete = format!(
                 "delete s from (select id from {} limit 20000 for update skip locked) m
@@ -115,12 +118,12 @@ impl Dialect for MysqlConnector {
         )
     }
 
-    /// The search has seen this version of the mark. If it has not committed now, and is still there
-    /// afterwards, its transaction is open.
+    /// Kills the connection only if the transaction that `find` saw is still open: its version of the mark is
+    /// uncommitted, and a dirty read still finds it afterwards.
     fn terminate(scope: &Scope, connection: u64, mark: &str) -> String {
         let (id, instant) = mark.split_at_checked(32).unwrap_or_default();
-        let (is_mark, is_over) =
-            (format!("m.id = x'{id}' and m.renewed_us = {instant}"), scope.is_over("true"));
+        let is_mark = format!("m.id = x'{id}' and m.renewed_us = {instant}");
+        let is_over = scope.is_over("true");
         // A proxy would take the number in a plain `kill` for one of its own connections.
         format!(
             "select count(*) into @simba_committed from simba_session m where {is_mark};
@@ -134,6 +137,7 @@ impl Dialect for MysqlConnector {
 
     async fn report_rows(pool: &ConnectionPool, deadline: Deadline) -> Result<Vec<Finding>, Failure> {
         const WHO: &str = "b.id, concat('connection ', b.id, ' (', b.user, ', ', b.host, ')')";
+
         let suspects = format!(
             "select {WHO} from (select max(w.time) as time from information_schema.processlist w where {WAITS}) w
             left join information_schema.processlist b on b.db = database() and b.command = 'Sleep' and b.time >= w.time
@@ -143,6 +147,7 @@ impl Dialect for MysqlConnector {
         if suspects.is_empty() {
             return Ok(Vec::new());
         }
+
         // Only MariaDB reads the first comment, and only MySQL the second.
         let holders = format!(
             "select distinct {WHO} from information_schema.innodb_trx r join information_schema.innodb_trx h
@@ -204,6 +209,7 @@ pub(crate) async fn holders(pool: &ConnectionPool, limit: Duration) -> Option<St
     let results = run(&pool.diagnosing(), HOLDERS.to_owned(), Access::Server, limit).await.ok()?;
     let (is_table, others): (bool, Option<String>) =
         mysql_async::from_row_opt(results.into_iter().flatten().next()?).ok()?;
+
     let (lock, remedy) = if is_table {
         (
             "a table lock, such as mysqldump, LOCK TABLES and ALTER TABLE take",
@@ -215,6 +221,7 @@ pub(crate) async fn holders(pool: &ConnectionPool, limit: Duration) -> Option<St
     let others = others.map_or_else(String::new, |others| {
         format!("; this user sees {others}, which may include Simba's own")
     });
+
     Some(format!(
         "{}: the renewal waits for {lock}; {remedy}; the server does not report who holds the lock, so look for it as an administrator, \
          with `show processlist`{others}",

@@ -86,6 +86,7 @@ fn options(config: &MysqlConfig, ssl: Option<SslOpts>) -> OptsBuilder {
         .stmt_cache_size(0)
         .enable_cleartext_plugin(hides_a_password(config))
         .ssl_opts(ssl);
+
     match &config.server {
         Endpoint::Socket(path) => options.socket(Some(path.display().to_string())),
         Endpoint::Tcp(Address { host, port }) => options

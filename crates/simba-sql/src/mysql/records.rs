@@ -19,7 +19,9 @@ pub(crate) fn read_text(
     if !matches!(&*wanted.prefix, "" | "." | "..") {
         LeaseName::new(&wanted.prefix).ok()?;
     }
-    let (first, end, behind) = (names.first_after(wanted), names.end(wanted), names.prefix().len() + 1);
+    let first = names.first_after(wanted);
+    let end = names.end(wanted);
+    let behind = names.prefix().len() + 1;
     Some(format!(
         "select name, version, content from simba_record \
          where kind = '{kind}' and name >= '{first}' and name < '{end}' and locate('/', name, {behind}) = 0 order by name limit {}",
@@ -28,15 +30,20 @@ pub(crate) fn read_text(
 }
 
 pub(crate) fn write_text(write: &RecordWrite, names: &StoredNames) -> String {
-    let (kind, key, version, content) =
-        (write.kind, names.key(&write.name), write.replaces.0, literal(&write.packed()));
+    let kind = write.kind;
+    let key = names.key(&write.name);
+    let version = write.replaces.0;
+    let content = literal(&write.packed());
     format!("call simba_if_record('{kind}', '{key}', {version}, {content}, null, null, null, null)")
 }
 
 pub(crate) fn claim_text(session: SessionId, claim: &GuardedClaim, names: &StoredNames) -> String {
-    let (kind, key, version, token) =
-        (claim.kind, names.key(&claim.grant.name), claim.version.0, claim.grant.token);
-    let (planned, again) = (claim.planned.as_millis(), claim.repeat == Repeat::Unfinished);
+    let kind = claim.kind;
+    let key = names.key(&claim.grant.name);
+    let version = claim.version.0;
+    let token = claim.grant.token;
+    let planned = claim.planned.as_millis();
+    let again = claim.repeat == Repeat::Unfinished;
     format!(
         "call simba_if_record('{kind}', '{key}', {version}, null, x'{session}', {token}, {planned}, {again})"
     )
@@ -49,7 +56,8 @@ pub(crate) fn had_version(results: &ResultSets) -> Parsed<bool> {
 
 pub(crate) fn page(results: &ResultSets, names: &StoredNames) -> Parsed<RecordPage> {
     let record = |row| {
-        let (key, content): (String, Vec<u8>) = (column(row, 0)?, column(row, 2)?);
+        let key: String = column(row, 0)?;
+        let content: Vec<u8> = column(row, 2)?;
         let version = RecordVersion(column(row, 1)?);
         let record = names
             .name(&key)

@@ -29,7 +29,8 @@ pub(crate) fn only(results: &ResultSets) -> Parsed<&Row> {
 
 /// The owner in the columns node, host, pid and client, from this one on.
 pub(crate) fn owner_of(row: &Row, from: usize) -> Parsed<Arc<Owner>> {
-    let (node, host): (String, String) = (column(row, from)?, column(row, from + 1)?);
+    let node: String = column(row, from)?;
+    let host: String = column(row, from + 1)?;
     Ok(owner(&node, &host, column(row, from + 2)?, column(row, from + 3)?))
 }
 

@@ -78,7 +78,7 @@ fn is_comment(sql: &str) -> bool {
 #[cfg(test)]
 mod tests {
     #[test]
-    fn the_statements_are_those_of_the_prompt() {
+    fn the_script_splits_into_statements_without_delimiters() {
         let all = super::statements();
         assert_eq!(all.iter().filter(|sql| sql.contains("create table if not exists")).count(), 4);
         assert_eq!(all.iter().filter(|sql| sql.contains("create procedure")).count(), 14);

@@ -36,7 +36,7 @@ pub(crate) fn list_objects() -> String {
     format!("select name from ({}) objects where {}", lists.join(" union all "), is_relevant())
 }
 
-/// What an incomplete base schema lacks.
+/// The objects that an incomplete base schema lacks.
 pub(crate) fn missing(found: &Inventory) -> Vec<Object> {
     if !found.has_part_of(schema::BASE, schema::VERSION) {
         return Vec::new();
@@ -78,6 +78,7 @@ pub(crate) async fn find(
         create_tables(own.map(|(conn, _)| conn), deadline).await.map_err(|error| not_made(failed(error)))?;
         found = version(conn).await.map_err(failed)?;
     }
+
     match found.as_deref() {
         Some(found) if found == schema::VERSION.to_string() => Ok(()),
         Some(other) => Err(unsuitable(

@@ -65,17 +65,20 @@ fn read_tls(url: &mut StoreUrl<'_>, server: &Endpoint) -> Result<(Option<Tls>, b
     for name in ["ssl-mode", "useSSL", "tls"] {
         wanted = wanted.max(url.take_parameter(name).map(|value| mode_of(name, &value)).transpose()?);
     }
+
     let files = url.take_tls_files(wanted != Some(Mode::Off)).map_err(|_| {
         KIND.refuse(
             "ssl-ca, ssl-cert and ssl-key need ssl-mode=verify_identity, and the last two must be set together",
         )
     })?;
+
     let mode = match wanted {
         // The `mysql` client does the same without a mode.
         _ if files.ca.is_some() => wanted.unwrap_or(Mode::Off).max(Mode::On(CertificateCheck::Authority)),
         None if files.identity.is_some() => Mode::On(CertificateCheck::Identity),
         _ => wanted.unwrap_or(Mode::Off),
     };
+
     match (server, mode) {
         (Endpoint::Socket(_), Mode::On(_)) => {
             Err(KIND.refuse("a Unix socket does not use TLS: remove ssl-mode"))
@@ -126,22 +129,28 @@ impl MysqlConfig {
             return Err(KIND.refuse("it must begin with mysql or mariadb"));
         }
         url.respell(&SPELLINGS)?;
+
         let (server, others) = servers(&mut url)?;
         let (tls, tls_is_optional) = read_tls(&mut url, &server)?;
         let mut switch = |name| url.take_parameter(name).map_or(Ok(true), |value| KIND.switch(name, &value));
-        let (terminate, broadcast) = (switch("terminate")?, switch("broadcast")?);
+        let terminate = switch("terminate")?;
+        let broadcast = switch("broadcast")?;
+
         // Each connection has its own character set, so those of other clients change nothing.
         url.parameters.retain(|(name, _)| !matches!(&**name, "charset" | "encoding" | "collation"));
         if let Some((name, _)) = url.parameters.first() {
             return Err(KIND.unknown(name, KNOWN));
         }
+
         let database = Some(url.decoded_path()).filter(|path| !path.is_empty());
         let database = database.ok_or_else(|| KIND.refuse("the database is missing"))?;
         if database.contains('/') {
             return Err(KIND.refuse("use one database only"));
         }
+
         let user = url.user.ok_or_else(|| KIND.refuse("the user is missing"))?;
         let password = url.password.map(Password);
+
         Ok(Self {
             server,
             others,
@@ -213,8 +222,8 @@ mod tests {
     #[test]
     fn tls_as_each_client_spells_it() {
         let nothing = Mode::On(CertificateCheck::Nothing);
-        let (authority, identity) =
-            (Mode::On(CertificateCheck::Authority), Mode::On(CertificateCheck::Identity));
+        let authority = Mode::On(CertificateCheck::Authority);
+        let identity = Mode::On(CertificateCheck::Identity);
         for (parameters, tls) in [
             ("ssl-mode=REQUIRED", nothing),
             ("sslmode=require", nothing),

@@ -148,7 +148,8 @@ impl Awaited {
     }
 }
 
-/// Those of the leases that have an owner. A candidate knows when that one expires, and tries then by itself.
+/// Returns the leases that have an owner. A candidate knows when that owner expires, and then retries by
+/// itself.
 async fn held(pool: &ConnectionPool, keys: Vec<String>) -> Result<HashSet<String>, Failure> {
     let sql = format!(
         "select l.name from simba_lease l straight_join simba_session s on s.id = l.session where l.name in ('{}')",
@@ -164,7 +165,8 @@ mod tests {
 
     #[test]
     fn a_lease_is_not_polled_while_it_changes_owners() {
-        let (name, mut awaited) = (LeaseName::new("job").unwrap(), Awaited::default());
+        let name = LeaseName::new("job").unwrap();
+        let mut awaited = Awaited::default();
         let is_polled = [1, 2, 3, 3, 3, 4].map(|token| {
             let refusal = Refusal { token: FencingToken::new(token), until: Deadline::after(LIMIT * 100) };
             awaited.freed(&name);

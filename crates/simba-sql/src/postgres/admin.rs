@@ -16,8 +16,8 @@ pub(crate) fn forced(rows: &[Row]) -> Parsed<Forced> {
 }
 
 /// Raises the token of a lease. Parameters: the lease, the new token, the least token that may stay, and the
-/// longest wait for a lock. A trigger of the tables tells the owner, as if a person had changed the row.
-/// It does without `simba_begin`, which needs the schema in the search path.
+/// longest wait for a lock. A trigger of the tables notifies the owner, as if an operator had changed the
+/// row. It does without `simba_begin`, which needs the schema in the search path.
 pub(crate) const RAISE: &str = "\
 with begun as materialized (
     select case when current_setting('synchronous_commit') = 'off' then simba_adjust($4) else set_config('lock_timeout', $4::text, true) end

@@ -33,7 +33,7 @@ const MOST_NAMES: usize = 8;
 const FIRST_PACE: Duration = Duration::from_millis(2);
 const SLOWEST_PACE: Duration = Duration::from_millis(20);
 
-/// A queue that stands still may resume at full speed, so it raises the assumed time no further than this.
+/// A stalled queue may resume at full speed, so it raises the assumed time no further than this.
 const STILL_PACE: Duration = Duration::from_millis(4);
 /// Limits the turns that are missed when an overloaded server recovers.
 const LONGEST_PAUSE: Duration = Duration::from_secs(8);
@@ -113,6 +113,7 @@ impl Position {
     ) -> Result<bool, Failure> {
         let first: Option<u32> = step(config, self.ahead(client, names)).await?;
         let Some(first) = first.filter(|ahead| *ahead >= 2 * FRONT) else { return Ok(false) };
+
         step(config, client.run_short("unlisten *")).await?;
         let mut estimate = Estimate::new(first);
         while let Some(pause) = estimate.pause() {
@@ -123,6 +124,7 @@ impl Position {
             let Some(ahead) = step(config, self.ahead(client, names)).await? else { break };
             estimate.update(pause, ahead, STEP.saturating_sub(limit.left()));
         }
+
         step(config, client.run_short(&format!("listen simba_freed; listen simba_turn_{}", self.listener)))
             .await?;
         Ok(true)
@@ -170,8 +172,9 @@ impl Estimate {
         // A single slow measurement may contain a standstill.
         let before: Duration = std::mem::replace(&mut self.measured, measured);
         self.pace = measured.min(before).min(self.pace * 2).min(SLOWEST_PACE.max(read));
-        (self.ahead, self.slept, self.slowest_read) =
-            (ahead, self.slept + pause, self.slowest_read.max(read));
+        self.ahead = ahead;
+        self.slept += pause;
+        self.slowest_read = self.slowest_read.max(read);
     }
 }
 
@@ -184,9 +187,12 @@ mod tests {
     /// A client behind `first` others, in a queue that stands still for a while and then moves. Returns its
     /// reads, and how many are before it when it listens again.
     fn approach(first: u32, still: Duration, handover: Duration, read: Duration) -> (u32, u32) {
-        let (mut estimate, mut now, mut reads) = (Estimate::new(first), Duration::ZERO, 0);
+        let mut estimate = Estimate::new(first);
+        let mut now = Duration::ZERO;
+        let mut reads = 0;
         while let Some(pause) = estimate.pause().filter(|_| estimate.ahead >= FRONT) {
-            (now, reads) = (now + pause + read, reads + 1);
+            now += pause + read;
+            reads += 1;
             let served = u32::try_from(now.saturating_sub(still).as_micros() / handover.as_micros()).unwrap();
             estimate.update(pause, first.saturating_sub(served), read);
         }

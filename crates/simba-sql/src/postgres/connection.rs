@@ -101,10 +101,12 @@ where
     if open.pipelines {
         open.pipeline();
     }
+
     let outcome = timeout_at(deadline.0, act(Arc::new(open.client.within(deadline.left())))).await;
     if outcome.is_ok() {
         running.finish();
     }
+
     open.finish(outcome)
 }
 
@@ -116,19 +118,22 @@ pub(crate) async fn checkout(
 ) -> Result<Checkout<'_, PostgresConnector>, Failure> {
     let connector = pool.connector();
     let mut open = pool.checkout(deadline).await?;
+
     let is_in_doubt = connector.doubts_tables.swap(false, Ordering::Relaxed);
     if is_in_doubt || open.checked < Some(create) {
         let running = RunningCall::new(pool, &open);
         let client = open.client.within(deadline.left());
-        // In a box, because every call would carry its size.
+        // Boxed, or this rarely used future would enlarge that of every call.
         let found = timeout_at(deadline.0, Box::pin(tables::find(&connector.logins, &client, create))).await;
         let found = found.map_err(|_| connector.timed_out(Effect::None))?;
         running.finish();
+
         let has_queues = found?;
         connector.lacks_queues.store(!has_queues, Ordering::Relaxed);
         open.checked = Some(create);
         open.client.has_queues = has_queues && connector.config().broadcast;
     }
+
     Ok(open)
 }
 

@@ -32,7 +32,7 @@ pub(crate) fn during(config: &PostgresConfig, error: &Error) -> Failure {
     Failure::new(kind, effect, format!("{at}: {}; {advice}", server.message()))
 }
 
-/// The driver has no kinds of these errors.
+/// Classifies a connection error by its text, because the driver exposes no error kinds.
 fn of_connection(causes: &str) -> (FailureKind, Effect, &'static str) {
     if causes.contains("password missing") {
         let advice = "the server requires a password: put it in the URL, PGPASSWORD or ~/.pgpass (which must be readable only by its owner)";
@@ -50,6 +50,7 @@ fn of_server(error: &DbError) -> (FailureKind, Effect, &'static str) {
         let advice = "the tables are missing: run `simba schema apply`, or check the user's search_path";
         return (FailureKind::Unsuitable, Effect::None, advice);
     }
+
     const LOGIN: &str = "check the user, password and database in the URL; if the server requires TLS, add ?sslmode=verify-full";
     match code.code().split_at(2.min(code.code().len())) {
         // PgBouncer gives this code to all its errors. It refuses a password in the same words as the server.

@@ -52,14 +52,14 @@ pub(crate) struct Logins {
     pub(crate) may_be_overdue: AtomicBool,
 }
 
-/// What a login needs, also after its caller has left.
+/// The state of a login, which continues after its caller has timed out.
 struct Handshake {
     config: Arc<PostgresConfig>,
-    /// What each host accepted last.
+    /// The connection options that each host accepted last.
     negotiated: Vec<Mutex<Negotiated>>,
 }
 
-/// What an address accepts.
+/// The connection options that an address accepts.
 #[derive(Clone, Copy, Debug, Default)]
 struct Negotiated {
     /// It refuses `options`, as poolers do.
@@ -178,7 +178,7 @@ impl Handshake {
 #[derive(Clone)]
 pub(crate) struct OpenConnection {
     pub(crate) client: MarkedClient,
-    /// What tells its server from others.
+    /// Identifies the server behind the connection.
     pub(crate) server: String,
     /// Whether the version of the tables was checked, and if so, whether that check was allowed to create and
     /// upgrade them.
@@ -254,7 +254,7 @@ fn lacks_the_standby(notice: &DbError) -> bool {
 
 /// How to connect to an address.
 struct Negotiation {
-    /// What it accepted last.
+    /// The connection options that the host accepted last.
     negotiated: Negotiated,
     /// Whether to encrypt after a refusal.
     encrypts_if_refused: bool,

@@ -32,7 +32,8 @@ select reply[1], reply[2], reply[3] = 1, reply is not null, matches from claim";
 
 pub(crate) fn page(rows: &[Row], names: &StoredNames) -> Parsed<RecordPage> {
     let record = |row: &Row| {
-        let (key, content): (&str, &[u8]) = (column(row, 0)?, column(row, 2)?);
+        let key: &str = column(row, 0)?;
+        let content: &[u8] = column(row, 2)?;
         let version = RecordVersion(column::<i64>(row, 1)?.cast_unsigned());
         let record =
             names.name(key).and_then(|name| Record::unpack(name, version, &String::from_utf8_lossy(content)));

@@ -15,8 +15,10 @@ use super::{
 impl Statements {
     pub(crate) fn inspect(&self, conn: &Connection, query: &InspectQuery) -> Sql<Inspection> {
         let now = self.clock.now();
-        let (first, end) = (self.names.first_after(query), self.names.end(query));
+        let first = self.names.first_after(query);
+        let end = self.names.end(query);
         let limit = i64::from(query.limit.max(1));
+
         let mut statement = conn.prepare_cached(
             "select l.name, l.token, l.acquired_ns, s.id, s.clock, s.expires_ns, s.renewed_ns, s.lease_ns, \
              s.node, s.pid, s.client, s.host from simba_lease l left join simba_session s on s.id = l.session \
@@ -25,6 +27,7 @@ impl Statements {
         )?;
         let namespaced = self.names.0.is_some();
         let mut rows = statement.query(params![first, end, limit + 1, namespaced])?;
+
         let mut leases = Vec::new();
         let mut count = 0;
         while let Some(row) = rows.next()? {
@@ -40,12 +43,14 @@ impl Statements {
                 });
             }
         }
+
         Ok(Inspection { leases, more: count > limit })
     }
 
     fn held(&self, row: &Row<'_>, now: u64) -> Sql<Option<HeldRecord>> {
         let Some(session) = row.get::<_, Option<String>>(3)? else { return Ok(None) };
-        let (clock, expires): (String, i64) = (row.get(4)?, row.get(5)?);
+        let clock: String = row.get(4)?;
+        let expires: i64 = row.get(5)?;
         if !self.is_live(&clock, expires, now) {
             return Ok(None);
         }
@@ -74,16 +79,19 @@ impl Statements {
             )?
             .query_row([&key], |row| Ok((row.get(0)?, row.get::<_, String>(1)?, row.get(2)?)))
             .optional()?;
+
         // An expired session holds nothing, although the lease's row still names it.
         let now = self.clock.now();
         let Some((present, ..)) = found.filter(|(_, clock, expires)| self.is_live(clock, *expires, now))
         else {
             return Ok(Applied { value: Forced::Free, freed: false });
         };
+
         let present = read_token(present)?;
         if present != token {
             return Ok(Applied { value: Forced::Other { token: present }, freed: false });
         }
+
         // The last token cannot rise. The lease is freed all the same, and nobody can acquire it again.
         let raised = token.next().unwrap_or(token);
         if name.is_keyed() {
@@ -92,6 +100,7 @@ impl Statements {
         tx.prepare_cached("update simba_lease set session = null, token = ?2 where name = ?1")?
             .execute(params![key, raised.as_i64()])?;
         self.prune_freed(tx)?;
+
         Ok(Applied { value: Forced::Freed { token: raised }, freed: true })
     }
 
@@ -108,6 +117,7 @@ impl Statements {
         let raised = tx
             .prepare_cached("update simba_lease set token = ?2 where name = ?1 and token < ?3")?
             .execute(params![key, next.as_i64(), above.as_i64()])?;
+
         let present = match raised {
             0 => tx
                 .prepare_cached("select token from simba_lease where name = ?1")?
@@ -115,6 +125,7 @@ impl Statements {
                 .optional()?,
             _ => Some(next.as_i64()),
         };
+
         let token = match present {
             Some(present) => read_token(present)?,
             None => {

@@ -1,4 +1,4 @@
-//! The contract, call by call.
+//! The `Backend` implementation for SQLite.
 
 use std::{fmt, sync::Arc, time::Duration};
 
@@ -99,7 +99,9 @@ impl SqliteBackend {
         limit: Duration,
         act: impl FnOnce(&Statements, &Transaction<'_>) -> rusqlite::Result<Applied<T>> + Send + 'static,
     ) -> Result<T, Failure> {
-        let (config, statements) = (Arc::clone(&self.0.config), Arc::clone(&self.0.statements));
+        let config = Arc::clone(&self.0.config);
+        let statements = Arc::clone(&self.0.statements);
+
         worker
             .call(limit, move |db, limit| {
                 let (value, has_announcement) = db.write(how.0, how.1, limit, |tx| {
@@ -111,6 +113,7 @@ impl SqliteBackend {
                     }
                     Ok((value, freed && newest(tx)? != before))
                 })?;
+
                 if has_announcement {
                     watch::touch(&config.leads_to());
                 }
@@ -146,7 +149,8 @@ impl Backend for SqliteBackend {
                 Exactly(lease)
             )));
         }
-        let (session, owner) = (new_session_id()?, owner.clone());
+        let session = new_session_id()?;
+        let owner = owner.clone();
         let how = (Create::Yes, Relaxed);
         self.write_on(&self.0.sessions, how, limit, move |statements, tx| {
             statements.open(tx, session, lease, &owner)
@@ -194,6 +198,7 @@ impl Backend for SqliteBackend {
     ) -> Result<Acquired, Failure> {
         let until = Limit::after(limit);
         let acquired = self.acquire(session, names, limit).await?;
+
         if let Acquired::Judged { outcomes, .. } = &acquired {
             let refused =
                 names.iter().zip(outcomes).filter(|(_, outcome)| matches!(outcome, Outcome::Held(_)));
@@ -201,8 +206,8 @@ impl Backend for SqliteBackend {
                 refused.map(|(name, _)| name).filter(|name| !once.contains(name)).cloned().collect();
             if !waits.is_empty() {
                 self.0.wakeups.install(session);
-                // In a transaction of its own, which does not wait for the disk. Without a place, the client
-                // finds the lease by itself.
+                // Joins the queues in a separate transaction, which does not wait for the disk. If that
+                // fails, the client still finds the lease by polling.
                 let join = move |statements: &Statements, tx: &Transaction<'_>| {
                     statements.join_queues(tx, session, &waits)
                 };
@@ -211,6 +216,7 @@ impl Backend for SqliteBackend {
         } else {
             self.0.wakeups.remove(session);
         }
+
         Ok(acquired)
     }
 
@@ -278,7 +284,8 @@ impl Backend for SqliteBackend {
         above: FencingToken,
         limit: Duration,
     ) -> Result<FencingToken, Failure> {
-        let (name, next) = (name.clone(), next_token(above)?);
+        let name = name.clone();
+        let next = next_token(above)?;
         self.write(Synced, limit, move |statements, tx| statements.raise_token(tx, &name, above, next)).await
     }
 

@@ -56,7 +56,8 @@ impl StoreClock {
                 format!("cannot read the boot id of this host {why}"),
             )
         })?;
-        let (boot, offset) = (format!("{}{id}", if is_kernels { "" } else { MOUNTED }), clock_offset());
+        let boot = format!("{}{id}", if is_kernels { "" } else { MOUNTED });
+        let offset = clock_offset();
         Ok(Self::new(&boot, move || u64::try_from(i128::from(boot_nanos()) - offset).unwrap_or(0)))
     }
 

@@ -171,11 +171,13 @@ fn read_path(url: &str) -> Result<PathBuf, String> {
     if let Some(hidden) = hidden_in(rest) {
         return Err(format!("it has {hidden}"));
     }
+
     let path = match rest.strip_prefix("//") {
         Some(path) if path.starts_with('/') => path,
         Some(_) => return Err("a file URL has no host, so use one slash or three".to_owned()),
         None => rest,
     };
+
     let fault = if path.is_empty() {
         "the path is missing"
     } else if path == ":memory:" {

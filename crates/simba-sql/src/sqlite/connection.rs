@@ -1,4 +1,4 @@
-//! A connection with every check at its opening. It is replaced when the path leads to another file or log.
+//! A connection that is validated when it opens, and replaced when the path leads to another file or log.
 
 use std::{
     path::Path,
@@ -27,7 +27,7 @@ use super::{
 /// Whether a commit is synced to the disk before the store answers.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Durability {
-    /// For what must survive a loss of power.
+    /// For changes that must survive a power loss.
     Synced,
     /// For changes of sessions, which a loss of power ends anyway.
     Relaxed,
@@ -71,17 +71,20 @@ impl LazyConnection {
             let config = Arc::clone(&connection.config);
             let path = config.path();
             let open = connection.opened(create, limit)?;
+
             // Opening may have taken long, and a call that is late must not change anything.
             check_limit(path, limit)?;
             if open.durability != durability {
                 set_durability(&open.conn, durability).map_err(|e| before(path, &e))?;
                 open.durability = durability;
             }
+
             let _inside: Option<Inside> = open.conn.wait_for_writers(limit);
             let tx = begin(&open.conn, path, limit)?;
             // Checked again under the lock, for which the call may have waited long.
             check_reached(&config, &open.conn)?;
             open.conn.check_tables()?;
+
             let written = match act(&tx) {
                 Ok(result) => tx.commit().map(|()| result).map_err(|e| (at_commit(path, &e), e)),
                 Err(e) => {
@@ -89,6 +92,7 @@ impl LazyConnection {
                     Err((before(path, &e), e))
                 }
             };
+
             written.map_err(|(failure, error)| {
                 if error.sqlite_error_code() == Some(ErrorCode::DiskFull) {
                     reuse_log(&open.conn);
@@ -230,6 +234,7 @@ fn set_up(
             path.display()
         )));
     }
+
     // The transaction that keeps the file busy may create a table.
     let mode: String = retry_busy(path, limit, || match other_table(config, conn)? {
         Some(table) => Ok(Err(holds_table(config, &table))),
@@ -241,6 +246,7 @@ fn set_up(
             path.display()
         )));
     }
+
     set_durability(conn, Durability::Synced).map_err(|e| before(path, &e))?;
     ensure_schema(conn, config, create, limit)
 }
@@ -267,6 +273,7 @@ fn ensure_schema(
 ) -> Result<(), Failure> {
     let path = config.path();
     let fail = |e: rusqlite::Error| before(path, &e);
+
     let mut found = retry_busy(path, limit, || schema::find(conn))?;
     if found == SchemaState::Missing && create {
         // Another process may create the tables while this one waits for the lock.
@@ -283,6 +290,7 @@ fn ensure_schema(
             found = SchemaState::Present;
         }
     }
+
     let shown = path.display();
     match found {
         SchemaState::Present | SchemaState::NotNeeded => {

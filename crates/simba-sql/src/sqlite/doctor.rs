@@ -100,17 +100,20 @@ fn round_trip(connection: &mut LazyConnection, limit: Limit) -> Result<Duration,
 fn counts(statements: &Statements, connection: &mut LazyConnection, limit: Limit) -> Vec<Finding> {
     let now = statements.clock.now();
     let counted = connection.read(limit, |conn| {
-        let (mut live, mut over) = (0, 0);
+        let mut live = 0;
+        let mut over = 0;
         let mut sessions = conn.prepare("select clock, expires_ns from simba_session")?;
         let mut rows = sessions.query([])?;
         while let Some(row) = rows.next()? {
             let is_live = statements.is_live(&row.get::<_, String>(0)?, row.get(1)?, now);
             *(if is_live { &mut live } else { &mut over }) += 1;
         }
+
         let leases = conn.query_row("select count(*) from simba_lease", [], |row| row.get::<_, i64>(0))?;
         let check: String = conn.query_row("pragma quick_check(1)", [], |row| row.get(0))?;
         Ok((live, over, leases, check))
     });
+
     match counted {
         Ok((live, over, leases, check)) => vec![
             Finding::ok(format!("{live} live sessions, {over} expired, {leases} lease names")),

@@ -21,6 +21,7 @@ fn translate(path: &Path, error: &Error, effect: Effect) -> Failure {
         let text = format!("{path}: cannot read a record ({error}); check the file with `simba doctor`");
         return Failure::new(FailureKind::Unsuitable, effect, text);
     };
+
     // A full disk rolls the commit back.
     let effect = if inner.code == ErrorCode::DiskFull { Effect::None } else { effect };
     let (kind, text) = match inner.code {
@@ -61,6 +62,7 @@ fn translate(path: &Path, error: &Error, effect: Effect) -> Failure {
         }
         _ => (FailureKind::Unsuitable, format!("{path}: {error}; check the file with `simba doctor`")),
     };
+
     Failure::new(kind, effect, text)
 }
 

@@ -78,6 +78,7 @@ pub(crate) fn check_access(path: &Path, suffix: &str) -> Result<(), Failure> {
 pub(crate) fn check_file(config: &SqliteConfig, create: bool) -> Result<(), Failure> {
     let path = config.path();
     let shown = path.display();
+
     match path.metadata() {
         Ok(meta) if config.sharing == Sharing::Always => {
             check_present(path, &meta).and_then(|()| check_header(path))

@@ -22,6 +22,7 @@ impl Statements {
         if self.gives_way(tx, me, key, freed)? {
             return Ok(Outcome::Held(Held::default()));
         }
+
         let token: i64 = tx
             .prepare_cached(
                 "insert into simba_lease (name, token, acquired_ns) values (?1, 1, 0) \
@@ -32,10 +33,12 @@ impl Statements {
             "insert or replace into simba_lease (name, token, session, acquired_ns) values (?1, ?2, ?3, ?4)",
         )?
         .execute(params![key, token, me, sql_nanos(now)])?;
+
         Ok(Outcome::Won { token: read_token(token)? })
     }
 
-    /// Deletes the keys of sessions that an older program has ended. Returns whether there were any.
+    /// Deletes the keys that an older version of Simba left behind when it ended their sessions. Returns
+    /// whether there were any.
     pub(crate) fn sweep_keys(&self, tx: &Transaction<'_>) -> Sql<bool> {
         let select = "select name from simba_lease l where name > ?1 and name < ?1 || char(127) and instr(name, '=') \
                       and not exists (select 1 from simba_session where id = l.session)";

@@ -15,21 +15,25 @@ impl Statements {
         repeat: Repeat,
     ) -> Sql<Applied<Claimed>> {
         let now = self.clock.now();
-        let (key, token) = (self.names.key(&grant.name), grant.token.as_i64());
+        let key = self.names.key(&grant.name);
+        let token = grant.token.as_i64();
         if self.live(tx, id, now)?.is_none() {
             return Ok(Applied { value: Claimed::NotOwner, freed: true });
         }
+
         let owned = tx
             .prepare_cached("select 1 from simba_lease where name = ?1 and session = ?2 and token = ?3")?
             .exists(params![key, id.to_string(), token])?;
         if !owned {
             return Ok(Applied { value: Claimed::NotOwner, freed: false });
         }
+
         if let Some(last) = self.last_claim(tx, &grant.name)?
             && !last.gives_way(planned, grant.token, repeat)
         {
             return Ok(Applied { value: Claimed::Refused(last), freed: false });
         }
+
         tx.prepare_cached(
             "insert or replace into simba_fire (name, planned_ms, token, finished) values (?1, ?2, ?3, 0)",
         )?

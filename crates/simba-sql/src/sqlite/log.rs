@@ -173,7 +173,8 @@ pub(crate) fn refuse_shared(config: &SqliteConfig) -> Result<(), Failure> {
     }
     let never_wait =
         |conn: &mut Connection| conn.busy_timeout(Duration::ZERO).map_err(|e| before(config.path(), &e));
-    let (flags, limit) = (OpenFlags::SQLITE_OPEN_READ_WRITE, Limit::after(Duration::from_secs(1)));
+    let flags = OpenFlags::SQLITE_OPEN_READ_WRITE;
+    let limit = Limit::after(Duration::from_secs(1));
     match FileConnection::open(&config.followed(), flags, limit, never_wait) {
         Err(failure) if failure.kind == FailureKind::Unsuitable => Err(failure),
         Ok(_) | Err(_) => Ok(()),
@@ -213,17 +214,20 @@ impl FileConnection {
     ) -> Result<(Self, T), Failure> {
         let path = config.path();
         let open = || Connection::open_with_flags(path, flags).map_err(|error| before(path, &error));
+
         if config.sharing != Sharing::Always && flags.contains(OpenFlags::SQLITE_OPEN_CREATE) {
             // Another thread would take a descriptor for the application's. If this fails, SQLite creates the
             // file or says why it cannot.
             create_empty(path).ok();
         }
+
         // A new file has no identity before it is opened, and no older connections.
         let created = if identity(path).is_none() { Some(open()?) } else { None };
         // Read before the file is opened, so that a replacement in between is noticed.
         let file =
             identity(path).ok_or_else(|| unsuitable(format!("{} was deleted again", path.display())))?;
         refuse_inherited(config)?;
+
         let file_use = FileUse::of(file);
         let _inside: Option<Inside> = file_use.openers.enter(limit);
         let mut usage = file_use.lock(path, limit)?;
@@ -231,6 +235,7 @@ impl FileConnection {
             file_use.check_unopened(config, &usage)?;
         }
         usage.check(path)?;
+
         let mut conn = created.map_or_else(open, Ok)?;
         file_use.others.count_own(config);
         let found = first(&mut conn).and_then(|found| {
@@ -241,6 +246,7 @@ impl FileConnection {
             Ok(found) => found,
             Err(failure) => return file_use.close(config, conn).and(Err(failure)),
         };
+
         let log = usage.log.or_else(|| log_files(path));
         *usage = Usage { connections: usage.connections + 1, log };
         drop(usage);
@@ -318,12 +324,14 @@ pub(crate) fn clear(path: &Path, limit: Limit) -> Result<(), Failure> {
     if !is_left() {
         return Ok(());
     }
+
     let refused = |error: io::Error| {
         denied(format!(
             "{} was deleted, and its write-ahead log cannot be removed ({error}); remove the files whose names begin with that path",
             path.display()
         ))
     };
+
     let gate = open_wake(path).or_else(|_| File::open(wake_path(path))).map_err(refused)?;
     let lock = || match flock(&gate, FlockOperation::NonBlockingLockExclusive) {
         Err(Errno::WOULDBLOCK) => None,
@@ -333,6 +341,7 @@ pub(crate) fn clear(path: &Path, limit: Limit) -> Result<(), Failure> {
     if !is_left() {
         return Ok(());
     }
+
     for file in &files {
         match fs::remove_file(file) {
             Err(error) if error.kind() != ErrorKind::NotFound => return Err(refused(error)),

@@ -70,6 +70,7 @@ impl Statements {
                     // It may try only once, and the lease was kept for long enough.
                     return Ok(false);
                 }
+
                 let mut notifications: Vec<String> = self.notify(tx, key)?;
                 notifications.extend(first.follows_a_pass.then(|| format!("{me} 1 {key}")));
                 notifications.dedup();
@@ -96,6 +97,7 @@ impl Statements {
         if self.live(tx, id, self.clock.now())?.is_none() {
             return Ok(Applied { value: (), freed });
         }
+
         for key in names.iter().map(|name| self.names.key(name)) {
             let joined = tx
                 .prepare_cached(
@@ -109,6 +111,7 @@ impl Statements {
                 freed |= self.announce(tx, self.notify(tx, &key)?)?;
             }
         }
+
         Ok(Applied { value: (), freed })
     }
 
@@ -190,12 +193,15 @@ impl Statements {
         if !is_free.unwrap_or(is_key(key)) {
             return Ok(Vec::new());
         }
+
         let Some(first) = self.first(tx, key, 0)?.filter(|first| !first.is_notified) else {
             return Ok(Vec::new());
         };
+
         let until = self.clock.now().saturating_add(nanos(Turn::LASTS));
         tx.prepare_cached("update simba_queue set kept_ns = ?3 where name = ?1 and place = ?2")?
             .execute(params![key, first.number, sql_nanos(until)])?;
+
         let mut notifications: Vec<String> = vec![format!("{} 0 {key}", first.session)];
         if let Some(next) = self.first(tx, key, first.number)? {
             let deputy = if is_reachable(&next.session) { None } else { deputy(tx, key, next.number)? };
@@ -205,11 +211,12 @@ impl Statements {
         Ok(notifications)
     }
 
-    /// The first living session after a place. Those before it are removed: they are over, or their turn has
-    /// passed.
+    /// The first live session after a place. Removes the sessions before it, which have expired or missed
+    /// their turn.
     fn first(&self, tx: &Transaction<'_>, key: &str, after: i64) -> Sql<Option<Place>> {
         let now = self.clock.now();
         let mut follows_a_pass: bool = false;
+
         loop {
             let found = tx
                 .prepare_cached(
@@ -231,6 +238,7 @@ impl Statements {
                     Ok((place, lives && kept.is_none_or(|kept| lasts(from_sql(kept), now))))
                 })
                 .optional()?;
+
             match found {
                 Some((place, true)) => return Ok(Some(place)),
                 Some((place, false)) => {

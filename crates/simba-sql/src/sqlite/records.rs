@@ -18,7 +18,9 @@ impl Statements {
         if !has_table(conn, TABLE)? {
             return Ok(RecordPage::new());
         }
-        let (names, wanted) = (&self.names, &query.names);
+
+        let names = &self.names;
+        let wanted = &query.names;
         // A name with a slash after the prefix is in another namespace.
         let sql = "select name, version, content from simba_record \
                    where kind = ?1 and name >= ?2 and name < ?3 and instr(substr(name, ?4 + 1), '/') = 0 order by name limit ?5";
@@ -30,6 +32,7 @@ impl Statements {
             space,
             wanted.limit.max(1)
         ];
+
         let record = |row: &rusqlite::Row<'_>| {
             let name = names.name(&row.get::<_, String>(0)?).ok_or_else(|| bad_column("name"))?;
             let version = RecordVersion(row.get::<_, i64>(1)?.cast_unsigned());
@@ -57,9 +60,11 @@ impl Statements {
         if self.record_version(tx, write.kind, &write.name)? != write.replaces {
             return Ok(Applied { value: None, freed: false });
         }
+
         if write.replaces == RecordVersion::NONE {
             tx.execute_batch(include_str!("records.sql"))?;
         }
+
         let version = write.replaces.0 + 1;
         tx.prepare_cached(
             "insert or replace into simba_record (kind, name, version, content) values (?1, ?2, ?3, ?4)",

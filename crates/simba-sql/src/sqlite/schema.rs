@@ -67,7 +67,7 @@ pub(crate) fn inventory(conn: &Connection) -> rusqlite::Result<Inventory> {
     Ok(found)
 }
 
-/// What an incomplete schema lacks. The additions do not count, because each client adds them.
+/// The objects that an incomplete schema lacks. The additions do not count, because each client adds them.
 pub(crate) fn missing(found: &Inventory) -> Vec<Object> {
     if found.has_part_of(BASE, VERSION) { found.lacks(BASE) } else { Vec::new() }
 }

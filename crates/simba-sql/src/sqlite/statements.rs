@@ -94,12 +94,14 @@ impl Statements {
         let now = self.clock.now();
         let mut freed = self.reap(tx, now)?;
         freed |= self.sweep_keys(tx)?;
+
         // After a reboot the clock starts at zero. If no boot id proves the reboot, old sessions get one
-        // lease time from now.
+        // lease duration from now.
         tx.prepare_cached(
             "update simba_session set expires_ns = ?1 + lease_ns where expires_ns > ?1 + lease_ns",
         )?
         .execute([sql_nanos(now)])?;
+
         let expires = sql_nanos(now.saturating_add(nanos(lease)));
         tx.prepare_cached(
             "insert into simba_session (id, clock, expires_ns, renewed_ns, lease_ns, node, pid, client, host) \
@@ -130,12 +132,14 @@ impl Statements {
         let Some(session) = self.live(tx, id, now)? else {
             return Ok(Applied { value: KeepAlive::Expired, freed: true });
         };
+
         tx.prepare_cached("update simba_session set expires_ns = ?2, renewed_ns = ?3 where id = ?1")?
             .execute(params![
                 id.to_string(),
                 sql_nanos(now.saturating_add(nanos(session.lease))),
                 sql_nanos(now)
             ])?;
+
         let version = session.version;
         let owned = if known == Some(version) {
             Owned::Unchanged
@@ -194,6 +198,7 @@ impl Statements {
         if deleted == 0 {
             return Ok(false);
         }
+
         let keys =
             delete_keys(tx, "select name from simba_lease where session = ?1 and instr(name, '=')", [id])?;
         let owned: i64 = tx
@@ -207,6 +212,7 @@ impl Statements {
             )?
             .execute([id])?;
         }
+
         self.prune_freed(tx)?;
         Ok(self.leave_all_queues(tx, id)? || owned > 0 || keys > 0)
     }
@@ -244,7 +250,7 @@ impl Statements {
 struct Lease {
     token: i64,
     session: Option<String>,
-    /// The row of its session, if there is one: clock, expiry, lease time, owner.
+    /// The row of its session, if there is one: clock, expiry, lease duration, owner.
     holder: Option<(String, i64, i64, Owner)>,
 }
 
@@ -270,6 +276,7 @@ impl Statements {
             Some(session) => session.version,
             None => return Ok(Applied { value: Acquired::Expired, freed: true }),
         };
+
         let me = id.to_string();
         let mut holders = HashMap::new();
         let mut freed = false;
@@ -277,6 +284,7 @@ impl Statements {
         for name in names {
             outcomes.push(self.acquire_one(tx, &me, now, &self.names.key(name), &mut holders, &mut freed)?);
         }
+
         let step = VersionStep { before, after: self.version(tx, &me)? };
         Ok(Applied { value: Acquired::Judged { step, outcomes }, freed })
     }
@@ -307,14 +315,15 @@ impl Statements {
             .execute(params![key, me, sql_nanos(now)])?;
             return Ok(Outcome::Won { token: FencingToken::FIRST });
         };
+
         let token = read_token(token)?;
         if let (Some(session), Some((clock, expires, lease, owner))) = (session, holder) {
             if session == me {
                 return Ok(Outcome::Won { token });
             }
             if self.is_live(&clock, expires, now) {
-                // If more than the lease time is left, the clock has stepped back, as it may in a test. The
-                // owner may be dead, so it gets no more than one lease time from now.
+                // If more than the lease duration is left, the clock has stepped back, as it may in a test.
+                // The owner may be dead, so it gets no more than one lease duration from now.
                 let most = Duration::from_nanos(from_sql(lease));
                 let mut left = between(now, from_sql(expires));
                 if left > most {
@@ -322,6 +331,7 @@ impl Statements {
                     tx.prepare_cached("update simba_session set expires_ns = ?2 where id = ?1")?
                         .execute(params![session, sql_nanos(now).saturating_add(lease)])?;
                 }
+
                 let holder = Arc::clone(holders.entry(session).or_insert_with(|| Arc::new(owner)));
                 return Ok(Outcome::Held(Held {
                     holder: Some(holder),
@@ -329,15 +339,18 @@ impl Statements {
                     remaining: Some(left),
                 }));
             }
+
             // So its owner's next keep-alive finds nothing to renew.
             *freed |= self.end_session(tx, &session)?;
         }
+
         if is_key(key) {
             return self.take_key(tx, me, now, key, freed);
         }
         if self.gives_way(tx, me, key, freed)? {
             return Ok(Outcome::Held(Held { token: Some(token), ..Held::default() }));
         }
+
         // A name has no token after 2^63 - 1, and its lease stays free.
         let Some(next) = token.next() else { return Ok(Outcome::Held(Held::default())) };
         tx.prepare_cached(

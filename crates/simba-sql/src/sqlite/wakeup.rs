@@ -122,7 +122,8 @@ impl WakeupSockets {
 
     fn bind(self: &Arc<Self>, session: SessionId) -> io::Result<WakeupSocket> {
         let socket: Arc<UnixDatagram> = Arc::new(UnixDatagram::bind_addr(&address(&session.to_string())?)?);
-        let (wakeup, wakeups) = (WakeupSocket(socket), Arc::downgrade(self));
+        let wakeup = WakeupSocket(socket);
+        let wakeups = Arc::downgrade(self);
         let socket: Weak<UnixDatagram> = Arc::downgrade(&wakeup.0);
         thread::Builder::new()
             .name("simba-sqlite-bell".to_owned())

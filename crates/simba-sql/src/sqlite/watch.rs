@@ -130,6 +130,7 @@ impl<'a> ReleaseWatch<'a> {
         if newest == self.last {
             return Ok(());
         }
+
         let rows: Vec<(i64, String)> = self
             .conn
             .prepare_cached("select seq, name from simba_freed where seq > ?1 order by seq")?
@@ -137,11 +138,13 @@ impl<'a> ReleaseWatch<'a> {
             .collect::<rusqlite::Result<_>>()?;
         let whole = rows.first().is_some_and(|(seq, _)| *seq == self.last + 1);
         self.last = rows.last().map_or(newest, |(seq, _)| *seq);
+
         // A gap: rows were deleted before this watch has read them.
         if !whole || rows.iter().any(|(_, name)| name.is_empty()) {
             self.sink.send(Hint::Missed);
             return Ok(());
         }
+
         for (_, key) in rows {
             if let Some(turn) = read_turn(&key, |key| self.names.name(key)) {
                 self.sink.call(turn);

@@ -51,6 +51,7 @@ impl Worker {
                 "this process was forked from the one that opened the store; call `exec` first",
             ));
         }
+
         let limit = Limit::after(limit);
         let (reply, answer) = oneshot::channel();
         let config = Arc::clone(&self.config);
@@ -59,9 +60,10 @@ impl Worker {
                 return;
             }
             let result = check_limit(config.path(), limit).and_then(|()| act(connection, limit));
-            // The caller may have given up. A later call finds what was done.
+            // The caller may have timed out. A later call then finds the effect of this one.
             drop(reply.send(result));
         });
+
         self.send(call)?;
         answer.await.unwrap_or_else(|_| Err(ended()))
     }
@@ -70,7 +72,7 @@ impl Worker {
         let mut calls = self.calls.lock();
         let sender = match calls.take() {
             Some(sender) => sender,
-            // A later call may find a free process.
+            // If the system refuses the thread, the next call tries again.
             None => self.start().map_err(|error| {
                 unsuitable(format!("cannot start a thread for the store: {error}; raise the process limit"))
             })?,

@@ -45,7 +45,7 @@ fn assert_refused(path: &Path, kind: FailureKind, words: &[&str]) {
 }
 
 #[test]
-fn what_is_no_file_is_refused() {
+fn a_path_that_is_no_file_is_refused() {
     let rig = Rig::new();
     let directory = rig.directory().join("directory");
     fs::create_dir(&directory).unwrap();
@@ -61,7 +61,7 @@ fn what_is_no_file_is_refused() {
 }
 
 #[test]
-fn what_is_no_database_is_refused_and_kept_byte_for_byte() {
+fn a_file_that_is_no_database_is_refused_and_left_unchanged() {
     let rig = Rig::new();
     let mut page = b"SQLite format 3\0".to_vec();
     page.extend((0..8_176_u32).map(|i| i.to_le_bytes()[0].wrapping_mul(31)));
@@ -81,9 +81,9 @@ fn what_is_no_database_is_refused_and_kept_byte_for_byte() {
     assert_eq!(contents(rig.directory()), before);
 }
 
-/// Damage inside a store is told where it is met. A panic would end the store's thread, and its failure says
-/// so.
-fn damage_is_told(seeds: std::ops::Range<u64>) {
+/// Corruption is reported by the call that encounters it. A panic would stop the store's thread, which causes
+/// a different failure.
+fn damage_is_reported(seeds: std::ops::Range<u64>) {
     for seed in seeds {
         let mut rng = crate::rig::Rng::new(seed);
         let rig = Rig::new();
@@ -92,6 +92,7 @@ fn damage_is_told(seeds: std::ops::Range<u64>) {
         a.acquire(&names.iter().map(String::as_str).collect::<Vec<_>>()).unwrap();
         drop(a);
         rig.settle();
+
         let mut bytes = fs::read(rig.path()).unwrap();
         let length = bytes.len();
         for _ in 0..40 {
@@ -99,6 +100,7 @@ fn damage_is_told(seeds: std::ops::Range<u64>) {
             bytes[at] = bytes[at].wrapping_add(u8::try_from(1 + rng.below(255)).unwrap());
         }
         fs::write(rig.path(), &bytes).unwrap();
+
         let Ok(b) = SqliteBackend::new(rig.config()).and_then(|store| Node::open(store, FOREVER)) else {
             continue;
         };
@@ -116,14 +118,14 @@ fn damage_is_told(seeds: std::ops::Range<u64>) {
 }
 
 #[test]
-fn damage_is_told_and_never_a_panic() {
-    damage_is_told(0..5);
+fn damage_causes_an_error_and_never_a_panic() {
+    damage_is_reported(0..5);
 }
 
 mod thorough {
     #[test]
-    fn damage_of_many_kinds_is_told() {
-        super::damage_is_told(5..30);
+    fn damage_of_many_kinds_is_reported() {
+        super::damage_is_reported(5..30);
     }
 }
 
@@ -249,7 +251,8 @@ fn a_new_file_has_nothing_of_a_deleted_one() {
     let a = rig.node(FOREVER);
     a.take("x");
     let index = || fs::metadata(rig.directory().join("leases.db-shm")).unwrap().ino();
-    let (before, old) = (index(), fs::File::open(rig.directory().join("leases.db-shm")).unwrap());
+    let before = index();
+    let old = fs::File::open(rig.directory().join("leases.db-shm")).unwrap();
     fs::remove_file(rig.path()).unwrap();
     let b = Node::open(a.store.clone(), FOREVER).unwrap();
     assert!(index() != before, "the new file has the index of the deleted one");
@@ -288,6 +291,7 @@ fn a_link_that_is_switched_makes_no_second_owner() {
         for directory in ["first", "second"] {
             fs::create_dir(rig.directory().join(directory)).unwrap();
         }
+
         let lead = |to: &str| {
             symlink(to, rig.directory().join("new")).unwrap();
             fs::rename(rig.directory().join("new"), rig.directory().join(link)).unwrap();
@@ -296,9 +300,11 @@ fn a_link_that_is_switched_makes_no_second_owner() {
             let config = SqliteConfig::new(rig.directory().join(path));
             SqliteBackend::new(config.clock(rig.clock.store_clock("boot-1"))).unwrap()
         };
+
         lead(targets[0]);
         let a = Node::open(store(), FOREVER).unwrap();
         assert_eq!(a.take("x"), 1);
+
         lead(targets[1]);
         let b = Node::open(store(), FOREVER).unwrap();
         assert_eq!(b.take("x"), 1, "{path}: the new file knows of nobody");
@@ -306,6 +312,7 @@ fn a_link_that_is_switched_makes_no_second_owner() {
         let next = Node::open(a.store.clone(), FOREVER).unwrap();
         assert!(next.take("x") == 0, "{path}: two owners, and the second took the lease after the first");
         assert!(holder(&next.store, "x") == Some(b.session), "{path}: the owner is not seen");
+
         lead(targets[0]);
         assert!(!b.is_alive() && a.is_alive(), "{path}: it leads back, and so do all");
     }
@@ -342,6 +349,7 @@ fn a_file_replaced_during_the_wait_for_the_lock_grants_nothing() {
     a.take("x");
     let elsewhere = Rig::new();
     elsewhere.node(FOREVER).close();
+
     let locker = rig.prompt();
     locker.execute_batch("begin immediate").unwrap();
     let answer = wait(async {
@@ -353,6 +361,7 @@ fn a_file_replaced_during_the_wait_for_the_lock_grants_nothing() {
         locker.execute_batch("rollback").unwrap();
         call.await
     });
+
     match answer {
         Err(failure) => assert_eq!(failure.effect, Effect::None, "{failure}"),
         Ok(answer) => assert_eq!(answer, Acquired::Expired, "granted in a file that is gone"),
@@ -371,6 +380,7 @@ fn a_file_replaced_while_it_is_opened_makes_no_second_owner() {
     locker.execute_batch("create table theirs (id integer); begin immediate").unwrap();
     let elsewhere = Rig::new();
     elsewhere.node(FOREVER).close();
+
     let store = rig.store();
     let log = rig.directory().join("leases.db-wal");
     let logs = || {
@@ -378,6 +388,7 @@ fn a_file_replaced_while_it_is_opened_makes_no_second_owner() {
         open.filter(|entry| fs::read_link(entry.as_ref().unwrap().path()).is_ok_and(|to| to == log)).count()
     };
     assert_eq!(logs(), 1, "the locker's");
+
     let first = thread::scope(|scope| {
         let first = scope.spawn(|| Node::open(store.clone(), FOREVER));
         eventually("the call has opened the file, and waits for the lock", || logs() == 2);
@@ -385,6 +396,7 @@ fn a_file_replaced_while_it_is_opened_makes_no_second_owner() {
         locker.execute_batch("rollback").unwrap();
         first.join().unwrap()
     });
+
     if let Err(failure) = &first {
         assert_eq!((failure.kind, failure.effect), (FailureKind::Unsuitable, Effect::None), "{failure}");
     }

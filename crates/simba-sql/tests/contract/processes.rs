@@ -77,6 +77,7 @@ fn ten_processes_make_the_tables_at_once() {
         for child in &mut children {
             child.stdin.take().unwrap().write_all(b"go\n").unwrap();
         }
+
         let mut shared = Vec::new();
         for child in children {
             let output = child.wait_with_output().unwrap();
@@ -86,6 +87,7 @@ fn ten_processes_make_the_tables_at_once() {
             assert_eq!(own, "1");
             shared.push(first.to_owned());
         }
+
         shared.sort();
         assert_eq!(shared.iter().filter(|token| *token == "1").count(), 1, "one process wins: {shared:?}");
         assert_eq!(shared.iter().filter(|token| *token == "0").count(), 9, "nine are refused: {shared:?}");
@@ -144,10 +146,12 @@ fn a_file_that_is_moved_without_its_log_stays_whole() {
     let take = |node: &Node, names: Vec<String>| {
         node.acquire(&names.iter().map(String::as_str).collect::<Vec<_>>()).unwrap();
     };
+
     let first = rig.node(FOREVER);
     take(&first, names(0));
     drop(first);
     rig.settle();
+
     let host = Node::open(store(rig.directory()), FOREVER).unwrap();
     take(&host, names(300));
     move_alone(rig.directory());
@@ -159,6 +163,7 @@ fn a_file_that_is_moved_without_its_log_stays_whole() {
     );
     assert!(!matches!(host.keep_alive(None), Ok(KeepAlive::Alive { .. })));
     drop(host);
+
     let next = child("start", rig.directory()).stdin(Stdio::null()).output().unwrap();
     let next = said(&String::from_utf8_lossy(&next.stdout));
     assert!(next == ["0 1"], "the lease of the new log is lost: {next:?}");
@@ -176,6 +181,7 @@ fn a_process_whose_log_was_taken_away_goes_on_with_the_new_one() {
     let store = store(rig.directory());
     let host = Node::open(store.clone(), FOREVER).unwrap();
     assert_eq!(host.take("shared"), 1, "the thread for leases has a connection too, and no calls after this");
+
     let watched = store.clone();
     let (news, heard) = mpsc::channel();
     let watch = thread::spawn(move || {
@@ -188,6 +194,7 @@ fn a_process_whose_log_was_taken_away_goes_on_with_the_new_one() {
         host.release("heard", token);
         heard.try_recv().is_ok()
     });
+
     for side in ["leases.db-wal", "leases.db-shm"] {
         fs::remove_file(rig.directory().join(side)).unwrap();
     }
@@ -196,6 +203,7 @@ fn a_process_whose_log_was_taken_away_goes_on_with_the_new_one() {
     let begun = begun.wait_with_output().unwrap();
     assert_eq!(said(&String::from_utf8_lossy(&begun.stdout)).len(), 1, "another process has begun a new log");
     assert_eq!(watch.join().unwrap().kind, FailureKind::Unreachable, "the watch is to be started again");
+
     let mut after = None;
     eventually("it is opened again", || {
         after = Node::open(store.clone(), FOREVER).ok();
@@ -204,6 +212,7 @@ fn a_process_whose_log_was_taken_away_goes_on_with_the_new_one() {
     let token = after.as_ref().map_or(0, |node| node.take("common"));
     assert!(token > 0);
     assert!(holder(&store, &own).is_some(), "the new log of the other process was taken away");
+
     let other = child("start", rig.directory()).stdin(Stdio::null()).output().unwrap();
     let other = said(&String::from_utf8_lossy(&other.stdout));
     assert!(
@@ -241,6 +250,7 @@ fn a_killed_process_leaves_a_consistent_store() {
     let mut rng = Rng::new(SEED);
     let rig = Rig::new();
     let mut highest: BTreeMap<String, u64> = BTreeMap::new();
+
     for round in 0..15 {
         let mut writer = child("write", rig.directory()).stdout(Stdio::piped()).spawn().unwrap();
         let mut output = BufReader::new(writer.stdout.take().unwrap());
@@ -249,9 +259,11 @@ fn a_killed_process_leaves_a_consistent_store() {
             line.clear();
             assert!(output.read_line(&mut line).unwrap() > 0, "round {round}: the writer ended");
         }
+
         thread::sleep(Duration::from_micros(rng.below(60_000)));
         writer.kill().unwrap();
         writer.wait().unwrap();
+
         let mut rest = line;
         output.read_to_string(&mut rest).unwrap();
         for text in said(&rest) {
@@ -262,6 +274,7 @@ fn a_killed_process_leaves_a_consistent_store() {
             assert!(token >= *seen, "seed {SEED}, round {round}: {lease} went from {seen} to {token}");
             *seen = token;
         }
+
         let whole: String = rig.prompt().query_row("pragma integrity_check", [], |row| row.get(0)).unwrap();
         assert_eq!(whole, "ok", "seed {SEED}, round {round}");
         let node = Node::open(store(rig.directory()), Duration::from_secs(60)).unwrap();
@@ -276,6 +289,7 @@ fn a_killed_process_leaves_a_consistent_store() {
         }
         node.close();
     }
+
     assert!(highest["a"] > 15, "{highest:?}");
 }
 
@@ -310,11 +324,13 @@ fn a_write_that_the_kernel_refuses_loses_nothing_that_was_granted() {
     for (key, value) in program.get_envs() {
         shell.env(key, value.unwrap());
     }
+
     let output = shell.output().unwrap();
     let text = String::from_utf8_lossy(&output.stdout);
     assert!(output.status.success(), "{text}{}", String::from_utf8_lossy(&output.stderr));
     let lines = said(&text);
     assert_eq!(lines.last().map(String::as_str), Some("refused"));
+
     let whole: String = rig.prompt().query_row("pragma integrity_check", [], |row| row.get(0)).unwrap();
     assert_eq!(whole, "ok");
     let held: u32 = rig
@@ -351,6 +367,7 @@ fn a_file_without_the_permissions_is_refused_before_anything_is_written() {
     let rig = Rig::new();
     rig.node(LEASE).close();
     rig.settle();
+
     let mode = |path: &Path, mode: u32| fs::set_permissions(path, fs::Permissions::from_mode(mode)).unwrap();
     for (directory, bits) in [("locked-directory", 0o555), ("closed-directory", 0o000)] {
         let directory = rig.directory().join(directory);
@@ -364,6 +381,7 @@ fn a_file_without_the_permissions_is_refused_before_anything_is_written() {
         mode(&rig.directory().join(file), bits);
     }
     mode(rig.directory(), 0o755);
+
     let program = rig.directory().join("program");
     // In another process: a child that this one forks meanwhile would keep the copy open for writing, and so
     // busy.
@@ -380,6 +398,7 @@ fn a_file_without_the_permissions_is_refused_before_anything_is_written() {
     if fs::metadata(rig.directory()).unwrap().uid() == 0 {
         command.uid(65_534).gid(65_534);
     }
+
     let output = command.output().unwrap();
     mode(&rig.directory().join("closed-directory"), 0o755);
     mode(&rig.directory().join("locked-directory"), 0o755);

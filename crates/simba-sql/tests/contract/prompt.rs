@@ -20,9 +20,9 @@ fn the_tables_are_printed_applied_and_checked() {
     assert_eq!(wait(store.check_schema(PLENTY)), Ok(SchemaState::Other("1".to_owned())));
 
     // What is printed is what is applied.
-    let by_hand = Rig::new();
-    Connection::open(by_hand.path()).unwrap().execute_batch(schema::sql()).unwrap();
-    let store = SqliteBackend::new(by_hand.config().create(false)).unwrap();
+    let manual = Rig::new();
+    Connection::open(manual.path()).unwrap().execute_batch(schema::sql()).unwrap();
+    let store = SqliteBackend::new(manual.config().create(false)).unwrap();
     assert_eq!(crate::rig::Node::open(store, LEASE).unwrap().take("x"), 1);
 }
 
@@ -32,6 +32,7 @@ fn a_sound_store_has_no_warnings_from_the_doctor() {
     let a = rig.node(FOREVER);
     a.take("x");
     let (version, _) = a.listed();
+
     let examined = wait(a.store.examine(PLENTY));
     let findings = &examined.findings;
     assert!(findings.len() >= 5, "{findings:?}");
@@ -41,6 +42,7 @@ fn a_sound_store_has_no_warnings_from_the_doctor() {
     // The directory of temporary files may lie in memory, which is another test's matter.
     let tokens = examined.tokens.as_ref().expect("they are graded");
     assert!(tokens.survives == Survives::Crash || tokens.reason.contains("restart at 1"), "{tokens:?}");
+
     let text: Vec<&str> = findings.iter().map(|f| f.text.as_str()).collect();
     let all = text.join("\n");
     for word in ["reachable", "version 2", "1 live sessions", "MiB free", "this host only"] {
@@ -58,6 +60,7 @@ fn the_doctor_warns_of_what_weakens_the_promises() {
     fs::set_permissions(&path, fs::Permissions::from_mode(0o666)).unwrap();
     let log = fs::OpenOptions::new().append(true).open(directory.path().join("leases.db-wal")).unwrap();
     log.set_len(65 << 20).unwrap();
+
     let examined = wait(store.examine(PLENTY));
     let tokens = examined.tokens.expect("they are graded");
     assert!(
@@ -85,6 +88,7 @@ fn the_doctor_says_what_is_wrong() {
         let fault = findings.iter().find(|f| f.level == Level::Fail).expect("a fault is found");
         assert!(fault.text.contains(word), "{fault:?}");
     }
+
     let rig = Rig::new();
     let findings = wait(rig.store().examine(PLENTY)).findings;
     assert!(
@@ -92,6 +96,7 @@ fn the_doctor_says_what_is_wrong() {
         "{findings:?}"
     );
     assert!(!rig.path().exists(), "an examination makes nothing");
+
     let store = rig.store();
     fs::write(rig.path(), b"Dear Sir,").unwrap();
     let findings = wait(store.examine(PLENTY)).findings;
@@ -102,12 +107,14 @@ fn the_doctor_says_what_is_wrong() {
 #[test]
 fn leases_are_listed_in_pages_in_the_order_of_their_names() {
     let rig = Rig::new();
-    let (a, gone) = (rig.node(FOREVER), rig.node(LEASE));
+    let a = rig.node(FOREVER);
+    let gone = rig.node(LEASE);
     let names: Vec<String> = (0..25).map(|i| format!("job.{i:02}")).collect();
     a.acquire(&names.iter().map(String::as_str).collect::<Vec<_>>()).unwrap();
     a.acquire(&["other", "job", "job-x", "joc"]).unwrap();
     gone.take("job.gone");
     rig.clock.advance(LEASE);
+
     let mut seen = Vec::new();
     let mut after = None;
     loop {
@@ -120,6 +127,7 @@ fn leases_are_listed_in_pages_in_the_order_of_their_names() {
             break;
         }
     }
+
     assert_eq!(seen.len(), 26);
     assert!(seen.is_sorted_by(|l, r| l.name < r.name));
     for record in &seen {

@@ -8,14 +8,17 @@ use crate::rig::{FOREVER, LEASE, Node, PLENTY, Rig, Rng, holder, name, record, w
 
 /// A takeover and a keep-alive meet at the very nanosecond of expiry, while the clock steps back: the session
 /// is either renewed or dead, and a dead one stays dead.
-fn the_dead_stay_dead(rounds: u32) {
+fn expired_sessions_stay_expired(rounds: u32) {
     const SEED: u64 = 20_261_201;
     let rig = Rig::new();
-    let (left, right) = (rig.store(), rig.store());
+    let left = rig.store();
+    let right = rig.store();
     let taker = Node::open(right, FOREVER).unwrap();
     let mut rng = Rng::new(SEED);
-    let (mut renewed, mut taken) = (0, 0);
+    let mut renewed = 0;
+    let mut taken = 0;
     let enough = rounds / 10;
+
     for round in 0..rounds * 10 {
         // A busy machine runs one side first for long, and needs more of them.
         if round >= rounds && renewed > enough && taken > enough {
@@ -24,10 +27,12 @@ fn the_dead_stay_dead(rounds: u32) {
         let victim = Node::open(left.clone(), LEASE).unwrap();
         let lease = format!("race-{round}");
         victim.take(&lease);
+
         // One nanosecond before expiry, at it, or after it.
         let edge = rig.clock.now() + u64::try_from(LEASE.as_nanos()).unwrap() - 1 + rng.below(3);
         let spins = [rng.below(2_000), rng.below(2_000), rng.below(4_000)];
         rig.clock.set(edge);
+
         let start = Barrier::new(3);
         let begin = |spin: u64| {
             start.wait();
@@ -46,6 +51,7 @@ fn the_dead_stay_dead(rounds: u32) {
             rig.clock.set(edge - 500_000_000);
             (kept.join().unwrap(), token.join().unwrap())
         });
+
         let alive_after = victim.is_alive();
         let context =
             format!("seed {SEED}, round {round}: kept {kept}, token {token}, alive after {alive_after}");
@@ -56,11 +62,13 @@ fn the_dead_stay_dead(rounds: u32) {
             token == 0 || holder(&taker.store, &lease) == Some(taker.session),
             "the lease is not recorded; {context}"
         );
+
         renewed += u32::from(kept);
         taken += u32::from(token != 0);
         rig.clock.set(edge + 20_000_000_000);
         victim.close();
     }
+
     assert!(
         renewed > enough && taken > enough,
         "the race was one-sided: {renewed} renewed, {taken} taken over"
@@ -69,14 +77,14 @@ fn the_dead_stay_dead(rounds: u32) {
 
 #[test]
 fn the_dead_stay_dead_in_every_race() {
-    the_dead_stay_dead(100);
+    expired_sessions_stay_expired(100);
 }
 
 mod thorough {
     // Guarantee: An expired session never comes back: the store refuses its renewals and its acquires.
     #[test]
-    fn i14_the_dead_stay_dead_in_a_thousand_races() {
-        super::the_dead_stay_dead(1_000);
+    fn no_session_is_revived_in_a_thousand_races() {
+        super::expired_sessions_stay_expired(1_000);
     }
 }
 
@@ -84,22 +92,26 @@ mod thorough {
 // reset nothing.
 /// Through release, close, expiry and reopening the token rises by one, and within a term it stays.
 #[test]
-fn i5_tokens_rise_through_release_close_expiry_and_reopening() {
+fn tokens_rise_through_release_close_expiry_and_reopening() {
     let rig = Rig::new();
-    let (a, b) = (rig.node(LEASE), rig.node(FOREVER));
+    let a = rig.node(LEASE);
+    let b = rig.node(FOREVER);
     assert!(a.take("x") == 1, "the first token is 1");
     let (version, _) = a.listed();
     assert!(a.take("x") == 1, "a repeated acquire answers the same token");
     assert!(a.listed().0 == version, "a repeated acquire changes nothing");
+
     a.release("x", 1);
     assert!(a.take("x") == 2, "a release keeps the token");
     a.close();
     assert!(b.take("x") == 3, "a close keeps the token");
     b.release("x", 3);
+
     let c = rig.node(LEASE);
     assert!(c.take("x") == 4, "it rises from session to session");
     rig.clock.advance(LEASE);
     assert!(b.take("x") == 5, "a takeover of a dead session's lease raises it");
+
     b.close();
     drop((a, b, c));
     assert!(rig.node(LEASE).take("x") == 6, "reopening the file keeps it");
@@ -107,7 +119,7 @@ fn i5_tokens_rise_through_release_close_expiry_and_reopening() {
 
 /// An expired session gets nothing, and nothing is written for it.
 #[test]
-fn i15_an_expired_session_gets_nothing() {
+fn an_expired_session_gets_nothing() {
     let rig = Rig::new();
     let a = rig.node(LEASE);
     a.take("x");
@@ -123,9 +135,10 @@ fn i15_an_expired_session_gets_nothing() {
 // Guarantee: A release frees only the term whose token it names, however late it arrives.
 /// A release frees only what its session owns with that very token.
 #[test]
-fn i28_a_release_changes_nothing_unless_session_and_token_match() {
+fn a_release_changes_nothing_unless_session_and_token_match() {
     let rig = Rig::new();
-    let (a, b) = (rig.node(LEASE), rig.node(FOREVER));
+    let a = rig.node(LEASE);
+    let b = rig.node(FOREVER);
     a.take("x");
     a.release("x", 1);
     a.take("x");
@@ -144,7 +157,7 @@ fn i28_a_release_changes_nothing_unless_session_and_token_match() {
 
 /// Names are compared byte for byte.
 #[test]
-fn i47_names_are_compared_byte_for_byte() {
+fn names_are_compared_byte_for_byte() {
     let long = "n".repeat(128);
     for (mine, theirs) in [
         ("report", "Report"),
@@ -156,7 +169,8 @@ fn i47_names_are_compared_byte_for_byte() {
         ("1", "1.0"),
     ] {
         let rig = Rig::new();
-        let (a, b) = (rig.node(FOREVER), rig.node(FOREVER));
+        let a = rig.node(FOREVER);
+        let b = rig.node(FOREVER);
         assert!(a.take(mine) == 1, "{mine:?} is taken");
         assert!(b.take(theirs) == 1, "{theirs:?} is another lease than {mine:?}");
         assert!(holder(&a.store, mine) == Some(a.session), "{mine:?} stays with its owner");
@@ -165,7 +179,7 @@ fn i47_names_are_compared_byte_for_byte() {
 
 /// Whatever is changed at the database's own prompt, the owner's next keep-alive lists its leases again.
 #[test]
-fn i31_a_change_at_the_prompt_is_seen_by_the_owner() {
+fn a_manual_change_is_seen_by_the_owner() {
     for (sql, left) in [
         ("update simba_lease set session = null where name = 'x'", vec![]),
         ("update simba_lease set session = :other where name = 'x'", vec![]),
@@ -177,12 +191,15 @@ fn i31_a_change_at_the_prompt_is_seen_by_the_owner() {
         ("insert or replace into simba_lease values ('x', 8, :other, 0)", vec![]),
     ] {
         let rig = Rig::new();
-        let (a, b) = (rig.node(FOREVER), rig.node(FOREVER));
+        let a = rig.node(FOREVER);
+        let b = rig.node(FOREVER);
         a.take("x");
         let (version, _) = a.listed();
+
         let sql =
             sql.replace(":other", &format!("'{}'", b.session)).replace(":mine", &format!("'{}'", a.session));
         rig.prompt().execute_batch(&sql).unwrap();
+
         let answer = a.keep_alive(Some(version)).unwrap();
         let KeepAlive::Alive { owned: Owned::Listed { leases, .. }, .. } = answer else {
             panic!("{sql}: the owner was answered {answer:?}");
@@ -194,7 +211,7 @@ fn i31_a_change_at_the_prompt_is_seen_by_the_owner() {
 }
 
 #[test]
-fn c8_the_version_counts_each_lease_once() {
+fn the_version_counts_each_lease_once() {
     let rig = Rig::new();
     let a = rig.node(FOREVER);
     let version = || a.listed().0.0;
@@ -241,10 +258,13 @@ fn containers_with_boot_ids_of_their_own_share_a_file() {
             let config = rig.config().clock(rig.clock.store_clock(domain));
             Node::open(simba_sql::sqlite::SqliteBackend::new(config).unwrap(), lease).unwrap()
         };
-        let (a, b) = (node(mine, LEASE), node(theirs, LEASE));
+
+        let a = node(mine, LEASE);
+        let b = node(theirs, LEASE);
         assert!(a.take("x") == 1 && b.take("x") == 0, "{mine} and {theirs}: two owners");
         assert!(a.is_alive() && b.is_alive(), "{mine} and {theirs}: one has ended the other");
         assert!(holder(&b.store, "x") == Some(a.session), "{theirs} does not see the owner from {mine}");
+
         rig.clock.set(5_000_000_000);
         let after = node(theirs, FOREVER);
         assert!(after.take("y") == 1, "a new name is free");
@@ -275,7 +295,7 @@ fn expired_sessions_do_not_pile_up() {
 
 // Guarantee: Leases of two namespaces never collide.
 #[test]
-fn namespaces_never_meet() {
+fn namespaces_are_isolated() {
     let rig = Rig::new();
     let nodes: Vec<Node> = [None, Some("prod"), Some("prod2"), Some("a:b"), Some("a")]
         .into_iter()
@@ -303,7 +323,8 @@ fn namespaces_never_meet() {
 #[test]
 fn a_clock_that_steps_back_prolongs_nothing_beyond_the_lease() {
     let rig = Rig::new();
-    let (a, b) = (rig.node(LEASE), rig.node(FOREVER));
+    let a = rig.node(LEASE);
+    let b = rig.node(FOREVER);
     a.take("x");
     rig.clock.set(rig.clock.now() - 100_000_000_000);
     let Acquired::Judged { outcomes, .. } = b.acquire(&["x"]).unwrap() else { panic!("b lives") };

@@ -15,10 +15,11 @@ fn failure_of<T: Debug>(call: impl Fn() -> Result<T, Failure>) -> Failure {
 }
 
 #[test]
-fn c11_a_locked_database_answers_within_the_limit_and_recovers() {
+fn a_locked_database_answers_within_the_limit_and_recovers() {
     let rig = Rig::new();
     let a = rig.node(FOREVER);
     a.take("x");
+
     for lock in ["begin immediate", "begin exclusive"] {
         let other = rig.prompt();
         other.execute_batch(lock).unwrap();
@@ -28,12 +29,14 @@ fn c11_a_locked_database_answers_within_the_limit_and_recovers() {
         assert_eq!((failure.kind, failure.effect), (FailureKind::Busy, Effect::None), "{failure}");
         assert!(failure.message.contains("locked by another process"), "{failure}");
         assert!(took >= SHORT, "{lock}: answered after {took:?}");
+
         let failure = failure_of(|| wait(a.store.acquire(a.session, &[name("y")], SHORT)));
         assert_eq!((failure.kind, failure.effect), (FailureKind::Busy, Effect::None), "{failure}");
         assert!(record(&a.store, "x").is_some(), "people can look while others write");
         other.execute_batch("commit").unwrap();
         assert!(a.is_alive());
     }
+
     assert!(record(&a.store, "y").is_none());
     assert_eq!(a.take("y"), 1);
 }
@@ -65,7 +68,8 @@ fn a_call_that_is_dropped_before_its_turn_is_not_executed() {
     other.execute_batch("begin immediate").unwrap();
     wait(async {
         let moment = Duration::from_millis(1);
-        let (first, second) = ([name("first")], [name("second")]);
+        let first = [name("first")];
+        let second = [name("second")];
         let mut first = pin!(a.store.acquire(a.session, &first, PLENTY));
         assert!(tokio::time::timeout(moment, &mut first).await.is_err());
         let second = a.store.acquire(a.session, &second, PLENTY);
@@ -81,8 +85,10 @@ fn a_call_that_is_dropped_before_its_turn_is_not_executed() {
 #[test]
 fn two_thousand_dropped_calls_leave_the_connection_clean() {
     let rig = Rig::new();
-    let (x, y) = (rig.node(FOREVER), rig.node(FOREVER));
+    let x = rig.node(FOREVER);
+    let y = rig.node(FOREVER);
     let mut rng = crate::rig::Rng::new(14);
+
     wait(async {
         for round in 0..2_000 {
             let names = [name("x"), LeaseName::new(&format!("n{}", round % 50)).unwrap()];
@@ -91,6 +97,7 @@ fn two_thousand_dropped_calls_leave_the_connection_clean() {
             drop(dropped);
         }
     });
+
     // Whatever won after its caller was gone belongs to a living session, and a release frees it.
     let (_, leases) = x.listed();
     for grant in leases {
@@ -133,13 +140,16 @@ fn a_limit_of_nothing_does_nothing() {
 #[test]
 fn a_long_reader_holds_nobody_up() {
     let rig = Rig::new();
-    let (a, b) = (rig.node(FOREVER), rig.node(FOREVER));
+    let a = rig.node(FOREVER);
+    let b = rig.node(FOREVER);
     a.take("x");
+
     let reader = rig.prompt();
     reader.execute_batch("begin").unwrap();
     let count =
         || -> u32 { reader.query_row("select max(token) from simba_lease", [], |row| row.get(0)).unwrap() };
     assert_eq!(count(), 1);
+
     let mut token = 1;
     for _ in 0..200 {
         a.release("x", token);

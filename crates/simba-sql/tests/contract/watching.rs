@@ -92,7 +92,7 @@ fn is_woken(watch: &Watch, holder: &Node) {
 }
 
 #[test]
-fn c12_a_release_is_told_at_once() {
+fn a_release_is_announced_at_once() {
     let rig = Rig::new();
     let holder = rig.node(FOREVER);
     let watch = Watch::start(rig.store());
@@ -100,7 +100,7 @@ fn c12_a_release_is_told_at_once() {
 }
 
 #[test]
-fn c12_a_close_tells_every_lease_and_a_large_one_says_look_at_all() {
+fn a_close_announces_each_lease_and_a_large_one_wakes_all_waiters() {
     let rig = Rig::new();
     let watch = Watch::start(rig.store());
     let few = rig.node(FOREVER);
@@ -116,10 +116,11 @@ fn c12_a_close_tells_every_lease_and_a_large_one_says_look_at_all() {
 }
 
 #[test]
-fn the_leases_of_a_dead_session_are_told_when_it_is_cleared_away() {
+fn the_leases_of_an_expired_session_are_announced_when_it_is_deleted() {
     let rig = Rig::new();
     let watch = Watch::start(rig.store());
-    let (dead, other) = (rig.node(LEASE), rig.node(FOREVER));
+    let dead = rig.node(LEASE);
+    let other = rig.node(FOREVER);
     dead.take("x");
     rig.clock.advance(LEASE);
     assert!(other.is_alive());
@@ -128,9 +129,10 @@ fn the_leases_of_a_dead_session_are_told_when_it_is_cleared_away() {
 
 // Guarantee: A healthy cluster logs no errors, and an outage logs one warning.
 #[test]
-fn nothing_is_told_when_nothing_became_free() {
+fn nothing_is_announced_when_nothing_became_free() {
     let rig = Rig::new();
-    let (a, b) = (rig.node(FOREVER), rig.node(FOREVER));
+    let a = rig.node(FOREVER);
+    let b = rig.node(FOREVER);
     a.take("x");
     let watch = Watch::start(rig.store());
     assert_eq!(b.take("x"), 0);
@@ -150,8 +152,10 @@ fn waits_for(node: &Node, lease: &str) {
 #[test]
 fn a_call_wakes_only_the_called_client() {
     let rig: Rig = Rig::new();
-    let (holder, heir) = (rig.node(FOREVER), rig.node(FOREVER));
-    let (called, other) = (Watch::start(heir.store.clone()), Watch::start(rig.store()));
+    let holder = rig.node(FOREVER);
+    let heir = rig.node(FOREVER);
+    let called = Watch::start(heir.store.clone());
+    let other = Watch::start(rig.store());
     holder.acquire(&["x", "y"]).unwrap();
     waits_for(&heir, "x");
     // One transaction calls the heir of x, and tells everybody of y.
@@ -166,7 +170,8 @@ fn a_call_wakes_only_the_called_client() {
 #[test]
 fn a_client_without_a_bell_is_called_through_the_table() {
     let rig: Rig = Rig::new();
-    let (holder, heir) = (rig.node(FOREVER), rig.node(FOREVER));
+    let holder = rig.node(FOREVER);
+    let heir = rig.node(FOREVER);
     let token: u64 = holder.take("x");
     waits_for(&heir, "x");
     let called: Watch = Watch::start(heir.store.clone());
@@ -179,8 +184,8 @@ fn a_namespace_hears_only_of_its_own_leases() {
     let rig = Rig::new();
     let space = |space: &str| SqliteBackend::new(rig.config().namespace(space.parse().unwrap())).unwrap();
     let watch = Watch::start(space("prod"));
-    let (other, mine) =
-        (Node::open(space("prod2"), FOREVER).unwrap(), Node::open(space("prod"), FOREVER).unwrap());
+    let other = Node::open(space("prod2"), FOREVER).unwrap();
+    let mine = Node::open(space("prod"), FOREVER).unwrap();
     other.take("x");
     other.release("x", 1);
     mine.take("y");
@@ -222,7 +227,7 @@ fn a_watch_goes_on_when_the_database_is_replaced() {
 
 /// Two processes may name the file differently.
 #[test]
-fn a_release_is_told_to_those_who_came_by_a_symbolic_link() {
+fn a_release_notifies_clients_that_use_a_symbolic_link() {
     let rig = Rig::new();
     let holder = rig.node(FOREVER);
     let link = rig.directory().join("link.db");

@@ -42,7 +42,8 @@ impl<B: Brand> Shared for Database<B> {
     }
 
     fn tenant(&self) -> (String, String) {
-        let (name, tables) = (&self.name, paused::TABLES);
+        let name = &self.name;
+        let tables = paused::TABLES;
         self.server.create_database(&format!("{name}b"));
         let grant = format!("grant all on {name}b.* to app_{name}@'127.0.0.1'");
         assert_eq!(
@@ -128,10 +129,12 @@ pub(crate) fn a_forced_release_terminates_a_transaction_that_checked_an_expired_
 /// The administrator sees the server's locks. `app` sees only its own connections.
 pub(crate) fn a_transaction_that_blocks_a_fenced_write_is_named_and_not_terminated<B: Brand>() {
     let database = with_application(Database::<B>::alone(&["--performance-schema=ON"]));
-    let (owner, administrator) = (database.node("app"), node(&database.url()));
+    let owner = database.node("app");
+    let administrator = node(&database.url());
     assert_eq!(owner.take("job", PLENTY), Ok(1));
     let [mut elsewhere, mut next] = [(); 2].map(|()| database.connect());
     assert_eq!(elsewhere.admit("us", token(3)), Some(Written::Accepted));
+
     thread::scope(|scope| {
         let mut paused = database.connect();
         assert_eq!(paused.admit("eu", token(3)), Some(Written::Accepted));
@@ -141,6 +144,7 @@ pub(crate) fn a_transaction_that_blocks_a_fenced_write_is_named_and_not_terminat
         let named = blockers(&administrator, None);
         assert!(named.contains(&blocker) && !named.contains(&innocent), "{named}");
         assert!(named.contains(&format!("`kill {}`", Conn::id(&paused))), "{named}");
+
         keep_renewing(&owner);
         assert!(paused.run("commit"));
         assert_eq!(write.join().expect("no panic"), Some(Written::Accepted));
@@ -245,7 +249,8 @@ pub(crate) fn a_committed_mark_proves_nothing_even_if_it_is_locked<B: Brand>() {
 /// Its snapshot has neither the key's row nor the family's new token.
 pub(crate) fn a_transaction_that_began_before_the_term_can_check_its_lease<B: Brand>() {
     let database = shared::<B>();
-    let (owner, mut db) = (database.node("app"), database.connect());
+    let owner = database.node("app");
+    let mut db = database.connect();
     for lease in ["~account=a", "~account=b", "job"] {
         let mut work = wait(db.start_transaction(TxOpts::default())).expect("a transaction");
         wait(work.query_drop("select * from work")).expect("a snapshot");

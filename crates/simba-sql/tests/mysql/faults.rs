@@ -31,7 +31,7 @@ pub(crate) fn a_restart_that_keeps_everything_ends_no_term<B: Brand>() {
 
 // Guarantee: Connections that the server resets, closes or leaves half-open are replaced, and no call runs
 // twice.
-pub(crate) fn b19_connections_that_the_server_ends_are_replaced<B: Brand>() {
+pub(crate) fn connections_that_the_server_ends_are_replaced<B: Brand>() {
     let database = Database::<B>::new();
     let url = database.url();
     let node = node(&url);
@@ -97,47 +97,54 @@ pub(crate) fn a_server_that_lost_everything_ends_the_sessions_and_serves_new_one
 // Guarantee: A row that another client keeps locked delays only its own lease.
 /// Somebody keeps a transaction open on the rows. Nobody waits for a lease, and a wait for the own session
 /// ends in time.
-pub(crate) fn b08_rows_that_somebody_has_locked_hold_nobody_up<B: Brand>() {
+pub(crate) fn locked_rows_block_no_other_session<B: Brand>() {
     let database = Database::<B>::new();
     let url = database.url();
-    let (a, b) = (node(&url), node(&url));
+    let a = node(&url);
+    let b = node(&url);
     assert_eq!(a.take("a", PLENTY), Ok(1));
     a.release("a", 1, PLENTY).expect("a release");
+
     let mut person = connect(&url);
     let lock = "start transaction; select * from simba_lease where name = 'a' for update";
     wait(person.query_drop(lock)).expect("a lock");
     assert_eq!(b.take("a", PLENTY), Ok(0), "it counts as held");
     assert_eq!(b.take("b", PLENTY), Ok(1));
+
     let lock = format!("select * from simba_session where id = x'{}' for update", a.session);
     wait(person.query_drop(lock)).expect("a lock");
     let failure = fails(SHORT, |limit| a.keep_alive(limit));
     assert!(matches!(failure.kind, FailureKind::Busy | FailureKind::TimedOut), "{failure:?}");
     assert_eq!(b.owned(PLENTY), Ok(Some(vec![grant("b", 1)])), "others go on");
+
     wait(person.query_drop("commit")).expect("a commit");
     assert_eq!(again("a take", |limit| b.take("a", limit)), 2);
     assert_eq!(again("a keep-alive", |limit| a.owned(limit)), Some(Vec::new()));
 }
 
-/// Otherwise it would hold the row of the session, and the owner could not renew it.
-/// The server numbers its connections from 1 again, and the application has got the number of the abandoned
-/// one.
+/// A client kills the connection of an abandoned call, which would otherwise keep the session's row locked.
+/// But a restarted server numbers its connections from 1 again, and here the application has got that number.
 pub(crate) fn a_call_that_was_given_up_kills_nobody_after_a_restart<B: Brand>() {
     let mut server = Mysqld::<B>::start();
     server.create_database("leases");
     let direct = server.url("leases");
     let proxy = Proxy::start(SocketAddr::from((Ipv4Addr::LOCALHOST, server.port()))).expect("a proxy");
+
     // Room for the connections that wait for the restart. The start times must differ by more than their
     // precision.
     let highest = (0..40).map(|_| connect(&direct).id()).max().expect("an ID") + 20;
     thread::sleep(Duration::from_secs(2));
     let node = node(&direct.replace(&format!(":{}", server.port()), &format!(":{}", proxy.addr().port())));
+
     proxy.freeze();
     let owner = owner();
     let mut call = node.store.open(LEASE, &owner, LEASE);
     assert!(wait(async { timeout(SHORT, &mut call).await }).is_err(), "the call gets no reply");
+
     server.kill();
     server.start_again();
     let mut application: Vec<_> = (0..highest).map(|_| connect(&direct)).collect();
+
     let before = proxy.counts().connections;
     wait(async { drop(call) });
     wait_until("the connection that would kill", || proxy.counts().connections > before);
@@ -199,10 +206,11 @@ fn deadlocks<B: Brand>(database: &Database<B>) -> u64 {
 }
 
 // Guarantee: A call that you drop leaves no lock and no transaction on the server.
-pub(crate) fn b16_dropped_calls_leave_no_lock_and_no_transaction<B: Brand>() {
+pub(crate) fn dropped_calls_leave_no_lock_and_no_transaction<B: Brand>() {
     let database = Database::<B>::new();
     let url = database.url();
-    let (a, b) = (node(&url), node(&url));
+    let a = node(&url);
+    let b = node(&url);
     give_up_acquires(&a, 300);
     let theirs =
         "select count(*) from information_schema.processlist where user = 'simba' and db = database()";
@@ -218,7 +226,7 @@ pub(crate) fn b16_dropped_calls_leave_no_lock_and_no_transaction<B: Brand>() {
 }
 
 // Guarantee: Nodes that want the same names in different orders cause no deadlock.
-pub(crate) fn b25_many_who_want_the_same_names_never_meet_in_a_deadlock<B: Brand>() {
+pub(crate) fn contending_sessions_never_deadlock<B: Brand>() {
     let database = Database::<B>::alone(&["--max-connections=200"]);
     let url = database.url();
     // The first one makes the tables.
@@ -229,16 +237,19 @@ pub(crate) fn b25_many_who_want_the_same_names_never_meet_in_a_deadlock<B: Brand
 }
 
 /// Somebody ends statements meanwhile, and keeps rows locked.
-pub(crate) fn many_who_are_disturbed_never_meet_in_a_deadlock<B: Brand>() {
+pub(crate) fn disturbed_sessions_never_deadlock<B: Brand>() {
     let database = Database::<B>::alone(&["--max-connections=200", "--innodb-lock-wait-timeout=1"]);
     let url = database.url();
+
     // Clients that create the same names at once may meet a deadlock with a person who locks them all.
     let names: Vec<_> = (0..50).map(|number| name(&format!("rush-{number}"))).collect();
     let first = node(&url);
     wait(first.store.acquire(first.session, &names, PLENTY)).expect("all names");
     wait(first.store.close(first.session, PLENTY)).expect("a close");
+
     let root = url.replace("simba:simba@", "root@");
-    let (mut person, mut killer) = (connect(&root), connect(&root));
+    let mut person = connect(&root);
+    let mut killer = connect(&root);
     let in_the_way = || {
         let lock = "start transaction; select * from simba_lease where name < 'rush-25' for update";
         wait(person.query_drop(lock)).expect("a lock");
@@ -250,6 +261,7 @@ pub(crate) fn many_who_are_disturbed_never_meet_in_a_deadlock<B: Brand>() {
         }
         wait(person.query_drop("commit")).expect("a commit");
     };
+
     let failures = beside(in_the_way, || rush(|| store(&url), 12, 40));
     assert!(!failures.is_empty(), "nobody met a fault");
     for failure in failures {

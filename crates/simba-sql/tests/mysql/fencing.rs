@@ -83,7 +83,7 @@ pub(crate) fn the_fenced_table_passes_the_whole_fencing_kit<B: Brand>() {
     passes_the_kit::<B>(names().len());
 }
 
-pub(crate) fn what_cannot_be_judged_is_an_error_and_not_a_stale_token<B: Brand>() {
+pub(crate) fn a_write_that_cannot_be_checked_is_an_error_and_not_a_stale_token<B: Brand>() {
     let database = Database::<B>::new();
     let mut db = connect(&database.url());
     wait(async {
@@ -96,6 +96,7 @@ pub(crate) fn what_cannot_be_judged_is_an_error_and_not_a_stale_token<B: Brand>(
                 FencedTable::new("t", "id").write(&mut db, 1.into(), token(10), vec![("v", 9.into())]).await;
             assert!(matches!(written, Err(FenceError::TokenColumn { .. })), "{kind}: {written:?}");
         }
+
         db.query_drop("drop table t; create table t (id int, v int, fencing_token bigint)")
             .await
             .expect("a table");
@@ -105,11 +106,13 @@ pub(crate) fn what_cannot_be_judged_is_an_error_and_not_a_stale_token<B: Brand>(
         db.query_drop("insert into t values (1, 0, null), (1, 0, null)").await.expect("rows");
         let many = table.write(&mut db, 1.into(), token(1), Vec::new()).await;
         assert!(matches!(many, Err(FenceError::ManyRows { .. })));
+
         db.query_drop("truncate t; insert into t values (1, 0, null)").await.expect("a row");
         for column in ["id", "FENCING_TOKEN"] {
             let reserved = table.write(&mut db, 1.into(), token(1), vec![(column, 7.into())]).await;
             assert!(matches!(reserved, Err(FenceError::Reserved { .. })));
         }
+
         let odd = "create table `drop table t; --` (`a ``b` int primary key, `set` text, `to ken` bigint)";
         db.query_drop(odd).await.expect("a table");
         let odd = FencedTable::new("drop table t; --", "a `b").token_column("to ken");
@@ -129,10 +132,12 @@ pub(crate) fn what_cannot_be_judged_is_an_error_and_not_a_stale_token<B: Brand>(
 // owner wrote.
 /// A transaction sees the rows as they were when it first read: the token of the next owner, and the row of a
 /// new key too, have come since.
-pub(crate) fn a_stale_owner_is_told_so_in_a_transaction_that_began_before<B: Brand>() {
+pub(crate) fn a_stale_owner_is_rejected_in_an_older_transaction<B: Brand>() {
     let database = Database::<B>::new();
-    let (mut old, mut new) = (connect(&database.url()), connect(&database.url()));
+    let mut old = connect(&database.url());
+    let mut new = connect(&database.url());
     let table = FencedTable::new("t", "id");
+
     wait(async {
         let make = "create table t (id int primary key, v int, fencing_token bigint); insert into t values (1, 0, 5)";
         new.query_drop(make).await.expect("a table");
@@ -143,6 +148,7 @@ pub(crate) fn a_stale_owner_is_told_so_in_a_transaction_that_began_before<B: Bra
             table.ensure(&mut new, key.into()).await.expect("a row");
             let written = table.write(&mut new, key.into(), token(9), Vec::new()).await.expect("an answer");
             assert_eq!(written, fence::Written::Accepted);
+
             let stale = table.admit(&mut work, key.into(), token(7)).await;
             assert!(
                 matches!(stale, Ok(fence::Written::Stale { highest }) if highest == token(9)),
@@ -155,9 +161,11 @@ pub(crate) fn a_stale_owner_is_told_so_in_a_transaction_that_began_before<B: Bra
 
 /// The owner's transaction has checked the lease and is still open: nobody frees the lease before it ends.
 fn works_under_a_lease(url: &str) {
-    let (a, b) = (node(url), node(url));
+    let a = node(url);
+    let b = node(url);
     let first = a.take("job", PLENTY).expect("a lease");
     let mut db = connect(url);
+
     wait(async {
         let mut work = db.start_transaction(TxOpts::default()).await.expect("a transaction");
         assert_eq!(
@@ -166,6 +174,7 @@ fn works_under_a_lease(url: &str) {
         );
         // The owner can renew meanwhile.
         a.store.keep_alive(a.session, None, PLENTY).await.expect("a keep-alive");
+
         // Its release waits for the end of the work, and nothing else waits for that: neither the renewal of
         // the session nor the release of another lease; nor does a person, whose wait would hold them up.
         let other = a.store.acquire(a.session, &[name("other")], PLENTY).await.expect("an answer");
@@ -177,11 +186,14 @@ fn works_under_a_lease(url: &str) {
         assert_eq!(failure.kind, FailureKind::Busy, "{failure:?}");
         let alive = a.store.keep_alive(a.session, None, PLENTY).await.expect("a keep-alive");
         assert!(format!("{alive:?}").contains("job") && !format!("{alive:?}").contains("other"), "{alive:?}");
+
         work.commit().await.expect("a commit");
         assert!(a.store.evict(a.session, PLENTY).await.expect("an end"));
     });
+
     let second = again("a take", |limit| b.take("job", limit));
     assert!(second > first);
+
     wait(async {
         for (number, found) in
             [(first, LeaseCheck::Over), (second, LeaseCheck::Owned), (second + 1, LeaseCheck::Over)]

@@ -13,10 +13,12 @@ pub(crate) fn connections_are_encrypted_as_the_url_says<B: Brand>() {
     let settings = settings.map(|(name, path)| format!("--ssl-{name}={}", path.display()));
     let settings: Vec<&str> = settings.iter().map(String::as_str).collect();
     let database = Database::<B>::alone(&settings);
+
     let url = database.url();
     assert_eq!(node(&url).take("a", PLENTY), Ok(1));
     assert_eq!(database.sql("set global require_secure_transport = on"), "");
     let ca = ca.display();
+
     for (parameters, fits) in [
         ("ssl-mode=REQUIRED".to_owned(), true),
         ("sslMode=PREFERRED".to_owned(), true),
@@ -46,7 +48,8 @@ pub(crate) fn a_preferred_encryption_is_left_out_where_the_server_has_none<B: Br
 
 pub(crate) fn a_socket_leads_to_the_same_leases_and_needs_no_port<B: Brand>() {
     let database = Database::<B>::new();
-    let (socket, name) = (database.sql("select @@socket"), &database.name);
+    let socket = database.sql("select @@socket");
+    let name = &database.name;
     let socket = socket.trim();
     assert_eq!(node(&database.url()).take("a", PLENTY), Ok(1));
     for url in [
@@ -61,9 +64,12 @@ pub(crate) fn a_socket_leads_to_the_same_leases_and_needs_no_port<B: Brand>() {
 }
 
 pub(crate) fn of_several_hosts_the_one_that_accepts_writes_is_used<B: Brand>() {
-    let (replica, database) = (Mysqld::<B>::start_with(&["--read-only"]), Database::<B>::new());
+    let replica = Mysqld::<B>::start_with(&["--read-only"]);
+    let database = Database::<B>::new();
     replica.create_database(&database.name);
-    let (absent, port, name) = (free_port(), database.server.port(), &database.name);
+    let absent = free_port();
+    let port = database.server.port();
+    let name = &database.name;
     let hosts = format!("127.0.0.1:{absent},127.0.0.1:{},127.0.0.1:{port}", replica.port());
     let url = format!("mysql://simba:simba@{hosts}/{name}");
     assert_eq!(node(&url).take("a", PLENTY), Ok(1));

@@ -135,25 +135,25 @@ on! { on_mariadb, MariaDb,
         an_owner_deletes_expired_marks;
     faults:
         a_restart_that_keeps_everything_ends_no_term
-        b19_connections_that_the_server_ends_are_replaced
+        connections_that_the_server_ends_are_replaced
         a_frozen_server_outlives_no_limit_and_loses_nothing
         a_server_that_lost_everything_ends_the_sessions_and_serves_new_ones
-        b08_rows_that_somebody_has_locked_hold_nobody_up
+        locked_rows_block_no_other_session
         a_locked_ledger_holds_up_only_its_schedule
-        b16_dropped_calls_leave_no_lock_and_no_transaction
+        dropped_calls_leave_no_lock_and_no_transaction
         a_call_that_was_given_up_ends_on_the_server
         a_call_that_was_given_up_kills_nobody_after_a_restart
         a_connection_that_the_server_ended_in_a_quiet_time_fails_no_call
         a_page_of_leases_does_not_read_the_others
         calls_that_were_given_up_do_not_wait_for_a_backup
-        b25_many_who_want_the_same_names_never_meet_in_a_deadlock
+        contending_sessions_never_deadlock
         an_error_within_a_call_is_told_and_undoes_it
         a_call_for_one_lease_answers_what_one_for_many_does
         a_server_whose_sysdate_is_now_is_refused;
     fencing:
         the_fenced_table_passes_the_fencing_kit
-        what_cannot_be_judged_is_an_error_and_not_a_stale_token
-        a_stale_owner_is_told_so_in_a_transaction_that_began_before
+        a_write_that_cannot_be_checked_is_an_error_and_not_a_stale_token
+        a_stale_owner_is_rejected_in_an_older_transaction
         a_lease_that_a_transaction_has_checked_stays_until_the_transaction_ends
         a_user_who_may_not_mark_a_transaction_keeps_the_checked_lease_too;
     logins:
@@ -165,7 +165,7 @@ on! { on_mariadb, MariaDb,
         a_renewal_that_waits_for_a_takeover_revives_nothing;
     privileges:
         the_printed_grants_are_enough_and_not_too_much
-        whoever_cannot_enter_is_told_why_without_the_password
+        a_failed_login_is_explained_without_the_password
         tables_of_another_version_are_refused
         many_make_the_tables_at_once
         tables_are_made_although_nobody_waits_any_more
@@ -182,13 +182,13 @@ on! { on_mariadb, MariaDb,
 mod thorough {
     on! { on_mariadb, MariaDb,
         faults:
-            many_who_are_disturbed_never_meet_in_a_deadlock
+            disturbed_sessions_never_deadlock
             locks_in_any_order_are_caught;
         fencing:
             the_fenced_table_passes_the_whole_fencing_kit
             a_release_that_waits_for_the_transaction_is_caught;
         race:
-            f4_no_session_is_revived_in_a_thousand_races
+            no_session_is_revived_in_a_thousand_races
             a_clock_that_was_read_before_the_lock_is_caught;
     }
 
@@ -216,21 +216,21 @@ mod thorough {
             an_owner_deletes_expired_marks;
         faults:
             a_restart_that_keeps_everything_ends_no_term
-            b08_rows_that_somebody_has_locked_hold_nobody_up
+            locked_rows_block_no_other_session
             a_locked_ledger_holds_up_only_its_schedule
-            b19_connections_that_the_server_ends_are_replaced
+            connections_that_the_server_ends_are_replaced
             a_call_that_was_given_up_ends_on_the_server
             calls_that_were_given_up_do_not_wait_for_a_backup
             a_page_of_leases_does_not_read_the_others
-            b25_many_who_want_the_same_names_never_meet_in_a_deadlock
-            many_who_are_disturbed_never_meet_in_a_deadlock
+            contending_sessions_never_deadlock
+            disturbed_sessions_never_deadlock
             locks_in_any_order_are_caught
             an_error_within_a_call_is_told_and_undoes_it
             a_call_for_one_lease_answers_what_one_for_many_does
             a_server_whose_sysdate_is_now_is_refused;
         fencing:
             the_fenced_table_passes_the_whole_fencing_kit
-            a_stale_owner_is_told_so_in_a_transaction_that_began_before
+            a_stale_owner_is_rejected_in_an_older_transaction
             a_lease_that_a_transaction_has_checked_stays_until_the_transaction_ends
             a_user_who_may_not_mark_a_transaction_keeps_the_checked_lease_too
             a_release_that_waits_for_the_transaction_is_caught;
@@ -242,7 +242,7 @@ mod thorough {
             a_clock_that_was_read_before_the_lock_is_caught;
         privileges:
             the_printed_grants_are_enough_and_not_too_much
-            whoever_cannot_enter_is_told_why_without_the_password
+            a_failed_login_is_explained_without_the_password
             many_make_the_tables_at_once
             tables_are_made_although_nobody_waits_any_more
             the_doctor_says_what_weakens_the_promises;

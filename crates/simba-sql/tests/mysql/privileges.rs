@@ -38,7 +38,7 @@ pub(crate) fn the_printed_grants_are_enough_and_not_too_much<B: Brand>() {
 }
 
 // Guarantee: MySQL: a refused login or a missing TLS setting says what to write.
-pub(crate) fn whoever_cannot_enter_is_told_why_without_the_password<B: Brand>() {
+pub(crate) fn a_failed_login_is_explained_without_the_password<B: Brand>() {
     let database = Database::<B>::alone(&[]);
     let url = database.url();
     for (url, kind, word) in [
@@ -59,6 +59,7 @@ pub(crate) fn whoever_cannot_enter_is_told_why_without_the_password<B: Brand>() 
             "{failure}"
         );
     }
+
     // MySQL asks a user who is not there for a password of any kind, also of one that the driver does not
     // know.
     for n in 0..20 {
@@ -67,6 +68,7 @@ pub(crate) fn whoever_cannot_enter_is_told_why_without_the_password<B: Brand>() 
         assert_eq!(failure.kind, FailureKind::Denied, "{failure}");
         assert!(failure.message.contains(&format!("nobody{n}")), "{failure}");
     }
+
     for state in ["account lock", "password expire"] {
         let user = state.split(' ').next().unwrap_or_default();
         assert_eq!(database.sql(&format!("create user {user} identified by 'hunter2' {state}")), "");
@@ -74,6 +76,7 @@ pub(crate) fn whoever_cannot_enter_is_told_why_without_the_password<B: Brand>() 
         let failure = Node::open(store(&gone)).expect_err("nobody may enter any more");
         assert_eq!(failure.kind, FailureKind::Denied, "{state}: {failure}");
     }
+
     assert_eq!(database.sql("set global require_secure_transport = on"), "");
     let failure = Node::open(store(&url)).expect_err("a connection without TLS");
     assert_eq!(failure.kind, FailureKind::Denied, "{failure}");

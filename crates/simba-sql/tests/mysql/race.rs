@@ -15,13 +15,17 @@ use crate::{Database, connect, store};
 /// Returns in how many rounds the keep-alive was answered as if the session lived. `end` is what the taker
 /// does with the row of a session that it found expired.
 fn race(url: &str, rounds: u32, end: &str) -> usize {
-    let (mut taker, mut watcher) = (connect(url), connect(url));
+    let mut taker = connect(url);
+    let mut watcher = connect(url);
     let store = store(url);
     let other = Node::open(store.clone()).expect("a session").session;
+
     let is_revived = |_: &u32| {
         let owner = Node::open(store.clone()).expect("a session");
-        let (session, job) = (owner.session, format!("job-{}", owner.session));
+        let session = owner.session;
+        let job = format!("job-{}", owner.session);
         assert_eq!(owner.take(&job, PLENTY), Ok(1));
+
         wait(async {
             let lock =
                 format!("start transaction; select 1 from simba_session where id = x'{session}' for update");
@@ -44,6 +48,7 @@ fn race(url: &str, rounds: u32, end: &str) -> usize {
             renewal.await.expect("no panic").expect("an answer") != KeepAlive::Expired
         })
     };
+
     (0..rounds).filter(is_revived).count()
 }
 
@@ -66,7 +71,7 @@ pub(crate) fn a_renewal_that_waits_for_a_takeover_revives_nothing<B: Brand>() {
     nobody_is_revived::<B>(3);
 }
 
-pub(crate) fn f4_no_session_is_revived_in_a_thousand_races<B: Brand>() {
+pub(crate) fn no_session_is_revived_in_a_thousand_races<B: Brand>() {
     nobody_is_revived::<B>(1_000);
 }
 

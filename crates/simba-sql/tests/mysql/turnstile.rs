@@ -23,20 +23,24 @@ fn enter(client: &dyn Turnstile, lease: &str) -> Admission {
 
 pub(crate) fn the_turnstile_admits_clients_in_the_order_in_which_they_came<B: Brand>() {
     let database = Database::<B>::new();
-    let (url, mut person) = (database.url(), connect(&database.url()));
+    let url = database.url();
+    let mut person = connect(&database.url());
     wait(person.query_drop(format!("do get_lock({JOB}, 0)"))).expect("the lock");
+
     // The call has one more second for its login.
     wait_until("a client gives up", || {
         let impatient = wait(client(&url).enter(&name("job"), Duration::from_secs(1)));
         assert!(!matches!(impatient, Ok(Some(_))), "{impatient:?}");
         impatient.is_ok()
     });
+
     let waiting =
         "select count(*) from information_schema.processlist where db = database() and state = 'User lock'";
     let come = |place: usize| {
         let client = client(&url);
         let admitted = thread::spawn(move || {
-            let (admission, at) = (enter(&*client, "job"), now());
+            let admission = enter(&*client, "job");
+            let at = now();
             assert!(admission.has_waited);
             wait(admission.leave);
             (at, client)
@@ -44,6 +48,7 @@ pub(crate) fn the_turnstile_admits_clients_in_the_order_in_which_they_came<B: Br
         wait_until("the client waits", || database.sql(waiting).trim() == place.to_string());
         admitted
     };
+
     let clients = [1, 2, 3, 4].map(come);
     drop(person);
     let clients = clients.map(|client| client.join().expect("admitted"));

@@ -26,11 +26,15 @@ const ROWS: usize = 2_000;
 /// the table `work`.
 fn work<C: Connection>(node: &Node, pool: &Mutex<VecDeque<C>>, schema: &str, end: Instant) -> (usize, usize) {
     let count = format!("update {schema}.work set done = done + 1");
-    let (mut fenced, mut all) = (0, 0);
+    let mut fenced = 0;
+    let mut all = 0;
+
     while now() < end {
         let key = all % KEYS;
-        let (lease, other) = (format!("~account={key}"), format!("{key}-{}", all * 7 % ROWS));
+        let lease = format!("~account={key}");
+        let other = format!("{key}-{}", all * 7 % ROWS);
         let taken = again("an attempt", |limit| node.take(&lease, limit));
+
         let mut db = pool.lock().expect("no panic").pop_front().expect("a connection for each thread");
         if taken == 0 {
             assert!(db.run(&format!("begin; {count}; commit")), "a connection was terminated");
@@ -40,12 +44,14 @@ fn work<C: Connection>(node: &Node, pool: &Mutex<VecDeque<C>>, schema: &str, end
             db.commit((fenced % 2 == 0).then_some(&lease), &key.to_string(), token(taken), &count);
             fenced += 1;
         }
+
         pool.lock().expect("no panic").push_back(db);
         if taken > 0 {
             again("a release", |limit| node.release(&lease, taken, limit));
         }
         all += 1;
     }
+
     (fenced, all)
 }
 

@@ -83,7 +83,8 @@ pub(crate) fn blockers(node: &Node, lease: Option<&str>) -> String {
 
 /// An owner of `job` with token 1, and its open transaction, which has done some work.
 fn working<S: Shared>(shared: &S) -> (Node, S::Connection) {
-    let (owner, mut work) = (shared.node("app"), shared.connect());
+    let owner = shared.node("app");
+    let mut work = shared.connect();
     assert_eq!(owner.take("job", PLENTY), Ok(1));
     assert_eq!(work.check_lease(token(1)), LeaseCheck::Owned);
     assert!(work.run("insert into work values (1)"));
@@ -101,7 +102,8 @@ fn expire(shared: &impl Shared, node: &Node) {
 }
 
 pub(crate) fn a_checked_lease_passes_on(shared: &impl Shared) {
-    let ((old, mut paused), new) = (working(shared), shared.node("app"));
+    let (old, mut paused) = working(shared);
+    let new = shared.node("app");
     expire(shared, &old);
     let named = blockers(&new, Some("job"));
     assert!(named.contains(&format!("connection {} ", paused.id())), "{named}");
@@ -112,7 +114,8 @@ pub(crate) fn a_checked_lease_passes_on(shared: &impl Shared) {
 }
 
 pub(crate) fn a_forced_release_unblocks(shared: &impl Shared) {
-    let ((old, mut paused), operator) = (working(shared), shared.node("app"));
+    let (old, mut paused) = working(shared);
+    let operator = shared.node("app");
     expire(shared, &old);
     wait_until("a free lease", || {
         wait(operator.store.force_release(&name("job"), token(1), PLENTY)) == Ok(Forced::Free)
@@ -122,7 +125,8 @@ pub(crate) fn a_forced_release_unblocks(shared: &impl Shared) {
 
 /// The owner's session lives on, as it does after a progress timeout.
 pub(crate) fn a_release_unblocks(shared: &impl Shared) {
-    let ((owner, mut hung), standby) = (working(shared), shared.node("app"));
+    let (owner, mut hung) = working(shared);
+    let standby = shared.node("app");
     assert_eq!(owner.take("another", PLENTY), Ok(1));
     let mut healthy = shared.connect();
     assert_eq!(healthy.check("another", token(1)), LeaseCheck::Owned);
@@ -223,11 +227,13 @@ pub(crate) fn a_trigger_rejects_a_falling_token(shared: &impl Shared, database: 
 }
 
 pub(crate) fn a_healthy_owner_is_left_alone(shared: &impl Shared) {
-    let ((owner, mut work), standby) = (working(shared), shared.node("app"));
+    let (owner, mut work) = working(shared);
+    let standby = shared.node("app");
     assert_eq!(standby.take("another", PLENTY), Ok(1));
     assert_eq!(work.write("eu", token(5)), Some(Written::Accepted));
     let [mut same, mut stale, mut elsewhere, mut unrelated] = [(); 4].map(|()| shared.connect());
     assert_eq!(elsewhere.admit("us", token(9)), Some(Written::Accepted));
+
     thread::scope(|scope| {
         // It owns the transaction, so that a failure ends the waits of the threads.
         let mut work = work;
@@ -237,6 +243,7 @@ pub(crate) fn a_healthy_owner_is_left_alone(shared: &impl Shared) {
         wait_until("a waiter of the same term", || shared.waiting() == 2);
         scope.spawn(|| unrelated.write_with("other_token", "eu", token(9)));
         wait_until("a waiter with another lease", || shared.waiting() == 3);
+
         let forced =
             wait(standby.store.force_release(&name("job"), token(1), PLENTY)).expect_err("it is in use");
         assert!(forced.message.contains("simba evict"), "{forced}");
@@ -244,6 +251,7 @@ pub(crate) fn a_healthy_owner_is_left_alone(shared: &impl Shared) {
         owner.keep_alive(PLENTY).expect("a renewal");
         assert_eq!(blockers(&standby, Some("job")), "");
         assert!(!blockers(&standby, None).contains("is over"));
+
         assert!(work.run("commit"));
         assert_eq!(same.join().expect("no panic"), Some(Written::Accepted));
         assert_eq!(stale.join().expect("no panic"), Some(Written::Stale { highest: token(5) }));
@@ -254,7 +262,8 @@ pub(crate) fn a_healthy_owner_is_left_alone(shared: &impl Shared) {
 /// Two connections have finished their fenced transactions, and do other work. A third one locks the lease as
 /// older versions do.
 pub(crate) fn nobody_is_terminated_without_proof<S: Shared>(shared: &S) {
-    let ((old, mut committed), new) = (working(shared), shared.node("app"));
+    let (old, mut committed) = working(shared);
+    let new = shared.node("app");
     let [mut undone, mut unmarked] = [(); 2].map(|()| shared.connect());
     assert!(committed.run("commit; begin; insert into work values (2)"));
     assert_eq!(undone.check_lease(token(1)), LeaseCheck::Owned);
@@ -271,7 +280,8 @@ pub(crate) fn nobody_is_terminated_without_proof<S: Shared>(shared: &S) {
 }
 
 pub(crate) fn another_user_is_told_whom_to_terminate(shared: &impl Shared) {
-    let ((old, mut paused), new) = (working(shared), shared.node("other"));
+    let (old, mut paused) = working(shared);
+    let new = shared.node("other");
     expire(shared, &old);
     let blocked = new.take("job", PLENTY).expect_err("it is blocked");
     assert_eq!(blocked.kind, FailureKind::Busy);
@@ -289,7 +299,8 @@ pub(crate) fn another_user_is_told_whom_to_terminate(shared: &impl Shared) {
 
 /// Returns what the renewal says.
 pub(crate) fn a_renewal_names_the_holder<S: Shared>(shared: &S, lock: &str) -> String {
-    let (owner, mut holder) = (shared.node("app"), shared.connect());
+    let owner = shared.node("app");
+    let mut holder = shared.connect();
     assert!(holder.run(lock));
     let mut said = String::new();
     wait_until("an explanation", || {

@@ -109,10 +109,12 @@ fn a_blocked_call_costs_no_renewal_on_a_full_server() {
     node(&database.url());
     let user: String = format!("user_{}", database.name);
     assert_eq!(database.sql(&format!("create role {user} login connection limit 1 in role postgres")), "");
-    let (node, person) = (node(&as_user(&database, &user)), connect(&database.url()));
+    let node = node(&as_user(&database, &user));
+    let person = connect(&database.url());
     assert_eq!(node.take("a", PLENTY), Ok(1));
     wait(person.batch_execute("begin; lock table simba_fire in access exclusive mode")).expect("a lock");
-    let (planned, limit) = (PlannedInstant::from_millis(1).expect("a time"), Duration::from_secs(8));
+    let planned = PlannedInstant::from_millis(1).expect("a time");
+    let limit = Duration::from_secs(8);
     thread::scope(|scope| {
         let claim = scope
             .spawn(|| wait(node.store.claim(node.session, &grant("a", 1), planned, Repeat::Never, limit)));

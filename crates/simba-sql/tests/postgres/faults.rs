@@ -21,10 +21,12 @@ fn a_restart_that_keeps_everything_ends_no_term() {
 
 // Guarantee: PostgreSQL: a release that a crash undoes is repeated by its owner.
 #[test]
-fn a_release_that_a_crash_undoes_is_told_to_its_owner() {
-    // What waits for no disk is written by and by: a slow machine may take longer than the server is told to.
+fn a_release_that_a_crash_undoes_is_reported_to_its_owner() {
+    // An asynchronous commit reaches the disk eventually, and on a slow machine perhaps before the crash. So
+    // the test has several rounds.
     let mut server = Postgres::start_with(&["fsync=off", "wal_writer_delay=10s"]);
     let [node, other] = [(); 2].map(|()| node(&server.url("postgres")));
+
     let undone = (1..=5).any(|round| {
         let [undone, taken] = ["undone", "taken"].map(|lease| format!("{lease}-{round}"));
         assert_eq!(node.take(&undone, PLENTY), Ok(1));
@@ -33,11 +35,13 @@ fn a_release_that_a_crash_undoes_is_told_to_its_owner() {
         assert_eq!(other.take(&taken, PLENTY), Ok(2));
         let released = node.release(&undone, 1, PLENTY).expect("a release");
         let known = released.step.map(|step| step.after);
+
         server.kill();
         server.start_again();
         let held = again("a keep-alive", |limit| wait(node.store.keep_alive(node.session, known, limit)));
         let owned = again("a keep-alive", |limit| other.owned(limit)).expect("the session lives");
         assert!(owned.contains(&grant(&taken, 2)), "who took a lease has it: {owned:?}");
+
         let KeepAlive::Alive { owned: Owned::Listed { leases, .. }, .. } = held else { return false };
         assert_eq!(leases, [grant(&undone, 1)]);
         node.release(&undone, 1, PLENTY).expect("it is given back once more");
@@ -49,8 +53,9 @@ fn a_release_that_a_crash_undoes_is_told_to_its_owner() {
 
 /// A person changes the row of a session, and takes a lease from it, in one transaction: its owner hears of
 /// it.
-fn is_told_of_what_was_taken_by_hand(url: &str) -> bool {
-    let (node, person) = (node(url), connect(url));
+fn owner_notices_a_manual_release(url: &str) -> bool {
+    let node = node(url);
+    let person = connect(url);
     for lease in ["a", "b", "c"] {
         assert_eq!(node.take(lease, PLENTY), Ok(1));
     }
@@ -58,9 +63,9 @@ fn is_told_of_what_was_taken_by_hand(url: &str) -> bool {
     let KeepAlive::Alive { owned: Owned::Listed { version, .. }, .. } = keep_alive(None) else {
         panic!("the session lives")
     };
-    let by_hand = "begin; update simba_session set node = 'mine'; update simba_lease set session = null where name = 'a'; \
+    let manual = "begin; update simba_session set node = 'mine'; update simba_lease set session = null where name = 'a'; \
                    update simba_lease set session = null where name = 'b'; commit";
-    wait(person.batch_execute(by_hand)).expect("a change");
+    wait(person.batch_execute(manual)).expect("a change");
     match keep_alive(Some(version)) {
         KeepAlive::Alive { owned: Owned::Listed { leases, .. }, .. } => leases == [grant("c", 1)],
         _ => false,
@@ -69,12 +74,12 @@ fn is_told_of_what_was_taken_by_hand(url: &str) -> bool {
 
 // Guarantee: PostgreSQL: an owner notices a change of its lease by SQL.
 #[test]
-fn a_lease_that_is_taken_by_hand_together_with_another_change_is_told() {
-    assert!(is_told_of_what_was_taken_by_hand(&Database::new().url()));
+fn a_manual_release_is_reported_even_together_with_another_change() {
+    assert!(owner_notices_a_manual_release(&Database::new().url()));
 }
 
 #[test]
-fn b19_connections_that_the_server_ends_are_replaced() {
+fn connections_that_the_server_ends_are_replaced() {
     let database = Database::new();
     let node = node(&database.url());
     assert_eq!(node.take("a", PLENTY), Ok(1));
@@ -138,12 +143,15 @@ fn a_promoted_standby_serves_the_same_session() {
     let node = node(&url);
     assert_eq!(node.take("a", PLENTY), Ok(1));
     standby.catches_up_with(&primary);
+
     // A standby alone takes no writes, and that passes.
     let failure = Node::open(store(&standby.server().url("postgres"))).expect_err("a standby");
     assert_eq!(failure.kind, FailureKind::Busy, "{failure:?}");
+
     primary.kill();
     let failure = fails(PLENTY, |limit| node.keep_alive(limit));
     assert!(matches!(failure.kind, FailureKind::Unreachable | FailureKind::Busy), "{failure:?}");
+
     let _promoted = standby.promote();
     assert_eq!(again("a keep-alive", |limit| node.owned(limit)), Some(vec![grant("a", 1)]));
     node.release("a", 1, PLENTY).or_else(|_| node.release("a", 1, PLENTY)).expect("a release");
@@ -153,21 +161,25 @@ fn a_promoted_standby_serves_the_same_session() {
 /// Somebody keeps a transaction open on the rows. Nobody waits for a lease, and a wait for the own session
 /// ends in time.
 #[test]
-fn b08_rows_that_somebody_has_locked_hold_nobody_up() {
+fn locked_rows_block_no_other_session() {
     let database = Database::new();
     let url = database.url();
-    let (a, b) = (node(&url), node(&url));
+    let a = node(&url);
+    let b = node(&url);
     assert_eq!(a.take("a", PLENTY), Ok(1));
     a.release("a", 1, PLENTY).expect("a release");
+
     let person = connect(&url);
     wait(person.batch_execute("begin; select from simba_lease where name = 'a' for update")).expect("a lock");
     assert_eq!(b.take("a", PLENTY), Ok(0), "it counts as held");
     assert_eq!(b.take("b", PLENTY), Ok(1));
+
     let lock = format!("select from simba_session where id = '{}' for update", a.session);
     wait(person.batch_execute(&lock)).expect("a lock");
     let failure = fails(SHORT, |limit| a.keep_alive(limit));
     assert!(matches!(failure.kind, FailureKind::Busy | FailureKind::TimedOut), "{failure:?}");
     assert_eq!(b.owned(PLENTY), Ok(Some(vec![grant("b", 1)])), "others go on");
+
     // The lost call waits no longer than its limit was.
     wait_until("the lost call is over", || {
         let waiting = "select count(*) from pg_stat_activity \
@@ -210,7 +222,8 @@ fn without_its_standby(schema: &str) -> (Postgres, Node) {
 fn cancel_waits<T: Send>(server: &Postgres, call: impl FnOnce() -> T + Send) -> (T, bool) {
     let cancel = "select count(pg_cancel_backend(pid)) from pg_stat_activity where wait_event = 'SyncRep'";
     thread::scope(|scope| {
-        let (call, mut has_waited) = (scope.spawn(call), false);
+        let call = scope.spawn(call);
+        let mut has_waited = false;
         wait_until("the call has ended", || {
             has_waited |= server.sql("postgres", cancel) != "0";
             call.is_finished()
@@ -262,21 +275,26 @@ fn a_new_connection_cancels_calls_whose_limits_have_passed() {
     let database = Database::new();
     let url = database.url();
     drop(node(&url));
+
     let call_within = |millis: u32| {
         let client = connect(&url);
         let sql = format!("/* simba 0{millis} {millis} ms */ select pg_sleep(600)");
         thread::spawn(move || wait(client.batch_execute(&sql)))
     };
-    let (late, in_time) = (call_within(100), call_within(600_000));
+    let late = call_within(100);
+    let in_time = call_within(600_000);
+
     wait_until("the late call has ended", || {
         drop(node(&url));
         late.is_finished()
     });
+
     let sleeping =
         "select count(*) from pg_stat_activity where datname = current_database() and wait_event = 'PgSleep'";
     wait_until("the other call runs", || database.sql(sleeping) == "1");
     drop(node(&url));
     assert!(!in_time.is_finished());
+
     let others = "select count(pg_terminate_backend(pid)) from pg_stat_activity \
                   where datname = current_database() and wait_event = 'PgSleep' and pid <> pg_backend_pid()";
     assert_eq!(database.sql(others), "1");
@@ -317,9 +335,10 @@ fn many_leases_are_acquired_and_released_in_several_transactions() {
 }
 
 #[test]
-fn b16_dropped_calls_leave_no_lock_and_no_transaction() {
+fn dropped_calls_leave_no_lock_and_no_transaction() {
     let database = Database::new();
-    let (a, b) = (node(&database.url()), node(&database.url()));
+    let a = node(&database.url());
+    let b = node(&database.url());
     give_up_acquires(&a, 300);
     let theirs = "select count(*) from pg_stat_activity where datname = current_database() and pid <> pg_backend_pid()";
     let busy = format!("{theirs} and state <> 'idle'");
@@ -337,7 +356,7 @@ fn b16_dropped_calls_leave_no_lock_and_no_transaction() {
 }
 
 #[test]
-fn b25_many_who_want_the_same_names_never_meet_in_a_deadlock() {
+fn contending_sessions_never_deadlock() {
     let database = Database::new();
     let url = database.url();
     // The first one makes the tables.
@@ -385,7 +404,7 @@ fn a_call_for_one_lease_answers_what_one_for_many_does() {
 }
 
 #[test]
-fn releases_are_heard_and_a_lost_connection_is_begun_again() {
+fn the_watch_reports_releases_and_reconnects() {
     let database = Database::new();
     let node = node(&database.url());
     let watcher = Watcher::start(node.store.clone());
@@ -421,7 +440,7 @@ mod thorough {
         let wrong = "if exists (select from simba_session where id = owner and xmin <> pg_current_xact_id()::xid) then";
         assert!(schema::sql().contains(right));
         let bent = Database::made_of(&schema::sql().replace(right, wrong));
-        assert!(!is_told_of_what_was_taken_by_hand(&bent.url()));
+        assert!(!owner_notices_a_manual_release(&bent.url()));
     }
 
     #[test]
@@ -447,7 +466,8 @@ mod thorough {
 /// One of them has replaced the other, which came back.
 #[test]
 fn two_primaries_in_one_url_are_two_stores() {
-    let (one, other) = (Database::new(), Postgres::start_with(&["fsync=off"]));
+    let one = Database::new();
+    let other = Postgres::start_with(&["fsync=off"]);
     other.create_database(&one.name);
     let [at, other_at] = [one.url(), other.url(&one.name)].map(|url| host_of(&url));
     let stores = [(&at, &other_at), (&other_at, &at)]

@@ -77,7 +77,7 @@ fn the_fenced_table_passes_the_fencing_kit() {
 }
 
 #[test]
-fn what_cannot_be_judged_is_an_error_and_not_a_stale_token() {
+fn a_write_that_cannot_be_checked_is_an_error_and_not_a_stale_token() {
     let db = connect(&Database::new().url());
     wait(async {
         for kind in ["real", "text", "numeric"] {
@@ -88,6 +88,7 @@ fn what_cannot_be_judged_is_an_error_and_not_a_stale_token() {
             let written = FencedTable::new("t", "id").write(&db, &1, token(10), &[("v", &9)]).await;
             assert!(written.is_err(), "{kind}: {written:?}");
         }
+
         db.batch_execute("drop table t; create table t (id int, v int, fencing_token bigint)")
             .await
             .expect("a table");
@@ -101,6 +102,7 @@ fn what_cannot_be_judged_is_an_error_and_not_a_stale_token() {
                 Err(FenceError::Reserved { .. })
             ));
         }
+
         let odd = "create table \"drop table t; --\" (\"a \"\"b\" int primary key, \"set\" text, \"to ken\" bigint)";
         db.batch_execute(odd).await.expect("a table");
         let odd = FencedTable::new("drop table t; --", "a \"b").token_column("to ken");
@@ -115,17 +117,20 @@ fn what_cannot_be_judged_is_an_error_and_not_a_stale_token() {
 
 /// The owner's transaction has checked the lease and is still open: nobody frees the lease before it ends.
 fn works_under_a_lease(url: &str) {
-    let (a, b) = (node(url), node(url));
+    let a = node(url);
+    let b = node(url);
     let first = a.take("job", PLENTY).expect("a lease");
     let mut db = connect(url);
+
     wait(async {
         let work = db.transaction().await.expect("a transaction");
         assert_eq!(
             check_lease(&work, None, &name("job"), token(first)).await.expect("an answer"),
             LeaseCheck::Owned
         );
-        // Its release waits for the end of the work, and nothing else waits for that: neither the renewal of
-        // the session nor the release of another lease; nor does a person, whose wait would hold them up.
+
+        // The release waits for the transaction, but must not block the session's renewal or the release of
+        // another lease. A forced release does not wait either, because that would block them.
         let other = a.store.acquire(a.session, &[name("other")], PLENTY).await.expect("an answer");
         assert!(format!("{other:?}").contains("Won"), "{other:?}");
         let both = [grant("job", first), grant("other", 1)];
@@ -135,11 +140,14 @@ fn works_under_a_lease(url: &str) {
         assert_eq!(failure.kind, FailureKind::Busy, "{failure:?}");
         let alive = a.store.keep_alive(a.session, None, PLENTY).await.expect("a keep-alive");
         assert!(format!("{alive:?}").contains("job") && !format!("{alive:?}").contains("other"), "{alive:?}");
+
         work.commit().await.expect("a commit");
         assert!(a.store.evict(a.session, PLENTY).await.expect("an end"));
     });
+
     let second = b.take("job", PLENTY).expect("a lease");
     assert!(second > first);
+
     wait(async {
         for (number, found) in
             [(first, LeaseCheck::Over), (second, LeaseCheck::Owned), (second + 1, LeaseCheck::Over)]

@@ -98,6 +98,7 @@ fn whole_life(explained: &Explained, state: &str, first_token: u32) {
     let release = |count| {
         format!("select busy from simba_queue_release('{own}', {}, {}, 20000)", names(count), tokens(count))
     };
+
     for session in [own, other] {
         wait(
             explained.client.batch_execute(&format!(
@@ -106,6 +107,7 @@ fn whole_life(explained: &Explained, state: &str, first_token: u32) {
         )
         .expect("a session");
     }
+
     explained.stays_in_line(&format!("{state}: names are acquired"), &acquire(own));
     explained.stays_in_line(&format!("{state}: its own are acquired again"), &acquire(own));
     explained.stays_in_line(&format!("{state}: held names are acquired"), &acquire(other));
@@ -174,15 +176,18 @@ fn a_page_of_leases_does_not_read_the_others() {
     ]);
     let sql = |sql: &str| server.sql("postgres", sql);
     assert_eq!(sql(schema::sql()), "");
+
     for (stem, statistics) in [("a", "without statistics"), ("b", "with old ones")] {
         let fill = format!(
             "insert into simba_lease select '{stem}-' || n, 1, null, 1 from generate_series(1, 50000) n"
         );
         assert_eq!(sql(&fill), "");
+
         // One in the middle, and one behind which there are other names.
         for (prefix, after) in [(String::new(), Some(format!("{stem}-5"))), (format!("{stem}-4321"), None)] {
             let query = InspectQuery { prefix, after: after.map(|after| name(&after)), limit: 1_000 };
             wait(store(&server.url("postgres")).inspect(&query, PLENTY)).expect("a page");
+
             let log = server.process().log();
             let (_, plan) = log.rsplit_once("select l.name, l.token").expect("a plan");
             let worst = rows(plan);

@@ -9,7 +9,7 @@ use simba_tck::rig::PLENTY;
 
 use crate::{Database, node};
 
-/// A way to a server that refuses options with this code.
+/// A proxy that rejects startup `options` with this error code.
 fn refuse_options(listener: &TcpListener, server: u16, code: &str) {
     for client in listener.incoming() {
         let mut client = client.expect("a client");
@@ -17,12 +17,14 @@ fn refuse_options(listener: &TcpListener, server: u16, code: &str) {
         client.read_exact(&mut length).expect("a length");
         let mut body = vec![0; u32::from_be_bytes(length) as usize - 4];
         client.read_exact(&mut body).expect("a startup message");
+
         if body.windows(8).any(|word| word == b"options\0") {
             let fields = format!("SFATAL\0VFATAL\0C{code}\0Mthat is nothing for this pooler\0\0");
             let length = u32::try_from(fields.len() + 4).expect("a short text").to_be_bytes();
             client.write_all(&[b"E", &length[..], fields.as_bytes()].concat()).expect("a refusal");
             continue;
         }
+
         let mut server = TcpStream::connect(("127.0.0.1", server)).expect("the server");
         server.write_all(&[&length[..], &body].concat()).expect("a startup message");
         for (mut from, mut to) in [(&client, &server), (&server, &client)]

@@ -67,7 +67,7 @@ fn a_role_that_may_not_write_an_identity_reads_it() {
 }
 
 #[test]
-fn whoever_cannot_enter_is_told_why_without_the_password() {
+fn a_failed_login_is_explained_without_the_password() {
     let database = Database::new();
     for (url, kind, word) in [
         (database.url().replace("postgres@", "nobody:hunter2@"), FailureKind::Denied, "nobody"),
@@ -151,7 +151,8 @@ fn tls_is_checked_against_the_named_ca() {
 /// Another CA has signed the server's new certificate, and the session has begun with the old one.
 #[test]
 fn a_session_outlives_the_renewal_of_its_ca() {
-    let (certificates, renewed) = (Certificates::new(), Certificates::new());
+    let certificates = Certificates::new();
+    let renewed = Certificates::new();
     let server = Postgres::start_with_tls(&certificates);
     let ca = certificates.ca().display().to_string();
     let node = node(&format!("{}?sslmode=verify-full&sslrootcert={ca}", server.url("postgres")));

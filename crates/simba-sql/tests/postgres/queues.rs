@@ -70,7 +70,8 @@ fn a_release_reaches_the_first_in_the_queue_alone() {
 
 /// A holder of a key, and a client that listens.
 fn held_key(database: &Database) -> (Node, Grant, Waiter) {
-    let (holder, key) = (node(&database.url()), LeaseName::stored("~user=1").expect("a key"));
+    let holder = node(&database.url());
+    let key = LeaseName::stored("~user=1").expect("a key");
     let won = outcomes(wait(holder.store.acquire(holder.session, std::slice::from_ref(&key), PLENTY)));
     let [Outcome::Won { token }] = won[..] else { panic!("{won:?}") };
     (holder, Grant { name: key, token }, Waiter::new(&database.url()))
@@ -80,7 +81,8 @@ fn held_key(database: &Database) -> (Node, Grant, Waiter) {
 fn a_key_is_announced_only_if_somebody_may_wait_for_it() {
     for is_joining in [false, true] {
         let database = Database::new();
-        let ((holder, grant, other), person) = (held_key(&database), connect(&database.url()));
+        let (holder, grant, other) = held_key(&database);
+        let person = connect(&database.url());
         if is_joining {
             let join =
                 format!("begin; select simba_join('{}', array['{}'], 1)", other.node.session, grant.name);
@@ -96,7 +98,8 @@ fn a_key_is_announced_only_if_somebody_may_wait_for_it() {
 #[test]
 fn a_waiter_that_joins_during_the_release_of_a_key_tries_again() {
     let database = Database::new();
-    let ((holder, Grant { name, token }, waiter), person) = (held_key(&database), connect(&database.url()));
+    let (holder, Grant { name, token }, waiter) = held_key(&database);
+    let person = connect(&database.url());
     let release = format!(
         "begin; select simba_queue_release('{}', array['{name}'], array[{token}]::bigint[], 9000)",
         holder.session
@@ -131,7 +134,7 @@ fn the_leases_of_a_dead_owner_go_to_those_who_wait() {
 
 /// Otherwise each process that was killed would cost its successor the time of a turn.
 #[test]
-fn who_no_longer_listens_is_passed_over() {
+fn a_waiter_that_no_longer_listens_is_skipped() {
     let database = Database::new();
     let holder = node(&database.url());
     let token = holder.take("job", PLENTY).expect("the lease");
@@ -261,7 +264,8 @@ fn a_role_that_may_create_nothing_does_without_queues_until_the_owner_adds_them(
     node(&database.url());
     assert!(has_queues());
     // The role has got the right to them with the privileges that it had.
-    let (holder, waiter) = (node(&url), Waiter::new(&url));
+    let holder = node(&url);
+    let waiter = Waiter::new(&url);
     assert_ne!(holder.take("job", PLENTY), Ok(0));
     waiter.waits();
     assert_eq!(queue(&database), "1");

@@ -11,13 +11,17 @@ use crate::{Database, connect, store};
 
 /// Returns in how many rounds the keep-alive was answered as if the session lived.
 fn race(url: &str, rounds: u32) -> usize {
-    let (taker, watcher) = (connect(url), connect(url));
+    let taker = connect(url);
+    let watcher = connect(url);
     let store = store(url);
     let other = Node::open(store.clone()).expect("a session").session;
+
     let is_revived = |round: &u32| {
-        let (owner, job) = (Node::open(store.clone()).expect("a session"), format!("job-{round}"));
+        let owner = Node::open(store.clone()).expect("a session");
+        let job = format!("job-{round}");
         assert_eq!(owner.take(&job, PLENTY), Ok(1));
         let session = owner.session;
+
         wait(async {
             let lock = format!("begin; select from simba_session where id = '{session}' for update");
             taker.batch_execute(&lock).await.expect("a lock");
@@ -26,6 +30,7 @@ fn race(url: &str, rounds: u32) -> usize {
             while watcher.query(waiting, &[]).await.expect("an answer").is_empty() {
                 assert!(!renewal.is_finished(), "the keep-alive does not wait for the lock");
             }
+
             let expire = format!("update simba_session set expires_us = simba_now() where id = '{session}'");
             taker.batch_execute(&expire).await.expect("an expiry");
             let take =
@@ -36,6 +41,7 @@ fn race(url: &str, rounds: u32) -> usize {
             renewal.await.expect("no panic").expect("an answer") != KeepAlive::Expired
         })
     };
+
     (0..rounds).filter(is_revived).count()
 }
 
@@ -50,7 +56,7 @@ mod thorough {
     use super::*;
 
     #[test]
-    fn f3_no_session_is_revived_in_a_thousand_races() {
+    fn no_session_is_revived_in_a_thousand_races() {
         assert_eq!(race(&Database::new().url(), 1_000), 0);
     }
 

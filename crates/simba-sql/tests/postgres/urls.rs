@@ -13,7 +13,8 @@ fn a_socket_a_port_and_a_user_may_be_parameters() {
     let database = Database::new();
     let directory = database.sql("show unix_socket_directories");
     let escaped = directory.replace('/', "%2F");
-    let (name, port) = (&database.name, database.server.port());
+    let name = &database.name;
+    let port = database.server.port();
     for url in [
         format!("postgres://postgres@{escaped}:{port}/{name}"),
         format!("postgres://postgres@/{name}?host={directory}&port={port}"),
@@ -43,11 +44,13 @@ fn options_choose_the_schema_of_the_tables() {
 
 #[test]
 fn each_mode_of_tls_checks_what_it_checks_for_psql() {
-    let (certificates, others) = (Certificates::for_hosts(&["elsewhere"]), Certificates::new());
+    let certificates = Certificates::for_hosts(&["elsewhere"]);
+    let others = Certificates::new();
     let server = Postgres::start_with_tls(&certificates);
     let [ca, own, other] =
         [certificates.ca(), certificates.cert(), others.ca()].map(|path| path.display().to_string());
     let open = |parameters: &str| Node::open(store(&format!("{}?{parameters}", server.url("postgres"))));
+
     for parameters in [
         "sslmode=prefer".to_owned(),
         "sslmode=require".to_owned(),
@@ -60,6 +63,7 @@ fn each_mode_of_tls_checks_what_it_checks_for_psql() {
         let encrypted = "select bool_and(ssl) from pg_stat_ssl join pg_stat_activity using (pid) where application_name = 'simba'";
         assert_ne!(server.sql("postgres", encrypted), "f", "{parameters}");
     }
+
     for (parameters, advice) in [
         (format!("sslmode=verify-full&sslrootcert={ca}"), "sslmode=verify-ca"),
         (format!("sslmode=verify-full&sslrootcert={own}"), "sslmode=verify-ca"),
@@ -75,7 +79,8 @@ fn each_mode_of_tls_checks_what_it_checks_for_psql() {
 
 #[test]
 fn a_missing_ca_file_is_verified_from_its_arrival_even_while_it_is_replaced() {
-    let (certificates, others) = (Certificates::new(), Certificates::new());
+    let certificates = Certificates::new();
+    let others = Certificates::new();
     let server = Postgres::start_with_tls(&certificates);
     let directory = tempfile::tempdir().expect("a directory");
     let ca = directory.path().join("ca.pem");

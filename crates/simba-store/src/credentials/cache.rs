@@ -107,12 +107,18 @@ impl<T> State<T> {
         self.refetches = if self.is_refused { self.refetches.saturating_add(1) } else { 0 };
         match fetched {
             Ok(Fetched { value, refresh_in }) => {
-                (self.newest, self.refresh_in) = (Some(Arc::new(value)), refresh_in);
-                (self.is_refused, self.failure, self.failures) = (false, None, 0);
+                self.newest = Some(Arc::new(value));
+                self.refresh_in = refresh_in;
+                self.is_refused = false;
+                self.failure = None;
+                self.failures = 0;
                 // One early expiry must not cause frequent fetches forever.
                 self.learned = (self.learned.max(SOON) * 9 / 8).min(MAX_FETCH_INTERVAL);
             }
-            Err(failure) => (self.failure, self.failures) = (Some(failure), self.failures.saturating_add(1)),
+            Err(failure) => {
+                self.failure = Some(failure);
+                self.failures = self.failures.saturating_add(1);
+            }
         }
     }
 
@@ -160,7 +166,7 @@ impl<T: Send + Sync + 'static> Credentials<T> {
     /// credentials. It never times out.
     ///
     /// # Errors
-    /// Those of the request, or that of the last fetch if there are no credentials that work.
+    /// The failure of the request, or that of the last fetch if no credentials work.
     pub async fn with<R, F>(&self, request: impl Fn(Arc<T>) -> F) -> Result<R, Failure>
     where
         F: Future<Output = Result<R, Failure>>,
@@ -170,7 +176,9 @@ impl<T: Send + Sync + 'static> Credentials<T> {
             self.newer_than(None).await?.ok_or_else(|| unavailable("there are no credentials yet"))?;
         let mut older =
             self.state.borrow().accepted.clone().filter(|accepted| !Arc::ptr_eq(accepted, &first));
-        let (mut used, mut is_fresh) = (Arc::clone(&first), false);
+        let mut used = Arc::clone(&first);
+        let mut is_fresh = false;
+
         loop {
             let refusal: Failure = match request(Arc::clone(&used)).await {
                 Err(failure) if failure.kind == FailureKind::Denied && failure.effect == Effect::None => {
@@ -178,6 +186,7 @@ impl<T: Send + Sync + 'static> Credentials<T> {
                 }
                 result => return result.inspect(|_| self.accept(used, is_fresh)),
             };
+
             self.state.send_modify(|state| state.refuse(&used));
             (used, is_fresh) = match older.take() {
                 Some(older) => (older, false),
@@ -203,7 +212,8 @@ impl<T: Send + Sync + 'static> Credentials<T> {
 
     /// Waits for at most one fetch, and not for a long backoff.
     async fn newer_than(&self, refused: Option<&Arc<T>>) -> Result<Option<Arc<T>>, Failure> {
-        let (mut states, before) = (self.state.subscribe(), self.state.borrow().finished);
+        let mut states = self.state.subscribe();
+        let before = self.state.borrow().finished;
         let newer = |state: &State<T>| state.newest.clone().filter(|newest| !is(refused, newest));
         let is_known = |state: &State<T>| {
             newer(state).is_some() || state.finished != before || state.due() > Instant::now() + SOON
@@ -357,7 +367,8 @@ mod tests {
 
     impl Source {
         fn new(outage: Range<u64>) -> Self {
-            let (fetches, start) = (Arc::new(AtomicU32::new(0)), Instant::now());
+            let fetches = Arc::new(AtomicU32::new(0));
+            let start = Instant::now();
             let counted = Arc::clone(&fetches);
             let tokens = Credentials::new(move |_| {
                 counted.fetch_add(1, Relaxed);
@@ -416,7 +427,8 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn short_lifetimes_are_learned() {
-        let (source, mut waits) = (Source::new(0..0), 0);
+        let source = Source::new(0..0);
+        let mut waits = 0;
         for _ in 0..200 {
             waits += u32::from(source.log_in(0..20).await.unwrap());
             sleep(seconds(1)).await;

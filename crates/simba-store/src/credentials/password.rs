@@ -53,7 +53,7 @@ impl PasswordSource {
     /// Runs a login as [`Credentials::with`] does. It gets `None` if the password of the URL applies.
     ///
     /// # Errors
-    /// Those of the login or of the function.
+    /// The failure of the login, or of the function that fetches the password.
     pub async fn log_in<R, F>(&self, login: impl Fn(Option<String>) -> F) -> Result<R, Failure>
     where
         F: Future<Output = Result<R, Failure>>,

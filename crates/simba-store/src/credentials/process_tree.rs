@@ -50,7 +50,8 @@ impl Drop for ProcessTree {
 
 struct Group {
     leader: Child,
-    /// What the leader is told at the end. Closing its pipe is not enough, because a fork may have a copy.
+    /// The final order for the leader process. Closing its pipe is not enough, because a fork may have a
+    /// copy.
     order: &'static str,
 }
 

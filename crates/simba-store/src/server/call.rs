@@ -75,7 +75,7 @@ pub(crate) async fn wait_until(until: Option<Instant>, event: impl Future<Output
 /// that stops after a quiet time would leave its leases until the session expires.
 ///
 /// # Errors
-/// Those of the call.
+/// The failure of the call.
 ///
 /// ```
 /// use std::{cell::Cell, time::Duration};
@@ -114,7 +114,7 @@ where
 /// The median duration of nine calls, each of which gets the time that is left.
 ///
 /// # Errors
-/// Those of the call.
+/// The failure of the call.
 pub async fn round_trip<F>(
     deadline: Deadline,
     mut call: impl FnMut(Duration) -> F,

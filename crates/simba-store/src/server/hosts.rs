@@ -32,7 +32,7 @@ const STAGGER: Duration = Duration::from_millis(200);
 /// How long a client waits for the other hosts after the first one has answered.
 pub const GRACE: Duration = Duration::from_millis(700);
 
-/// What the connections of a store know of its hosts.
+/// The state of a store's hosts, shared by its connections.
 #[derive(Debug, Default)]
 pub struct Hosts {
     /// The host that answered last. The next connection tries it first.
@@ -45,7 +45,7 @@ impl Hosts {
     /// Returns the first success of `attempt` on one of `count` hosts. It never times out.
     ///
     /// # Errors
-    /// If all attempts fail, the failure that says most.
+    /// If all attempts fail, the most informative failure.
     pub async fn dial<T, F>(&self, count: usize, mut attempt: impl FnMut(usize) -> F) -> Result<T, Failure>
     where
         F: Future<Output = Result<T, Failure>>,
@@ -55,11 +55,13 @@ impl Hosts {
         let mut waiting = (0..count).map(|offset| (first + offset) % count);
         let mut running = FuturesUnordered::new();
         let mut failed = Failure::new(FailureKind::Unreachable, Effect::None, "the URL has no host");
+
         loop {
             running.extend(waiting.next().map(|index| {
                 let attempt = attempt(index);
                 async move { (index, attempt.await) }
             }));
+
             let patience = if waiting.len() == 0 { Duration::MAX } else { STAGGER };
             match timeout(patience, running.next()).await {
                 Ok(Some((index, Ok(success)))) => {
@@ -169,7 +171,8 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn a_silent_host_delays_only_the_first_connection_and_only_briefly() {
-        let (hosts, answers) = (Hosts::default(), [(SILENT, None), (10, None), (10, None)]);
+        let hosts = Hosts::default();
+        let answers = [(SILENT, None), (10, None), (10, None)];
         assert_eq!(dial(&hosts, &answers).await, (Ok(1), 210));
         assert_eq!(dial(&hosts, &answers).await, (Ok(1), 10));
         hosts.demote(0, 3);

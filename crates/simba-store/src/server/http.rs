@@ -1,4 +1,4 @@
-//! What an HTTP status proves.
+//! Classifies HTTP statuses: the kind of failure, and whether the request may have had an effect.
 
 use std::fmt::Display;
 

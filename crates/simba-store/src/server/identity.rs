@@ -63,7 +63,7 @@ where
     survey(servers.map(|(server, ask)| (server, identify(ask))), need, limit).await
 }
 
-/// What a server that accepts writes says of itself.
+/// The identity that a writable server reports.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct ServerIdentity {
     /// The identity of its store.
@@ -106,10 +106,12 @@ pub async fn survey(
             Err(failure) => is_final(&failure).then_some(None),
         })
         .collect();
+
     let listed = asks.len();
     if listed < 2 {
         return None;
     }
+
     // Primaries without an identity need not be the same store.
     let is_own = |seen: &ServerIdentity| {
         need == Need::Most { own: seen.store } && (seen.store.is_some() || seen.primary.is_none())
@@ -119,11 +121,14 @@ pub async fn survey(
     let has_quorum = |answers: &[Answer]| {
         has_majority(answers) && answers.iter().flatten().all(|(_, seen)| seen.primary.is_none())
     };
+
     let grace = if need == Need::All { DOCTORS_GRACE } else { GRACE };
     let answers = gather(asks.into_iter(), has_quorum, grace, limit).await;
+
     let is_outvoted = |seen: &ServerIdentity| has_majority(&answers) && !is_own(seen);
     let mut answers: Vec<_> = answers.iter().flatten().filter(|(_, seen)| !is_outvoted(seen)).collect();
     answers.sort_unstable();
+
     let mut pairs = answers.iter().flat_map(|one| answers.iter().map(move |other| (one, other)));
     pairs.find_map(|((one, seen), (other, other_seen))| {
         let (what, advice) = seen.conflict(other_seen)?;

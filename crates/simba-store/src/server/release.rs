@@ -10,7 +10,7 @@ use super::call::again_if_cut;
 /// first call may have freed them.
 ///
 /// # Errors
-/// Those of the last call.
+/// The failure of the last call.
 pub async fn release_again_if_cut<T, F>(
     limit: Duration,
     mut call: impl FnMut(Duration) -> F,

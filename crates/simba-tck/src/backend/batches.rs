@@ -24,10 +24,12 @@ async fn a_thousand_names_of_every_kind(store: Shared) -> Verdict {
     let a = Node::lasting(&store, "a").await?;
     let b = Node::lasting(&store, "b").await?;
     let names = numbered("job", 1_000);
-    let (own, theirs): (Vec<_>, Vec<_>) =
-        (names.iter().step_by(3).cloned().collect(), names.iter().skip(1).step_by(3).cloned().collect());
+
+    let own: Vec<_> = names.iter().step_by(3).cloned().collect();
+    let theirs: Vec<_> = names.iter().skip(1).step_by(3).cloned().collect();
     let tokens = a.win_all(&own).await?;
     b.win_all(&theirs).await?;
+
     let (step, outcomes) = a.judged(&names).await?;
     for (n, outcome) in outcomes.iter().enumerate() {
         let right = match (n % 3, outcome) {
@@ -37,6 +39,7 @@ async fn a_thousand_names_of_every_kind(store: Shared) -> Verdict {
         };
         ensure!(right, "job-{n:04} was {}: {outcome:?}", ["its own", "another's", "free"][n % 3]);
     }
+
     ensure!(step.after.0 - step.before.0 == 333, "333 of a thousand were won, and the version went {step:?}");
     let (_, list) = a.owned().await?;
     ensure!(list.len() == 667, "{} leases are listed, not 667", list.len());
@@ -46,8 +49,11 @@ async fn a_thousand_names_of_every_kind(store: Shared) -> Verdict {
 async fn a_thousand_releases_of_every_kind(store: Shared) -> Verdict {
     let a = Node::lasting(&store, "a").await?;
     let b = Node::lasting(&store, "b").await?;
-    let (mine, theirs) = (numbered("mine", 600), numbered("theirs", 390));
-    let (tokens, others) = (a.win_all(&mine).await?, b.win_all(&theirs).await?);
+    let mine = numbered("mine", 600);
+    let theirs = numbered("theirs", 390);
+    let tokens = a.win_all(&mine).await?;
+    let others = b.win_all(&theirs).await?;
+
     let mut grants = Vec::new();
     for (n, (name, token)) in mine.iter().zip(&tokens).enumerate() {
         let wrong = token.next().ok_or("the tokens are used up")?;
@@ -56,8 +62,10 @@ async fn a_thousand_releases_of_every_kind(store: Shared) -> Verdict {
     grants
         .extend(theirs.iter().zip(&others).map(|(name, token)| Grant { name: name.clone(), token: *token }));
     grants.extend(numbered("never", 10).into_iter().map(|name| Grant { name, token: tokens[0] }));
+
     let raised = a.release_all(&grants).await?;
     ensure!(raised == 300, "300 of a thousand match, and the version rose by {raised}");
+
     let (_, left) = a.owned().await?;
     let expected = mine.iter().zip(&tokens).skip(1).step_by(2).map(|(n, t)| (n.to_string(), t.get()));
     ensure!(
@@ -70,26 +78,31 @@ async fn a_thousand_releases_of_every_kind(store: Shared) -> Verdict {
     Ok(())
 }
 
-/// The most frequent batch: short locks that come again and again.
+/// The most common batch: short locks that are taken repeatedly.
 async fn a_batch_of_released_names_changes_hands(store: Shared) -> Verdict {
-    let (a, b) = (Node::lasting(&store, "a").await?, Node::lasting(&store, "b").await?);
+    let a = Node::lasting(&store, "a").await?;
+    let b = Node::lasting(&store, "b").await?;
     let names = numbered("job", 20);
     let with = |tokens: &[FencingToken]| -> Vec<Grant> {
         names.iter().zip(tokens).map(|(name, token)| Grant { name: name.clone(), token: *token }).collect()
     };
+
     let old = a.win_all(&names).await?;
     ensure!(
         a.release_all(&with(&old)).await? == 20,
         "20 leases are released, and the version says otherwise"
     );
+
     let new = b.win_all(&names).await?;
     ensure!(old.iter().zip(&new).all(|(old, new)| old < new), "the tokens {old:?} are followed by {new:?}");
+
     for (node, tokens, whose) in [(&a, &new, "another session's leases"), (&b, &old, "former terms")] {
         let raised = node.release_all(&with(tokens)).await?;
         ensure!(raised == 0, "{whose} are released, and the version rose by {raised}");
     }
     let (_, owned) = b.owned().await?;
     ensure!(owned.len() == 20, "{} of 20 leases are left", owned.len());
+
     ensure!(
         b.release_all(&with(&new)).await? == 20,
         "20 leases are released, and the version says otherwise"
@@ -122,6 +135,7 @@ async fn every_list_fits_its_version(store: Shared) -> Verdict {
     let first = Node::lasting(&store, "a").await?;
     for round in 0..30 {
         let node = first.again(LEASE * 100).await?;
+
         let acquiring = node.clone();
         let acquired = tokio::spawn(async move {
             for batch in 0..4 {
@@ -130,12 +144,13 @@ async fn every_list_fits_its_version(store: Shared) -> Verdict {
             }
             Ok::<_, String>(())
         });
-        let looks: Vec<_> = (0..3)
+
+        let readers: Vec<_> = (0..3)
             .map(|_| {
                 let node = node.clone();
                 tokio::spawn(async move {
                     for _ in 0..4 {
-                        // Leases only come, so that the version is their number.
+                        // Leases are only added, so the version equals their number.
                         let (version, list) = node.owned().await?;
                         ensure!(version.0 == list.len() as u64, "{} leases at {version:?}", list.len());
                         tokio::task::yield_now().await;
@@ -144,8 +159,9 @@ async fn every_list_fits_its_version(store: Shared) -> Verdict {
                 })
             })
             .collect();
-        for look in looks {
-            look.await.map_err(|e| e.to_string())?.map_err(|e| format!("round {round}: {e}"))?;
+
+        for reader in readers {
+            reader.await.map_err(|e| e.to_string())?.map_err(|e| format!("round {round}: {e}"))?;
         }
         acquired.await.map_err(|e| e.to_string())??;
         node.close().await?;

@@ -22,7 +22,7 @@ async fn poll_and_drop<T>(mut call: BoxFuture<'_, T>, mut polls: u32) {
             return Poll::Ready(());
         }
         polls -= 1;
-        // Not when the call can go on, but at any moment: that is what is tested.
+        // Poll again at once, without waiting for I/O, so that the call is dropped at an arbitrary point.
         context.waker().wake_by_ref();
         Poll::Pending
     })
@@ -43,21 +43,26 @@ async fn a_call_may_be_dropped_at_any_poll(store: Shared) -> Verdict {
         let names: Vec<_> = (0..20).map(|n| name(&format!("p{polls}-{n}"))).collect();
         poll_and_drop(a.store.acquire(a.session, &names, LIMIT), polls).await;
         is_clean(&a, &format!("an acquire dropped at poll {polls}")).await?;
+
         poll_and_drop(a.store.keep_alive(a.session, None, LIMIT), polls).await;
         is_clean(&a, &format!("a keep-alive dropped at poll {polls}")).await?;
+
         a.win_all(&names).await.map_err(|e| format!("after an acquire dropped at poll {polls}: {e}"))?;
     }
+
     let b = Node::lasting(&store, "b").await?;
     for polls in [0, 1, 2, 5, 100, 1_000] {
         let job = format!("job-{polls}");
         let token = b.win(&job).await?;
         let grants = [Grant { name: name(&job), token }];
         poll_and_drop(b.store.release(b.session, &grants, LIMIT), polls).await;
-        // Done or not; said again, it is done.
+
+        // The dropped release may or may not have had an effect. Repeating it frees the lease either way.
         let after = format!("after a release dropped at poll {polls}");
         b.release_all(&grants).await.map_err(|e| format!("{after}: {e}"))?;
         let next = b.win(&job).await.map_err(|e| format!("{after}: {e}"))?;
         ensure!(next > token, "{after} the token went from {token:?} to {next:?}");
+
         let c = b.again(LEASE * 100).await?;
         poll_and_drop(c.store.close(c.session, LIMIT), polls).await;
         c.close().await.map_err(|e| format!("after a close dropped at poll {polls}: {e}"))?;
@@ -74,7 +79,7 @@ async fn a_call_without_time_left_ends_at_once(store: Shared) -> Verdict {
     let names = [name("job")];
     for limit in [Duration::ZERO, Duration::from_nanos(1)] {
         let calls = tokio::time::timeout(DELAY, async {
-            // Whether they are done all the same is nobody's business here.
+            // This case does not check whether the calls have an effect.
             drop(a.store.acquire(a.session, &names, limit).await);
             drop(a.store.keep_alive(a.session, None, limit).await);
         });
@@ -87,15 +92,20 @@ async fn a_call_without_time_left_ends_at_once(store: Shared) -> Verdict {
 async fn a_held_up_call_ends_at_its_limit(store: Shared) -> Verdict {
     let a = Node::lasting(&store, "a").await?;
     a.win("first").await?;
+
     let Some(held) = store.hold() else { return Err("the store could be held up, and now it cannot".into()) };
-    let (limit, names) = (Duration::from_millis(200), [name("second")]);
+    let limit = Duration::from_millis(200);
+    let names = [name("second")];
     let late = |_| format!("a call with a limit of {limit:?} is not over {DELAY:?} later");
+
     let acquired = tokio::time::timeout(limit + DELAY, a.store.acquire(a.session, &names, limit));
     let Err(failure) = acquired.await.map_err(late)? else {
         return Err("the store is held up, and answers".into());
     };
+
     let renewed = tokio::time::timeout(limit + DELAY, a.store.keep_alive(a.session, None, limit));
     ensure!(renewed.await.map_err(late)?.is_err(), "the store is held up, and answers a keep-alive");
+
     drop(held);
     is_clean(&a, "calls that were held up").await?;
     let (_, list) = a.owned().await?;
@@ -103,6 +113,7 @@ async fn a_held_up_call_ends_at_its_limit(store: Shared) -> Verdict {
         failure.effect == Effect::Unknown || list.len() == 1,
         "a call failed without effect, it was said, and what is owned is {list:?}"
     );
+
     let (_, outcomes) = a.judged(&names).await?;
     ensure!(matches!(outcomes[0], Outcome::Won { .. }), "the store goes on, and answers {outcomes:?}");
     Ok(())

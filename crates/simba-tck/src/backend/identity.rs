@@ -27,10 +27,12 @@ async fn of_many_at_once_one_gives_the_identity(store: Shared) -> Verdict {
     let asked: Vec<_> = ids
         .iter()
         .map(|id| {
-            let (store, new) = (store.clone(), Some(*id));
+            let store = store.clone();
+            let new = Some(*id);
             tokio::spawn(async move { identify(&store, new).await })
         })
         .collect();
+
     let mut winners = Vec::new();
     let mut seen = Vec::new();
     for (id, asked) in ids.iter().zip(asked) {
@@ -42,11 +44,13 @@ async fn of_many_at_once_one_gives_the_identity(store: Shared) -> Verdict {
         }
         seen.extend(found.id());
     }
+
     let [winner] = winners[..] else {
         return Err(format!("{winners:?} were all told that the store is new"));
     };
     ensure!(seen.iter().all(|id| *id == winner), "they read different identities: {seen:?}");
-    // Its reply may have been lost.
+
+    // The winner repeats its call, as after a lost reply.
     let again = identify(&store, Some(winner)).await?.state;
     ensure!(again == IdentityState::Born(winner), "the same call again: {again:?}");
     Ok(())
@@ -60,7 +64,8 @@ async fn only_a_store_without_leases_is_new(store: Shared) -> Verdict {
         let state = identify(&store, None).await?.state;
         ensure!(state == IdentityState::Unnamed, "nobody has given it an identity: {state:?}");
     }
-    let (first, second) = (StoreId::new(1 << 127), StoreId::new(2));
+    let first = StoreId::new(1 << 127);
+    let second = StoreId::new(2);
     let state = identify(&store, Some(first)).await?.state;
     ensure!(state == IdentityState::Given(first), "it has had leases: {state:?}");
     for new in [None, Some(second)] {

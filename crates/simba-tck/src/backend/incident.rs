@@ -26,22 +26,28 @@ async fn evict(store: &Shared, session: SessionId) -> Result<bool, String> {
 }
 
 async fn a_forced_release_frees_and_raises_the_token(store: Shared) -> Verdict {
-    let (a, b) = (Node::lasting(&store, "a").await?, Node::lasting(&store, "b").await?);
+    let a = Node::lasting(&store, "a").await?;
+    let b = Node::lasting(&store, "b").await?;
     let token = a.win("job").await?;
     a.win("other").await?;
+
     let Forced::Freed { token: raised } = force(&store, "job", token).await? else {
         return Err("the lease is held with that very token, and was not freed".into());
     };
     ensure!(raised > token, "the token was {token}, and is {raised} after a forced release");
+
     let query = InspectQuery { prefix: "job".into(), after: None, limit: 1 };
     let page = store.handle().inspect(&query, LIMIT).await.map_err(|e| format!("inspect: {e}"))?;
     let shown = page.leases.first().ok_or("the lease is known")?;
     ensure!(shown.token == raised && shown.held.is_none(), "{raised} was answered, and there is {shown:?}");
+
     let next = b.win("job").await?;
     ensure!(next > raised, "the next term has {next}, and the record carried {raised}");
-    // The session itself lives on, with what else it has.
+
+    // The session stays alive, and keeps its other leases.
     let (_, left) = a.owned().await?;
     ensure!(left.iter().map(|(name, _)| name.as_str()).eq(["other"]), "{left:?}");
+
     a.release("job", token).await?;
     let held = a.refused("job").await?;
     ensure!(held.token.is_none_or(|token| token == next), "the late release freed a later term: {held:?}");
@@ -56,17 +62,20 @@ async fn a_forced_release_hits_no_other_term(store: Shared) -> Verdict {
     a.release("job", first).await?;
     ensure!(force(&store, "job", first).await? == Forced::Free, "nobody holds it");
     ensure!(force(&store, "never", first).await? == Forced::Free, "nobody ever held it");
+
     let second = a.win("job").await?;
     let forced = force(&store, "job", first).await?;
     ensure!(forced == Forced::Other { token: second }, "the term is {second}, {first} was named: {forced:?}");
     let (_, owned) = a.owned().await?;
     ensure!(owned == [("job".to_owned(), second.get())], "{owned:?}");
+
     // A session that is over holds nothing, whether it was closed or has run out.
     a.close().await?;
     for token in [first, second] {
         let forced = force(&store, "job", token).await?;
         ensure!(forced == Forced::Free, "its owner has closed, and {token} was named: {forced:?}");
     }
+
     let b = Node::open(&store, "b").await?;
     let third = b.win("job").await?;
     store.advance(LEASE * 2);
@@ -78,6 +87,7 @@ async fn a_forced_release_hits_no_other_term(store: Shared) -> Verdict {
             "the lease is expiring: {forced:?}"
         );
     }
+
     for token in [second, third] {
         let forced = force(&store, "job", token).await?;
         ensure!(forced == Forced::Free, "its owner has run out, and {token} was named: {forced:?}");
@@ -99,7 +109,8 @@ async fn an_owner_sees_a_forced_release(store: Shared) -> Verdict {
 }
 
 async fn an_eviction_ends_one_session(store: Shared) -> Verdict {
-    let (a, b) = (Node::lasting(&store, "a").await?, Node::lasting(&store, "b").await?);
+    let a = Node::lasting(&store, "a").await?;
+    let b = Node::lasting(&store, "b").await?;
     let first = a.win("of-a").await?;
     b.win("of-b").await?;
     ensure!(evict(&store, a.session).await?, "the session lived");

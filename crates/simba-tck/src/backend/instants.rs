@@ -45,15 +45,16 @@ async fn a_session_lives_for_all_of_what_remains(store: Shared) -> Verdict {
     a.renew().await.map_err(|e| format!("renewed for {remaining:?}; {MOMENT:?} before that: {e}"))
 }
 
-/// What it held was free when it ran out, so that no takeover tells of its death.
+/// The session holds nothing when it expires, so no takeover marks it as expired.
 async fn a_session_that_had_released_stays_dead(store: Shared) -> Verdict {
-    // A store may have a way of its own for a single lease.
+    // A store may have a separate code path for a single lease.
     for names in [&["job"][..], &["one", "two", "three"]] {
         let names: Vec<_> = names.iter().copied().map(name).collect();
         let a = Node::open(&store, "a").await?;
         let tokens = a.win_all(&names).await?;
         let grants = names.iter().zip(tokens).map(|(name, token)| Grant { name: name.clone(), token });
         a.release_all(&grants.collect::<Vec<_>>()).await?;
+
         store.advance(OVER);
         let got = a.acquire_all(&names).await?;
         ensure!(
@@ -61,6 +62,7 @@ async fn a_session_that_had_released_stays_dead(store: Shared) -> Verdict {
             "it has run out, and its acquire of free leases is answered {got:?}: {names:?}"
         );
         a.is_over("it held nothing any more when it ran out").await?;
+
         let b = Node::lasting(&store, "b").await?;
         b.win_all(&names).await?;
         a.is_over("what it once held is another's").await?;
@@ -73,18 +75,21 @@ async fn no_judgement_is_taken_back_by_the_clock(store: Shared) -> Verdict {
         let a = Node::open(&store, "a").await?;
         let job = format!("job-{judge}");
         let token = a.win(&job).await?;
+
         store.advance(OVER);
         match judge {
             "keep-alive" => drop(a.keep_alive(None).await?),
             "acquire" => drop(a.acquire_all(&[]).await?),
             _ => drop(a.release(&job, token).await?),
         }
+
         ensure!(store.step_back(LEASE), "the clock could be set back, and now it cannot");
         a.is_over(&format!("its own {judge} found it dead, then the clock was set back")).await?;
         let b = Node::lasting(&store, "b").await?;
         b.win(&job).await?;
     }
-    // A step back is no gift either: the lease time counts from the renewal, whatever the clock said before.
+
+    // A step back does not extend a session either: the lease duration counts from the renewal.
     let a = Node::open(&store, "a").await?;
     ensure!(store.step_back(LEASE / 2), "the clock could be set back, and now it cannot");
     a.renew().await?;
@@ -98,18 +103,22 @@ const TRIES: u32 = 100;
 /// The clock passes the instant of expiry while a keep-alive and a takeover are under way. Either may be
 /// first, and then the other one fails.
 async fn a_renewal_and_a_takeover_across_the_instant_of_expiry(store: Shared) -> Verdict {
-    let (keeper, taker) = (Node::open(&store, "keeper").await?, Node::open(&store, "taker").await?);
+    let keeper = Node::open(&store, "keeper").await?;
+    let taker = Node::open(&store, "taker").await?;
     for round in 0..100 {
         let job = format!("job-{round}");
-        let (a, b) = (keeper.again(LEASE).await?, taker.again(LEASE * 3).await?);
+        let a = keeper.again(LEASE).await?;
+        let b = taker.again(LEASE * 3).await?;
         let token = a.win(&job).await?;
         if b.store.profile().expiry == Expiry::Observed {
             // The rival counts from here.
             b.refused(&job).await?;
         }
+
         store.advance(LEASE.saturating_sub(MOMENT));
         let (kept, won) = race(&store, &a, &b, &job).await?;
         let at = format!("round {round}: a keep-alive is answered {kept:?}, a takeover {won:?}");
+
         match (&kept, won) {
             (KeepAlive::Alive { .. }, Some(_)) => return Err(format!("both have succeeded in {at}")),
             (KeepAlive::Alive { owned, .. }, None) => {
@@ -129,6 +138,7 @@ async fn a_renewal_and_a_takeover_across_the_instant_of_expiry(store: Shared) ->
                 ensure!(next > token, "the token went from {token:?} to {next:?} in {at}");
             }
         }
+
         a.close().await?;
         b.close().await?;
     }
@@ -139,14 +149,19 @@ type Raced = (KeepAlive, Option<simba_backend::FencingToken>);
 
 async fn race(store: &Shared, a: &Node, b: &Node, job: &str) -> Result<Raced, String> {
     let go = Arc::new(AtomicBool::new(false));
-    let (keeping, gate) = (a.clone(), Arc::clone(&go));
+
+    let keeping = a.clone();
+    let gate = Arc::clone(&go);
     let kept = tokio::spawn(async move {
         while !gate.load(Ordering::SeqCst) {
             tokio::task::yield_now().await;
         }
         keeping.keep_alive(None).await
     });
-    let (taking, gate, job) = (b.clone(), Arc::clone(&go), job.to_owned());
+
+    let taking = b.clone();
+    let gate = Arc::clone(&go);
+    let job = job.to_owned();
     let won = tokio::spawn(async move {
         while !gate.load(Ordering::SeqCst) {
             tokio::task::yield_now().await;
@@ -161,12 +176,15 @@ async fn race(store: &Shared, a: &Node, b: &Node, job: &str) -> Result<Raced, St
         }
         Ok(None)
     });
-    let (clock, gate) = (Arc::clone(store), Arc::clone(&go));
+
+    let clock = Arc::clone(store);
+    let gate = Arc::clone(&go);
     let moved = tokio::task::spawn_blocking(move || {
         gate.store(true, Ordering::SeqCst);
         std::thread::yield_now();
         clock.advance(MOMENT * 2);
     });
+
     moved.await.map_err(|e| e.to_string())?;
     let kept = kept.await.map_err(|e| e.to_string())??;
     Ok((kept, won.await.map_err(|e| e.to_string())??))
@@ -190,7 +208,8 @@ async fn nothing_is_written_for_the_dead(store: Shared) -> Verdict {
 
 async fn a_late_close_frees_nothing_of_the_next_owner(store: Shared) -> Verdict {
     let a = Node::open(&store, "a").await?;
-    let (b, c) = (Node::lasting(&store, "b").await?, Node::lasting(&store, "c").await?);
+    let b = Node::lasting(&store, "b").await?;
+    let c = Node::lasting(&store, "c").await?;
     a.win("job").await?;
     store.advance(OVER);
     b.take_over(&store, "job").await?;
@@ -204,7 +223,7 @@ async fn a_held_lease_keeps_its_token_over_a_restart(store: Shared) -> Verdict {
     let token = a.win("job").await?;
     drop(a);
     ensure!(store.reopen(), "the store could be started again, and now it cannot");
-    // Its session may have come through the restart.
+    // The session may have survived the restart.
     store.advance(OVER);
     let next = Node::lasting(&store, "b").await?.take_over(&store, "job").await?;
     ensure!(next > token, "a lease was held over a restart; its token went from {token:?} to {next:?}");

@@ -39,7 +39,8 @@ const BOB: &str = "~account=bob%2F%00";
 const FAMILY: &str = "~account";
 
 async fn list(node: &Node, prefix: &str) -> Result<Vec<LeaseRecord>, String> {
-    let (mut all, mut more) = (Vec::<LeaseRecord>::new(), true);
+    let mut all = Vec::<LeaseRecord>::new();
+    let mut more = true;
     while more {
         let after = all.last().map(|record| record.name.clone());
         let query = InspectQuery { prefix: prefix.into(), after, limit: 50 };
@@ -61,7 +62,8 @@ async fn only_stay(node: &Node, expected: &[&str]) -> Verdict {
 }
 
 async fn a_key_has_one_owner_and_rising_tokens(store: Shared) -> Verdict {
-    let (a, b) = (Node::lasting(&store, "a").await?, Node::lasting(&store, "b").await?);
+    let a = Node::lasting(&store, "a").await?;
+    let b = Node::lasting(&store, "b").await?;
     let first = a.win(ADA).await?;
     ensure!(a.win(ADA).await? == first, "a repeated acquire changed the token");
     let held = b.refused(ADA).await?;
@@ -82,14 +84,17 @@ async fn a_key_has_one_owner_and_rising_tokens(store: Shared) -> Verdict {
 }
 
 async fn a_batch_mixes_keys_families_and_names(store: Shared) -> Verdict {
-    let (a, b) = (Node::lasting(&store, "a").await?, Node::lasting(&store, "b").await?);
+    let a = Node::lasting(&store, "a").await?;
+    let b = Node::lasting(&store, "b").await?;
     let kinds = |n| [format!("~a={n}"), format!("job.{n}"), format!("~a-b={n}")];
     let mut batch: Vec<LeaseName> = (0..150).flat_map(kinds).map(|text| name(&text)).collect();
     batch.extend([name("~a="), name("~a=A"), name("~a=a"), name(&format!("~a={}", "x".repeat(125)))]);
     b.win_all(&batch[3..5]).await?;
+
     // One key is given twice.
     let (step, outcomes) = a.judged(&[&batch[..], &batch[..1]].concat()).await?;
     ensure!(outcomes.first() == outcomes.last(), "a key that is given twice has two outcomes");
+
     let mut grants = Vec::new();
     for (at, (name, outcome)) in batch.into_iter().zip(outcomes).enumerate() {
         match outcome {
@@ -98,12 +103,14 @@ async fn a_batch_mixes_keys_families_and_names(store: Shared) -> Verdict {
             other => return Err(format!("the outcome for {name} is {other:?}")),
         }
     }
+
     let count = grants.len() as u64;
     ensure!(step.after.0 - step.before.0 == count, "{count} leases were won, and the step is {step:?}");
     let mut expected: Vec<_> =
         grants.iter().map(|grant| (grant.name.to_string(), grant.token.get())).collect();
     expected.sort();
     ensure!(a.owned().await? == (step.after, expected), "the list differs from the outcomes");
+
     ensure!(a.release_all(&grants).await? == count, "the release did not count {count} leases");
     ensure!(a.release_all(&grants).await? == 0, "a repeated release changed the version");
     only_stay(&a, &["~a", "~a-b", "~a=1"]).await
@@ -113,10 +120,12 @@ async fn a_batch_mixes_keys_families_and_names(store: Shared) -> Verdict {
 async fn tokens_of_a_contended_key_rise(store: Shared) -> Verdict {
     let keys = [name(ADA), name(BOB)];
     let state = Arc::new(keys.clone().map(|_| (AtomicBool::new(false), AtomicU64::new(0))));
+
     let mut tasks = Vec::new();
     for n in 0..4 {
-        let (node, keys, state) =
-            (Node::lasting(&store, &format!("n{n}")).await?, keys.clone(), state.clone());
+        let node = Node::lasting(&store, &format!("n{n}")).await?;
+        let keys = keys.clone();
+        let state = state.clone();
         tasks.push(tokio::spawn(async move {
             let mut wins = 0;
             while wins < 12 {
@@ -132,12 +141,14 @@ async fn tokens_of_a_contended_key_rise(store: Shared) -> Verdict {
                     busy.store(false, Ordering::SeqCst);
                     grants.push(Grant { name: name.clone(), token });
                 }
+
                 wins += node.release_all(&grants).await?;
                 tokio::task::yield_now().await;
             }
             Ok(node)
         }));
     }
+
     let mut nodes = Vec::new();
     for task in tasks {
         nodes.push(task.await.map_err(|e| e.to_string())??);
@@ -147,7 +158,8 @@ async fn tokens_of_a_contended_key_rise(store: Shared) -> Verdict {
 
 // Guarantee: A keyed lock leaves no record after a release or a crash.
 async fn a_close_and_an_eviction_leave_no_key(store: Shared) -> Verdict {
-    let (a, b) = (Node::lasting(&store, "a").await?, Node::lasting(&store, "b").await?);
+    let a = Node::lasting(&store, "a").await?;
+    let b = Node::lasting(&store, "b").await?;
     a.win(ADA).await?;
     let last = b.win(BOB).await?;
     a.close().await?;
@@ -160,7 +172,8 @@ async fn a_close_and_an_eviction_leave_no_key(store: Shared) -> Verdict {
 }
 
 async fn an_expired_session_leaves_no_key(store: Shared) -> Verdict {
-    let (crashed, b) = (Node::open(&store, "crashed").await?, Node::lasting(&store, "b").await?);
+    let crashed = Node::open(&store, "crashed").await?;
+    let b = Node::lasting(&store, "b").await?;
     b.win("~other=1").await?;
     let tokens = crashed.win_all(&[name(ADA), name(BOB)]).await?;
     store.advance(LEASE + Duration::from_millis(20));
@@ -179,8 +192,10 @@ async fn an_expired_session_leaves_no_key(store: Shared) -> Verdict {
 }
 
 async fn a_forced_release_frees_exactly_one_term_of_a_key(store: Shared) -> Verdict {
-    let (a, b) = (Node::lasting(&store, "a").await?, Node::lasting(&store, "b").await?);
-    let (operator, key) = (store.handle(), name(ADA));
+    let a = Node::lasting(&store, "a").await?;
+    let b = Node::lasting(&store, "b").await?;
+    let operator = store.handle();
+    let key = name(ADA);
     let force = async |token| operator.force_release(&key, token, LIMIT).await.map_err(|e| e.to_string());
     let first = a.win(ADA).await?;
     let (version, _) = a.owned().await?;
@@ -204,6 +219,7 @@ async fn a_raise_covers_all_keys_of_a_family(store: Shared) -> Verdict {
     let a = Node::lasting(&store, "a").await?;
     let low = a.win(ADA).await?;
     let floor = FencingToken::new(low.get() + 3_000_000_000).ok_or("the tokens are used up")?;
+
     for (family, key) in [(FAMILY, BOB), ("~new", "~new=1")] {
         // The second one is too low to change anything.
         for above in [floor, FencingToken::FIRST] {
@@ -218,6 +234,7 @@ async fn a_raise_covers_all_keys_of_a_family(store: Shared) -> Verdict {
         ensure!(a.owned().await?.1.contains(&(key.to_owned(), token.get())), "the list lacks {token:?}");
         a.release(key, token).await?;
     }
+
     ensure!(a.win(ADA).await? == low, "a held key lost its token");
     a.release(ADA, low).await?;
     ensure!(a.win(ADA).await? > floor, "the next term of a key that was held is not above {floor:?}");
@@ -239,29 +256,38 @@ async fn only_a_keyed_prefix_lists_keys(store: Shared) -> Verdict {
 }
 
 async fn a_waiter_for_a_key_is_notified(store: Shared) -> Verdict {
-    let (owner, waiter) = (Node::lasting(&store, "owner").await?, Node::lasting(&store, "waiter").await?);
+    let owner = Node::lasting(&store, "owner").await?;
+    let waiter = Node::lasting(&store, "waiter").await?;
+
     let flags = Arc::new([AtomicBool::new(false), AtomicBool::new(false)]);
-    let ([listens, is_notified], hints, turns) = (&*flags, flags.clone(), flags.clone());
+    let [listens, is_notified] = &*flags;
+    let hints = flags.clone();
+    let turns = flags.clone();
     let sink = HintSink::new(move |hint| {
         hints[0].fetch_or(hint == Hint::Missed, Ordering::SeqCst);
     });
     let sink = sink.with_turns(move |turn| {
         turns[1].fetch_or(turn.name.as_str() == ADA && turn.after.is_zero(), Ordering::SeqCst);
     });
+
     let handover = async {
         ensure!(eventually(|| listens.load(Ordering::SeqCst)).await, "the watch does not begin");
         let first = owner.win(ADA).await?;
+
         let keys = [name(ADA)];
         let asked = waiter.store.acquire_or_queue(waiter.session, &keys, &[], LIMIT).await;
         let is_refused = matches!(&asked, Ok(Acquired::Judged { outcomes, .. }) if matches!(outcomes[..], [Outcome::Held(_)]));
         ensure!(is_refused, "the key is held, and the reply is {asked:?}");
+
         owner.release(ADA, first).await?;
         ensure!(eventually(|| is_notified.load(Ordering::SeqCst)).await, "the waiter is not notified");
+
         let second = waiter.win(ADA).await?;
         ensure!(second > first, "the term after {first:?} has {second:?}");
         waiter.release(ADA, second).await?;
         only_stay(&owner, &[FAMILY]).await
     };
+
     tokio::select! {
         verdict = handover => verdict,
         failure = waiter.store.watch(sink) => Err(format!("watch: {failure}")),

@@ -65,7 +65,7 @@ async fn a_release_by_another_session_frees_nothing(store: Shared) -> Verdict {
     let token = a.win("job").await?;
     b.release("job", token).await?;
     b.refused("job").await?;
-    // Nor by a session that is over, which once was the owner of that very token.
+    // An ended session frees nothing either, although it once owned a term of this lease.
     let gone = Node::lasting(&store, "c").await?;
     let theirs = gone.win("third").await?;
     gone.close().await?;
@@ -187,7 +187,7 @@ async fn tokens_survive_a_restart(store: Shared) -> Verdict {
     Ok(())
 }
 
-/// I47: two different names never meet.
+/// Two different names are never the same lease.
 async fn names_are_compared_byte_for_byte(store: Shared) -> Verdict {
     let long = "x".repeat(128);
     let pairs = [
@@ -201,14 +201,17 @@ async fn names_are_compared_byte_for_byte(store: Shared) -> Verdict {
         ("a_b", "aXb"),
         (&long, &long[..127]),
     ];
+
     let a = Node::lasting(&store, "a").await?;
     let b = Node::lasting(&store, "b").await?;
+
     for (one, other) in pairs {
         let mine = a.win(one).await?;
         let theirs =
             b.win(other).await.map_err(|error| format!("{one} and {other} are one lease: {error}"))?;
         a.refused(other).await?;
         b.refused(one).await?;
+
         a.release(one, mine).await?;
         b.refused(one).await.err().ok_or(format!("{one} was released, and is still held"))?;
         b.release(one, b.win(one).await?).await?;
@@ -250,13 +253,14 @@ async fn a_refusal_tells_of_the_holder(store: Shared) -> Verdict {
     let token = a.win("job").await?;
     let skipped = skip(&store, LEASE / 5);
     let b = Node::lasting(&store, "b").await?;
-    let (held, passed) = (b.refused("job").await?, opened.elapsed() + skipped);
+    let held = b.refused("job").await?;
+    let passed = opened.elapsed() + skipped;
     ensure!(held.holder.as_deref() == Some(&owner("holder-7")), "the holder is told as {:?}", held.holder);
     ensure!(held.token == Some(token), "its token as {:?}", held.token);
     let left = held.remaining.ok_or("how long it has left is not told")?;
     ensure!(left <= LEASE * 4 / 5 + Duration::from_millis(1), "{left:?} of {LEASE:?} are left after a fifth");
     ensure!(left + passed >= LEASE * 3 / 4, "only {left:?} of {LEASE:?} are left within {passed:?}");
-    // Just after what was told, it is free.
+    // The lease is free just after the reported time.
     store.advance(left + Duration::from_millis(20));
     let c = Node::lasting(&store, "c").await?;
     c.win("job").await.map(drop)

@@ -21,7 +21,7 @@ pub(crate) fn cases() -> Vec<Case> {
     ]
 }
 
-/// Nights, as a schedule would plan them.
+/// The scheduled time of a nightly job's `n`-th run.
 fn night(n: u64) -> PlannedInstant {
     PlannedInstant::from_millis(1_764_547_200_000 + n * 86_400_000).unwrap_or(PlannedInstant::MAX)
 }
@@ -68,19 +68,23 @@ impl Node {
 // Guarantee: Only the current leader can claim a scheduled time or mark it as done, and a lost reply loses no
 // run.
 async fn an_instant_is_claimed_once(store: Shared) -> Verdict {
-    let (a, b) = (Node::lasting(&store, "a").await?, Node::lasting(&store, "b").await?);
+    let a = Node::lasting(&store, "a").await?;
+    let b = Node::lasting(&store, "b").await?;
     ensure!(a.last("job").await?.is_none(), "nothing was claimed yet");
     let first = a.term_with(night(1)).await?;
     let standing = Claim { planned: night(1), token: first, finished: false };
+
     let second = b.win("job").await?;
     for planned in [night(1), night(0), PlannedInstant::from_millis(0).ok_or("an instant")?] {
         let claimed = b.claim(second, planned).await?;
         ensure!(claimed == Claimed::Refused(standing), "{planned:?} after {standing:?}: {claimed:?}");
     }
     ensure!(b.last("job").await? == Some(standing), "a refused claim has changed the record");
+
     ensure!(b.claim(second, night(2)).await? == Claimed::Granted, "a later instant is free");
     let last = b.last("job").await?;
     ensure!(last == Some(Claim { planned: night(2), token: second, finished: false }), "{last:?}");
+
     // The same term claims its instants in order too, however near they lie.
     let next = PlannedInstant::from_millis(night(2).as_millis() + 1).ok_or("an instant")?;
     ensure!(b.claim(second, next).await? == Claimed::Granted, "a later instant of the same term");
@@ -91,26 +95,34 @@ async fn an_instant_is_claimed_once(store: Shared) -> Verdict {
 }
 
 async fn a_claim_needs_the_lease(store: Shared) -> Verdict {
-    let (a, b) = (Node::lasting(&store, "a").await?, Node::lasting(&store, "b").await?);
+    let a = Node::lasting(&store, "a").await?;
+    let b = Node::lasting(&store, "b").await?;
     let token = a.win("job").await?;
+
     ensure!(b.claim(token, night(1)).await? == Claimed::NotOwner, "another session owns the lease");
     let foreign = token.next().ok_or("a token")?;
     ensure!(a.claim(foreign, night(1)).await? == Claimed::NotOwner, "the term has another token");
+
     a.release("job", token).await?;
     ensure!(a.claim(token, night(1)).await? == Claimed::NotOwner, "it was given back");
+
     let second = a.win("job").await?;
     ensure!(a.claim(token, night(1)).await? == Claimed::NotOwner, "that term is over");
+
     let forced = store.handle().force_release(&name("job"), second, LIMIT).await;
     ensure!(matches!(forced, Ok(Forced::Freed { .. })), "{forced:?}");
     ensure!(a.claim(second, night(1)).await? == Claimed::NotOwner, "it was taken away");
+
     let b = b.again(LEASE).await?;
     let third = b.win("job").await?;
     store.advance(LEASE * 2);
     ensure!(b.claim(third, night(1)).await? == Claimed::NotOwner, "the session is over");
+
     let c = Node::lasting(&store, "c").await?;
     let fourth = c.take_over(&store, "job").await?;
     c.close().await?;
     ensure!(c.claim(fourth, night(1)).await? == Claimed::NotOwner, "the session was closed");
+
     ensure!(Node::open(&store, "d").await?.last("job").await?.is_none(), "nothing was to be written");
     Ok(())
 }
@@ -130,22 +142,27 @@ async fn a_claim_may_be_repeated_by_its_term(store: Shared) -> Verdict {
 }
 
 async fn a_run_is_finished_by_its_own_term(store: Shared) -> Verdict {
-    let (a, b) = (Node::lasting(&store, "a").await?, Node::lasting(&store, "b").await?);
+    let a = Node::lasting(&store, "a").await?;
+    let b = Node::lasting(&store, "b").await?;
     let first = a.win("job").await?;
     ensure!(!a.finish(first, night(1)).await?, "nothing was claimed");
+
     ensure!(a.claim(first, night(1)).await? == Claimed::Granted, "nothing was claimed before");
     ensure!(!a.finish(first, night(2)).await?, "that instant was not claimed");
     let other = first.next().ok_or("a token")?;
     ensure!(!b.finish(other, night(1)).await?, "it was claimed by another term");
     ensure!(a.last("job").await?.is_some_and(|claim| !claim.finished), "nobody has finished it");
-    // What was done is done, also when the term is over.
+
+    // A run can be marked as finished after its term has ended.
     a.close().await?;
     for _twice in 0..2 {
         ensure!(a.finish(first, night(1)).await?, "it is the last one claimed");
     }
+
     let second = b.win("job").await?;
     let standing = Claim { planned: night(1), token: first, finished: true };
     ensure!(b.last("job").await? == Some(standing), "it was finished");
+
     ensure!(b.claim(second, night(2)).await? == Claimed::Granted, "a later instant");
     ensure!(!b.finish(first, night(1)).await?, "a later one was claimed since");
     ensure!(b.last("job").await?.is_some_and(|claim| !claim.finished), "the late word was of another run");
@@ -153,7 +170,8 @@ async fn a_run_is_finished_by_its_own_term(store: Shared) -> Verdict {
 }
 
 async fn what_was_not_finished_is_offered_again(store: Shared) -> Verdict {
-    let (a, b) = (Node::lasting(&store, "a").await?, Node::lasting(&store, "b").await?);
+    let a = Node::lasting(&store, "a").await?;
+    let b = Node::lasting(&store, "b").await?;
     let first = a.term_with(night(1)).await?;
     let second = b.win("job").await?;
     ensure!(matches!(b.claim(second, night(1)).await?, Claimed::Refused(_)), "not without asking for it");
@@ -205,16 +223,18 @@ async fn a_claim_survives_a_restart(store: Shared) -> Verdict {
     Ok(())
 }
 
-/// A term that is taken away while it claims, and the next one: whoever comes first, an instant is claimed by
-/// one.
+/// A term is revoked while it claims, and the next term claims the same time. Exactly one of them succeeds.
 async fn of_two_owners_that_race_one_claims(store: Shared) -> Verdict {
     let a = Arc::new(Node::lasting(&store, "a").await?);
     let b = Arc::new(Node::lasting(&store, "b").await?);
     for round in 1..=40 {
         let first = a.win("job").await?;
+
         let late = Arc::clone(&a);
         let late = tokio::spawn(async move { late.claim(first, night(round)).await });
-        let (next, taker) = (Arc::clone(&b), store.handle());
+
+        let next = Arc::clone(&b);
+        let taker = store.handle();
         let next = tokio::spawn(async move {
             let forced = taker.force_release(&name("job"), first, LIMIT).await;
             ensure!(matches!(forced, Ok(Forced::Freed { .. })), "{forced:?}");
@@ -223,6 +243,7 @@ async fn of_two_owners_that_race_one_claims(store: Shared) -> Verdict {
             next.release("job", second).await?;
             Ok::<_, String>(claimed)
         });
+
         let late = late.await.map_err(|e| e.to_string())??;
         let next = next.await.map_err(|e| e.to_string())??;
         let granted = [late, next].iter().filter(|claimed| **claimed == Claimed::Granted).count();

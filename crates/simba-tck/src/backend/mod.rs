@@ -290,7 +290,7 @@ impl Node {
         Ok(Self { store: Arc::clone(&self.store), session: opened.session })
     }
 
-    /// Acquires all of them; each has to be free or ours.
+    /// Acquires all `names`. Each must be free or already ours.
     pub(crate) async fn win_all(&self, names: &[LeaseName]) -> Result<Vec<FencingToken>, String> {
         let (_, outcomes) = self.judged(names).await?;
         let token = |(name, outcome)| match outcome {
@@ -308,7 +308,7 @@ impl Node {
         }
     }
 
-    /// Releases all of them; the session has to live. Answers by how much its version rose.
+    /// Releases all `grants`, and returns by how much the version rose. The session must be alive.
     pub(crate) async fn release_all(&self, grants: &[Grant]) -> Result<u64, String> {
         let released = self.store.release(self.session, grants, LIMIT).await;
         let step = released.map_err(|e| format!("release: {e}"))?.step.ok_or("the session lives")?;
@@ -368,7 +368,7 @@ impl Node {
         }
     }
 
-    /// What the store lists as ours.
+    /// The session's version and leases, as a keep-alive lists them.
     pub(crate) async fn owned(&self) -> Result<(Version, Vec<(String, u64)>), String> {
         match self.keep_alive(None).await? {
             KeepAlive::Alive { owned: Owned::Listed { version, leases }, .. } => {

@@ -47,7 +47,8 @@ impl Node {
 async fn a_candidate_observes_a_whole_lease_duration(store: Shared) -> Verdict {
     let first: FencingToken = Node::open(&store, "a").await?.win("job").await?;
     store.advance(LEASE * 2);
-    let (b, begun) = (Node::lasting(&store, "b").await?, now());
+    let b = Node::lasting(&store, "b").await?;
+    let begun = now();
     let left: Option<Duration> = b.refused("job").await?.remaining;
     ensure!(
         left.is_some_and(|left| left > LEASE / 2 && left <= LEASE),
@@ -63,7 +64,8 @@ async fn a_candidate_observes_a_whole_lease_duration(store: Shared) -> Verdict {
 }
 
 async fn a_renewal_at_the_last_moment_defeats_an_observer(store: Shared) -> Verdict {
-    let (a, b) = (Node::open_for(&store, "a", LEASE * 2).await?, Node::lasting(&store, "b").await?);
+    let a = Node::open_for(&store, "a", LEASE * 2).await?;
+    let b = Node::lasting(&store, "b").await?;
     a.win("job").await?;
     b.refused("job").await?;
     store.advance(LEASE * 15 / 10);

@@ -1,4 +1,4 @@
-//! Lists of leases for people, and the watch (C12).
+//! Listings for operators, and the watch (C12).
 
 use std::time::Duration;
 
@@ -35,10 +35,12 @@ async fn inspect_shows_holders_and_free_leases(store: Shared) -> Verdict {
     let free = a.win("free").await?;
     a.release("free", free).await?;
     store.advance(LEASE / 4);
+
     let page = inspect(&store, "", None, 10).await?;
     let names: Vec<_> = page.leases.iter().map(|l| l.name.to_string()).collect();
     ensure!(names == ["free", "held"], "in the order of their names: {names:?}");
     ensure!(page.leases[0].held.is_none() && page.leases[0].token == free, "{:?}", page.leases[0]);
+
     let held = page.leases[1].held.as_ref().ok_or("it is held")?;
     ensure!(page.leases[1].token == token && held.session == a.session, "{held:?}");
     ensure!(*held.owner == owner("web-2"), "{held:?}");
@@ -47,6 +49,7 @@ async fn inspect_shows_holders_and_free_leases(store: Shared) -> Verdict {
         "a quarter of {LEASE:?} has passed: {held:?}"
     );
     ensure!(held.remaining <= LEASE * 3 / 4 + Duration::from_millis(1), "{held:?}");
+
     store.advance(LEASE);
     let page = inspect(&store, "held", None, 10).await?;
     ensure!(page.leases.len() == 1 && page.leases[0].held.is_none(), "its session ran out: {page:?}");
@@ -58,6 +61,7 @@ async fn inspect_gives_pages(store: Shared) -> Verdict {
     let names: Vec<_> = (0..25).map(|n| name(&format!("job-{n:02}"))).collect();
     a.acquire_all(&names).await?;
     a.win("other").await?;
+
     let mut seen = Vec::new();
     let mut after: Option<String> = None;
     loop {
@@ -70,6 +74,7 @@ async fn inspect_gives_pages(store: Shared) -> Verdict {
         }
         after = seen.last().map(ToString::to_string);
     }
+
     ensure!(seen == names, "the pages hold {} of 25", seen.len());
     ensure!(!inspect(&store, "job-", None, 25).await?.more, "there is nothing behind the last one");
     ensure!(inspect(&store, "nothing", None, 10).await?.leases.is_empty(), "no name begins with that");
@@ -91,10 +96,11 @@ async fn inspect_needs_no_session_and_changes_nothing(store: Shared) -> Verdict 
 async fn a_watch_tells_of_releases_and_closes(store: Shared) -> Verdict {
     let a = Node::lasting(&store, "a").await?;
     let heard = Heard::default();
-    let (watcher, sink) = (store.handle(), sink(&heard));
+    let watcher = store.handle();
+    let sink = sink(&heard);
     let watch = tokio::spawn(async move { watcher.watch(sink).await });
     is_on(&heard, &a).await?;
-    // What tells that a watch has begun tells of no release.
+    // The hint that a watch has begun must not count as a release.
     let released = a.win("released").await?;
     a.win("closed").await?;
     taken(&heard);

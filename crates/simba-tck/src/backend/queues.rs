@@ -24,7 +24,7 @@ pub(crate) fn cases() -> Vec<Case> {
     ]
 }
 
-/// A node that can be called.
+/// A node that records the notifications of its turns.
 struct Waiter {
     node: Node,
     turns: Arc<Mutex<Vec<Turn>>>,
@@ -41,10 +41,12 @@ impl Waiter {
     async fn new(store: &Shared, label: &str) -> Result<Self, String> {
         let node = Node::lasting(store, label).await?;
         let turns = Arc::new(Mutex::new(Vec::new()));
-        let (heard, (begun, mut begins)) = (Arc::clone(&turns), tokio::sync::mpsc::unbounded_channel());
+
+        let heard = Arc::clone(&turns);
+        let (begun, mut begins) = tokio::sync::mpsc::unbounded_channel();
         let sink = HintSink::new(move |hint| {
             if hint == Hint::Missed {
-                // Nobody asks a second time.
+                // The receiver is dropped after the first hint.
                 begun.send(()).ok();
             }
         });
@@ -55,10 +57,12 @@ impl Waiter {
                 heard.lock().push(turn);
             }
         });
+
         let store = Arc::clone(&node.store);
         let watch = tokio::spawn(async move { drop(store.watch(sink).await) });
         let begins = tokio::time::timeout(LIMIT, begins.recv()).await;
         begins.map_err(|_| "the watch does not say that it has begun".to_owned())?;
+
         Ok(Self { node, turns, watch })
     }
 
@@ -98,10 +102,11 @@ impl Waiter {
     }
 }
 
-/// Somebody who has the lease "job", its token, and two who wait for it, in this order.
+/// Returns the owner of "job", its token, and two waiters in the order of the queue.
 async fn queued(store: &Shared) -> Result<(Node, FencingToken, Waiter, Waiter), String> {
     let owner = Node::lasting(store, "owner").await?;
-    let (first, next) = (Waiter::new(store, "first").await?, Waiter::new(store, "next").await?);
+    let first = Waiter::new(store, "first").await?;
+    let next = Waiter::new(store, "next").await?;
     let token = owner.win("job").await?;
     first.waits().await?;
     next.waits().await?;
@@ -109,7 +114,7 @@ async fn queued(store: &Shared) -> Result<(Node, FencingToken, Waiter, Waiter), 
 }
 
 async fn the_first_in_the_queue_is_called_and_gets_the_lease(store: Shared) -> Verdict {
-    // A store may have a way of its own for a single lease.
+    // A store may have a separate code path for a single lease.
     for asked in [&["job"][..], &["job", "other"]] {
         while !is_given_to_the_first(&store, &asked.iter().copied().map(name).collect::<Vec<_>>()).await? {}
     }
@@ -122,8 +127,10 @@ async fn is_given_to_the_first(store: &Shared, asked: &[LeaseName]) -> Result<bo
     let (owner, token, first, next) = queued(store).await?;
     // Asking again keeps the place.
     first.waits().await?;
+
     let released = now();
     owner.release("job", token).await?;
+
     // A store that measures no time may refuse the owner only after the lease has another one.
     let again = async { (owner.judged(asked).await, released.elapsed()) };
     let turn = async {
@@ -134,6 +141,7 @@ async fn is_given_to_the_first(store: &Shared, asked: &[LeaseName]) -> Result<bo
         first.wins().await
     };
     let ((outcome, waited), won) = tokio::join!(again, turn);
+
     if let Outcome::Won { .. } = outcome?.1[0] {
         ensure!(waited >= Turn::LASTS, "the lease was kept for the first, and another has got it");
         for node in [&owner, &first.node, &next.node] {
@@ -141,6 +149,7 @@ async fn is_given_to_the_first(store: &Shared, asked: &[LeaseName]) -> Result<bo
         }
         return Ok(false);
     }
+
     let token = won?;
     first.node.release("job", token).await?;
     next.is_called(Duration::ZERO).await?;
@@ -151,8 +160,10 @@ async fn is_given_to_the_first(store: &Shared, asked: &[LeaseName]) -> Result<bo
 
 async fn who_has_left_or_tries_once_is_not_called(store: Shared) -> Verdict {
     let owner = Node::lasting(&store, "owner").await?;
-    let (once, leaves) = (Waiter::new(&store, "once").await?, Waiter::new(&store, "leaves").await?);
+    let once = Waiter::new(&store, "once").await?;
+    let leaves = Waiter::new(&store, "leaves").await?;
     let token = owner.win("job").await?;
+
     // It waits for another one in the same call.
     let Node { store: asked, session } = &once.node;
     let names = [name("job"), name("other")];
@@ -160,8 +171,10 @@ async fn who_has_left_or_tries_once_is_not_called(store: Shared) -> Verdict {
     let answer = answer.map_err(|e| format!("acquire: {e}"))?;
     let Acquired::Judged { outcomes, .. } = &answer else { return Err(format!("{answer:?}")) };
     ensure!(matches!(**outcomes, [Outcome::Held(_), Outcome::Won { .. }]), "the answer is {outcomes:?}");
+
     leaves.waits().await?;
     leaves.leaves().await?;
+
     owner.release("job", token).await?;
     let outcome = owner.acquire("job").await?;
     ensure!(matches!(outcome, Outcome::Won { .. }), "nobody waits, and the answer is {outcome:?}");
@@ -252,11 +265,11 @@ async fn stalled(store: &Shared) -> Result<(Node, Vec<Waiter>, Waiter), String> 
 
 async fn let_a_turn_pass(store: &Shared) {
     store.advance(Turn::NEXT_AFTER);
-    // The clock of a server goes on by itself.
+    // A real server's clock cannot be advanced, so wait.
     tokio::time::sleep(Turn::NEXT_AFTER).await;
 }
 
-/// It asks once by itself, and then only when it is called.
+/// The waiter tries once, and after that only when it is notified.
 async fn many_silent_sessions_do_not_stop_who_waits(store: Shared) -> Verdict {
     let (_owner, _silent, last) = stalled(&store).await?;
     for _ in 0..=SILENT {

@@ -22,6 +22,7 @@ async fn of_eight_that_race_one_wins(store: Shared) -> Verdict {
     for n in 0..8 {
         nodes.push(std::sync::Arc::new(Node::lasting(&store, &format!("n{n}")).await?));
     }
+
     let mut last = 0;
     for round in 0..50 {
         let tries: Vec<_> = nodes
@@ -31,6 +32,7 @@ async fn of_eight_that_race_one_wins(store: Shared) -> Verdict {
                 tokio::spawn(async move { node.acquire("job").await.map(|outcome| (node, outcome)) })
             })
             .collect();
+
         let mut won = Vec::new();
         for attempt in tries {
             let (node, outcome) = attempt.await.map_err(|e| e.to_string())??;
@@ -38,6 +40,7 @@ async fn of_eight_that_race_one_wins(store: Shared) -> Verdict {
                 won.push((node, token));
             }
         }
+
         ensure!(won.len() == 1, "round {round}: {} of 8 won", won.len());
         let (winner, token) = &won[0];
         ensure!(token.get() > last, "round {round}: token {token:?} after {last}");
@@ -53,7 +56,8 @@ async fn batches_in_opposite_orders_do_not_block_each_other(store: Shared) -> Ve
     for round in 0..20 {
         let names: Vec<_> = (0..50).map(|n| name(&format!("r{round}-{n}"))).collect();
         let reversed: Vec<_> = names.iter().rev().cloned().collect();
-        let (one, other) = (std::sync::Arc::clone(&a), std::sync::Arc::clone(&b));
+        let one = std::sync::Arc::clone(&a);
+        let other = std::sync::Arc::clone(&b);
         let first = tokio::spawn(async move { one.acquire_all(&names).await });
         let second = tokio::spawn(async move { other.acquire_all(&reversed).await });
         let mut won = 0;
@@ -72,8 +76,8 @@ async fn batches_in_opposite_orders_do_not_block_each_other(store: Shared) -> Ve
 /// moved.
 const SHORT: Duration = Duration::from_secs(1);
 
-/// A renewal that waits while the takeover is being decided must not bring the session back. A takeover that
-/// meets the renewal in the middle of its judgement may be told that the lease is held; the next one is not.
+/// A renewal that waits while the takeover is being decided must not revive the session. A takeover that is
+/// concurrent with the renewal may find the lease held, but the next one may not.
 async fn a_renewal_and_a_takeover_at_the_same_instant_have_one_outcome(store: Shared) -> Verdict {
     // Where the case has to wait for the instant, it waits for several at once, on a machine that may be
     // busy.
@@ -102,6 +106,7 @@ async fn owner_and_rival(
 ) -> Result<(Node, Node, String), String> {
     let b = Node::lasting(&store, "b").await?;
     let mut fault = String::new();
+
     // Under load the short session may expire before the race is set up. Then every third attempt doubles its
     // lease duration.
     for attempt in 0..if store.exact() { 1 } else { 10 } {
@@ -111,6 +116,7 @@ async fn owner_and_rival(
             let a = Node::open_for(&store, "a", lease * (1 << (attempt / 3))).await?;
             a.win(&job).await.map(|_| a)
         };
+
         match owner.await {
             // With observed expiry the rival counts from here.
             Ok(a) if b.store.profile().expiry == Expiry::Observed => {
@@ -121,6 +127,7 @@ async fn owner_and_rival(
             Err(last) => fault = last,
         }
     }
+
     Err(fault)
 }
 

@@ -29,6 +29,7 @@ async fn the_token_of_a_free_lease_is_raised(store: Shared) -> Verdict {
     let a = Node::lasting(&store, "a").await?;
     let first = a.win("job").await?;
     a.release("job", first).await?;
+
     // The last one has more digits. As text it would come before the others.
     let [second, third] = [above(first)?, above(above(first)?)?];
     let longer = above(above(third)?)?;
@@ -36,6 +37,7 @@ async fn the_token_of_a_free_lease_is_raised(store: Shared) -> Verdict {
         raise(&store, lease, floor).await?;
         // A lost answer makes the caller repeat it.
         raise(&store, lease, floor).await?;
+
         let token = a.win(lease).await?;
         ensure!(token > floor, "{lease} has token {token:?}, and {floor:?} was asked for as the least");
         let (_, list) = a.owned().await?;
@@ -44,6 +46,7 @@ async fn the_token_of_a_free_lease_is_raised(store: Shared) -> Verdict {
             "{token:?} was won, and the list is {list:?}"
         );
         a.release(lease, token).await?;
+
         let b = Node::lasting(&store, "b").await?;
         let next = b.win(lease).await?;
         ensure!(next > token, "the term after {token:?} has {next:?}");
@@ -58,20 +61,25 @@ async fn the_owner_keeps_its_lease_under_the_raised_token(store: Shared) -> Verd
     let low = a.win("job").await?;
     let other = a.win("other").await?;
     let (version, _) = a.owned().await?;
+
     let floor = above(low)?;
     let raised = raise(&store, "job", floor).await?;
     ensure!(raised > floor, "the owner's term has {raised:?}, and {floor:?} was asked for as the least");
+
     let held = b.refused("job").await?;
     ensure!(held.token == Some(raised), "the record has {raised:?}, and the refusal says {:?}", held.token);
+
     let (after, list) = a.owned().await?;
     ensure!(after != version, "the owner's version is still {version:?}, so it hears nothing");
     let expected = [("job".to_owned(), raised.get()), ("other".to_owned(), other.get())];
     ensure!(list == expected, "the owner's list is {list:?}, and must be {expected:?}");
+
     // The release of the term that it ends frees nothing. Its next acquire returns the raised token.
     a.release("job", low).await?;
     b.refused("job").await?;
     let again = a.win("job").await?;
     ensure!(again == raised, "the owner got {again:?} after {raised:?}");
+
     a.release("job", raised).await?;
     let next = b.win("job").await?;
     ensure!(next > raised, "the term after {raised:?} has {next:?}");

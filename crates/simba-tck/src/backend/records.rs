@@ -64,22 +64,27 @@ async fn write(
 }
 
 async fn a_write_replaces_only_its_version(store: Shared) -> Verdict {
-    let (a, b) = (node(&store, "a").await?.store, store.handle());
+    let a = node(&store, "a").await?.store;
+    let b = store.handle();
     ensure!(read(&*a, NOTE, "job").await?.is_none(), "nothing was written yet");
+
     let mut versions: Vec<Option<Record>> = vec![None];
     // The same text again is a new version too.
     for text in ["one", "two", "one", "one", ""] {
         let last = versions.last().and_then(Option::as_ref);
         let new = write(&*a, (NOTE, "job"), last, (None, text)).await?;
         ensure!(RecordVersion::of(new.as_ref()) > RecordVersion::of(last), "{new:?} follows {last:?}");
+
         for old in &versions {
             let late = write(&*b, (NOTE, "job"), old.as_ref(), (None, "late")).await?;
             ensure!(late.is_none(), "{old:?} was replaced before, and now by {late:?}");
         }
+
         let found = read(&*b, NOTE, "job").await?;
         ensure!(found == new, "{new:?} was written, and {found:?} is read");
         versions.push(new);
     }
+
     let made = write(&*a, (NOTE, "other"), versions[1].as_ref(), (None, "x")).await?;
     ensure!(made.is_none() && read(&*a, NOTE, "other").await?.is_none(), "a missing record has no version");
     Ok(())
@@ -87,7 +92,8 @@ async fn a_write_replaces_only_its_version(store: Shared) -> Verdict {
 
 async fn a_record_comes_back_as_it_was_written(store: Shared) -> Verdict {
     let a = node(&store, "a").await?.store;
-    let (longest, lease) = ("\u{1f981}".repeat(Record::MAX_SIZE / 4), "x".repeat(128));
+    let longest = "\u{1f981}".repeat(Record::MAX_SIZE / 4);
+    let lease = "x".repeat(128);
     let mut last = None;
     for (token, text) in [(0, " 7 '; \\ \"%\r\n\u{e9} "), (1, &longest), (0, "$$ ?"), (u64::MAX >> 1, " ")] {
         last = write(&*a, (NOTE, &lease), last.as_ref(), (FencingToken::new(token), text)).await?;
@@ -104,6 +110,7 @@ async fn records_are_listed_by_kind_and_name(store: Shared) -> Verdict {
         write(&*a, (NOTE, lease), None, (None, lease)).await?;
     }
     write(&*a, (RecordKind::new("notes"), "job.2"), None, (None, "another kind")).await?;
+
     for (prefix, limit) in [("", 1), ("", 4), ("", 100), ("job", 2), ("a_", 5), ("j/", 5), ("'\u{e9}", 5)] {
         let mut found: Vec<Record> = Vec::new();
         for _ in 0..=names.len() {
@@ -117,10 +124,12 @@ async fn records_are_listed_by_kind_and_name(store: Shared) -> Verdict {
                 break;
             }
         }
+
         let found: Vec<_> = found.iter().map(|record| (record.name.as_str(), &*record.text)).collect();
         let wanted: Vec<_> = names.iter().filter(|name| name.starts_with(prefix)).map(|n| (*n, *n)).collect();
         ensure!(found == wanted, "pages of {limit} with the prefix {prefix:?} have {found:?}");
     }
+
     let query = InspectQuery { prefix: String::new(), after: None, limit: 100 };
     let leases = a.inspect(&query, LIMIT).await.map_err(|e| format!("inspect: {e}"))?.leases;
     ensure!(leases.is_empty(), "records are listed as leases: {leases:?}");
@@ -130,19 +139,24 @@ async fn records_are_listed_by_kind_and_name(store: Shared) -> Verdict {
 async fn of_writers_that_race_one_wins(store: Shared) -> Verdict {
     let a = node(&store, "a").await?.store;
     let handles: Vec<_> = (0..4).map(|_| store.handle()).collect();
+
     // Each name is created in one round, and replaced in the next.
     for round in 0..10 {
         let lease = format!("job.{}", round / 2);
         let last = read(&*a, NOTE, &lease).await?;
         let race = |(index, handle): (usize, &Arc<dyn DynBackend>)| {
-            let (handle, lease, last) = (Arc::clone(handle), lease.clone(), last.clone());
+            let handle = Arc::clone(handle);
+            let lease = lease.clone();
+            let last = last.clone();
             let text = format!("{round} {index}");
             tokio::spawn(async move { write(&*handle, (NOTE, &lease), last.as_ref(), (None, &text)).await })
         };
+
         let mut won = Vec::new();
         for writer in handles.iter().enumerate().map(race).collect::<Vec<_>>() {
             won.extend(writer.await.map_err(|e| e.to_string())??);
         }
+
         let found = read(&*a, NOTE, &lease).await?;
         ensure!(
             won.len() == 1 && won.first() == found.as_ref(),
@@ -174,17 +188,21 @@ async fn claimed_second(store: &dyn DynBackend) -> Result<Option<u64>, String> {
 }
 
 async fn a_guarded_claim_needs_the_version_and_the_lease(store: Shared) -> Verdict {
-    let (a, operator) = (node(&store, "a").await?, store.handle());
+    let a = node(&store, "a").await?;
+    let operator = store.handle();
     let token = a.win("job").await?;
+
     write(&*operator, (NOTE, "job"), None, (None, "another kind")).await?;
     write(&*operator, (RecordKind::PAUSE, "job.1"), None, (None, "another lease")).await?;
     ensure!(claim(&a, token, 1, None).await? == Some(Claimed::Granted), "the record is missing, as was read");
+
     let mut known = None;
     for second in [2, 3] {
         let new = write(&*operator, (RecordKind::PAUSE, "job"), known.as_ref(), (None, "paused")).await?;
         let stale = claim(&a, token, second, known.as_ref()).await?;
         ensure!(stale.is_none(), "the record has changed, and the claim is answered {stale:?}");
         ensure!(claimed_second(&*operator).await? == Some(second - 1), "a refused claim was written");
+
         known = new;
         let fresh = claim(&a, token, second, known.as_ref()).await?;
         ensure!(
@@ -192,8 +210,10 @@ async fn a_guarded_claim_needs_the_version_and_the_lease(store: Shared) -> Verdi
             "the version is current, and the claim is answered {fresh:?}"
         );
     }
+
     let earlier = claim(&a, token, 1, known.as_ref()).await?;
     ensure!(matches!(earlier, Some(Claimed::Refused(_))), "an earlier time is answered {earlier:?}");
+
     a.release("job", token).await?;
     let former = claim(&a, token, 4, known.as_ref()).await?;
     ensure!(former == Some(Claimed::NotOwner), "a former owner is answered {former:?}");
@@ -203,10 +223,14 @@ async fn a_guarded_claim_needs_the_version_and_the_lease(store: Shared) -> Verdi
 // Guarantee: No scheduled run is claimed after a pause has returned, and none is made up.
 /// A leader claims as fast as it can while an operator writes the record.
 async fn no_claim_follows_a_write_that_has_returned(store: Shared) -> Verdict {
-    let (a, operator) = (node(&store, "a").await?, store.handle());
-    let (token, mut known) = (a.win("job").await?, None);
+    let a = node(&store, "a").await?;
+    let operator = store.handle();
+    let token = a.win("job").await?;
+    let mut known = None;
+
     for round in 1..=15 {
-        let (leader, read) = (a.clone(), known.clone());
+        let leader = a.clone();
+        let read = known.clone();
         let claims = tokio::spawn(async move {
             for second in round * 1_000..round * 1_000 + 999 {
                 if claim(&leader, token, second, read.as_ref()).await?.is_none() {
@@ -216,9 +240,11 @@ async fn no_claim_follows_a_write_that_has_returned(store: Shared) -> Verdict {
             }
             Ok::<_, String>(())
         });
+
         tokio::task::yield_now().await;
         known = write(&*operator, (RecordKind::PAUSE, "job"), known.as_ref(), (None, "paused")).await?;
         let then = claimed_second(&*operator).await?;
+
         claims.await.map_err(|e| e.to_string())??;
         let now = claimed_second(&*operator).await?;
         ensure!(

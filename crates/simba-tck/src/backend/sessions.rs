@@ -30,7 +30,8 @@ pub(crate) fn cases() -> Vec<Case> {
 }
 
 async fn remaining_is_never_more_than_granted(store: Shared) -> Verdict {
-    let (handle, lease) = (store.handle(), LEASE * 100);
+    let handle = store.handle();
+    let lease = LEASE * 100;
     let opened = handle.open(lease, &owner("a"), LIMIT).await.map_err(|e| e.to_string())?;
     ensure!(opened.granted <= lease, "granted {:?} of {lease:?}", opened.granted);
     ensure!(opened.remaining <= opened.granted, "remaining {:?} of {:?}", opened.remaining, opened.granted);
@@ -49,12 +50,14 @@ async fn remaining_is_never_more_than_granted(store: Shared) -> Verdict {
 /// Renews a session after each pause. It may expire only if the machine stretches a pause to a whole lease
 /// duration.
 async fn survives(store: &Shared, pauses: u32, pause: Duration) -> Verdict {
-    let (b, mut renewed) = (Node::lasting(store, "b").await?, now());
+    let b = Node::lasting(store, "b").await?;
+    let mut renewed = now();
     let a = Node::open(store, "a").await?;
     a.win("job").await?;
     for _ in 0..pauses {
         let skipped = skip(store, pause);
-        let (taken, sent) = (matches!(b.acquire("job").await?, Outcome::Won { .. }), now());
+        let taken = matches!(b.acquire("job").await?, Outcome::Won { .. });
+        let sent = now();
         if taken || a.is_expired().await? {
             let passed = renewed.elapsed() + skipped;
             ensure!(passed >= LEASE, "the session has expired within {passed:?} of {LEASE:?}");
@@ -126,12 +129,13 @@ async fn a_clock_that_steps_back_revives_nothing(store: Shared) -> Verdict {
 
 // Guarantee: After the server's clock steps back, a dead owner's leases are free within one lease duration.
 // No expired session comes back.
-/// Its expiry lies far ahead then, and nobody renews it any more. Whoever asks for its lease gives it one
-/// lease time.
+/// After the step, the dead owner's expiry is far in the future. The first acquire of its lease shortens that
+/// to one lease duration.
 async fn after_a_step_back_a_dead_owner_is_over_within_a_lease(store: Shared) -> Verdict {
     let a = Node::open(&store, "a").await?;
     let b = Node::lasting(&store, "b").await?;
     let token = a.win("job").await?;
+
     ensure!(
         store.step_back(LEASE * 50),
         "the clock could be set back when it was asked first, and now it cannot"
@@ -142,8 +146,10 @@ async fn after_a_step_back_a_dead_owner_is_over_within_a_lease(store: Shared) ->
         held.remaining.is_none_or(|left| left <= LEASE + Duration::from_millis(1)),
         "the clock stepped back, and its owner is said to have more than a lease left: {held:?}"
     );
+
     store.advance(LEASE / 2);
     b.refused("job").await?;
+
     store.advance(LEASE / 2 + Duration::from_millis(20));
     let next = b.win("job").await?;
     ensure!(next > token, "{next} is not above {token}");
@@ -157,7 +163,7 @@ async fn gets_nothing(node: &Node, other: &Node) -> Verdict {
         node.release("x", simba_backend::FencingToken::FIRST).await? == Released { step: None },
         "its release counts"
     );
-    // Nothing was written for it: the names are free, and if their tokens count they begin at the beginning.
+    // The acquire wrote nothing: the names are free, and consecutive tokens start at the first one.
     let token = other.win("x").await?;
     ensure!(
         !other.store.profile().capabilities.consecutive_tokens || token.get() == 1,
@@ -256,7 +262,8 @@ async fn a_dropped_call_leaves_the_next_one_clean(store: Shared) -> Verdict {
 
 async fn leases_of_all_lengths(store: Shared) -> Verdict {
     for lease in [1, 10, 1_000, 60_000, 86_400_000, 31_536_000_000].map(Duration::from_millis) {
-        let (node, owner) = (store.handle(), owner("a"));
+        let node = store.handle();
+        let owner = owner("a");
         // A store may limit its login by the lease duration, and a short one by less than a loaded server
         // needs.
         let mut opened = node.open(lease, &owner, LIMIT).await;

@@ -20,9 +20,10 @@ pub(crate) fn cases() -> Vec<Case> {
     ]
 }
 
-/// Every two names of a group, both ways round.
+/// Tests each pair of names in a group, in both orders.
 async fn names_that_look_alike_are_apart(store: Shared) -> Verdict {
-    let (long, short) = ("x".repeat(128), "x".repeat(64));
+    let long = "x".repeat(128);
+    let short = "x".repeat(64);
     let other = format!("{}y", &long[1..]);
     let groups: [&[&str]; 5] = [
         &["report", "Report", "REPORT", "reporT"],
@@ -31,7 +32,9 @@ async fn names_that_look_alike_are_apart(store: Shared) -> Verdict {
         &["1", "01", "1.0", "1e0", "...", "-", "_", ":"],
         &[&long, &long[..127], &short, &other],
     ];
-    let (a, b) = (Node::lasting(&store, "a").await?, Node::lasting(&store, "b").await?);
+
+    let a = Node::lasting(&store, "a").await?;
+    let b = Node::lasting(&store, "b").await?;
     for group in groups {
         for one in group {
             for other in group.iter().filter(|other| *other != one) {
@@ -68,11 +71,14 @@ async fn names_come_back_byte_for_byte(store: Shared) -> Verdict {
         &long,
     ];
     let given: Vec<_> = odd.iter().map(|text| name(text)).collect();
+
     let a = Node::lasting(&store, "a").await?;
     a.win_all(&given).await?;
+
     let given: BTreeSet<String> = given.iter().map(ToString::to_string).collect();
     let listed: BTreeSet<_> = a.owned().await?.1.into_iter().map(|(name, _)| name).collect();
     ensure!(listed == given, "given were {given:?}, and a keep-alive lists {listed:?}");
+
     let seen = page(&store, "", None, 100).await?;
     let seen: BTreeSet<_> = seen.leases.iter().map(|lease| lease.name.to_string()).collect();
     ensure!(seen == given, "given were {given:?}, and inspect shows {seen:?}");
@@ -116,8 +122,10 @@ async fn pages_of_every_size_are_whole_and_in_order(store: Shared) -> Verdict {
     names.extend(["a", "a.b", "A", "Z", "_", "b.03.x", "c"].map(name));
     a.win_all(&names).await?;
     names.sort();
+
     for limit in [1, 2, 9, 18, 19, 20] {
-        let (mut seen, mut after) = (Vec::new(), None);
+        let mut seen = Vec::new();
+        let mut after = None;
         loop {
             let page = page(&store, "", after, limit).await?;
             ensure!(page.leases.len() <= limit as usize, "{} records for {limit}", page.leases.len());
@@ -131,6 +139,7 @@ async fn pages_of_every_size_are_whole_and_in_order(store: Shared) -> Verdict {
         }
         ensure!(seen == names, "pages of {limit} show {seen:?}, and should show {names:?}");
     }
+
     let gone = page(&store, "", Some(name("b.10.gone")), 1).await?;
     let next = gone.leases.first().map(|lease| lease.name.as_str());
     ensure!(next == Some("b.11"), "behind b.10.gone comes b.11, and shown is {next:?}");
@@ -149,13 +158,16 @@ async fn an_owner_comes_back_as_it_was_given(store: Shared) -> Verdict {
             pid,
             version: version.to_owned(),
         };
+
         let handle = store.handle();
         let opened = handle.open(LEASE * 100, &owner, LIMIT).await.map_err(|e| format!("open: {e}"))?;
         let a = Node { store: handle, session: opened.session };
         a.win("job").await?;
+
         let page = page(&store, "job", None, 1).await?;
         let held = page.leases.first().and_then(|lease| lease.held.as_ref()).ok_or("it is held")?;
         ensure!(*held.owner == owner, "{owner:?} comes back as {:?}", held.owner);
+
         let b = Node::lasting(&store, "b").await?;
         let holder = b.refused("job").await?.holder;
         ensure!(holder.as_deref() == Some(&owner), "{owner:?} is told to others as {holder:?}");
@@ -175,7 +187,7 @@ pub(super) fn taken(heard: &Heard) -> Vec<Hint> {
     std::mem::take(&mut heard.lock())
 }
 
-/// Releases until the watch is heard of: it may begin a moment after it was asked for.
+/// Releases leases until the watch reports one, because a watch may start with a delay.
 pub(super) async fn is_on(heard: &Heard, node: &Node) -> Verdict {
     for _ in 0..100 {
         let token = node.win("probe").await?;
@@ -189,15 +201,20 @@ pub(super) async fn is_on(heard: &Heard, node: &Node) -> Verdict {
 }
 
 async fn a_watch_tells_of_every_lease_of_a_close(store: Shared) -> Verdict {
-    let (a, b) = (Node::lasting(&store, "a").await?, Node::lasting(&store, "b").await?);
+    let a = Node::lasting(&store, "a").await?;
+    let b = Node::lasting(&store, "b").await?;
+
     let heard = Heard::default();
-    let (watcher, sink) = (store.handle(), sink(&heard));
+    let watcher = store.handle();
+    let sink = sink(&heard);
     let watch = tokio::spawn(async move { watcher.watch(sink).await });
     is_on(&heard, &a).await?;
+
     let mut left: BTreeSet<_> = ["x", "X", "a.b:c-d_e"].map(name).into();
     b.win_all(&left.iter().cloned().collect::<Vec<_>>()).await?;
     b.close().await?;
-    let told = eventually(|| {
+
+    let reported = eventually(|| {
         for hint in taken(&heard) {
             match hint {
                 Hint::Freed(name) => drop(left.remove(&name)),
@@ -206,7 +223,8 @@ async fn a_watch_tells_of_every_lease_of_a_close(store: Shared) -> Verdict {
         }
         left.is_empty()
     });
-    ensure!(told.await, "a close freed {left:?} too, and the watch does not report them");
+    ensure!(reported.await, "a close freed {left:?} too, and the watch does not report them");
+
     watch.abort();
     Ok(())
 }
@@ -214,7 +232,8 @@ async fn a_watch_tells_of_every_lease_of_a_close(store: Shared) -> Verdict {
 async fn a_watch_ends_with_its_future(store: Shared) -> Verdict {
     let a = Node::lasting(&store, "a").await?;
     let heard = Heard::default();
-    let (watcher, sink) = (store.handle(), sink(&heard));
+    let watcher = store.handle();
+    let sink = sink(&heard);
     let watch = tokio::spawn(async move { watcher.watch(sink).await });
     is_on(&heard, &a).await?;
     watch.abort();

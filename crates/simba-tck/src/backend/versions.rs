@@ -52,7 +52,7 @@ async fn the_present_version_is_answered_without_a_list(store: Shared) -> Verdic
         store.advance(LEASE / 10);
         ensure!(unchanged(&a, 1).await?, "the version is the present one, and a list came");
     }
-    // What others do is none of its business.
+    // Calls of other sessions do not change this session's version.
     let b = Node::lasting(&store, "b").await?;
     let token = b.win("y").await?;
     b.release("y", token).await?;

@@ -38,6 +38,7 @@ fn thorough_a_rolling_restart_ends_no_term() {
     in_turn("rolling", |all, url| {
         let node = open(url);
         let mut token = node.take("a", PLENTY).unwrap();
+
         for number in 0..3 {
             all.servers()[number].kill();
             assert_eq!(
@@ -52,6 +53,7 @@ fn thorough_a_rolling_restart_ends_no_term() {
             all.servers_mut()[number].start_again();
             eventually("there is a leader", || all.leader().is_some());
         }
+
         let other = open(url);
         assert_eq!(other.take("a", PLENTY), Ok(0));
     });
@@ -76,14 +78,16 @@ fn thorough_a_leader_that_is_killed_is_replaced_and_nothing_is_lost() {
 /// The server of a session stands still, while its kernel still accepts connections. The next keep-alive that
 /// succeeds promises something.
 #[test]
-fn thorough_a_server_that_stands_still_costs_its_clients_no_term() {
+fn thorough_a_paused_server_costs_its_clients_no_term() {
     const LASTS: Duration = Duration::from_secs(12);
     const RENEWED: Duration = Duration::from_secs(4);
+
     in_turn("paused", |all, _| {
         let proxies: Vec<_> = all.servers().iter().map(|server| proxy(server.addr()).0).collect();
         let hosts: Vec<_> = proxies.iter().map(|proxy| proxy.addr().to_string()).collect();
         // Many beats while the silent server is waited for.
         let store = store(&format!("zk://{}/paused?tick=50", hosts.join(",")));
+
         let leader = all.leader().expect("a leader");
         let (node, with) = loop {
             let session = wait(store.open(LASTS, &owner(), PLENTY)).unwrap().session;
@@ -94,12 +98,14 @@ fn thorough_a_server_that_stands_still_costs_its_clients_no_term() {
                 _ => wait(store.close(session, PLENTY)).unwrap(),
             }
         };
+
         let token = node.take("a", PLENTY).unwrap();
         let begun = now();
         eventually("its beginning proves nothing any more", || {
             assert!(node.owned(PLENTY).unwrap().is_some());
             begun.elapsed() > LASTS
         });
+
         all.servers()[with].process().freeze();
         let mut kept = None;
         eventually("another server answers", || {
@@ -107,6 +113,7 @@ fn thorough_a_server_that_stands_still_costs_its_clients_no_term() {
             kept.is_some()
         });
         let Some(KeepAlive::Alive { remaining, .. }) = kept else { panic!("nobody ended the session") };
+
         // The silent one is not waited for again.
         let passes_it_over = |_| {
             let before = proxies[with].counts();
@@ -123,6 +130,7 @@ fn thorough_without_a_majority_nothing_is_granted_and_with_it_everything_goes_on
     in_turn("majority", |all, url| {
         let node = open(url);
         let token = node.take("a", PLENTY).unwrap();
+
         for number in [0, 1] {
             all.servers()[number].kill();
         }
@@ -134,6 +142,7 @@ fn thorough_without_a_majority_nothing_is_granted_and_with_it_everything_goes_on
             let failure = fails(SHORT, |limit| node.take("b", limit));
             assert!(matches!(failure.kind, FailureKind::Unreachable | FailureKind::TimedOut), "{failure:?}");
         }
+
         for number in [0, 1] {
             all.launch(number);
         }
@@ -170,7 +179,8 @@ fn the_doctor_finds_a_server_that_belongs_to_no_ensemble() {
 /// The client library chooses the server at random.
 #[test]
 fn two_servers_without_an_ensemble_are_two_stores() {
-    let (one, other) = (Shared::new(), ZooKeeper::start());
+    let one = Shared::new();
+    let other = ZooKeeper::start();
     let [at, other] = [one.addr(), other.addr()].map(|addr| addr.to_string());
     let url = one.url().replace(&at, &format!("{at},{other}"));
     trouble::separate_servers_in_one_url_are_found([store(&url), store(&url)], [&at, &other]);

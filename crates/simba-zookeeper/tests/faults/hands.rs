@@ -13,7 +13,7 @@ fn delete(server: &Shared, node: &str) {
 
 /// A keep-alive looks at a few of many leases. In the end it finds the one that was taken past the contract.
 #[test]
-fn a_change_by_hand_is_found_among_many() {
+fn a_manual_change_is_found_among_many_leases() {
     let server = Shared::new();
     let node = open(&server.url());
     let names: Vec<_> = (0..400).map(|n| name(&format!("many-{n}"))).collect();
@@ -40,6 +40,7 @@ fn a_deleted_lease_is_reported_although_the_keep_alive_that_noticed_it_failed() 
     let (proxy, url) = server.proxy();
     let node = open(&url);
     node.take("a", PLENTY).unwrap();
+
     let keep_alive = |limit| wait(node.store.keep_alive(node.session, Some(Version(1)), limit));
     let request = (0..3).map(|_| {
         let before = proxy.counts();
@@ -48,11 +49,13 @@ fn a_deleted_lease_is_reported_although_the_keep_alive_that_noticed_it_failed() 
     });
     // The smallest of three has no ping in it.
     let request = request.min().unwrap();
+
     delete(&server, "held/a");
     proxy.cut_after(Direction::ToServer, request + 20);
     // It fails, or goes on over a new connection.
     drop(keep_alive(PLENTY));
     proxy.heal();
+
     let kept = again("a keep-alive", keep_alive);
     let KeepAlive::Alive { owned: Owned::Listed { leases, .. }, .. } = kept else { panic!("{kept:?}") };
     assert_eq!(leases, []);
@@ -61,7 +64,7 @@ fn a_deleted_lease_is_reported_although_the_keep_alive_that_noticed_it_failed() 
 // Guarantee: An owner notices the deletion of a node of its lease.
 /// The nodes of leases are never deleted, so somebody may tidy them up.
 #[test]
-fn a_lease_whose_own_node_was_deleted_is_held_and_given_back() {
+fn a_lease_whose_znode_was_deleted_stays_held_and_can_be_released() {
     let server = Shared::new();
     let node = open(&server.url());
     let token = node.take("a", PLENTY).unwrap();
@@ -79,16 +82,18 @@ fn a_lease_whose_own_node_was_deleted_is_held_and_given_back() {
 /// A call for many leases takes several transactions, and a person frees `z` between them. The call must not
 /// count that as its own change.
 #[test]
-fn a_forced_release_between_two_transactions_of_a_call_is_told() {
+fn a_forced_release_between_two_transactions_of_a_call_is_reported() {
     let server = Shared::new();
     let (proxy, url) = server.proxy();
     let node = open(&url);
     let first = FencingToken::new(node.take("z", PLENTY).unwrap()).unwrap();
     let more: Vec<_> = (0..401).map(|n| name(&format!("more-{n:03}"))).collect();
-    let (person, client) = (store(&server.url()), operator(&server));
+    let person = store(&server.url());
+    let client = operator(&server);
     wait(person.last_claim(&name("z"), PLENTY)).expect("a connection");
     let is_held =
         async |name| client.check_stat(&format!("{}/held/{name}", server.base)).await.unwrap().is_some();
+
     proxy.hold(Direction::ToServer);
     proxy.hold(Direction::ToClient);
     let force = async {
@@ -106,9 +111,11 @@ fn a_forced_release_between_two_transactions_of_a_call_is_told() {
         proxy.pass(Direction::ToServer);
         proxy.pass(Direction::ToClient);
     };
+
     let acquired = wait(async { tokio::join!(node.store.acquire(node.session, &more, PLENTY), force).0 });
     let Acquired::Judged { step, outcomes } = acquired.unwrap() else { panic!("the session lives") };
     assert!(outcomes.iter().all(|outcome| matches!(outcome, Outcome::Won { .. })));
+
     let kept = wait(node.store.keep_alive(node.session, Some(step.after), PLENTY)).unwrap();
     let KeepAlive::Alive { owned, .. } = kept else { panic!("the session lives") };
     assert_eq!((step.before, step.after), (Version(1), Version(402)), "its own changes");
@@ -124,6 +131,7 @@ fn a_lease_whose_session_has_no_node_is_taken_over() {
     let (proxy, url) = server.proxy();
     let node = open(&url);
     let token = node.take("a", PLENTY).unwrap();
+
     // The owner would notice the deletion at its next beat, and close its session, which frees the lease.
     proxy.hold(Direction::ToServer);
     let id = format!("{:016x}", node.session.get());
@@ -138,13 +146,16 @@ fn a_lease_whose_session_has_no_node_is_taken_over() {
         let held = client.check_stat(&format!("{}/held/a", server.base)).await.unwrap();
         held.expect("its node is still there");
     });
+
     let other = open(&server.url());
     let next = other.take("a", PLENTY).unwrap();
     assert!(next > token, "{next} is not above {token}");
+
     proxy.pass(Direction::ToServer);
     assert_eq!(node.keep_alive(PLENTY), Ok(KeepAlive::Expired));
     assert_eq!(node.release("a", token, PLENTY).unwrap().step, None);
     assert_eq!(other.owned(PLENTY), Ok(Some(vec![grant("a", next)])));
+
     // Its own end frees nothing of the next owner's.
     wait(node.store.close(node.session, PLENTY)).unwrap();
     assert_eq!(other.owned(PLENTY), Ok(Some(vec![grant("a", next)])));
@@ -156,9 +167,12 @@ fn a_lease_whose_session_has_no_node_is_taken_over() {
 fn the_release_of_a_key_does_not_take_a_forced_release_for_its_sessions_own_change() {
     let server = Shared::new();
     let (proxy, url) = server.proxy();
-    let (node, other) = (open(&url), open(&server.url()));
-    let (key, busy) = ([LeaseName::stored("~user=1").unwrap()], [name("busy")]);
+    let node = open(&url);
+    let other = open(&server.url());
+    let key = [LeaseName::stored("~user=1").unwrap()];
+    let busy = [name("busy")];
     other.take("busy", PLENTY).unwrap();
+
     let won = |acquired| match acquired {
         Ok(Acquired::Judged { outcomes, .. }) if let [Outcome::Won { token }] = outcomes[..] => {
             [Grant { name: key[0].clone(), token }]
@@ -166,6 +180,7 @@ fn the_release_of_a_key_does_not_take_a_forced_release_for_its_sessions_own_chan
         refused => panic!("{refused:?}"),
     };
     let first = won(wait(node.store.acquire(node.session, &key, PLENTY)));
+
     proxy.hold(Direction::ToClient);
     let takeover = async {
         // The reads of the release reach the server meanwhile.
@@ -175,8 +190,9 @@ fn the_release_of_a_key_does_not_take_a_forced_release_for_its_sessions_own_chan
         proxy.pass(Direction::ToClient);
         second
     };
-    let (release, acquire) =
-        (node.store.release(node.session, &first, PLENTY), node.store.acquire(node.session, &busy, PLENTY));
+
+    let release = node.store.release(node.session, &first, PLENTY);
+    let acquire = node.store.acquire(node.session, &busy, PLENTY);
     let (_, _, [second]) = wait(async { tokio::join!(biased; release, acquire, takeover) });
     assert!(other.owned(PLENTY).unwrap().unwrap().contains(&second));
 }

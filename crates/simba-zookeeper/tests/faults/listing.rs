@@ -10,17 +10,20 @@ fn a_listing_fetches_the_names_once_and_the_next_one_sees_new_names() {
     let node = open(&server.url());
     let names: Vec<_> = (0..400).map(|n| name(&format!("{}-{n:03}", "x".repeat(100)))).collect();
     wait(node.store.acquire(node.session, &names, PLENTY)).unwrap();
+
     let (proxy, url) = server.proxy();
     let reader = store(&url);
     let page = |after: Option<LeaseName>| {
         wait(reader.inspect(&InspectQuery { prefix: String::new(), after, limit: 10 }, PLENTY)).unwrap()
     };
+
     let mut listed: Vec<LeaseName> = Vec::new();
     while listed.len() < names.len() {
         listed.extend(page(listed.last().cloned()).leases.into_iter().map(|lease| lease.name));
         // A busy store gets new names during a listing.
         node.take(&format!("a-{}", listed.len()), PLENTY).unwrap();
     }
+
     assert_eq!(listed, names);
     // All names are 43 kB, so 40 pages that each fetch them are 1,700 kB.
     assert!(proxy.counts().to_client < 400_000, "{:?}", proxy.counts());

@@ -16,12 +16,13 @@ fn no_canary(text: &str) {
 }
 
 #[test]
-fn what_a_user_creates_is_for_that_user_alone() {
+fn znodes_are_private_to_the_user_who_creates_them() {
     let server = Shared::new();
     let at = |who: &str| server.url().replace("zk://", &format!("zk://{who}"));
     let node = open(&at(&format!("app:{CANARY}@")));
     let token = node.take("a", PLENTY).unwrap();
     assert!(token > 0);
+
     for who in ["", "app:canary-wrong@", &format!("other:{CANARY}@")] {
         let stranger = store(&at(who));
         let failure = wait(stranger.open(LEASE, &owner(), PLENTY)).unwrap_err();
@@ -33,6 +34,7 @@ fn what_a_user_creates_is_for_that_user_alone() {
         let failure = wait(stranger.evict(node.session, PLENTY)).unwrap_err();
         assert_eq!(failure.kind, FailureKind::Denied, "{failure:?}");
     }
+
     // The same user by another connection.
     let query = InspectQuery { prefix: String::new(), after: None, limit: 10 };
     let page = wait(store(&at(&format!("app:{CANARY}@"))).inspect(&query, PLENTY)).unwrap();
@@ -43,11 +45,13 @@ fn what_a_user_creates_is_for_that_user_alone() {
 
 #[test]
 fn no_password_is_ever_shown() {
-    let (nobody, certificates) = (free_port(), Certificates::new());
+    let nobody = free_port();
+    let certificates = Certificates::new();
     let ca = certificates.ca();
     let plain =
         ["127.0.0.1", "no-such-host.invalid"].map(|host| format!("zk://app:{CANARY}@{host}:{nobody}"));
     let encrypted = format!("zks://app:{CANARY}@127.0.0.1:{nobody}?ca={}", ca.display());
+
     for url in plain.into_iter().chain([encrypted]) {
         let config = ZooKeeperConfig::from_url(&url).unwrap();
         no_canary(&format!("{config:?}"));
@@ -60,6 +64,7 @@ fn no_password_is_ever_shown() {
         no_canary(&format!("{:?}", wait(store.examine(PLENTY))));
         no_canary(&format!("{:?}", wait(store.watch(simba_backend::HintSink::new(|_| ())))));
     }
+
     for url in [
         format!("zk://app:{CANARY}@h:port"),
         format!("zk://app:{CANARY}@"),
@@ -99,7 +104,8 @@ fn refused(url: &str, advice: &str) {
 // says what to do.
 #[test]
 fn tls_that_fails_says_what_to_do() {
-    let (certificates, others) = (Certificates::new(), Certificates::new());
+    let certificates = Certificates::new();
+    let others = Certificates::new();
     let server = ZooKeeper::start_with_tls(&certificates);
     let url = server.url().replace("zks://", &format!("zks://app:{CANARY}@"));
     assert!(first(&url).take("a", PLENTY).unwrap() > 0);
@@ -122,7 +128,8 @@ static STRICT: LazyLock<(ZooKeeper, Certificates)> = LazyLock::new(|| {
 #[test]
 fn a_certificate_is_shown_where_one_is_wanted() {
     let (server, certificates) = &*STRICT;
-    let (cert, key) = (certificates.cert(), certificates.key());
+    let cert = certificates.cert();
+    let key = certificates.key();
     let url = format!("{}&cert={}&key={}", server.url(), cert.display(), key.display());
     assert!(first(&url).take("shown", PLENTY).unwrap() > 0);
     refused(&server.url(), "?cert=FILE&key=FILE");
@@ -130,16 +137,18 @@ fn a_certificate_is_shown_where_one_is_wanted() {
 
 /// Earlier versions made the nodes for everybody, and processes without a certificate may use them still.
 #[test]
-fn what_a_certificate_creates_is_for_its_owner_unless_everybody_uses_the_store() {
+fn znodes_belong_to_the_certificate_unless_the_store_is_open_to_all() {
     let (server, certificates) = &*STRICT;
-    let (cert, key) = (certificates.cert(), certificates.key());
+    let cert = certificates.cert();
+    let key = certificates.key();
     let known = format!("{}&cert={}&key={}", server.url(), cert.display(), key.display());
     let plain = format!("zk://{}/simba?tick={TICK}", server.addr());
     assert!(first(&known).take("a", PLENTY).unwrap() > 0);
     let failure = wait(store(&plain).open(LEASE, &owner(), PLENTY)).unwrap_err();
     assert_eq!((failure.kind, failure.effect), (FailureKind::Denied, Effect::None), "{failure:?}");
     let everybodys = |url: &str| url.replace("/simba?", "/shared?");
-    let (stranger, node) = (open(&everybodys(&plain)), first(&everybodys(&known)));
+    let stranger = open(&everybodys(&plain));
+    let node = first(&everybodys(&known));
     for name in ["a", "b"] {
         let token = node.take(name, PLENTY).unwrap();
         node.release(name, token, PLENTY).unwrap();
@@ -150,7 +159,8 @@ fn what_a_certificate_creates_is_for_its_owner_unless_everybody_uses_the_store()
 /// Another CA has signed the server's new certificate, and the session has begun with the old one.
 #[test]
 fn a_session_outlives_the_renewal_of_its_certificates() {
-    let (certificates, renewed) = (Certificates::new(), Certificates::new());
+    let certificates = Certificates::new();
+    let renewed = Certificates::new();
     let mut server = ZooKeeper::start_with_tls(&certificates);
     let node = first(&server.url());
     let token = node.take("a", PLENTY).unwrap();

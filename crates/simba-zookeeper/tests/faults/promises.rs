@@ -1,4 +1,4 @@
-//! What the answer to a keep-alive promises.
+//! A session lasts at least as long as the reply to its keep-alive promises.
 
 use std::{
     sync::{Arc, Mutex},
@@ -21,28 +21,31 @@ use crate::rig::{
 /// which is too short for the library's own ping.
 pub(crate) fn a_promise_ends_in_time(tick: u64, quiet: Duration) {
     const PROMISE: Duration = Duration::from_secs(10);
-    let ways: Arc<Mutex<Vec<Proxy>>> = Arc::default();
-    let way = |number: usize, _: usize, peer: Peer| {
+    let quorum_proxies: Arc<Mutex<Vec<Proxy>>> = Arc::default();
+    let route = |number: usize, _: usize, peer: Peer| {
         if number != 0 {
             return peer;
         }
         let to = std::net::SocketAddr::from(([127, 0, 0, 1], peer.quorum));
-        let between = Proxy::start(to).unwrap();
-        let quorum = between.addr().port();
-        ways.lock().unwrap().push(between);
+        let quorum_proxy = Proxy::start(to).unwrap();
+        let quorum = quorum_proxy.addr().port();
+        quorum_proxies.lock().unwrap().push(quorum_proxy);
         Peer { quorum, ..peer }
     };
-    let all = Ensemble::start_with(way, &format!("tickTime={tick}\n{STABLE}"));
-    let follower = &all.servers()[0];
+
+    let ensemble = Ensemble::start_with(route, &format!("tickTime={tick}\n{STABLE}"));
+    let follower = &ensemble.servers()[0];
     assert_eq!(follower.mode().as_deref(), Some("follower"), "the first one is started last");
-    let (client_way, _) = proxy(follower.addr());
-    let url = format!("zk://{}/simba?tick={tick}", client_way.addr());
+
+    let (client_proxy, _) = proxy(follower.addr());
+    let url = format!("zk://{}/simba?tick={tick}", client_proxy.addr());
     let store = store(&url);
     let session = wait(store.open(PROMISE, &owner(), PLENTY)).unwrap().session;
     let node = Node { store, session };
     assert!(node.take("a", PLENTY).unwrap() > 0);
-    let leader = &all.servers()[all.leader().expect("a leader")];
+    let leader = &ensemble.servers()[ensemble.leader().expect("a leader")];
     let watcher = operator(leader);
+
     // Late beats shorten a promise, and a short one proves nothing here.
     let long_promise = |_| {
         node.keep_alive(PLENTY).unwrap();
@@ -54,11 +57,12 @@ pub(crate) fn a_promise_ends_in_time(tick: u64, quiet: Duration) {
         (remaining > PROMISE / 2).then_some((sent, remaining))
     };
     let (sent, remaining) = (0..10).find_map(long_promise).expect("a promise of half the lease duration");
-    for between in ways.lock().unwrap().iter() {
-        between.refuse();
-        between.freeze();
+
+    for quorum_proxy in quorum_proxies.lock().unwrap().iter() {
+        quorum_proxy.refuse();
+        quorum_proxy.freeze();
     }
-    client_way.refuse();
+    client_proxy.refuse();
     follower.kill();
 
     let freed = wait(async {
@@ -80,17 +84,17 @@ pub(crate) fn a_promise_ends_in_time(tick: u64, quiet: Duration) {
 
 // Guarantee: A renewal promises no more than the leader of the ensemble knows, even if its server was
 // partitioned.
-/// The leader asks its followers twice a tick. With a long tick it seldom does so just between the answer and
-/// the cut.
+/// The leader pings its followers twice per tick. A long tick makes a ping between the reply and the
+/// partition unlikely.
 #[test]
-fn f1_a_promise_has_run_out_before_the_leader_ends_the_session() {
+fn a_promise_has_run_out_before_the_leader_ends_the_session() {
     a_promise_ends_in_time(800, Duration::from_millis(2_600));
 }
 
 // Guarantee: A session that a server would grant less than before ends, and its leases stay reserved until
 // the last promise has run out.
-/// A restarted server grants less. If the owner still believed its promise of an hour, somebody else would
-/// have the lease before that.
+/// The restarted server grants a shorter session timeout. If the owner still relied on the hour that it was
+/// promised, another node could get the lease too early.
 #[test]
 fn a_session_that_would_be_granted_less_is_over() {
     let mut server = ZooKeeper::start();
@@ -98,7 +102,7 @@ fn a_session_that_would_be_granted_less_is_over() {
     assert!(node.take("a", PLENTY).unwrap() > 0);
     server.start_again_with("maxSessionTimeout=600000");
     let mut kept = None;
-    // A call with little time would leave the question open.
+    // A short time limit could expire before the backend has learned the new session timeout.
     eventually("a keep-alive", || {
         kept = node.keep_alive(PLENTY).ok();
         kept.is_some()
@@ -106,8 +110,8 @@ fn a_session_that_would_be_granted_less_is_over() {
     assert_eq!(kept, Some(KeepAlive::Expired));
 }
 
-/// A restarted server grants less, but does not answer on new connections at first. So the session ends when
-/// it does.
+/// The restarted server grants a shorter session timeout, but at first ignores new connections. The session
+/// ends only once the backend can read that timeout.
 #[test]
 fn a_server_that_does_not_say_what_it_grants_is_asked_again() {
     let mut server = ZooKeeper::start();

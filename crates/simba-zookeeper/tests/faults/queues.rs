@@ -7,9 +7,10 @@ use simba_tck::trouble;
 use crate::rig::{PLENTY, SHORT, Shared, eventually, open, operator, wait};
 
 #[test]
-fn who_waits_for_very_many_leases_hears_of_each_release() {
+fn a_waiter_for_very_many_leases_is_notified_of_each_release() {
     let server = Shared::new();
-    let (owner, waiter) = (open(&server.url()), open(&server.url()));
+    let owner = open(&server.url());
+    let waiter = open(&server.url());
     trouble::who_waits_for_very_many_leases_hears_of_each(&owner, &waiter, || {});
 }
 

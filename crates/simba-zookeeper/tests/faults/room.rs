@@ -43,7 +43,7 @@ fn won(outcomes: &[Outcome]) -> usize {
 // Guarantee: A node never owns more names than the servers can delete when its session ends. It takes what
 // fits.
 #[test]
-fn nobody_owns_more_than_the_servers_can_end() {
+fn a_session_owns_no_more_leases_than_the_servers_can_expire() {
     let mut server = ZooKeeper::start();
     let node = open(&server.url());
     // A megabyte of names, a part at a time, and 200 more.
@@ -64,14 +64,15 @@ fn nobody_owns_more_than_the_servers_can_end() {
 
 /// Two nodes stand by for the same names, more than one of them has room for.
 #[test]
-fn who_stands_by_for_more_than_it_has_room_for_takes_what_fits() {
+fn a_standby_for_too_many_leases_takes_as_many_as_fit() {
     // Below a path of 250 bytes fewer names fill the room.
     const ROOM: usize = 2_577;
     const HALF: usize = 1_500;
     // Its own, because thousands of long names would slow down every other test on it.
     let server = ZooKeeper::start();
     let url = server.url().replace("/simba?", &format!("/{0}/{0}?", "p".repeat(124)));
-    let (node, other) = (open(&url), open(&url));
+    let node = open(&url);
+    let other = open(&url);
     assert_eq!(won(&take(&node, 0..HALF).unwrap()), HALF);
     assert_eq!(won(&take(&other, HALF..2 * HALF).unwrap()), HALF);
     // What others have needs no room here.
@@ -93,19 +94,23 @@ fn the_longest_names_fit_into_a_transaction() {
     let space = "n".repeat(128).parse::<simba_backend::Namespace>().unwrap();
     let config = ZooKeeperConfig::from_url(&url).unwrap().namespace(space);
     let node = Node::open(std::sync::Arc::new(ZooKeeperBackend::new(config).unwrap())).unwrap();
+
     let names: Vec<_> = (0..1_001).map(long).collect();
     let acquired = wait(node.store.acquire(node.session, &names, LIMIT)).unwrap();
     let Acquired::Judged { step, outcomes } = acquired else { panic!("it lives") };
     assert_eq!((step.before, step.after), (Version(0), Version(1_001)));
+
     let mut grants = Vec::new();
     for (name, outcome) in names.into_iter().zip(outcomes) {
         let Outcome::Won { token } = outcome else { panic!("it was free: {outcome:?}") };
         grants.push(simba_backend::Grant { name, token });
     }
     assert_eq!(node.owned(LIMIT).unwrap().map(|owned| owned.len()), Some(1_001));
+
     let released = wait(node.store.release(node.session, &grants[..501], LIMIT)).unwrap();
     assert_eq!(released.step.map(|step| step.after), Some(Version(1_502)));
-    // Of what is left, an eviction frees all.
+
+    // An eviction frees all remaining leases.
     let query = InspectQuery { prefix: String::new(), after: None, limit: 2_000 };
     let held =
         |leases: &[simba_backend::LeaseRecord]| leases.iter().filter(|lease| lease.held.is_some()).count();

@@ -30,7 +30,8 @@ fn the_nodes_are_created_when_they_are_missing_unless_it_is_forbidden() {
     let failure = wait(simba_backend::Backend::open(&strict, LEASE, &owner(), PLENTY)).unwrap_err();
     assert_eq!((failure.kind, failure.effect), (FailureKind::Unsuitable, Effect::None), "{failure:?}");
     assert!(failure.message.contains("/b/c are missing"), "{failure:?}");
-    // Ten that come first at once.
+
+    // Ten clients create the znodes concurrently.
     let stores: Vec<_> = (0..10).map(|_| store(&url)).collect();
     let opened = wait(async {
         let calls = stores.into_iter().map(|store| {
@@ -45,12 +46,13 @@ fn the_nodes_are_created_when_they_are_missing_unless_it_is_forbidden() {
         opened
     });
     assert_eq!(opened.len(), 10);
+
     let session = wait(simba_backend::Backend::open(&strict, LEASE, &owner(), PLENTY)).unwrap();
     assert!(!session.granted.is_zero());
 }
 
 #[test]
-fn what_the_servers_grant_is_what_is_promised() {
+fn the_promised_time_follows_the_timeout_that_the_servers_grant() {
     let server = ZooKeeper::start_with("maxSessionTimeout=120000");
     let store = store(&server.url());
     let opened = wait(store.open(LEASE, &owner(), PLENTY)).unwrap();
@@ -70,7 +72,7 @@ fn what_the_servers_grant_is_what_is_promised() {
 
 /// The URL says nothing of the tick. Two of them are never certain.
 #[test]
-fn a_tick_that_nobody_names_is_found_out() {
+fn an_unspecified_tick_is_detected() {
     let limits = |tick: u64| format!("tickTime={tick}\nmaxSessionTimeout={}", tick * 20);
     let mut server = ZooKeeper::start_with(&limits(3_000));
     let url = server.url().replace(&format!("?tick={TICK}"), "");
@@ -121,6 +123,7 @@ fn no_call_to_a_frozen_server_outlives_its_limit() {
     let others = other.take("o", PLENTY).unwrap();
     let query = InspectQuery { prefix: String::new(), after: None, limit: 10 };
     assert_eq!(wait(node.store.inspect(&query, PLENTY)).unwrap().leases.len(), 2);
+
     server.process().freeze();
     let stranger = store(&server.url());
     let one = simba_backend::FencingToken::new(token).unwrap();
@@ -136,12 +139,14 @@ fn no_call_to_a_frozen_server_outlives_its_limit() {
     ] {
         assert!(matches!(failure.kind, FailureKind::TimedOut | FailureKind::Unreachable), "{failure:?}");
     }
+
     server.process().thaw();
     // A forced release looks first, and so nothing of it was sent.
     let owned = again("a keep-alive", |limit| node.owned(limit)).expect("nobody ended the session");
     assert!(owned.contains(&grant("a", token)), "{owned:?}");
     assert!(again("an acquire", |limit| node.take("b", limit)) > 0);
-    // The close was asked for, and is done when somebody hears of it.
+
+    // The close that timed out takes effect once the server processes it.
     let last = again("an acquire", |limit| match node.take("o", limit) {
         Ok(0) => Err(Failure::new(FailureKind::Busy, Effect::None, "it is held still")),
         other => other,
@@ -187,6 +192,7 @@ fn a_keep_alive_costs_the_same_for_a_thousand_leases() {
     // No beats and pings beside it.
     let (proxy, url) = server.proxy();
     let url = url.replace(&format!("tick={TICK}"), "tick=60000");
+
     let cost = |leases: usize| {
         let node = open(&url);
         let names: Vec<_> = (0..leases).map(|n| name(&format!("cost-{leases}-{n:04}"))).collect();
@@ -201,7 +207,9 @@ fn a_keep_alive_costs_the_same_for_a_thousand_leases() {
         });
         least.min().unwrap()
     };
-    let (few, many) = (cost(8), cost(1_000));
+
+    let few = cost(8);
+    let many = cost(1_000);
     assert_eq!((few.0, many.0), (1, 1));
     // The names differ by three digits, twice for each lease that is looked at.
     assert!(many.1 <= few.1 + 8 * 2 * 3, "{few:?} {many:?}");
@@ -209,7 +217,7 @@ fn a_keep_alive_costs_the_same_for_a_thousand_leases() {
 
 // Guarantee: `simba doctor` finds a `tickTime` above the URL's, and a server that belongs to no ensemble.
 #[test]
-fn the_doctor_finds_a_tick_that_the_url_does_not_tell() {
+fn the_doctor_finds_a_tick_that_the_url_does_not_state() {
     let server = Shared::new();
     let examine = |url: &str| wait(store(url).examine(PLENTY));
     let right = examine(&server.url());
@@ -263,7 +271,8 @@ fn a_beat_is_a_transaction() {
         let zxid = text.lines().find_map(|line| line.strip_prefix("Zxid: 0x")).unwrap();
         u64::from_str_radix(zxid, 16).unwrap()
     };
-    let (begun, before) = (now(), last());
+    let begun = now();
+    let before = last();
     eventually("five beats", || last() >= before + 5);
     assert!(begun.elapsed() >= Duration::from_millis(3 * TICK), "there is one beat a tick at most");
     assert_eq!(node.owned(PLENTY), Ok(Some(Vec::new())));
@@ -272,7 +281,7 @@ fn a_beat_is_a_transaction() {
 // Guarantee: ZooKeeper: a candidate that is notified of a free lease takes it in one transaction.
 /// A look and a transaction, or a transaction alone. And news that are old by then do no harm.
 #[test]
-fn who_hears_that_a_lease_is_free_takes_it_without_a_look() {
+fn a_notified_waiter_acquires_without_a_read() {
     let server = Shared::new();
     let (proxy, url) = server.proxy();
     // No beats beside it.
@@ -282,9 +291,11 @@ fn who_hears_that_a_lease_is_free_takes_it_without_a_look() {
     // By another connection than the one that is counted.
     let watcher = Watcher::start(far);
     watcher.waits_for(&Hint::Missed, "at first");
+
     let mut last = 0;
     // A ping may come between.
-    let (mut told, mut looked) = (u64::MAX, u64::MAX);
+    let mut told = u64::MAX;
+    let mut looked = u64::MAX;
     for round in 0..10 {
         let token = holder.take("a", PLENTY).unwrap();
         assert!(token > last);
@@ -292,6 +303,7 @@ fn who_hears_that_a_lease_is_free_takes_it_without_a_look() {
         watcher.forget();
         holder.release("a", token, PLENTY).unwrap();
         watcher.waits_for(&Hint::Freed(name("a")), "after a release");
+
         if round % 2 == 0 {
             let before = proxy.counts();
             last = waiter.take("a", PLENTY).unwrap();
@@ -310,15 +322,17 @@ fn who_hears_that_a_lease_is_free_takes_it_without_a_look() {
             third.release("a", last, PLENTY).unwrap();
         }
     }
+
     assert!(told == 1 && looked > 1, "{told} calls by the news, {looked} with a look");
 }
 
 // Guarantee: ZooKeeper: a refusal never reports less time than the owner has left.
 /// Its owner was renewed after whoever is refused had last heard what time it is on the servers.
 #[test]
-fn nobody_is_told_a_shorter_time_than_a_lease_is_held() {
+fn the_reported_remaining_time_is_never_too_short() {
     let server = Shared::new();
-    let (holder, waiter) = (open(&server.url()), open(&server.url()));
+    let holder = open(&server.url());
+    let waiter = open(&server.url());
     assert!(holder.take("a", PLENTY).unwrap() > 0);
     let heard = now();
     let mut renewed = heard;
@@ -358,20 +372,23 @@ fn round_trips(proxy: &Proxy, call: &(dyn Fn() + Sync)) -> usize {
 
 /// On a long way each round trip counts: a call has the renew period, and no more.
 #[test]
-fn a_call_on_a_long_way_costs_few_round_trips() {
+fn a_call_to_a_distant_server_costs_few_round_trips() {
     let server = Shared::new();
     let (proxy, url) = server.proxy();
     // No beats beside the calls.
     let url = url.replace(&format!("tick={TICK}"), "tick=60000");
-    let (node, holder) = (open(&url), open(&server.url()));
+    let node = open(&url);
+    let holder = open(&server.url());
     assert!(holder.take("held", PLENTY).unwrap() > 0);
     let own = node.take("own", PLENTY).unwrap();
     assert_eq!(node.take("held", PLENTY), Ok(0));
+
     // A ping, or a reply that the server sends late, adds to a count. Nothing lowers one.
     let costs = |trips: usize, what: &str, call: &(dyn Fn() + Sync)| {
         let least = (0..30).map(|_| round_trips(&proxy, call)).find(|counted| *counted <= trips);
         assert_eq!(least, Some(trips), "{what}");
     };
+
     let version = Version(1);
     let unchanged = || wait(node.store.keep_alive(node.session, Some(version), PLENTY)).unwrap();
     assert!(matches!(unchanged(), KeepAlive::Alive { owned: Owned::Unchanged, .. }));
@@ -379,6 +396,7 @@ fn a_call_on_a_long_way_costs_few_round_trips() {
     costs(1, "a list", &|| drop(node.owned(PLENTY).unwrap()));
     costs(1, "a refusal by the same owner", &|| assert_eq!(node.take("held", PLENTY), Ok(0)));
     costs(1, "its own lease", &|| assert_eq!(node.take("own", PLENTY), Ok(own)));
+
     let free = AtomicU32::new(0);
     let take = || {
         assert!(node.take(&format!("free-{}", free.fetch_add(1, Ordering::Relaxed)), PLENTY).unwrap() > 0);
@@ -386,12 +404,14 @@ fn a_call_on_a_long_way_costs_few_round_trips() {
     // After the refusal above, the first one reads before it writes.
     take();
     costs(1, "a new name", &take);
+
     let again = || {
         let token = node.take("again", PLENTY).unwrap();
         node.release("again", token, PLENTY).unwrap();
     };
     again();
     costs(2, "a lease that it had before, and its release", &again);
+
     // A keep-alive does not wait for an acquire that has begun and is not polled.
     wait(async {
         let names = [name("beside")];

@@ -76,7 +76,10 @@ impl FileWatch {
     pub(crate) fn wait(&self, stop: &Stop, timeout: Duration) -> io::Result<bool> {
         for _ in 0..timeout.as_millis().div_ceil(POLL.as_millis()) {
             thread::sleep(POLL);
-            let (Ok(file), false) = (self.path.metadata(), stop.0.load(Relaxed)) else { return Ok(false) };
+            let Ok(file) = self.path.metadata() else { return Ok(false) };
+            if stop.0.load(Relaxed) {
+                return Ok(false);
+            }
             if self.length.replace(file.len()) != file.len() {
                 break;
             }

@@ -120,7 +120,8 @@ async fn close<C>(state: Weak<Mutex<State<C>>>, mut left: Duration) {
         let mut state = state.lock().await;
         left = state.stays.saturating_sub(state.ended.map_or(state.stays, LastUse::elapsed));
         if left.is_zero() {
-            (state.idle, state.closing) = (None, None);
+            state.idle = None;
+            state.closing = None;
         }
     }
 }

@@ -1,4 +1,4 @@
-//! Who needs a connection, and for how long.
+//! A request for a connection: its purpose and its deadline.
 
 use std::time::Duration;
 
@@ -6,7 +6,7 @@ use tokio::time::Instant;
 
 use crate::server::call::{Deadline, now};
 
-/// What a connection is for. An earlier variant has the earlier claim on a login.
+/// The purpose of a connection. An earlier variant has priority for a login.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 #[non_exhaustive]
 pub enum Purpose {

@@ -43,7 +43,7 @@ impl Dialer {
     /// As [`log_in`](Self::log_in), for a login that chooses among the IP addresses of `at` itself.
     ///
     /// # Errors
-    /// Those of the login.
+    /// The failure of the login.
     pub async fn log_in_by_name<T, F>(
         &self,
         at: &Endpoint,

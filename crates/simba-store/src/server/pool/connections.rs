@@ -30,7 +30,7 @@ const LOGIN_ROUND_TRIPS: u32 = 4;
 
 type Open<C> = Counted<<C as Connector>::Connection>;
 
-/// What the handles of a pool share.
+/// The state that the handles of a pool share.
 pub(super) struct Connections<C: Connector> {
     pub(super) connector: Arc<C>,
     /// Ordinary calls wait here in the order of their arrival, so that a change wakes only the first.

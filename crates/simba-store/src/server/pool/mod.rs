@@ -153,7 +153,7 @@ impl<C: Connector> Pool<C> {
     /// connection, and keeps the connection that answers first.
     ///
     /// # Errors
-    /// Those of the first call, if neither succeeds.
+    /// The failure of the first call, if neither succeeds.
     pub async fn hedged<T, F>(
         &self,
         limit: Duration,

@@ -224,7 +224,7 @@ impl<T> Routing<T> {
         let index = self.slots.iter().position(|slot| slot.late_at(call).is_none_or(|late| now < late))?;
         let slot = &self.slots[index];
 
-        // What has cut the renewal's connection has probably cut all that were open then.
+        // The fault that broke the renewal's connection has probably broken all that were open then.
         let is_suspect = matches!(call.role, Role::Hedge(_)) && slot.calls > 0 && slot.heard_at < call.since;
         Some(if slot.takes(call) && !is_suspect {
             Route::Use(index)

@@ -27,10 +27,10 @@ pub struct Place {
     pub created: i64,
 }
 
-/// What a store has read, after it has opened the watches.
+/// The state of a queue, read after the watches were opened.
 #[derive(Debug)]
 pub struct View {
-    /// Those of the watched places that still exist.
+    /// The watched places that still exist.
     pub ahead: Vec<Place>,
     /// Whether the waiter's own place exists.
     pub has_place: bool,
@@ -104,7 +104,8 @@ impl Follower {
         if view.is_free {
             return self.notify(view.version);
         }
-        (self.version, self.notified) = (view.version, None);
+        self.version = view.version;
+        self.notified = None;
         Step::Wait
     }
 

@@ -1,4 +1,4 @@
-//! The places of this process in the queues of leases: what its acquires and its watch tell each other.
+//! The places of this process in the queues of leases, shared between its acquires and its watch.
 //!
 //! After a call without a reply, the store may have a place that is missing here, or the reverse. The next
 //! acquire finds out, or the session misses its turn and so leaves the queue.
@@ -167,7 +167,8 @@ impl Places {
         name: &LeaseName,
         change: impl FnOnce(&mut Option<Reservation>) -> T,
     ) -> T {
-        let (mut state, key) = (self.state(), (session, name.clone()));
+        let mut state = self.state();
+        let key = (session, name.clone());
         let mut reservation = state.reservations.remove(&key);
         let result = change(&mut reservation);
         state.reservations.extend(reservation.map(|reservation| (key, reservation)));
@@ -179,7 +180,8 @@ impl Places {
 /// nothing then.
 impl Places {
     pub(super) fn to_watch(&self) -> (Releases, Vec<Waiter>) {
-        let (state, mut waiters) = (self.state(), Vec::new());
+        let state = self.state();
+        let mut waiters = Vec::new();
         for (&session, queues) in &state.sessions {
             for (name, position) in queues {
                 waiters.extend(position.place.clone().map(|place| Waiter {

@@ -46,9 +46,11 @@ pub async fn pass_silent_sessions<
     if ahead == 0 {
         return pending().await;
     }
+
     // A check may read the whole queue, and on an overloaded store every handover looks like a stall. So the
     // rate of checks must not grow with the number of waiters.
     let longest_ms: u64 = (25 * ahead.max(12)).max(ahead.saturating_mul(ahead) / 8) as u64;
+
     loop {
         sleep(Duration::from_millis(RandomState::new().hash_one(ahead) % longest_ms)).await;
         let version: V = freed().await?;

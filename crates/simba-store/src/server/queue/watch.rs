@@ -72,7 +72,8 @@ enum Task {
 pub async fn watch_queues<Q: Queues>(queues: Q, sink: &HintSink) -> Result<Q::Error, String> {
     let queues = Arc::new(queues);
     let start = |task| {
-        let (queues, sink) = (Arc::clone(&queues), sink.clone());
+        let queues = Arc::clone(&queues);
+        let sink = sink.clone();
         async move {
             let Err(error) = match task {
                 Task::Report(Releases::None) => {
@@ -85,10 +86,13 @@ pub async fn watch_queues<Q: Queues>(queues: Q, sink: &HintSink) -> Result<Q::Er
             error
         }
     };
-    let (mut changes, mut tasks) = (queues.places().changed.subscribe(), Followers::default());
+
+    let mut changes = queues.places().changed.subscribe();
+    let mut tasks = Followers::default();
     loop {
         let (releases, waiters) = queues.places().to_watch();
         tasks.follow(waiters.into_iter().map(Task::Follow).chain([Task::Report(releases)]).collect(), start);
+
         tokio::select! {
             _ = changes.changed() => {}
             ended = tasks.ended() => return ended,
@@ -130,8 +134,11 @@ async fn follow<Q: Queues>(
     ahead: Vec<Place>,
     sink: &HintSink,
 ) -> Result<Infallible, Q::Error> {
-    let (places, mut follower, mut watches) = (queues.places(), Follower::default(), Q::Watches::default());
+    let places = queues.places();
+    let mut follower = Follower::default();
+    let mut watches = Q::Watches::default();
     let mut step = follower.on_list(ahead);
+
     loop {
         places.set_ahead(waiter, follower.ahead().first());
         step = match step {

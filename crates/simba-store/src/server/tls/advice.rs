@@ -13,6 +13,7 @@ impl Tls {
         let [ca, cert, key] = self.parameters.files;
         let or_skip = self.parameters.ca_only.map(|setting| format!(", or skip this check with {setting}"));
         let or_skip = or_skip.unwrap_or_default();
+
         let fault = match tls_error(error)? {
             rustls::Error::InvalidCertificate(fault) => fault,
             alert @ rustls::Error::AlertReceived(_) => {
@@ -22,6 +23,7 @@ impl Tls {
             }
             _ => return None,
         };
+
         let why = match fault {
             Fault::UnknownIssuer | Fault::BadSignature => {
                 let trusted =
@@ -54,6 +56,7 @@ impl Tls {
             },
             other => &format!("is invalid ({other}); reissue it"),
         };
+
         Some(format!("the server's certificate {why}"))
     }
 }

@@ -92,8 +92,10 @@ fn has_signed(ca: &TrustAnchor<'_>, certificate: &Certificate, algorithms: &[Alg
     {
         return None;
     }
-    let (id, message) = (Any::encode_from(&fields.signature).ok()?, fields.to_der().ok()?);
-    let (key, signature) = (spki_for_anchor(ca), certificate.signature.as_bytes()?);
+    let id = Any::encode_from(&fields.signature).ok()?;
+    let message = fields.to_der().ok()?;
+    let key = spki_for_anchor(ca);
+    let signature = certificate.signature.as_bytes()?;
     let mut algorithms = algorithms.iter().filter(|one| one.signature_alg_id().as_ref() == id.value());
     Some(algorithms.any(|algorithm| signs(&key, *algorithm, &message, signature)))
 }

@@ -26,14 +26,14 @@ use crate::{CertificateCheck, TlsFiles, read_file};
 /// The names of a store's URL parameters, for error messages.
 #[derive(Clone, Copy, Debug)]
 pub struct TlsParameters {
-    /// Those for the CA, the client certificate and its key.
+    /// The parameter names for the CA, the client certificate and its key.
     pub files: [&'static str; 3],
     /// The setting that verifies the CA but not the host name, if the store has one.
     pub ca_only: Option<&'static str>,
 }
 
 impl TlsParameters {
-    /// Those of [`StoreUrl::take_tls_files`](crate::StoreUrl::take_tls_files).
+    /// The parameters of [`StoreUrl::take_tls_files`](crate::StoreUrl::take_tls_files).
     pub const USUAL: Self = Self { files: ["ca", "cert", "key"], ca_only: None };
 }
 

@@ -48,6 +48,7 @@ impl ServerCertVerifier for Verifier {
         if self.check == CertificateCheck::Nothing {
             return Ok(ServerCertVerified::assertion());
         }
+
         let checks_name = self.check == CertificateCheck::Identity;
         let strict = ParsedCertificate::try_from(server).and_then(|parsed| {
             let Self { roots, algorithms, .. } = self;
@@ -55,6 +56,7 @@ impl ServerCertVerifier for Verifier {
             if checks_name { verify_server_name(&parsed, host) } else { Ok(()) }
         });
         let Err(refusal) = strict else { return Ok(ServerCertVerified::assertion()) };
+
         match Certificate::from_der(server) {
             Ok(parsed) if self.trusted.contains(server) => legacy::verify_usable(&parsed, now)?,
             Ok(parsed) if legacy::applies_to(&parsed) => {
@@ -62,6 +64,7 @@ impl ServerCertVerifier for Verifier {
             }
             _ => return Err(refusal),
         }
+
         if checks_name {
             legacy::verify_name(server, host)?;
         }

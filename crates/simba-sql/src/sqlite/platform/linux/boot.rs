@@ -33,7 +33,9 @@ fn namespace_offset(text: &str) -> i128 {
     text.lines()
         .find_map(|line| {
             let mut words = line.split_whitespace();
-            let (clock, seconds, nanos) = (words.next()?, words.next()?, words.next()?);
+            let clock = words.next()?;
+            let seconds = words.next()?;
+            let nanos = words.next()?;
             let is_boottime = matches!(clock, "boottime" | "7");
             is_boottime
                 .then_some(Some((seconds.parse::<i128>().ok()?, nanos.parse::<i128>().ok()?)))

@@ -115,9 +115,8 @@ fn shared_mount(path: &Path) -> Option<&'static str> {
 }
 
 pub(crate) fn is_mount_point(file: &Path) -> bool {
-    let (Ok(whole), Ok(mounts)) = (file.canonicalize(), fs::read("/proc/self/mountinfo")) else {
-        return false;
-    };
+    let Ok(whole) = file.canonicalize() else { return false };
+    let Ok(mounts) = fs::read("/proc/self/mountinfo") else { return false };
     is_mounted(&mounts, whole.as_os_str().as_bytes())
 }
 
@@ -140,7 +139,8 @@ fn escaped(byte: u8) -> Vec<u8> {
 #[derive(Debug)]
 enum Mount {
     Id(u64),
-    /// Kernels before 5.8 tell no id. A file system on top of another may show the device of the lower one.
+    /// Kernels before 5.8 report no mount id. A file system on top of another may show the device of the
+    /// lower one.
     Device(String),
 }
 
@@ -183,7 +183,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_mounted_is_known_by_its_whole_path() {
+    fn a_mount_point_is_matched_by_its_whole_path() {
         let text = b"40 22 8:1 /simba.db /data/a\\040b\\134c.db rw - ext4 /dev/sda1 rw\n41 22 8:1 / /data/d rw - ext4 /dev/sda1 rw\n";
         assert!(is_mounted(text, b"/data/a b\\c.db") && is_mounted(text, b"/data/d"));
         for other in [&b"/data/a"[..], b"/data", b"/data/d/simba.db", b"/"] {

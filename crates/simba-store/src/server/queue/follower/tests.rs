@@ -64,8 +64,12 @@ impl Model {
 
     /// Executes one step of a follower. Returns `false` if it has nothing to do.
     fn run(&mut self, n: usize) -> bool {
-        let (own, event) = (self.clients[n].0.clone(), self.below(self.clients[n].1.events.len()));
-        let (rank, has_place, version) = (self.rank(&own), self.queue.contains(&own), self.version());
+        let own = self.clients[n].0.clone();
+        let event = self.below(self.clients[n].1.events.len());
+        let rank = self.rank(&own);
+        let has_place = self.queue.contains(&own);
+        let version = self.version();
+
         let Client { follower, step, watched, events, last_notification, turns_without_place } =
             &mut self.clients[n].1;
         *step = Some(match step.unwrap_or(Step::List) {
@@ -86,7 +90,8 @@ impl Model {
             Step::Wait => {
                 let event = events.remove(event);
                 if self.is_one_shot && !matches!(event, Event::Changed) {
-                    (*watched, *events) = (Vec::new(), vec![Event::Changed]);
+                    *watched = Vec::new();
+                    *events = vec![Event::Changed];
                 }
                 follower.on_event(event)
             }
@@ -107,14 +112,17 @@ impl Model {
                 return false;
             }
         });
+
         true
     }
 
     /// Makes one random change of the store, of a client or of its connection.
     fn change(&mut self) {
         self.revision += 1;
-        let (n, old) = (self.below(self.clients.len()), self.below(self.history.len()));
+        let n = self.below(self.clients.len());
+        let old = self.below(self.history.len());
         let joins = Place { key: self.below(8).to_string(), created: self.revision };
+
         match (self.below(14), self.clients.get_mut(n)) {
             (0..4, _) if self.queue.iter().all(|place| place.key != joins.key) => {
                 self.queue.push(joins.clone());
@@ -126,7 +134,8 @@ impl Model {
             }
             // Any session may win: older versions ignore the queue.
             (4..7, _) => {
-                (self.is_free, self.term) = (false, self.revision);
+                self.is_free = false;
+                self.term = self.revision;
                 if self.is_one_shot {
                     self.report(LEASE, Event::Changed);
                 }
@@ -139,7 +148,7 @@ impl Model {
                 self.remove(&place);
             }
             // It is killed, and its place stays.
-            (9, Some(_)) if old % 2 == 0 => drop(self.clients.remove(n)),
+            (9, Some(_)) if old.is_multiple_of(2) => drop(self.clients.remove(n)),
             // It reconnects.
             (10, Some((_, client))) => *client = Client::default(),
             // Its events are lost.
@@ -151,6 +160,7 @@ impl Model {
             }
             _ => {}
         }
+
         self.free_at.extend(self.is_free.then_some(self.version()));
     }
 
