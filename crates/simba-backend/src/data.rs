@@ -82,10 +82,12 @@ impl FromStr for Exactly {
 }
 
 fn duration(text: &str) -> Option<Duration> {
-    let (mut rest, mut sum) = (text.trim(), 0_u128);
+    let mut rest = text.trim();
+    let mut sum = 0_u128;
     if rest.is_empty() {
         return None;
     }
+
     while !rest.is_empty() {
         let (number, behind) = rest.split_at(rest.find(|c: char| !c.is_ascii_digit() && c != '.')?);
         let behind = behind.trim_start();
@@ -101,6 +103,7 @@ fn duration(text: &str) -> Option<Duration> {
             "ns" => 1,
             _ => return None,
         };
+
         let (whole, fraction) = number.split_once('.').unwrap_or((number, "0"));
         // Neither product exceeds 128 bits: a number has 64 at most, and a unit 47.
         sum += u128::from(whole.parse::<u64>().ok()?) * unit;
@@ -108,6 +111,7 @@ fn duration(text: &str) -> Option<Duration> {
             / 10_u128.pow(u32::try_from(fraction.len()).ok()?);
         rest = behind.trim_start();
     }
+
     u64::try_from(sum).ok().map(Duration::from_nanos)
 }
 

@@ -50,7 +50,8 @@ pub struct Roughly(pub Duration);
 
 impl fmt::Display for Roughly {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let (seconds, millis) = (self.0.as_secs(), self.0.subsec_millis());
+        let seconds = self.0.as_secs();
+        let millis = self.0.subsec_millis();
         let Some(at) = LARGE.iter().position(|(size, _)| seconds >= *size) else {
             return match (seconds, millis) {
                 (0, 0) => f.write_str("0s"),

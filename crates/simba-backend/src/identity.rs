@@ -122,6 +122,7 @@ impl Identity {
                 ),
             },
         };
+
         Err(Failure::new(FailureKind::Unsuitable, Effect::None, text))
     }
 }

@@ -51,15 +51,19 @@ impl LeaseName {
         if key.len() > Self::MAX_KEY {
             return Err(NameError::long_key(family, key.len()));
         }
+
         // On the stack, so that a lock allocates only its name.
-        let (mut name, mut length) = ([0; MAX_NAME], 0);
+        let mut name = [0; MAX_NAME];
+        let mut length = 0;
         let mut push = |bytes: &[u8]| {
             name[length..][..bytes.len()].copy_from_slice(bytes);
             length += bytes.len();
         };
+
         for part in [Self::KEYED, family, "="] {
             push(part.as_bytes());
         }
+
         let escaped: usize = key.iter().map(|&byte| if is_plain(byte) { 1 } else { 3 }).sum();
         if family.len() + 2 + escaped > MAX_NAME {
             push(b"#");
@@ -70,6 +74,7 @@ impl LeaseName {
                 if is_plain(byte) { push(&[byte]) } else { push(&[b'%', high, low]) }
             }
         }
+
         Self::stored(str::from_utf8(&name[..length]).unwrap_or_default())
     }
 

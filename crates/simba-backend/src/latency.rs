@@ -2,7 +2,7 @@
 //!
 //! A slow reply means that the store is far away, or that it is overloaded. A client should have more calls
 //! in flight in the first case, and fewer in the second. The quickest replies tell the two apart: load can
-//! delay a reply, but nothing makes one quicker than its way.
+//! delay a reply, but none is faster than the network's round trip.
 
 use core::time::Duration;
 

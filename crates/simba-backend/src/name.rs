@@ -197,13 +197,16 @@ impl NameError {
 impl fmt::Display for NameError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         if self.fault == Fault::LongKey {
-            let (family, length, most) = (&self.given, self.length, LeaseName::MAX_KEY);
+            let family = &self.given;
+            let length = self.length;
+            let most = LeaseName::MAX_KEY;
             return write!(
                 f,
                 "the key of a lock in the family {family:?} has {length} bytes; use at most {most}"
             );
         }
-        let (what, longest) = (self.kind.words(), self.kind.longest());
+        let what = self.kind.words();
+        let longest = self.kind.longest();
         write!(f, "{:?} cannot be a {what}: ", self.given)?;
         match self.fault {
             Fault::Empty => write!(f, "it is empty")?,
@@ -252,7 +255,7 @@ mod tests {
 
     // Guarantee: A lease name means the same on every store. Bad names fail before anything starts.
     #[test]
-    fn i47_the_rule_at_its_edges() {
+    fn names_are_limited_in_length_and_characters() {
         for good in ["a", "a.b", "a:b", "-", "_", "...", "A", "9", &"x".repeat(128)] {
             assert!(LeaseName::new(good).is_ok(), "{good}");
         }

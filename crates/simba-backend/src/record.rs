@@ -177,6 +177,7 @@ impl RecordWrite {
         text: String,
     ) -> Result<Self, RecordError> {
         let highest = replaced.and_then(|record| record.token);
+
         match (writer, highest) {
             (Some(writer), Some(highest)) if writer < highest => Err(RecordError::Stale(highest)),
             _ if text.len() > Record::MAX_SIZE => Err(RecordError::TooLarge(text.len())),

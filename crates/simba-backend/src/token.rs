@@ -103,7 +103,7 @@ mod tests {
 
     // Guarantee: Tokens stay exact as numbers, as text and in every store.
     #[test]
-    fn i3_text_and_numbers_meet_at_the_edges() {
+    fn text_and_numbers_agree_at_the_limits() {
         for value in [1, 2, (1 << 53) + 1, i64::MAX.unsigned_abs()] {
             let token = FencingToken::new(value).unwrap();
             assert_eq!(token.to_string().parse(), Ok(token));

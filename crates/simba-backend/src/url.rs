@@ -39,7 +39,7 @@ impl fmt::Display for HiddenCharacter {
     }
 }
 
-/// Control characters, blanks other than the usual one, and what Unicode calls ignorable by default.
+/// Control characters, whitespace other than a space, and what Unicode calls ignorable by default.
 fn is_hidden(c: char) -> bool {
     c.is_control()
         || c.is_whitespace() && c != ' '
@@ -72,7 +72,7 @@ mod tests {
     use std::{format, string::ToString};
 
     #[test]
-    fn what_nobody_sees_names_no_other_store() {
+    fn invisible_characters_do_not_select_another_store() {
         let url = "sqlite:/var/lib/my app/simba.db";
         for hidden in [
             "\n",
@@ -92,6 +92,7 @@ mod tests {
             }
             assert_eq!(hidden_in(&format!("sqlite:/a{hidden}b")).is_some(), hidden != " ", "{hidden:?}");
         }
+
         assert_eq!(
             (trim_url("\u{201c}redis://h\u{201d}"), hidden_in("sqlite:/größe/日本.db")),
             ("redis://h", None)

@@ -15,10 +15,12 @@ impl Engine {
     /// Describes the first broken invariant. Any error is a fault of this crate.
     pub fn check(&self) -> Result<(), String> {
         self.elections.check()?;
+
         for index in self.elections.in_any_order() {
             let Some(election) = self.elections.get(index) else { continue };
             let name = &election.name;
             let phase = election.phase();
+
             let needs_session = match phase {
                 Phase::Waiting { .. } | Phase::Attempting(_) | Phase::Holding(_) | Phase::HandingOver(_) => {
                     true
@@ -31,6 +33,7 @@ impl Engine {
             if matches!(phase, Phase::Parked) && matches!(self.session, Session::Live(_)) {
                 return Err(format!("{name} is parked although there is a session"));
             }
+
             match phase {
                 Phase::HandingOver(handover) => match handover.stage {
                     Stage::Working { .. } if !election.running => {
@@ -54,6 +57,7 @@ impl Engine {
                 Phase::Draining(_) | Phase::CoolingDown { .. } => {}
             }
         }
+
         Ok(())
     }
 }

@@ -24,7 +24,7 @@ pub(crate) mod millis {
     }
 }
 
-/// What is left out has its default, which fits the given values.
+/// The serialized form of a `Timing`. A missing field gets a default that fits the given ones.
 #[derive(Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub(crate) struct TimingForm {
@@ -59,6 +59,7 @@ impl TryFrom<TimingForm> for Timing {
         let mut builder = Self::builder();
         let TimingForm { lease_duration, renew_interval, drift, margin, retry_jitter, min_backoff, spread } =
             form;
+
         if let Some(drift) = drift {
             builder = builder.drift(drift);
         }
@@ -74,6 +75,7 @@ impl TryFrom<TimingForm> for Timing {
                 builder = set(builder, value);
             }
         }
+
         builder.build()
     }
 }

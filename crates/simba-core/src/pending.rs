@@ -19,12 +19,12 @@ pub(crate) struct Pending {
     pub(crate) sent_at: Instant,
     pub(crate) give_up_at: Instant,
     pub(crate) abandoned: bool,
-    pub(crate) before: Progress,
+    pub(crate) before: ServedMark,
 }
 
-/// What the store had done when a call was sent.
+/// The amount of work that the store had completed when a call was sent.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Progress {
+pub(crate) struct ServedMark {
     /// [`Calls::served`] at that instant.
     pub(crate) served: usize,
     /// When the oldest call in flight was sent. The store has worked on no later reply before that.
@@ -73,7 +73,7 @@ impl Calls {
         self.acquiring += acquires;
         self.releasing += releases;
         let since = self.pending.values().next().map_or(sent_at, |oldest| oldest.sent_at);
-        let before = Progress { served: self.served, since };
+        let before = ServedMark { served: self.served, since };
         self.pending.insert(id, Pending { kind, sent_at, give_up_at, abandoned: false, before });
         id
     }

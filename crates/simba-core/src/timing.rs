@@ -8,7 +8,7 @@ use simba_backend::Exactly;
 use crate::time::nanos;
 
 const MILLISECOND: Duration = Duration::from_millis(1);
-/// What one renewal may need on a busy machine or from a distant store.
+/// The time that one renewal may take on a busy machine or with a distant store.
 const ROUND_TRIP: Duration = Duration::from_millis(100);
 const YEAR: Duration = Duration::from_secs(365 * 24 * 3600);
 
@@ -338,6 +338,7 @@ impl TimingBuilder {
             min_backoff: self.min_backoff.unwrap_or(plain.min_backoff),
             spread: self.spread.unwrap_or(plain.spread),
         };
+
         for (what, value, least) in [
             ("lease duration", timing.lease, MILLISECOND),
             ("renew interval", timing.renew, if self.renew.is_some() { MILLISECOND } else { Duration::ZERO }),
@@ -350,13 +351,16 @@ impl TimingBuilder {
                 return Err(TimingError::OutOfRange { what, given: value, least });
             }
         }
+
         if nanos(timing.renew) * 2 > nanos(timing.lease) {
             return Err(TimingError::TwoRenewals { lease: timing.lease, renew: timing.renew });
         }
+
         let validity = timing.validity(timing.lease);
         if validity <= timing.renew {
             return Err(TimingError::NoValidity { timing, validity });
         }
+
         Ok(timing)
     }
 }

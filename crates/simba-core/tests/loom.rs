@@ -69,12 +69,13 @@ impl Read for Arc<AtomicU64> {
     }
 }
 
-/// I6: a reader that has answered "no" never answers "yes" afterwards, although the engine extends the
+/// A reader that has answered "no" never answers "yes" afterwards, although the engine extends the
 /// deadline meanwhile; and the engine learns of it.
 fn one_reader<L: Latch>() {
     loom::model(|| {
         let mut writer = L::new(100);
-        let (mine, yours) = (writer.reader(), writer.reader());
+        let mine = writer.reader();
+        let yours = writer.reader();
         // The reader's clock stands past the old deadline and before the new one.
         let reader = thread::spawn(move || {
             let before = mine.is_valid(101);
@@ -100,7 +101,7 @@ fn two_readers<L: Latch>() {
 }
 
 #[test]
-fn what_a_reader_saw_pass_stays_passed() {
+fn a_deadline_that_a_reader_saw_pass_is_never_extended() {
     one_reader::<DeadlineWriter>();
 }
 
@@ -126,7 +127,8 @@ fn without_a_latch_two_readers_disagree() {
 fn nothing_is_valid_after_the_end() {
     loom::model(|| {
         let mut writer = DeadlineWriter::new(at(100));
-        let (cell, late) = (writer.cell(), writer.cell());
+        let cell = writer.cell();
+        let late = writer.cell();
         let reader = thread::spawn(move || cell.valid_until(|| at(99)).is_some());
         writer.set(at(200)).unwrap();
         writer.end();

@@ -148,8 +148,10 @@ mod tests {
     fn a_keep_alive_counts_from_the_beat_before_the_last() {
         let mut renewals = renewals(200);
         assert_eq!(renewals.proved(at(1_100)), at(1_000), "the beginning");
+
         renewals.beat(at(1_200), at(1_210));
         assert_eq!(renewals.proved(at(1_300)), at(1_000), "one beat proves nothing of itself");
+
         renewals.beat(at(1_410), at(1_420));
         assert_eq!(
             renewals.proved(at(1_415)),
@@ -157,12 +159,14 @@ mod tests {
             "its reply had not arrived when the keep-alive was sent"
         );
         assert_eq!(renewals.proved(at(1_420)), at(1_200));
+
         renewals.beat(at(1_500), at(1_510));
         assert_eq!(
             renewals.proved(at(1_600)),
             at(1_200),
             "less than a tick after the other: it does not count"
         );
+
         for n in 2..20 {
             renewals.beat(at(1_000 + n * 300), at(1_010 + n * 300));
         }
@@ -170,7 +174,7 @@ mod tests {
     }
 
     #[test]
-    fn what_remains_is_rounded_down() {
+    fn the_remaining_time_is_rounded_down() {
         assert_eq!(renewals(200).promise(at(1_160)), at(820));
         assert_eq!(renewals(200).promise(at(3_000)), Duration::ZERO);
     }
@@ -178,7 +182,8 @@ mod tests {
     /// The engine shortens the promise by the drift, but it does not know the lag.
     #[test]
     fn a_lag_that_a_slow_clock_has_measured_was_longer() {
-        let (timeout, lag) = (at(19_000), at(3_600));
+        let timeout = at(19_000);
+        let lag = at(3_600);
         let promise = Renewals::new(Relay::new(at(2_000)), at(0), timeout).promise(lag);
         // On a clock that is slow by a tenth.
         let passed = lag * 10 / 9;

@@ -110,7 +110,7 @@ mod tests {
     use alloc::format;
 
     #[test]
-    fn i57_floors_do_not_grow_without_bound_and_wait_for_late_answers() {
+    fn floors_do_not_grow_without_bound_and_wait_for_late_answers() {
         let mut floors = Floors::default();
         for n in 0..20_000u64 {
             let name = LeaseName::new(&format!("job-{n}")).unwrap();

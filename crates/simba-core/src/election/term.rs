@@ -98,7 +98,7 @@ pub struct Term {
     core: Arc<TermCore>,
 }
 
-/// What the engine and all handles of a term share. Kept small: there is one for each lease.
+/// The state that the engine and all handles of a term share. Kept small: there is one for each lease.
 pub(crate) struct TermCore {
     token: FencingToken,
     serial: u64,

@@ -450,6 +450,7 @@ fn split_reply(parts: &[Part], result: Result<Reply, Failure>) -> Vec<Answer> {
             .chain(core::iter::repeat(VersionStep { before: step.after, after: step.after }))
     };
     let ids = parts.iter().map(|part| part.id);
+
     match result {
         Ok(Reply::Acquired(Acquired::Judged { step, outcomes })) if outcomes.len() == total => {
             let mut outcomes = outcomes.into_iter();

@@ -30,7 +30,7 @@ pub(crate) mod state;
 
 use simba_backend::Profile;
 
-use crate::{engine::Engine, pending::Progress, time::Instant};
+use crate::{engine::Engine, pending::ServedMark, time::Instant};
 
 /// The most leases in one call, unless the store's profile has another limit.
 const MAX_BATCH: usize = 10_000;
@@ -44,7 +44,7 @@ pub(crate) fn max_batch(profile: &Profile) -> usize {
 
 impl Engine {
     /// Resizes the window after the reply to a call, or its timeout.
-    pub(crate) fn resize_window(&mut self, sent_at: Instant, before: Progress, has_succeeded: bool) {
+    pub(crate) fn resize_window(&mut self, sent_at: Instant, before: ServedMark, has_succeeded: bool) {
         let Some(target) = self.live().map(|live| self.flow.target(live.period)) else { return };
         let took = self.now.saturating_since(sent_at);
 

@@ -1,4 +1,4 @@
-//! What the engine has measured for [flow control](crate::flow).
+//! The engine's measurements for [flow control](crate::flow).
 
 use core::time::Duration;
 use simba_backend::Latency;

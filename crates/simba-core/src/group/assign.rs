@@ -38,6 +38,7 @@ pub(super) fn assign_after<M: Copy + Ord>(
     if members.is_empty() {
         return vec![None; owners.len()];
     }
+
     let mut claims: BTreeMap<M, Claims> = members.iter().map(|member| (*member, Claims::default())).collect();
     for (owner, wish) in owners.iter().zip(wished) {
         if let Some(claims) = owner.and_then(|owner| claims.get_mut(&owner)) {
@@ -46,24 +47,28 @@ pub(super) fn assign_after<M: Copy + Ord>(
             claims.wished += 1;
         }
     }
+
     let mut capacity = capacities(&claims, owners.len());
     let mut take = |member: Option<M>| {
         let left = capacity.get_mut(&member?)?;
         *left = left.checked_sub(1)?;
         member
     };
+
     let mut target: Vec<Option<M>> = owners.iter().map(|owner| take(*owner)).collect();
     for (slot, wish) in target.iter_mut().zip(wished) {
         if slot.is_none() {
             *slot = take(*wish);
         }
     }
+
     let mut left = capacity.into_iter().flat_map(|(member, left)| core::iter::repeat_n(member, left));
     for slot in &mut target {
         if slot.is_none() {
             *slot = left.next();
         }
     }
+
     target
 }
 
@@ -79,6 +84,7 @@ pub(super) fn set_aside<M: Copy + Ord>(
         expected.difference(members).map(|absent| (had(absent), *absent)).collect();
     // The smallest first, so that the share of each of the others only grows.
     absent.sort_unstable();
+
     let mut left = owners.len();
     let mut aside = BTreeSet::new();
     for (had, absent) in absent {
@@ -89,6 +95,7 @@ pub(super) fn set_aside<M: Copy + Ord>(
         expected.remove(&absent);
         aside.insert(absent);
     }
+
     aside
 }
 

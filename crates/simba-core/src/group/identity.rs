@@ -72,10 +72,12 @@ pub fn identities(alive: &[Sighted<'_>]) -> BTreeMap<SessionId, Identity> {
     for sighted in alive {
         bearers.entry(sighted.label).or_default().push(sighted);
     }
+
     let mut ids = BTreeMap::new();
     for (label, mut bearers) in bearers {
         // The oldest first: each session comes after those that it may succeed.
         bearers.sort_by_key(|bearer| (Reverse(bearer.since), bearer.session));
+
         let mut successors = BTreeMap::new();
         for (place, successor) in bearers.iter().enumerate() {
             let silent = |old: &&&Sighted<'_>| {
@@ -87,6 +89,7 @@ pub fn identities(alive: &[Sighted<'_>]) -> BTreeMap<SessionId, Identity> {
                 successors.insert(predecessor.session, successor.session);
             }
         }
+
         let alone = bearers.len() == successors.len() + 1;
         let label = key_hash(label.as_bytes());
         for bearer in bearers.iter().rev() {
@@ -96,5 +99,6 @@ pub fn identities(alive: &[Sighted<'_>]) -> BTreeMap<SessionId, Identity> {
             ids.insert(session, inherited.unwrap_or(own));
         }
     }
+
     ids
 }

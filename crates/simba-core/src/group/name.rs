@@ -65,7 +65,7 @@ impl NameTooLong {
     /// # Errors
     /// [`NameTooLong`] if it cannot.
     pub fn check(group: &str, partitions: u32) -> Result<(), Self> {
-        // What the longest name of its leases adds to its own.
+        // The longest suffix that a lease of the group adds to the group's name.
         let longest = slot_name("", partitions, partitions.saturating_sub(1)).len();
         let most = MAX_NAME.saturating_sub(longest);
         let given = group.len();

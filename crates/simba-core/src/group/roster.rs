@@ -81,9 +81,11 @@ impl<M: Copy + Ord> Roster<M> {
         if members.is_empty() {
             return self.target.clone();
         }
+
         self.target.resize(owners.len(), None);
         self.vacant.resize(owners.len(), None);
         self.remember(now, members, owners);
+
         let mut seen: Vec<Option<M>> = owners.to_vec();
         let mut expected = members.clone();
         for (member, (_, had)) in &self.away {
@@ -94,6 +96,7 @@ impl<M: Copy + Ord> Roster<M> {
                 }
             }
         }
+
         // A member that has just come may have been here before. The others keep its partitions for it.
         let came = Some(me).filter(|me| members.contains(me) && !self.members.contains(me));
         let mut wished = Vec::with_capacity(seen.len());
@@ -105,15 +108,18 @@ impl<M: Copy + Ord> Roster<M> {
             let wish = self.target[index].filter(|wish| owner.is_none() && (*wish == me || waits));
             wished.push(wish);
         }
+
         let waiting = set_aside(&mut expected, members, &seen);
         let is_open = |owner: &Option<M>| owner.is_none_or(|owner| !waiting.contains(&owner));
         let open: Vec<usize> = (0..seen.len()).filter(|index| is_open(&seen[*index])).collect();
         let of_the_open = |all: &[Option<M>]| open.iter().map(|index| all[*index]).collect::<Vec<_>>();
         let shared = assign_after(&expected, &of_the_open(&seen), &of_the_open(&wished), came);
+
         self.target = seen;
         for (index, owner) in open.iter().zip(shared) {
             self.target[*index] = owner;
         }
+
         self.away.retain(|member, _| !members.contains(member));
         self.members.clone_from(members);
         self.last.resize(owners.len(), None);
@@ -122,6 +128,7 @@ impl<M: Copy + Ord> Roster<M> {
         }
         self.owners = owners.to_vec();
         self.looked = Some(now);
+
         self.target.clone()
     }
 
@@ -215,6 +222,7 @@ impl<M: Copy + Ord> Roster<M> {
         if mine.is_empty() {
             return Moves::default();
         }
+
         let begin = mine.difference(contending).copied().collect();
         let mut owned = 0;
         let end = contending.difference(&mine).copied().filter(|index| {
@@ -222,6 +230,7 @@ impl<M: Copy + Ord> Roster<M> {
             owned += usize::from(owns);
             !owns || owned <= most
         });
+
         Moves { begin, end: end.collect() }
     }
 }

@@ -1,4 +1,4 @@
-//! What a node tells the others, and its text in the store.
+//! The preferences that a node announces to the others, and their stored format.
 //!
 //! A line is `offer,PRIORITY,BALANCE,READY` or `move,SESSION`, followed by the names that it applies to.
 //! Readers ignore other lines, and further values after those.
@@ -12,7 +12,7 @@ use alloc::{
 
 use simba_backend::{LeaseName, Record, SessionId};
 
-/// So many of the longest names fit into a record.
+/// This many of the longest names fit into a record.
 const NAMES_PER_LINE: usize = 100;
 
 /// A node's offer to lead one election.

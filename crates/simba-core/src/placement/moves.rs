@@ -12,7 +12,7 @@ use simba_backend::{HeldRecord, LeaseName, NodeLabel, SessionId};
 use super::{
     announcement::Announcement,
     ranking::{Ranking, Route},
-    state::{Move, Placed, Preference, Stage},
+    state::{Move, MoveStage, Placed, Preference},
 };
 use crate::{
     election::{After, ElectionId, Phase},
@@ -24,7 +24,7 @@ use crate::{
 /// listing reads every marker, so the requests would grow with the square of the nodes.
 const COSTLY_POLL: Duration = Duration::from_secs(1);
 
-/// What follows from a round.
+/// The result of a round.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Round {
@@ -34,7 +34,7 @@ pub struct Round {
     pub next_at: Instant,
 }
 
-/// What one round has read.
+/// The announcements as one round has read them.
 struct View<'a> {
     ranking: &'a Ranking,
     own: SessionId,
@@ -87,7 +87,7 @@ impl Engine {
         let index = self.elections.find(election).filter(|&index| self.leads(index));
         let outgoing = index.and_then(|index| self.placements.all.get(&index)?.outgoing.as_ref());
 
-        matches!(outgoing, Some(Move { stage: Stage::Due { until }, .. }) if now < *until)
+        matches!(outgoing, Some(Move { stage: MoveStage::Due { until }, .. }) if now < *until)
     }
 
     /// Steps down if a move is due, and returns the successor's node.
@@ -111,7 +111,7 @@ impl Engine {
         let cooldown = self.move_duration();
         let placed = self.placements.all.get_mut(&index)?;
         let outgoing = placed.outgoing.as_mut()?;
-        outgoing.stage = Stage::Releasing { cooldown };
+        outgoing.stage = MoveStage::Releasing { cooldown };
 
         let successor = outgoing.to.node.clone();
         placed.count_move(self.now, successor.clone(), self.timing.renew());
@@ -138,7 +138,7 @@ impl Engine {
 
 /// A round.
 impl Engine {
-    /// What this node has to publish now. Without a session it is `None`.
+    /// The announcement that this node must publish now; `None` without a session.
     pub fn announcement(&mut self, now: Instant) -> Option<Announcement> {
         let session = self.live()?.id;
         let former_session = self.placements.session.replace(session);
@@ -194,10 +194,10 @@ impl Engine {
         }
 
         match placed.outgoing.as_ref().map(|outgoing| outgoing.stage) {
-            Some(Stage::Planned) => round.next_at = self.now,
-            Some(Stage::Announced { due_at }) => round.next_at = round.next_at.min(due_at),
-            Some(Stage::Due { .. }) => round.due.push(name),
-            Some(Stage::Releasing { .. } | Stage::Released { .. }) | None => {}
+            Some(MoveStage::Planned) => round.next_at = self.now,
+            Some(MoveStage::Announced { due_at }) => round.next_at = round.next_at.min(due_at),
+            Some(MoveStage::Due { .. }) => round.due.push(name),
+            Some(MoveStage::Releasing { .. } | MoveStage::Released { .. }) | None => {}
         }
     }
 
@@ -213,11 +213,13 @@ impl Engine {
 
         let is_published = view.ranking.routes(name).contains(&Route { from: view.own, to: to.session });
         let stage = match earlier.filter(|earlier| earlier.to == *to).map(|earlier| earlier.stage) {
-            _ if !is_published => Stage::Planned,
-            Some(Stage::Announced { due_at }) if now < due_at => Stage::Announced { due_at },
-            Some(Stage::Announced { .. } | Stage::Due { .. }) => Stage::Due { until: view.lapses_at },
-            Some(Stage::Planned | Stage::Releasing { .. } | Stage::Released { .. }) | None => {
-                Stage::Announced { due_at: view.lapses_at }
+            _ if !is_published => MoveStage::Planned,
+            Some(MoveStage::Announced { due_at }) if now < due_at => MoveStage::Announced { due_at },
+            Some(MoveStage::Announced { .. } | MoveStage::Due { .. }) => {
+                MoveStage::Due { until: view.lapses_at }
+            }
+            Some(MoveStage::Planned | MoveStage::Releasing { .. } | MoveStage::Released { .. }) | None => {
+                MoveStage::Announced { due_at: view.lapses_at }
             }
         };
         placed.outgoing = Some(Move { to: to.clone(), stage });
@@ -227,9 +229,9 @@ impl Engine {
         let now = self.now;
         let Some(placed) = self.placements.all.get_mut(&index) else { return };
         placed.outgoing.take_if(|outgoing| match outgoing.stage {
-            Stage::Planned | Stage::Announced { .. } | Stage::Due { .. } => true,
-            Stage::Releasing { .. } => false,
-            Stage::Released { until } => now >= until,
+            MoveStage::Planned | MoveStage::Announced { .. } | MoveStage::Due { .. } => true,
+            MoveStage::Releasing { .. } => false,
+            MoveStage::Released { until } => now >= until,
         });
 
         let routes = view.ranking.routes(name);

@@ -44,7 +44,7 @@ pub(super) struct Route {
     pub(super) to: SessionId,
 }
 
-/// What the announcements of all nodes say together.
+/// The combined announcements of all nodes.
 #[derive(Debug, Default)]
 pub struct Ranking {
     tiers: BTreeMap<LeaseName, BTreeMap<Offer, Tier>>,

@@ -1,4 +1,4 @@
-//! What the engine remembers of an election with a preference.
+//! The engine's state for an election with a placement preference.
 
 use alloc::collections::BTreeMap;
 use core::time::Duration;
@@ -19,7 +19,7 @@ const FORGOTTEN_AFTER: u32 = 10;
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Preference {
-    /// A leader that has one hands over to a candidate with a higher one.
+    /// A leader that has a priority hands over to a candidate with a higher one.
     pub priority: Option<u32>,
     /// Whether leases are spread over the nodes of the same priority.
     pub balance: bool,
@@ -65,11 +65,11 @@ pub(super) struct Placed {
 #[derive(Debug)]
 pub(super) struct Move {
     pub(super) to: Candidate,
-    pub(super) stage: Stage,
+    pub(super) stage: MoveStage,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Stage {
+pub(super) enum MoveStage {
     /// It is not in the store yet.
     Planned,
     /// The standbys learn of it.
@@ -132,7 +132,7 @@ impl Placed {
     }
 }
 
-/// What the other rules report.
+/// Events that the engine's other rules report to the placement.
 impl Placements {
     /// A step-down for any other reason than a move: a drain, a failure, an operator.
     pub(crate) fn stepped_down(&mut self, index: u32, until: Instant) {
@@ -151,10 +151,10 @@ impl Placements {
     pub(crate) fn released(&mut self, index: u32, now: Instant) -> Option<Instant> {
         let placed = self.all.get_mut(&index)?;
         let outgoing = placed.outgoing.as_mut()?;
-        let Stage::Releasing { cooldown } = outgoing.stage else { return None };
+        let MoveStage::Releasing { cooldown } = outgoing.stage else { return None };
 
         let until = now.saturating_add(cooldown);
-        outgoing.stage = Stage::Released { until };
+        outgoing.stage = MoveStage::Released { until };
         placed.cooldown_until = placed.cooldown_until.max(until);
         Some(placed.cooldown_until)
     }

@@ -52,6 +52,7 @@ impl Engine {
         while let Some(due) = self.progress.0.first_entry().filter(|first| first.key().0 <= now) {
             let ((_, election), timeout) = due.remove_entry();
             let Some(index) = self.elections.find(election) else { continue };
+
             // A term that begins later cannot stall before this.
             let mut next = now.saturating_add(timeout);
             if let (Some(Phase::Holding(held)), Some(live)) =
@@ -65,6 +66,7 @@ impl Engine {
                     Err(due) => next = due,
                 }
             }
+
             // Not at the end of the clock, where no later instant exists.
             if next > now {
                 self.plan_progress_check(next, election, timeout);

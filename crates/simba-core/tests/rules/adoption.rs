@@ -6,7 +6,7 @@ use simba_core::{Mark, Notice, Reply};
 
 // Guarantee: The engine adopts a grant only from the current attempt, before the deadline, above every
 // released token, and never after a stop.
-/// I25, I27: a win that comes with the reply to an abandoned attempt is released, with its token.
+/// A win that comes with the reply to an abandoned attempt is released, with its token.
 #[test]
 fn a_win_of_an_abandoned_attempt_is_released() {
     let mut rig = Rig::live();
@@ -22,7 +22,7 @@ fn a_win_of_an_abandoned_attempt_is_released() {
 
 /// Whoever asks now would take it for the answer to its own question.
 #[test]
-fn the_refusal_of_an_abandoned_attempt_is_told_to_nobody() {
+fn the_refusal_of_an_abandoned_attempt_is_not_reported() {
     let refused = |rig: &Rig| rig.notices.iter().any(|notice| matches!(notice, Notice::Refused { .. }));
     let mut rig = Rig::live();
     rig.start("job");
@@ -35,7 +35,7 @@ fn the_refusal_of_an_abandoned_attempt_is_told_to_nobody() {
     assert!(refused(&rig));
 }
 
-/// I26, F5: two attempts get one token; the first reply is released late; the second must not be adopted.
+/// Two attempts get one token; the first reply is released late; the second must not be adopted.
 #[test]
 fn f5_a_token_that_was_released_is_spent() {
     let mut rig = Rig::live();
@@ -46,14 +46,17 @@ fn f5_a_token_that_was_released_is_spent() {
     rig.advance_renewing(5_000);
     let second = rig.calls.last().expect("a second attempt").0;
     assert_ne!(first, second);
+
     let step = rig.step(1);
     rig.answer(first, Ok(won(4, step)));
     rig.take();
+
     let same = rig.step(0);
     rig.answer(second, Ok(won(4, same)));
     assert!(rig.terms.is_empty(), "the release of token 4 is under way");
     assert_eq!(rig.take(), [], "and it is released once");
     assert!(rig.engine.marks().has(Mark::WinBelowFloor));
+
     // The next attempt gets a new token, and that one is good.
     rig.advance_renewing(5_000);
     rig.win_call(rig.calls.last().expect("a third attempt").0, 5);
@@ -77,7 +80,7 @@ fn a_late_reply_with_the_present_token_releases_nothing() {
     assert!(rig.engine.marks().has(Mark::LateWinIsCurrent));
 }
 
-/// I25: no adoption after a stop; the win is released.
+/// No adoption after a stop; the win is released.
 #[test]
 fn a_win_after_stop_is_released() {
     let mut rig = Rig::live();
@@ -90,7 +93,7 @@ fn a_win_after_stop_is_released() {
     assert!(rig.engine.marks().has(Mark::StopDuringAttempt));
 }
 
-/// I25: no adoption while cooling down.
+/// No adoption while cooling down.
 #[test]
 fn a_win_while_cooling_down_is_released() {
     let mut rig = Rig::live();
@@ -102,7 +105,7 @@ fn a_win_while_cooling_down_is_released() {
     assert_eq!(rig.take(), [Event::Release(vec![("job".into(), 3)])]);
 }
 
-/// I25: a reply that is read after the deadline is not adopted.
+/// A reply that is read after the deadline is not adopted.
 #[test]
 fn a_win_after_the_deadline_is_not_adopted() {
     let mut rig = Rig::live();
@@ -126,21 +129,24 @@ fn a_term_ends_with_the_session_it_was_won_in() {
 // Guarantee: A client refuses a token below one that it has seen, and reports that the store lost data.
 /// Tokens that go back on a store that lost writes are an event, and are never adopted.
 #[test]
-fn a_token_that_goes_back_is_refused_and_told() {
+fn a_token_that_goes_back_is_refused_and_reported() {
     let mut rig = Rig::live();
     rig.start("job");
     rig.win(40);
+
     rig.advance(5_000);
     rig.answer(rig.keep_alive(), Ok(EXPIRED));
     rig.open(15_000);
     rig.take();
+
     let call = rig.acquire();
     rig.win_call(call, 7);
     assert_eq!(rig.terms.len(), 1);
     assert_eq!(rig.take(), [Event::Release(vec![("job".into(), 7)])]);
     let told = Notice::TokenRegressed { name: lease("job"), seen: token(40), given: token(7) };
     assert!(rig.notices.contains(&told));
-    // Its own release is told like every other one, and no reason to ask again at once.
+
+    // Its own release is announced like any other, and must not cause an immediate retry.
     rig.engine.handle_hint(rig.now(), &Hint::Freed(lease("job")));
     rig.advance(200);
     assert!(rig.take().iter().all(|event| !matches!(event, Event::Acquire(_))));

@@ -57,7 +57,7 @@ fn two_under_way() -> (Batches, CallId) {
 
 // Guarantee: Many short locks of one process share calls, and each gets its own outcome.
 #[test]
-fn what_comes_during_a_call_goes_out_with_the_next() {
+fn requests_that_arrive_during_a_call_form_the_next_batch() {
     let (mut batches, first) = one_under_way(&mut Rig::live(), &["a", "b", "c", "d"]);
     let answers = batches.answer(at(1), first, Ok(judged((0, 1), &[1])));
     assert_eq!(answers, [(first, Ok(judged((0, 1), &[1])))], "as it came");
@@ -86,12 +86,14 @@ fn each_name_of_a_joint_call_gets_its_own_outcome() {
     for (id, result) in batches.answer(at(1), first, Ok(judged((0, 1), &[7]))) {
         rig.answer(id, result);
     }
+
     let next = batches.next_call(at(1)).expect("the others");
     let answers = batches.answer(at(2), next.id, Ok(judged((1, 4), &[8, 9, 10])));
     assert_eq!(answers.len(), 3, "one for each call of the engine");
     for (id, result) in answers {
         rig.answer(id, result);
     }
+
     let won: Vec<_> = rig.terms.iter().map(|term| (term.name().as_str(), term.token().get())).collect();
     assert_eq!(won, [("a", 7), ("b", 8), ("c", 9), ("d", 10)]);
     assert!(rig.calls.is_empty(), "each has its reply: {:?}", rig.calls);
@@ -138,7 +140,8 @@ fn a_slow_call_holds_the_next_one_back_only_for_a_moment() {
 /// Otherwise calls would pile up before the one connection.
 #[test]
 fn a_call_to_a_distant_store_is_late_only_after_three_round_trips() {
-    let (mut rig, mut batches) = (Rig::live(), Batches::default());
+    let mut rig = Rig::live();
+    let mut batches = Batches::default();
     rig.advance(5_000);
     let (id, request, patience) = rig.calls.pop().expect("a keep-alive");
     batches.add(at(0), Call { id, request, patience });
@@ -155,7 +158,8 @@ fn a_call_to_a_distant_store_is_late_only_after_three_round_trips() {
 fn few_calls_pile_up_before_a_silent_store_and_expired_ones_are_never_sent() {
     let wanted: Vec<String> = (0..200).map(|number| format!("job-{number}")).collect();
     let calls = acquires(&mut Rig::live(), &wanted.iter().map(String::as_str).collect::<Vec<_>>());
-    let (mut batches, mut sent) = (Batches::default(), Vec::new());
+    let mut batches = Batches::default();
+    let mut sent = Vec::new();
     for (call, now) in calls.into_iter().zip((0..).step_by(10)) {
         batches.add(at(now), call);
         sent.extend(batches.next_call(at(now)).map(|call| (now, call.id)));
@@ -192,6 +196,7 @@ fn releases_go_out_together_too() {
         rig.win(1);
         election
     });
+
     let mut batches = Batches::default();
     let mut sent = Vec::new();
     for election in elections {
@@ -200,6 +205,7 @@ fn releases_go_out_together_too() {
         batches.add(at(0), Call { id, request, patience });
         sent.extend(batches.next_call(at(0)));
     }
+
     let [Call { id: first, .. }] = sent[..] else { panic!("one at once, the others wait: {sent:?}") };
     let step = |before, after| Some(VersionStep { before: Version(before), after: Version(after) });
     let mut answers = batches.answer(at(1), first, Ok(Reply::Released(Released { step: step(3, 4) })));
@@ -207,6 +213,7 @@ fn releases_go_out_together_too() {
     let Request::Release(release) = &next.request else { panic!("{next:?}") };
     assert_eq!(release.grants(), [grant("b", 1), grant("c", 1)]);
     answers.extend(batches.answer(at(2), next.id, Ok(Reply::Released(Released { step: step(4, 6) }))));
+
     for (id, result) in answers {
         rig.answer(id, result);
     }
@@ -241,7 +248,8 @@ fn a_batch_holds_back_the_other_kind_and_a_single_call_does_not() {
 
 #[test]
 fn a_stream_of_releases_starves_no_acquire() {
-    let (mut rig, mut batches) = (Rig::live(), Batches::default());
+    let mut rig = Rig::live();
+    let mut batches = Batches::default();
     let releases: Vec<Call> = (0..22).map(|number| release(&mut rig, &format!("x{number}"))).collect();
     batches.add(at(0), acquires(&mut rig, &["a"]).remove(0));
     for (pair, now) in releases.chunks(2).zip(0..) {

@@ -9,7 +9,7 @@ fn refuse(rig: &mut Rig, term: &simba_core::Term) {
 }
 
 // Guarantee: If no callback can run any more, the node gives up the term and stops the election.
-/// I42: nobody learnt of the term: no work, no revoked, the lease is given back, and the election cools down.
+/// Nobody learnt of the term: no work, no revoked, the lease is given back, and the election cools down.
 #[test]
 fn a_refused_delivery_steps_down_in_silence() {
     for working in [false, true] {
@@ -57,7 +57,7 @@ fn a_refused_delivery_after_the_loss() {
 
 // Guarantee: Each `elected` callback is followed by one `revoked` of the same term, in order and never at the
 // same time.
-/// I40: one revoked for each elected, whatever comes together.
+/// One revoked for each elected, whatever comes together.
 #[test]
 fn one_revoked_for_each_elected() {
     let (mut rig, election, term) = Rig::leading(false);
@@ -71,7 +71,7 @@ fn one_revoked_for_each_elected() {
     assert_eq!(told, 1);
 }
 
-/// I30: a deadline that has passed wins over everything that is handled after it.
+/// A deadline that has passed wins over everything that is handled after it.
 #[test]
 fn a_passed_deadline_is_the_reason() {
     let (mut rig, election, term) = Rig::leading(false);

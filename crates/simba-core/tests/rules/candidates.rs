@@ -88,7 +88,7 @@ fn candidates_join_each_other() {
 }
 
 // Guarantee: An election has one attempt in flight, and none without a session.
-/// I24: one attempt in flight; one that times out is abandoned before the next starts.
+/// One attempt in flight; one that times out is abandoned before the next starts.
 #[test]
 fn one_attempt_in_flight() {
     let mut rig = Rig::live();
@@ -134,7 +134,7 @@ fn a_hint_during_an_attempt_is_not_lost() {
 }
 
 // Guarantee: A missed or forged release notification costs time only.
-/// I55: a storm of forged hints changes the rate of attempts, and not beyond one a spread.
+/// A storm of forged hints changes the rate of attempts, and not beyond one a spread.
 #[test]
 fn forged_hints_cannot_raise_the_rate_beyond_one_a_spread() {
     let mut rig = Rig::live();
@@ -165,7 +165,7 @@ fn hints_do_nothing_to_leaders_and_those_that_cool_down() {
     assert_eq!(rig.take(), []);
 }
 
-/// I35: a name is used once on a client, until its stop has completed.
+/// A name is used once on a client, until its stop has completed.
 #[test]
 fn a_name_is_used_once() {
     let (mut rig, election, _) = Rig::leading(false);

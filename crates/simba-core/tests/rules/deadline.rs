@@ -7,7 +7,7 @@ use simba_core::{DeadlineWriter, Instant, Latched, Mark, RevokeReason, local_val
 // Guarantee: The deadline counts from the sending of a renewal, so a slow reply only shortens it.
 // Guarantee: While clock rates differ by less than `drift`, a term expires on its node before the store can
 // grant the lease to another node.
-/// I7: counted from the sending, not from the reply.
+/// Counted from the sending, not from the reply.
 #[test]
 fn the_deadline_counts_from_the_send() {
     let mut rig = Rig::new();
@@ -24,7 +24,7 @@ fn the_deadline_counts_from_the_send() {
     assert_eq!(rig.remaining_ms(&term), 10_800);
 }
 
-/// I7: the newest word of the store counts: one that promises less brings the deadline nearer, and the next
+/// The newest word of the store counts: one that promises less brings the deadline nearer, and the next
 /// renewal.
 #[test]
 fn a_shorter_promise_brings_the_deadline_nearer() {
@@ -45,7 +45,7 @@ fn a_shorter_promise_brings_the_deadline_nearer() {
 }
 
 // Guarantee: A term that has read invalid never reads valid again, even if a renewal arrives at that moment.
-/// I8: an answer that is handled at the deadline changes nothing, even if the store said "alive".
+/// An answer that is handled at the deadline changes nothing, even if the store said "alive".
 #[test]
 fn a_late_renewal_never_extends() {
     let (mut rig, _, term) = Rig::leading(false);
@@ -64,7 +64,7 @@ fn a_late_renewal_never_extends() {
 
 // Guarantee: `is_valid`, `remaining` and `ensure_valid` are right on the first read after a pause. No thread
 // has to run first.
-/// I9, I10: the first read after a pause is right with the engine frozen.
+/// The first read after a pause is right with the engine frozen.
 #[test]
 fn validity_needs_no_task() {
     let (rig, _, term) = Rig::leading(false);
@@ -77,9 +77,9 @@ fn validity_needs_no_task() {
     assert_eq!(term.end_reason(), None, "the engine has not run");
 }
 
-/// I6: what a reader has seen pass stays passed, although the engine has a renewal in hand that was in time.
+/// What a reader has seen pass stays passed, although the engine has a renewal in hand that was in time.
 #[test]
-fn what_has_read_invalid_never_reads_valid() {
+fn a_term_that_has_read_invalid_never_reads_valid() {
     let (mut rig, _, term) = Rig::leading(false);
     rig.advance(5_000);
     let in_time = rig.now();
@@ -103,7 +103,7 @@ fn the_end_is_told_at_the_deadline_without_traffic() {
     assert!(rig.take().contains(&Event::Revoked(term.id(), RevokeReason::DeadlinePassed)));
 }
 
-/// I34: an old handle never shows the state of a new term.
+/// An old handle never shows the state of a new term.
 #[test]
 fn a_new_term_is_another_term() {
     let (mut rig, _, old) = Rig::leading(false);

@@ -32,7 +32,8 @@ fn counts(members: &BTreeSet<u32>, owners: &[Option<u32>]) -> Vec<usize> {
 /// ones.
 fn fewest(members: &BTreeSet<u32>, owners: &[Option<u32>]) -> usize {
     let owned = counts(members, owners);
-    let (each, odd) = (owners.len() / members.len(), owners.len() % members.len());
+    let each = owners.len() / members.len();
+    let odd = owners.len() % members.len();
     let all = 1_u32 << members.len();
     (0..all)
         .filter(|chosen| chosen.count_ones() as usize == odd)
@@ -54,10 +55,12 @@ fn targets_are_even_and_move_as_little_as_can_be() {
         // Some owners have gone, and some partitions are nobody's.
         let owners: Vec<Option<u32>> =
             (0..partitions).map(|_| Some(rng.number(14)).filter(|owner| *owner < 13)).collect();
+
         let target = assign(&members, &owners);
         let has = counts(&members, &target);
         assert!(has.iter().max().unwrap() - has.iter().min().unwrap() <= 1, "round {round}: {has:?}");
         assert_eq!(has.iter().sum::<usize>(), partitions, "round {round}: each has one owner");
+
         let moved = owners
             .iter()
             .zip(&target)
@@ -111,6 +114,7 @@ fn rolling_restart(poorest: u32) {
         roster.look(at(0), me, &all, &owners);
     }
     let whole = owners.clone();
+
     for (turn, restarts) in (0..5_u32).enumerate() {
         let now = 100 * (turn as u64 + 1);
         let others: BTreeSet<u32> = all.iter().copied().filter(|member| *member != restarts).collect();
@@ -124,16 +128,19 @@ fn rolling_restart(poorest: u32) {
         for owner in &mut owners {
             *owner = owner.filter(|owner| *owner != restarts);
         }
+
         for (me, roster) in (0..).zip(&mut rosters).filter(|(me, _)| *me != restarts) {
             roster.look(at(now), me, &others, &owners);
             let contends = (0..64).filter(|index| owners[*index as usize] == Some(me)).collect();
             let moved = roster.moves(Some(me), &contends, &contends, 64);
             assert_eq!(moved, Default::default(), "{restarts} restarts, and {me} is moved");
         }
+
         // It comes back with nothing, and remembers nothing.
         let fresh = &mut rosters[restarts as usize];
         *fresh = Roster::new(Duration::from_secs(30), PATIENCE);
         fresh.look(at(now + 5), restarts, &all, &owners);
+
         // They look in turn, and everybody gets a few at a time of what it contends for.
         for looks in 6..20 {
             for (me, roster) in (0..).zip(&mut rosters) {
@@ -147,6 +154,7 @@ fn rolling_restart(poorest: u32) {
                 }
             }
         }
+
         assert_eq!(owners, whole, "the restart of {restarts}");
     }
 }
@@ -169,7 +177,8 @@ fn known(sessions: &[u128]) -> BTreeMap<SessionId, Identity> {
 #[test]
 fn a_member_that_is_known_by_another_name_has_not_gone() {
     let [one, two] = [1, 2].map(SessionId::new);
-    let (alone, both) = (known(&[1]), known(&[1, 2]));
+    let alone = known(&[1]);
+    let both = known(&[1, 2]);
     let members: BTreeSet<_> = both.values().copied().collect();
     let given_up: Vec<_> = (0..8).map(|index| Some(both[&one]).filter(|_| index < 4)).collect();
     for me in [one, two] {
@@ -227,7 +236,8 @@ fn nothing_new_is_given_to_a_member_that_is_away() {
 /// Whoever dies again and again before it has got anything back is not waited for again and again.
 #[test]
 fn a_member_that_comes_back_without_getting_anything_is_waited_for_once() {
-    let (both, alone) = ([0, 1].into(), [0].into());
+    let both = [0, 1].into();
+    let alone = [0].into();
     let mut roster = Roster::new(Duration::from_secs(30), PATIENCE);
     let owners: Vec<Option<u32>> = (0..8).map(|index| Some(index / 4)).collect();
     let left: Vec<_> = owners.iter().map(|owner| owner.filter(|owner| *owner == 0)).collect();
@@ -239,7 +249,7 @@ fn a_member_that_comes_back_without_getting_anything_is_waited_for_once() {
     assert_eq!(counts(&alone, &roster.look(at(40), 0, &alone, &left)), [8]);
 }
 
-/// M59: a view in which nobody is alive, or in which this member is not, moves nothing.
+/// A view in which nobody is alive, or in which this member is not, moves nothing.
 #[test]
 fn a_view_that_cannot_be_right_moves_nothing() {
     let all: BTreeSet<u32> = (0..3).collect();
@@ -263,12 +273,14 @@ fn members_with_different_memories_agree_in_the_end() {
         let members: BTreeSet<u32> = (0..count).collect();
         let mut rosters: Vec<Roster<u32>> = vec![Roster::new(Duration::ZERO, PATIENCE); count as usize];
         let mut owners: Vec<Option<u32>> = vec![None; 16];
+
         // Each has seen something else before.
         for (me, roster) in (0..).zip(&mut rosters) {
             let seen: BTreeSet<u32> = members.iter().copied().filter(|_| rng.below(3) > 0).collect();
             let stale: Vec<_> = (0..16).map(|_| Some(rng.number(count))).collect();
             roster.look(at(1), me, &seen, &stale);
         }
+
         let mut contends: Vec<BTreeSet<u32>> = vec![BTreeSet::new(); count as usize];
         let mut looks = 0;
         loop {
@@ -290,6 +302,7 @@ fn members_with_different_memories_agree_in_the_end() {
                     owners[*index as usize].get_or_insert(me);
                 }
             }
+
             let has = counts(&members, &owners);
             let even = has.iter().max().unwrap() - has.iter().min().unwrap() <= 1;
             if before == owners && even && owners.iter().all(Option::is_some) {

@@ -5,12 +5,13 @@ use simba_backend::{Effect, Failure, FailureKind, Owned, Profile, SessionId};
 use simba_core::{Mark, Notice, Request, RevokeReason, Role};
 
 // Guarantee: A stop or step-down ends the term, interrupts the work, waits for it, then releases the lease.
-/// I36: ended, work exits, release, told, complete.
+/// Ended, work exits, release, told, complete.
 #[test]
 fn the_order_of_a_stop_with_work() {
     let (mut rig, election, term) = Rig::leading(true);
     let ticket = rig.stop(election);
-    let (id, stopped) = (term.id(), RevokeReason::Stopped);
+    let id = term.id();
+    let stopped = RevokeReason::Stopped;
     assert!(!rig.is_valid(&term), "ended before anything else");
     assert_eq!(rig.take(), [Event::Ended(id, stopped)], "nothing more while the work runs");
     rig.advance_renewing(3_000);
@@ -22,12 +23,13 @@ fn the_order_of_a_stop_with_work() {
 }
 
 // Guarantee: `Stopped`: the election stopped, the client closed, or the work finished or was dropped.
-/// I38: without work the release goes out at once.
+/// Without work the release goes out at once.
 #[test]
 fn the_order_of_a_stop_without_work() {
     let (mut rig, election, term) = Rig::leading(false);
     let ticket = rig.stop(election);
-    let (id, stopped) = (term.id(), RevokeReason::Stopped);
+    let id = term.id();
+    let stopped = RevokeReason::Stopped;
     let release = Event::Release(vec![("job".into(), 1)]);
     assert_eq!(rig.take(), [Event::Ended(id, stopped), release, Event::Revoked(id, stopped)]);
     rig.released(rig.release());
@@ -36,7 +38,7 @@ fn the_order_of_a_stop_without_work() {
 
 // Guarantee: The lease stays held and renewed until the work has exited, or until the deadline as it was at
 // the stop.
-/// I37: the session is renewed during the handover, and the lease stays ours.
+/// The session is renewed during the handover, and the lease stays ours.
 #[test]
 fn the_session_is_renewed_during_the_handover() {
     let (mut rig, election, _) = Rig::leading(true);
@@ -88,7 +90,7 @@ fn a_session_that_ends_during_a_handover_ends_it() {
 
 // Guarantee: A step-down keeps its node out for the cooldown, counted from the call.
 // Guarantee: `SteppedDown`: the election stepped down.
-/// I44: a step-down does not contend before the cooldown is over, counted from the step-down.
+/// A step-down does not contend before the cooldown is over, counted from the step-down.
 #[test]
 fn a_step_down_cools_down_from_the_call() {
     let (mut rig, election, term) = Rig::leading(true);
@@ -115,11 +117,13 @@ fn a_cooldown_can_be_ended_early() {
     rig.wake();
     let events = rig.take();
     assert!(events.iter().all(|e| !matches!(e, Event::Acquire(_) | Event::Release(_))), "{events:?}");
+
     rig.work_exits(&term);
     rig.released(rig.release());
     let events = rig.take();
     assert!(events.contains(&Event::Finished(ticket)));
     assert!(events.contains(&Event::Acquire(vec!["job".into()])), "{events:?}");
+
     rig.answer(rig.acquire(), Ok(held(None)));
     rig.step_down(election, 600_000);
     rig.advance_renewing(5_000);
@@ -127,6 +131,7 @@ fn a_cooldown_can_be_ended_early() {
     rig.engine.resume(rig.now(), election);
     rig.wake();
     assert!(rig.take().contains(&Event::Acquire(vec!["job".into()])));
+
     // One that contends already is left as it is.
     rig.engine.resume(rig.now(), election);
     rig.wake();
@@ -171,7 +176,8 @@ fn a_stop_during_a_step_down_wins() {
     rig.take();
     rig.work_exits(&term);
     rig.released(rig.release());
-    let (id, reason) = (term.id(), RevokeReason::SteppedDown);
+    let id = term.id();
+    let reason = RevokeReason::SteppedDown;
     let release = Event::Release(vec![("job".into(), 1)]);
     assert_eq!(
         rig.take(),
@@ -181,7 +187,7 @@ fn a_stop_during_a_step_down_wins() {
     assert!(rig.engine.snapshot().elections.is_empty());
 }
 
-/// I43: a repeated stop completes and has no second effect.
+/// A repeated stop completes and has no second effect.
 #[test]
 fn a_repeated_stop_completes() {
     let (mut rig, election, _) = Rig::leading(false);
@@ -194,14 +200,15 @@ fn a_repeated_stop_completes() {
 
 // Guarantee: Simba ends a lost term at once and interrupts its work.
 // Guarantee: Two runs of one election never overlap in one process.
-/// I39: a lost term is told at once, whatever its work does, and the node contends again when that is out.
+/// A lost term is told at once, whatever its work does, and the node contends again when that is out.
 #[test]
 fn a_lost_term_does_not_wait_for_its_work() {
     let (mut rig, _, term) = Rig::leading(true);
     rig.advance(5_000);
     rig.take();
     rig.answer(rig.keep_alive(), Ok(EXPIRED));
-    let (id, reason) = (term.id(), RevokeReason::SessionExpired);
+    let id = term.id();
+    let reason = RevokeReason::SessionExpired;
     assert_eq!(rig.take(), [Event::Ended(id, reason), Event::Revoked(id, reason), Event::Open]);
     rig.open(15_000);
     assert_eq!(rig.take(), [], "two runs of one election never overlap in one process");

@@ -21,7 +21,7 @@ fn refused() -> Rig {
 
 /// Nobody else was called, so there is no herd to avoid.
 #[test]
-fn who_is_called_tries_at_once() {
+fn a_notified_candidate_tries_at_once() {
     let mut rig = refused();
     assert!(called(&mut rig, Duration::ZERO));
     rig.wake();
@@ -78,7 +78,7 @@ fn a_call_during_an_attempt_is_not_lost() {
 
 /// Otherwise the whole queue would wait for this one.
 #[test]
-fn who_does_not_want_the_lease_says_so() {
+fn a_candidate_that_no_longer_competes_declines_its_turn() {
     let mut rig = refused();
     let election = rig.engine.election(&lease("job")).expect("started");
     rig.step_down(election, 60_000);

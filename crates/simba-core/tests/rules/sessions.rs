@@ -12,7 +12,7 @@ fn status(rig: &Rig) -> SessionStatus {
 
 // Guarantee: A node renews all its leases with one call. Its cost does not depend on their number; on etcd
 // and ZooKeeper it grows by up to 40% and then levels off.
-/// I20: one keep-alive a period, whatever the number of leases.
+/// One keep-alive a period, whatever the number of leases.
 #[test]
 fn one_keep_alive_a_period_whatever_the_number_of_leases() {
     let mut rig = Rig::live();
@@ -27,23 +27,27 @@ fn one_keep_alive_a_period_whatever_the_number_of_leases() {
 }
 
 // Guarantee: The client's snapshot shows whether the last renewal succeeded.
-/// I18: OPENING, LIVE, SUSPENDED, LIVE, OPENING, CLOSED.
+/// OPENING, LIVE, SUSPENDED, LIVE, OPENING, CLOSED.
 #[test]
 fn status_follows_the_last_keep_alive() {
     let mut rig = Rig::new();
     assert_eq!(status(&rig), SessionStatus::Opening);
     rig.open(15_000);
     assert_eq!(status(&rig), SessionStatus::Live);
+
     rig.advance(5_000);
     rig.answer(rig.keep_alive(), Err(failed()));
     assert_eq!(status(&rig), SessionStatus::Suspended);
+
     rig.advance(5_000);
     rig.answer(rig.keep_alive(), Ok(alive(15_000, Owned::Unchanged)));
     assert_eq!(status(&rig), SessionStatus::Live);
     assert!(rig.engine.marks().has(Mark::SuspensionRecovered));
+
     rig.advance(5_000);
     rig.answer(rig.keep_alive(), Ok(EXPIRED));
     assert_eq!(status(&rig), SessionStatus::Opening);
+
     let ticket = rig.close();
     assert_eq!(rig.take().last(), Some(&Event::Open), "an open is under way, and is waited for");
     rig.answer(rig.open_call(), Err(failed()));
@@ -53,7 +57,7 @@ fn status_follows_the_last_keep_alive() {
 
 // Guarantee: A failed renewal ends no term. Simba retries until the deadline, at shorter and shorter
 // intervals.
-/// Terms stay valid while the session is suspended; one failed keep-alive ends nothing (B12).
+/// Terms stay valid while the session is suspended; one failed keep-alive ends nothing.
 #[test]
 fn suspended_terms_stay_valid_until_the_deadline() {
     let (mut rig, _, term) = Rig::leading(false);
@@ -68,7 +72,7 @@ fn suspended_terms_stay_valid_until_the_deadline() {
     assert!(rig.engine.marks().has(Mark::SuspensionEnded));
 }
 
-/// I19: after a failure the next try comes after half the time left, capped at the period, at least the least
+/// After a failure the next try comes after half the time left, capped at the period, at least the least
 /// backoff, and none after the deadline.
 #[test]
 fn retries_halve_the_time_left_until_the_deadline() {
@@ -89,7 +93,7 @@ fn retries_halve_the_time_left_until_the_deadline() {
 
 // Guarantee: No call outlives its time limit, and a broken connection is replaced.
 // Guarantee: One renewal is in flight at most, and a stuck one does not block the next.
-/// I19: one keep-alive in flight; it is given up after a period, or at the deadline if that is sooner.
+/// One keep-alive in flight; it is given up after a period, or at the deadline if that is sooner.
 #[test]
 fn a_stuck_keep_alive_is_given_up_after_a_period() {
     let (mut rig, _, _) = Rig::leading(false);
@@ -98,12 +102,14 @@ fn a_stuck_keep_alive_is_given_up_after_a_period() {
     assert_eq!(rig.patience(stuck), millis(5_000));
     rig.advance(4_999);
     assert_eq!(rig.calls.len(), 1, "no second keep-alive beside it");
+
     rig.advance(1);
     assert_eq!(status(&rig), SessionStatus::Suspended);
     // 4.8 s are left: the next try comes after 2.4 s, and may take no longer than what is left then.
     rig.advance(2_400);
     let (second, _, patience) = rig.calls.last().cloned().expect("a second try");
     assert_eq!(patience, millis(2_400));
+
     rig.answer(stuck, Ok(alive(15_000, Owned::Unchanged)));
     assert_eq!(
         status(&rig),
@@ -127,7 +133,7 @@ fn a_late_expired_answer_still_counts() {
 }
 
 // Guarantee: `SessionExpired`: the store reported that the session expired.
-/// I14, I16: after an expiry a new session with a new id is opened, and only then does the node contend.
+/// After an expiry a new session with a new id is opened, and only then does the node contend.
 #[test]
 fn an_expired_session_is_replaced_before_the_node_contends() {
     let (mut rig, _, term) = Rig::leading(false);
@@ -194,6 +200,7 @@ fn opening_is_tried_for_ever() {
 fn a_session_that_is_over_before_its_first_renewal_is_followed_by_a_backoff() {
     let mut rig = Rig::new();
     rig.start("job");
+
     let mut waits = Vec::new();
     for _ in 0..20 {
         rig.open(15_000);
@@ -206,11 +213,13 @@ fn a_session_that_is_over_before_its_first_renewal_is_followed_by_a_backoff() {
         }
         waits.push(rig.elapsed_ms() - from);
     }
+
     assert!(rig.engine.marks().has(Mark::ExpiredBeforeRenewal));
-    // Once may be a person who ends it.
+    // The first reopening has no backoff, because an operator may have evicted the session.
     assert!(waits[0] == 0 && waits[1] > 0 && waits.iter().all(|wait| *wait <= 5_000), "{waits:?}");
     assert!(waits[10..].iter().all(|wait| *wait >= 2_400), "{waits:?}");
-    // A session that was renewed is none of them: the next one is opened at once.
+
+    // A session that was renewed resets the backoff: the next one is opened at once.
     rig.open(15_000);
     rig.advance(5_000);
     let call = rig.keep_alive();
@@ -248,13 +257,14 @@ fn a_session_that_opens_too_late_is_not_used() {
 }
 
 // Guarantee: When the store grants a shorter lease than requested, the node renews more often and warns once.
-/// I21: a grant in which two keep-alives do not fit: a third of its local validity, and one notice.
+/// A grant in which two keep-alives do not fit: a third of its local validity, and one notice.
 #[test]
 fn a_shortened_lease_is_renewed_more_often_and_told_once() {
     let mut rig = Rig::new();
     rig.start("job");
     rig.open_granted(4_000, 4_000);
     rig.win(1);
+
     // 4 s less one percent less 50 ms: 3.91 s, and a third of that.
     let told = |rig: &Rig| {
         rig.notices.iter().filter(|n| matches!(n, Notice::LeaseShortened { .. })).cloned().collect::<Vec<_>>()
@@ -264,6 +274,7 @@ fn a_shortened_lease_is_renewed_more_often_and_told_once() {
     };
     assert_eq!((requested, granted), (millis(15_000), millis(4_000)));
     assert_eq!(period.as_micros(), 1_303_333);
+
     for _ in 0..10 {
         rig.advance(1_304);
         let call = rig.keep_alive();
@@ -309,7 +320,7 @@ fn a_grant_that_leaves_nothing_is_refused() {
 }
 
 // Guarantee: `close` ends every term, then frees every lease of the node at once.
-/// I17: close ends every term, releases what has no work at once, and closes the session last.
+/// Close ends every term, releases what has no work at once, and closes the session last.
 #[test]
 fn close_revokes_releases_and_closes_in_that_order() {
     let (mut rig, _, term) = Rig::leading(false);
@@ -354,7 +365,7 @@ fn a_closed_client_refuses_and_completes() {
 }
 
 // Guarantee: A late reply of an expired session changes nothing. Its calls are not repeated.
-/// I22: a call of an ended session is not repeated, and its late answer changes nothing.
+/// A call of an ended session is not repeated, and its late answer changes nothing.
 #[test]
 fn late_answers_of_an_ended_session_change_nothing() {
     let mut rig = Rig::live();

@@ -20,7 +20,7 @@ fn the_defaults() {
     assert_eq!(timing.to_builder().build(), Ok(timing));
 }
 
-/// I48: accepted exactly if both rules hold, on a grid around their edges.
+/// Accepted exactly if both rules hold, on a grid around their edges.
 #[test]
 fn accepted_exactly_if_the_rules_hold() {
     for lease in [1, 2, 3, 99, 100, 101, 200, 1_000, 15_000] {
