@@ -30,7 +30,7 @@ use crate::{
 /// How long the store may take for an answer.
 pub(crate) const PATIENCE: Duration = Duration::from_secs(10);
 
-/// How long a stream of events lasts. A server that stops in order waits for its end.
+/// How long an event stream lasts. It is short because a graceful shutdown waits for open streams.
 const STREAM_DURATION: Duration = Duration::from_secs(15);
 
 pub(crate) fn answer(status: StatusCode, value: &impl Serialize) -> Response {
@@ -44,7 +44,7 @@ pub(crate) fn fault(status: StatusCode, error: &str) -> Response {
     answer(status, &json!({ "v": 1, "error": error }))
 }
 
-/// Answers from what the store holds now. Old data are no answer.
+/// Responds from a current scan, and never from stale data.
 async fn from_store(app: &App, read: impl FnOnce(&Scan) -> Value) -> Response {
     let seen = app.store.seen(PATIENCE).await;
     match (seen.scan, seen.failure) {
@@ -90,7 +90,8 @@ pub(crate) async fn lease(State(app): State<App>, uri: Uri) -> Response {
     };
     let lease = |scan: &Scan| {
         let name = url_name::in_path(uri.path(), |name| scan.lease(name).is_some()).unwrap_or(name);
-        let (address, text) = (scan.addresses.get(&name).map(ToString::to_string), name.as_str());
+        let address = scan.addresses.get(&name).map(ToString::to_string);
+        let text = name.as_str();
         let lease =
             or_expiring(scan, Lease::new(&name, scan.lease(text))).with_semaphore(scan.semaphore(text));
         let candidates = scan.candidates(&name).iter().map(view::Candidate::from).collect();
@@ -116,7 +117,7 @@ pub(crate) async fn jobs(State(app): State<App>) -> Response {
     from_store(&app, |scan| json!({ "jobs": jobs(scan) })).await
 }
 
-/// This node at one instant, without a question to the store.
+/// A snapshot of this node, without a call to the store.
 pub(crate) async fn snapshot(State(app): State<App>) -> Response {
     #[derive(Serialize)]
     struct Own {
@@ -141,7 +142,7 @@ pub(crate) async fn events(State(app): State<App>, headers: HeaderMap) -> Respon
     let from = last.map_or_else(|| app.journal.end(), |id| app.journal.after(id));
     let (to, lines) = mpsc::channel(16);
     tokio::spawn(async move {
-        // Neither the end of the time nor a reader that has gone is a fault.
+        // The timeout and a disconnected client both end the stream normally.
         timeout(STREAM_DURATION, feed(&app.journal, from, &to)).await.ok();
     });
     // Without this a proxy may keep the events back until it has many.
@@ -150,8 +151,8 @@ pub(crate) async fn events(State(app): State<App>, headers: HeaderMap) -> Respon
 
 async fn feed(journal: &Arc<Journal>, mut from: u64, to: &mpsc::Sender<Event>) -> Option<()> {
     let mut updates = journal.updates();
-    // Without data it is no event. But a reader that loses the connection before the first event resumes from
-    // here.
+    // A message without data is no event, but sets the id from which a client resumes if it disconnects
+    // before the first event.
     to.send(Event::default().retry(Duration::from_secs(1)).id(journal.id_before(from))).await.ok()?;
     loop {
         updates.borrow_and_update();
@@ -169,7 +170,7 @@ async fn feed(journal: &Arc<Journal>, mut from: u64, to: &mpsc::Sender<Event>) -
     }
 }
 
-/// What a task writes to a stream.
+/// The server-sent events that a task produces, as a stream.
 struct Lines(mpsc::Receiver<Event>);
 
 impl Stream for Lines {

@@ -1,7 +1,7 @@
 //! What has changed between two scans of the store, and why.
 //!
-//! A store keeps no history. But a session that is gone before it could run out was closed, and one that was
-//! not renewed has run out. So two scans say why a term has ended, also for a process that died and reports
+//! A store keeps no history. But a session that is gone before its expiry was closed, and one that was not
+//! renewed has expired. So two scans show why a term has ended, even if its process crashed and reported
 //! nothing.
 
 use std::{
@@ -30,22 +30,27 @@ pub(crate) fn changes(before: &Scan, now: &Scan, own: Option<&NodeLabel>) -> Vec
         };
         scan.leases.iter().filter(is_shown).filter_map(term).collect()
     };
+
     let alive: BTreeSet<SessionId> =
         now.leases.iter().filter_map(|record| Some(record.held.as_ref()?.session)).collect();
     let gap = now.at.saturating_since(before.at);
-    let (before, now) = (terms(before), terms(now));
+    let before = terms(before);
+    let now = terms(now);
     let is_new = |other: &BTreeMap<LeaseName, (u64, HeldRecord)>, name: &LeaseName, token: u64| {
         other.get(name).is_none_or(|(known, _)| *known != token)
     };
+
     let ended = before.iter().filter(|(name, (token, _))| is_new(&now, name, *token));
     let ended = ended.map(|(name, (token, held))| {
         let (level, why) = end(held, alive.contains(&held.session), gap);
         Note::new("revoked", level, why).of(name).by(&held.owner.node).with(token)
     });
+
     let begun = now.iter().filter(|(name, (token, _))| is_new(&before, name, *token));
     let begun = begun.map(|(name, (token, held))| {
         Note::new("elected", Level::Info, "acquired the lease").of(name).by(&held.owner.node).with(token)
     });
+
     ended.chain(begun).collect()
 }
 
@@ -55,6 +60,7 @@ pub(crate) fn failed_runs(before: &Scan, now: &Scan, own: Option<&NodeLabel>) ->
     let key = |run: &Run| (run.scheduled, run.attempt, run.outcome.as_str());
     let known: BTreeSet<_> =
         before.jobs.iter().flat_map(|job| job.history.runs.iter().map(|run| (&job.name, key(run)))).collect();
+
     let mut notes = Vec::new();
     for job in &now.jobs {
         // The node may have stepped down after the failure.
@@ -64,10 +70,12 @@ pub(crate) fn failed_runs(before: &Scan, now: &Scan, own: Option<&NodeLabel>) ->
                 lease.token == run.token && lease.held.as_ref().is_some_and(|held| is_own(held, own))
             })
         };
+
         // Such a job misses runs all the time, which would displace the failures of others.
         let overruns = job.status(now.now).state == State::Overrunning;
         let is_shown =
             |run: &&Run| run.outcome == RunOutcome::Missed && !overruns || run.has_failed() && !was_own(run);
+
         for run in job
             .history
             .runs
@@ -81,6 +89,7 @@ pub(crate) fn failed_runs(before: &Scan, now: &Scan, own: Option<&NodeLabel>) ->
             notes.push(Note { node, ..Note::new("run_failed", Level::Warning, text).of(&job.name) });
         }
     }
+
     notes
 }
 

@@ -40,7 +40,8 @@ fn rarest(names: &[&str]) -> Vec<usize> {
     let words = |name| str::split(name, ['.', ':', '-', '_']);
     let shape =
         |name| words(name).filter(|word| !word.contains(|c: char| c.is_ascii_digit())).collect::<Vec<_>>();
-    let (mut shapes, mut stems) = (BTreeMap::<_, usize>::new(), BTreeMap::<_, usize>::new());
+    let mut shapes = BTreeMap::<_, usize>::new();
+    let mut stems = BTreeMap::<_, usize>::new();
     for &name in names {
         *shapes.entry(shape(name)).or_default() += 1;
         *stems.entry(words(name).next()).or_default() += 1;

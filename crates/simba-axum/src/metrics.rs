@@ -31,11 +31,12 @@ pub(crate) async fn metrics(State(app): State<App>) -> Response {
     ([(header::CONTENT_TYPE, "text/plain; version=0.0.4")], text).into_response()
 }
 
-/// The names in it need no escape: they have no quotes and no backslashes.
+/// The store's metrics in the Prometheus text format. Label values need no escaping, because names have no
+/// quotes or backslashes.
 fn of_store(scan: Option<&Scan>, is_up: bool, terms: &Terms) -> String {
     let mut text = String::new();
     let mut gauge = |name: &str, help: &str, values: Vec<(String, f64)>| {
-        // A string takes everything.
+        // Writing to a `String` cannot fail.
         write!(text, "# HELP {name} {help}\n# TYPE {name} gauge\n").ok();
         for (labels, value) in values {
             writeln!(text, "{name}{labels} {value}").ok();
@@ -43,7 +44,9 @@ fn of_store(scan: Option<&Scan>, is_up: bool, terms: &Terms) -> String {
     };
     let name = |name: &dyn Display| format!("{{name=\"{name}\"}}");
     let one = |value: usize| vec![(String::new(), value as f64)];
+
     gauge("simba_store_up", "Whether the store is reachable: 1 or 0.", one((is_up && scan.is_some()).into()));
+
     // The series of groups and jobs keep their last values while the store is down, so that their alerts do
     // not resolve.
     let Some(scan) = scan else { return text };
@@ -51,6 +54,7 @@ fn of_store(scan: Option<&Scan>, is_up: bool, terms: &Terms) -> String {
     gauge("simba_store_group_partitions", "Number of partitions in the group.", partitions.collect());
     let owned = scan.groups.iter().map(|group| (name(&group.name), group.owners.len() as f64));
     gauge("simba_store_group_partitions_owned", "Number of partitions that have an owner.", owned.collect());
+
     let jobs: Vec<_> = scan.jobs.iter().map(|job| (job, job.status(scan.now))).collect();
     let states = jobs.iter().flat_map(|(job, status)| {
         let labels = |state: JobState| format!("{{name=\"{}\",state=\"{}\"}}", job.name, state.as_str());
@@ -61,6 +65,7 @@ fn of_store(scan: Option<&Scan>, is_up: bool, terms: &Terms) -> String {
         "State of the job: 1 for the current state, 0 for the others.",
         states.collect(),
     );
+
     let each = |value: fn(&Status) -> f64| {
         jobs.iter().map(|(job, status)| (name(&job.name), value(status))).collect()
     };
@@ -91,10 +96,12 @@ fn of_store(scan: Option<&Scan>, is_up: bool, terms: &Terms) -> String {
         "Unix time for which the last run was scheduled.",
         last.collect(),
     );
+
     // An old value would report an expired lease as held.
     if !is_up {
         return text;
     }
+
     gauge(
         "simba_store_sessions",
         "Number of processes that hold leases or stand by.",
@@ -102,12 +109,15 @@ fn of_store(scan: Option<&Scan>, is_up: bool, terms: &Terms) -> String {
     );
     let (held, omitted) = crate::lease_series::lease_series(scan, terms);
     gauge("simba_store_leases_omitted", "Number of free leases omitted to limit cardinality.", one(omitted));
+
     let keys = scan.families.iter().map(|family| (name(&family.name), family.held as f64));
     gauge("simba_store_keyed_locks_held", "Number of keyed locks held in the family.", keys.collect());
+
     let slots = scan.semaphores.iter().map(|one| (name(&one.name), f64::from(one.slots)));
     gauge("simba_store_semaphore_slots", "Number of slots of the semaphore.", slots.collect());
     let permits = scan.semaphores.iter().map(|one| (name(&one.name), one.holders.len() as f64));
     gauge("simba_store_permits_held", "Number of the semaphore's slots that are held.", permits.collect());
+
     let held =
         held.into_iter().map(|record| (name(&record.name), f64::from(u8::from(record.held.is_some()))));
     gauge("simba_store_lease_held", "Whether the lease is held: 1 or 0.", held.collect());

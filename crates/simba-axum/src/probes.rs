@@ -1,4 +1,4 @@
-//! Answers for load balancers, orchestrators and their like: the code says it all.
+//! Health checks for load balancers and orchestrators. The status code is the answer.
 
 use std::time::Duration;
 

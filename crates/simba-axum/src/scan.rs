@@ -22,15 +22,15 @@ use crate::view::{PLACES, is_bookkeeping, is_slot};
 /// A lease that is held this long counts as an election.
 const LONG_TERM: Duration = Duration::from_secs(60);
 
-/// What the store held at one time.
+/// A snapshot of the store.
 #[derive(Debug)]
 pub(crate) struct Scan {
-    /// When the scan began. So the data are no older than they seem.
+    /// When the scan began, so that the age of the data is never understated.
     pub(crate) at: Instant,
     pub(crate) now: PlannedInstant,
     /// Sorted by name, so the keyed locks that are held come last.
     pub(crate) leases: Vec<LeaseRecord>,
-    /// Those of them whose owner seems to have crashed, with that owner.
+    /// The leases whose owner seems to have crashed, with that owner.
     pub(crate) expiring: Vec<LeaseRecord>,
     pub(crate) groups: Vec<GroupRecord>,
     pub(crate) jobs: Vec<ScheduleRecord>,

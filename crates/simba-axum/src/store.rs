@@ -1,4 +1,4 @@
-//! What the store holds, read at most once a second for all who ask.
+//! Scans the store at most once a second, and shares the result between all requests.
 //!
 //! Each scan reads every lease, and a store may have a million. So the pause after a scan is at least four
 //! times as long as the scan. A scan that is under way serves all requests that wait for it, and its changes
@@ -24,13 +24,13 @@ use crate::{
 /// The shortest time between two scans. It bounds the load on the store, however many browsers ask.
 const MIN_SCAN_INTERVAL: Duration = Duration::from_secs(1);
 
-/// The longest time that a slow store or one that is down is left alone.
+/// The longest time between two scans of a slow or unreachable store.
 const MAX_SCAN_INTERVAL: Duration = Duration::from_secs(30);
 
 /// The time between two scans while nobody asks. That is the default renew interval.
 const IDLE_SCAN_INTERVAL: Duration = Duration::from_secs(5);
 
-/// After a longer time without a scan, nobody can say when the changes happened, and they are no events.
+/// Changes between scans that are further apart produce no events, because their times are unknown.
 const LONGEST_GAP: Duration = Duration::from_secs(15);
 
 /// The last successful scan, and why later ones failed.
@@ -43,18 +43,18 @@ pub(crate) struct Seen {
 }
 
 impl Seen {
-    /// The age from which on the data are too old: later than two scans should have brought new ones.
+    /// The age at which the data count as stale: two scans should have replaced them by then.
     pub(crate) fn late(&self) -> Duration {
         Duration::from_secs(8) + self.took * 10
     }
 }
 
-/// The store, and what it held last.
+/// A store and its last scan.
 #[derive(Debug)]
 pub(crate) struct Store {
     inspector: Inspector,
     journal: Arc<Journal>,
-    /// The node whose own events say more than two scans.
+    /// This process's node. It reports its own events, so the comparison of scans skips it.
     own: Option<NodeLabel>,
     seen: watch::Sender<Seen>,
     /// Held by the scan that is under way.
@@ -71,8 +71,8 @@ impl Store {
         &self.inspector
     }
 
-    /// Scans the store as long as anybody has it, also while nobody asks, so that its changes are known
-    /// afterwards.
+    /// Scans in the background until this value is dropped, so that changes are recorded even without
+    /// requests.
     pub(crate) fn keep_looking(self: &Arc<Self>) {
         let store = Arc::downgrade(self);
         tokio::spawn(async move {
@@ -84,10 +84,11 @@ impl Store {
         });
     }
 
-    /// What the store holds now, or the last that is known of it after so much time.
+    /// Returns a current scan, or the previous one if the store takes longer than `patience`.
     pub(crate) async fn seen(self: &Arc<Self>, patience: Duration) -> Seen {
         let mut updates = self.seen.subscribe();
         let is_due = updates.borrow_and_update().next.is_none_or(|next| next <= BootClock.now());
+
         if is_due {
             if let Ok(turn) = Arc::clone(&self.turn).try_lock_owned() {
                 let store = Arc::clone(self);
@@ -98,9 +99,10 @@ impl Store {
                     store.seen.send_replace(seen);
                 });
             }
-            // The last one that is known serves after that.
+            // After a timeout, the previous scan is used.
             timeout(patience, updates.changed()).await.ok();
         }
+
         let mut seen = self.seen.borrow().clone();
         // A scan that hangs reports no failure.
         if seen.failure.is_none() && seen.scan.as_ref().is_some_and(|scan| scan.age() > seen.late()) {
@@ -116,6 +118,7 @@ impl Store {
         let took = BootClock.now().saturating_since(at);
         let next =
             Some(BootClock.now().saturating_add((took * 4).clamp(MIN_SCAN_INTERVAL, MAX_SCAN_INTERVAL)));
+
         match read {
             Ok(scan) => {
                 if before.failure.is_some() {
@@ -129,6 +132,7 @@ impl Store {
                         .chain(failed_runs(last, &scan, self.own.as_ref()))
                         .for_each(|note| self.journal.add(note));
                 }
+
                 let leases = scan.plain_leases();
                 self.journal.terms(|terms| terms.observe(&leases, scan.now.as_millis(), scan.is_election()));
                 Seen { scan: Some(Arc::new(scan)), failure: None, next, took }

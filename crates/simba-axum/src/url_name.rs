@@ -7,8 +7,8 @@ use simba::{LeaseName, backend::NameError};
 
 use crate::view::listed_name;
 
-/// Parses a part of a URL. It is decoded, unless only the text as it stands is a name, or a name that
-/// `exists`.
+/// Parses a name in a URL. The percent-decoded form wins, unless only the raw text is a valid name, or only
+/// the raw text `exists`.
 pub(crate) fn parse(text: &str, exists: impl Fn(&str) -> bool) -> Result<LeaseName, NameError> {
     match listed_name(&decode(text)) {
         Ok(name) if exists(name.as_str()) || !exists(text) => Ok(name),

@@ -34,6 +34,7 @@ fn stays_flat(url: &str, keys: u64, size: impl Fn() -> (u64, u64)) {
     // The memory is that of the whole process.
     static ALONE: Mutex<()> = Mutex::new(());
     let _alone = ALONE.lock().unwrap_or_else(PoisonError::into_inner);
+
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().expect("a runtime");
     let timing = Timing::builder()
         .lease(Duration::from_secs(600))
@@ -42,6 +43,7 @@ fn stays_flat(url: &str, keys: u64, size: impl Fn() -> (u64, u64)) {
         .expect("a timing");
     let simba = Simba::builder_from_url(url).expect("a URL").timing(timing).build().expect("a client");
     let app = example::app(simba.clone());
+
     let round = |round: u64| {
         let mut tasks = tokio::task::JoinSet::new();
         for task in 0..TASKS {
@@ -60,15 +62,19 @@ fn stays_flat(url: &str, keys: u64, size: impl Fn() -> (u64, u64)) {
             tasks.spawn_on(requests, runtime.handle());
         }
         runtime.block_on(tasks.join_all());
-        let ((records, bytes), memory) = (size(), resident());
+
+        let (records, bytes) = size();
+        let memory = resident();
         println!(
             "{} keys: {records} records, {bytes} bytes in the store, {memory} kB of memory",
             (round + 1) * keys / ROUNDS
         );
         (records, bytes, memory)
     };
+
     let sizes: Vec<_> = (0..ROUNDS).map(round).collect();
     runtime.block_on(simba.close());
+
     let [(records, ..), (_, bytes, memory), .., (last_records, last_bytes, last_memory)] = sizes[..] else {
         unreachable!()
     };

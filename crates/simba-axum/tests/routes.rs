@@ -63,8 +63,10 @@ fn nested(simba: &Simba) -> Router {
 #[tokio::test(start_paused = true)]
 async fn a_load_balancer_finds_the_leader() -> Tested {
     let cluster = Cluster::new();
-    let (a, b) = (node(&cluster, "a")?, node(&cluster, "b")?);
-    let (on_a, on_b) = (nested(&a), nested(&b));
+    let a = node(&cluster, "a")?;
+    let b = node(&cluster, "b")?;
+    let on_a = nested(&a);
+    let on_b = nested(&b);
     let leader = a.election("report")?.start()?;
     until(&cluster, "a leads", || leader.leadership().is_leader()).await;
     let _standby = b.election("report")?.start()?;
@@ -94,7 +96,8 @@ async fn a_load_balancer_finds_the_leader() -> Tested {
 #[tokio::test(start_paused = true)]
 async fn the_json_and_the_page_show_the_whole_store() -> Tested {
     let cluster = Cluster::new();
-    let (a, b) = (node(&cluster, "web-a")?, node(&cluster, "web-b")?);
+    let a = node(&cluster, "web-a")?;
+    let b = node(&cluster, "web-b")?;
     let app = nested(&b);
     let leader = a.election("report")?.start()?;
     until(&cluster, "a leads", || leader.leadership().is_leader()).await;
@@ -155,18 +158,21 @@ async fn events_until(app: &Router, last: Option<&str>, text: &str) -> Vec<(Stri
     // reach its time limit first.
     let (_reading, finished) = std::sync::mpsc::channel::<()>();
     tokio::task::spawn_blocking(move || finished.recv_timeout(Duration::from_secs(60)));
+
     let mut request = Request::get("/ops/simba/api/v1/events");
     if let Some(last) = last {
         request = request.header("last-event-id", last);
     }
     let response =
         app.clone().oneshot(request.body(Body::empty()).expect("a request")).await.expect("an answer");
+
     let mut stream = response.into_body().into_data_stream();
     let mut whole = String::new();
     while !whole.contains(text) {
         let part = poll_fn(|cx| Pin::new(&mut stream).poll_next(cx)).await.expect("more").expect("a part");
         whole.push_str(std::str::from_utf8(&part).expect("a text"));
     }
+
     let field =
         |event: &str, name: &str| event.lines().find_map(|line| Some(line.strip_prefix(name)?.to_owned()));
     let event = |event: &str| {
@@ -212,14 +218,16 @@ async fn a_reader_learns_why_a_term_was_lost_and_misses_nothing() -> Tested {
 }
 
 #[tokio::test(start_paused = true)]
-async fn data_from_before_an_outage_are_no_answer() -> Tested {
+async fn the_api_serves_no_stale_data_during_an_outage() -> Tested {
     let cluster = Cluster::new();
     let a = node(&cluster, "a")?;
     let app = nested(&a);
     let _leader = a.election("report")?.start()?;
     until(&cluster, "a leads", || cluster.holder("report").is_some()).await;
+
     let leases = || get(&app, "/ops/simba/api/v1/leases/report");
     assert_eq!(leases().await.json()["state"], "held");
+
     cluster.cut_off("a");
     // The endpoints cache a reply for about a second of real time.
     let mut after = leases().await;
@@ -230,6 +238,7 @@ async fn data_from_before_an_outage_are_no_answer() -> Tested {
         std::thread::sleep(Duration::from_millis(50));
         after = leases().await;
     }
+
     assert_eq!(
         (after.status, after.text.contains("disconnected this node")),
         (StatusCode::SERVICE_UNAVAILABLE, true)
@@ -237,6 +246,7 @@ async fn data_from_before_an_outage_are_no_answer() -> Tested {
     let page = get(&app, "/ops/simba").await.text;
     assert!(page.contains("<strong>Stale data:</strong> the store has not responded since"), "{page}");
     assert!(page.contains("id=\"lease-report\"") && !page.contains("id='verdict'"), "{page}");
+
     a.close().await;
     Ok(())
 }
@@ -266,7 +276,8 @@ async fn an_action_needs_an_operator_on_the_same_site() -> Tested {
     let every = When::every(Duration::from_secs(3_600))?;
     let _job = a.schedule("nightly", every)?.run((), |_, ()| async {})?;
     until(&cluster, "the job has a leader", || cluster.holder("nightly").is_some()).await;
-    let (anybody, operator) = (nested(&a), nested(&a).layer(Extension(Operator::new("ada"))));
+    let anybody = nested(&a);
+    let operator = nested(&a).layer(Extension(Operator::new("ada")));
     let post = async |app: &Router, path: &str, body: &'static str, header: (&str, &str)| {
         let mut request =
             Request::post(format!("/ops/simba/api/v1/jobs/{path}")).header("host", "ops.example");
@@ -327,12 +338,14 @@ async fn a_name_that_only_resembles_a_partition_is_shown() -> Tested {
 #[tokio::test(start_paused = true)]
 async fn every_endpoint_shows_the_holders_of_keys_and_permits() -> Tested {
     let cluster = Cluster::new();
-    let (a, b) = (node(&cluster, "keys")?, node(&cluster, "permits")?);
+    let a = node(&cluster, "keys")?;
+    let b = node(&cluster, "permits")?;
     let mut held = Vec::new();
     for key in [&b"a/b c+"[..], b"%20", b"\xff<", b"", b"a.s:", &[b'/'; 99]] {
         held.push(a.keyed_lock("file", key)?.acquire().await?);
     }
     let permit = b.semaphore("api", 1)?.acquire().await?;
+
     let app = simba_axum::store_router(&a.inspect(), "memory");
     let page = get(&app, "/").await.text;
     for lock in &held {
@@ -346,6 +359,7 @@ async fn every_endpoint_shows_the_holders_of_keys_and_permits() -> Tested {
             assert_eq!(get(&nested(&a), &format!("/ops/simba/leader/{text}")).await.status, StatusCode::OK);
         }
     }
+
     let count = |list: &Value| list.as_array().map(Vec::len);
     let all = get(&app, "/api/v1/leases").await.json();
     assert_eq!(
@@ -358,11 +372,13 @@ async fn every_endpoint_shows_the_holders_of_keys_and_permits() -> Tested {
     for (path, row) in [("/", "api.s:0"), ("/?lease=api", "api.s:0"), ("/?lease=file", "~file=a.s:")] {
         assert!(get(&app, path).await.text.contains(&format!("id=\"lease-{row}\"")), "{path}");
     }
+
     let metrics = get(&app, "/metrics").await.text;
     for series in ["sessions 2", "keyed_locks_held{name=\"file\"} 6", "permits_held{name=\"api\"} 1"] {
         assert!(metrics.contains(&format!("simba_store_{series}\n")), "{series} in {metrics}");
     }
     assert!(!metrics.contains('~'), "a key has no series");
+
     drop((held, permit));
     a.close().await;
     b.close().await;
@@ -374,9 +390,11 @@ async fn every_endpoint_shows_the_holders_of_keys_and_permits() -> Tested {
 async fn a_job_that_fails_on_another_node_comes_first_and_is_an_event() -> Tested {
     let cluster = Cluster::new();
     cluster.clock().set_unix_millis(simba::clock::Clock::unix_millis(&simba::clock::BootClock));
-    let (a, b) = (node(&cluster, "a")?, node(&cluster, "b")?);
+    let a = node(&cluster, "a")?;
+    let b = node(&cluster, "b")?;
     let app = simba_axum::router(&b);
     get(&app, "/").await;
+
     for (name, first) in [("archive", 3_600), ("import", 0)] {
         let schedule = a.schedule(name, When::after(Duration::from_secs(3_600))?)?;
         let _job = schedule.initial_delay(Duration::from_secs(first)).run((), |tick, ()| async move {
@@ -386,12 +404,14 @@ async fn a_job_that_fails_on_another_node_comes_first_and_is_an_event() -> Teste
             Err::<(), _>("no disk")
         })?;
     }
+
     let event = async {
         while !get(&app, "/").await.text.contains("Z: failed") {
             tokio::time::sleep(Duration::from_millis(50)).await;
         }
     };
     tokio::time::timeout(Duration::from_secs(60), event).await?;
+
     for (query, expected) in [
         ("", &["import", "archive"][..]),
         ("failing", &["import"]),

@@ -67,18 +67,22 @@ pub(crate) async fn connect(
             "the password in --url is visible to all users in the process list; use SIMBA_URL or --url-file",
         );
     }
+
     let mut builder = store::client(settings)?.node(settings.node.as_str()).timing(settings.timing);
     builder = settings.client.identify(builder);
     if let Some(address) = address {
         builder = builder.advertise(address);
     }
     builder = builder.drainable(drainable == Drainable::Yes);
+
     let mut reporter =
         Reporter::new(patience == Patience::Endless || log::style().verbose || log::style().json);
     builder = builder.on_event(move |event| reporter.report(event));
+
     let client = library_log::follow(|| builder.build())?;
     watchdog::follow(&client);
     http::follow(&client);
+
     let connected = session(&client, settings, patience).await;
     identity::report_birth(&client);
     match connected {
@@ -99,8 +103,9 @@ async fn session(client: &Simba, settings: &Settings, patience: Patience) -> Res
         Patience::Waiting(limit) => (limit.min(settings.connect_timeout), limit),
         Patience::Endless => (settings.connect_timeout, Duration::MAX),
     };
+
     let mut events = client.events();
-    let hopeless = async {
+    let permanent_failure = async {
         while let Some(event) = events.next().await {
             if let Event::OpenFailed { failure, .. } = event
                 && is_lasting(&failure)
@@ -110,8 +115,10 @@ async fn session(client: &Simba, settings: &Settings, patience: Patience) -> Res
         }
         Exit::bug("the client stopped unexpectedly")
     };
+
     let ready = async {
-        let (mut reported, mut limit) = (false, first);
+        let mut reported = false;
+        let mut limit = first;
         loop {
             match client.ready(limit).await {
                 Err(error @ simba::Error::NotReady { .. }) if patience == Patience::Endless => {
@@ -145,10 +152,11 @@ async fn session(client: &Simba, settings: &Settings, patience: Patience) -> Res
             }
         }
     };
+
     tokio::select! {
         biased;
-        // Both may be there at once, and the reason says more than the limit.
-        exit = hopeless => Err(exit),
+        // If both are ready, prefer the failure, which explains more than a timeout.
+        exit = permanent_failure => Err(exit),
         ready = ready => ready,
     }
 }

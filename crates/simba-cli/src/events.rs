@@ -70,6 +70,7 @@ impl Reporter {
             log::notice(format!("{event:?}"));
         }
         self.report_outage(event);
+
         match event {
             Event::StoreChanged { .. }
             | Event::TokenRegressed { .. }
@@ -117,7 +118,8 @@ impl Reporter {
     fn report_outage(&mut self, event: &Event) {
         match event {
             Event::SessionOpened { .. } | Event::SessionResumed { .. } => {
-                (self.had_a_session, self.other_store) = (true, false);
+                self.had_a_session = true;
+                self.other_store = false;
                 if take(&mut self.no_session) {
                     outage_ends("the store is reachable again");
                 }
@@ -126,7 +128,8 @@ impl Reporter {
             Event::OpenFailed { failure, .. }
                 if self.had_a_session && failure.is_other_store() && !self.other_store =>
             {
-                (self.no_session, self.other_store) = (true, true);
+                self.no_session = true;
+                self.other_store = true;
                 outage_begins(&format!("cannot open a session; retrying: {failure}"));
             }
             Event::SessionSuspended { failure, .. } | Event::OpenFailed { failure, .. }

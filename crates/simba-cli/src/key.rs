@@ -31,7 +31,8 @@ impl KeyArg {
         let Some((family, key)) = name.family().zip(self.key.as_ref()) else {
             return inspector.keyed_locks(name.as_str()).await.unwrap_or_default();
         };
-        let (prefix, key) = (format!("{}{family}=", LeaseName::KEYED), key.to_string_lossy());
+        let prefix = format!("{}{family}=", LeaseName::KEYED);
+        let key = key.to_string_lossy();
         let listed = [&prefix, key.strip_prefix(&prefix).unwrap_or(&key)].concat();
         let found =
             if listed == name.as_str() { None } else { inspector.who(&listed).await.unwrap_or_default() };

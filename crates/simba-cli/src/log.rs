@@ -1,7 +1,7 @@
 //! Messages on standard error, as text or as a JSON document per line.
 //!
-//! The pipe of standard error is full when its reader stands still, and a write then blocks: a keeper would
-//! miss signals and the end of its lease, and a guard would end its command too late. So a thread writes the
+//! The pipe of standard error is full when its reader stalls, and a write then blocks: a keeper would miss
+//! signals and the end of its lease, and a guard would end its command too late. So a thread writes the
 //! lines. Messages that do not fit into its queue are counted and left out. Where the system refuses a
 //! thread, a message is written at once, if standard error takes it.
 
@@ -153,7 +153,7 @@ fn render(level: &'static str, message: &str, exit: Option<u8>) -> String {
         return format!("{priority}{}\n", line.unwrap_or_default());
     }
 
-    // A message quotes what servers answer and users have typed, and may not command the terminal.
+    // Messages quote servers' replies and users' input, which must not send escape sequences to the terminal.
     let harmless = |line: &str| line.replace(|c| c != '\t' && is_hidden(c), "\u{fffd}");
     let lines = message.lines().map(harmless).enumerate();
     lines.map(|(n, line)| format!("{priority}{}{line}\n", if n == 0 { "simba: " } else { "  " })).collect()
@@ -209,11 +209,13 @@ fn write(text: String) {
         }
         return;
     }
+
     let log = LOG.get_or_init(|| {
         let (sender, entries) = sync_channel(QUEUE);
         let thread = thread::Builder::new().name("simba-log".to_owned());
         thread.spawn(move || write_all(&entries)).ok().map(|_| sender)
     });
+
     let written = match log {
         Some(log) => log.try_send(Entry::Text(text)).is_ok(),
         None => write_if_ready(&text),
@@ -235,7 +237,7 @@ fn write_all(entries: &Receiver<Entry>) {
     // lease.
     SigSet::from_iter([Signal::SIGTTOU]).thread_block().ok();
     for entry in entries {
-        // Standard error may be closed; nobody is left to be told.
+        // Write errors are ignored: if standard error is closed, there is nowhere to report them.
         match entry {
             Entry::Text(text) => drop(io::stderr().write_all(text.as_bytes())),
             Entry::Mark(written) => drop(written.try_send(())),
@@ -248,7 +250,7 @@ fn write_all(entries: &Receiver<Entry>) {
     }
 }
 
-/// Waits until everything is written, but not for a reader that stands still.
+/// Waits until everything is written, but not for a stalled reader.
 pub(crate) fn flush() {
     let Some(Some(log)) = LOG.get() else { return };
     let (written, done) = sync_channel(1);

@@ -21,7 +21,7 @@ pub(crate) const SOCKET: &str = "NOTIFY_SOCKET";
 struct Status {
     /// Empty unless this process is a service: others may run within somebody else's service.
     state: String,
-    /// What is wrong at present.
+    /// The current problem, if any.
     trouble: Option<String>,
     sent: String,
 }
@@ -44,7 +44,7 @@ pub(crate) fn trouble(what: Option<&str>) {
     update("", |status| status.trouble = what.map(str::to_owned));
 }
 
-/// What is wrong with the store at present, also without a service manager.
+/// The current problem with the store. It is tracked even without a service manager.
 pub(crate) fn current_trouble() -> Option<String> {
     STATUS.lock().trouble.clone()
 }

@@ -27,7 +27,7 @@ const KEYWORDS: [&str; 7] = ["if", "for", "while", "until", "case", "select", "f
 /// Returns the commands of a line, up to its first comment.
 pub(crate) fn split(line: &str) -> Option<Vec<Part<'_>>> {
     let mut parts = Vec::new();
-    // What closes each open quote or bracket.
+    // The closing character of each open quote or bracket.
     let mut closers = Vec::new();
     let mut start = 0;
     let mut at = 0;

@@ -5,7 +5,7 @@ use std::borrow::Cow;
 /// The most characters of a line.
 const LINE: usize = 1_200;
 
-/// What stays of the end of a longer line: it says what to do.
+/// How much of the end of a long line is kept, because the advice is there.
 const END: usize = 300;
 
 /// Names the first few.

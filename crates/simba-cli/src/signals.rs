@@ -35,8 +35,8 @@ pub(crate) fn unblock() {
 /// Whether somebody has pressed Ctrl-C.
 static INTERRUPTED: AtomicBool = AtomicBool::new(false);
 
-/// Dies of Ctrl-C if that has ended the command. A shell then ends its script, and would begin the next round
-/// of a loop after any exit code.
+/// Re-raises SIGINT if Ctrl-C has ended the command. Only then does a calling shell abort its script; after
+/// any exit code it would continue.
 pub(crate) fn die_if_interrupted(code: ExitCode) {
     if INTERRUPTED.load(Ordering::Relaxed) && code == Exit::by_signal(Signal::INT).into() {
         // It fails only for a signal that cannot end a process.

@@ -91,14 +91,15 @@ pub(crate) fn file_at(url: &str) -> Option<PathBuf> {
     }
 }
 
-/// Whether this host finds none of the servers in a URL by its name. Waiting does not help then.
+/// Whether none of the URL's host names resolves. Waiting does not help then.
 pub(crate) async fn has_unknown_servers(url: &str) -> bool {
     let location = location(url);
     let (kind, rest) = location.split_once(':').unwrap_or_default();
     let servers = rest.split('/').next().unwrap_or_default();
-    // A port, and the brackets of an IPv6 address.
+    // Strip the ports, and skip IPv6 addresses.
     let name = |server: &str| server.split(':').next().unwrap_or_default().to_owned();
     let names: Vec<_> = servers.split(',').filter(|server| !server.starts_with('[')).map(name).collect();
+
     // A namespace or a bucket is no host. A socket is a path, in the URL with `%2F`.
     if ["sqlite", "k8s", "s3", "gs", "az"].contains(&kind)
         || names.is_empty()
@@ -106,12 +107,14 @@ pub(crate) async fn has_unknown_servers(url: &str) -> bool {
     {
         return false;
     }
+
     let (found, answer) = oneshot::channel();
     let thread = thread::Builder::new().name("simba-names".to_owned()).spawn(move || {
         let is_unknown = |name: &String| (name.as_str(), 0).to_socket_addrs().is_err();
         // The caller may have gone.
         found.send(names.iter().all(is_unknown)).ok();
     });
+
     thread.is_ok() && answer.await.unwrap_or(false)
 }
 

@@ -49,7 +49,7 @@ const KEEPER_TIMEOUT: Duration = Duration::from_secs(1);
 #[derive(Debug)]
 pub(crate) struct TermSocket {
     path: PathBuf,
-    /// Each with whether a connection counts as progress.
+    /// Each listener, and whether a connection to it counts as progress.
     listeners: Vec<(UnixListener, bool)>,
     /// Only this user may enter it.
     _directory: Option<TempDir>,
@@ -65,20 +65,23 @@ impl TermSocket {
                 .permissions(only_this_user)
                 .tempdir_in(parent)
                 .ok()?;
-            // A longer path fits into no address.
+            // Skip a directory whose path is too long for a socket address.
             SocketAddr::from_pathname(progress_path(&directory.path().join("term")))
                 .is_ok()
                 .then_some(directory)
         });
+
         let path = match &directory {
             Some(directory) => directory.path().join("term"),
-            // The instant keeps apart what containers with the same process ids run.
+            // The time makes the name unique among containers with the same process ids.
             None => format!("simba-{}-{}", std::process::id(), boot_nanos()).into(),
         };
+
         let mut listeners: Vec<_> = listen(&path)?.map(|listener| (listener, false)).collect();
         if with_progress {
             listeners.extend(listen(&progress_path(&path))?.map(|listener| (listener, true)));
         }
+
         Ok(Self { path, listeners, _directory: directory })
     }
 
@@ -170,7 +173,7 @@ pub(crate) fn ask(path: &Path) -> io::Result<Duration> {
 fn in_kernel(path: &Path) -> io::Result<UnixStream> {
     let stream = UnixStream::connect_addr(&kernel_address(path)?)?;
     stream.set_nonblocking(true)?;
-    // Only its socket tells the peer's user in safe code.
+    // Only tokio's socket reports the peer's user without unsafe code.
     let runtime = tokio::runtime::Builder::new_current_thread().enable_io().build()?;
     let _entered = runtime.enter();
     let stream = tokio::net::UnixStream::from_std(stream)?;

@@ -99,12 +99,14 @@ mod tests {
         let builder = Simba::builder_from_url("memory:").expect("a store");
         let client = builder.clock(Arc::clone(&clock) as _).build().expect("a client");
         let followed = Box::leak(Box::new(OnceLock::from(client.clone())));
+
         let beats = Arc::new(AtomicU32::new(0));
         let counter = Arc::clone(&beats);
         let count = move || {
             counter.fetch_add(1, Ordering::SeqCst);
         };
         tokio::spawn(beat(pause, followed, count));
+
         let until_next = async || {
             let before = beats.load(Ordering::SeqCst);
             while beats.load(Ordering::SeqCst) <= before {
@@ -112,12 +114,14 @@ mod tests {
             }
         };
         until_next().await;
+
         clock.0.store(true, Ordering::SeqCst);
-        // One may be on its way.
+        // A beat may already be in flight.
         tokio::time::sleep(pause * 10).await;
         let silent = tokio::time::timeout(pause * 20, until_next()).await;
         clock.0.store(false, Ordering::SeqCst);
         assert!(silent.is_err(), "the engine hangs");
+
         until_next().await;
         client.close().await;
     }

@@ -45,7 +45,8 @@ impl ObjectStore for Directory {
         content: &Content,
         replaces: Option<&Revision>,
     ) -> Result<Option<Revision>, Failure> {
-        let (path, draft) = (self.0.join(key), self.0.join("draft"));
+        let path = self.0.join(key);
+        let draft = self.0.join("draft");
         let lock = fs::File::create(self.0.join("lock")).unwrap();
         lock.lock().unwrap();
         if found(fs::read_to_string(&path))?.as_ref() != replaces.map(|revision| &revision.tag) {
@@ -172,7 +173,8 @@ impl Stage {
                     .unwrap(),
             )
         };
-        let (mut owner, path) = (start(), self.0.path().join("token"));
+        let mut owner = start();
+        let path = self.0.path().join("token");
         wait_until("the command runs", || {
             if !path.exists() && owner.0.try_wait().unwrap().is_some() {
                 owner = start();
@@ -206,7 +208,8 @@ fn a_lease_that_only_looks_free_is_marked() {
     let stage = Stage::new();
     let token: u64 = stage.hold("--lease=6s", &[]).1;
     wait_until("the owner looks dead", || stage.run(&["who", "job"]).0 == Some(1));
-    let (who, status) = (stage.run(&["who", "job"]).1, stage.run(&["status"]).2);
+    let who = stage.run(&["who", "job"]).1;
+    let status = stage.run(&["status"]).2;
     assert!(
         who.contains("unconfirmed") && !who.contains("blocked") && status.contains("unconfirmed"),
         "{who} {status}"

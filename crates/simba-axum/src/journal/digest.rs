@@ -1,4 +1,4 @@
-//! The latest events for people. Similar events of one node become one entry, and lost terms have a list of
+//! The latest events for display. Similar events of one node become one entry, and lost terms have a list of
 //! their own, so that no amount of lock traffic displaces them.
 
 use std::{
@@ -38,7 +38,8 @@ pub(crate) struct Merged {
 
 impl Merged {
     fn accepts(&self, entry: &Entry) -> bool {
-        let (known, new) = (&self.latest.note, &entry.note);
+        let known = &self.latest.note;
+        let new = &entry.note;
         let Some(lease) = new.lease.as_ref().filter(|_| known.lease.is_some()) else { return false };
         let window = if new.is_end() && new.level != Level::Info { EXPIRY_WINDOW } else { WINDOW };
         (known.event, known.level, &known.node) == (new.event, new.level, &new.node)
@@ -77,10 +78,10 @@ fn is_loss(note: &Note) -> bool {
 #[derive(Debug, Default)]
 pub(crate) struct Digest {
     pub(crate) losses: VecDeque<Merged>,
-    /// Ends that may have been losses: the scans were too far apart to tell.
+    /// Terms that may have been lost: the scans were too far apart to tell.
     unclear: VecDeque<Merged>,
     releases: VecDeque<Merged>,
-    /// Such as failed runs, which the successes of many other jobs must not displace.
+    /// Warnings such as failed runs, which the successes of many other jobs must not displace.
     warnings: VecDeque<Merged>,
     others: VecDeque<Merged>,
 }

@@ -26,7 +26,7 @@ const KEPT: usize = 1_000;
 /// The latest events.
 #[derive(Debug)]
 pub(crate) struct Journal {
-    /// Tells the numbers of this process from those of another one, which may answer the next request.
+    /// Distinguishes this process's event ids from those of another one, which may serve the next request.
     process: String,
     entries: Mutex<Entries>,
     /// The number of the next event.
@@ -85,7 +85,7 @@ impl Journal {
         self.id(number - 1)
     }
 
-    /// Reads the events as people see them.
+    /// Reads the merged events that the views show.
     pub(crate) fn digest<T>(&self, read: impl FnOnce(&Digest) -> T) -> T {
         read(&self.entries().digest)
     }
@@ -134,6 +134,7 @@ mod tests {
             let (lost, entries) = journal.since(number);
             (lost, entries.iter().map(|entry| entry.note.text.clone()).collect::<Vec<_>>())
         };
+
         for number in 0..3 {
             journal.add(Note::new("test", Level::Info, number.to_string()));
         }
@@ -143,6 +144,7 @@ mod tests {
         for foreign in ["", "7", "another-1", "1-2-3"] {
             assert_eq!(texts(journal.after(foreign)).1.len(), 3, "{foreign:?} is of another process");
         }
+
         for number in 3..KEPT + 5 {
             journal.add(Note::new("test", Level::Info, number.to_string()));
         }

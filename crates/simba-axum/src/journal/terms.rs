@@ -22,7 +22,7 @@ const KEPT_MS: u64 = 24 * 3_600_000;
 /// One term. Its times are Unix milliseconds by this host's clock.
 #[derive(Clone, Debug)]
 pub(crate) struct Span {
-    /// `None` for the node that answers.
+    /// `None` for the node that serves the page.
     pub(crate) node: Option<String>,
     pub(crate) token: String,
     pub(crate) start: u64,
@@ -70,7 +70,9 @@ pub(crate) struct Terms(BTreeMap<String, Timeline>);
 impl Terms {
     /// Records the end of any term, and the start of a term of this node: nobody may be scanning the store.
     pub(super) fn record(&mut self, note: &Note, now: u64) {
-        let (Some(lease), Some(token)) = (&note.lease, &note.token) else { return };
+        let Some(lease) = &note.lease else { return };
+        let Some(token) = &note.token else { return };
+
         if note.event == "elected" && note.node.is_none() {
             // This node's locks must leave room for the elections of others.
             if self.0.len() < MOST_NAMES / 2 || self.0.contains_key(lease) {
@@ -106,17 +108,20 @@ impl Terms {
                 None => names.contains(name.as_str()) || last.start >= now,
             })
         });
+
         for lease in leases {
             if self.0.len() < MOST_NAMES && is_election(lease) {
                 self.0.entry(lease.name.to_string()).or_default().is_election = true;
             }
             let Some(timeline) = self.0.get_mut(lease.name.as_str()) else { continue };
+
             let token = lease.token.to_string();
             let is_over = |span: &Span| span.start < now && (lease.held.is_none() || span.token != token);
             for span in timeline.spans.iter_mut().filter(|span| span.end.is_none() && is_over(span)) {
                 let reason = "ended while this server was not polling the store".to_owned();
                 span.end = Some(End { at: now, level: Level::Info, reason });
             }
+
             if let Some(held) = &lease.held {
                 let start = now.saturating_sub(millis(held.held_for));
                 timeline.begin(Span { node: Some(held.owner.node.to_string()), token, start, end: None });

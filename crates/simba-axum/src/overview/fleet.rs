@@ -19,7 +19,7 @@ use crate::{
     view::{Session, instant, sessions},
 };
 
-/// The most leases in a view. More than that nobody reads.
+/// The most leases in a view.
 const MOST_LEASES: usize = 2_000;
 
 /// The most free leases, of which only the names are shown.
@@ -71,11 +71,13 @@ impl Fleet {
     pub(super) fn new(scan: &Arc<Scan>, journal: &Journal) -> Self {
         let terms = journal.terms(|terms| terms.elections());
         let jobs: Vec<_> = scan.jobs.iter().map(|job| JobState::new(job, scan.now)).collect();
+
         let shown = scan.plain_leases();
         let held = || shown.iter().copied().filter(|record| record.held.is_some());
         let free = || shown.iter().copied().filter(|record| record.held.is_none());
         let is_election = |record: &&LeaseRecord| terms.contains_key(record.name.as_str());
         let elections_first = held().filter(is_election).chain(held().filter(|record| !is_election(record)));
+
         Self {
             now: scan.now,
             scan: Arc::clone(scan),
@@ -216,6 +218,7 @@ fn nodes(scan: &Scan) -> Vec<NodeState> {
     for session in sessions(&scan.leases) {
         nodes.entry(session.held.owner.node.to_string()).or_default().push(session);
     }
+
     let node = |(label, processes): (String, Vec<Session>)| {
         let listed = |of: fn(&HeldRecord) -> &str| {
             let all: BTreeSet<&str> = processes.iter().map(|session| of(&session.held)).collect();
@@ -231,5 +234,6 @@ fn nodes(scan: &Scan) -> Vec<NodeState> {
             label,
         })
     };
+
     nodes.into_iter().filter_map(node).collect()
 }

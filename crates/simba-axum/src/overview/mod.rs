@@ -78,11 +78,11 @@ pub struct Overview {
     /// Why the last terms ended, the latest first. Here and in `events`, similar events of one node are one
     /// entry that lists their leases.
     pub ends: Vec<Arc<Entry>>,
-    /// What else has happened, the latest first.
+    /// The other events, the latest first.
     pub events: Vec<Arc<Entry>>,
     /// The letters of all nodes in it.
     pub letters: Letters,
-    /// The age from which on the data are too old.
+    /// The age at which the data count as stale.
     pub(crate) late: Duration,
 }
 

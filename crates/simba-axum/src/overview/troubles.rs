@@ -14,8 +14,8 @@ use crate::{
     view::{outcome_in_words, pattern, sessions},
 };
 
-/// How long a lost lease without a new owner is a problem. Nobody takes over the lease of a command that runs
-/// once.
+/// How long a lost lease without a new owner is a problem. It is limited, because nobody takes over the lease
+/// of a command that runs once.
 const MISSED: Duration = Duration::from_secs(3_600);
 
 /// A problem that needs an operator.
@@ -54,12 +54,13 @@ pub(super) fn troubles(scan: &Scan, jobs: &[JobState], journal: &Journal) -> Vec
     }
     for (job, record) in jobs.iter().zip(&scan.jobs) {
         let others = record.others.iter().map(|other| {
-            let (node, pattern) = (&other.held.owner.node, pattern(&other.pattern));
+            let node = &other.held.owner.node;
+            let pattern = pattern(&other.pattern);
             format!(
                 "has a different schedule on {node}, {pattern}, which has no effect until that node leads"
             )
         });
-        // Another schedule is another definition too.
+        // A different schedule also counts as a different definition, so do not report that node twice.
         let is_named =
             |held: &&HeldRecord| record.others.iter().any(|other| other.held.session == held.session);
         let definitions = record.other_definitions.iter().filter(|held| !is_named(held)).map(|held| {
@@ -124,7 +125,9 @@ fn silent_nodes(scan: &Scan) -> impl Iterator<Item = Trouble> {
     silent.sort_by_key(|held| held.renewed_ago);
     let worst: BTreeMap<_, _> = silent.into_iter().map(|held| (held.owner.node.to_string(), held)).collect();
     worst.into_iter().map(|(name, held)| {
-        let (pid, ago, left) = (held.owner.pid, show(held.renewed_ago), show(held.remaining));
+        let pid = held.owner.pid;
+        let ago = show(held.renewed_ago);
+        let left = show(held.remaining);
         let text =
             format!("has not renewed the session of process {pid} for {ago}; its leases expire in {left}");
         Trouble { name, text, subject: Subject::Section("nodes") }
@@ -146,7 +149,9 @@ fn orphans(scan: &Scan, digest: &Digest) -> Vec<Trouble> {
             .filter(is_orphan)
             .filter(|name| named.insert(name))
             .collect();
-        let (owner, ago) = (loss.latest.note.node.as_deref().unwrap_or("this node"), show(loss.latest.age()));
+
+        let owner = loss.latest.note.node.as_deref().unwrap_or("this node");
+        let ago = show(loss.latest.age());
         let (text, subject) = match names.len() {
             0 => continue,
             1 => (format!("has had no owner since {owner} lost it {ago} ago"), Subject::Lease),
@@ -154,5 +159,6 @@ fn orphans(scan: &Scan, digest: &Digest) -> Vec<Trouble> {
         };
         all.push(Trouble { name: listed(names.into_iter(), 0), text, subject });
     }
+
     all
 }

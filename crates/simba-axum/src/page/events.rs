@@ -19,6 +19,7 @@ impl Page<'_> {
             html.raw("<p class='none'>").raw(none).raw("</p>");
             return;
         }
+
         html.raw("<ul class='events'>");
         for entry in entries {
             let Note { level, lease, node, token, text, .. } = &entry.note;
@@ -26,6 +27,7 @@ impl Page<'_> {
             html.attribute("class", class_of(*level));
             html.raw("><time").attribute("datetime", &entry.time).attribute("title", &entry.time);
             html.element(">", show(entry.age()), " ago</time><span>");
+
             if let Some(lease) = lease {
                 html.element("<strong>", lease, "</strong> ");
             }

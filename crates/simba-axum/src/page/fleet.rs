@@ -55,6 +55,7 @@ impl Page<'_> {
             group.partitions,
             " partitions owned</small></h3><ol class='grid' start='0'>",
         );
+
         for index in 0..group.partitions.min(MOST_CELLS) {
             let owner = group.owners.get(&index).map(|held| held.owner.node.as_str());
             let (class, letters) = match owner {
@@ -69,9 +70,11 @@ impl Page<'_> {
             html.element(">", letters, "</li>");
         }
         html.raw("</ol>");
+
         if group.partitions > MOST_CELLS {
             html.element("<p class='none'>and ", group.partitions - MOST_CELLS, " more</p>");
         }
+
         html.raw("<p class='legend'>");
         for member in &group.members {
             let owned = group.owners.values().filter(|held| held.owner.node.as_str() == member).count();

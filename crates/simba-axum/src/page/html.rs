@@ -1,4 +1,4 @@
-//! HTML in which only this program's own text is markup.
+//! An HTML builder that escapes everything but string literals.
 
 use std::fmt::{self, Display, Write};
 
@@ -15,9 +15,9 @@ impl Html {
         self
     }
 
-    /// Adds text, whatever stands in it. It may also stand in quotes as the value of an attribute.
+    /// Adds escaped text. It is also safe inside a quoted attribute value.
     pub(super) fn text(&mut self, text: impl Display) -> &mut Self {
-        // A string takes everything.
+        // Writing to a `String` cannot fail.
         write!(Escaping(&mut self.0), "{text}").ok();
         self
     }
@@ -103,7 +103,7 @@ impl Write for Escaping<'_> {
                 '>' => self.0.push_str("&gt;"),
                 '"' => self.0.push_str("&quot;"),
                 '\'' => self.0.push_str("&#39;"),
-                // A browser shows nothing for them, or turns the text behind them around.
+                // Such characters are invisible, or reverse the text that follows.
                 c if !matches!(c, '\n' | '\t') && is_hidden(c) => self.0.push('\u{fffd}'),
                 c => self.0.push(c),
             }
@@ -163,7 +163,7 @@ mod tests {
     }
 
     #[test]
-    fn what_could_hide_a_part_of_a_text_is_shown() {
+    fn control_characters_are_replaced() {
         let mut html = Html::default();
         html.text("a\0b\u{202e}c");
         assert_eq!(html.into_string(), "a\u{fffd}b\u{fffd}c");

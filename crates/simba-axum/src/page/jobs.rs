@@ -19,15 +19,18 @@ impl Page<'_> {
         if fleet.jobs.is_empty() {
             return;
         }
+
         html.section("jobs", "Jobs", fleet.jobs.len());
         let mut jobs: Vec<_> = fleet.jobs.iter().collect();
         jobs.sort_by_key(|job| (!job.status.state.is_problem(), job.status.state != State::Paused));
         self.state_filter(html, &jobs);
+
         let heads = ["Name", "State", "Last 20 runs", "Last run", "Next run", "Leader", "Actions"];
         match self.has_actions {
             true => html.table("jobs acts filtered", &heads),
             false => html.table("jobs filtered", &heads[..heads.len() - 1]),
         };
+
         for job in jobs.into_iter().filter(|job| self.state.is_none_or(|state| state == badge(job))) {
             html.row(format_args!("job-{}", job.name)).link("job", &job.name);
             html.element("<small>", &job.pattern, "</small>");
@@ -48,8 +51,8 @@ impl Page<'_> {
         html.raw("<nav class='states' aria-label='Filter by state'><a class='badge all' href='?#jobs'");
         html.attribute("aria-current", self.state.is_none()).element(">all ", jobs.len(), "</a>");
         for state in State::ALL.iter().map(|state| state.as_str()).chain([NOT_RUN]) {
-            let (count, is_chosen) =
-                (jobs.iter().filter(|job| badge(job) == state).count(), self.state == Some(state));
+            let count = jobs.iter().filter(|job| badge(job) == state).count();
+            let is_chosen = self.state == Some(state);
             if count > 0 || is_chosen {
                 html.raw("<a")
                     .attribute("class", format_args!("{state} badge"))
@@ -67,6 +70,7 @@ impl Page<'_> {
             html.raw("<p class='none'>The store has no such job. It has never started, or was retired.</p></section>");
             return;
         };
+
         html.section("job", name, &job.pattern);
         state(html.raw("<dl><div><dt>State<dd>"), job);
         last_run(html.fact("Last run"), job);
@@ -84,12 +88,14 @@ impl Page<'_> {
         if let Some(address) = fleet.address(&job.name) {
             html.element("<small class='address'>", address, "</small>");
         }
+
         html.raw("</div></dl>").commands(&["history", "trigger", "cancel", "pause", "resume"], name);
         if self.has_actions {
             buttons(html.raw("<p class='buttons'>"), job);
             html.raw("</p>");
         }
         html.raw("</section>");
+
         if !job.runs().is_empty() {
             self.history(html, job);
         }
@@ -99,6 +105,7 @@ impl Page<'_> {
     fn history(&self, html: &mut Html, job: &JobState) {
         strip(html.section("history", "Runs", "bar height shows duration"), job);
         html.table("history", &["Scheduled", "Outcome", "Delay", "Duration", "Node", "Token"]);
+
         for run in job.runs() {
             html.row(format_args!(
                 "run-{}-{}-{}",
@@ -118,6 +125,7 @@ impl Page<'_> {
             if let Some(note) = &run.note {
                 html.element("<small>", note, "</small>");
             }
+
             let late =
                 run.started.map(|started| started.as_millis().saturating_sub(run.scheduled.as_millis()));
             html.cell("delay").text(
@@ -126,6 +134,7 @@ impl Page<'_> {
             html.cell("lasted").text(duration(run)).cell("owner");
             run.node.iter().for_each(|node| self.nodes().label(html, node.as_str()));
             html.cell("token").text(run.token);
+
             let repeats_code =
                 |error: &str| run.exit_code.is_some_and(|code| error == format!("ended with code {code}"));
             for text in run.error.iter().filter(|error| !repeats_code(error)).chain(&run.stderr) {

@@ -19,8 +19,8 @@ const MOST_NAMES: usize = 200;
 /// Further problems are folded, so that they do not push the jobs off the screen.
 const OPEN_TROUBLES: usize = 5;
 
-/// What a request asks for. The query selects it, so that links stay relative and no route collides with
-/// those of the application.
+/// The view to render. The query selects it, so that links stay relative and no route collides with those of
+/// the application.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum View<'a> {
     Overview,
@@ -37,7 +37,7 @@ pub(super) struct Page<'a> {
     pub(super) has_actions: bool,
     /// The state by which the list of jobs is filtered.
     pub(super) state: Option<&'a str>,
-    /// Before the name of a route in a link.
+    /// The prefix of relative links.
     directory: String,
 }
 
@@ -61,6 +61,7 @@ impl<'a> Page<'a> {
             html.raw(" class='old'");
         }
         html.raw(">");
+
         self.header(&mut html, view);
         html.raw("<main>");
         if let Some(fleet) = &self.overview.fleet {
@@ -78,11 +79,13 @@ impl<'a> Page<'a> {
                 }
             }
         }
+
         if view == View::Overview {
             self.events(html.raw("<div id='journal' class='cards'>"));
             html.raw("</div>");
         }
         html.raw("</main>");
+
         self.footer(&mut html);
         html.raw("</div>");
         html.into_string()
@@ -90,6 +93,7 @@ impl<'a> Page<'a> {
 
     fn header(&self, html: &mut Html, view: View<'_>) {
         html.raw("<header><h1><a href='?'>Simba</a></h1><p class='place'>");
+
         match (&self.node, &self.app.node) {
             (Some(node), Some(simba)) => {
                 html.text(&node.node);
@@ -99,25 +103,27 @@ impl<'a> Page<'a> {
             }
             _ => drop(html.text(&self.app.place)),
         }
+
         html.raw("</p>").raw(match view {
             View::Overview => "<input id='filter' type='search' placeholder='Filter by name or node  ( / )' aria-label='Filter' class='scripted'>",
             View::Job(_) | View::Lease(_) => "<a href='?'>\u{2190} Overview</a>",
         });
         self.freshness(html);
         html.raw("</header>");
+
         if let Some(node) = &self.node {
             own_state(html, node);
         }
     }
 
-    /// How old the data are. The script counts on from there.
+    /// Shows the age of the data. The page's script keeps it up to date.
     fn freshness(&self, html: &mut Html) {
         match (&self.overview.fleet, &self.overview.failure) {
             (Some(fleet), None) => {
                 html.raw("<p id='age' class='fresh'>").element("as of ", fleet.clock(), "</p>");
             }
             (Some(fleet), Some(failure)) => {
-                // Only what stays the same is read out.
+                // The alert has only the text that stays the same, so that a screen reader announces it once.
                 html.raw("<p id='age' class='stale'><span role='alert'><strong>Stale data:</strong> the store has not responded since ");
                 html.element("", fleet.clock(), "</span>").element(
                     ", for ",
@@ -144,18 +150,21 @@ impl<'a> Page<'a> {
             View::Job(name) | View::Lease(name) => trouble.name == name,
         };
         let troubles: Vec<_> = fleet.troubles.iter().filter(is_in_view).collect();
+
         if troubles.is_empty() {
-            // Old data prove nothing.
+            // Stale data do not prove that all is well.
             if self.overview.failure.is_none() && view == View::Overview {
                 html.raw(WELL);
             }
             return;
         }
+
         html.raw("<ul id='verdict' class='troubles'>");
         for (at, Trouble { name, text, subject }) in troubles.iter().enumerate() {
             if at == OPEN_TROUBLES {
                 html.element("<li><details><summary>and ", troubles.len() - at, " more</summary><ul>");
             }
+
             let target = match subject {
                 Subject::Job => format!("?job={name}"),
                 Subject::Lease => format!("?lease={name}"),
@@ -198,13 +207,14 @@ impl<'a> Page<'a> {
     }
 }
 
-/// What the node that answers does. It is exact, also while the store is down.
+/// Shows the state of the node that serves the page. It is current even while the store is down.
 fn own_state(html: &mut Html, node: &Snapshot) {
     let names = |role| {
         let elections = node.elections.iter().filter(move |election| election.role == role);
         elections.map(|election| &election.name).filter(|name| !is_bookkeeping(name) && !is_slot(name))
     };
     let is_valid = has_session(node);
+
     html.raw("<details id='own'><summary>This node: ");
     match node.session.deadline.filter(|_| is_valid) {
         Some(deadline) => {
@@ -212,9 +222,11 @@ fn own_state(html: &mut Html, node: &Snapshot) {
         }
         None => html.raw("<strong>it has no session with the store</strong>; "),
     };
+
     let leads = names(Role::Leader).filter(|_| is_valid);
     html.element("it leads ", leads.clone().count(), ", and stands by for ");
     html.element("", names(Role::Candidate).count(), ".</summary><p>Leads: ");
+
     list(html, leads);
     html.raw("</p><p>Stands by for: ");
     list(html, names(Role::Candidate));

@@ -16,19 +16,23 @@ impl Page<'_> {
         if leaders.is_empty() {
             return;
         }
+
         let axis = Axis::of(fleet, leaders.iter().flat_map(|(_, spans)| spans.iter()));
         html.section("leaders", "Leaders", leaders.len());
         let terms = format!("Terms in the last {}", axis.length());
         html.table("leaders filtered", &["Name", "Leader", &terms, "Held for", "Time left", "Token"]);
+
         for (record, spans) in leaders {
             html.row(format_args!("lease-{}", record.name)).link("lease", &record.name).cell("owner");
             self.owner(html, fleet, record);
             self.band(html.cell("timeline"), axis, spans.iter());
+
             let last = spans.iter().rev().find_map(|span| Some((self.node_of(span), span.end.as_ref()?)));
             if let Some((node, end)) = last {
                 let verb = if end.level == Level::Error { "lost it" } else { "stopped leading" };
                 html.element("<small>", format_args!("{node} {verb} {} ago", axis.ago(end.at)), "</small>");
             }
+
             html.cell("for").text(record.held.as_ref().map(held_for).unwrap_or_default()).cell("time");
             record.held.iter().for_each(|held| time_left(html, fleet, held));
             html.cell("token").text(record.token);
@@ -42,7 +46,7 @@ impl Page<'_> {
         if let Some(address) = fleet.address(&record.name) {
             html.element("<small class='address'>", address, "</small>");
         }
-        // A job has them among its details.
+        // A job shows its priorities among its details instead.
         if let Some(text) =
             fleet.candidates(&record.name).filter(|_| fleet.job(record.name.as_str()).is_none())
         {
@@ -56,6 +60,7 @@ impl Page<'_> {
             !fleet.terms.contains_key(record.name.as_str()) && fleet.job(record.name.as_str()).is_none()
         };
         let locks = || fleet.leases.iter().filter(is_lock);
+
         html.section("leases", "Locks", "and other leases held for less than a minute");
         if locks().next().is_none() && fleet.sets.is_empty() {
             html.raw("<p class='none'>No locks are held.</p>");
@@ -72,10 +77,12 @@ impl Page<'_> {
             self.lock_rows(html, locks());
             html.raw("</table></div>");
         }
+
         if fleet.held > fleet.leases.len() {
             html.element("<p class='none'>and ", fleet.held - fleet.leases.len(), " more in ");
             self.link(html, "api/v1/leases", "the JSON API").raw(".</p>");
         }
+
         if fleet.free > 0 {
             html.element("<details id='free'><summary>", fleet.free, " free, previously held</summary><p>");
             for name in &fleet.free_names {
@@ -105,6 +112,7 @@ impl Page<'_> {
             self.lock_rows(html, fleet.parts(name));
             html.raw("</table></section>");
         }
+
         let Some(record) = fleet.lease(name) else {
             if sets.is_empty() {
                 // A released key leaves no record.
@@ -114,6 +122,7 @@ impl Page<'_> {
             }
             return;
         };
+
         html.section("lease", name, "lease");
         self.owner(html.raw("<dl><div><dt>Owner<dd>"), fleet, record);
         if let Some(held) = &record.held {
@@ -125,8 +134,10 @@ impl Page<'_> {
                 "</small>",
             );
         }
+
         html.fact("Token").text(record.token).raw("</div></dl>");
         html.commands(&["who", "watch", "step-down"], name).raw("</section>");
+
         self.terms(html, fleet, name);
     }
 }

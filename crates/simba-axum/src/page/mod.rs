@@ -1,5 +1,5 @@
-//! The page. The server renders all of it, so that it needs no script. The script asks for it again every two
-//! seconds and changes what differs, and says how old it is.
+//! The web UI. The server renders the whole page, so it works without JavaScript. The script fetches it again
+//! every two seconds, patches the differences, and shows the age of the data.
 
 mod events;
 mod fleet;
@@ -29,7 +29,7 @@ const FRAME: &str = include_str!("page.html");
 const STYLE: &str = include_str!("page.css");
 const SCRIPT: &str = include_str!("page.js");
 
-/// What the script asks for: the page without its frame.
+/// The query parameter with which the script requests the page without its frame.
 const CONTENT_ALONE: &str = "content";
 
 /// How long a request for the page waits for the store. After that it shows the last data, and their age.
@@ -42,6 +42,7 @@ pub(crate) async fn page(
 ) -> Response {
     let query = uri.query().unwrap_or_default();
     let overview = Overview::new(&app.store.seen(STORE_TIMEOUT).await, &app.journal);
+
     let wanted = query
         .split('&')
         .filter_map(|pair| pair.split_once('='))
@@ -54,6 +55,7 @@ pub(crate) async fn page(
         "lease" => View::Lease(&name),
         _ => View::Overview,
     };
+
     let mut page = Page::new(&app, &overview, directory(uri.path()), operator.is_some());
     page.state =
         query.split('&').find_map(|pair| pair.strip_prefix("state=")).filter(|state| !state.is_empty());
@@ -61,7 +63,8 @@ pub(crate) async fn page(
     if query.split('&').any(|pair| pair == CONTENT_ALONE) {
         return ([(header::CONTENT_TYPE, "text/html; charset=utf-8")], content).into_response();
     }
-    // Without random bytes the browser runs no script, and the page works without.
+
+    // Without a nonce the browser runs no script, and the page still works.
     let nonce = nonce().unwrap_or_default();
     let policy = format!(
         "default-src 'none'; script-src 'nonce-{nonce}'; style-src 'nonce-{nonce}'; connect-src 'self'; img-src data:; \
@@ -77,8 +80,7 @@ pub(crate) async fn page(
     (headers, filled(FRAME, &parts)).into_response()
 }
 
-/// What stands before the name of a route in a relative link on the page at this path: nothing at `/`, and
-/// `simba/` at `/ops/simba`.
+/// The prefix of relative links on the page at `path`: empty at `/`, and `simba/` at `/ops/simba`.
 fn directory(path: &str) -> String {
     match path.rsplit('/').next() {
         None | Some("") => String::new(),
@@ -86,9 +88,10 @@ fn directory(path: &str) -> String {
     }
 }
 
-/// Replaces each mark of a template once. What is put in is not searched for marks.
+/// Replaces each placeholder of a template once. Inserted text is not searched for placeholders.
 fn filled(template: &str, parts: &[(&str, &str)]) -> String {
-    let (mut whole, mut rest) = (String::new(), template);
+    let mut whole = String::new();
+    let mut rest = template;
     let next = |rest: &str| parts.iter().filter_map(|part| Some((rest.find(part.0)?, *part))).min();
     while let Some((at, (mark, text))) = next(rest) {
         whole.push_str(&rest[..at]);
@@ -102,7 +105,7 @@ fn nonce() -> Option<String> {
     let mut bytes = [0; 16];
     getrandom::fill(&mut bytes).ok()?;
     Some(bytes.iter().fold(String::new(), |mut text, byte| {
-        // A string takes everything.
+        // Writing to a `String` cannot fail.
         write!(text, "{byte:02x}").ok();
         text
     }))

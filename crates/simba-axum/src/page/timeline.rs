@@ -8,7 +8,7 @@ use crate::{
     overview::{Fleet, show},
 };
 
-/// The lengths of an axis, in minutes. Fixed steps keep the picture still.
+/// The lengths of an axis, in minutes. Fixed steps keep it from rescaling at each refresh.
 const STEPS: [u64; 7] = [1, 5, 15, 60, 3 * 60, 6 * 60, 24 * 60];
 
 /// A time axis that ends now, in Unix milliseconds.
@@ -57,12 +57,14 @@ impl Page<'_> {
         html.raw("<svg class='band' aria-hidden='true'>");
         for span in spans.clone() {
             let node = self.node_of(span);
-            let (from, to) =
-                (axis.percent(span.start), span.end.as_ref().map_or(100.0, |end| axis.percent(end.at)));
+            let from = axis.percent(span.start);
+            let to = span.end.as_ref().map_or(100.0, |end| axis.percent(end.at));
             let (colour, letters) = self.nodes().class_and_letters(node);
+
             html.raw("<svg").attribute("class", format_args!("c{colour}"));
             html.attribute("x", format_args!("{:.1}%", from.min(99.4)));
             html.attribute("width", format_args!("{:.1}%", (to - from).max(0.6)));
+
             let reason = span.end.as_ref().map_or("leads", |end| &end.reason);
             html.element("><title>", format_args!("{node}, token {}: {reason}", span.token), "</title>");
             html.raw("<rect width='100%' height='100%'/>");
@@ -75,6 +77,7 @@ impl Page<'_> {
             }
             html.raw("</svg>");
         }
+
         for end in spans.filter_map(|span| span.end.as_ref()).filter(|end| end.level == Level::Error) {
             html.raw("<rect class='loss' width='3' height='100%'");
             html.attribute("x", format_args!("{:.1}%", axis.percent(end.at).min(99.0))).raw("/>");
@@ -86,6 +89,7 @@ impl Page<'_> {
     pub(super) fn terms(&self, html: &mut Html, fleet: &Fleet, name: &str) {
         let Some(spans) = fleet.terms.get(name) else { return };
         let axis = Axis::of(fleet, spans.iter());
+
         html.raw(
             "<section id='terms'><h2>Terms <small>as observed by this server</small></h2><div class='lanes'>",
         );
@@ -94,6 +98,7 @@ impl Page<'_> {
             self.band(html, axis, spans.iter().filter(|span| self.node_of(span) == node));
         }
         html.element("<p class='axis'><small>", axis.length(), " ago</small><small>now</small></p></div>");
+
         html.table("terms", &["Node", "Started", "Duration", "Token", "Why it ended"]);
         for span in spans.iter().rev() {
             html.row(format_args!("term-{}", span.token));

@@ -1,13 +1,13 @@
 //! When a member of a group leaves its partitions to the others.
 //!
-//! The others leave a member its part of the partitions, even if its commands fail. So a member on which
-//! nothing works leaves the group. What works on a host stays: one bad partition must not move the others.
+//! A member keeps its share of the partitions even if its commands fail. So a member on which every command
+//! fails leaves the group. A member with a working command stays: one bad partition must not move the others.
 
 use std::time::Duration;
 
 use crate::keeper::Outcome;
 
-/// So many failures in a row can have their reason in this host.
+/// This many failures in a row suggest that the cause is this host.
 const FEW: u32 = 3;
 
 /// A command that has run for so long has worked.
@@ -39,7 +39,7 @@ impl Absences {
     /// long the member leaves the group, if it does.
     pub(super) fn after(&mut self, outcome: Outcome, lasted: Duration, is_idle: bool) -> Option<Duration> {
         let leaves = match outcome {
-            // What still runs cannot be started again here either.
+            // The commands that still run could not be restarted here either.
             Outcome::NotStarted(_) => {
                 self.unstarted += 1;
                 is_idle || self.unstarted > FEW
@@ -54,12 +54,14 @@ impl Absences {
             }
             Outcome::Lost | Outcome::Stalled | Outcome::GuardDied | Outcome::NoGuard => false,
         };
+
         if !leaves {
             return None;
         }
-        let long = self.next;
-        *self = Self { next: (long * 2).min(MAX_ABSENCE), ..Self::default() };
-        Some(long)
+
+        let absence = self.next;
+        *self = Self { next: (absence * 2).min(MAX_ABSENCE), ..Self::default() };
+        Some(absence)
     }
 }
 
@@ -74,7 +76,8 @@ mod tests {
 
     #[test]
     fn one_bad_partition_does_not_move_the_others() {
-        let (failed, unstarted) = (Outcome::Exited(1), Outcome::NotStarted(127));
+        let failed = Outcome::Exited(1);
+        let unstarted = Outcome::NotStarted(127);
         assert_eq!(leaves(&mut Absences::default(), failed, false), None, "other partitions work here");
         assert_eq!(
             leaves(&mut Absences::default(), unstarted, false),

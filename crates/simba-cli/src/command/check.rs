@@ -1,4 +1,4 @@
-//! `simba check` and `simba progress`: what a command asks and tells the process that runs it.
+//! `simba check` and `simba progress`, with which a command talks to the process that runs it.
 
 use std::{env::var_os, ffi::OsString, path::Path, process::ExitCode, time::Duration};
 
@@ -24,6 +24,7 @@ fn ask(socket: Option<OsString>, min: Duration) -> Result<ExitCode, Exit> {
             format!("{} is not set; this works only inside a command that simba runs", term_socket::VARIABLE);
         return Err(Exit::new(USAGE, text));
     };
+
     let left = term_socket::ask(Path::new(&path)).map_err(|error| {
         Exit::new(LOST, format!("the lease is no longer held, or the simba process that holds it is not responding ({error}); stop working"))
     })?;
@@ -35,6 +36,7 @@ fn ask(socket: Option<OsString>, min: Duration) -> Result<ExitCode, Exit> {
         );
         return Err(Exit::new(LOST, text));
     }
+
     if log::style().verbose {
         log::notice(format!("the lease is valid for {}", show(left)));
     }

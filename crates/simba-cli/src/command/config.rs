@@ -18,6 +18,7 @@ pub(crate) fn show(settings: &Settings, format: Format) -> Result<ExitCode, Exit
     if let Ok(Err(failure)) = found.as_ref().map(|found| found.check(settings.client.store_id)) {
         log::warn(failure.message);
     }
+
     match format {
         Format::Json => {
             let store_id = identity::json(found.as_ref().ok());
@@ -35,10 +36,11 @@ pub(crate) fn show(settings: &Settings, format: Format) -> Result<ExitCode, Exit
             });
         }
     }
+
     Ok(ExitCode::SUCCESS)
 }
 
-/// How long to ask a store, which the settings may name wrongly.
+/// The timeout for the store. It is short, because the URL in the settings may be wrong.
 const STORE_TIMEOUT: Duration = Duration::from_secs(2);
 
 fn find_store(settings: &Settings) -> Result<Identity, Exit> {
@@ -46,7 +48,7 @@ fn find_store(settings: &Settings) -> Result<Identity, Exit> {
     block_on(async { Ok(inspector.identity().await?) })
 }
 
-/// Loading the settings has found most faults. These are the ones that only some verbs mind.
+/// Runs the checks that only some verbs need. Loading the settings has done all others.
 pub(crate) fn check(settings: &Settings) -> Result<ExitCode, Exit> {
     // Programs with the library read the same settings, and need less time than commands.
     settings.timing.warnings().into_iter().for_each(log::warn);

@@ -10,7 +10,7 @@ use crate::{
 const CANNOT_ASK: &str =
     "cannot prompt for confirmation without a terminal or with --no-input; add --yes to proceed";
 
-/// Who may be asked.
+/// Whether the user has confirmed an action in advance, or may be prompted.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Confirm {
     /// The user said `--yes`.

@@ -28,8 +28,10 @@ pub(crate) fn doctor(settings: &Settings, args: &DoctorArgs, format: Format) -> 
         if let Some(file) = unborn {
             return Ok((rehearse(&file, settings).await, None));
         }
+
         let store = store::open_unchecked(settings, Open::Existing)?;
         let mut examined = store.examine(settings.connect_timeout).await;
+
         // Missing tables may be a sign of the wrong store.
         let found = match (examined.worst(), settings.client.store_id) {
             (Level::Fail, None) => None,
@@ -44,6 +46,7 @@ pub(crate) fn doctor(settings: &Settings, args: &DoctorArgs, format: Format) -> 
         examined.findings.extend(
             found.as_ref().map_or_else(unread, |found| identity::finding(found, settings.client.store_id)),
         );
+
         // A session would create missing tables.
         if examined.worst() != Level::Fail
             && !matches!(store.check_schema(settings.connect_timeout).await, Ok(SchemaState::Missing))
@@ -53,6 +56,7 @@ pub(crate) fn doctor(settings: &Settings, args: &DoctorArgs, format: Format) -> 
         }
         Ok((examined, found))
     })?;
+
     let worst = examined.worst();
     let Examination { findings, tokens } = examined;
     match format {
@@ -73,6 +77,7 @@ pub(crate) fn doctor(settings: &Settings, args: &DoctorArgs, format: Format) -> 
             }
         }
     }
+
     Ok(match worst {
         Level::Fail => ExitCode::from(UNAVAILABLE),
         Level::Warn if args.strict => ExitCode::from(NO),
@@ -93,14 +98,17 @@ async fn rehearse(file: &Path, settings: &Settings) -> Examination {
     // A run creates directories only for the default store.
     let mut above = file.ancestors().skip(1);
     let directory = above.find(|path| path.exists() || !settings.url_is_default).unwrap_or(file);
+
     let examine = async {
         let scratch = tempfile::Builder::new().prefix(".simba-doctor-").tempdir_in(directory);
         let scratch =
             scratch.map_err(|error| format!("cannot write to {}: {}", directory.display(), error.kind()))?;
+
         let path = scratch.path().join("store");
         let store = simba::open_store(&SqliteConfig::new(&path).url(), &StoreOptions::default());
         let store = store.map_err(|error| error.to_string())?;
         store.apply_schema(settings.connect_timeout).await.map_err(|failure| failure.message)?;
+
         let mut examined = store.examine(settings.connect_timeout).await;
         examined.findings.push(trial(&*store, settings, false).await);
         for finding in &mut examined.findings {
@@ -108,6 +116,7 @@ async fn rehearse(file: &Path, settings: &Settings) -> Examination {
         }
         Ok::<_, String>(examined)
     };
+
     match examine.await {
         Ok(mut examined) => {
             let text = format!(
@@ -135,10 +144,12 @@ async fn trial(store: &dyn DynBackend, settings: &Settings, is_absent: bool) -> 
         pid: std::process::id(),
         version: env!("CARGO_PKG_VERSION").into(),
     };
+
     let tried = match store.open(settings.timing.lease(), &owner, limit).await {
         Ok(opened) => store.close(opened.session, limit).await,
         Err(failure) => Err(failure),
     };
+
     match tried {
         Ok(()) => Finding::ok("opened and closed a test session"),
         // The store is still empty, and the doctor creates nothing.

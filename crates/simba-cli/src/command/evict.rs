@@ -22,14 +22,15 @@ pub(crate) fn evict(
     let session = args.session;
     let confirm = Confirm::required(args.yes, no_input)?;
     let inspector = store::inspector(settings)?;
+
     let ended = block_on(async {
         if !confirm.yes {
-            let (plain, keyed) =
-                (inspector.listing("").await?, inspector.listing(simba::LeaseName::KEYED).await?);
+            let plain = inspector.listing("").await?;
+            let keyed = inspector.listing(simba::LeaseName::KEYED).await?;
             let leases = [plain.leases, plain.expiring, keyed.leases, keyed.expiring].concat();
             let held: Vec<_> = leases.iter().filter_map(|lease| lease.held.as_ref()).collect();
             let of_session: Vec<_> = held.iter().filter(|held| held.session == session).collect();
-            // Without leases there is nothing to lose.
+            // Evicting a session without leases is harmless, and needs no confirmation.
             if let Some(first) = of_session.first() {
                 let leases = match of_session.len() {
                     1 => "Its lease will be released immediately.".to_owned(),
@@ -40,6 +41,7 @@ pub(crate) fn evict(
         }
         Ok(inspector.evict(session).await?)
     })?;
+
     if format == Format::Json {
         output::json(&serde_json::json!({ "v": 1, "session": session.to_string(), "ended": ended }));
     }
@@ -48,6 +50,7 @@ pub(crate) fn evict(
             format!("there is no live session {session}; `simba who NAME` shows the owner's session ID");
         return Err(Exit::new(NO, text));
     }
+
     log::info(format!("terminated session {session}"));
     Ok(ExitCode::SUCCESS)
 }

@@ -105,6 +105,7 @@ pub(crate) fn fence_test(args: &FenceTestArgs, format: Format) -> Result<ExitCod
         let text = "no adapter specified; put it after --, as in: simba fence-test -- ./adapter";
         return Err(Exit::new(USAGE, text));
     }
+
     let first = Adapter {
         command: args.adapter.clone(),
         can_admit: args.admit,
@@ -115,12 +116,14 @@ pub(crate) fn fence_test(args: &FenceTestArgs, format: Format) -> Result<ExitCod
         let text = format!("cannot start the adapter {:?}: {error}; nothing was tested", args.adapter[0]);
         return Err(Exit::new(unstarted(error.kind()), text));
     }
+
     let count = AtomicU32::new(0);
     let judged = judge_each(|| {
         let number = count.fetch_add(1, Ordering::Relaxed);
         let resource = format!("fence-test-{}-{number}", std::process::id());
         Box::new(Adapter { command: args.adapter.clone(), can_admit: args.admit, resource })
     });
+
     let kept = match format {
         Format::Json => {
             let judged: Vec<Judged> = judged.collect();
@@ -129,7 +132,7 @@ pub(crate) fn fence_test(args: &FenceTestArgs, format: Format) -> Result<ExitCod
             output::json(&serde_json::json!({ "v": 1, "kept": kept, "rules": rules }));
             kept
         }
-        // Each rule as soon as it is judged: the test starts the adapter thousands of times.
+        // Print each result at once, because the whole test starts the adapter thousands of times.
         Format::Text => judged.fold(true, |kept, rule| {
             let name = rule.name.replace('_', " ");
             match &rule.verdict {
@@ -139,5 +142,6 @@ pub(crate) fn fence_test(args: &FenceTestArgs, format: Format) -> Result<ExitCod
             kept && rule.verdict.is_ok()
         }),
     };
+
     Ok(ExitCode::from(u8::from(!kept)))
 }

@@ -21,16 +21,20 @@ pub(crate) fn force_release(
     no_input: bool,
     format: Format,
 ) -> Result<ExitCode, Exit> {
-    let (name, token) = (&args.name, args.token);
+    let name = &args.name;
+    let token = args.token;
     let confirm = Confirm::required(args.yes, no_input)?;
     let inspector = store::inspector(settings)?;
-    let (mut blocker, mut meant) = (None, None);
+
+    let mut blocker = None;
+    let mut meant = None;
     let release = async {
         blocker = inspector.blockers(Some(name.as_str())).await.unwrap_or_default().pop();
         blocker.take_if(|found| found.level == simba::backend::Level::Ok);
+
         if !confirm.yes {
-            let (lease, expiring) =
-                (inspector.who(name.as_str()).await?, inspector.expiring(name.as_str()).await?);
+            let lease = inspector.who(name.as_str()).await?;
+            let expiring = inspector.expiring(name.as_str()).await?;
             match expiring.or(lease).and_then(|found| Some((found.token, found.held?))) {
                 Some((found, held)) if found == token => confirm.ask(&format!(
                     "release {name}, which {} holds with token {token}? The owner may keep working until its next renewal. Until then, only \
@@ -44,8 +48,10 @@ pub(crate) fn force_release(
                 },
             }
         }
+
         Ok::<_, Exit>(inspector.force_release(name.as_str(), token).await?)
     };
+
     let forced = block_on(async {
         let forced: Forced = release.await?;
         if matches!(forced, Forced::Free) {
@@ -57,6 +63,7 @@ pub(crate) fn force_release(
         }
         Ok(forced)
     })?;
+
     if format == Format::Json {
         let (state, shown) = match forced {
             Forced::Freed { token } => ("freed", Some(token)),
@@ -68,6 +75,7 @@ pub(crate) fn force_release(
         let shown = shown.map(|token| token.to_string());
         output::json(&serde_json::json!({ "v": 1, "name": name.as_str(), "result": state, "token": shown }));
     }
+
     match forced {
         Forced::Freed { token } => {
             let raised =

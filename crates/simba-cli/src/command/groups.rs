@@ -19,6 +19,7 @@ pub(crate) fn groups(settings: &Settings, args: &GroupsArgs, format: Format) -> 
     let prefix = args.group.as_ref().map_or("", |group| group.as_str());
     let mut all = simba::group::groups(&read(settings, prefix)?);
     all.retain(|group| args.group.as_ref().is_none_or(|name| name.as_str() == group.name));
+
     match (format, &args.group) {
         (Format::Json, _) => {
             let groups: Vec<_> = all.iter().map(Group::from).collect();
@@ -33,6 +34,7 @@ pub(crate) fn groups(settings: &Settings, args: &GroupsArgs, format: Format) -> 
         }
         (Format::Text, Some(_)) => all.iter().for_each(print_partitions),
     }
+
     if all.is_empty() {
         log::info(match &args.group {
             Some(group) => format!("group {:?} has no live members", group.as_str()),

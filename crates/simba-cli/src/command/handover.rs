@@ -92,10 +92,11 @@ pub(crate) fn step_down(settings: &Settings, args: &StepDownArgs, format: Format
     store::check_id(settings, false)?;
     let wanted = Wanted::new(&args.name, &settings.url, settings.client.namespace.as_ref());
     let mut answers = ask(control::step_down(&wanted, args.cooldown, args.timeout))?;
+
     let mut holder = None;
     let mut unread = String::new();
     if !answers.iter().any(is_final) {
-        // It may write the URL of the store in another way, or not be drainable.
+        // The leader may spell the store's URL differently, or not be drainable.
         match owner_here(settings, args) {
             Ok(Some(found)) => {
                 let wanted = wanted.of_session(found.held.session);
@@ -106,10 +107,12 @@ pub(crate) fn step_down(settings: &Settings, args: &StepDownArgs, format: Format
             Err(exit) => unread = format!("; cannot check the store for other processes: {}", exit.message),
         }
     }
+
     print(&answers, holder.as_slice(), format);
     if let Some(holder) = holder {
         return Err(Exit::new(BUSY, holder.describe(has_answered(&answers, &holder))));
     }
+
     answers.retain(|answer| !has_ended(answer));
     let mut failed = Vec::new();
     let mut stands_by = false;
@@ -129,9 +132,11 @@ pub(crate) fn step_down(settings: &Settings, args: &StepDownArgs, format: Format
             Err(error) => failed.push(format!("process {process}: {error}")),
         }
     }
+
     if !failed.is_empty() {
         return Err(Exit::new(BUSY, failed.join("\n")));
     }
+
     let name = args.name.as_str();
     let here = if stands_by { " (one is a standby)" } else { "" };
     let text = format!(
@@ -148,8 +153,8 @@ fn is_final(answer: &Answer) -> bool {
 /// The owner of the lease or of a slot of the semaphore, if it is a process of this host.
 fn owner_here(settings: &Settings, args: &StepDownArgs) -> Result<Option<Holder>, Exit> {
     inspect(settings, async |inspector| {
-        let (record, slots) =
-            (inspector.who(args.name.as_str()).await?, held_slots(&inspector, &args.name).await?);
+        let record = inspector.who(args.name.as_str()).await?;
+        let slots = held_slots(&inspector, &args.name).await?;
         Ok(on_this_host(record).pop().or_else(|| on_this_host(slots).pop()))
     })
 }
@@ -162,10 +167,12 @@ pub(crate) fn drain(
     if args.end {
         return end_drain(args, format);
     }
+
     let begun = BootClock.now();
     let mut answers = ask(control::drain(args.long, args.timeout))?;
     let (mut holders, unchecked) = holders(settings);
     answers.retain(|answer| unchecked.is_some() || !has_ended(answer));
+
     let mut left = Vec::new();
     let mut kept_by = BTreeSet::new();
     let mut done = 0;
@@ -184,16 +191,19 @@ pub(crate) fn drain(
         left.push(why);
         kept_by.insert(*process);
     }
+
     holders.retain(|holder| !kept_by.contains(&holder.process()));
     print(&answers, &holders, format);
     left.extend(holders.iter().map(|holder| holder.describe(has_answered(&answers, holder))));
     if let Some(why) = unchecked {
         log::info(format!("cannot check whether other processes on this host hold leases: {why}"));
     }
+
     let took = BootClock.now().saturating_since(begun);
     if took < args.long {
         let processes = output::count(done, "process", "processes");
-        let (long, rest) = (show(args.long), show(args.long - took));
+        let long = show(args.long);
+        let rest = show(args.long - took);
         log::info(format!("{processes} drained for {long} ({rest} remaining)"));
     } else {
         left.push(format!(
@@ -202,6 +212,7 @@ pub(crate) fn drain(
             show(args.long)
         ));
     }
+
     finish(left)
 }
 
@@ -219,6 +230,7 @@ fn end_drain(args: &DrainArgs, format: Format) -> Result<ExitCode, Exit> {
     let was_drained = control::drained().is_some();
     let answers = ask(control::end_drain(args.timeout))?;
     print(&answers, &[], format);
+
     let mut left = Vec::new();
     for Answer { process, reply, .. } in answers {
         match reply {
@@ -234,6 +246,7 @@ fn end_drain(args: &DrainArgs, format: Format) -> Result<ExitCode, Exit> {
             }
         }
     }
+
     match control::drained() {
         Some(rest) => left.push(format!(
             "a drain started by root lasts another {}; run `simba drain --end` as root to cancel it",

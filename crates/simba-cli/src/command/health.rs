@@ -42,6 +42,7 @@ pub(crate) fn health(settings: &Settings, args: &HealthArgs, format: Format) -> 
             Exit::new(NO, format!("cannot contact this user's simba processes on this host: {error}"))
         })
     })?;
+
     let mut trouble = Vec::new();
     let mut processes = Vec::new();
     for Answer { process, reply, .. } in answers {
@@ -72,12 +73,14 @@ pub(crate) fn health(settings: &Settings, args: &HealthArgs, format: Format) -> 
         };
         processes.push(ProcessJson { process, health, error });
     }
+
     if processes.is_empty() {
         let what = args.name.as_ref().map_or_else(String::new, |name| format!(" for {:?}", name.as_str()));
         trouble.push(format!(
             "no simba process of this user is running{what} on this host with this store, or it has not connected to the store yet"
         ));
     }
+
     if format == Format::Json {
         output::json(&HealthJson { v: 1, healthy: trouble.is_empty(), processes });
     }

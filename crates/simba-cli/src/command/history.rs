@@ -126,6 +126,7 @@ fn outcome(run: &Run) -> String {
         }
         (outcome, ..) => outcome.as_str().replace('_', " "),
     };
+
     if run.manual {
         text.push_str(" (triggered manually)");
     }
@@ -135,5 +136,6 @@ fn outcome(run: &Run) -> String {
     if let Some(note) = &run.note {
         text.push_str(&format!("; {}", printable(note)));
     }
+
     text
 }

@@ -59,10 +59,12 @@ impl Holder {
         )
     }
 
-    /// What it holds, and why.
+    /// Describes the leases that the process still holds, and why.
     pub(super) fn describe(&self, has_answered: bool) -> String {
         let names: Vec<_> = self.names.iter().map(|name| format!("{name:?}")).collect();
-        let (process, node, reason) = (self.process(), &self.held.owner.node, self.reason(has_answered));
+        let process = self.process();
+        let node = &self.held.owner.node;
+        let reason = self.reason(has_answered);
         format!("process {process} (node {node}) still holds {}: {reason}", list(&names))
     }
 
@@ -83,7 +85,9 @@ mod tests {
     fn lease(name: &str, host: NodeLabel, session: u128) -> LeaseRecord {
         let owner =
             Owner { node: NodeLabel::sanitized("a"), host, pid: std::process::id(), version: String::new() };
-        let (held_for, renewed_ago, remaining) = (Duration::ZERO, Duration::ZERO, Duration::ZERO);
+        let held_for = Duration::ZERO;
+        let renewed_ago = Duration::ZERO;
+        let remaining = Duration::ZERO;
         let session = SessionId::new(session);
         let held = Some(HeldRecord { session, owner: Arc::new(owner), held_for, renewed_ago, remaining });
         LeaseRecord { name: name.parse().expect("a name"), token: FencingToken::FIRST, held }

@@ -28,9 +28,11 @@ pub(crate) fn jobs(settings: &Settings, args: &JobsArgs, format: Format) -> Resu
         let drained = presence::drained(&inspector, &inspector.leases(PLACES).await?).await?;
         Ok((inspector.schedules(&args.prefix).await?, drained))
     })?;
+
     let now = PlannedInstant::from_millis(BootClock.unix_millis()).unwrap_or(PlannedInstant::MAX);
     let drained: BTreeMap<_, _> =
         drained.iter().map(|node| (node.owner.node.as_str(), output::instant(node.until))).collect();
+
     match format {
         Format::Json => {
             let jobs: Vec<_> = jobs.iter().map(|job| Job::new(job, now)).collect();
@@ -51,6 +53,7 @@ pub(crate) fn jobs(settings: &Settings, args: &JobsArgs, format: Format) -> Resu
             }
         }
     }
+
     for job in &jobs {
         for other in &job.others {
             log::warn(format!(

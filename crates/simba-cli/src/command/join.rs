@@ -32,7 +32,7 @@ use crate::{
 /// this delay.
 const PROGRAM_POLL: Duration = Duration::from_secs(5);
 
-/// How often a member that has left its partitions to the others looks whether there are any.
+/// How often a member that has left the group checks whether other members remain.
 const MEMBERS_POLL: Duration = Duration::from_secs(20);
 
 pub(crate) fn join(settings: Settings, args: &JoinArgs) -> Result<ExitCode, Exit> {
@@ -77,8 +77,8 @@ fn start(
     group.run(to, keeper::hand_off)
 }
 
-/// Waits for the program of the command. The others leave a member its part of the partitions, and without
-/// the program nobody would work on them. Returns the signal if one ends this process before that.
+/// Waits until the command's program is installed. A member without it would get partitions that nobody works
+/// on. Returns early with a signal that stops this process.
 async fn until_startable(keeper: &Keeper, signals: &mut Signals) -> Option<Signal> {
     let program = keeper.program();
     let mut reported = false;
@@ -94,23 +94,24 @@ async fn until_startable(keeper: &Keeper, signals: &mut Signals) -> Option<Signa
     None
 }
 
-/// Stays out of the group for so long, or until it has no other member. Returns the signal if one ends this
-/// process before that.
+/// Stays out of the group for `absence`, or until it has no other member. Returns early with a signal that
+/// stops this process.
 async fn leave_to_others(
     keeper: &Keeper,
     group: &str,
-    long: Duration,
+    absence: Duration,
     signals: &mut Signals,
 ) -> Option<Signal> {
     let inspector = keeper.client.inspect();
-    let mut left = long;
+    let mut left = absence;
     while !left.is_zero() {
         let pause = left.min(MEMBERS_POLL);
         if let Some(signal) = stay_out(pause, signals).await {
             return Some(signal);
         }
         left -= pause;
-        // Without an answer of the store nobody could join anyway.
+
+        // If the store does not answer, rejoining would fail anyway.
         if let Ok(leases) = inspector.leases(group).await
             && !groups(&leases).iter().any(|found| found.name == group)
         {
@@ -147,6 +148,7 @@ async fn stand_by(
     let mut commands: JoinSet<(Outcome, Duration)> = JoinSet::new();
     let mut leaving: Option<LeaveReason> = None;
     ready("a member of the group");
+
     loop {
         if commands.is_empty()
             && let Some(reason) = leaving.take()
@@ -154,6 +156,7 @@ async fn stand_by(
             task.stop().await;
             return Ok(reason);
         }
+
         tokio::select! {
             biased;
             caught = signals.next() => {
@@ -163,22 +166,22 @@ async fn stand_by(
                     }
                     keeper::refuse_all(&mut queue);
                 }
-                // Without a command nobody receives it.
+                // Sending fails if no command is running.
                 drop(relay.send(caught));
             }
             Some(ended) = commands.join_next() => {
                 let (outcome, lasted) =
                     ended.map_err(|error| Exit::new(INTERNAL, format!("a partition's task failed: {error}")))?;
                 if leaving.is_none()
-                    && let Some(long) = absences.after(outcome, lasted, commands.is_empty())
+                    && let Some(absence) = absences.after(outcome, lasted, commands.is_empty())
                 {
                     log::warn(format!(
                         "the command keeps failing on this host; leaving its partitions to other members for up to {}",
-                        show(long)
+                        show(absence)
                     ));
                     keeper::refuse_all(&mut queue);
                     drop(task.stop());
-                    leaving = Some(LeaveReason::Failures(long));
+                    leaving = Some(LeaveReason::Failures(absence));
                 }
             }
             work = queue.recv(), if leaving.is_none() => {
@@ -197,17 +200,22 @@ async fn run(
     mut signals: Signals,
     done: oneshot::Sender<Result<(), String>>,
 ) -> (Outcome, Duration) {
-    let (name, index, of) = (partition.term().name().clone(), partition.index(), partition.of());
+    let name = partition.term().name().clone();
+    let index = partition.index();
+    let of = partition.of();
     log::info(format!("running partition {index} of {of}, with token {}", partition.token()));
+
     let group = name.as_str().rsplit_once('.').map_or(name.as_str(), |(group, _)| group);
     let variables = vec![
         ("SIMBA_GROUP", Some(group.to_owned())),
         ("SIMBA_PARTITION", Some(index.to_string())),
         ("SIMBA_PARTITIONS", Some(of.to_string())),
     ];
+
     let begun = boot_nanos();
     let mut outcome = keeper.run(partition.term(), variables, &mut signals).await;
     let lasted = Duration::from_nanos(boot_nanos().saturating_sub(begun));
+
     let mut result = outcome.result();
     match &result {
         Ok(()) => log::info(format!("the command for partition {index} has exited")),
@@ -220,14 +228,16 @@ async fn run(
             );
         }
     }
+
     if outcome == Outcome::Lost {
         // The command has not failed. After several failures its partition would pause for longer each time.
         keeper.outlast(partition.term()).await;
         result = Ok(());
     } else if !partition.term().is_valid() && matches!(outcome, Outcome::Exited(_)) {
-        // It was asked to end, whatever its code says.
+        // The command was stopped because the term ended, whatever its exit code.
         outcome = Outcome::Lost;
     }
+
     // The receiver may have ended with the term.
     drop(done.send(result));
     (outcome, lasted)

@@ -19,6 +19,7 @@ pub(crate) fn nodes(settings: &Settings, format: Format) -> Result<ExitCode, Exi
         Ok((sessions(&leases), drained(&inspector, &leases).await?))
     })?;
     let nodes: Vec<Node> = sessions.iter().map(|session| Node::new(session, &drained)).collect();
+
     match format {
         Format::Json => {
             output::json(&serde_json::json!({ "v": 1, "nodes": nodes }));
@@ -43,5 +44,6 @@ pub(crate) fn nodes(settings: &Settings, format: Format) -> Result<ExitCode, Exi
             );
         }
     }
+
     Ok(ExitCode::SUCCESS)
 }

@@ -15,11 +15,13 @@ use crate::{
 };
 
 pub(crate) fn resize(settings: &Settings, args: &ResizeArgs, format: Format) -> Result<ExitCode, Exit> {
-    let (name, is_group) = (args.group.as_str(), args.slots.is_none());
+    let name = args.group.as_str();
+    let is_group = args.slots.is_none();
     let count = args.slots.or(args.partitions).unwrap_or_default();
     if is_group {
         NameTooLong::check(name, count).map_err(simba::Error::from)?;
     }
+
     let had = block_on(client::with(settings, async |client| {
         let resized = if is_group {
             client.group(name, count)?.resize().await
@@ -28,10 +30,12 @@ pub(crate) fn resize(settings: &Settings, args: &ResizeArgs, format: Format) -> 
         };
         resized.map_err(|error| not_resized(name, error))
     }))?;
+
     let field = if is_group { "partitions" } else { "slots" };
     if format == Format::Json {
         output::json(&serde_json::json!({ "v": 1, "name": name, "had": had, field: count }));
     }
+
     let size = if !is_group && count == 1 { "1 slot".to_owned() } else { format!("{count} {field}") };
     log::info(match had {
         None => format!("created {name} with {size}"),

@@ -62,6 +62,7 @@ impl RunResult {
                 return Self { exit: code, ..Self::without_run(Some(lease), outcome) };
             }
         };
+
         let (outcome, exit) = match run.outcome {
             Outcome::Exited(code) if run.ran_unprotected => ("lost", Some(code)),
             Outcome::Exited(code) | Outcome::NotStarted(code) => ("ran", Some(code)),
@@ -70,6 +71,7 @@ impl RunResult {
             Outcome::GuardDied => ("guard_died", None),
             Outcome::NoGuard => ("not_run", None),
         };
+
         Self {
             token: Some(run.token.to_string()),
             reason: run.lost.map(RevokeReason::as_str),
@@ -88,7 +90,7 @@ impl RunResult {
 pub(super) enum ResultFile {
     /// Replaced as a whole, so that no reader sees a part of the result.
     File(PathBuf),
-    /// A pipe, a terminal or a device. It gets the result at the end, and stays what it is.
+    /// A pipe, a terminal or a device. The result is appended at the end of the run.
     Stream(PathBuf),
 }
 
@@ -102,6 +104,7 @@ impl ResultFile {
             Err(error) if error.kind() == ErrorKind::NotFound => None,
             Err(error) => return Err(refused(path, &error)),
         };
+
         match kind {
             Some(kind) if kind.is_dir() => Err(Exit::new(
                 USAGE,
@@ -172,7 +175,7 @@ fn resolve(path: &Path) -> PathBuf {
     })
 }
 
-/// Whether a file is no result, such as a script or the store itself that the user named by mistake.
+/// Whether the file contains anything but a result, such as a script or the store, named by mistake.
 fn holds_something_else(path: &Path) -> bool {
     const MARK: &[u8] = b"{\"v\":";
     let mut begin = Vec::new();

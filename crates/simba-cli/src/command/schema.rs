@@ -51,6 +51,7 @@ pub(crate) fn schema(
         }
         (SchemaCommand::Check, Some(schema)) => check(settings, &schema, format)?,
     }
+
     Ok(ExitCode::SUCCESS)
 }
 
@@ -92,8 +93,8 @@ fn new_id(settings: &Settings, to: Option<StoreId>, confirm: Confirm, format: Fo
     Ok(())
 }
 
-/// Gives the store its identity, which clients may lack the right to do. A store without tables need not be
-/// up for this command.
+/// Creates the store's identity, because clients may lack the privilege to do so. A failure is only a
+/// warning: a store without tables need not be running for this command.
 fn identify(settings: &Settings) -> Result<(), Exit> {
     // Connections belong to the runtime of their first call, so these are new ones.
     let inspector =
@@ -103,7 +104,7 @@ fn identify(settings: &Settings) -> Result<(), Exit> {
         Err(exit) => log::warn(format!("cannot read the store ID: {}", exit.message)),
     }
 
-    // A repair may have changed it.
+    // A repair may have changed the store ID.
     store::check_id(settings, true)
 }
 

@@ -21,8 +21,10 @@ pub(crate) fn serve(settings: &Settings, args: &ServeArgs) -> Result<ExitCode, E
     check_that_there_is_a_store(settings)?;
     let server = Server::open(args.listen, &args.login, settings)?;
     let inspector = store::inspector(settings)?;
+
     block_on(async {
         let stop = stop_signal()?;
+
         let first = inspector.page(InspectQuery { prefix: String::new(), after: None, limit: 1 }).await;
         match first.map_err(Exit::from) {
             Ok(_) => {}
@@ -32,9 +34,11 @@ pub(crate) fn serve(settings: &Settings, args: &ServeArgs) -> Result<ExitCode, E
             }
             Err(exit) => return Err(exit),
         }
+
         let routes = simba_axum::store_router(&inspector, &simba::plain_url(&settings.url));
         log::info(format!("serving the web UI at {}", server.url()));
         ready("serving the web UI");
+
         tokio::select! {
             () = stop => Ok(ExitCode::SUCCESS),
             ended = server.run(routes) => ended.map(|()| ExitCode::SUCCESS).map_err(Exit::from),

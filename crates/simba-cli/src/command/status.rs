@@ -30,9 +30,11 @@ pub(crate) fn status(settings: &Settings, args: &StatusArgs, format: Format) -> 
     records.retain(|record| args.all || !is_bookkeeping(&record.name));
     records.retain(|record| !expiring.iter().any(|other| other.name == record.name));
     expiring.retain(|record| args.all || !(is_bookkeeping(&record.name) || is_note(&record.name)));
+
     if let Some(Err(failure)) = found.as_ref().map(|found| found.check(None)) {
         log::warn(failure.message);
     }
+
     let shown: Vec<LeaseRecord> = records.iter().filter(|r| args.all || r.held.is_some()).cloned().collect();
     if format == Format::Json {
         let asks_for_keys = args.keys.is_some() || args.prefix.starts_with(LeaseName::KEYED);
@@ -55,6 +57,7 @@ pub(crate) fn status(settings: &Settings, args: &StatusArgs, format: Format) -> 
         );
         return Ok(ExitCode::SUCCESS);
     }
+
     if !shown.is_empty() || !expiring.is_empty() {
         let mut groups = if stdout().is_terminal() && !args.all {
             groups(&records[..records.partition_point(|r| !r.name.is_keyed())])
@@ -63,6 +66,7 @@ pub(crate) fn status(settings: &Settings, args: &StatusArgs, format: Format) -> 
         };
         // A prefix such as `billing.` asks for the leases of the group.
         groups.retain(|group| group.name.starts_with(&args.prefix));
+
         let single = shown.iter().filter(|record| !groups.iter().any(|group| is_part(record, group)));
         let mut rows: Vec<[String; 5]> = single.map(row).chain(groups.iter().map(group_row)).collect();
         rows.extend(
@@ -74,6 +78,7 @@ pub(crate) fn status(settings: &Settings, args: &StatusArgs, format: Format) -> 
         rows.sort_by(|one, other| one[0].cmp(&other[0]));
         output::table(["LEASE", "OWNER", "TOKEN", "HELD FOR", "LEFT"], rows, &[2]);
     }
+
     if !families.is_empty() {
         output::table(
             ["KEYED LOCKS", "HELD", "SESSIONS", "LONGEST"],
@@ -86,15 +91,18 @@ pub(crate) fn status(settings: &Settings, args: &StatusArgs, format: Format) -> 
             |one: &SemaphoreRecord| [one.name.clone(), one.holders.len().to_string(), one.slots.to_string()];
         output::table(["SEMAPHORE", "HELD", "SLOTS"], semaphores.iter().map(row), &[1, 2]);
     }
+
     let held = records.iter().filter(|record| record.held.is_some()).count();
     let id = found.as_ref().and_then(Identity::id).map_or_else(String::new, |id| format!("; store {id}"));
-    let (leases, free) = (count(held, "lease", "leases"), records.len() - held);
+    let leases = count(held, "lease", "leases");
+    let free = records.len() - held;
     // These URLs leave the cluster or the endpoint to the environment.
     let is_partial =
         ["k8s:", "kubernetes:", "s3:", "gs:", "az:"].iter().any(|scheme| settings.url.starts_with(scheme));
     let place =
         found.filter(|_| is_partial).map_or_else(|| hide_in_url(&settings.url), |found| found.place.into());
     log::info(format!("{place}: {leases} held, {free} free{id}"));
+
     if !expiring.is_empty() {
         log::info(
             "the owner of an expiring lease seems to have crashed, but that is unconfirmed, so the next owner waits one lease duration; \
@@ -104,8 +112,7 @@ pub(crate) fn status(settings: &Settings, args: &StatusArgs, format: Format) -> 
     Ok(ExitCode::SUCCESS)
 }
 
-/// The leases, the expiring ones, the families of keyed locks, the semaphores, and which store has them if it
-/// says so.
+/// The leases, the expiring leases, the families of keyed locks, the semaphores, and the store's identity.
 type Listing = (Vec<LeaseRecord>, Vec<LeaseRecord>, Vec<Family>, Vec<SemaphoreRecord>, Option<Identity>);
 
 fn read(settings: &Settings, args: &StatusArgs) -> Result<Listing, Exit> {
@@ -114,7 +121,8 @@ fn read(settings: &Settings, args: &StatusArgs) -> Result<Listing, Exit> {
         let inspector = inspector.compare_hosts(false);
         let family = args.keys.as_ref().map(|family| keyed::name(family.as_str(), "")).transpose()?;
         let found = inspector.listing(family.as_ref().map_or(&args.prefix, LeaseName::as_str)).await?;
-        let (mut leases, mut expiring) = (found.leases, found.expiring);
+        let mut leases = found.leases;
+        let mut expiring = found.expiring;
         let mut families = Vec::new();
         if args.keys.is_none() && !args.prefix.starts_with(LeaseName::KEYED) {
             let keys = inspector.listing(&[LeaseName::KEYED, &args.prefix].concat()).await?;
@@ -149,7 +157,8 @@ fn group_row(group: &GroupRecord) -> [String; 5] {
 }
 
 fn row(record: &LeaseRecord) -> [String; 5] {
-    let (name, token) = (record.name.to_string(), record.token.to_string());
+    let name = record.name.to_string();
+    let token = record.token.to_string();
     match &record.held {
         Some(held) => [name, owner(held), token, show(held.held_for), show(held.remaining)],
         None => [name, "-".to_owned(), token, "-".to_owned(), "free".to_owned()],

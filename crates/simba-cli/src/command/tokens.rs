@@ -37,6 +37,7 @@ fn raise(
     let inspector = store::inspector(settings)?;
     let counter =
         if *family { LeaseName::of_family(name.as_str()).map_err(simba::Error::from)? } else { name.clone() };
+
     let token = block_on(async {
         let token = inspector.raise_token(counter.as_str(), *above).await?;
         if !*family {
@@ -44,6 +45,7 @@ fn raise(
         }
         Ok(token)
     })?;
+
     if format == Format::Json {
         output::json(&serde_json::json!({ "v": 1, "name": name.as_str(), "token": token.to_string() }));
     }
@@ -71,8 +73,9 @@ fn forget(settings: &Settings, args: &ForgetArgs, no_input: bool, format: Format
     let ForgetArgs { prefix, unused_for, yes } = args;
     let confirm = Confirm::required(*yes, no_input)?;
     let inspector = store::inspector(settings)?;
+
     let refused = |error: simba::Error| match &error {
-        // Another time, or another URL, would do.
+        // A different `--unused-for` or URL would work, so this is a usage error.
         simba::Error::Store(failure)
             if failure.kind == FailureKind::Unsuitable && !failure.is_other_store() =>
         {
@@ -80,6 +83,7 @@ fn forget(settings: &Settings, args: &ForgetArgs, no_input: bool, format: Format
         }
         _ => Exit::from(error),
     };
+
     let forgotten = block_on(async {
         if !confirm.yes {
             let found = inspector.forgettable_tokens(prefix, *unused_for).await.map_err(refused)?;
@@ -95,9 +99,11 @@ fn forget(settings: &Settings, args: &ForgetArgs, no_input: bool, format: Format
         }
         inspector.forget_tokens(prefix, *unused_for).await.map_err(refused)
     })?;
+
     if format == Format::Json {
         output::json(&serde_json::json!({ "v": 1, "names": forgotten.names, "undated": forgotten.undated }));
     }
+
     let undated = match forgotten.undated {
         0 => String::new(),
         some => format!(

@@ -58,15 +58,19 @@ async fn once(settings: &Settings, inspector: &Inspector, place: &str) -> Result
 async fn live(inspector: &Inspector, place: &str) -> Result<ExitCode, Exit> {
     let observer = Observer::new(inspector);
     let mut stop = pin!(stop_signal()?);
+
     let refused =
         |error| Exit::new(INTERNAL, format!("cannot use the terminal: {error}; try `simba top | cat`"));
     let mut terminal = Terminal::take().map_err(refused)?;
+
     let mut overview = observer.look(STORE_TIMEOUT / 4).await;
     let mut next = pin!(later(&observer));
     let mut view = View::default();
+
     loop {
         let (columns, rows) = Terminal::size();
         terminal.draw(&frame(place, &overview, &mut view, columns, rows)).map_err(refused)?;
+
         tokio::select! {
             biased;
             () = &mut stop => return Ok(ExitCode::SUCCESS),

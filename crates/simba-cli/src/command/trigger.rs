@@ -41,14 +41,17 @@ pub(crate) fn trigger(settings: &Settings, args: &TriggerArgs, format: Format) -
         );
         Exit::new(BUSY, text)
     };
+
     if store_is_missing(settings) {
         return Err(never());
     }
+
     block_on(async {
         let inspector = store::inspector(settings)?;
         if inspector.who(args.name.as_str()).await?.is_none() {
             return Err(never());
         }
+
         let find = async |store: &Inspector| {
             store.schedule(args.name.as_str()).await?.ok_or_else(|| Error::NoSchedule(args.name.clone()))
         };
@@ -56,9 +59,11 @@ pub(crate) fn trigger(settings: &Settings, args: &TriggerArgs, format: Format) -
             Err(error @ Error::NoSchedule(_)) => return Err(Exit::new(BUSY, error.to_string())),
             job => job?,
         };
+
         if job.is_running() {
             log::info(format!("a run is in progress; waiting up to {} for it to finish", show(args.timeout)));
         }
+
         let mut signals = Signals::new(false)?;
         client::with(settings, async |client| request(client, args, format, &mut signals).await).await
     })

@@ -23,13 +23,15 @@ const ADDRESS_POLL: Duration = Duration::from_millis(50);
 const MOST_KEYS: usize = 20;
 
 pub(crate) fn who(settings: &Settings, args: &WhoArgs, format: Format) -> Result<ExitCode, Exit> {
-    let (mut keys, mut expiring) = (Vec::new(), None);
+    let mut keys = Vec::new();
+    let mut expiring = None;
     let mut candidates = Vec::new();
+
     let (record, address, blockers, semaphore) = inspect(settings, async |inspector| {
         let (record, address) = read(&inspector, args).await?;
         let blockers = match record.as_ref().filter(|_| args.field.is_none()) {
-            // The owner of a held lease may be waiting for a fenced row. The answer stands if the search
-            // fails.
+            // The owner of a held lease may be waiting for a fenced row. A failed search only omits this
+            // detail.
             Some(found) => inspector
                 .blockers(found.held.is_none().then_some(args.name.as_str()))
                 .await
@@ -38,16 +40,19 @@ pub(crate) fn who(settings: &Settings, args: &WhoArgs, format: Format) -> Result
         };
         let semaphore =
             if args.name.is_keyed() { None } else { inspector.semaphore(args.name.as_str()).await? };
+
         if args.field.is_none() && record.as_ref().is_none_or(|lease| lease.held.is_none()) {
             keys = args.key.meant(&inspector, &args.name).await;
             expiring = inspector.expiring(args.name.as_str()).await?;
         }
         if args.field.is_none() && !args.name.is_keyed() {
-            // The answer stands if this fails.
+            // A failure only omits this detail.
             candidates = read_candidates(&inspector, &args.name).await.unwrap_or_default();
         }
+
         Ok((record, address, blockers, semaphore))
     })?;
+
     // A finding of the level `Ok` says only that the free lease is unconfirmed.
     let is_blocked = blockers.iter().any(|found| found.level > Level::Ok);
     let blockers = blockers.iter().map(|found| format!("{}; {}", found.text, found.advice));
@@ -55,6 +60,7 @@ pub(crate) fn who(settings: &Settings, args: &WhoArgs, format: Format) -> Result
     let slots = semaphore.iter().flat_map(|semaphore| semaphore.holders.values());
     let holders: Vec<_> =
         record.iter().chain(slots).filter_map(|lease| Some((lease, lease.held.as_ref()?))).collect();
+
     if let Some(field) = args.field {
         for (record, held) in &holders {
             let missing =
@@ -82,6 +88,7 @@ pub(crate) fn who(settings: &Settings, args: &WhoArgs, format: Format) -> Result
         } else if held.is_some() || !is_other {
             output::line(describe(args.name.as_str(), record.as_ref()));
         }
+
         if let Some(address) = address {
             output::line(format!("  address {address}"));
         }
@@ -96,6 +103,7 @@ pub(crate) fn who(settings: &Settings, args: &WhoArgs, format: Format) -> Result
         }
         show_keys(&args.name, &keys);
     }
+
     Ok(if holders.is_empty() { ExitCode::from(NO) } else { ExitCode::SUCCESS })
 }
 
@@ -132,10 +140,11 @@ async fn read(
         let record = inspector.who(args.name.as_str()).await?;
         let address = match (&record, args.field) {
             (Some(lease), Some(Field::Address)) => inspector.address(lease).await?,
-            // The answer stands if this fails.
+            // A failure only omits this detail.
             (Some(lease), None) => inspector.address(lease).await.unwrap_or_default(),
             _ => None,
         };
+
         let is_new = record
             .as_ref()
             .and_then(|r| r.held.as_ref())

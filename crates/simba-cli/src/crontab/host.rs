@@ -1,4 +1,4 @@
-//! What cron takes from its host instead of the crontab.
+//! The settings that cron takes from its host instead of the crontab.
 
 use std::{env, fs, path::Path};
 
@@ -9,7 +9,7 @@ use crate::mail;
 
 pub(super) struct Host {
     pub(super) zone: Option<String>,
-    /// Whose crontab it is, unless it is a system crontab.
+    /// The user who owns the crontab, unless it is a system crontab.
     pub(super) owner: Option<String>,
     pub(super) is_debian: bool,
     pub(super) has_sendmail: bool,

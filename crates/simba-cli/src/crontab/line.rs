@@ -26,21 +26,25 @@ impl<'a> Line<'a> {
         if text.contains(char::REPLACEMENT_CHARACTER) {
             return Self::Invalid("it is not UTF-8; convert the crontab with iconv");
         }
+
         if let Some((name, value)) = text.split_once('=')
             && !unquoted(name).is_empty()
             && !unquoted(name).contains([' ', '\t', '"', '\''])
         {
             return Self::Variable { name: unquoted(name), value: unquoted(value) };
         }
+
         // In cronie, a leading hyphen only keeps the run out of syslog.
         let mut rest = text.strip_prefix('-').unwrap_or(text);
         if !rest.starts_with(|c: char| c.is_ascii_digit() || "*@~".contains(c)) {
             return Self::Invalid("it is neither NAME=VALUE nor a schedule with a command");
         }
+
         let mut fields = vec![""; if rest.starts_with('@') { 1 } else { 5 }];
         for field in &mut fields {
             (*field, rest) = first_word(rest);
         }
+
         // Other schedulers have a sixth field, for seconds.
         if first_word(rest).0.chars().all(|c| c.is_ascii_digit() || "*?/,-".contains(c)) {
             return Self::Invalid("it needs five time fields, then a command");
@@ -64,7 +68,8 @@ fn unquoted(text: &str) -> &str {
 ///
 /// Debian's cron also reads two backslashes in the command as one. Cronie keeps both.
 pub(super) fn split_input(text: &str, is_debian: bool) -> (String, Vec<String>) {
-    let (mut command, mut input) = (String::new(), Vec::new());
+    let mut command = String::new();
+    let mut input = Vec::new();
     let mut rest = text.chars().peekable();
     while let Some(next) = rest.next() {
         let is_command = input.is_empty();

@@ -22,6 +22,7 @@ pub(super) fn expression(
     if fields == ["@reboot"] {
         return Err("@reboot has no scheduled time; keep this line in cron".to_owned());
     }
+
     let rewrite = |(field, text): (usize, &&str)| {
         let parts = text.split(',').map(|part| match rewritten(field, part, seed) {
             Some((new, why)) => {
@@ -39,6 +40,7 @@ pub(super) fn expression(
         });
         parts.collect::<Vec<_>>().join(",")
     };
+
     let expression = fields.iter().enumerate().map(rewrite).collect::<Vec<_>>().join(" ");
     When::cron(&expression, zone).map_err(|error| error.to_string())?;
     Ok(expression)
@@ -68,10 +70,12 @@ fn rewritten(field: usize, part: &str, seed: usize) -> Option<(String, &'static 
     let (first, last) = RANGES[field];
     if let Some((from, to)) = part.split_once('~') {
         let end = |text: &str, default| if text.is_empty() { Some(default) } else { number(field, text) };
-        let (from, to) = (end(from, first)?, end(to, last)?);
+        let from = end(from, first)?;
+        let to = end(to, last)?;
         let chosen = from + seed % (to.checked_sub(from)? + 1);
         return Some((chosen.to_string(), "all hosts must agree on the time, so it cannot be random"));
     }
+
     let (range, step) = part.split_once('/').unwrap_or((part, "1"));
     let is_too_long = step.parse::<usize>().ok()? > last;
     let only = if range == "*" {
@@ -83,5 +87,6 @@ fn rewritten(field: usize, part: &str, seed: usize) -> Option<(String, &'static 
         // To Simba, `sun-sun` is the whole week.
         (is_too_long || length == 0).then(|| from.to_owned())
     };
+
     Some((only?, "in cron it matches only its first value"))
 }

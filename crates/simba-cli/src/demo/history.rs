@@ -138,7 +138,9 @@ fn spans(records: &[Record], verdict: &mut Verdict) -> BTreeMap<u64, TermSpan> {
                         .push(format!("token {token} came after token {:?}", verdict.tokens.last()));
                 }
                 verdict.tokens.push(*token);
-                let (pid, at) = (record.pid, record.at_ns);
+
+                let pid = record.pid;
+                let at = record.at_ns;
                 let span = TermSpan { pid, from: at, valid_until: at, ended: None, reason: None };
                 if terms.insert(*token, span).is_some() {
                     verdict.faults.push(format!("token {token} was issued twice"));
@@ -169,6 +171,7 @@ fn spans(records: &[Record], verdict: &mut Verdict) -> BTreeMap<u64, TermSpan> {
             What::Stopped | What::Killed | What::AskedToStop => {}
         }
     }
+
     verdict.terms = terms.len();
     terms
 }
@@ -177,7 +180,8 @@ fn check_overlap(terms: &BTreeMap<u64, TermSpan>, verdict: &mut Verdict) {
     let mut spans: Vec<_> = terms.iter().collect();
     spans.sort_by_key(|(_, term)| term.from);
     for pair in spans.windows(2) {
-        let ((one, first), (other, second)) = (pair[0], pair[1]);
+        let (one, first) = pair[0];
+        let (other, second) = pair[1];
         if second.from <= first.valid_until {
             let micros = (first.valid_until - second.from) / 1_000;
             verdict.faults.push(format!("tokens {one} and {other} were valid together for {micros} us"));

@@ -43,12 +43,12 @@ pub(crate) fn demo(args: &DemoArgs, format: Format) -> Result<ExitCode, Exit> {
         // First, so that a signal never ends the demo with files or processes left behind.
         let stop = Box::pin(stop_signal()?);
         let directory = Directory::new()?;
-        let mut stage = Stage::new(&directory.0, lease, format, stop)?;
-        let shown = stage.play().await;
-        stage.end().await;
+        let mut demo = Demo::new(&directory.0, lease, format, stop)?;
+        let shown = demo.play().await;
+        demo.end().await;
         shown?;
-        let verdict = judge(&stage.records);
-        Ok(stage.close(&verdict))
+        let verdict = judge(&demo.records);
+        Ok(demo.close(&verdict))
     })
 }
 
@@ -86,46 +86,48 @@ struct NodeProcess {
 /// Completes when a signal asks this process to end.
 type Stop = Pin<Box<dyn Future<Output = ()>>>;
 
-struct Stage<'a> {
+struct Demo<'a> {
     directory: &'a Path,
     lease: Duration,
     format: Format,
     start_ns: u64,
     nodes: Vec<NodeProcess>,
     sender: Option<mpsc::UnboundedSender<Record>>,
-    news: mpsc::UnboundedReceiver<Record>,
+    receiver: mpsc::UnboundedReceiver<Record>,
     records: Vec<Record>,
     paused_at: Option<u64>,
     stop: Stop,
 }
 
-impl<'a> Stage<'a> {
+impl<'a> Demo<'a> {
     fn new(directory: &'a Path, lease: Duration, format: Format, stop: Stop) -> Result<Self, Exit> {
-        let (sender, news) = mpsc::unbounded_channel();
-        let mut stage = Self {
+        let (sender, receiver) = mpsc::unbounded_channel();
+        let mut demo = Self {
             directory,
             lease,
             format,
             start_ns: boot_nanos(),
             nodes: Vec::new(),
             sender: Some(sender),
-            news,
+            receiver,
             records: Vec::new(),
             paused_at: None,
             stop,
         };
+
         if format == Format::Text {
             output::line(format!(
                 "simba demo - 3 nodes, lease \"report\", store sqlite:{} (lease duration {lease:?})\n",
                 directory.join("simba.db").display()
             ));
         }
+
         Ledger::create(&directory.join("ledger.db"))?;
         for n in 1..=3 {
-            let node = stage.spawn(&format!("node-{n}"))?;
-            stage.nodes.push(node);
+            let node = demo.spawn(&format!("node-{n}"))?;
+            demo.nodes.push(node);
         }
-        Ok(stage)
+        Ok(demo)
     }
 
     fn spawn(&self, name: &str) -> Result<NodeProcess, Exit> {
@@ -155,6 +157,7 @@ impl<'a> Stage<'a> {
             .kill_on_drop(true)
             .spawn()?;
         let pid = child.id().unwrap_or_default();
+
         let mut readers = Vec::new();
         if let (Some(out), Some(sender)) = (child.stdout.take(), self.sender.clone()) {
             readers.push(tokio::spawn(async move {
@@ -168,6 +171,7 @@ impl<'a> Stage<'a> {
                 }
             }));
         }
+
         if let Some(err) = child.stderr.take() {
             let name = name.to_owned();
             readers.push(tokio::spawn(async move {
@@ -177,6 +181,7 @@ impl<'a> Stage<'a> {
                 }
             }));
         }
+
         Ok(NodeProcess { name: name.to_owned(), pid, child, readers })
     }
 
@@ -250,7 +255,7 @@ impl<'a> Stage<'a> {
             let record = tokio::select! {
                 biased;
                 () = &mut self.stop => return Err(Exit::new(130, "stopped")),
-                record = self.news.recv() => record,
+                record = self.receiver.recv() => record,
                 () = &mut timeout => None,
             };
             let Some(record) = record else {
@@ -289,6 +294,7 @@ impl<'a> Stage<'a> {
             }
             return;
         }
+
         let name = self.name(record.pid);
         let text = match &record.what {
             What::Ready => "session opened".to_owned(),
@@ -318,6 +324,7 @@ impl<'a> Stage<'a> {
             What::Stopped => "stopped".to_owned(),
             What::Valid { .. } | What::Killed | What::AskedToStop => return,
         };
+
         // One of the many writes of a term is enough.
         let is_same = |r: &Record| match (&r.what, &record.what) {
             (What::Wrote { token: one, .. }, What::Wrote { token: other, .. }) => one == other,
@@ -335,6 +342,7 @@ impl<'a> Stage<'a> {
             signal(node.pid, Signal::CONT);
             signal(node.pid, Signal::TERM);
         }
+
         let patience = self.lease * 2 + Duration::from_secs(3);
         for node in &mut self.nodes {
             if tokio::time::timeout(patience, node.child.wait()).await.is_err() {
@@ -345,12 +353,13 @@ impl<'a> Stage<'a> {
                 }
             }
             for reader in node.readers.drain(..) {
-                // It ends with the pipe of the process.
+                // The reader finishes when the process closes its pipe.
                 drop(tokio::time::timeout(patience, reader).await);
             }
         }
+
         self.sender = None;
-        while let Some(record) = self.news.recv().await {
+        while let Some(record) = self.receiver.recv().await {
             self.show(&record);
             self.records.push(record);
         }
@@ -360,6 +369,7 @@ impl<'a> Stage<'a> {
     fn close(&self, verdict: &Verdict) -> ExitCode {
         let shown = verdict.terms >= 3 && verdict.stale_writes_refused >= 1 && verdict.writes >= 3;
         let ok = shown && verdict.is_clean();
+
         match self.format {
             Format::Json => {
                 output::json(&serde_json::json!({ "v": 1, "ok": ok, "verdict": verdict }));
@@ -377,11 +387,13 @@ impl<'a> Stage<'a> {
                 } else {
                     output::line(format!("check failed: {}", verdict.faults.join("; ")));
                 }
-                // `cargo run` says so to its program, which is on no path.
+
+                // `cargo run` sets this environment variable, and then `simba` is probably not on the PATH.
                 let simba = if env::var_os("CARGO").is_some() { "cargo run --" } else { "simba" };
                 output::line(format!("next: {simba} run hello -- echo hi | {simba} status | {simba} --help"));
             }
         }
+
         if ok { ExitCode::SUCCESS } else { ExitCode::from(INTERNAL) }
     }
 }

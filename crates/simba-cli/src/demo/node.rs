@@ -83,8 +83,9 @@ impl Node {
         let mut terms = election.terms();
         let mut stop = std::pin::pin!(stop_signal()?);
         let mut tick = tokio::time::interval(STEP);
+
         let mut leading: Option<Leading> = None;
-        let mut told_candidate = false;
+        let mut reported_candidate = false;
         loop {
             tokio::select! {
                 biased;
@@ -93,9 +94,9 @@ impl Node {
                     Some(event) => self.follow(event, &mut leading),
                     None => return Ok(()),
                 },
-                event = events.next(), if !told_candidate => {
+                event = events.next(), if !reported_candidate => {
                     if matches!(event, Some(Event::Refused { .. })) {
-                        told_candidate = true;
+                        reported_candidate = true;
                         self.record(What::Candidate);
                     }
                 }
@@ -105,6 +106,7 @@ impl Node {
                 },
             }
         }
+
         election.stop().await;
         // A term may have been on its way when this process was asked to stop.
         while let Some(event) = terms.next().await {

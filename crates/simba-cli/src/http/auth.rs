@@ -26,7 +26,7 @@ use crate::{
 /// The shortest password: one of eight random characters is not found by trying, one a second.
 const SHORTEST: usize = 8;
 
-/// What a request must present.
+/// How requests are authenticated.
 #[derive(Clone, Debug)]
 pub(super) enum Auth {
     /// A `Host` header with `localhost` or an IP address. This defeats DNS rebinding, in which a foreign web
@@ -52,6 +52,7 @@ impl Auth {
                 settings.page_password.as_deref().map(|text| (first_line(text), PAGE_PASSWORD.to_owned()))
             }
         };
+
         match password {
             Some((text, origin)) if text.chars().count() < SHORTEST => {
                 let text =
@@ -110,6 +111,7 @@ impl Auth {
                         }
                     }
                 }
+
                 let ask = [(header::WWW_AUTHENTICATE, "Basic realm=\"simba\", charset=\"UTF-8\"")];
                 let text = "a password is required; any user name is accepted\n";
                 Some((StatusCode::UNAUTHORIZED, ask, text).into_response())
@@ -131,12 +133,14 @@ async fn authenticate(
     if !is_probe && let Some(refused) = auth.refuse(from, request.headers()) {
         return refused;
     }
+
     if !is_probe
         && matches!(&auth, Auth::Password(password) if password.allows_actions)
         && let Some((user, _)) = given(request.headers())
     {
         request.extensions_mut().insert(Operator::new(if user.is_empty() { "the web UI" } else { &user }));
     }
+
     next.run(request).await
 }
 

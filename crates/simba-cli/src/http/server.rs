@@ -94,18 +94,21 @@ impl Server {
         thread.map(drop).map_err(|error| Exit::no_thread(&error))
     }
 
-    /// Answers as long as the future is polled.
+    /// Serves requests as long as the future is polled.
     pub(crate) async fn run(self, routes: Router) -> io::Result<()> {
         let listener = tokio::net::TcpListener::from_std(self.listener)?;
         let routes = TowerToHyperService::new(self.auth.protect(routes));
         let free = Arc::new(Semaphore::new(MOST));
+
         loop {
-            let Ok(place) = Arc::clone(&free).acquire_owned().await else { return Ok(()) };
+            let Ok(permit) = Arc::clone(&free).acquire_owned().await else { return Ok(()) };
             let Ok((stream, peer)) = listener.accept().await else {
                 sleep(ACCEPT_BACKOFF).await;
                 continue;
             };
-            let (routes, is_reserved) = (routes.clone(), free.available_permits() < RESERVED);
+
+            let routes = routes.clone();
+            let is_reserved = free.available_permits() < RESERVED;
             let service = service_fn(move |mut request: Request<Incoming>| {
                 request.extensions_mut().insert(peer.ip());
                 let is_refused = is_reserved && request.uri().path() == "/api/v1/events";
@@ -119,13 +122,14 @@ impl Server {
                     }
                 }
             });
+
             tokio::spawn(async move {
                 let mut server = http1::Builder::new();
                 let idle = if is_reserved { IDLE_RESERVED } else { IDLE_TIMEOUT };
                 server.timer(TokioTimer::new()).header_read_timeout(idle).keep_alive(!is_reserved);
-                // A reader that leaves is no fault.
+                // A client that disconnects is not an error.
                 server.serve_connection(TokioIo::new(stream), service).await.ok();
-                drop(place);
+                drop(permit);
             });
         }
     }

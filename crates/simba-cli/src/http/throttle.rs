@@ -35,10 +35,12 @@ impl Throttle {
         if paid_at.saturating_sub(now) > (BURST - 1) * COST {
             return None;
         }
+
         if !is_right() {
             *paid_at = now.max(*paid_at) + COST;
             return Some(false);
         }
+
         if !self.known.contains_key(&from) {
             if self.known.len() >= KNOWN {
                 self.known.clear();

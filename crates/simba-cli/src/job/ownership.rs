@@ -19,7 +19,9 @@ pub(super) fn trusted(path: &Path) -> io::Result<PathBuf> {
     if !geteuid().is_root() {
         return Ok(path.to_owned());
     }
-    let (named, real) = (path::absolute(path)?, path.canonicalize()?);
+
+    let named = path::absolute(path)?;
+    let real = path.canonicalize()?;
     for part in real.ancestors().chain(named.ancestors()) {
         let found = fs::symlink_metadata(part)?;
         // Kubernetes mounts a ConfigMap read-only, with mode 0777.
@@ -28,6 +30,7 @@ pub(super) fn trusted(path: &Path) -> io::Result<PathBuf> {
         let is_protected = found.mode() & 0o022 == 0
             || found.is_symlink()
             || found.is_dir() && (found.mode() & STICKY != 0 || is_read_only());
+
         if found.uid() != 0 || !is_protected {
             return Err(io::Error::other(format!(
                 "another user can write to {part:?}, and so could run commands as root; \
@@ -35,5 +38,6 @@ pub(super) fn trusted(path: &Path) -> io::Result<PathBuf> {
             )));
         }
     }
+
     Ok(real)
 }

@@ -203,7 +203,7 @@ mod tests {
     use std::{fs, os::unix::fs::PermissionsExt};
 
     #[test]
-    fn what_cannot_be_started_is_known_before() {
+    fn a_program_that_cannot_start_is_detected_in_advance() {
         let directory = tempfile::tempdir().expect("a directory");
         let script = |name: &str, text: &str, mode: u32| {
             let path = directory.path().join(name);
@@ -211,6 +211,7 @@ mod tests {
             fs::set_permissions(&path, fs::Permissions::from_mode(mode)).expect("its mode");
             path.into_os_string()
         };
+
         for (program, fault) in [
             (script("fine", "#!/bin/sh\n", 0o755), None),
             (script("with-an-argument", "#! /bin/sh -e\n", 0o755), None),

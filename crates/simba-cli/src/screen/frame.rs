@@ -16,12 +16,12 @@ const COLUMN: usize = 60;
 /// The lines of a part are so much further right than its title.
 const INDENT: usize = 2;
 
-/// So many lines more than another part gets the one that the keys move.
+/// The selected part gets this many lines for each line of another part.
 const CHOSEN: usize = 4;
 
 const KEYS: &str = "q quit   Tab next pane   \u{2191} \u{2193} PgUp PgDn scroll";
 
-/// What the user has chosen to see.
+/// The selected part, and its scroll position.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct View {
     /// The part that the keys move.
@@ -92,18 +92,21 @@ pub(crate) fn frame(
     rows: usize,
 ) -> Vec<Line> {
     let mut lines = head(place, overview, columns);
-    // A screen of a few lines still has some for the data.
+    // Even a very short screen keeps some lines for the data.
     lines.truncate(rows.saturating_sub(4).max(1));
     let top = lines.len();
     let height = rows.saturating_sub(top + 1);
+
     if part(view.chosen, overview, columns, Texts::Cut).is_none() {
         view.choose(overview, 1);
     }
+
     if columns >= TWO_COLUMNS && overview.fleet.is_some() {
         // The leases take what they need, and the others the rest.
         let leases = part(Kind::Leases, overview, columns, Texts::Cut);
         let needed = leases.iter().flat_map(|leases| &leases.lines).map(|line| width(line)).max();
         let left = (needed.unwrap_or(0) + INDENT).clamp(COLUMN, columns - COLUMN);
+
         let is_left = |kind: &Kind| matches!(kind, Kind::Troubles | Kind::Leases);
         let (one, two): (Vec<_>, Vec<_>) = Kind::ALL.into_iter().partition(is_left);
         let mut one = column(&one, overview, view, left, height).into_iter();
@@ -117,10 +120,12 @@ pub(crate) fn frame(
     } else {
         lines.extend(column(&Kind::ALL, overview, view, columns, height));
     }
+
     if is_old(overview) {
-        // Nobody takes grey data for new ones.
+        // Dim stale data, so that nobody takes it for current.
         lines[top..].iter_mut().flatten().for_each(|piece| piece.look = Look::Faint);
     }
+
     lines.resize(rows.saturating_sub(1), Line::new());
     lines.push(vec![faint(KEYS)]);
     lines.truncate(rows);
@@ -130,7 +135,7 @@ pub(crate) fn frame(
 /// Everything, for a reader that is no terminal.
 pub(crate) fn whole(place: &str, overview: &Overview) -> Vec<Line> {
     let mut lines = head(place, overview, usize::from(u16::MAX));
-    // What happened since the start is nothing yet.
+    // Leave out the event lists, which are still empty at the start.
     for kind in Kind::ALL.into_iter().filter(|kind| !matches!(kind, Kind::Ends | Kind::Events)) {
         // The partitions of a group are the only lines without an end of their own.
         let room = if kind == Kind::Groups { 100 } else { usize::from(u16::MAX) };
@@ -149,9 +154,11 @@ fn head(place: &str, overview: &Overview, columns: usize) -> Vec<Line> {
         let lines = wrap(plain(text).text(), columns).into_iter();
         lines.map(|line| vec![Piece::new(line, Look::Bad)]).collect::<Vec<_>>()
     };
+
     let mut first = vec![Piece::new("simba ", Look::Strong), plain(place)];
     let mut more = Vec::new();
     let failure = || overview.failure.as_deref().unwrap_or("it is slow or unreachable");
+
     match &overview.fleet {
         Some(fleet) if !is_old(overview) => {
             let well = match fleet.troubles.len() {
@@ -178,6 +185,7 @@ fn head(place: &str, overview: &Overview, columns: usize) -> Vec<Line> {
             ))
         }
     }
+
     more.insert(0, first);
     more
 }
@@ -194,6 +202,7 @@ fn column(kinds: &[Kind], overview: &Overview, view: &mut View, columns: usize, 
         let texts = |kind| if kind == chosen { Texts::Whole } else { others };
         kinds.iter().filter_map(|kind| Some((*kind, part(*kind, overview, room, texts(*kind))?))).collect()
     };
+
     let mut parts = all(Texts::Whole);
     if parts.iter().map(|(_, part)| part.lines.len() + 1).sum::<usize>() > height {
         parts = all(Texts::Cut);
@@ -202,25 +211,32 @@ fn column(kinds: &[Kind], overview: &Overview, view: &mut View, columns: usize, 
     if height < 2 * parts.len() {
         parts.retain(|(kind, _)| *kind == chosen);
     }
+
     let needs: Vec<usize> = parts.iter().map(|(_, part)| part.lines.len()).collect();
     let at = parts.iter().position(|(kind, _)| *kind == chosen);
     let given = share(height.saturating_sub(parts.len()), &needs, at);
+
     let mut lines = Vec::new();
     for ((kind, part), room) in parts.into_iter().zip(given) {
-        let (all, mut first) = (part.lines.len(), 0);
+        let all = part.lines.len();
+        let mut first = 0;
         let mut title = if kind == view.chosen {
             view.first = view.first.min(all.saturating_sub(room));
-            (view.seen, view.all, first) = (room, all, view.first);
+            view.seen = room;
+            view.all = all;
+            first = view.first;
             vec![Piece::new(format_args!("> {} ", part.title), Look::Chosen)]
         } else {
             vec![Piece::new(part.title, Look::Strong)]
         };
+
         title.push(faint(format_args!(" {}", part.count)));
         if room < all {
             let last = first + room;
             title.push(faint(format_args!("  ({} to {last} of {all})", (first + 1).min(last))));
         }
         lines.push(title);
+
         let shown = part.lines.into_iter().skip(first).take(room);
         lines.extend(shown.map(|line| [vec![plain(" ".repeat(INDENT))], line].concat()));
     }
@@ -287,17 +303,20 @@ mod tests {
         let mut seen = text(&frame("memory:", &overview, &mut view, 80, 24));
         assert!(seen.contains("> Leases") && seen.contains("Latest events"), "{seen}");
         assert!(!seen.contains("payroll-9 "), "there is no room for all: {seen}");
+
         for _ in 0..10 {
             view.go(Move::PageDown, &overview);
             seen += &text(&frame("memory:", &overview, &mut view, 80, 24));
         }
         assert!((0..40).all(|number| seen.contains(&format!("payroll-{number} "))), "{seen}");
+
         // The times on a screen count down, so two frames are compared by the range in their heading.
         let heading = |view: &mut View| text(&frame("memory:", &overview, view, 80, 24)[1..2]);
         let last = heading(&mut view);
         assert!(last.contains(" to 40 of 40"), "{last}");
         view.go(Move::Last, &overview);
         assert_eq!(heading(&mut view), last);
+
         view.go(Move::NextPart, &overview);
         assert!(text(&frame("memory:", &overview, &mut view, 80, 24)).contains("> Nodes"));
         (0..3).for_each(|_| view.go(Move::NextPart, &overview));

@@ -41,7 +41,7 @@ pub(crate) struct Part {
     pub(crate) lines: Vec<Line>,
 }
 
-/// The lines of a part for so many columns. `None` if the store has nothing of the kind.
+/// The lines of a part for a width of `room` columns. `None` if the store has nothing of the kind.
 pub(crate) fn part(kind: Kind, seen: &Overview, room: usize, texts: Texts) -> Option<Part> {
     let new = |title, count: String, lines| Some(Part { title, count, lines });
     if let Kind::Ends | Kind::Events = kind {
@@ -52,11 +52,13 @@ pub(crate) fn part(kind: Kind, seen: &Overview, room: usize, texts: Texts) -> Op
         let lines = entries.iter().flat_map(|entry| event(entry, seen, room, texts)).collect::<Vec<_>>();
         return new(title, String::new(), if lines.is_empty() { vec![vec![faint(none)]] } else { lines });
     }
+
     let fleet = seen.fleet.as_ref()?;
     let node = |held: &HeldRecord| -> Line {
         let label = held.owner.node.as_str();
         vec![letter(seen, label), plain(format_args!(" {label}/{}", held.owner.pid))]
     };
+
     match kind {
         Kind::Troubles if fleet.troubles.is_empty() => None,
         Kind::Troubles => {
@@ -77,6 +79,7 @@ pub(crate) fn part(kind: Kind, seen: &Overview, room: usize, texts: Texts) -> Op
                     plain(&set.counts),
                 ]
             }));
+
             if fleet.held > fleet.leases.len() {
                 let text = format!("and {} more; see `simba status`", fleet.held - fleet.leases.len());
                 lines.push(vec![faint(text)]);
@@ -161,15 +164,17 @@ fn group_lines(seen: &Overview, group: &GroupRecord, room: usize) -> Vec<Line> {
         Piece::new(format_args!("{owned} of {} owned", group.partitions), look),
         plain("  "),
     ];
+
     let cells = (0..group.partitions).map(|index| {
         group
             .owners
             .get(&index)
             .map_or_else(|| Piece::new("-", Look::Bad), |held| letter(seen, held.owner.node.as_str()))
     });
-    // From the 27th node on a letter is two.
+    // From the 27th node on, a node has two letters, so the cells need a gap.
     let cells: Vec<Piece> = cells.collect();
     let gap = cells.iter().any(|cell| cell.text().len() > 1);
+
     let mut lines = Vec::new();
     for cell in cells {
         if width(&line) + cell.text().len() + usize::from(gap) > room && width(&line) > 2 {
@@ -188,9 +193,11 @@ fn job_row(job: &JobState, leader: Option<Line>) -> [Line; 9] {
         State::Paused => Look::Warning,
         _ => Look::Good,
     };
+
     let last =
         job.last.as_ref().map(|last| vec![plain(format_args!("{} {} ago", last.result, show(last.ago)))]);
     let next = job.next.as_ref();
+
     [
         vec![Piece::new(&job.name, Look::Strong)],
         vec![Piece::new(job.status.state, look)],

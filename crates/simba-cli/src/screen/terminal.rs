@@ -34,7 +34,7 @@ const PANICKED: i32 = 101;
 /// The size where a terminal does not know its own.
 const USUAL: (u16, u16) = (80, 24);
 
-/// What the user wants.
+/// A command from the keyboard, or a resize of the terminal.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Input {
     Quit,
@@ -143,6 +143,7 @@ fn meaning(key: KeyEvent) -> Option<Input> {
     if key.kind == KeyEventKind::Release {
         return None;
     }
+
     if key.modifiers.contains(KeyModifiers::CONTROL) {
         return match key.code {
             KeyCode::Char('c' | 'd') => Some(Input::Quit),
@@ -150,6 +151,7 @@ fn meaning(key: KeyEvent) -> Option<Input> {
             _ => None,
         };
     }
+
     let to = match key.code {
         KeyCode::Char('q') | KeyCode::Esc => return Some(Input::Quit),
         KeyCode::Up | KeyCode::Char('k') => Move::Up,
@@ -176,6 +178,7 @@ fn style(piece: &Piece) -> ContentStyle {
         Color::DarkBlue,
         Color::DarkRed,
     ];
+
     let style = ContentStyle::new();
     match piece.look {
         Look::Plain => style,

@@ -106,7 +106,7 @@ pub(crate) fn cut(text: &str, room: usize) -> String {
     }
 }
 
-/// Makes a line exactly so wide. What does not fit is left out of its last piece, or at its end.
+/// Pads or truncates a line to exactly `room` columns. It shortens the last piece, or else cuts off the end.
 pub(crate) fn fit(mut line: Line, room: usize) -> Line {
     if let Some(last) = line.pop() {
         let before = width(&line);
@@ -124,22 +124,27 @@ pub(crate) fn fit(mut line: Line, room: usize) -> Line {
 /// Breaks a text between its words, and within a word that is too long.
 pub(crate) fn wrap(text: &str, room: usize) -> Vec<String> {
     let room = room.max(1);
-    let (mut lines, mut line) = (Vec::new(), String::new());
+    let mut lines = Vec::new();
+    let mut line = String::new();
+
     for mut word in text.split_whitespace() {
         if !line.is_empty() && wide(&line) + 1 + wide(word) > room {
             lines.push(std::mem::take(&mut line));
         }
+
         while wide(word) > room {
             // A wide letter may not fit, and one is better than none.
             let first = begin(word, room).len().max(word.chars().next().map_or(0, char::len_utf8));
             lines.push(word[..first].to_owned());
             word = &word[first..];
         }
+
         if !line.is_empty() {
             line.push(' ');
         }
         line.push_str(word);
     }
+
     lines.push(line);
     lines
 }
@@ -157,6 +162,7 @@ pub(crate) fn table<const N: usize>(rows: Vec<[Line; N]>, must: usize, room: usi
         (0..N).map(|column| rows.iter().map(|row| width(&row[column])).max().unwrap_or(0)).collect();
     let whole =
         |widths: &[usize]| widths.iter().filter(|width| **width > 0).map(|width| width + GAP).sum::<usize>();
+
     while widths.len() > must && whole(&widths) > room + GAP {
         widths.pop();
     }
@@ -166,6 +172,7 @@ pub(crate) fn table<const N: usize>(rows: Vec<[Line; N]>, must: usize, room: usi
             None => break,
         }
     }
+
     let row = |row: [Line; N]| {
         let mut line = Line::new();
         for (cell, &width) in row.into_iter().zip(&widths).filter(|(_, width)| **width > 0) {

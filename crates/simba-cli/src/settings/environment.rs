@@ -38,12 +38,14 @@ const LONG: usize = "SIMBA_NAMESPACE".len();
 pub(super) fn misspelled(name: &str) -> Option<String> {
     let upper = name.to_ascii_uppercase();
     let short = upper.strip_prefix("SIMBA_")?;
+
     let known = || KEYS.iter().map(|key| key.env).chain(READ.iter().copied());
     let is_right = known().chain(SET.iter().copied()).any(|known| known == name);
     // `JobSettings` judges the variables of jobs.
     if is_right || OTHERS.contains(&&*upper) || short.starts_with("JOBS__") {
         return None;
     }
+
     let is_near = |known: &str| {
         upper == known || is_slip(&upper, known) || known.len() >= LONG && distance(&upper, known) <= 2
     };
@@ -52,6 +54,7 @@ pub(super) fn misspelled(name: &str) -> Option<String> {
         .find(|known| is_near(known))
         .or_else(|| known().find(|known| known.ends_with(&format!("__{short}"))))
         .or_else(|| by_flag.map(|key| key.env));
+
     match near {
         Some(near) => Some(format!("{name} is not a setting; did you mean {near}? {}", unless_foreign(name))),
         // No other program has two underscores there.
@@ -81,7 +84,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn one_slip_in_the_name_of_a_setting_is_a_fault() {
+    fn a_typo_in_the_name_of_a_setting_is_an_error() {
         for (name, near) in [
             ("SIMBA_ULR", "SIMBA_URL?"),
             ("SIMBA_URI", "SIMBA_URL?"),
@@ -123,6 +126,7 @@ mod tests {
             "MY_SIMBA_URL",
             "SIMBA_JOBS__A__EVERY",
         ];
+
         for name in KEYS.iter().map(|key| key.env).chain([READ, SET, OTHERS].concat()).chain(others) {
             assert_eq!(misspelled(name), None, "{name}");
         }

@@ -34,6 +34,7 @@ fn names() {
 fn durations_and_timing() {
     let stage = Stage::new();
     let run = |flags: &[&str]| stage.run(&[&["run", "job"], flags, &["--", "true"]].concat());
+
     for (text, part) in [
         ("0s", "from 1ms to 365 days"),
         ("=-3s", "it is negative"),
@@ -55,9 +56,11 @@ fn durations_and_timing() {
     for drift in ["0.5", "NaN", "-0.1", "1", "inf", "0,1"] {
         refused(&run(&[&format!("--drift={drift}")]), 64, "from 0 to below 0.5");
     }
+
     refused(&run(&["--lease", "5s", "--renew", "4s"]), 78, "2 x 4s > 5s");
     refused(&run(&["--lease", "1s", "--margin", "700ms"]), 78, "must be longer than a renew interval");
     refused(&run(&["--lease", "2s", "--kill-after", "1900ms"]), 78, "--kill-after");
+
     refused(&run(&["--wait", "5"]), 64, "the unit is missing");
     refused(&run(&["--max-run", "x"]), 64, "is not a duration");
     refused(&run(&["--max-run", "1,500ms"]), 64, "write 1500ms or 1.5ms");
@@ -84,13 +87,16 @@ fn urls() {
         assert_eq!(ran.code, Some(64), "{url}: {ran:?}");
         assert!(!ran.err.contains("s3cret"), "a password is never shown: {ran:?}");
     }
+
     let ran = stage.run(&["run", "job", "--url", "mongo://x", "--", "true"]);
     refused(&ran, 64, "\"mongo\" is not a known store type");
+
     let file = stage.path("url");
     fs::write(&file, "sqlite:other.db\n").expect("a file");
     let mut command = stage.simba_without_url(&["run", "job", "--url-file", "url", "--", "true"]);
     assert_eq!(Running::of(&mut command).wait().code, Some(0));
     assert!(stage.path("other.db").exists());
+
     refused(&stage.run(&["run", "job", "--url-file", "missing", "--", "true"]), 64, "cannot read");
     let both = stage.run(&["run", "job", "--url", "sqlite:a.db", "--url-file", "url", "--", "true"]);
     refused(&both, 64, "both --url and --url-file specify a store");
@@ -130,17 +136,20 @@ fn a_relative_path_in_a_settings_file_begins_at_that_file() {
     }
     fs::write(stage.path("settings/app.toml"), "url = \"sqlite:my%20app.db\"\n").expect("a file");
     fs::write(stage.path("settings/url"), "sqlite:my%20app.db\n").expect("a file");
+
     let from = |directory: &str, source: [&str; 2]| {
         let mut command = stage.simba_without_url(&["run", "job", "--", "true"]);
         command.current_dir(stage.path(directory)).env(source[0], source[1]);
         Running::of(&mut command).wait()
     };
     let sources = [["SIMBA_CONFIG", "../settings/app.toml"], ["SIMBA_URL_FILE", "../settings/url"]];
+
     for source in sources {
         assert_eq!((from("a", source).code, from("b", source).code), (Some(0), Some(0)));
     }
     assert!(stage.path("settings/my app.db").exists());
     assert_eq!(fs::read_dir(stage.path("a")).expect("a directory").count(), 0, "no second store");
+
     // The store of an earlier version.
     fs::write(stage.path("b/my app.db"), "").expect("a file");
     for source in sources {
@@ -148,6 +157,7 @@ fn a_relative_path_in_a_settings_file_begins_at_that_file() {
         refused(&ran, 64, "settings/my app.db");
         refused(&ran, 64, "b/my app.db, which exists");
     }
+
     fs::write(stage.path("settings/app.toml"), "url = \"sqlite:~/simba.db\"\n").expect("a file");
     refused(&from("a", sources[0]), 64, "several users share this file");
 }
@@ -221,18 +231,20 @@ fn config_check_finds_what_a_run_would() {
 
 /// All that is wrong is told at once, each with its source; `config check` makes and connects nothing.
 #[test]
-fn every_fault_of_the_settings_is_told_at_once() {
+fn all_errors_in_the_settings_are_reported_together() {
     let stage = Stage::new();
     fs::write(stage.path("simba.toml"), "margni = \"1s\"\n[session]\ndrift = 0.7\n[jobs.a]\nevry = \"5m\"\ncron = \"0 3 31 2 *\"\nenabled = \"yes\"\n")
         .expect("a file");
     fs::create_dir_all(stage.path(".config/simba")).expect("a directory");
     fs::write(stage.path(".config/simba/config.toml"), "namespace = \"a/b\"\n").expect("a file");
+
     let ask = |verb: &[&str]| {
         let mut command = stage.simba_without_url(verb);
         command.env("SIMBA_URL", "postgres://app:s3cret@db:99999/app").env("SIMBA_SESSION__MARGN", "1s");
         command.env("SIMBA_JOBS__A_EVERY", "5m");
         Running::of(&mut command).wait()
     };
+
     for verb in [&["config", "check", "--lease", "5"][..], &["run", "job", "--lease", "5", "--", "true"]] {
         let ran = ask(verb);
         for part in [
@@ -251,6 +263,7 @@ fn every_fault_of_the_settings_is_told_at_once() {
         }
         assert!(!ran.err.contains("s3cret"), "{ran:?}");
     }
+
     // The weaker sources are hidden by the stronger ones, and still read.
     fs::write(stage.path("simba.toml"), "namespace = \"file\"\nconnect_timeout = \"7s\"\n").expect("a file");
     fs::write(stage.path(".config/simba/config.toml"), "namespace = \"user\"\nnode = \"user\"\n")
@@ -259,6 +272,7 @@ fn every_fault_of_the_settings_is_told_at_once() {
     for part in ["file", "simba.toml:1", ".config/simba/config.toml:2", "7s"] {
         assert!(shown.contains(part), "{part}: {shown}");
     }
+
     let checked = stage.run(&["config", "check"]);
     assert_eq!(
         (checked.code, checked.err.contains("the configuration is valid")),
@@ -275,6 +289,7 @@ fn the_log_can_be_json() {
     let stage = Stage::new();
     let holder = stage.spawn(&["run", "job", "--", "sleep", "60"]);
     stage.until_held("job");
+
     for (args, code) in [
         (&["run", "job", "--log-format", "json", "--", "true"][..], 75),
         (&["run", "free", "--log-format=json", "--", "sh", "-c", "exit 75"], 75),
@@ -287,6 +302,7 @@ fn the_log_can_be_json() {
         let lines: Vec<serde_json::Value> =
             ran.err.lines().map(|line| serde_json::from_str(line).expect(line)).collect();
         assert!(!lines.is_empty() && lines.iter().all(|line| line["v"] == 1), "{ran:?}");
+
         // A command's own 75 and a busy lease are told apart.
         let outcomes: Vec<_> = lines.iter().filter_map(|line| line["outcome"].as_str()).collect();
         match args[1] {
@@ -299,6 +315,7 @@ fn the_log_can_be_json() {
         );
     }
     drop(holder);
+
     let asked = stage.run(&["evict", &"1".repeat(32), "--no-input"]);
     refused(&asked, 64, "add --yes");
 }
@@ -334,6 +351,7 @@ fn files_that_cannot_be_a_store() {
 fn files_without_permissions() {
     let stage = Stage::new();
     assert_eq!(stage.run(&["run", "job", "--", "true"]).code, Some(0));
+
     if rustix::process::geteuid().is_root() {
         // Root may write everything; as another user the same is refused.
         let program = stage.copy_of_simba();
@@ -347,6 +365,7 @@ fn files_without_permissions() {
             .env("HOME", "/nonexistent")
             .output()
             .expect("setpriv is part of util-linux");
+
         let err = String::from_utf8_lossy(&out.stderr);
         assert_eq!(out.status.code(), Some(77), "{err}");
         assert!(err.contains("permission"), "{err}");

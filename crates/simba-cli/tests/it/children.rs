@@ -35,7 +35,7 @@ fn is_child_of(pid: u32, parent: u32) -> bool {
 /// too, also one whose own parent has ended since.
 #[cfg(not(simba_portable))]
 #[test]
-fn what_ran_before_is_not_ended() {
+fn processes_from_before_the_command_are_not_terminated() {
     let stage = Stage::new();
     let line = "sleep 60 & echo $! > child; \
                 (sleep 60 & echo $! > orphan; until [ -e begun ]; do sleep 0.05; done) &";
@@ -60,7 +60,7 @@ fn what_ran_before_is_not_ended() {
 /// processes.
 #[cfg(not(simba_portable))]
 #[test]
-fn what_others_have_left_is_taken_away_when_it_has_ended() {
+fn an_inherited_orphan_is_reaped_when_it_exits() {
     let stage = Stage::new();
     let line = "(sleep 60 & echo $! > orphan; until [ -e begun ]; do sleep 0.05; done) &";
     let keeper = behind(&stage, line);
@@ -75,7 +75,7 @@ fn what_others_have_left_is_taken_away_when_it_has_ended() {
 /// killed at the deadline.
 #[cfg(not(simba_portable))]
 #[test]
-fn what_a_command_leaves_when_it_is_asked_to_end_is_asked_too() {
+fn processes_that_a_stopped_command_leaves_get_the_stop_signal_too() {
     let stage = Stage::new();
     let daemon = "trap 'touch heard; exit' TERM; touch ready; while :; do sleep 0.05; done";
     let line = format!(
@@ -91,7 +91,7 @@ fn what_a_command_leaves_when_it_is_asked_to_end_is_asked_too() {
 // unblocked.
 /// A thread that blocks signals for its own sake starts a process, which inherits that.
 #[test]
-fn a_signal_that_was_blocked_at_the_start_is_heard() {
+fn a_signal_that_was_blocked_at_the_start_is_handled() {
     let stage = Stage::new();
     let simba = stage.simba(&["run", "blocked", "-q", "-c", "touch begun; exec sleep 60"]);
     let mut blocked = like(&simba, simba.get_program());

@@ -91,8 +91,10 @@ impl Cloud {
             work();
             self.proxy.counts().since(&before).to_client
         };
+
         let who = cost(&|| assert_eq!(self.run(&["who", "tenant.1"]).code, Some(1)));
         let waiting = cost(&|| assert_eq!(self.run(&["wait", "tenant", "--free"]).code, Some(0)));
+
         let member = Running::of(&mut self.simba(&[
             "join",
             "group",
@@ -107,6 +109,7 @@ impl Cloud {
         let calls = self.proxy.counts().calls;
         let polls = cost(&|| until("polls", || (self.proxy.counts().calls >= calls + 40).then_some(())));
         member.end();
+
         [who, waiting, polls]
     }
 
@@ -173,10 +176,8 @@ fn on_minio() {
     a_profile_is_read_again_after_a_refusal(&without_keys(&server, "profile"));
 
     // Object Lock needs a checksum, and a KMS key needs permissions.
-    let (locked, page) = (
-        at(&server.url("locked")),
-        Page::start(400, "<Error><Code>InvalidRequest</Code></Error>", None).unwrap(),
-    );
+    let locked = at(&server.url("locked"));
+    let page = Page::start(400, "<Error><Code>InvalidRequest</Code></Error>", None).unwrap();
     locked.proxy.divert(&page);
     locked.run(&["run", "job", "--", "true"]);
     assert!(page.requests().iter().any(|head| head.starts_with("put") && head.contains("x-amz-checksum-")));

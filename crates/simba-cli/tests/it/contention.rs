@@ -101,11 +101,15 @@ fn contend(seconds: u64) {
         std::env::var("SIMBA_CONTENTION_SEED").ok().and_then(|s| s.parse().ok()).unwrap_or(now_ns() | 1);
     println!("seed {seed} (SIMBA_CONTENTION_SEED replays the choices), {seconds} s");
     let mut choices = Choices(seed);
+
     let stage = Stage::new();
     let records: Records = Arc::default();
     let mut nodes: Vec<Node> = (0..10).map(|_| start(&stage, &records)).collect();
+
     let end = now_ns() + seconds * 1_000_000_000;
-    let (mut frozen, mut killed, mut stopped) = (0, 0, 0);
+    let mut frozen = 0;
+    let mut killed = 0;
+    let mut stopped = 0;
     // A run with few terms shows nothing, so a slow machine takes longer.
     let terms = || judge(&of_valid_terms(&records)).terms;
     while now_ns() < end || terms() < 3 {
@@ -113,6 +117,7 @@ fn contend(seconds: u64) {
             until("a leader", || leader(&records));
         }
         thread::sleep(Duration::from_millis(80 + choices.below(300)));
+
         // Mostly the leader: that is where it matters.
         let at = leader(&records)
             .filter(|_| choices.below(4) > 0)
@@ -141,10 +146,12 @@ fn contend(seconds: u64) {
             }
         }
     }
+
     for node in &nodes {
         send(node.child.id(), Signal::TERM);
     }
     nodes.into_iter().for_each(finish);
+
     let verdict = judge(&of_valid_terms(&records));
     let handover = median(&verdict.handover_ms);
     println!(

@@ -46,16 +46,19 @@ fn serve(name: &str) {
             tokio::time::sleep(Duration::from_millis(5)).await;
         }
     };
+
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().expect("a runtime");
     runtime.block_on(async {
         let store = simba::open_store(&url, &StoreOptions::default()).expect("a store");
         let simba = Simba::builder_on(store).build().expect("a client");
         simba.ready(Duration::from_secs(60)).await.expect("a session");
+
         let lock = simba.lock(&format!("{name}-lock")).expect("a name").acquire().await.expect("it is free");
         let group = simba.group(&format!("{name}-group"), 2).expect("a name");
         let group = group.run((), |partition: Partition, ()| async move {
             partition.term().revoked().await;
         });
+
         let when = When::every(Duration::from_millis(100)).expect("a period");
         let schedule = simba.schedule(&format!("{name}-tick"), when).expect("a name");
         let schedule = schedule.interrupt(Interrupt::Drop).run(name.to_owned(), move |_, name| async move {
@@ -64,9 +67,11 @@ fn serve(name: &str) {
             done().await;
             write("-");
         });
+
         let election = simba.election(name).expect("a name");
         let election = election.run_while_leader((), |_, ()| std::future::pending::<()>());
         let _all = (group.expect("it begins"), schedule.expect("it begins"), election.expect("it begins"));
+
         done().await;
         lock.release().await.expect("it was held");
         std::future::pending::<()>().await;

@@ -28,6 +28,7 @@ fn each_instant_runs_once_whoever_leads() {
         let before = runs(&stage).len();
         until("more runs", || (runs(&stage).len() >= before + 6).then_some(()));
     };
+
     for _ in 0..3 {
         more_runs();
         let leader = until("a live leader", || {
@@ -40,10 +41,12 @@ fn each_instant_runs_once_whoever_leads() {
         hosts.push(stage.spawn(&args));
     }
     more_runs();
+
     for host in &hosts {
         host.signal(Signal::TERM);
     }
     hosts.into_iter().for_each(|host| drop(host.wait()));
+
     let mut seen = BTreeMap::new();
     for (planned, token) in runs(&stage) {
         assert_eq!(planned % 200, 0, "on the grid");
@@ -65,6 +68,7 @@ fn an_interrupted_run_is_run_again_if_that_was_asked_for() {
         if again {
             args.insert(4, "--at-least-once");
         }
+
         let mut ends = Vec::new();
         for count in 1..=2 {
             let host = stage.spawn(&args);
@@ -72,6 +76,7 @@ fn an_interrupted_run_is_run_again_if_that_was_asked_for() {
             host.signal(Signal::TERM);
             ends.push(host.wait().code);
         }
+
         assert_eq!(ends, [Some(143), Some(143)], "the command's own end by the signal");
         assert_eq!(stage.run(&["who", "job"]).code, Some(1), "released");
         let [(first, 1), (second, 2)] = runs(&stage)[..] else { panic!("{:?}", runs(&stage)) };
@@ -135,7 +140,7 @@ fn a_run_that_stops_itself_for_ever_is_given_up() {
 
 /// At most once loses such a run. Whoever comes next says which one.
 #[test]
-fn a_run_that_was_cut_off_and_does_not_run_again_is_told() {
+fn an_interrupted_run_that_is_not_repeated_is_reported() {
     let stage = Stage::new();
     let line = format!("echo $SIMBA_RUN_ID $SIMBA_TOKEN >> {}; exec sleep 60", stage.path("log").display());
     let every = ["every", "job", "--every", "1s", SHORT_LEASE, OFTEN, "-c", &line];
@@ -154,7 +159,7 @@ fn a_run_that_was_cut_off_and_does_not_run_again_is_told() {
 // Guarantee: A blocked reader of standard error stops neither a renewal nor a schedule.
 /// A reader that stands still, such as a stopped logger, stops no schedule and no end of this process.
 #[test]
-fn nobody_has_to_read_standard_error() {
+fn an_unread_standard_error_blocks_nothing() {
     let stage = Stage::new();
     let line = format!("echo $SIMBA_RUN_ID $SIMBA_TOKEN >> {}", stage.path("log").display());
     let host = Running::unread(&mut stage.simba(&["every", "job", "--every", "10ms", "-c", &line]));
@@ -180,7 +185,7 @@ fn a_service_outlives_its_own_file() {
 
 /// Whether it had done its work nobody can tell.
 #[test]
-fn a_command_that_ends_well_when_it_is_asked_to_was_interrupted_all_the_same() {
+fn a_stopped_command_counts_as_interrupted_even_if_it_exits_with_zero() {
     let stage = Stage::new();
     let line = format!(
         "trap 'exit 0' TERM; echo $SIMBA_RUN_ID $SIMBA_TOKEN >> {}; while :; do sleep 0.05; done",
@@ -217,9 +222,11 @@ fn planned_instants_are_shown_and_bad_ones_refused() {
     let next = stage.run(&["every", "job", "--cron", "30 2 * * *", "--tz", "UTC", "--next", "2"]);
     assert_eq!(next.code, Some(0), "{}", next.err);
     assert_eq!(next.out.lines().filter(|line| line.ends_with("T02:30:00Z")).count(), 2, "{}", next.out);
+
     let json = stage.run(&["every", "job", "--every", "1h", "--offset", "10m", "--next", "1", "-o", "json"]);
     let json = json.json();
     assert_eq!(json["planned_ms"].as_u64().expect("a number") % 3_600_000, 600_000);
+
     for (args, says) in [
         (&["--cron", "0 3 31 2 *"][..], "never runs"),
         (&["--cron", "61 * * * *"], "not a valid cron expression"),
@@ -274,6 +281,7 @@ fn a_host_without_the_command_leaves_each_run_to_another() {
             "well",
             &format!("#!/bin/sh\necho $SIMBA_RUN_ID $SIMBA_TOKEN >> {}\n", log.display()),
         );
+
         let args = ["every", "job", "--every", "1s", "--missed", "last=1000", "--", "backup"];
         let sick = host(&stage, "sick", &args);
         sick.until_it_says("stepping down so that another node can run it");
@@ -281,6 +289,7 @@ fn a_host_without_the_command_leaves_each_run_to_another() {
         until("three runs", || (runs(&stage).len() >= 3).then_some(()));
         let sick = sick.end();
         well.end();
+
         let seconds: Vec<u64> = runs(&stage).iter().map(|(planned, _)| planned / 1_000).collect();
         assert!(seconds.windows(2).all(|two| two[1] == two[0] + 1), "none is lost: {seconds:?}");
         assert_eq!(sick.err.matches("cannot run").count(), 1, "one line says why: {}", sick.err);

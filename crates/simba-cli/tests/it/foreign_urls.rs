@@ -16,7 +16,8 @@ fn store(stage: &Stage, url: &str, variables: &[(&str, &str)]) -> String {
 
 #[test]
 fn one_store_of_etcd_has_many_urls() {
-    let (server, stage) = (Etcd::start(), Stage::new());
+    let server = Etcd::start();
+    let stage = Stage::new();
     let at = format!("127.0.0.1:{}", server.port());
     let made =
         Running::of(&mut stage.simba_without_url(&["run", "job", "--url", &server.url(), "--", "true"]));
@@ -31,8 +32,10 @@ fn one_store_of_etcd_has_many_urls() {
 
 #[test]
 fn one_store_of_zookeeper_has_many_urls() {
-    let (server, stage) = (ZooKeeper::start(), Stage::new());
-    let (url, foreign) = (format!("zk://{}/app", server.addr()), format!("{}/app", server.addr()));
+    let server = ZooKeeper::start();
+    let stage = Stage::new();
+    let url = format!("zk://{}/app", server.addr());
+    let foreign = format!("{}/app", server.addr());
     let made = Running::of(&mut stage.simba_without_url(&["run", "job", "--url", &foreign, "--", "true"]));
     assert_eq!(made.wait().code, Some(0));
     assert_eq!(store(&stage, &url, &[]), store(&stage, &foreign, &[]));

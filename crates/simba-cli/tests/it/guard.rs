@@ -98,7 +98,8 @@ fn temporary(stage: &Stage) -> Vec<String> {
 #[test]
 fn a_frozen_keeper_does_not_keep_the_child_alive() {
     side_by_side(KINDS, |(kind, line)| {
-        let (stage, begun) = (Stage::new(), now_ns());
+        let stage = Stage::new();
+        let begun = now_ns();
         let keeper = started(&stage, "frozen", EXPIRING, line);
         keeper.signal(Signal::STOP);
         // The last renewal was sent before the freeze, so the deadline is at most the validity after it.
@@ -249,7 +250,7 @@ fn a_signal_that_was_ignored_at_the_start_stays_ignored() {
 /// The guard has asked the command to end, and then the keeper renews again: the command is killed all the
 /// same.
 #[test]
-fn a_command_that_was_asked_to_end_is_told_that_its_term_is_over() {
+fn a_command_that_is_being_stopped_sees_its_term_as_over() {
     let stage = Stage::new();
     let simba = env!("CARGO_BIN_EXE_simba");
     let line = format!(
@@ -268,9 +269,11 @@ fn a_command_that_was_asked_to_end_is_told_that_its_term_is_over() {
         &line,
     ]);
     stage.until_there("begun");
+
     keeper.signal(Signal::STOP);
     stage.until_there("asked");
     keeper.signal(Signal::CONT);
+
     assert_eq!(keeper.wait().code, Some(79));
     let answers = stage.read("answers");
     assert!(!answers.is_empty() && answers.lines().all(|code| code == "79"), "{answers}");
@@ -279,7 +282,7 @@ fn a_command_that_was_asked_to_end_is_told_that_its_term_is_over() {
 /// The first loss does not come after all, the second one does. The command writes down what `simba check`
 /// returns at each signal.
 #[test]
-fn a_command_that_is_only_told_of_a_loss_hears_of_each_and_ends_in_its_own_way() {
+fn on_loss_notify_signals_each_loss_and_lets_the_command_exit_by_itself() {
     let stage = Stage::new();
     let simba = env!("CARGO_BIN_EXE_simba");
     // The shell itself counts, since the signal kills its children.
@@ -303,13 +306,16 @@ fn a_command_that_is_only_told_of_a_loss_hears_of_each_and_ends_in_its_own_way()
     ]);
     stage.until_there("begun");
     stage.until_there("valid");
+
     keeper.signal(Signal::STOP);
     // A frozen keeper does not answer, and the command has to stop.
     until("the first signal", || (stage.read("told") == "79\n").then_some(()));
+
     keeper.signal(Signal::CONT);
     fs::remove_file(stage.path("valid")).expect("a file");
     stage.until_there("valid");
     assert_eq!(stage.read("told"), "79\n");
+
     stage.force_release("job");
     let ran = keeper.wait();
     assert_eq!(ran.code, Some(5), "its own: {ran:?}");
@@ -379,7 +385,7 @@ fn a_polite_end_takes_its_time_and_a_second_signal_cuts_it_short() {
 
 /// What a command leaves running is ended before the lease is released, and its own code is kept.
 #[test]
-fn what_a_command_leaves_behind_is_ended() {
+fn processes_that_a_command_leaves_behind_are_terminated() {
     let stage = Stage::new();
     let (detach, left) = if cfg!(simba_portable) { ("", "process group") } else { ("setsid", "sh (process") };
     let line = format!(

@@ -32,7 +32,8 @@ fn the_kill_comes_the_lead_before_the_deadline() {
 
     // The command's standard input.
     let null = File::open("/dev/null").unwrap();
-    let (fds, mut space) = ([null.as_fd()], [MaybeUninit::uninit(); rustix::cmsg_space!(ScmRights(1))]);
+    let fds = [null.as_fd()];
+    let mut space = [MaybeUninit::uninit(); rustix::cmsg_space!(ScmRights(1))];
     let mut message = SendAncillaryBuffer::new(&mut space);
     assert!(message.push(SendAncillaryMessage::ScmRights(&fds)));
     sendmsg(&keeper, &[IoSlice::new(b"!")], &mut message, SendFlags::NOSIGNAL).unwrap();

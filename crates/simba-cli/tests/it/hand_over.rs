@@ -41,6 +41,7 @@ fn a_drain_reaches_a_service_that_is_just_starting() {
             let host = stage.spawn(args);
             until("it hears signals", || host.catches(Signal::TERM).then_some(()));
             host.freeze();
+
             let mut sockets = fs::read_dir(stage.path("keepers")).into_iter().flatten().flatten();
             if !sockets
                 .any(|socket| socket.file_name().to_string_lossy().starts_with(&format!("{}.", host.pid())))
@@ -54,11 +55,13 @@ fn a_drain_reaches_a_service_that_is_just_starting() {
             None
         })
     });
+
     assert_eq!(stage.run(&["drain", "--for", "1h"]).code, Some(0));
     starting.iter().for_each(|host| host.signal(Signal::CONT));
-    // They say so where they would begin otherwise.
+    // They log this at the point where they would otherwise start.
     starting.iter().for_each(|host| host.until_it_says("this host is drained"));
     assert!(!stage.path("ran").exists(), "nothing runs on a drained host");
+
     assert_eq!(stage.run(&["drain", "--end"]).code, Some(0));
     stage.until_there("ran");
     for host in starting {
@@ -71,7 +74,7 @@ fn a_drain_reaches_a_service_that_is_just_starting() {
 /// The next one begins when nothing of the command is left, and the one that stepped down stays out for the
 /// cooldown.
 #[test]
-fn a_step_down_hands_over_when_the_command_is_out() {
+fn a_step_down_hands_over_after_the_command_has_exited() {
     let stage = Stage::new();
     let one = lead(&stage, "a");
     until("a leads", || (log(&stage) == ["+a 1"]).then_some(()));
@@ -80,6 +83,7 @@ fn a_step_down_hands_over_when_the_command_is_out() {
         let keepers = fs::read_dir(stage.path("keepers")).ok()?.count();
         (keepers == 2).then_some(())
     });
+
     let ran = stage.run(&["step-down", "job", "--cooldown", "1h"]);
     assert_eq!(
         (ran.code, ran.err.contains("handed over \"job\", which had token 1")),
@@ -88,6 +92,7 @@ fn a_step_down_hands_over_when_the_command_is_out() {
     );
     assert_eq!(log(&stage)[..2], ["+a 1", "-a 1"], "it ends when the command is out");
     until("b leads", || (log(&stage).get(2)? == "+b 2").then_some(()));
+
     // a is still out, so nobody leads until b's cooldown is over.
     let asked = now_ns();
     let ran = stage.run(&["step-down", "job", "--cooldown", "1s", "-o", "json"]);
@@ -95,11 +100,13 @@ fn a_step_down_hands_over_when_the_command_is_out() {
     assert!(ran.out.contains("\"answer\":\"handed_over\",\"name\":\"job\",\"token\":\"2\""), "{ran:?}");
     until("b leads again", || (log(&stage).get(4)? == "+b 3").then_some(()));
     assert!(now_ns() - asked >= 1_000_000_000, "not before its cooldown is over");
+
     let ran = stage.run(&["step-down", "other"]);
     assert_eq!((ran.code, ran.err.contains("on this host leads \"other\"")), (Some(1), true), "{ran:?}");
     // A lease of the same name on another store is another lease.
     let elsewhere = stage.run(&["step-down", "job", "--url", "sqlite:other.db"]);
     assert_eq!(elsewhere.code, Some(1), "{elsewhere:?}");
+
     one.end();
     other.end();
     assert_eq!(log(&stage), ["+a 1", "-a 1", "+b 2", "-b 2", "+b 3", "-b 3"]);
@@ -189,7 +196,7 @@ fn a_drain_empties_the_host_and_keeps_it_empty() {
 /// A host that is about to go down begins no work: neither by a run that waited for its lease before the
 /// drain, nor by a new one.
 #[test]
-fn who_waits_for_a_lease_does_not_run_on_a_drained_host() {
+fn a_waiting_command_does_not_run_on_a_drained_host() {
     let stage = Stage::new();
     let leader = lead(&stage, "a");
     until("a leads", || (log(&stage) == ["+a 1"]).then_some(()));
@@ -217,10 +224,12 @@ fn a_drain_can_be_ended_early() {
     ];
     let has = |what: &str, count| log(&stage).iter().filter(|line| line.starts_with(what)).count() >= count;
     until("all work", || (has("+a", 1) && has("+g", 2)).then_some(()));
+
     for _ in 0..2 {
         let ran = stage.run(&["drain", "--for", "1h", "--timeout", "80s"]);
         assert_eq!((ran.code, ran.err.contains("2 processes drained for 1h")), (Some(0), true), "{ran:?}");
     }
+
     // The longer of two drains counts.
     assert_eq!(stage.run(&["drain", "--for", "20s"]).code, Some(0));
     let late = stage.spawn(&["lead", "late", "-c", &line("late")]);
@@ -229,12 +238,14 @@ fn a_drain_can_be_ended_early() {
     let of_the_hour = ["59m", "58m"].iter().any(|left| refused.err.contains(&format!("drained for {left}")));
     assert_eq!((refused.code, of_the_hour), (Some(75), true), "{refused:?}");
     assert!(!has("+a", 2) && !has("+g", 3) && !has("+late", 1), "{:?}", log(&stage));
+
     let ran = stage.run(&["drain", "--end"]);
     assert_eq!((ran.code, ran.err.contains("no longer drained")), (Some(0), true), "{ran:?}");
     assert_eq!(stage.run(&["run", "other", "--", "true"]).code, Some(0));
     until("they are back", || (has("+a", 2) && has("+g", 4) && has("+late", 1)).then_some(()));
     let again = stage.run(&["drain", "--end"]);
     assert_eq!((again.code, again.err.contains("was not drained")), (Some(0), true), "{again:?}");
+
     for keeper in keepers {
         keeper.end();
     }
@@ -267,16 +278,18 @@ fn a_keeper_leaves_the_socket_of_another_one_of_its_number() {
 /// A command that is run once is nobody's to interrupt but by a signal; and a process that was killed is
 /// passed over.
 #[test]
-fn what_cannot_be_handed_over_is_named() {
+fn a_lease_that_cannot_be_handed_over_is_named() {
     let stage = Stage::new();
     let mut once = stage.spawn(&["run", "job", LONG_LEASE, "-c", &line("a")]);
     until("it runs", || (log(&stage) == ["+a 1"]).then_some(()));
+
     for verb in [&["step-down", "job"][..], &["drain", "--for", "1ms", "--timeout", "10ms"]] {
         let ran = stage.run(verb);
         let named = ran.err.contains(&format!("TERM to process {}", once.pid()));
         assert!(ran.code != Some(0) && named, "{ran:?}");
     }
     assert_eq!(log(&stage), ["+a 1"], "it goes on");
+
     once.signal(Signal::KILL);
     until("it is dead", || once.has_ended().then_some(()));
     let ran = stage.run(&["step-down", "job"]);
@@ -290,7 +303,8 @@ fn what_cannot_be_handed_over_is_named() {
         0,
         "its socket is cleared away"
     );
-    // A directory that others may enter is nobody's to trust.
+
+    // A directory that others may enter is not trusted.
     fs::set_permissions(stage.path("keepers"), fs::Permissions::from_mode(0o755)).expect("it is ours");
     let ran = stage.run(&["step-down", "job"]);
     assert_eq!((ran.code, ran.err.contains("mode 0700")), (Some(77), true), "{ran:?}");

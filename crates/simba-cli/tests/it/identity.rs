@@ -21,7 +21,7 @@ fn id_of(simba: impl Fn(&[&str]) -> Command) -> String {
 // Guarantee: The process that creates a store says so once. `store_id` refuses every other store.
 /// Also with `--quiet`: two hosts that both read it use two stores.
 #[test]
-fn of_processes_that_start_at_once_one_says_that_the_store_is_new() {
+fn exactly_one_of_concurrent_processes_reports_a_new_store() {
     let stage = Stage::new();
     let jobs = ["a", "b", "c", "d"].map(|job| stage.spawn(&["run", "-q", job, "--", "true"]));
     let ran = jobs.map(Running::wait);
@@ -39,11 +39,13 @@ fn a_store_id_refuses_every_other_store() {
         simba.env("SIMBA_URL", format!("sqlite:{}", stage.path(file).display()));
         simba
     };
+
     let run = ["run", "job", "--", "true"];
     for file in ["one.db", "other.db"] {
         assert_eq!(Running::of(&mut on(file, &run)).wait().code, Some(0));
     }
     let [one, other] = ["one.db", "other.db"].map(|file| id_of(|verb| on(file, verb)));
+
     let pinned = |file: &str, args: &[&str]| Running::of(on(file, args).env("SIMBA_STORE_ID", &one)).wait();
     assert_eq!(pinned("one.db", &run).code, Some(0));
     for verb in [&run[..], &["status"], &["who", "job"], &["lead", "job", "--", "true"]] {
@@ -51,10 +53,12 @@ fn a_store_id_refuses_every_other_store() {
         assert_eq!(refused.code, Some(69), "{refused:?}");
         assert!(refused.err.contains(&format!("set store_id to {other}")), "{refused:?}");
     }
-    // It is certainly not the one, so nothing is created.
+
+    // A missing store cannot be the pinned one, so it is not created.
     let missing = pinned("missing.db", &run);
     assert!(missing.code == Some(69) && missing.err.contains("no store at"), "{missing:?}");
     assert!(!stage.path("missing.db").exists());
+
     let wrong = Running::of(on("one.db", &run).env("SIMBA_STORE_ID", "one")).wait();
     assert_eq!((wrong.code, wrong.err.contains("32 hexadecimal digits")), (Some(64), true), "{wrong:?}");
 }
@@ -66,20 +70,24 @@ mod on_redis {
     /// A node goes on without a `store_id`, and says so. With one it is told what to set.
     #[test]
     fn an_emptied_store_is_another_one() {
-        let (server, stage) = (Redis::start(), Stage::new());
+        let server = Redis::start();
+        let stage = Stage::new();
         let on_server = |args: &[&str]| {
             let mut simba = stage.simba(args);
             simba.env("SIMBA_URL", server.url());
             simba
         };
+
         let leader = Running::of(&mut on_server(&["lead", "job", LONG_LEASE, OFTEN, "--", "sleep", "600"]));
         leader.until_it_says(BIRTH);
         leader.until_it_says("leading");
         let before = id_of(on_server);
+
         assert_eq!(server.cli(&["flushall"]), "OK");
         leader.until_it_says("was emptied or replaced");
         let now = id_of(on_server);
         assert_ne!(before, now);
+
         let run = |id: &str| {
             Running::of(on_server(&["run", "other", "--", "true"]).env("SIMBA_STORE_ID", id)).wait()
         };

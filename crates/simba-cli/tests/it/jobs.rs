@@ -10,7 +10,7 @@ fn job(stage: &Stage) -> Value {
 }
 
 #[test]
-fn a_job_is_started_by_hand_and_everybody_sees_how_it_ended() {
+fn a_job_can_be_triggered_manually_and_its_result_is_shown() {
     let stage = Stage::new();
     assert_eq!(stage.run(&["health"]).code, Some(1), "nothing runs here");
 
@@ -62,18 +62,22 @@ fn hosts_with_different_patterns_are_named() {
     };
     let old = every("old", "30d");
     stage.until_held("job");
+
     let new = every("new", "1h");
     new.until_it_says("\"every 1h\" has no effect until this process leads");
     assert!(new.err().contains("the leader, old"), "{}", new.err());
+
     let other = until("the other pattern", || job(&stage)["other_patterns"].get(0).cloned());
     assert_eq!((&other["pattern"], &other["owner"]["node"]), (&"every 1h".into(), &"new".into()), "{other}");
     assert!(stage.run(&["jobs"]).err.contains("stands by with a different schedule"));
     assert_eq!(stage.run(&["health"]).code, Some(0), "one that stands by is healthy");
     let nodes = stage.run(&["nodes"]).out;
     assert!(nodes.contains("old/") && nodes.contains("new/"), "{nodes}");
+
     old.end();
     until("the new pattern", || (job(&stage)["pattern"] == "every 1h").then_some(()));
     new.end();
+
     let none = stage.run(&["trigger", "jbo"]);
     assert_eq!((none.code, none.err.contains("no process has ever led")), (Some(75), true), "{}", none.err);
     let none = stage.run(&["trigger", "job", "--timeout", "1s"]);

@@ -44,6 +44,7 @@ fn partitions_follow_the_members_and_no_command_is_joined_by_another() {
     until("a alone", || (last(&stage, "+a") == 4).then_some(()));
     let b = Running::of(&mut member_of(&stage, "b", 4, SHORT_LEASE));
     until("shared", || (last(&stage, "+a") == 2 && last(&stage, "+b") == 2).then_some(()));
+
     let groups = stage.run(&["groups"]);
     assert!(
         groups.out.lines().any(|line| line.starts_with("g ") && line.ends_with("4 of 4        2  a, b")),
@@ -55,6 +56,7 @@ fn partitions_follow_the_members_and_no_command_is_joined_by_another() {
     assert_eq!(stage.run(&["groups", "g"]).out.lines().count(), 5, "a line each, and the head");
     let none = stage.run(&["groups", "other"]);
     assert_eq!((none.code, none.err.contains("no live member")), (Some(1), true), "{none:?}");
+
     let nodes = stage.run(&["nodes", "-o", "json"]).json();
     let mut held: Vec<_> = nodes["nodes"]
         .as_array()
@@ -69,15 +71,17 @@ fn partitions_follow_the_members_and_no_command_is_joined_by_another() {
         "two partitions; the place in the group is no lease"
     );
     assert_eq!(stage.run(&["nodes"]).out.lines().count(), 3);
+
     assert_eq!(a.end().code, Some(143), "ended by the signal");
     until("b alone", || (last(&stage, "+b") == 4).then_some(()));
-    // A member that dies without a word takes its commands with it; the next one waits for its session to be
-    // over.
+
+    // The commands of a killed member die with it. The next member waits for its session to expire.
     b.signal(Signal::KILL);
     b.wait();
     let c = member(&stage, "c");
     until("c alone", || (last(&stage, "+c") == 4).then_some(()));
     c.end();
+
     let all = log(&stage);
     for (partition, events) in &all {
         let mut running = None;
@@ -146,13 +150,16 @@ fn another_number_of_partitions_is_refused_until_a_resize() {
     let mut command = member_of(&stage, "old", 2, LONG_LEASE);
     let old = Running::of(&mut command);
     until("it has both", || (last(&stage, "+old") == 2).then_some(()));
+
     let wrong = Running::of(&mut member_of(&stage, "wrong", 3, LONG_LEASE));
     wrong.until_it_says("resize the group");
     let text = wrong.err();
     assert!(text.contains("has 2 partitions") && text.contains("configured with 3"), "{text}");
+
     old.end();
     let old = Running::of(&mut command);
     until("the record stands", || (last(&stage, "+old") == 2).then_some(()));
+
     let resized = stage.run(&["resize", "g", "--partitions", "3", "-o", "json"]);
     let json = resized.json();
     assert_eq!((json["had"].as_u64(), json["partitions"].as_u64()), (Some(2), Some(3)), "{resized:?}");
@@ -160,10 +167,12 @@ fn another_number_of_partitions_is_refused_until_a_resize() {
     let events = log(&stage);
     let whole = ["+old", "-old", "+old", "-old", "+wrong"];
     assert!(events[&0] == whole && events[&1] == whole, "one after the other: {events:?}");
+
     let again = stage.run(&["resize", "g", "--partitions", "3"]);
     assert!(again.code == Some(0) && again.err.contains("already"), "{again:?}");
     let none = stage.run(&["resize", "g", "--partitions", "0"]);
     assert!(none.code == Some(64) && none.err.contains("1..=10000"), "{none:?}");
+
     for member in [old, wrong] {
         member.end();
     }
@@ -180,10 +189,13 @@ fn a_command_that_ends_is_run_again_and_bad_groups_are_refused() {
     until("three runs", || log(&stage).get(&0).is_some_and(|events| events.len() >= 3).then_some(()));
     let ended = member.end();
     assert!(ended.err.contains("ended with code 3"), "{}", ended.err);
+
     let token = |run: &String| run.strip_suffix(" of 1").expect("the count").parse::<u64>().expect("a token");
     let tokens: Vec<u64> = log(&stage)[&0].iter().map(token).collect();
     assert!(tokens.is_sorted_by(|one, next| one < next), "each in a term of its own: {tokens:?}");
-    let (stage, long) = (Stage::new(), "x".repeat(125));
+
+    let stage = Stage::new();
+    let long = "x".repeat(125);
     for (args, says) in [
         (&["g", "--partitions", "0"][..], "1..=10000"),
         (&["g", "--partitions", "1000001"], "1..=10000"),

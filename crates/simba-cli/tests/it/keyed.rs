@@ -61,11 +61,14 @@ fn the_session_of_a_key_is_known_to_health_drain_and_nodes() {
     ]);
     let _holder = Running::of(run.arg(OsStr::from_bytes(b"a\xff")));
     stage.until_there("up");
+
     let name = "~account=a%FF";
     assert_eq!(stage.run(&["who", name]).code, Some(1), "another namespace");
+
     let in_shop = |args: &[&str]| stage.simba(&[args, &["--namespace=shop"]].concat());
     let run = |args: &[&str]| Running::of(&mut in_shop(args)).wait();
     assert_eq!([name, "account"].map(|name| run(&["health", name]).code), [Some(0); 2]);
+
     // With another directory of sockets only the store knows the holder.
     let drain = Running::of(in_shop(&["drain"]).env("SIMBA_RUN_DIR", stage.path("other"))).wait();
     assert!(drain.code == Some(75) && drain.err.contains(name), "{drain:?}");

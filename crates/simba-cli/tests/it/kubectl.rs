@@ -31,6 +31,7 @@ use Expected::{Both, Neither, OnlySimba};
 fn tunnel(port: u16) -> u16 {
     let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).unwrap();
     let own = listener.local_addr().unwrap().port();
+
     let serve = move |mut client: TcpStream| {
         let mut from = BufReader::new(client.try_clone()?);
         if from.fill_buf()?.starts_with(&[5]) {
@@ -42,11 +43,13 @@ fn tunnel(port: u16) -> u16 {
             while from.read_line(&mut String::new())? > 2 {}
             client.write_all(b"HTTP/1.1 200 OK\r\n\r\n")?;
         }
+
         let mut server = TcpStream::connect((Ipv4Addr::LOCALHOST, port))?;
         let mut replies = server.try_clone()?;
         thread::spawn(move || io::copy(&mut replies, &mut client));
         io::copy(&mut from, &mut server)
     };
+
     thread::spawn(move || {
         listener.incoming().flatten().for_each(|client| drop(thread::spawn(move || serve(client))))
     });
@@ -77,8 +80,10 @@ fn thorough_on_kubernetes_a_kubeconfig_means_what_it_means_to_kubectl() {
     let server = Kubernetes::start_with(&[&format!("--client-ca-file={}", stage.path("clients").display())]);
     server.kubectl(&["create", "clusterrolebinding", "ada", "--clusterrole=cluster-admin", "--user=ada"]);
     let admin: Value = serde_json::from_str(&read(server.kubeconfig("admin").into())).unwrap();
-    let (login, ca) = (&admin["users"][0]["user"], server.certificates().ca());
-    let (token, address) = (login["token"].as_str().unwrap(), format!("https://127.0.0.1:{}", server.port()));
+    let login = &admin["users"][0]["user"];
+    let ca = server.certificates().ca();
+    let token = login["token"].as_str().unwrap();
+    let address = format!("https://127.0.0.1:{}", server.port());
     write("token", &format!("{token}\n"));
     write("bundle", &(read(old.ca()) + &read(ca.clone())));
     write("token.json", &credential(&json!({ "token": token })));
@@ -122,7 +127,8 @@ fn thorough_on_kubernetes_a_kubeconfig_means_what_it_means_to_kubectl() {
         (plugin("cat token"), Neither),
     ];
     // Without the proxy, this address leads to no API server.
-    let (elsewhere, port) = (simba_proxy::Echo::start().unwrap(), tunnel(server.port()));
+    let elsewhere = simba_proxy::Echo::start().unwrap();
+    let port = tunnel(server.port());
     let through = |scheme: &str| json!({ "server": format!("https://{}", elsewhere.addr()), "proxy-url": format!("{scheme}127.0.0.1:{port}") });
     let clusters = [
         (json!({ "certificate-authority": "bundle" }), Both),

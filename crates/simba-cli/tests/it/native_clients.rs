@@ -267,7 +267,8 @@ fn thorough_a_postgres_url_means_what_it_means_to_psql() {
     };
     POSTGRES_WITHOUT_TLS.iter().for_each(|row| compare(&mut both, row));
 
-    let (usual, client) = (Certificates::new(), Certificates::of_kind(Kind::Version1, &["cat"]));
+    let usual = Certificates::new();
+    let client = Certificates::of_kind(Kind::Version1, &["cat"]);
     put(&server, "clients.crt", &fs::read_to_string(client.ca()).unwrap());
     put(&server, "pg_hba.conf", &format!("{rules}hostssl all cat 127.0.0.1/32 cert\n"));
     for setting in ["ssl = on", "ssl_ca_file = 'clients.crt'"] {
@@ -285,7 +286,8 @@ fn thorough_a_postgres_url_means_what_it_means_to_psql() {
     both.write("crl/.postgresql/root.crl", "", 0o600);
     POSTGRES_WITH_TLS.iter().for_each(|row| compare(&mut both, row));
 
-    let (ca_only, full) = ("sslmode=verify-ca&sslrootcert=ca.pem", "sslmode=verify-full&sslrootcert=ca.pem");
+    let ca_only = "sslmode=verify-ca&sslrootcert=ca.pem";
+    let full = "sslmode=verify-full&sslrootcert=ca.pem";
     for kind in Kind::VALID {
         present(&server, &both, &Certificates::of_kind(kind, &["127.0.0.1"]));
         compare(&mut both, &("ada", &format!("{full}&application_name={kind:?}"), "", Both(Encrypted)));
@@ -383,7 +385,8 @@ fn thorough_a_mysql_url_means_what_its_options_mean_to_the_mariadb_client() {
     let compare = |both: &mut Comparison,
                    options: &str,
                    (login, parameters, variables, expected): Row<'_>| {
-        let (user, port) = (login.split(':').next().unwrap(), server.port());
+        let user = login.split(':').next().unwrap();
+        let port = server.port();
         let mut native = Command::new("mariadb");
         native.args([
             "--no-defaults",

@@ -42,7 +42,8 @@ fn single_tries_are_refused_by_a_live_owner_and_take_over_from_a_crashed_one(url
     let slot: Running = spawn(&["run", "api", "--slots=1", "--", "true"]);
     let next = tries.map(|(name, wait)| (name, spawn(&["run", name, wait, "-c", "echo $SIMBA_TOKEN"])));
     for (name, running) in next {
-        let (ran, token) = (running.wait(), |text: &str| text.trim().parse::<u64>().expect("a token"));
+        let ran = running.wait();
+        let token = |text: &str| text.trim().parse::<u64>().expect("a token");
         assert!(ran.code == Some(0) && ran.err.contains("has stopped renewing"), "{ran:?}");
         assert!(token(&ran.out) > token(&stage.read(name)), "{ran:?}");
     }
@@ -52,7 +53,8 @@ fn single_tries_are_refused_by_a_live_owner_and_take_over_from_a_crashed_one(url
 
 /// Each run has the dummy keys from one source, and a loopback endpoint.
 fn a_bucket_is_found_as_the_aws_cli_finds_it(server: &Minio) {
-    let (stage, endpoint) = (Stage::new(), format!("http://127.0.0.1:{}", server.port()));
+    let stage = Stage::new();
+    let endpoint = format!("http://127.0.0.1:{}", server.port());
     let (key, secret) = Minio::LOGIN.split_once(':').expect("a key and its secret");
     let json = format!(r#"{{"Version":1,"AccessKeyId":"{key}","SecretAccessKey":"{secret}"}}"#);
     let config = format!(
@@ -61,6 +63,7 @@ fn a_bucket_is_found_as_the_aws_cli_finds_it(server: &Minio) {
          [profile broken]\ncredential_process = echo '{json}'; echo log in first >&2; exit 1\n"
     );
     std::fs::write(stage.path("aws"), config).expect("a file");
+
     let run = |variables: &[(&str, &str)], args: &[&str]| -> Ran {
         let place =
             [("SIMBA_URL", "s3://leases/found"), ("AWS_ENDPOINT_URL", &endpoint), ("AWS_CONFIG_FILE", "aws")];
@@ -68,6 +71,7 @@ fn a_bucket_is_found_as_the_aws_cli_finds_it(server: &Minio) {
         assert!(!ran.out.contains("canary") && !ran.err.contains("canary"), "it shows a secret: {ran:?}");
         ran
     };
+
     let job = ["run", "job", LONG_LEASE, "--connect-timeout=80s", "-c", "echo $SIMBA_TOKEN"];
     let keys = [("AWS_ACCESS_KEY_ID", key), ("AWS_SECRET_ACCESS_KEY", secret)];
     let sources: [&[_]; 3] = [&keys, &[("AWS_PROFILE", "keys")], &[("AWS_PROFILE", "process")]];
@@ -76,8 +80,10 @@ fn a_bucket_is_found_as_the_aws_cli_finds_it(server: &Minio) {
         assert_eq!((ran.code, ran.out.trim()), (Some(0), token), "{ran:?}");
     }
     assert_eq!(stage.read("runs").trim(), "run", "one run of the program serves all requests");
+
     let broken: Ran = run(&[("AWS_PROFILE", "broken")], &["status", "--connect-timeout=80s"]);
     assert!(broken.code == Some(69) && broken.err.contains("log in first"), "{broken:?}");
+
     let keyed: Ran = run(&keys, &["run", "job", "--key", "42", "--", "true"]);
     assert!(keyed.code == Some(64) && keyed.err.contains("does not support keyed locks"), "{keyed:?}");
 }

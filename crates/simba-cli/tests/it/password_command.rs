@@ -50,7 +50,8 @@ mod on_servers {
         length: usize,
         change: impl Fn(&str),
     ) {
-        let (stage, proxy) = (Stage::new(), Proxy::start((Ipv4Addr::LOCALHOST, port).into()).unwrap());
+        let stage = Stage::new();
+        let proxy = Proxy::start((Ipv4Addr::LOCALHOST, port).into()).unwrap();
         let write = |name: &str, text: &str| fs::write(stage.path(name), text).unwrap();
         let expire = |number: usize| {
             let password = format!("canary-{number}&%@/ {}", "x".repeat(length));
@@ -60,6 +61,7 @@ mod on_servers {
         };
         write("delay", "0");
         expire(0);
+
         let url = url.replace("PORT", &proxy.addr().port().to_string());
         let is_thorough = lifetimes >= 10;
         let timing: &[&str] = if is_thorough { &[] } else { &[LONG_LEASE, "--renew=1s"] };
@@ -77,6 +79,7 @@ mod on_servers {
         let leader: Running =
             stage.spawn(&[&lead, timing].concat()).until("a term", || stage.read("terms").len() == 1);
         assert_eq!(stage.read("runs").len(), 1, "one run serves all connections");
+
         let renews = || {
             let renewals = || leader.err().matches("Renewed").count();
             let before = renewals();
@@ -87,10 +90,12 @@ mod on_servers {
             expire(number);
             renews();
         }
+
         write("down", "");
         proxy.reset();
         renews();
         assert_eq!(stage.read("terms").len(), 1, "{}", leader.err());
+
         if is_thorough {
             expire(lifetimes + 1);
             leader.until_it_says("no longer leading");
@@ -99,6 +104,7 @@ mod on_servers {
             fs::remove_file(stage.path("down")).unwrap();
             until("another term", || (stage.read("terms").len() == 2).then_some(()));
         }
+
         let ended = leader.end();
         assert!(!ended.err.contains("canary"), "{ended:?}");
     }
@@ -207,7 +213,8 @@ mod on_servers {
 
     #[test]
     fn thorough_on_zookeeper_the_command_gives_the_digest() {
-        let (server, stage) = (ZooKeeper::start(), Stage::new());
+        let server = ZooKeeper::start();
+        let stage = Stage::new();
         for (login, command, code) in [("ada:one", "", 0), ("ada", "echo one", 0), ("ada", "echo two", 77)] {
             let url = format!("zk://{login}@127.0.0.1:{}/leases?tick={TICK}", server.port());
             let ran = stage.run(&[

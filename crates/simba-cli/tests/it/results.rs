@@ -147,6 +147,7 @@ fn a_run_that_is_refused_says_that_nothing_has_run() {
             stage.run(&[&["run", "a", "--result-file=result"], more, &["--", "true"]].concat())
         };
         assert_eq!(run(&[]).code, Some(0));
+
         let refused = run(wrong);
         assert!(matches!(refused.code, Some(64 | 78)), "{refused:?}");
         let result = fs::read_to_string(stage.path("result")).expect("a result");

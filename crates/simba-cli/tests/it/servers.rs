@@ -198,28 +198,32 @@ fn the_tables<S: Server>(server: &S, number: u32) {
         console.expect(&["schema", "apply", "--yes"], 0, "no tables");
         console.expect(&["schema", "check"], 0, "no tables");
     }
+
     console.expect(&["schema", "grants"], 0, S::GRANTS);
     console.expect(&["status", "--all"], 0, "0 leases held, 0 free");
     console.expect(&["doctor"], 0, "reachable");
     let doctor = console.run(&["doctor", "-o", "json"]).json();
     assert!(doctor["tokens"]["survives"].is_string(), "the promise is graded: {doctor}");
+
     console.expect(&["config", "show"], 0, ":***@");
     console.expect(&["config", "show", "-o", "json"], 0, ":***@");
     crate::store_id::a_copy_gets_an_id_of_its_own(|args| console.run(args));
 }
 
-/// Whoever waits while the server stands still is told of the server, and not of who had the lease before.
-fn a_wait_for_a_server_that_stands_still<S: Server>(server: &S, number: u32) {
+/// A wait that times out while the server is paused reports the server, and not the last known holder.
+fn a_wait_for_a_paused_server<S: Server>(server: &S, number: u32) {
     let mut console = Console::new(server, number);
     let holder = console.holder("job");
     let begun = now_ns();
     let mut waiting =
         console.spawn(&["run", "job", "-v", LONG_LEASE, "--renew=500ms", "--wait=6s", "--", "true"]);
     until("its refusal", || (waiting.err().contains("waiting: ") || waiting.has_ended()).then_some(()));
+
     server.process().freeze();
     let is_in_time = now_ns() - begun < 3_000_000_000;
     let gave_up = console.ends(waiting);
     server.process().thaw();
+
     // After a stall the wait may be over before one of its calls has timed out.
     if gave_up.code == Some(75) && !is_in_time {
         return;
@@ -253,7 +257,8 @@ fn an_incident<S: Server>(server: &S, number: u32) {
     console.expect(&["status"], 0, "job");
 
     // A person frees it by force: only the term that was meant, and its owner learns of it.
-    let (one, two) = (first.to_string(), second.to_string());
+    let one = first.to_string();
+    let two = second.to_string();
     let other = format!("is held with token {two}, not {one}");
     console.expect(&["force-release", "job", "--token", &one, "--yes"], 1, &other);
     console.expect(&["force-release", "job", "--token", &two], 64, "--yes");
@@ -303,12 +308,13 @@ fn a_server_that_stands_still<S: Server>(server: &S, number: u32) {
     assert_eq!(console.ends(waiting).code, Some(0));
 }
 
-/// Whoever cannot enter, or finds nobody, is told so, and the password is not among what is told.
-fn nobody_enters<S: Server>(server: &S, number: u32) {
+/// A refused login and an unreachable server are both reported without the password.
+fn failed_logins_hide_the_password<S: Server>(server: &S, number: u32) {
     const QUICKLY: &str = "--connect-timeout=200ms";
     server.make_room(number);
     let wrong = S::url(server.port(), number, "ada:canary-0000");
     let nobody = S::url(free_port(), number, &format!("ada:{CANARY}"));
+
     // A refusal must have time to arrive. Where nobody listens, any time limit has the same outcome.
     for (url, code, limit) in [(wrong, 77, "--connect-timeout=80s"), (nobody.clone(), 69, QUICKLY)] {
         let mut console = Console::at(url);
@@ -321,12 +327,13 @@ fn nobody_enters<S: Server>(server: &S, number: u32) {
             console.expect(args, code, "");
         }
         if code == 77 {
-            // Whoever stands by waits for a server, and not for another password.
+            // A standby waits for an unreachable server, but exits on a wrong password.
             console.expect(&["lead", "job", "-v", limit, "--", "true"], code, "");
         }
         console.expect(&["doctor", limit], 69, "fail");
         console.expect(&["doctor", "-o", "json", limit], 69, "fail");
     }
+
     // As a flag, in a file, in a file that is no TOML, and where it does not belong.
     let mut console = Console::at(nobody.clone());
     console.run(&["status", "--url", &nobody, QUICKLY]);
@@ -335,6 +342,7 @@ fn nobody_enters<S: Server>(server: &S, number: u32) {
     console.run(&["run", "job", "--ulr", &nobody, "--", "true"]);
     console.run(&["run", "job", &format!("--ulr={nobody}"), "--", "true"]);
     console.run(&["status", "--url-file", &nobody]);
+
     console.url.clear();
     for text in [
         format!("url = \"{nobody}\""),
@@ -386,9 +394,9 @@ fn the_verbs_work_on<S: Server>() -> S {
     hostile_input(&server, 3);
     an_advertised_address(&server, 9);
     if S::REFUSES {
-        nobody_enters(&server, 4);
+        failed_logins_hide_the_password(&server, 4);
     }
-    a_wait_for_a_server_that_stands_still(&server, 5);
+    a_wait_for_a_paused_server(&server, 5);
     a_server_that_stands_still(&server, 6);
     server
 }

@@ -70,7 +70,8 @@ fn honours_store_id(stage: &Stage, urls: &[String; 3], empty: impl FnOnce()) {
 
     let leader = pinned(right, &format!("lead job {LONG_LEASE} -- sleep 600"));
     leader.until_it_says("leading");
-    let (wait, watch) = (pinned(right, "wait job --free"), pinned(right, "watch job"));
+    let wait = pinned(right, "wait job --free");
+    let watch = pinned(right, "watch job");
     until("the first listing", || watch.out().contains("job: held by").then_some(()));
     empty();
     assert_refused("wait", &wait.wait());
@@ -141,7 +142,8 @@ fn a_missing_default_store_is_not_taken_for_an_empty_one() {
 
 #[test]
 fn a_node_reports_a_redis_that_comes_back_as_another_store() {
-    let (mut server, stage) = (Redis::start(), Stage::new());
+    let mut server = Redis::start();
+    let stage = Stage::new();
     let url = server.url();
     Running::of(&mut command(&stage, &url, "schema apply --yes")).wait();
     let id = id_at(&stage, &url).expect("an identity");

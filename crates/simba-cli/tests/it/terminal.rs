@@ -100,8 +100,8 @@ fn an_interrupt_ends_a_script_although_the_command_ends_first() {
         .expect("a script");
     let (steps, mut keyboard) = at_a_terminal(&stage, "exec bash steps");
     stage.until_there("runs");
-    let (keeper, guard): (u32, u32) =
-        (stage.read("keeper").trim().parse().expect("a pid"), stage.guard_of("job"));
+    let keeper: u32 = stage.read("keeper").trim().parse().expect("a pid");
+    let guard: u32 = stage.guard_of("job");
     send(keeper, Signal::STOP);
     keyboard.write_all(&[3]).expect("a keyboard");
     until("the end of the guard", || fs::read_link(format!("/proc/{guard}/exe")).err());
@@ -112,7 +112,7 @@ fn an_interrupt_ends_a_script_although_the_command_ends_first() {
 
 /// Whatever ends it, the shell gets its terminal back as it was.
 #[test]
-fn the_whole_store_is_shown_in_a_terminal_that_is_given_back() {
+fn the_whole_store_is_shown_and_the_terminal_is_restored() {
     let stage = Stage::new();
     let job = stage.spawn(&["run", "job", "--node", "web-7", "--", "sleep", "60"]);
     stage.until_held("job");
@@ -147,7 +147,8 @@ fn is_top(pid: u32) -> bool {
 
 #[test]
 fn help_fits_the_terminal() {
-    let (stage, simba) = (Stage::new(), env!("CARGO_BIN_EXE_simba"));
+    let stage = Stage::new();
+    let simba = env!("CARGO_BIN_EXE_simba");
     let line = format!(
         "stty cols 80 rows 24; export NO_COLOR=1; {simba} --help; {simba} every --help; {simba} join -h"
     );

@@ -39,7 +39,8 @@ fn starts_and_ends(verb: &str, options: &str) {
     service.env("NOTIFY_SOCKET", stage.path("notify")).env("WATCHDOG_USEC", "30000000");
     let service = Running::of(&mut service);
 
-    let (mut is_ready, mut is_alive) = (false, false);
+    let mut is_ready = false;
+    let mut is_alive = false;
     until("a ready service that gives signs of life", || {
         let mut bytes = [0; 200];
         let length = socket.recv(&mut bytes).unwrap_or_else(|error| panic!("{error}: {}", service.err()));

@@ -100,17 +100,21 @@ mod thorough {
             ("Content-Type", "false", "POST /ops ", r#"{"text": "backup failed on web-1"}"#),
             ("/ping/", "true", "GET /ping/backup ", "\r\n\r\n"),
         ] {
-            let (stage, server) = (Stage::new(), TcpListener::bind("127.0.0.1:0").unwrap());
+            let stage = Stage::new();
+            let server = TcpListener::bind("127.0.0.1:0").unwrap();
             server.set_nonblocking(true).unwrap();
             let local = format!("http://{}", server.local_addr().unwrap());
             let recipe = block(recipe).replace("https://hooks.example.com", &local);
             assert!(recipe.contains(&local), "{recipe}");
+
             let service = trigger(&stage, &recipe, command);
-            let (mut client, mut request) = (until("a request", || server.accept().ok()).0, String::new());
+            let mut client = until("a request", || server.accept().ok()).0;
+            let mut request = String::new();
             client.set_nonblocking(false).unwrap();
             client.peek(&mut [0]).unwrap();
             client.write_all(b"HTTP/1.1 204 No Content\r\n\r\n").unwrap();
             client.read_to_string(&mut request).unwrap();
+
             assert!(request.starts_with(start) && request.ends_with(end), "{request}");
             service.end();
         }

@@ -52,6 +52,7 @@ fn shell(stage: &Stage, program: &str) -> Command {
 #[test]
 fn every_block_is_checked() {
     let stage = Stage::new();
+
     for block in pages().iter().flat_map(|page| blocks_of(page)) {
         match block.language.as_str() {
             // Output and diagrams.
@@ -116,6 +117,7 @@ fn check_toml(stage: &Stage, block: &Block) {
     if table.contains_key("patch") {
         return check_quote(block);
     }
+
     if table.contains_key("defaults") || block.text.contains("\ncommand = ") {
         let job = "[jobs.another]\ncron = '@daily'\ncommand = 'true'";
         // Only root may name another user.
@@ -123,6 +125,7 @@ fn check_toml(stage: &Stage, block: &Block) {
         let checked = stage.run(&["cron", "jobs.toml", "--check"]);
         return assert_eq!(checked.code, Some(0), "{block}: {checked:?}");
     }
+
     let listed = ["dependencies", "dev-dependencies"].iter().find_map(|key| table.get(*key)?.as_table());
     let ours: Vec<_> =
         listed.unwrap_or(&table).iter().filter(|(name, _)| name.starts_with("simba")).collect();
@@ -132,6 +135,7 @@ fn check_toml(stage: &Stage, block: &Block) {
             Running::of(&mut stage.simba_without_url(&["config", "check", "--config=settings.toml"])).wait();
         assert_eq!(checked.code, Some(0), "{block}: {checked:?}");
     }
+
     for (name, dependency) in ours {
         let field = |key| dependency.get(key).and_then(toml::Value::as_str);
         let manifest: toml::Table = read(&format!("crates/{name}/Cargo.toml")).parse().unwrap();
@@ -150,12 +154,14 @@ fn check_toml(stage: &Stage, block: &Block) {
 #[test]
 fn every_simba_command_runs_or_is_parsed() {
     side_by_side(pages().into_iter().filter(|page| page != cron::PAGE), |page| {
-        let (stage, mut service) = (Stage::new(), None::<Running>);
+        let stage = Stage::new();
+        let mut service = None::<Running>;
         for block in blocks_of(&page) {
             for command in block.commands() {
                 let Some(written) = simba_arguments(&command) else { continue };
                 let own = own_arguments(&written);
                 let has_command = written.iter().any(|word| BEFORE_COMMAND.contains(word));
+
                 if own.iter().any(|word| ONLY_PARSED.contains(word)) {
                     // After the parser, the missing file stops it.
                     let command = if has_command { &["--", "./missing"][..] } else { &[] };
@@ -204,8 +210,8 @@ fn every_url_is_accepted() {
 
 /// The arguments before the command, without those that name a store.
 fn own_arguments<'a>(written: &[&'a str]) -> Vec<&'a str> {
-    let (mut own, mut words) =
-        (Vec::new(), written.iter().copied().take_while(|word| !BEFORE_COMMAND.contains(word)));
+    let mut own = Vec::new();
+    let mut words = written.iter().copied().take_while(|word| !BEFORE_COMMAND.contains(word));
     while let Some(word) = words.next() {
         if ["--url", "--url-file"].contains(&word) {
             words.next();
@@ -225,6 +231,7 @@ fn start(stage: &Stage, own: &[&str]) -> Option<Running> {
     if own[0] != "run" {
         command.env("SIMBA_SESSION__RENEW_INTERVAL", "1s");
     }
+
     drop(fs::remove_file(stage.path("ran")));
     let running = Running::of(&mut command);
     if own[0] == "run" && !own.contains(&"--hold-at-least") {
@@ -232,6 +239,7 @@ fn start(stage: &Stage, own: &[&str]) -> Option<Running> {
         assert!(ran.code == Some(0) && stage.path("ran").exists(), "{own:?}: {ran:?}");
         return None;
     }
+
     let has_begun = || match own[0] {
         "every" => stage.run(&["jobs"]).out.contains(own[1]),
         _ => stage.path("ran").exists(),
@@ -331,7 +339,8 @@ fn the_probes_and_the_curl_request_succeed() {
         commands.iter().find(|words| words.iter().any(|word| word.contains("/api/v1/"))).expect("a request");
     let [.., body, url] = &curl[..] else { panic!("{curl:?}") };
     let path = url[url.find("/api/").unwrap()..].replace("nightly", "reminders");
-    let (login, length) = (BASE64_STANDARD.encode("ada:open sesame"), body.len() + "\r\n".len());
+    let login = BASE64_STANDARD.encode("ada:open sesame");
+    let length = body.len() + "\r\n".len();
     let rest = format!(
         "Host: localhost\r\nAuthorization: Basic {login}\r\nContent-Type: application/json\r\nContent-Length: {length}\r\n\r\n{body}"
     );
@@ -343,7 +352,8 @@ fn the_probes_and_the_curl_request_succeed() {
 #[cfg(feature = "server-tests")]
 #[test]
 fn the_sql_and_the_adapter_work_on_postgres() {
-    let (stage, server) = (Stage::new(), Postgres::start());
+    let stage = Stage::new();
+    let server = Postgres::start();
     let url = server.url("postgres");
     let token = || stage.run(&["run", "job", LONG_LEASE, "--url", &url, "-c", "echo $SIMBA_TOKEN"]).out;
     assert_eq!(token(), "1\n");
@@ -401,7 +411,8 @@ mod thorough {
 
     #[test]
     fn kubernetes_accepts_the_manifests() {
-        let (stage, server) = (Stage::new(), Kubernetes::start());
+        let stage = Stage::new();
+        let server = Kubernetes::start();
         for block in blocks_in("yaml") {
             // Other blocks are parts of a container.
             let manifest = if block.text.contains("apiVersion:") {

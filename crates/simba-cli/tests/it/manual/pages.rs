@@ -35,7 +35,8 @@ impl fmt::Display for Block {
 }
 
 pub(super) fn blocks_of(page: &str) -> Vec<Block> {
-    let (source, mut blocks) = (read(page), Vec::new());
+    let source = read(page);
+    let mut blocks = Vec::new();
     let mut lines = source.lines().zip(1..);
     while let Some((first, line)) = lines.next() {
         let Some((indent, language)) = first.split_once("```") else { continue };
@@ -75,14 +76,18 @@ impl Block {
             }
             _ => None,
         };
+
         self.text.lines().filter_map(command).map(|line| line + "\n").collect()
     }
 
     /// The words of each simple command. No shell reads the block, so nothing in it runs.
     pub(super) fn commands(&self) -> Vec<Vec<String>> {
         let script = self.script();
-        let (mut commands, mut words, mut word) = (Vec::new(), Vec::new(), None::<String>);
+        let mut commands = Vec::new();
+        let mut words = Vec::new();
+        let mut word = None::<String>;
         let mut rest = script.chars();
+
         while let Some(next) = rest.next() {
             match next {
                 '\'' | '"' => word.get_or_insert_default().extend(rest.by_ref().take_while(|c| *c != next)),

@@ -57,7 +57,9 @@ fn matches(line: &str, shown: &str) -> bool {
 
 #[test]
 fn it_works_as_written_up_to_postgres() {
-    let (stage, server, page) = (Stage::new(), Postgres::start(), read(PAGE));
+    let stage = Stage::new();
+    let server = Postgres::start();
+    let page = read(PAGE);
     let mut terminals = [Terminal::open(&stage), Terminal::open(&stage)];
     for block in blocks_of(PAGE) {
         let before: String = page.lines().take(block.line).collect();

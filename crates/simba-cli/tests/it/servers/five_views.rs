@@ -56,10 +56,12 @@ impl Fleet {
                 STATES.into_iter().filter(|state| is_set(&format!("state{{name=\"job\",state=\"{state}\"")));
             (states.collect::<String>(), is_set("last_run_failed{name=\"job\""))
         };
+
         let page = read(&self.server, "/");
         let after =
             |mark| page.split_once(mark).and_then(|(_, rest)| rest.split('<').next()).unwrap_or_default();
         let badge = after("class=\"badge ").split('"').next().unwrap_or_default().to_owned();
+
         [
             row(&self.console.run(&["jobs"]).out),
             row(&self.console.run(&["top"]).out),

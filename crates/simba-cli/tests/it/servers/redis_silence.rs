@@ -26,28 +26,33 @@ fn looks(server: &Redis) -> u32 {
 }
 
 #[test]
-fn whoever_looks_again_and_again_outlives_a_silence() {
-    let (server, stage) = (Redis::start(), Stage::new());
+fn polling_commands_survive_an_unresponsive_store() {
+    let server = Redis::start();
+    let stage = Stage::new();
     let patience = ["--connect-timeout", "2s"];
     let holder = ["run", "job", LONG_LEASE, "-c", "while ! test -e go; do sleep 0.02; done"];
     let holder = Running::of(&mut on(&stage, &server, &holder));
     until("the lease to be held", || (ran(&stage, &server, &["who", "job"]).code == Some(0)).then_some(()));
+
     let looking = [&["wait", "job", "--free"][..], &["watch"]].map(|verb| {
         let before = looks(&server);
         let looking = Running::of(&mut on(&stage, &server, &[verb, &patience].concat()));
-        // A second look means that the first one had an answer.
+        // A second poll proves that the first one was answered.
         until("two looks", || (looks(&server) >= before + 2).then_some(()));
         looking
     });
-    // The looks that were counted for it may be those of the first verb.
+    // The polls that were counted may have been those of the first command.
     until("the first answer to `watch`", || looking[1].out().contains("held by").then_some(()));
+
     server.process().freeze();
     looking.iter().for_each(|verb| verb.until_it_says("cannot read the store; retrying"));
-    // The first look of a verb fails at once.
+    // A command whose first poll fails exits at once.
     let late = ran(&stage, &server, &[&["wait", "job", "--free"][..], &patience].concat());
     assert_eq!(late.code, Some(69), "{late:?}");
+
     server.process().thaw();
     looking.iter().for_each(|verb| verb.until_it_says("reachable again"));
+
     fs::write(stage.path("go"), "").expect("a file");
     assert_eq!(holder.wait().code, Some(0));
     let [waits, watches] = looking;
@@ -57,8 +62,9 @@ fn whoever_looks_again_and_again_outlives_a_silence() {
 }
 
 #[test]
-fn a_lease_that_nobody_has_seen_given_back_is_not_told_to_be() {
-    let (server, stage) = (Redis::start(), Stage::new());
+fn an_unconfirmed_release_is_not_reported_as_done() {
+    let server = Redis::start();
+    let stage = Stage::new();
     let silence = format!("kill -STOP {}", server.process().pid());
     let once = ran(&stage, &server, &["run", "once", LONG_LEASE, OFTEN, "--wait=80s", "-c", &silence]);
     assert_eq!(once.code, Some(0), "the command's own: {once:?}");

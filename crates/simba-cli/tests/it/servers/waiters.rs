@@ -35,7 +35,8 @@ fn killed_waiters_delay_nobody(console: &mut Console) {
 fn a_semaphore_limits_commands(console: &mut Console) {
     let line = "trap 'exit 0' TERM; touch slot$SIMBA_SLOT; while :; do sleep 0.05; done";
     let holder = |verb| console.spawn(&[verb, "api", "--slots=2", LONG_LEASE, "-c", line]);
-    let (run, lead) = (holder("run"), holder("lead"));
+    let run = holder("run");
+    let lead = holder("lead");
     console.stage.until_there("slot0");
     console.stage.until_there("slot1");
     console.expect(&["run", "api", "--slots=2", LONG_LEASE, "--", "true"], 75, "all 2 slots");
@@ -72,14 +73,19 @@ fn every_listed_key_can_be_used(console: &mut Console) {
     // `watch` creates no store.
     console.expect(&["run", "first", LONG_LEASE, "--", "true"], 0, "");
     let watch = console.spawn(&["watch", "up"]);
+
     for (number, key) in keys.into_iter().enumerate() {
         let line = format!("touch up{number}$SIMBA_SLOT; sleep 600");
         let holder = console.spawn(&["run", "upload", "--key", key, LONG_LEASE, "-c", &line]);
         console.stage.until_there(&format!("up{number}"));
+
         let listing = console.run(&["status", "--keys", "upload"]).out;
         let row: Vec<&str> = listing.lines().nth(1).expect("a row").split_whitespace().collect();
-        let (name, owner, token) = (row[0], row[1], row[2]);
+        let name = row[0];
+        let owner = row[1];
+        let token = row[2];
         until("the change", || watch.out().contains(&format!("{name}: held by")).then_some(()));
+
         for args in [
             &["status"][..],
             &["status", "up"],
@@ -98,6 +104,7 @@ fn every_listed_key_can_be_used(console: &mut Console) {
         console.expect(&["who", name], 0, "held by");
         console.expect(&["wait", "upload", "--free"], 0, &format!("{name} is still held"));
         console.expect(&["wait", name, "--held", "--timeout=80s"], 0, "held by");
+
         console.expect(&["force-release", "upload", "--token", token, "--yes"], 1, name);
         console.expect(&["force-release", name, "--token", token, "--yes"], 0, "is free");
         console.expect(&["who", "upload", "--key", key], 1, ": free");
@@ -192,6 +199,7 @@ fn waiters_and_leaders_outlast_a_raise_and_warn_once() {
     let mut console = on_sqlite();
     let holder = console.spawn(&["run", "api", "--slots=1", LONG_LEASE, "-c", "touch up; sleep 600"]);
     console.stage.until_there("up");
+
     let waiter = console.waiter(&["api", "--slots=1", "--renew=1s", "--", "true"]);
     let standby = console.spawn(&["lead", "api", "--slots=1", LONG_LEASE, "--renew=1s", "-c", "echo ran"]);
     let asks_for_the_slot =
@@ -203,10 +211,12 @@ fn waiters_and_leaders_outlast_a_raise_and_warn_once() {
             .any(asks_for_the_slot)
             .then_some(())
     });
+
     console.expect(&["resize", "api", "--slots=2", LONG_LEASE], 0, "2 slots instead of 1");
     console.expect(&["run", "api", "--slots=1", LONG_LEASE, "--wait", "--", "true"], 78, "resize");
     holder.end();
     until("three terms", || (standby.out().lines().count() >= 3).then_some(()));
+
     let waiter = console.ends(waiter);
     assert_eq!(waiter.code, Some(0), "{waiter:?}");
     for log in [waiter.err, standby.end().err] {
@@ -219,6 +229,7 @@ fn the_name_of_a_semaphore_finds_its_leaders() {
     let mut console = on_sqlite();
     // The service had one leader before.
     console.expect(&["run", "api", LONG_LEASE, "--", "true"], 0, "");
+
     let lead = |console: &Console, slots| {
         console.spawn(&["lead", "api", slots, LONG_LEASE, "--renew=1s", "--listen=0", "--", "sleep", "600"])
     };
@@ -227,6 +238,7 @@ fn the_name_of_a_semaphore_finds_its_leaders() {
             crate::page::get(&crate::page::address(node), "/leader/api", "").starts_with(code).then_some(())
         });
     };
+
     let first = lead(&console, "--slots=1");
     answers(&first, "HTTP/1.1 200");
     console.expect(&["health", "api"], 0, "leads");
@@ -239,10 +251,12 @@ fn the_name_of_a_semaphore_finds_its_leaders() {
         "other-term"
     );
     console.expect(&["tokens", "raise", "api", "--above=9"], 0, "each slot");
+
     // It asks for no slot while its count differs.
     let other = lead(&console, "--slots=2");
     other.until_it_says("standing by until then");
     answers(&other, "HTTP/1.1 503");
+
     console.expect(&["step-down", "api"], 0, "has handed over");
     first.end();
     console.expect(&["health", "api"], 0, "stands by for");

@@ -26,11 +26,13 @@ fn on_redis_an_outage_and_a_lost_lease_are_one_warning_each() {
     let mut console = Console::new(&server, 1);
     let leader = console.spawn(&["lead", "job", "--lease=3s", "--log-format=json", "--", "sleep", "600"]);
     leader.until_it_says("with token");
+
     server.process().freeze();
     leader.until_it_says("no longer leading");
     leader.until_it_says("opening a new session");
     server.process().thaw();
     leader.until_it_says("reachable again");
+
     let log = leader.end().err;
     // On a busy machine there may be further outages.
     let first = &log[..log.find("reachable again").and_then(|at| log[..at].rfind('\n')).expect("lines")];
@@ -69,22 +71,26 @@ fn on_redis_a_standby_warns_that_it_was_evicted() {
 fn on_postgres_each_command_that_terminates_a_connection_says_so_once() {
     let server = Postgres::start();
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().expect("a runtime");
+
     for (name, line) in [
         ("forced", "force-release forced --token 1 --yes --json --log-format=json"),
         ("taken", "run taken --wait=80s --quiet --log-format=json -- echo {}"),
     ] {
         let mut console = Console::at(server.url("postgres"));
         let owner = console.holder(name);
+
         let (mut client, wire) = runtime.block_on(connect(&console.url, NoTls)).expect("the server");
         runtime.spawn(wire);
         let paused = runtime.block_on(client.transaction()).expect("a transaction");
         let lease = name.parse().expect("a name");
         let checked = runtime.block_on(check_lease(&paused, None, &lease, FencingToken::FIRST));
         assert_eq!(checked.expect("an answer"), LeaseCheck::Owned);
+
         assert_eq!(server.sql("postgres", "delete from simba_session"), "");
         let ran = console.run(&line.split(' ').collect::<Vec<_>>());
         assert!(ran.code == Some(0) && ran.json().is_object(), "{ran:?}");
         assert_eq!(levels(&ran.err, "terminated the connection"), ["warning"], "{ran:?}");
+
         let lost = console.ends(owner).err;
         assert_eq!(
             ["lost a lease: ", "lost the lease: "].map(|part| lost.matches(part).count()),
