@@ -95,7 +95,8 @@ mod tests {
     #[test]
     fn a_new_commit_changes_a_watched_file() {
         let place = tempfile::tempdir().expect("a directory");
-        let (clone, worktree) = (place.path().join("clone"), place.path().join("worktree"));
+        let clone = place.path().join("clone");
+        let worktree = place.path().join("worktree");
         package(&clone, PACKAGE);
         run(&clone, "init");
         let first = commit_all(&clone);

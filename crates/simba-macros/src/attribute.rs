@@ -47,6 +47,7 @@ impl Attribute {
             Ok(()) => return Ok(()),
             Err(faults) => faults,
         };
+
         let error = |fault: Fault| {
             let span =
                 fault.at.and_then(|at| self.pairs.get(at)).map_or_else(Span::call_site, |pair| pair.span);
@@ -66,6 +67,7 @@ fn pair(meta: &Meta) -> Result<Pair> {
             .map(ToString::to_string)
             .ok_or_else(|| Error::new(path.span(), "a key must be one word"))
     };
+
     match meta {
         Meta::Path(path) => Ok(Pair { key: key(path)?, value: "true".into(), span: path.span() }),
         Meta::NameValue(pair) => {

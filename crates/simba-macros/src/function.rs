@@ -24,6 +24,7 @@ impl Function {
                 "a job cannot have type parameters or lifetimes",
             ));
         }
+
         let mut types = Vec::new();
         for input in &signature.inputs {
             match input {
@@ -33,6 +34,7 @@ impl Function {
                 }
             }
         }
+
         let state = match types.len() {
             1 => None,
             2 => types.pop(),
@@ -42,6 +44,7 @@ impl Function {
                 return Err(Error::new(signature.span(), text));
             }
         };
+
         Ok(Self { item, state })
     }
 
@@ -60,10 +63,12 @@ impl Function {
     /// same name, and one import covers both.
     pub(crate) fn with_job(&self, attribute: &Attribute, start: &TokenStream) -> TokenStream {
         let Self { item, state } = self;
-        let (name, vis) = (&item.sig.ident, &item.vis);
+        let name = &item.sig.ident;
+        let vis = &item.vis;
         let lease = &attribute.name;
         let said = attribute.pairs.iter().map(|pair| {
-            let (key, value) = (&pair.key, &pair.value);
+            let key = &pair.key;
+            let value = &pair.value;
             quote!((#key, #value))
         });
         let said = quote!(&[#(#said),*]);

@@ -46,10 +46,12 @@ impl Cron {
         let wrong = |why: String| ScheduleError::Pattern { pattern: pattern.into(), why: why.into() };
         let fields = Fields::parse(pattern).map_err(wrong)?;
         let parsed = fields.cron().map_err(wrong)?;
+
         let found =
             ZONES.get(zone).map_err(|_| ScheduleError::Zone { zone: zone.into(), near: near(zone) })?;
         // All nodes write the name of a zone in the same way.
         let zone_name = found.iana_name().unwrap_or(zone).into();
+
         let cron = Self {
             pattern: parsed,
             zone: found,
@@ -57,6 +59,7 @@ impl Cron {
             each_hour: fields.hour().starts_with('*'),
             combines_days: fields.combines_days(),
         };
+
         // Only a search finds an impossible date.
         let epoch = PlannedInstant::from_millis(1_767_225_600_000).unwrap_or(PlannedInstant::MAX);
         if cron.next_after(epoch).is_none() {
@@ -110,6 +113,7 @@ impl Cron {
         if self.each_hour {
             return planned(self.pattern.find_previous_occurrence(&from, true).ok()?.0.timestamp());
         }
+
         let mut wall = Wall(from.0.datetime());
         if let AmbiguousOffset::Fold { before, after } =
             self.zone.to_ambiguous_zoned_datetime(wall.0).offset()
@@ -118,6 +122,7 @@ impl Cron {
             // All repeated times have already run, including those that the clock will show again.
             wall = wall.checked_add_seconds(i64::from(before.seconds() - after.seconds()))?;
         }
+
         let mut inclusive = true;
         loop {
             wall = self.pattern.find_previous_occurrence(&wall, inclusive).ok()?;
@@ -242,7 +247,9 @@ fn weekday(at: DateTime) -> Weekday {
 fn datetime(civil: CivilDateTime) -> Result<DateTime, CronError> {
     let part = |part: u32| i8::try_from(part).map_err(|_| CronError::InvalidDate);
     let year = i16::try_from(civil.year()).map_err(|_| CronError::InvalidDate)?;
-    let (hour, minute, second) = (part(civil.hour())?, part(civil.minute())?, part(civil.second())?);
+    let hour = part(civil.hour())?;
+    let minute = part(civil.minute())?;
+    let second = part(civil.second())?;
     DateTime::new(year, part(civil.month())?, part(civil.day())?, hour, minute, second, 0)
         .map_err(|_| CronError::InvalidDate)
 }

@@ -79,26 +79,30 @@ fn numbers(text: &str) -> impl Iterator<Item = Number<'_>> {
     })
 }
 
-/// What to write if a point or a comma of a number may separate thousands.
+/// Returns advice if a point or a comma in a number may be a thousands separator.
 fn thousands(text: &str) -> Option<String> {
     // These forms have a standard, and a fraction of seconds at most.
     if text.contains(':') || text.starts_with(['P', 'p']) {
         return None;
     }
+
     numbers(text).find_map(|number| {
         let (first, groups) = number.digits.split_once(['.', ','])?;
         let are_groups = groups.split(['.', ',']).all(|group| group.len() == 3);
         if !are_groups || first.len() > 3 || first.starts_with('0') || number.unit().is_empty() {
             return None;
         }
+
         let whole = number.replaced(&number.digits.replace(['.', ','], ""));
         if groups.len() > 3 {
             return Some(format!("it has thousands separators; write {whole}"));
         }
+
         // Programs print milliseconds like this.
         if number.digits.contains('.') && number.unit().starts_with('s') {
             return None;
         }
+
         let fraction = groups.trim_end_matches('0');
         let point = if fraction.is_empty() { "" } else { "." };
         let part = number.replaced(&format!("{first}{point}{fraction}"));
@@ -121,6 +125,7 @@ fn fault(text: &str) -> String {
     if let Some(meant) = simpler(text) {
         return format!("it has an unknown format; write {meant}");
     }
+
     let has_exponent = |number: Number<'_>| {
         let behind = number.behind.strip_prefix(['e', 'E']).unwrap_or_default();
         behind.trim_start_matches(['+', '-']).starts_with(|c: char| c.is_ascii_digit())
@@ -135,6 +140,7 @@ fn fault(text: &str) -> String {
         _ if are_durations(text) => "the larger unit must come first, and each unit once",
         _ => "it has an unknown format, or is too long",
     };
+
     format!("{why}; {ADVICE}")
 }
 
@@ -165,7 +171,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn b42_what_is_and_what_is_not_a_duration() {
+    fn valid_durations_parse_and_invalid_ones_are_refused() {
         for (text, millis) in [
             ("500ms", 500),
             ("15s", 15_000),
@@ -214,7 +220,7 @@ mod tests {
     }
 
     #[test]
-    fn a_number_that_people_read_in_two_ways_is_refused_with_what_to_write() {
+    fn an_ambiguous_number_is_refused_with_advice() {
         for (text, advice) in [
             ("1,500ms", "write 1500ms or 1.5ms"),
             ("1.500ms", "write 1500ms or 1.5ms"),

@@ -136,6 +136,7 @@ impl Field {
                     .to_owned(),
             );
         }
+
         let (range, step) = part.split_once('/').map_or((part, None), |(range, step)| (range, Some(step)));
         let ends: Vec<String> = range
             .split('-')
@@ -151,6 +152,7 @@ impl Field {
                 self.most, self.least
             ));
         }
+
         let Some(step) = step else { return Ok(ends.join("-")) };
         if let [first] = ends.as_slice()
             && is_number(first)
@@ -158,6 +160,7 @@ impl Field {
             let range = if first.is_empty() { "*".to_owned() } else { format!("{first}-{}", self.most) };
             return Err(format!("a step needs a range; write {range}/{step}"));
         }
+
         match step.parse::<u32>() {
             // `*/90` for the minutes would run at each full hour, not every 90 minutes.
             Ok(step) if step > self.most => {
@@ -169,7 +172,7 @@ impl Field {
         }
     }
 
-    /// What to write for a step that is longer than the field.
+    /// The advice for a step that is longer than the field.
     fn instead_of(&self, step: u32) -> String {
         let interval =
             |unit| format!("use an interval instead of a cron expression, such as --every {step}{unit}");
@@ -194,15 +197,18 @@ impl Field {
             let is_in = (self.least..=self.most).contains(&number);
             return if is_in { Ok(number.to_string()) } else { Err(format!("{} is expected", self.range())) };
         }
+
         let text = text.to_uppercase();
         let letters = text.find(|c: char| !c.is_ascii_alphabetic()).unwrap_or(text.len());
         let (word, rest) = text.split_at(letters);
+
         let number = |name: &str| {
             let at = self.names.iter().position(|known| *known == name)?;
             // Sunday is the first day, and the last one of a range.
             let at = if name == "SUN" && ends_a_range { 7 } else { at };
             Some(at + usize::from(self.least == 1))
         };
+
         if let Some(number) = number(word) {
             return Ok(format!("{number}{rest}"));
         }
@@ -210,10 +216,12 @@ impl Field {
         if let Some(number) = word.strip_suffix('L').filter(|_| !self.letters.is_empty()).and_then(number) {
             return Ok(format!("{number}L{rest}"));
         }
+
         let is_known = |word: &str| word.is_empty() || self.letters.contains(&word);
         if text.split(|c: char| !c.is_ascii_alphabetic()).all(is_known) {
             return Ok(text);
         }
+
         Err(format!("{} is expected", self.range()))
     }
 }

@@ -332,6 +332,7 @@ pub fn fault_of(key: &str, value: &str) -> Option<String> {
     if !cfg!(feature = "cron") && matches!(key, "cron" | "tz") {
         return None;
     }
+
     // The valid setting that the key needs beside it.
     let beside: &[Said<'_>] = match key {
         "every" | "cron" | "delay" | "partitions" => &[],
@@ -342,6 +343,7 @@ pub fn fault_of(key: &str, value: &str) -> Option<String> {
         _ => &[("every", "8760h")],
     };
     let said: Vec<Said<'_>> = std::iter::once((key, value)).chain(beside.iter().copied()).collect();
+
     let faults = if SCHEDULED.contains(&key) {
         Scheduled::read(&said).err()?
     } else if PARTITIONED.contains(&key) {
@@ -414,7 +416,7 @@ mod tests {
     }
 
     #[test]
-    fn a_pattern_said_anew_keeps_its_zone() {
+    fn an_overridden_cron_expression_keeps_its_time_zone() {
         for (key, anew, replaced) in [
             ("tz", "cron", false),
             ("cron", "cron", true),

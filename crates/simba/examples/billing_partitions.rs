@@ -13,26 +13,30 @@ use tokio::sync::mpsc;
 
 const CUSTOMERS: u32 = 100;
 
-/// Bills until this copy has billed this many customers, and returns them.
+/// Runs until this process has billed `enough` customers, and returns them.
 pub(crate) async fn run(url: &str, enough: usize) -> Result<BTreeSet<u32>, Box<dyn std::error::Error>> {
     let simba = Simba::connect(url).await?;
-    let (told, mut tell) = mpsc::unbounded_channel();
-    let task = simba.group("billing", 8)?.run(told, |partition: Partition, told| async move {
+    let (sender, mut receiver) = mpsc::unbounded_channel();
+
+    let task = simba.group("billing", 8)?.run(sender, |partition: Partition, sender| async move {
         println!("partition {} is ours, with token {}", partition.index(), partition.token());
         let ours =
             (0..CUSTOMERS).filter(|customer| partition.holds(format!("customer-{customer}").as_bytes()));
         for customer in ours {
             partition.term().ensure_valid(Duration::from_secs(1)).map_err(|error| error.to_string())?;
-            told.send(customer).map_err(|error| error.to_string())?;
+            sender.send(customer).map_err(|error| error.to_string())?;
         }
+
         // Until another copy takes over the partition.
         partition.term().revoked().await;
         Ok::<_, String>(())
     })?;
+
     let mut billed = BTreeSet::new();
     while billed.len() < enough {
-        billed.extend(tell.recv().await);
+        billed.extend(receiver.recv().await);
     }
+
     task.stop().await;
     simba.close().await;
     Ok(billed)

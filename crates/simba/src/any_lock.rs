@@ -83,8 +83,8 @@ impl AnyLock {
     /// Waits at most `limit` for the lock, or indefinitely. A limit of zero tries once.
     ///
     /// # Errors
-    /// Those of the lock's own `acquire`. Without a limit also [`Error::Store`], if the client has no session
-    /// and the store keeps refusing one, as for a wrong password.
+    /// The errors of the lock's own `acquire`. Without a limit also [`Error::Store`], if the client has no
+    /// session and the store keeps refusing one, as for a wrong password.
     ///
     /// # Cancel safety
     /// Dropping the future releases what it has acquired, in the background.

@@ -67,19 +67,22 @@ pub(crate) fn block_on_while<T>(
 ) -> Option<T> {
     struct Sleeper {
         thread: Thread,
-        /// The thread's own permit is not enough: code within the future may use it up, as a scope of
-        /// threads, a blocking receive and a nested wait do.
+        /// The thread's unpark token is not enough: code within the future may consume it, as
+        /// `thread::scope`, a blocking receive and a nested wait do.
         woken: AtomicBool,
     }
+
     impl Wake for Sleeper {
         fn wake(self: Arc<Self>) {
             self.woken.store(true, Ordering::Release);
             self.thread.unpark();
         }
     }
+
     let sleeper = Arc::new(Sleeper { thread: std::thread::current(), woken: AtomicBool::new(false) });
     let waker = Waker::from(Arc::clone(&sleeper));
     let mut future = pin!(future);
+
     loop {
         if let Poll::Ready(value) = future.as_mut().poll(&mut Context::from_waker(&waker)) {
             return Some(value);

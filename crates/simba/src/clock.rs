@@ -97,7 +97,7 @@ pub struct ManualClock(Arc<Manual>);
 
 struct Manual {
     nanos: AtomicU64,
-    /// What the wall clock shows when the other one shows zero.
+    /// The wall clock's time when the monotonic clock shows zero.
     wall_millis: AtomicU64,
     wake: Mutex<Vec<Arc<dyn Fn() + Send + Sync>>>,
 }
@@ -107,8 +107,9 @@ const WALL: u64 = 1_767_225_600_000;
 
 impl Default for Manual {
     fn default() -> Self {
-        // Some time after zero, so that instants before the start can be told from it.
-        let (nanos, wall_millis) = (AtomicU64::new(1_000_000_000), AtomicU64::new(WALL - 1_000));
+        // Start after zero, so that instants before the start can be represented.
+        let nanos = AtomicU64::new(1_000_000_000);
+        let wall_millis = AtomicU64::new(WALL - 1_000);
         Self { nanos, wall_millis, wake: Mutex::default() }
     }
 }

@@ -27,7 +27,8 @@ use crate::{
 const BITS: u32 = 20;
 
 pub(crate) fn decode(instant: PlannedInstant) -> Count {
-    let (version, low) = (instant.as_millis() >> BITS, instant.as_millis() & ((1 << BITS) - 1));
+    let version = instant.as_millis() >> BITS;
+    let low = instant.as_millis() & ((1 << BITS) - 1);
     Count { version, value: u32::try_from(low).unwrap_or(u32::MAX) }
 }
 

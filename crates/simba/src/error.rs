@@ -131,7 +131,7 @@ pub enum Error {
     /// The operating system refused something that Simba needs.
     #[error("the operating system refused {what}: {why}")]
     System {
-        /// What it refused.
+        /// The resource that the system refused.
         what: &'static str,
         /// The reason.
         why: Box<str>,
@@ -146,7 +146,7 @@ pub enum Error {
     NoPlacement,
 }
 
-/// What kind of thing went wrong, for code that maps errors to status codes or exceptions.
+/// The category of an error, for code that maps errors to status codes or exceptions.
 ///
 /// ```
 /// use simba::{ErrorKind, LockError};

@@ -86,7 +86,8 @@ async fn take(client: &Simba) -> Result<Option<LockTerm>, LockError> {
 }
 
 async fn publish_drains(client: &Simba, marker: &Term) {
-    let (shared, inspector) = (client.shared(), client.inspect_unchecked());
+    let shared = client.shared();
+    let inspector = client.inspect_unchecked();
     let mut drain = shared.drain.subscribe();
     // The drain in the record; `None` after a write that may have happened or not.
     let mut written = Some(None);
@@ -100,7 +101,7 @@ async fn publish_drains(client: &Simba, marker: &Term) {
             let write = inspector.update_record(DRAIN, marker.name(), Some(marker.token()), text).await;
             written = write.is_ok().then_some(until);
         }
-        // The end of a drain is no change of the value.
+        // The watched value does not change when a drain expires, so that needs a timer.
         let look_again = if written.is_none() { Some(client.timing().renew()) } else { left };
         tokio::select! {
             biased;

@@ -32,7 +32,7 @@ pub(crate) async fn write(held: &LockTerm, number: PlannedInstant) -> Result<(),
     let grant = Grant { name: held.name().clone(), token: held.token() };
     let claim = || held.term().shared().claim(grant.clone(), number, Repeat::Never);
     let claimed = match claim().await {
-        // Nobody knows whether it was done, and the same claim again tells.
+        // The effect is unknown. The claim is idempotent, so repeat it.
         Err(failure) if failure.effect != Effect::None => claim().await,
         reply => reply,
     };

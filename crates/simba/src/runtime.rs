@@ -18,20 +18,23 @@ pub(crate) fn spawn_with_own(name: &str, main: impl Future + Send + 'static) -> 
     spawn(name, move || {
         if let Ok(runtime) = runtime.recv() {
             runtime.block_on(main);
-            // What a store still does on threads of its own is not waited for.
+            // Do not wait for the store's blocking tasks.
             runtime.shutdown_background();
         }
     })?;
+
     // Looking up a host's name takes a thread of the runtime, which panics if the system refuses the first
     // one. So that one starts now, after a trial that can fail, and stays.
     let trial = std::thread::Builder::new().spawn(|| ()).map_err(|error| refused(&error))?;
     drop(trial.join());
+
     let runtime = Builder::new_current_thread().enable_all().thread_keep_alive(Duration::MAX).build();
     let runtime =
         runtime.map_err(|error| Error::System { what: "a tokio runtime", why: error.to_string().into() })?;
     drop(runtime.spawn_blocking(|| ()));
+
     let handle = runtime.handle().clone();
-    // The thread waits for it.
+    // This cannot fail, because the thread is waiting for the runtime.
     drop(own.send(runtime));
     Ok(handle)
 }

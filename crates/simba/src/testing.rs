@@ -60,9 +60,9 @@ use crate::{
 
 pub use arguments::{lose, partition, retry_of, term, term_with_token, tick, tick_at};
 
-/// The step in which time passes: short beside any renew interval that is of use.
+/// The step by which the clock advances. It is much shorter than any practical renew interval.
 const STEP: Duration = Duration::from_millis(50);
-/// How long the machine is given for a condition, in real time.
+/// The timeout for a condition, in real time.
 const PATIENCE: Duration = Duration::from_secs(60);
 
 /// Nodes that share one store and one clock.

@@ -102,6 +102,7 @@ fn entries(table: &DeTable<'_>, origin: &impl Fn(usize) -> String) -> Vec<TomlEn
             }
             DeValue::Datetime(_) => Value::Other,
         };
+
         TomlEntry { key: key.get_ref().to_string(), origin: origin(key.span().start), value }
     });
     all.collect()

@@ -18,7 +18,8 @@ type Find = fn(&Simba, &str) -> Result<Lock, Error>;
 async fn allocations_per_pair(simba: &Simba, find: Find, tasks: usize) -> f64 {
     let region = Region::new(COUNTING);
     let task = |number: usize| {
-        let (simba, name) = (simba.clone(), format!("order-{number}"));
+        let simba = simba.clone();
+        let name = format!("order-{number}");
         async move {
             for _ in 0..PAIRS / tasks {
                 find(&simba, &name).unwrap().acquire().wait(LIMIT).await.unwrap().release().await.unwrap();

@@ -27,9 +27,12 @@ async fn the_log_warns_once_of_each_thing_and_names_lease_and_token() {
         })
         .unwrap();
     soon("works", inside.notified()).await;
-    let (lock, semaphore) = (simba.lock("import").unwrap(), simba.semaphore("pool", 2).unwrap());
+
+    let lock = simba.lock("import").unwrap();
+    let semaphore = simba.semaphore("pool", 2).unwrap();
     soon("locked", lock.with(secs(1), |_| async {})).await.unwrap();
     soon("admitted", semaphore.with(secs(1), |_, _| async {})).await.unwrap();
+
     let warnings = || log.lock().unwrap().iter().filter(|line| line.starts_with("WARN")).count();
     for outage in 1..=2 {
         let before = warnings();
@@ -41,10 +44,12 @@ async fn the_log_warns_once_of_each_thing_and_names_lease_and_token() {
         until("written", || warnings() > before).await;
         assert_eq!(warnings(), outage, "{:#?}", log.lock().unwrap());
     }
+
     lab.store.set(Mode::Fail);
     lab.run_until("lost", || simba.status() == SessionStatus::Opening).await;
     lab.store.set(Mode::Pass);
     lab.run_until("leads again", || election.leadership().is_leader()).await;
+
     // A server may have a limit of its own.
     lab.store.longest.store(9_000, Ordering::SeqCst);
     let other = lab.node("b");
@@ -53,11 +58,13 @@ async fn the_log_warns_once_of_each_thing_and_names_lease_and_token() {
     let _waits: simba::Election = other.election("job").unwrap().start().unwrap();
     lab.run_for(secs(20)).await;
     until("two denied watches", || lab.store.watches.load(Ordering::SeqCst) > 2).await;
+
     soon("closed", other.close()).await;
     soon("stopped", election.stop()).await;
     soon("closed", simba.close()).await;
     let closed = "session closed node=\"a\"";
     until("written", || log.lock().unwrap().iter().any(|line| line.contains(closed))).await;
+
     let log = log.lock().unwrap();
     let has = |parts: &[&str]| log.iter().any(|line| parts.iter().all(|part| line.contains(part)));
     assert!(has(&["SPAN simba.term", "lease=job", "token=1"]), "{log:#?}");

@@ -140,7 +140,7 @@ impl Simba {
     /// ```
     ///
     /// # Errors
-    /// Those of [`builder_from_url`](Self::builder_from_url) and of [`Builder::build`].
+    /// The errors of [`builder_from_url`](Self::builder_from_url) and of [`Builder::build`].
     ///
     /// # Cancel safety
     /// It never waits. If you drop the future before the first poll, nothing happens.
@@ -282,6 +282,7 @@ impl Builder {
     /// runtime.
     pub fn build(self) -> Result<Simba, Error> {
         static NEXT: AtomicU64 = AtomicU64::new(1);
+
         let node = match self.node {
             Some(label) => NodeLabel::new(&label)?,
             None => host_name(),
@@ -292,6 +293,7 @@ impl Builder {
             None => random_seed()?,
         };
         let ambient = self.ambient.then(|| runtime::of_the_caller("Builder::ambient_runtime")).transpose()?;
+
         let owner = process(node);
         let (shared, driver) = Driver::new(Parts {
             id: NEXT.fetch_add(1, Ordering::Relaxed),
@@ -302,12 +304,14 @@ impl Builder {
             backend: self.store,
             store_id: self.store_id,
         });
+
         let observers = Observer::all(&shared, self.hooks);
         #[cfg(feature = "metrics")]
         let feed = crate::metrics::Feed::new(&shared).run();
         if self.drainable.unwrap_or_else(|| control::is_wanted(&shared)) {
             control::start(&shared, self.location);
         }
+
         if let Some(runtime) = ambient {
             for observer in observers {
                 runtime.spawn(observer.run(|| {}));
@@ -323,6 +327,7 @@ impl Builder {
             runtime::spawn("simba-metrics", move || crate::blocking::block_on(feed))?;
             runtime::spawn_with_own("simba", driver.run())?;
         }
+
         Ok(Simba::new(shared, self.executor, address))
     }
 }

@@ -73,6 +73,7 @@ pub(super) fn without_driver(
     if !DRIVERS.iter().any(|(kinds, drivers)| kinds.contains(&kind) && drivers.contains(&driver)) {
         return Ok(None);
     }
+
     let (place, query) = rest.split_once('?').unwrap_or((rest, ""));
     let pairs =
         query.split('&').filter(|one| !one.is_empty()).map(|one| one.split_once('=').unwrap_or((one, "")));
@@ -80,11 +81,13 @@ pub(super) fn without_driver(
         |name: &str| TUNING.contains(&name) && !(name == "connect_timeout" && kind.starts_with("postgres"));
     let used = pairs.filter(|(name, _)| !is_tuning(name));
     let mut parameters = Parameters(used.map(|(name, value)| (name.to_owned(), value.to_owned())).collect());
+
     match kind {
         "postgresql" | "postgres" => postgres(&mut parameters, variable),
         "mysql" | "mariadb" => mysql(&mut parameters, driver)?,
         _ => {}
     }
+
     let query: Vec<String> = parameters.0.iter().map(|(name, value)| format!("{name}={value}")).collect();
     Ok(Some(format!("{kind}://{place}{}{}", if query.is_empty() { "" } else { "?" }, query.join("&"))))
 }
@@ -94,10 +97,12 @@ fn postgres(parameters: &mut Parameters, variable: impl Fn(&str) -> Option<Strin
     for mode in parameters.take("ssl") {
         parameters.add("ssl", mode.replace('_', "-"));
     }
+
     let variables = ["PGSSLMODE", "PGREQUIRESSL", "PGSSLROOTCERT", "PGSERVICE"];
     if !parameters.has("ssl") && variables.iter().all(|name| variable(name).is_none()) {
         parameters.add("sslmode", "prefer");
     }
+
     // SQLAlchemy repeats `host=NAME:PORT` for each server.
     let hosts: Vec<String> = parameters.take("host").iter().map(|host| host.replace("%3A", ":")).collect();
     let (names, ports): (Vec<&str>, Vec<Option<&str>>) = hosts
@@ -107,6 +112,7 @@ fn postgres(parameters: &mut Parameters, variable: impl Fn(&str) -> Option<Strin
             _ => (host.as_str(), None),
         })
         .unzip();
+
     if !names.is_empty() {
         parameters.add("host", names.join(","));
     }
@@ -122,6 +128,7 @@ fn mysql(parameters: &mut Parameters, driver: &str) -> Result<(), Error> {
     let checks_name =
         parameters.take_switch("ssl_verify_identity")?.max(parameters.take_switch("ssl_check_hostname")?);
     let has_ca = parameters.has("ssl_ca");
+
     // With a CA, PyMySQL and its descendants check the host name by default.
     let checks_name_by_default = has_ca && ["pymysql", "aiomysql", "asyncmy", "cymysql"].contains(&driver);
     // The system's CAs prove nothing without the name.
@@ -137,6 +144,7 @@ fn mysql(parameters: &mut Parameters, driver: &str) -> Result<(), Error> {
     } else {
         "preferred"
     };
+
     parameters.add("ssl-mode", mode);
     Ok(())
 }
@@ -180,7 +188,7 @@ mod tests {
     }
 
     #[test]
-    fn what_may_ask_for_tls_is_never_dropped() {
+    fn a_parameter_that_may_require_tls_is_never_dropped() {
         assert_eq!(usual("mysql+tls://app@db/app"), None);
         assert!(without_driver("mysql+pymysql://app@db/app?ssl_verify_cert=required", |_| None).is_err());
         let strict = |name: &str| (name == "PGSSLMODE").then(|| "verify-full".to_owned());

@@ -259,7 +259,8 @@ impl Inspector {
     }
 
     async fn list_page(&self, query: LeaseQuery) -> Result<Listing, Error> {
-        let (limit, key) = (self.limit, format!("{query:?} {:?}", self.limit));
+        let limit = self.limit;
+        let key = format!("{query:?} {:?}", self.limit);
         let list = move |store: Arc<dyn DynBackend>| async move { store.list_leases(&query, limit).await };
         let page = if let Access::Client(client) = &self.access {
             client.shared().check()?;
@@ -516,14 +517,15 @@ impl Inspector {
                 Some(caught_call(call(Arc::clone(store), limit)).await)
             }
             Access::Store(store, own) => {
-                let (call, (reply, result)) =
-                    (caught_call(call(Arc::clone(store), limit)), oneshot::channel());
+                let call = caught_call(call(Arc::clone(store), limit));
+                let (reply, result) = oneshot::channel();
                 // In a box, so that all kinds of calls share the code of one task.
                 let task: BoxFuture<'static, ()> = Box::pin(async move { drop(reply.send(call.await)) });
                 OwnRuntime::handle(own)?.spawn(task);
                 result.await.ok()
             }
         };
+
         Ok(reply.ok_or(Error::Closed)??)
     }
 }

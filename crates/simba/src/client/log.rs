@@ -16,7 +16,8 @@ use crate::{
     user_code::{caught_sync, panic_text},
 };
 
-/// The rest of a thread that reads events. It collects many events under load, and delays none noticeably.
+/// How long an observer's thread sleeps when it runs out of events. That batches them under load, without a
+/// noticeable delay.
 const BATCHING_PAUSE: Duration = Duration::from_micros(500);
 
 pub(crate) type Hook = Box<dyn FnMut(&Event) + Send>;
@@ -27,7 +28,7 @@ pub(crate) struct Observer {
     /// The subscriber of the code that built the client, if that was not the global one.
     subscriber: Dispatch,
     log: Log,
-    /// Without one it writes the log.
+    /// `None` for the observer that writes the log.
     hook: Option<Hook>,
     timing: Timing,
 }
@@ -47,26 +48,27 @@ impl Observer {
     }
 
     /// Runs until the client has closed, on a thread of its own. With thousands of events a second, the
-    /// engine would spend much of its time waking this thread for each. So the thread rests before it waits,
+    /// engine would spend much of its time waking this thread for each. So the thread sleeps before it waits,
     /// and then finds many.
     pub(crate) fn run_alone(self) {
         block_on(self.run(|| thread::sleep(BATCHING_PAUSE)));
     }
 
-    /// Runs until the client has closed. `rest` is called when no event is left.
-    pub(crate) async fn run(mut self, rest: impl Fn()) {
+    /// Runs until the client has closed. `on_idle` is called when no event is left.
+    pub(crate) async fn run(mut self, on_idle: impl Fn()) {
         if self.hook.is_none() {
             self.warn_of_timing();
         }
-        while let Some(entry) = self.next(&rest).await {
+        while let Some(entry) = self.next(&on_idle).await {
             let Self { subscriber, log, hook, .. } = &mut self;
             let Some(hook) = hook else {
-                to(subscriber, || log.write(&entry));
+                log_to(subscriber, || log.write(&entry));
                 continue;
             };
             if let Err(panic) = caught_sync(|| hook(&entry.event)) {
-                let (node, text) = (&*log.node, panic_text(&panic));
-                to(subscriber, || error!(node, "an on_event callback panicked: {text}"));
+                let node = &*log.node;
+                let text = panic_text(&panic);
+                log_to(subscriber, || error!(node, "an on_event callback panicked: {text}"));
             }
         }
     }
@@ -74,24 +76,24 @@ impl Observer {
     fn warn_of_timing(&self) {
         let node = &*self.log.node;
         for warning in self.timing.warnings() {
-            to(&self.subscriber, || warn!(node, "{warning}"));
+            log_to(&self.subscriber, || warn!(node, "{warning}"));
         }
     }
 
-    async fn next(&mut self, rest: &impl Fn()) -> Option<Entry> {
+    async fn next(&mut self, on_idle: &impl Fn()) -> Option<Entry> {
         match poll_fn(|cx| Poll::Ready(self.events.poll_entry(cx))).await {
             Poll::Ready(entry) => entry,
             Poll::Pending => {
-                rest();
+                on_idle();
                 poll_fn(|cx| self.events.poll_entry(cx)).await
             }
         }
     }
 }
 
-fn to(subscriber: &Dispatch, write: impl FnOnce()) {
+fn log_to(subscriber: &Dispatch, write: impl FnOnce()) {
     if subscriber.is::<tracing::subscriber::NoSubscriber>() {
-        // One may have been installed for the whole process since.
+        // A global subscriber may have been installed since the client was built.
         write();
     } else {
         tracing::dispatcher::with_default(subscriber, write);
@@ -106,7 +108,7 @@ struct Log {
 }
 
 impl Log {
-    /// Logs an event, but only on the level `debug` if it is the routine of a lock or repeats a warning.
+    /// Logs an event. Routine lock events and repeated warnings are lowered to `debug`.
     fn write(&mut self, Entry { event, is_routine }: &Entry) {
         let is_repeated = self.note_warning(event);
         let node = &*self.node;

@@ -86,6 +86,7 @@ impl Inspector {
             // The first write adds the table for records, if this user may.
             let found = if matches!(read, Err(Error::NoRecords(_))) { None } else { read.clone()? };
             let Some(text) = change(found.as_ref()) else { return read };
+
             let write = RecordWrite::new(kind, name.clone(), found.as_ref(), writer, text)?;
             let sent = write.clone();
             let reply = self.checked_call(async move |store, limit| store.write_record(&sent, limit).await);
@@ -93,6 +94,7 @@ impl Inspector {
                 return Ok(Some(write.written(version)));
             }
         }
+
         let text = format!("other processes keep changing the {kind} record of \"{name}\"; try again");
         Err(Failure::new(FailureKind::Busy, Effect::None, text).into())
     }

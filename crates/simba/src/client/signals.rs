@@ -87,6 +87,7 @@ impl Simba {
     ) -> Result<Completion, Error> {
         let shared = self.shared();
         shared.check()?;
+
         // On a thread of its own, so that a signal counts while the program blocks every thread of its
         // runtime.
         let (done, ended) = oneshot::channel::<()>();
@@ -95,10 +96,13 @@ impl Simba {
             let _inside = runtime.enter();
             Signals::listen().map_err(refused)?
         };
+
         let over = CancellationToken::new();
-        let (result, end) = (over.clone(), over.clone().drop_guard());
+        let result = over.clone();
+        let end = over.clone().drop_guard();
         let shared = Arc::clone(shared);
         let client = shared.id;
+
         runtime.spawn(async move {
             let listen = async {
                 signals.next().await;
@@ -110,6 +114,7 @@ impl Simba {
             drop(end);
             drop(done);
         });
+
         Ok(Completion::new(over, client))
     }
 }

@@ -45,6 +45,7 @@ impl Serialize for Snapshot {
         let left = |until: Instant| millis(until.saturating_since(at));
         let SessionView { status, id, granted, period, deadline } = session;
         let is_valid = deadline.is_some_and(|deadline| at < deadline);
+
         let election = |ElectionView { name, role, token, next_at }| ElectionForm {
             name,
             role,
@@ -59,6 +60,7 @@ impl Serialize for Snapshot {
             renew_ms: period.map(millis),
             remaining_ms: deadline.map(left),
         };
+
         SnapshotForm { node, session, elections: elections.into_iter().map(election).collect() }
             .serialize(serializer)
     }

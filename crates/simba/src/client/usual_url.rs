@@ -42,6 +42,7 @@ fn usual(url: &str, variable: impl Fn(&str) -> Option<String>) -> Result<String,
     if let Some(url) = without_driver(url, &variable)? {
         return Ok(url);
     }
+
     let etcdctl = variable("ETCDCTL_ENDPOINTS");
     let etcdctl = etcdctl.as_deref().map(trim_url);
     if let Some(behind) = without_hosts(url) {
@@ -55,23 +56,25 @@ fn usual(url: &str, variable: impl Fn(&str) -> Option<String>) -> Result<String,
     if etcdctl == Some(url) {
         return of_etcdctl(url, "", false, variable);
     }
+
     if url.starts_with("http://") || url.starts_with("https://") {
         let (hosts, is_encrypted) = endpoints(url)?;
         return Ok(format!("{}://{hosts}", if is_encrypted == Some(true) { "etcds" } else { "etcd" }));
     }
-    // ZooKeeper's clients take blanks behind the commas.
-    let close = url.replace(", ", ",");
-    match hosts_alone(&close) {
+
+    // ZooKeeper's clients accept spaces after the commas.
+    let compact = url.replace(", ", ",");
+    match hosts_alone(&compact) {
         None => Ok(url.to_owned()),
-        Some(Servers::Etcd) => Ok(format!("etcd://{close}")),
-        Some(Servers::ZooKeeper) => Ok(format!("zk://{close}")),
+        Some(Servers::Etcd) => Ok(format!("etcd://{compact}")),
+        Some(Servers::ZooKeeper) => Ok(format!("zk://{compact}")),
         Some(Servers::Unknown) => Err(refuse(
             "the store URL has hosts but no scheme; write zk:// before them for ZooKeeper, or etcd:// for etcd",
         )),
     }
 }
 
-/// What stands behind the place for the hosts in a URL of etcd that has none.
+/// If an etcd URL has no hosts, returns the rest of it: the namespace and the parameters.
 fn without_hosts(url: &str) -> Option<&str> {
     let rest = url.strip_prefix("etcd:").or_else(|| url.strip_prefix("etcds:"))?;
     let rest = rest.strip_prefix("//").unwrap_or(rest);
@@ -91,6 +94,7 @@ fn of_etcdctl(
     let is_secure =
         variable("ETCDCTL_INSECURE_TRANSPORT").is_some_and(|value| value.starts_with(['f', 'F', '0']));
     let is_encrypted = needs_tls || is_encrypted.unwrap_or(is_secure || !files.is_empty());
+
     let mut url = if is_encrypted { "etcds://" } else { "etcd://" }.to_owned();
     if let Some(user) = variable("ETCDCTL_USER") {
         let (user, password) = match (variable("ETCDCTL_PASSWORD"), user.split_once(':')) {
@@ -105,26 +109,29 @@ fn of_etcdctl(
         url += &format!("{}:{}@", escaped(&user), escaped(&password));
     }
     url += &format!("{hosts}{behind}");
+
     // etcdctl does not look at the files either if no endpoint speaks TLS. Those of the URL take precedence.
     let is_given = |name: &str| behind.split(['?', '&']).any(|one| one.starts_with(&format!("{name}=")));
     for (name, path) in files.iter().filter(|(name, _)| is_encrypted && !is_given(name)) {
         let before = if url.contains('?') { '&' } else { '?' };
         url += &format!("{before}{name}={}", escaped(path));
     }
+
     Ok(url)
 }
 
-/// The hosts of etcd's endpoints, with what stands before and behind them, and whether they speak TLS if they
-/// say so.
+/// Returns etcd's endpoints without their schemes, and whether the schemes ask for TLS.
 fn endpoints(text: &str) -> Result<(String, Option<bool>), Error> {
     let scheme = |text: &str| {
         text.starts_with("https://").then_some(true).or(text.starts_with("http://").then_some(false))
     };
     let without = |text: &str| text.split_once("://").map_or(text, |(_, rest)| rest).to_owned();
+
     let mut is_encrypted = scheme(text);
     let whole = without(text);
     let (login, hosts) =
         whole.rsplit_once('@').map_or((None, &*whole), |(login, hosts)| (Some(login), hosts));
+
     let mut plain = Vec::new();
     for endpoint in hosts.split(',').map(str::trim) {
         if let (Some(one), Some(other)) = (is_encrypted, scheme(endpoint))
@@ -133,12 +140,14 @@ fn endpoints(text: &str) -> Result<(String, Option<bool>), Error> {
             return Err(refuse("the etcd endpoints mix http and https; use the same scheme for all"));
         }
         is_encrypted = is_encrypted.or(scheme(endpoint));
+
         let host = without(endpoint).trim_end_matches('/').to_owned();
         if !has_port(&host) {
             return Err(refuse("an etcd endpoint needs a port; write http://host:2379, or etcd://host"));
         }
         plain.push(host);
     }
+
     let login = login.map(|login| format!("{login}@")).unwrap_or_default();
     Ok((login + &plain.join(","), is_encrypted))
 }
@@ -156,7 +165,7 @@ enum Servers {
     Unknown,
 }
 
-/// Whose servers these are, if the text has only hosts with ports, and perhaps a path.
+/// Guesses the kind of store from a text that has only hosts with ports, and perhaps a path.
 fn hosts_alone(text: &str) -> Option<Servers> {
     let (hosts, path) = text.split_once('/').map_or((text, None), |(hosts, path)| (hosts, Some(path)));
     let port = |host: &str| {
@@ -165,14 +174,16 @@ fn hosts_alone(text: &str) -> Option<Servers> {
         (!name.is_empty() && name.chars().all(fits)).then(|| port.parse::<u16>().ok())?
     };
     let ports: Vec<u16> = hosts.split(',').map(port).collect::<Option<_>>()?;
-    // Of these texts the first word is the kind of store.
+
+    // These look like `host:port`, but begin with a scheme.
     if ["sqlite:", "memory:", "k8s:"].iter().any(|kind| text.starts_with(kind)) {
         return None;
     }
+
     match ports.first()? {
         2379 => Some(Servers::Etcd),
         2181 => Some(Servers::ZooKeeper),
-        // Those of the other stores, whose own messages say what to write.
+        // The ports of other stores, whose own error messages give advice.
         3306 | 5432 | 6379 | 26379 => None,
         // Only the clients of ZooKeeper write a path behind bare hosts.
         _ if path.is_some() => Some(Servers::ZooKeeper),

@@ -34,7 +34,7 @@ fn named() -> Option<PathBuf> {
     env::var_os("SIMBA_RUN_DIR").filter(|directory| !directory.is_empty()).map(PathBuf::from)
 }
 
-/// Whether this process may ask those of all users.
+/// Whether this process may contact the processes of all users.
 pub(super) fn is_for_all_users() -> bool {
     user() == 0 && named().is_none()
 }
@@ -104,7 +104,8 @@ pub(super) fn to_serve_in() -> io::Result<Directory> {
 /// All directories in which a process of this user may look, at least one. Root may name the directory of
 /// another user.
 pub(super) fn own() -> io::Result<Vec<Directory>> {
-    let (mut found, mut last) = (Vec::new(), None);
+    let mut found = Vec::new();
+    let mut last = None;
     for path in candidates() {
         let checked = make(&path).and_then(|()| if user() == 0 { check(path) } else { check_own(path) });
         match checked {
@@ -157,7 +158,7 @@ const LONGEST_PATH: usize = 100;
 
 /// A path to a socket that is short enough. It holds as long as the descriptor is open.
 pub(super) fn short(path: &Path) -> io::Result<(PathBuf, Option<OwnedFd>)> {
-    let (Some(directory), Some(name)) = (path.parent(), path.file_name()) else {
+    let Some((directory, name)) = path.parent().zip(path.file_name()) else {
         return Ok((path.to_owned(), None));
     };
     if path.as_os_str().len() <= LONGEST_PATH {

@@ -2,7 +2,7 @@
 //! milliseconds since 1970.
 //!
 //! Root marks the whole host with a file that only root can write. So it need not write in the directories of
-//! other users, who could lead it astray with a link.
+//! other users, who could redirect the write with a symbolic link.
 
 use rustix::fs::{AtFlags, Mode, OFlags, fchmod, openat, renameat, unlinkat};
 use std::{
@@ -72,7 +72,7 @@ fn remove(directory: &Path, name: &str) -> io::Result<()> {
 fn write(directory: &Path, name: &str, until: u64) -> io::Result<()> {
     let directory = entered(directory)?;
     let part = format!("{name}.{}", std::process::id());
-    // One that a killed process of this number has left.
+    // A killed process with the same pid may have left this file.
     let _missing = unlinkat(&directory, &part, AtFlags::empty());
     let flags = OFlags::WRONLY | OFlags::CREATE | OFlags::EXCL | OFlags::NOFOLLOW | OFlags::CLOEXEC;
     let mut file = File::from(openat(&directory, &part, flags, Mode::from_raw_mode(0o644))?);

@@ -29,13 +29,13 @@ use crate::{
 
 const VARIABLE: &str = "SIMBA_DRAINABLE";
 
-/// How often a client looks whether its socket is still there: a cleaner of temporary files or a logout may
-/// take it.
-const LOOK: Duration = Duration::from_secs(2);
+/// How often a client checks that its socket still exists: a cleaner of temporary files or a logout may
+/// delete it.
+const CHECK_INTERVAL: Duration = Duration::from_secs(2);
 
 /// A client that cannot accept a connection, for example for lack of descriptors, tries again after this
 /// time.
-const BREATH: Duration = Duration::from_millis(200);
+const ACCEPT_BACKOFF: Duration = Duration::from_millis(200);
 
 /// The file of a socket. Dropping it removes the file.
 struct SocketFile(PathBuf);
@@ -65,7 +65,7 @@ fn open(client: u64) -> io::Result<(UnixListener, SocketFile)> {
     Ok((listener, SocketFile(path)))
 }
 
-/// Whether the operator wants to ask a client whose program says nothing about that.
+/// Whether the environment enables the control socket, for a program that does not choose itself.
 pub(crate) fn is_wanted(shared: &Shared) -> bool {
     let said = std::env::var_os(VARIABLE).unwrap_or_default();
     match said.to_str() {
@@ -79,18 +79,17 @@ pub(crate) fn is_wanted(shared: &Shared) -> bool {
     }
 }
 
-/// Lets operators ask this client, on a thread of its own. A drain of this host holds for the client from now
-/// on.
+/// Serves the control socket on a thread of its own. From now on, a drain of this host applies to the client.
 pub(crate) fn start(shared: &Arc<Shared>, location: Option<Location>) {
-    let asked = Asked { client: Arc::clone(shared), location };
-    let mut control = ControlSocket { asked, path: None, is_reported: false };
+    let handler = Asked { client: Arc::clone(shared), location };
+    let mut control = ControlSocket { handler, path: None, is_reported: false };
     let listener = control.open();
-    // After the socket is there: a later drain asks it.
+    // Read the mark after creating the socket, so that a later drain finds the socket.
     if let Some(left) = mark::drained() {
         shared.begin_drain(left);
     }
     if let Err(error) = runtime::spawn_with_own("simba-control", control.keep(listener)) {
-        // Nobody would answer there.
+        // Remove the socket, because no thread serves it.
         drop(lock(&shared.at_close).take());
         shared.events.publish(Event::Undrainable { why: error.to_string().into() });
     }
@@ -98,16 +97,16 @@ pub(crate) fn start(shared: &Arc<Shared>, location: Option<Location>) {
 
 /// Keeps a socket for as long as the client is open.
 struct ControlSocket {
-    asked: Asked,
+    handler: Asked,
     /// The path of the present socket, which no other socket ever has.
     path: Option<PathBuf>,
     is_reported: bool,
 }
 
 impl ControlSocket {
-    /// Makes the socket, and takes part in a drain that has begun without it.
+    /// Creates the socket. Reports a failure once.
     fn open(&mut self) -> Option<UnixListener> {
-        let shared = &self.asked.client;
+        let shared = &self.handler.client;
         let (listener, file) = match open(shared.id) {
             Ok(opened) => opened,
             Err(error) => {
@@ -117,15 +116,17 @@ impl ControlSocket {
                 return None;
             }
         };
+
         self.is_reported = false;
         self.path = Some(file.0.clone());
         {
             let mut at_close = lock(&shared.at_close);
-            // A client that has closed meanwhile removes nothing any more.
+            // Register the file only while the client is open: a closed client would never remove it.
             if lock(&shared.open).is_some() {
                 *at_close = Some(Box::new(file));
             }
         }
+
         Some(listener)
     }
 
@@ -134,23 +135,24 @@ impl ControlSocket {
     }
 
     async fn keep(mut self, listener: Option<UnixListener>) {
-        let closed = self.asked.client.closed.clone();
+        let closed = self.handler.client.closed.clone();
         let mut listener = listener.and_then(|listener| tokio::net::UnixListener::from_std(listener).ok());
-        let mut look = interval(LOOK);
+        let mut check = interval(CHECK_INTERVAL);
+
         loop {
             tokio::select! {
                 biased;
                 () = closed.cancelled() => return,
                 stream = accept(listener.as_ref()) => {
-                    let asked = self.asked.clone();
-                    tokio::spawn(async move { drop(serve(stream, &asked).await) });
+                    let handler = self.handler.clone();
+                    tokio::spawn(async move { drop(serve(stream, &handler).await) });
                 }
-                _ = look.tick() => {
+                _ = check.tick() => {
                     if !self.is_there() {
                         listener = self.open().and_then(|listener| tokio::net::UnixListener::from_std(listener).ok());
                         if let Some(left) = mark::drained().filter(|_| listener.is_some()) {
-                            let asked = self.asked.clone();
-                            tokio::spawn(async move { asked.catch_up(left).await });
+                            let handler = self.handler.clone();
+                            tokio::spawn(async move { handler.catch_up(left).await });
                         }
                     }
                 }
@@ -164,24 +166,24 @@ async fn accept(listener: Option<&tokio::net::UnixListener>) -> tokio::net::Unix
     loop {
         match listener.accept().await {
             Ok((stream, _)) => return stream,
-            Err(_) => sleep(BREATH).await,
+            Err(_) => sleep(ACCEPT_BACKOFF).await,
         }
     }
 }
 
-async fn serve(stream: tokio::net::UnixStream, asked: &Asked) -> io::Result<()> {
+async fn serve(stream: tokio::net::UnixStream, handler: &Asked) -> io::Result<()> {
     let (from, mut to) = stream.into_split();
     let mut line = String::new();
     let mut from = BufReader::new(from.take(LONGEST));
     timeout(Duration::from_secs(1), from.read_line(&mut line)).await??;
     let request: Received = serde_json::from_str(&line)?;
-    // The client is not closed before the reply is on its way: the process may end then.
-    let _open = lock(&asked.client.open).clone();
+    // Delay the client's close until the reply is sent, because the process may exit then.
+    let _open = lock(&handler.client.open).clone();
     let reply = match request {
         Received::Question(Question::Health { for_ms, name }) => {
-            serde_json::to_string(&asked.health(Duration::from_millis(for_ms), name.as_deref()).await)?
+            serde_json::to_string(&handler.health(Duration::from_millis(for_ms), name.as_deref()).await)?
         }
-        Received::Handover(request) => serde_json::to_string(&asked.act(request).await)?,
+        Received::Handover(request) => serde_json::to_string(&handler.act(request).await)?,
     };
     to.write_all((reply + "\n").as_bytes()).await
 }

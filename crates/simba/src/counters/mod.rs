@@ -59,7 +59,7 @@ impl Times {
     }
 }
 
-/// What holds a lease.
+/// The kind of primitive that holds a lease.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum LeaseKind {
     Election,

@@ -38,10 +38,12 @@ impl Shared {
             Use::Election if self.group_of(name).is_some() => LeaseKind::Partition,
             Use::Election | Use::Group { .. } => LeaseKind::Election,
         };
+
         self.counters.ended(kind, reason);
         if kind == LeaseKind::Lock && !reason.is_loss() {
             return;
         }
+
         let at = self.clock.now();
         let loss = reason.is_loss().then(|| Arc::new(self.renewals.loss(reason, at)));
         self.ended.add(EndedTerm { name: name.clone(), token, reason, at, loss: loss.clone() });

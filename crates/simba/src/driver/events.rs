@@ -202,7 +202,7 @@ pub enum Event {
         token: FencingToken,
     },
     /// After a [`TokenRegressed`](Self::TokenRegressed) the store could not raise the token of the lease. The
-    /// client tries again when it meets the low token again.
+    /// client tries again when it sees the low token again.
     TokenNotRaised {
         /// The lease.
         name: LeaseName,

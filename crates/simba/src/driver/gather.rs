@@ -19,8 +19,9 @@ const MOST_SKIPS: u32 = 63;
 
 #[derive(Default)]
 pub(super) struct Gather {
-    /// The turns to skip now, and after the next miss.
+    /// The remaining turns without polling.
     skips: u32,
+    /// The value of `skips` after the next poll that times out.
     backoff: u32,
 }
 

@@ -30,7 +30,7 @@ pub(crate) struct KnownStore {
 #[derive(Debug, Default)]
 struct Memory {
     found: Option<Identity>,
-    /// What the store has answered, if no session was asked for since.
+    /// The store's last reply, unless a session was requested since.
     fresh: Option<IdentityState>,
     /// Offered to a store whose answer was lost. The next store needs another one, even if it is at the same
     /// place.
@@ -44,7 +44,7 @@ impl KnownStore {
         Self { wanted, keeps_keyed_locks, expiry, memory: Mutex::default(), asking }
     }
 
-    /// What the store said last of itself.
+    /// The identity that the store reported last.
     pub(crate) fn found(&self) -> Option<Identity> {
         lock(&self.memory).found.clone()
     }

@@ -60,6 +60,7 @@ impl Loss {
         if self.reason == RevokeReason::TakenOver {
             return "find out who force-released it, or changed it in the store".to_owned();
         }
+
         // Without the pause, the term would have lasted.
         if self.paused * 2 >= self.unrenewed && !self.paused.is_zero() {
             return format!(
@@ -68,6 +69,7 @@ impl Loss {
                 Roughly(lease_for(self.paused))
             );
         }
+
         let advice = match self.failure.as_ref().map(|failure| failure.kind) {
             None if self.reason == RevokeReason::SessionExpired => {
                 "look for an eviction, an emptied or restored store, or a step of the server's clock"
@@ -115,7 +117,7 @@ pub struct EndedTerm {
 }
 
 /// How many ended terms a client remembers.
-const MOST: usize = 100;
+const MAX_ENDED_TERMS: usize = 100;
 
 /// The last terms that have ended, the latest one first.
 #[derive(Debug, Default)]
@@ -124,7 +126,7 @@ pub(crate) struct EndedTerms(Mutex<VecDeque<EndedTerm>>);
 impl EndedTerms {
     pub(crate) fn add(&self, term: EndedTerm) {
         let mut terms = lock(&self.0);
-        terms.truncate(MOST - 1);
+        terms.truncate(MAX_ENDED_TERMS - 1);
         terms.push_front(term);
     }
 
@@ -203,7 +205,7 @@ mod tests {
     #[test]
     fn only_the_latest_terms_are_remembered() {
         let terms = EndedTerms::default();
-        for n in 0..MOST as u64 + 7 {
+        for n in 0..MAX_ENDED_TERMS as u64 + 7 {
             terms.add(EndedTerm {
                 name: "job".parse().expect("a name"),
                 token: FencingToken::FIRST,
@@ -214,8 +216,8 @@ mod tests {
         }
         let all = terms.all();
         assert_eq!(
-            (all.len(), all[0].at, all[MOST - 1].at),
-            (MOST, Instant::from_nanos(106), Instant::from_nanos(7))
+            (all.len(), all[0].at, all[MAX_ENDED_TERMS - 1].at),
+            (MAX_ENDED_TERMS, Instant::from_nanos(106), Instant::from_nanos(7))
         );
     }
 }

@@ -63,6 +63,7 @@ fn raise_token(
         let call =
             shared.call_store(limit, async move |store, _| store.raise_token(&raised, seen, limit).await);
         let Some(result) = call.await else { return };
+
         match result {
             Ok(token) if token > seen => shared.events.publish(Event::TokenRaised { name, token }),
             // It was raised before, and this client has seen the new one already.

@@ -35,6 +35,7 @@ impl Measured {
                 times.observe_many(shared.clock.now().saturating_since(self.begun), count as u64);
             }
         };
+
         match self.kind {
             Kind::Renewal(sent) => {
                 shared.renewals.replied(sent, result);
@@ -53,6 +54,7 @@ impl Measured {
                     Ok(_) => (0, 0),
                     Err(_) => (0, names),
                 };
+
                 observe(&shared.counters.acquires, Outcome::Succeeded, won);
                 observe(&shared.counters.acquires, Outcome::Refused, names.saturating_sub(won + failed));
                 observe(&shared.counters.acquires, Outcome::Failed, failed);

@@ -24,7 +24,7 @@ pub(crate) enum AtWork {
     Term,
 }
 
-/// How long somebody who hands over takes nothing.
+/// How long a client stops competing after a handover.
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum Pause {
     /// From the handover on.

@@ -1,7 +1,7 @@
-//! What has become of the renewals since the last one that counted, to say later why a term was lost.
+//! Records the renewals since the last successful one, to explain later why a term was lost.
 //!
 //! The engine knows which renewal counted. It does not remember those that failed, and cannot see that the
-//! whole process stood still.
+//! whole process was paused.
 
 use simba_backend::{Effect, Failure, FailureKind, KeepAlive};
 use simba_core::{Instant, Reply, RevokeReason};
@@ -10,7 +10,7 @@ use std::{sync::Mutex, time::Duration};
 use super::loss::Loss;
 use crate::wait::lock;
 
-/// An engine that wakes up later than this has stood still. A busy machine delays it for less.
+/// If the engine wakes up later than this, the process was paused. A busy machine causes shorter delays.
 const LATE: Duration = Duration::from_millis(200);
 
 #[derive(Debug, Default)]
@@ -80,7 +80,7 @@ impl Renewals {
             reason,
             unrenewed: since.renewed.map(|renewed| now.saturating_since(renewed)).unwrap_or_default(),
             attempts: since.failed + since.in_flight,
-            // What the store has said is worth more than that it was silent at the end.
+            // An error from the store explains more than a final timeout.
             failure: since.last_failure.clone().or_else(|| (since.in_flight > 0).then(unanswered)),
             paused: since.paused,
         }

@@ -1,4 +1,4 @@
-//! Who waits for the end of each term, and how much work runs under it.
+//! Tracks the tasks that wait for the end of each term, and the work that runs under it.
 
 use foldhash::HashMap;
 use simba_core::{Term, TermId};

@@ -1,10 +1,12 @@
-//! Waking in time.
+//! Sleeps until the engine's next timer is due.
 //!
-//! A timer of the runtime counts whole milliseconds and comes up to 1.1 ms late. For keep-alives and
-//! deadlines that is nothing; for candidates that were just told of a release it is most of the handover. So
-//! the last two milliseconds of a *short* wait are passed in yielding, which leaves replies and commands
-//! their turn. And since those timers stand still while the machine is suspended, no sleep is longer than a
-//! second: after a suspend the engine looks at the clock soon. Validity does not depend on any of this.
+//! The runtime's timers count whole milliseconds, and fire up to 1.1 ms late. That does not matter for
+//! keep-alives and deadlines, but it is most of the handover time for a candidate that was just notified of a
+//! release. So the driver spends the last two milliseconds of a *short* wait yielding, and still handles
+//! replies and commands.
+//!
+//! Those timers also stop while the machine is suspended. So no sleep is longer than a second, and the engine
+//! reads the clock soon after a suspend. Validity does not depend on any of this.
 
 use simba_core::Instant;
 use std::{future::pending, time::Duration};
@@ -20,17 +22,18 @@ const PRECISE_UP_TO: Duration = Duration::from_millis(20);
 /// How much earlier the runtime's timer is set then. That covers its rounding.
 const TIMER_LEAD: Duration = Duration::from_millis(2);
 
-/// The instant at which [`until`] has ended that begins `now`, unless the process stands still.
+/// The latest instant at which an [`until`] that begins `now` returns, unless the process is paused.
 pub(super) fn latest(clock: &ClientClock, now: Instant, at: Option<Instant>) -> Instant {
     let longest = if clock.is_manual() { Duration::MAX } else { MAX_SLEEP };
     let latest = now.saturating_add(longest);
     at.map_or(latest, |at| at.min(latest))
 }
 
-/// Waits until `at`, or for some time less. Never resolves without an instant to wait for.
+/// Waits until `at`, but may return earlier. Never resolves if `at` is `None`.
 pub(super) async fn until(clock: &ClientClock, at: Option<Instant>) {
     let Some(at) = at else { return pending().await };
     let wait = at.saturating_since(clock.now());
+
     if clock.is_manual() {
         // Moving the clock sends an input.
         return if wait.is_zero() { tokio::task::yield_now().await } else { pending().await };
@@ -38,6 +41,7 @@ pub(super) async fn until(clock: &ClientClock, at: Option<Instant>) {
     if !clock.is_real() || wait > PRECISE_UP_TO {
         return tokio::time::sleep(wait.min(MAX_SLEEP)).await;
     }
+
     if wait > TIMER_LEAD {
         tokio::time::sleep(wait - TIMER_LEAD).await;
     }

@@ -37,7 +37,7 @@ pub struct ElectionBuilder {
     options: Options,
 }
 
-/// What applies once the election has started.
+/// The options that are applied once the election has started.
 #[derive(Clone, Copy, Debug, Default)]
 struct Options {
     progress_timeout: Option<Duration>,

@@ -1,5 +1,4 @@
-//! A started election on this side of the engine: what its handles, its streams and the driver's reports
-//! share.
+//! The client's state of a started election, shared by its handles, its streams and its reporter.
 
 use simba_backend::{BoxFuture, FencingToken, Held, LeaseName};
 use simba_core::{ElectionId, Engine, Instant, RevokeReason};
@@ -92,13 +91,13 @@ pub(super) struct State {
 
 struct TermStream {
     events: mpsc::UnboundedSender<TermEvent>,
-    /// The term whose end the stream must hear of: only one whose beginning it has heard of.
+    /// The term whose start the stream has received. Only that term's end is sent to it.
     announced: Option<FencingToken>,
 }
 
 impl TermStream {
-    /// Reports a term, unless the stream knows it already: one that begins while a term is shown hears of it
-    /// at once. Returns whether anybody listens.
+    /// Reports a term, unless the stream has already received it when it subscribed. Returns whether the
+    /// stream is still open.
     fn elected(&mut self, term: &Term) -> bool {
         if self.announced == Some(term.token()) {
             return true;
@@ -110,7 +109,7 @@ impl TermStream {
 }
 
 impl Contender {
-    /// Takes the name; dropping the guard gives it back.
+    /// Registers the name. Dropping the guard frees it.
     pub(super) fn new(
         shared: &Arc<Shared>,
         name: LeaseName,
@@ -188,7 +187,7 @@ impl Contender {
         self.shared.send(Input::Resume(Arc::clone(&self.id)));
     }
 
-    /// Complete with the end of the election at the latest.
+    /// Steps down. The result completes when the election stops, at the latest.
     pub(crate) fn step_down(&self, cooldown: Duration) -> Completion {
         let stepped_down = self.over.child_token();
         let done = stepped_down.clone().drop_guard();
@@ -204,7 +203,7 @@ impl Contender {
     /// Waits until there is no term.
     async fn term_ended(&self) {
         loop {
-            // Made before the look, so that no change is missed.
+            // Subscribe before the check, so that no change is missed.
             let changed = self.changed.notified();
             if !self.has_term() {
                 return;
@@ -213,8 +212,8 @@ impl Contender {
         }
     }
 
-    /// Changes the leadership, then tells the streams and the watches: without the lock, because a waker is
-    /// somebody else's code.
+    /// Changes the leadership, then notifies the streams and the watches. It releases the lock first, because
+    /// a waker may run user code.
     fn set_leadership(&self, leadership: Leadership, notify: impl FnOnce(&mut Vec<TermStream>)) {
         let mut streams = {
             let mut state = lock(&self.state);
@@ -228,16 +227,15 @@ impl Contender {
         self.changed.notify_waiters();
     }
 
-    /// Those who have subscribed meanwhile know the present state already.
+    /// Puts the notified streams back. Streams that subscribed meanwhile already have the current state.
     fn restore_streams(&self, mut streams: Vec<TermStream>) {
         let mut state = lock(&self.state);
         streams.append(&mut state.streams);
         state.streams = streams;
     }
 
-    /// Shows the term, then hands it to the work by `deliver`: the work, and code that the work talks to,
-    /// finds this election a leader. If nobody takes the term, it is shown no more. Returns whether somebody
-    /// has taken it.
+    /// Publishes the term before `deliver` passes it to the work, so that the work sees this election as a
+    /// leader. Withdraws the term if it cannot be delivered. Returns whether it was delivered.
     pub(super) fn elected(&self, term: &Term, deliver: impl FnOnce() -> bool) -> bool {
         lock(&self.state).leadership = Leadership::Leader(term.clone());
 
@@ -285,7 +283,7 @@ impl Contender {
         let mut stream = TermStream { events, announced: None };
         let mut state = lock(&self.state);
 
-        // Those that are gone are found by the next term too, which may be months ahead.
+        // Remove closed streams now. The next term would remove them too, but may be months away.
         state.streams.retain(|stream| !stream.events.is_closed());
 
         match &state.leadership {

@@ -39,7 +39,7 @@ struct RunState {
     recalls: u64,
 }
 
-/// A run at work.
+/// A run in progress.
 #[derive(Debug)]
 pub(crate) struct RunGuard<'a>(&'a Runs);
 
@@ -95,7 +95,7 @@ impl HeldBack<'_> {
     /// Waits for the end of the present run. Returns `false` if the handover is called off before that.
     pub(super) async fn ended(&self) -> bool {
         loop {
-            // Made before the look, so that no change is missed.
+            // Subscribe before the check, so that no change is missed.
             let changed = self.runs.changed.notified();
             {
                 let state = lock(&self.runs.state);

@@ -51,15 +51,16 @@ pub(super) async fn dispatch(listener: impl Listener, mut mailbox: Mailbox) {
             Message::Revoked(term, reason) => {
                 caught(within(client, async { listener.revoked(term, reason).await })).await
             }
-            // Dropping it ends the wait for it.
+            // Dropping the message wakes the caller that waits for it.
             Message::Finished(_) => continue,
             Message::End(guard) => {
-                // Nothing of the listener is left when the stop is complete.
+                // Drop the listener before the guard completes the stop.
                 drop(listener);
                 drop(guard);
                 return;
             }
         };
+
         if let Err(panic) = called {
             let contender = mailbox.contender();
             let error = panic_text(&panic).into();

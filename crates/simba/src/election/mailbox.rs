@@ -14,8 +14,8 @@ use super::{
 };
 use crate::{client::Simba, driver::Input, error::Error};
 
-/// The reading end. If it is dropped before the end of the election, nobody is left to tell: terms that were
-/// not heard of are refused, and the election stops.
+/// The receiver of an election's messages. Dropping it early refuses the undelivered terms, and stops the
+/// election.
 #[derive(Debug)]
 pub(crate) struct Mailbox {
     queue: mpsc::UnboundedReceiver<Message>,

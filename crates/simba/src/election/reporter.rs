@@ -25,7 +25,7 @@ pub(crate) enum Message {
     Revoked(Term, RevokeReason),
     /// Somebody waits until everything before this has run. Dropping it ends the wait.
     Finished(#[expect(dead_code, reason = "dropping it is what matters")] DropGuard),
-    /// The election is over. Dropping the guard tells everybody.
+    /// The election has stopped. Dropping the guard wakes everybody who waits for that.
     End(EndGuard),
 }
 
@@ -36,8 +36,8 @@ pub(super) struct Reporter {
     wait: Wait,
     end: EndGuard,
     current: Option<Term>,
-    /// The term that could not be delivered. Only a stream that began in the instant in which it was shown
-    /// has heard of it, and hears of its end.
+    /// The term that could not be delivered. Only a stream that subscribed while it was briefly published has
+    /// seen it, and gets its end.
     refused: Option<Term>,
 }
 
@@ -70,7 +70,7 @@ impl Reporter {
 
     fn send(&self, message: Message) {
         if let Some(mailbox) = &self.mailbox {
-            // A reader that is gone has nobody left to tell.
+            // Sending fails only if the mailbox was dropped.
             drop(mailbox.unbounded_send(message));
         }
     }
@@ -139,7 +139,7 @@ impl ElectionObserver for Reporter {
     fn over(mut self: Box<Self>) {
         let unrevoked = self.current.take();
         if let Some(term) = unrevoked {
-            // Only if the engine failed; who has heard of the term hears of its end.
+            // This happens only if the engine has failed. Every reported term still gets its end.
             let reason = term.end_reason().unwrap_or(RevokeReason::Stopped);
             self.contender.ended();
             self.contender.revoked(&term, reason);

@@ -215,8 +215,8 @@ impl Term {
         let clock = &self.shared.clock;
         let until = clock.now().saturating_add(time);
 
-        // The thread's timer stands still while the machine is suspended, and does not know a clock that a
-        // test moves.
+        // The thread's timer stops while the machine is suspended, and does not know a clock that a test
+        // moves.
         let max_park = if clock.is_real() { Duration::from_secs(1) } else { Duration::from_millis(1) };
         let rest = || {
             let left = until.saturating_since(clock.now()).min(self.remaining());

@@ -51,7 +51,7 @@ fn assembled() -> (Arc<Shared>, Driver) {
 /// If nobody can be told of a term, its work never starts, the election
 /// steps down for one lease time, and the end of that term is not told either.
 #[tokio::test]
-async fn m33_a_term_that_cannot_be_delivered_is_given_up_for_one_lease_and_its_end_is_not_told() {
+async fn an_undeliverable_term_is_released_with_a_cooldown_and_no_callback() {
     let (shared, driver) = assembled();
     let mut events = shared.events.subscribe();
     let (mailbox, gone) = futures_channel::mpsc::unbounded();
@@ -66,6 +66,7 @@ async fn m33_a_term_that_cannot_be_delivered_is_given_up_for_one_lease_and_its_e
     .unwrap();
     let mut stream = contender.subscribe();
     let running = tokio::spawn(driver.run());
+
     loop {
         match events.next().await.unwrap() {
             Event::DeliveryRefused { token, .. } => break assert_eq!(token.get(), 1),
@@ -81,6 +82,7 @@ async fn m33_a_term_that_cannot_be_delivered_is_given_up_for_one_lease_and_its_e
         tokio::task::yield_now().await;
     };
     assert_eq!(out, Duration::from_secs(15));
+
     shared.close();
     running.await.unwrap();
     assert!(stream.recv().await.is_none(), "neither beginning nor end was told");
@@ -93,7 +95,7 @@ async fn m33_a_term_that_cannot_be_delivered_is_given_up_for_one_lease_and_its_e
 /// Work may begin in the instant in which its term is handed over, and then finds its election a leader; a
 /// stream that begins in that instant hears of the term once.
 #[tokio::test]
-async fn whoever_is_handed_a_term_finds_its_election_a_leader() {
+async fn an_election_leads_before_its_term_is_delivered() {
     struct Asks(Arc<Contender>, Mutex<Vec<(bool, mpsc::UnboundedReceiver<TermEvent>)>>);
     impl Wake for Asks {
         fn wake(self: Arc<Self>) {
@@ -101,6 +103,7 @@ async fn whoever_is_handed_a_term_finds_its_election_a_leader() {
             self.1.lock().unwrap().push((leads, self.0.subscribe()));
         }
     }
+
     let (shared, driver) = assembled();
     let (mailbox, mut queue) = futures_channel::mpsc::unbounded::<Message>();
     let contender = Reporter::start(
@@ -116,11 +119,13 @@ async fn whoever_is_handed_a_term_finds_its_election_a_leader() {
         std::pin::pin!(queue.recv()).poll(&mut Context::from_waker(&Arc::clone(&asks).into())).is_pending()
     );
     let mut watched = contender.subscribe();
+
     let running = tokio::spawn(driver.run());
     assert!(matches!(watched.recv().await, Some(TermEvent::Elected(_))));
     let (leads, mut stream) = asks.1.lock().unwrap().pop().unwrap();
     assert!(leads);
     assert!(matches!(stream.recv().await, Some(TermEvent::Elected(_))));
+
     contender.stop();
     assert!(matches!(stream.recv().await, Some(TermEvent::Revoked { .. })), "told of the beginning once");
     drop(queue);
@@ -160,11 +165,13 @@ async fn a_lease_that_is_merely_held_or_was_waited_for_leaves_nothing_behind() {
     let mut terms = simba.election("job").unwrap().terms().unwrap();
     let Some(TermEvent::Elected(term)) = terms.next().await else { panic!("elected") };
     assert_eq!(shared.terms.len(), 0, "held, and nothing else");
+
     let mut waiting = Box::pin(term.revoked());
     assert!(waiting.as_mut().poll(&mut Context::from_waker(std::task::Waker::noop())).is_pending());
     assert_eq!(shared.terms.len(), 1);
     drop(waiting);
     assert_eq!(shared.terms.len(), 0, "a waiter that went away");
+
     assert_eq!(term.spawn(async { 1 }).unwrap().await.unwrap(), Some(1));
     let waiting = tokio::spawn({
         let term = term.clone();
@@ -174,6 +181,7 @@ async fn a_lease_that_is_merely_held_or_was_waited_for_leaves_nothing_behind() {
     assert_eq!(waiting.await.unwrap(), RevokeReason::Stopped);
     assert_eq!(shared.terms.len(), 0, "after the end");
     assert!(lock(&shared.names).is_empty());
+
     drop((terms, simba));
     running.await.unwrap();
 }

@@ -12,17 +12,19 @@
 //! * To end the elections when the session ends: the task that does so may run late.
 //!
 //! # The idea
-//! A member takes a slot, *then* reads the group's record, *then* looks at the slots of the others. It is
-//! admitted if the record has its number, and nobody is there with another one. Suppose two with different
-//! numbers are admitted. Then the record was changed between their readings, and the one who read later
-//! looked after that: it has seen the slot of the other, who keeps it until its last work is out, and loses
-//! it only with its session and all partitions. So it was not admitted.
+//! A member takes a slot, *then* reads the group's record, *then* lists the other slots. It is admitted if
+//! the record has its number of partitions, and no live member has another number.
+//!
+//! Suppose that two members with different numbers are admitted. Then the record changed between their reads,
+//! and the later reader listed the slots after that. So it has seen the other's slot, which that member keeps
+//! until its last work has exited, and loses only together with its session and all partitions. So the later
+//! one was not admitted.
 //!
 //! The gate holds the term of the admitted slot. The work of a partition begins only if its own term belongs
 //! to the same session; until then it holds the lease and waits.
 //!
 //! # Its limits
-//! A slot that a person frees manually is not seen while its member takes another one.
+//! A slot that an operator frees manually is not seen while its member takes another one.
 
 use std::sync::Arc;
 use tokio::sync::watch;
@@ -44,7 +46,7 @@ impl Gate {
         self.0.borrow().as_ref().is_some_and(|admitted| admitted.id() == slot.id())
     }
 
-    /// Waits until the session of a partition's term is admitted; whether it was before the term ended.
+    /// Waits until the session of a partition's term is admitted. Returns `false` if the term ends first.
     pub(super) async fn reaches(&self, term: &Term) -> bool {
         let mut slots = self.0.subscribe();
         let admitted = slots

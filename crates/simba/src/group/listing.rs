@@ -45,8 +45,9 @@ impl Inspector {
                 continue;
             }
             if let Some(claim) = self.last_claim(lease).await? {
-                let (partitions, members, owners) =
-                    (count::decode(claim.planned).value, Vec::new(), BTreeMap::new());
+                let partitions = count::decode(claim.planned).value;
+                let members = Vec::new();
+                let owners = BTreeMap::new();
                 all.push(GroupRecord { name: name.to_owned(), partitions, members, owners });
             }
         }

@@ -1,10 +1,11 @@
-//! A member: looks at its group again and again, and moves towards its target.
+//! A member polls its group, and moves towards its target assignment.
 //!
-//! What it holds: the lease of a slot, by which the others see it, and an election for each partition that it
-//! wants. What a crash leaves behind is what any session leaves behind. Each look is at the members; the
-//! partitions are listed too unless everything was in its place and the members are the same. A look that
-//! fails changes nothing; a look that is stale makes it contend for a held lease, or give one up too early. A
-//! later look corrects both.
+//! A member holds the lease of a slot, by which the others see it, and has an election for each partition
+//! that it wants. After a crash, these leases expire with its session.
+//!
+//! Each poll lists the members. It also lists the partitions, unless they were all in place and the members
+//! are unchanged. A failed poll changes nothing. A stale one makes the member compete for a held lease, or
+//! give one up too early. A later poll corrects both.
 
 use simba_backend::{LeaseName, SessionId};
 use simba_core::{
@@ -56,9 +57,9 @@ pub(super) struct Member {
     slot: Option<LockTerm>,
     /// The number of partitions by the group's record, and when it was read.
     recorded: Option<(u32, Instant)>,
-    /// What is contended for or owned.
+    /// The partitions that this member owns or competes for.
     elections: BTreeMap<u32, Election>,
-    /// What is being given up. Its name is free when the stop is complete.
+    /// The partitions that it is giving up. Their names can be used again when the stop is complete.
     ending: BTreeMap<u32, Completion>,
     /// A partition that waits for its earlier run to return.
     hung: Idle,
@@ -94,6 +95,7 @@ impl Member {
         let MemberSettings { client, group, partitions, grace, moves } = settings;
         let inspector = client.inspect_unchecked();
         let roster = Roster::new(grace, client.timing().renew());
+
         Self {
             client,
             inspector,
@@ -116,7 +118,7 @@ impl Member {
         }
     }
 
-    /// Until it is stopped, or the client is closed.
+    /// Runs until the member is stopped, or the client is closed.
     pub(super) async fn run(mut self) {
         let stopped = self.membership.stop.clone();
         // Before its first session a store may not even have its tables, and there is nothing to look at.
@@ -125,10 +127,13 @@ impl Member {
             () = stopped.cancelled() => {}
             () = session(&self.client) => {}
         }
+
         let pause = self.client.timing().renew() / 4;
         let mut drain = self.client.shared().drain.subscribe();
+
         while self.client.shared().check().is_ok() {
-            // Before the look at the drain: who drains looks at the membership afterwards.
+            // Set this before reading the drain. A drain does both in the opposite order, so one sees the
+            // other.
             self.membership.is_out.send_replace(false);
             drain.borrow_and_update();
             if let Some(left) = self.client.shared().drained() {
@@ -142,6 +147,7 @@ impl Member {
                 }
                 continue;
             }
+
             let moved = tokio::select! {
                 biased;
                 () = stopped.cancelled() => break,
@@ -149,6 +155,7 @@ impl Member {
                 moved = async { self.make_way().await || self.round().await } => moved,
             };
             self.forget_lost();
+
             let pause = if moved { pause / 8 } else { pause };
             tokio::select! {
                 biased;
@@ -158,6 +165,7 @@ impl Member {
                 () = self.client.shared().rest(pause) => {}
             }
         }
+
         self.leave().await;
     }
 
@@ -169,7 +177,7 @@ impl Member {
         }
         self.assign(Assignment::default());
         if let Some(slot) = self.slot.take() {
-            // One that was lost before has nothing to give back.
+            // The release fails if the slot was already lost.
             drop(slot.release().await);
         }
     }
@@ -178,10 +186,12 @@ impl Member {
     /// it has left.
     async fn make_way(&mut self) -> bool {
         let Some(stalls) = self.stalls.clone() else { return false };
-        let (client, lease) = (self.client.clone(), self.client.timing().lease());
+        let client = self.client.clone();
+        let lease = self.client.timing().lease();
         let mine: Vec<u32> = self.elections.keys().copied().collect();
         let verdict = stalls.verdict(&mine, lease);
         let Some(why) = verdict.filter(|_| self.assignment.borrow().members > 1) else { return false };
+
         self.report(format!("{why}; this member leaves the group temporarily, so that the others take over"));
         self.end_all();
         // Work that blocks its task completes no stop. Its lease is released after one lease duration all the
@@ -191,8 +201,10 @@ impl Member {
         while passed() < lease && !self.ending.values().all(Completion::is_complete) {
             client.shared().rest(lease / 100).await;
         }
+
         self.assign(Assignment::default());
         self.slot = None;
+
         while (stalls.any_hung() || passed() < lease * 4) && client.shared().check().is_ok() {
             client.shared().rest(client.timing().renew()).await;
             let view = self.look(&record_name(self.group.as_str())).await;
@@ -200,6 +212,7 @@ impl Member {
                 break;
             }
         }
+
         true
     }
 
@@ -214,15 +227,16 @@ impl Member {
         });
     }
 
-    /// One look, and what follows from it; whether anything moves.
+    /// Polls the group once, and acts on the result. Returns whether anything is changing.
     async fn round(&mut self) -> bool {
         // The record, then the members: see `gate.rs`.
         let recorded = self.recorded().await;
         let Some(view) = self.look(&record_name(self.group.as_str())).await else { return false };
+
         match recorded {
             Err(why) => {
                 self.report(why);
-                // What it has it keeps; it does not begin without.
+                // Without the record, a member keeps its partitions, but a new one does not join.
                 if self.slot.is_none() {
                     return false;
                 }
@@ -237,6 +251,7 @@ impl Member {
             }
             Ok(Some(_)) => {}
         }
+
         let admitted = self.slot.as_ref().is_some_and(|slot| self.gate.is_of(slot.term()));
         if let Some(theirs) = view.others(self.partitions).filter(|_| !admitted) {
             let why = format!(
@@ -246,12 +261,14 @@ impl Member {
             return self.wait_for(theirs, why);
         }
         self.assignment.send_if_modified(|last| last.waits_for.take().is_some());
+
         let Some(slot) = &self.slot else { return self.take_a_slot(&view).await };
         self.gate.grant(slot.term());
         if self.rests(&view) {
             self.reported = None;
             return false;
         }
+
         let Some(view) = self.look(&format!("{}.", self.group)).await else { return false };
         let moves = self.follow(&view);
         match self.why_idle(&view) {
@@ -264,7 +281,8 @@ impl Member {
     /// Why nobody works on a partition that is this member's part, if that has lasted for longer than a
     /// change of members takes.
     fn why_idle(&mut self, view: &View) -> Option<String> {
-        let (now, lease) = (self.client.now(), self.client.timing().lease());
+        let now = self.client.now();
+        let lease = self.client.timing().lease();
         let hung = self.hung();
         if let Some(index) = self.hung.lasts(hung, now, lease) {
             return Some(format!(
@@ -281,8 +299,8 @@ impl Member {
         ))
     }
 
-    /// A partition that nobody owns, since the others leave it to this member, which does not run it beside
-    /// an earlier run.
+    /// A partition that is assigned to this member, but cannot start because its earlier run has not
+    /// returned.
     fn hung(&self) -> Option<u32> {
         let last = self.assignment.borrow();
         let drains = |index: &u32| {
@@ -295,7 +313,8 @@ impl Member {
     }
 
     async fn look(&mut self, prefix: &str) -> Option<View> {
-        let (group, confirms) = (self.group.as_str(), self.assignment.borrow().waits_for.is_some());
+        let group = self.group.as_str();
+        let confirms = self.assignment.borrow().waits_for.is_some();
         match self.inspector.list(prefix, confirms).await {
             Ok(found) => {
                 Some(View::read(group, self.partitions, &found.leases).with_expiring(group, &found.expiring))
@@ -313,9 +332,11 @@ impl Member {
     fn rests(&self, view: &View) -> bool {
         let ids = view.ids(self.partitions);
         let Some(me) = self.session().and_then(|session| ids.get(&session)) else { return false };
-        let (members, owned) = (ids.values().copied().collect(), self.owned());
+        let members = ids.values().copied().collect();
+        let owned = self.owned();
         let told = self.assignment.borrow().owned.iter().eq(&owned);
-        let (now, age) = (self.client.now(), self.client.timing().lease());
+        let now = self.client.now();
+        let age = self.client.timing().lease();
         told && self.ending.is_empty() && self.roster.rests(now, *me, &members, &owned, age)
     }
 
@@ -339,8 +360,8 @@ impl Member {
         Ok(settled)
     }
 
-    /// The group has another number of partitions. Whoever waits for this member to leave goes by its slot,
-    /// so it keeps it until its work is out.
+    /// Leaves a group that has another number of partitions. The other members wait for this one's slot, so
+    /// it keeps the slot until its work has exited.
     fn wait_for(&mut self, theirs: u32, why: String) -> bool {
         self.report(why);
         self.end_all();
@@ -355,16 +376,18 @@ impl Member {
     async fn take_a_slot(&mut self, view: &View) -> bool {
         let Some(slot) = view.free_slot(self.partitions, self.client.node().as_str()) else {
             self.report("there are as many members as partitions; standing by".to_owned());
-            // What it had as a member, and contends for since it lost its slot, is for the members.
+            // A node without a slot leaves all partitions to the members.
             self.end_all();
             self.assign(Assignment::default());
             return false;
         };
+
         let name = slot_name(self.group.as_str(), self.partitions, slot);
         let taken = match self.client.lock(&name) {
             Ok(lock) => lock.try_acquire().await,
             Err(error) => Err(error.into()),
         };
+
         match taken {
             Ok(taken) => {
                 self.slot = taken;
@@ -380,8 +403,9 @@ impl Member {
 
     fn follow(&mut self, view: &View) -> bool {
         self.ending.retain(|_, ended| !ended.is_complete());
+
         let ids = view.ids(self.partitions);
-        // Not seen yet, or not any more: such a view moves nothing.
+        // `None` if the listing does not show this member. Such a view moves nothing.
         let me = self.session().and_then(|session| ids.get(&session)).copied();
         let members: BTreeSet<Identity> = ids.values().copied().collect();
         let owners = view.owners(self.partitions, &ids);
@@ -392,9 +416,11 @@ impl Member {
             }
             None => Vec::new(),
         };
+
         let contending = self.elections.keys().chain(self.ending.keys()).copied().collect();
         let most = self.moves.saturating_sub(self.ending.len());
         let moved = self.roster.moves(me, &contending, &self.owned(), most);
+
         let mut moves = !moved.begin.is_empty();
         for index in moved.end {
             moves |= self.end(index);
@@ -405,6 +431,7 @@ impl Member {
                 Err(error) => self.report(format!("cannot start the election of partition {index}: {error}")),
             }
         }
+
         if me.is_none() {
             return true;
         }
@@ -426,7 +453,7 @@ impl Member {
         self.elections.iter().filter_map(leads).collect()
     }
 
-    /// Stops contending for a partition, or begins to hand it over; whether that was not begun before.
+    /// Stops competing for a partition, or begins to hand it over. Returns `false` if that had already begun.
     fn end(&mut self, index: u32) -> bool {
         let Some(election) = self.elections.remove(&index) else { return false };
         self.ending.insert(index, election.stop());

@@ -40,7 +40,8 @@ impl Stalls {
 
     /// Records the start of a run. The work keeps the result until it returns.
     pub(super) fn begin(&self, index: u32, term: &Term) -> Arc<()> {
-        let (mut runs, work) = (lock(&self.runs), Arc::new(()));
+        let mut runs = lock(&self.runs);
+        let work = Arc::new(());
         let is_restart = runs
             .get(&index)
             .is_some_and(|last| last.term.is_stalled() || last.is_restart && last.term.id() == term.id());
@@ -52,7 +53,7 @@ impl Stalls {
     /// `lease` to return.
     pub(super) fn verdict(&self, mine: &[u32], lease: Duration) -> Option<String> {
         let mut runs = lock(&self.runs);
-        // A partition that has moved away comes back without a past.
+        // Forget the stalls of a partition that has moved away.
         runs.retain(|index, run| run.is_hung() || mine.binary_search(index).is_ok());
         let stalled = || {
             mine.iter()

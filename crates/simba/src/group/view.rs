@@ -1,4 +1,5 @@
-//! What the leases of a group say: who is alive, with which number of partitions, and who owns what.
+//! A group as its leases show it: the live members, their numbers of partitions, and the owner of each
+//! partition.
 
 use simba_backend::{HeldRecord, LeaseName, LeaseRecord, SessionId};
 use simba_core::group::{Identity, Sighted, identities, partition_of, record_name, slot_of};
@@ -17,7 +18,7 @@ struct Alive {
     renewed_ago: Duration,
 }
 
-/// One look at a group.
+/// The result of one poll of a group.
 #[derive(Debug, Default)]
 pub(super) struct View {
     alive: BTreeMap<SessionId, Alive>,
@@ -36,6 +37,7 @@ impl View {
             else {
                 continue;
             };
+
             if let Some((_, count, slot)) = slot_of(lease.name.as_str()).filter(|(of, ..)| *of == group) {
                 if count == partitions {
                     view.taken.insert(slot);
@@ -52,6 +54,7 @@ impl View {
                 view.held.insert(index, held.clone());
             }
         }
+
         view
     }
 
@@ -61,9 +64,9 @@ impl View {
         Self { expiring: slots.map(|(_, partitions, _)| partitions).collect(), ..self }
     }
 
-    /// A slot that nobody has: the first from this node's own place on, so that many who join at once do not
-    /// all ask for the same one. The places lie among the first ones, since a name that was ever held stays
-    /// in the store, and each look lists it.
+    /// A free slot. The search starts at a position derived from the label, so that members who join at once
+    /// try different slots. The positions are low, because every slot that was ever held stays in the store,
+    /// and each poll lists it.
     pub(super) fn free_slot(&self, partitions: u32, label: &str) -> Option<u32> {
         let taken = u32::try_from(self.taken.len()).unwrap_or(u32::MAX);
         let near = taken.saturating_mul(2).saturating_add(8).min(partitions);
@@ -85,7 +88,7 @@ impl View {
         peers.map(|(session, alive)| (*session, alive))
     }
 
-    /// How the rule knows each session.
+    /// The identity of each session, for the assignment.
     pub(super) fn ids(&self, partitions: u32) -> BTreeMap<SessionId, Identity> {
         let alive: Vec<Sighted<'_>> = self
             .peers(partitions)

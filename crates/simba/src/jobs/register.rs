@@ -31,6 +31,7 @@ impl Simba {
         let jobs: Vec<Job<S>> = jobs.into_iter().collect();
         let names: Vec<&'static str> = jobs.iter().map(Job::name).collect();
         let mut faults = settings.faults_beside(&names);
+
         let mut ready = Vec::new();
         for (place, job) in jobs.into_iter().enumerate() {
             let name = job.name;
@@ -43,9 +44,11 @@ impl Simba {
                 Err(wrong) => faults.extend(wrong),
             }
         }
+
         if !faults.is_empty() {
             return Err(JobsError::new(faults));
         }
+
         let mut started = Jobs::default();
         for (name, start) in ready {
             if let Err(error) = start(state.clone(), &mut started) {
@@ -53,6 +56,7 @@ impl Simba {
                 return Err(JobsError::new(vec![format!("cannot start job {name:?}: {error}")]));
             }
         }
+
         Ok(started)
     }
 

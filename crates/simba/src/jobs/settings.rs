@@ -183,9 +183,11 @@ impl JobSettings {
                 }
                 continue;
             };
+
             if value.is_empty() {
                 continue;
             }
+
             // Keys have no two underscores in a row, and names may have.
             let Some((job, key)) = rest.rsplit_once("__") else {
                 if is_of_a_service(&name) {
@@ -196,9 +198,12 @@ impl JobSettings {
                 ));
                 continue;
             };
-            let (job, key) = (job.to_owned(), key.to_ascii_lowercase());
+
+            let job = job.to_owned();
+            let key = key.to_ascii_lowercase();
             self.entries.push(Setting { job, is_variable: true, key, value, origin: name });
         }
+
         self
     }
 

@@ -160,7 +160,7 @@ pub struct LockTerms {
 }
 
 impl LockTerms {
-    /// The first ones may have been lost while the last ones were waited for.
+    /// Checks the locks again, because the first ones may have been lost during the wait for the last ones.
     fn all_valid(held: Vec<LockTerm>, hold_limit: Option<Duration>) -> Result<Self, LockError> {
         for term in &held {
             if let Err(expired) = term.ensure_valid(Duration::ZERO) {
@@ -202,7 +202,7 @@ impl LockTerms {
     /// # Cancel safety
     /// If you drop the future, the releases continue.
     pub async fn release(self) -> Result<(), LockError> {
-        // All are begun before one is waited for, so that they share a call.
+        // Starts all releases before awaiting any, so that they share a call.
         let results: Vec<_> = self.locks.iter().map(LockTerm::release_result).collect();
         drop(self.locks);
 

@@ -71,7 +71,7 @@ impl LockTerm {
         result.await
     }
 
-    /// The result of a release, once the election is over.
+    /// Waits until the driver has finished the release, and returns whether the lock was lost first.
     pub(super) fn release_result(&self) -> impl Future<Output = Result<(), LockError>> + Send + use<> {
         // Not a `Completion`: that resolves at once inside leader work, which would find the name in use
         // then.

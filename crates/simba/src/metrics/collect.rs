@@ -23,7 +23,7 @@ pub(super) fn families(client: &Arc<Shared>) -> Vec<Family> {
     families
 }
 
-/// What this client has started. A name is here for as long as it is in use, and no longer.
+/// The primitives that this client is using now, by their names.
 #[derive(Default)]
 struct InUse {
     leaders: BTreeMap<LeaseName, bool>,
@@ -66,6 +66,7 @@ impl InUse {
                 },
             }
         }
+
         found
     }
 
@@ -78,17 +79,20 @@ impl InUse {
             };
             Samples::Gauges(self.schedules.iter().map(schedule).collect())
         };
+
         let states = self.schedules.iter().flat_map(|(name, schedule)| {
             let current = schedule.reported.status.map(|status| status.state);
             let labels = move |state: State| [named(name), label("state", state.as_str())].concat();
             State::ALL.iter().map(move |state| (labels(*state), flag(current == Some(*state))))
         });
+
         let runs =
             self.schedules.iter().flat_map(|(name, schedule)| by_outcome(&named(name), &schedule.runs.times));
         let groups = |count: fn(&Partitions) -> u32| {
             let group = move |(name, group): (&LeaseName, _)| (named(name), f64::from(count(group)));
             Samples::Gauges(self.groups.iter().map(group).collect())
         };
+
         vec![
             Family {
                 name: "simba_leader",
@@ -159,6 +163,7 @@ fn session(client: &Shared) -> [Family; 2] {
         SessionStatus::Live | SessionStatus::Suspended if left.is_zero() => SessionStatus::Opening,
         status => status,
     };
+
     let states = [
         ("opening", SessionStatus::Opening),
         ("live", SessionStatus::Live),
@@ -166,6 +171,7 @@ fn session(client: &Shared) -> [Family; 2] {
         ("closed", SessionStatus::Closed),
     ];
     let states = states.map(|(text, state)| (label("state", text), flag(status == state)));
+
     [
         Family {
             name: "simba_session_state",
@@ -184,6 +190,7 @@ fn calls(counters: &Counters) -> [Family; 5] {
     let ended = counters
         .all_ended()
         .map(|(kind, reason, count)| ([label("kind", kind), label("reason", reason)].concat(), count));
+
     [
         Family {
             name: "simba_renewal_duration_seconds",

@@ -54,10 +54,12 @@ impl Feed {
                 );
                 return;
             }
-            // Every term has ended, so this was the last word.
+
+            // Every term has ended, so these were the final values.
             if self.client.session.borrow().status == SessionStatus::Closed {
                 return;
             }
+
             let took = self.client.clock.now().saturating_since(begun);
             tokio::select! {
                 biased;
@@ -113,7 +115,7 @@ impl Feed {
     }
 }
 
-/// What was counted since an earlier reading: for each bucket the mean of its new durations, and their
+/// The observations since an earlier reading: for each bucket, the mean of its new durations and their
 /// number.
 fn since(before: Option<&Reading>, now: &Reading) -> Vec<(f64, usize)> {
     let earlier = |at: usize| before.and_then(|before| before.get(at)).map_or((0, 0.0), |b| (b.count, b.sum));
@@ -131,7 +133,8 @@ fn key(name: &'static str, labels: &Labels) -> Key {
 }
 
 fn describe(recorder: &dyn Recorder, family: &Family) {
-    let (name, help) = (family.name.into(), family.help.into());
+    let name = family.name.into();
+    let help = family.help.into();
     match family.samples {
         Samples::Gauges(_) => recorder.describe_gauge(name, None, help),
         Samples::Counters(_) => recorder.describe_counter(name, None, help),
@@ -216,6 +219,7 @@ mod tests {
         let kept = Kept::default();
         let mut feed = Feed::new(simba.shared());
         let mut hand_over = || with_local_recorder(&kept, || feed.hand_over());
+
         let mut terms = simba.election("job").unwrap().terms().unwrap();
         assert!(terms.next().await.is_some());
         for _ in 0..3 {
@@ -225,6 +229,7 @@ mod tests {
         assert_eq!(kept.get("simba_leader name=job"), Some(1.0));
         assert_eq!(kept.get("simba_terms_ended_total kind=lock reason=stopped"), Some(3.0));
         assert_eq!(kept.get("simba_lock_wait_seconds outcome=succeeded"), Some(3.0));
+
         terms.election().stop().await;
         hand_over();
         assert_eq!(kept.get("simba_leader name=job"), Some(0.0), "not for ever the last value");
@@ -247,7 +252,7 @@ mod tests {
     }
 
     #[test]
-    fn the_means_of_what_is_new_keep_their_buckets_and_their_sum() {
+    fn new_observations_keep_their_buckets_and_their_sum() {
         let times = crate::counters::Histogram::new(&[0.1, 1.0]);
         times.observe(Duration::from_millis(100));
         let before = times.read();

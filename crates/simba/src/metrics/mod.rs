@@ -1,4 +1,4 @@
-//! What a client reports to a monitoring system.
+//! A client's metrics.
 //!
 //! The metrics are data first: `collect` reads them, `text` writes them for Prometheus, and `feed` hands them
 //! to the `metrics` crate.

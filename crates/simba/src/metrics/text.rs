@@ -24,7 +24,8 @@ impl Display for Text<'_> {
                 }
                 Samples::Histograms(histograms) => {
                     for (labels, buckets) in histograms {
-                        let (mut count, mut sum) = (0, 0.0);
+                        let mut count = 0;
+                        let mut sum = 0.0;
                         for bucket in buckets {
                             count += bucket.count;
                             sum += bucket.sum;
@@ -33,12 +34,14 @@ impl Display for Text<'_> {
                             let labels = [labels.clone(), label("le", most)].concat();
                             writeln!(f, "{name}_bucket{} {count}", Braced(&labels))?;
                         }
+
                         writeln!(f, "{name}_sum{} {sum}", Braced(labels))?;
                         writeln!(f, "{name}_count{} {count}", Braced(labels))?;
                     }
                 }
             }
         }
+
         Ok(())
     }
 }
@@ -77,7 +80,8 @@ mod tests {
     fn read(mut text: &str) -> Vec<(String, String)> {
         let mut labels = Vec::new();
         while let Some((name, rest)) = text.split_once("=\"") {
-            let (mut value, mut rest) = (String::new(), rest.chars());
+            let mut value = String::new();
+            let mut rest = rest.chars();
             loop {
                 match rest.next().expect("the value ends") {
                     '"' => break,
@@ -101,6 +105,7 @@ mod tests {
         const PIECES: [&str; 12] =
             ["\"", "\\", "\n", "\\n", "a", "=\"", "\",", "}", " 1", "\r", "é", "\u{1f981}"];
         let mut seed: usize = 20_261_224;
+
         for round in 0..2_000 {
             let mut next = |most: usize| {
                 seed = seed.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1_442_695_040_888_963_407);
@@ -110,6 +115,7 @@ mod tests {
             let labels = [label("name", value()), label("reason", value())].concat();
             let samples = Samples::Gauges(vec![(labels.clone(), 1.0)]);
             let text = Text(&[Family { name: "simba_x", help: "X.", samples }]).to_string();
+
             let lines: Vec<_> = text.split('\n').collect();
             assert_eq!((lines.len(), lines[0], lines[1]), (4, "# HELP simba_x X.", "# TYPE simba_x gauge"));
             let found = read(lines[2].strip_prefix("simba_x").expect("a sample"));

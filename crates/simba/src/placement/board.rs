@@ -43,7 +43,7 @@ struct PageId {
     node: NodeLabel,
 }
 
-/// What one client has published and read.
+/// The announcements that one client has published and read.
 #[derive(Default)]
 pub(super) struct Board {
     /// The client's markers, by the texts of their pages.

@@ -20,7 +20,7 @@ const MOST_ROUNDS: u32 = 5;
 /// The pause after a failure that only an operator can fix, in renew intervals.
 const PAUSE_AFTER_REFUSAL: u32 = 12;
 
-/// What the handles of a client share with its task.
+/// The state that the handles of a client share with its placement task.
 #[derive(Default)]
 struct Rounds {
     state: Mutex<State>,

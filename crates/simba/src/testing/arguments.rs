@@ -88,6 +88,7 @@ pub fn term_with_token(token: FencingToken) -> Term {
 fn elect(engine: &mut Engine, mut now: Instant, token: FencingToken) -> simba_core::Term {
     let name = LeaseName::new("test").expect("a legal name");
     engine.start(now, name, StartOptions::default()).expect("the engine is new");
+
     loop {
         match engine.poll_output() {
             Some(Output::Elected { term, .. }) => return term,

@@ -8,8 +8,9 @@ use std::thread;
 use std::time::{Duration, UNIX_EPOCH};
 
 #[tokio::test]
-async fn a_term_made_by_hand_is_like_one_of_a_client() {
-    let (older, term) = (testing::term(), testing::term());
+async fn a_test_term_behaves_like_a_real_one() {
+    let older = testing::term();
+    let term = testing::term();
     assert!(term.is_valid() && term.token() > older.token());
     assert_eq!((term.name().as_str(), term.end_reason()), ("test", None));
     let done = term.spawn(async { 7 }).unwrap();
@@ -45,8 +46,9 @@ fn a_thread_that_sleeps_on_a_term_wakes_up_at_its_end() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_term_made_by_hand_sleeps_with_and_without_a_runtime() {
-    let (term, begun) = (testing::term(), tokio::time::Instant::now());
+async fn a_test_term_sleeps_with_and_without_a_runtime() {
+    let term = testing::term();
+    let begun = tokio::time::Instant::now();
     tokio::time::timeout(HOUR, term.sleep(secs(60))).await.unwrap().unwrap();
     assert_eq!(begun.elapsed(), secs(60));
     let (tell, told) = mpsc::channel();
@@ -73,7 +75,7 @@ fn ticks_and_partitions_are_as_asked_for() {
 
 #[tokio::test(start_paused = true)]
 #[should_panic(expected = "use a `Cluster`")]
-async fn the_term_of_a_client_is_not_lost_by_hand() {
+async fn the_test_helpers_cannot_revoke_a_real_term() {
     let simba = Lab::new().node("a");
     let election = simba.election("job").unwrap().start().unwrap();
     testing::lose(&led(&election).await);

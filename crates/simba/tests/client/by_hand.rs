@@ -57,19 +57,24 @@ async fn record(simba: &Simba) -> ScheduleRecord {
 // Guarantee: A manual run happens at most once, and overlaps no scheduled run. A request that no leader takes
 // never runs.
 #[tokio::test(start_paused = true)]
-async fn a_run_by_hand_comes_beside_no_planned_run_and_uses_none_up() {
+async fn a_manual_run_neither_overlaps_nor_replaces_a_scheduled_run() {
     let lab = Lab::new();
-    let (a, b, person) = (lab.node("a"), lab.node("b"), lab.node("person"));
+    let a = lab.node("a");
+    let b = lab.node("b");
+    let person = lab.node("person");
     let job = Job::default();
     led(&job.start(&a, "a", "every 60s")).await;
     drop(job.start(&b, "b", "every 60s"));
+
     job.goes_on.store(true, Ordering::SeqCst);
     lab.run_until("a planned run", || job.runs().len() == 1).await;
     assert!(record(&person).await.is_running());
+
     // Both are served by one run.
     let asked = [ask(&person, 600), ask(&b, 600)];
     lab.run_for(secs(20)).await;
     assert_eq!(job.runs(), [("a", Some(60))], "one after the other");
+
     job.goes_on.store(false, Ordering::SeqCst);
     for asked in asked {
         let run = ended(&lab, asked).await.unwrap();
@@ -77,6 +82,7 @@ async fn a_run_by_hand_comes_beside_no_planned_run_and_uses_none_up() {
         let end = lab.run("the end of the run", run.end()).await;
         assert_eq!(end.unwrap(), RunEnd::of_code(3));
     }
+
     lab.run_until("the next planned run", || {
         job.runs().last().is_some_and(|(_, planned)| *planned > Some(60))
     })
@@ -85,6 +91,7 @@ async fn a_run_by_hand_comes_beside_no_planned_run_and_uses_none_up() {
     assert_eq!(runs[..2], [("a", Some(60)), ("a", None)], "{runs:?}");
     assert_eq!(runs[2], ("a", Some(120)), "{runs:?}");
     assert_eq!(runs.iter().filter(|(_, planned)| planned.is_none()).count(), 1, "{runs:?}");
+
     for node in [a, b, person] {
         soon("closed", node.close()).await;
     }
@@ -112,17 +119,21 @@ async fn a_leader_that_waits_for_its_first_run_takes_requests() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_run_by_hand_that_was_interrupted_is_not_repeated() {
+async fn an_interrupted_manual_run_is_not_repeated() {
     let lab = Lab::new();
-    let (a, b, person) = (lab.node("a"), lab.node("b"), lab.node("person"));
+    let a = lab.node("a");
+    let b = lab.node("b");
+    let person = lab.node("person");
     let job = Job::default();
     led(&job.start(&a, "a", "every 86400s")).await;
     drop(job.start(&b, "b", "every 86400s"));
+
     job.goes_on.store(true, Ordering::SeqCst);
     let run = ended(&lab, ask(&person, 600)).await.unwrap();
     lab.run_until("the run", || job.runs() == [("a", None)]).await;
     let last = record(&person).await.last.expect("a run");
     assert!(last.by_hand && !last.is_over, "{last:?}");
+
     let mut events = b.events();
     soon("closed", a.close()).await;
     let end = lab.run("the end of the run", run.end()).await;
@@ -130,6 +141,7 @@ async fn a_run_by_hand_that_was_interrupted_is_not_repeated() {
     lab.run_for(secs(60)).await;
     assert_eq!(job.runs(), [("a", None)], "nobody runs it again");
     while !matches!(soon("a report", events.next()).await, Some(Event::RunCutOff { .. })) {}
+
     soon("closed", b.close()).await;
     soon("closed", person.close()).await;
 }
@@ -137,7 +149,8 @@ async fn a_run_by_hand_that_was_interrupted_is_not_repeated() {
 #[tokio::test(start_paused = true)]
 async fn a_request_that_no_leader_takes_never_runs() {
     let lab = Lab::new();
-    let (a, person) = (lab.node("a"), lab.node("person"));
+    let a = lab.node("a");
+    let person = lab.node("person");
     let asked = ended(&lab, ask(&person, 20)).await;
     assert_eq!(lab.clock.elapsed(), secs(20));
     let error = asked.unwrap_err();
@@ -157,13 +170,17 @@ async fn a_request_that_no_leader_takes_never_runs() {
 
 // Guarantee: A node with another cron expression than the leader's reports both.
 #[tokio::test(start_paused = true)]
-async fn a_node_with_another_pattern_hears_of_it_and_is_seen() {
+async fn a_node_with_another_schedule_is_warned_and_listed() {
     let lab = Lab::new();
-    let (a, b, c) = (lab.node("a"), lab.node("b"), lab.node("c"));
-    let (job, mut events) = (Job::default(), b.events());
+    let a = lab.node("a");
+    let b = lab.node("b");
+    let c = lab.node("c");
+    let job = Job::default();
+    let mut events = b.events();
     led(&job.start(&a, "a", "every 60s")).await;
     let standby = job.start(&b, "b", "every 300s");
     drop(job.start(&c, "c", "every 60s"));
+
     let told = tokio::spawn(async move {
         loop {
             if let Some(Event::PatternsDiffer { leader, theirs, ours, .. }) = events.next().await {
@@ -173,12 +190,14 @@ async fn a_node_with_another_pattern_hears_of_it_and_is_seen() {
     });
     let told = ended(&lab, told).await;
     assert_eq!(told, (Some("a".to_owned()), "every 60s".to_owned(), "every 300s".to_owned()));
+
     lab.run_until("b is seen", || lab.holder("nightly.p:every_300s").as_deref() == Some("b")).await;
     let seen = record(&a).await;
     assert_eq!(seen.pattern.as_deref(), Some("every 60s"));
     let others: Vec<_> =
         seen.others.iter().map(|other| (&*other.pattern, other.held.owner.node.as_str())).collect();
     assert_eq!(others, [("every 300s", "b")]);
+
     // The pattern of the new leader is in force.
     soon("closed", c.close()).await;
     soon("closed", a.close()).await;

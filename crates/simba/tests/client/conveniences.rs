@@ -24,7 +24,8 @@ async fn a_sleep_lasts_its_time_but_no_longer_than_the_term() {
 fn a_sleep_needs_no_runtime() {
     let simba = real_node();
     let held = wait(simba.lock("x").unwrap().acquire()).unwrap().unwrap();
-    let (term, begun) = (held.term().clone(), simba.now());
+    let term = held.term().clone();
+    let begun = simba.now();
     wait(term.sleep(millis(5))).unwrap().unwrap();
     assert!(simba.now().saturating_since(begun) >= millis(5));
     let sleeper = std::thread::spawn(move || wait(term.sleep(HOUR)).unwrap());
@@ -41,7 +42,8 @@ async fn graceful_schedules_and_groups_finish_their_work_in_a_close() {
         steps.send("saved").unwrap();
     }
     let lab = Lab::new();
-    let (simba, (steps, mut seen)) = (lab.node("a"), unbounded_channel());
+    let simba = lab.node("a");
+    let (steps, mut seen) = unbounded_channel();
     let schedule = simba.schedule("report", When::every(secs(10)).unwrap()).unwrap().graceful();
     schedule.run(steps.clone(), |tick, steps| work(tick.term().clone(), steps)).unwrap().detach();
     let group = simba.group("billing", 1).unwrap().graceful();

@@ -12,7 +12,8 @@ fn runs(pattern: &str, zone: &str, from: &str, to: &str) -> Vec<String> {
         let at: Timestamp = text.parse().unwrap();
         PlannedInstant::from_i64(at.as_millisecond()).unwrap()
     };
-    let (mut at, end) = (millis(from), millis(to));
+    let mut at = millis(from);
+    let end = millis(to);
     let mut all = Vec::new();
     while let Some(next) = when.next_after(at).filter(|next| *next < end) {
         assert_eq!(when.last_until(next), Some(next), "{pattern} in {zone}: both ways are the same");
@@ -37,6 +38,7 @@ fn days_on_which_a_clock_is_set_follow_the_written_rule() {
         ["25 02:30+02:00", "25 02:30+01:00"],
         "every hour that passes"
     );
+
     // New York: forward at 02:00, back at 02:00.
     let york = |pattern, from, to| runs(pattern, "America/New_York", from, to);
     assert_eq!(
@@ -44,6 +46,7 @@ fn days_on_which_a_clock_is_set_follow_the_written_rule() {
         ["08 03:00-04:00", "09 02:30-04:00"]
     );
     assert_eq!(york("30 1 * * *", "2026-11-01T00:00:00Z", "2026-11-01T12:00:00Z"), ["01 01:30-04:00"]);
+
     // Lord Howe moves by half an hour: forward at 02:00, back at 02:00.
     let howe = |pattern, from, to| runs(pattern, "Australia/Lord_Howe", from, to);
     assert_eq!(
@@ -51,6 +54,7 @@ fn days_on_which_a_clock_is_set_follow_the_written_rule() {
         ["04 02:30+11:00", "05 02:15+11:00"]
     );
     assert_eq!(howe("45 1 * * *", "2026-04-04T00:00:00Z", "2026-04-04T20:00:00Z"), ["05 01:45+11:00"]);
+
     // Cairo moves at midnight: that of this day never comes.
     assert_eq!(
         runs("0 0 * * *", "Africa/Cairo", "2026-04-23T00:00:00Z", "2026-04-25T12:00:00Z"),
@@ -63,7 +67,8 @@ fn by_the_rule(minutes: &[i64], hours: Option<&[i64]>, shows: &[(i64, DateTime)]
     let fits = |at: DateTime| {
         minutes.contains(&at.minute().into()) && hours.is_none_or(|hours| hours.contains(&at.hour().into()))
     };
-    let (mut all, mut shown) = (BTreeSet::new(), BTreeSet::new());
+    let mut all = BTreeSet::new();
+    let mut shown = BTreeSet::new();
     let mut last = shows[0].1;
     for &(at, now) in shows {
         let mut skipped = last;
@@ -111,12 +116,15 @@ fn every_pattern_follows_the_rule_when_a_clock_is_set() {
         ("*/20 * * * *", &[0, 20, 40], None),
         ("@hourly", &[0], None),
     ];
+
     for (zone, middle) in days {
         let middle = middle.parse::<Timestamp>().unwrap().as_second();
-        let (from, to) = (middle - 9 * 3_600, middle + 30 * 3_600);
+        let from = middle - 9 * 3_600;
+        let to = middle + 30 * 3_600;
         let tz = TimeZone::get(zone).unwrap();
         let wall = |at: i64| Timestamp::from_second(at).unwrap().to_zoned_datetime(tz.clone()).datetime();
         let shows: Vec<_> = (from - 86_400..to).step_by(60).map(|at| (at, wall(at))).collect();
+
         for (pattern, minutes, hours) in patterns {
             // From a day before on, for what was shown then.
             let rule = by_the_rule(minutes, hours, &shows).split_off(&from);
@@ -190,6 +198,7 @@ fn days_are_chosen_as_cron_chooses_them() {
         let expected: &[u32] = if both.contains("*/2") { &[1, 15, 29] } else { &[1, 8, 15, 22, 29] };
         assert_eq!(days(both), expected, "{both}: it must fit both");
     }
+
     assert_eq!(days("0 0 1-7 * */7"), [7], "the first Sunday");
     assert_eq!(days("0 0 1-31/2 * 1"), [1, 3, 5, 7, 8, 9, 11, 13, 15, 17, 19, 21, 22, 23, 25, 27, 29]);
     assert_eq!(days("0 0 * * sat-sun"), [6, 7, 13, 14, 20, 21, 27, 28]);
@@ -198,6 +207,7 @@ fn days_are_chosen_as_cron_chooses_them() {
     assert_eq!(days("0 0 * * friL"), [26]);
     assert_eq!(days("0 0 * * MON#2"), [8]);
     assert_eq!(days("0 0 1-7 * +MON"), [1]);
+
     for (name, same) in [
         ("@midnight", "0 0 * * *"),
         ("@Daily", "0 0 * * *"),

@@ -17,16 +17,18 @@ use std::thread::{self, ThreadId};
 use std::time::Duration;
 
 // Guarantee: Code that blocks every thread of its runtime delays no renewal.
-/// M1: every thread of the user's runtime is blocked for two lease times, and no keep-alive is late.
+/// Every thread of the user's runtime is blocked for two lease times, and no keep-alive is late.
 #[test]
 fn a_runtime_that_is_blocked_for_two_lease_times_does_not_cost_the_session() {
     let runtime = tokio::runtime::Builder::new_multi_thread().worker_threads(2).enable_all().build().unwrap();
     let lab = Lab::threaded();
+
     runtime.block_on(async {
         let simba = lab.node("a");
         let mut events = simba.events();
         let election = simba.election("job").unwrap().start().unwrap();
         let term = led(&election).await;
+
         // Each worker blocks until its sender is dropped.
         let senders = [(); 2].map(|()| {
             let (sender, receiver) = std::sync::mpsc::sync_channel::<()>(0);
@@ -36,6 +38,7 @@ fn a_runtime_that_is_blocked_for_two_lease_times_does_not_cost_the_session() {
         });
         lab.renew_for_two_leases(&term);
         assert!(term.is_valid() && term.token().get() == 1, "the session lives on");
+
         drop(senders);
         soon("closed", simba.close()).await;
         while let Some(event) = soon("an event", events.next()).await {
@@ -48,10 +51,10 @@ fn a_runtime_that_is_blocked_for_two_lease_times_does_not_cost_the_session() {
     });
 }
 
-/// M07: a suspend moves the boot clock and not the clock of the runtime's timers. The engine notices within a
+/// A suspend moves the boot clock and not the clock of the runtime's timers. The engine notices within a
 /// second of running time, though its next keep-alive lies minutes ahead.
 #[tokio::test(start_paused = true)]
-async fn m07_a_jump_of_the_clock_is_noticed_soon() {
+async fn a_jump_of_the_clock_is_noticed_soon() {
     let lab = Lab::new();
     let simba = lab.builder("a").timing(Timing::builder().lease(secs(900)).build().unwrap()).build().unwrap();
     let election = simba.election("job").unwrap().start().unwrap();
@@ -79,9 +82,11 @@ async fn a_ping_is_answered_by_the_engine_itself() {
             BootClock.now()
         }
     }
+
     let clock = Arc::new(Stuck::default());
     let simba = Simba::builder(real_store()).clock(Arc::clone(&clock) as _).build().unwrap();
     soon("an answer", simba.ping()).await.unwrap();
+
     clock.is_stuck.store(true, Ordering::SeqCst);
     let mut ping = Box::pin(simba.ping());
     until("the engine hangs", || {
@@ -90,6 +95,7 @@ async fn a_ping_is_answered_by_the_engine_itself() {
         has_blocked
     })
     .await;
+
     clock.is_stuck.store(false, Ordering::SeqCst);
     soon("an answer", ping).await.unwrap();
     simba.close().await;
@@ -103,6 +109,7 @@ async fn a_store_that_hangs_panics_or_fails_costs_no_more_than_the_terms() {
         let simba = lab.node("a");
         let election = simba.election("job").unwrap().start().unwrap();
         let term = led(&election).await;
+
         lab.store.set(mode);
         lab.run_until("suspended", || simba.status() == SessionStatus::Suspended).await;
         assert!(term.is_valid(), "a failed keep-alive ends nothing");
@@ -113,6 +120,7 @@ async fn a_store_that_hangs_panics_or_fails_costs_no_more_than_the_terms() {
             "{mode:?}"
         );
         until("the session has ended", || simba.status() == SessionStatus::Opening).await;
+
         lab.store.set(Mode::Pass);
         lab.run_until("leads again", || election.leadership().is_leader()).await;
         assert!(led(&election).await.token() > term.token());
@@ -129,7 +137,8 @@ async fn everything_completes_although_the_store_never_answers_again() {
     led(&first).await;
     led(&second).await;
     lab.store.set(Mode::Hang);
-    let (stop, step) = (first.stop(), second.step_down(secs(1)));
+    let stop = first.stop();
+    let step = second.step_down(secs(1));
     lab.run_until("stop and step-down", || stop.is_complete() && step.is_complete()).await;
     let close = simba.close();
     lab.run_until("close", || close.is_complete()).await;
@@ -139,7 +148,8 @@ async fn everything_completes_although_the_store_never_answers_again() {
 #[tokio::test(start_paused = true)]
 async fn a_watch_begins_with_a_refusal_and_is_started_again() {
     let lab = Lab::new();
-    let (holder, simba) = (lab.node("a"), lab.node("b"));
+    let holder = lab.node("a");
+    let simba = lab.node("b");
     let mut events = simba.events();
     let leads = holder.election("job").unwrap().start().unwrap();
     led(&leads).await;
@@ -160,7 +170,8 @@ async fn a_watch_begins_with_a_refusal_and_is_started_again() {
 async fn a_store_that_renews_but_has_no_time_for_a_watch_gets_a_long_pause() {
     for renews in [true, false] {
         let lab: Lab = Lab::new();
-        let (holder, simba): (Simba, Simba) = (lab.node("a"), lab.node("b"));
+        let holder: Simba = lab.node("a");
+        let simba: Simba = lab.node("b");
         let leads: simba::Election = holder.election("job").unwrap().start().unwrap();
         led(&leads).await;
         lab.store.stalls_watches.send_replace(true);
@@ -177,7 +188,8 @@ async fn a_store_that_renews_but_has_no_time_for_a_watch_gets_a_long_pause() {
 #[tokio::test(start_paused = true)]
 async fn a_watch_that_times_out_at_the_end_of_an_outage_gets_a_short_pause() {
     let lab: Lab = Lab::new();
-    let (holder, simba): (Simba, Simba) = (lab.node("a"), lab.node("b"));
+    let holder: Simba = lab.node("a");
+    let simba: Simba = lab.node("b");
     let watches = || lab.store.watches.load(Ordering::SeqCst);
     let leads: simba::Election = holder.election("job").unwrap().start().unwrap();
     led(&leads).await;
@@ -208,12 +220,14 @@ async fn pause_after_stall(lab: &Lab, simba: &Simba) -> Duration {
 
 /// What was released while there was no watch is noticed when there is one again: long before the next poll.
 #[tokio::test(start_paused = true)]
-async fn a_release_that_no_watch_told_of_is_found_when_the_watch_is_back() {
+async fn a_missed_release_is_found_when_the_watch_restarts() {
     let lab = Lab::new();
-    let (a, b) = (lab.node("a"), lab.node("b"));
+    let a = lab.node("a");
+    let b = lab.node("b");
     let holder = a.election("job").unwrap().start().unwrap();
     led(&holder).await;
     let waiter = b.election("job").unwrap().start().unwrap();
+
     let next_try = || {
         let snapshot = b.snapshot();
         let next = snapshot.election("job").and_then(|view| view.next_at);
@@ -221,11 +235,13 @@ async fn a_release_that_no_watch_told_of_is_found_when_the_watch_is_back() {
     };
     lab.run_for(secs(1)).await;
     lab.run_until("a next try that is far away", || next_try().is_some_and(|wait| wait > secs(1))).await;
+
     let watches = lab.store.watches.load(Ordering::SeqCst);
     lab.store.cut_watches(true);
     until("the watch is cut", || lab.store.watching.load(Ordering::SeqCst) == 0).await;
     soon("stopped", holder.stop()).await;
     assert!(next_try().is_some_and(|wait| wait > secs(1)), "nobody told it");
+
     lab.store.cut_watches(false);
     let (term, took) = lab.timed("b leads", waiter.elected()).await;
     assert!(term.is_some() && lab.store.watches.load(Ordering::SeqCst) == watches + 1);
@@ -236,7 +252,7 @@ async fn a_release_that_no_watch_told_of_is_found_when_the_watch_is_back() {
 /// After a clean release the first waiter of a queue takes over at once. After a broadcast the candidates
 /// spread their attempts.
 #[tokio::test(start_paused = true)]
-async fn a_release_that_is_told_is_taken_over_in_milliseconds() {
+async fn a_notified_candidate_takes_over_in_milliseconds() {
     let lab = Lab::new();
     let queueing = (lab.queueing_node("a"), lab.queueing_node("b"), Duration::ZERO);
     for (a, b, most) in [queueing, (lab.node("c"), lab.node("d"), Timing::default().spread())] {
@@ -259,7 +275,8 @@ async fn a_release_that_is_told_is_taken_over_in_milliseconds() {
 #[tokio::test(start_paused = true)]
 async fn a_waiter_that_arrives_during_the_turn_of_a_killed_one_gets_the_lease_after_that_turn() {
     let lab = Lab::new();
-    let (a, b) = (lab.queueing_node("a"), lab.queueing_node("b"));
+    let a = lab.queueing_node("a");
+    let b = lab.queueing_node("b");
     let holder = a.election("job").unwrap().start().unwrap();
     led(&holder).await;
     let owner = Owner { node: a.node().clone(), host: a.node().clone(), pid: 1, version: String::new() };
@@ -285,9 +302,11 @@ fn an_election_whose_runtime_is_gone_stops() {
         }
         async fn revoked(&self, _: Term, _: RevokeReason) {}
     }
+
     let lab = Lab::threaded();
     let simba = lab.node("a");
     let runtime = || tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
+
     let first = runtime();
     let (election, term) = first.block_on(async {
         let told = Arc::new(tokio::sync::Notify::new());
@@ -296,6 +315,7 @@ fn an_election_whose_runtime_is_gone_stops() {
         let term = led(&election).await;
         (election, term)
     });
+
     drop(first);
     runtime().block_on(async {
         assert_eq!(soon("revoked", term.revoked()).await, RevokeReason::Stopped);
@@ -387,6 +407,7 @@ async fn inspection_pages_through_everything() {
     for election in &elections {
         led(election).await;
     }
+
     let all = simba.inspect().leases("many.").await.unwrap();
     assert_eq!(all.len(), 2_100);
     assert!(all.windows(2).all(|pair| pair[0].name < pair[1].name));
@@ -395,29 +416,34 @@ async fn inspection_pages_through_everything() {
     assert!(simba.inspect().who("oth").await.unwrap().is_none(), "a prefix is not a name");
     let direct = simba::Inspector::new(Arc::new(lab.store.clone()));
     assert_eq!(direct.leases("").await.unwrap().len(), 2_101);
+
     lab.store.set(Mode::Panic);
     let error = simba.inspect().leases("").await.unwrap_err();
     assert!(error.to_string().contains("a backend with a fault"), "{error}");
     lab.store.set(Mode::Pass);
+
     // One at a time would be 2,100 round trips.
     let before = lab.store.calls.load(Ordering::SeqCst);
     soon("closed", simba.close()).await;
     assert!(lab.store.calls.load(Ordering::SeqCst) - before < 10);
 }
 
-/// M10, I9: validity is read, not told. The engine does not run at all between the move of the clock and the
+/// Validity is read, not told. The engine does not run at all between the move of the clock and the
 /// read.
 #[tokio::test(start_paused = true)]
 async fn m10_the_first_read_after_a_pause_is_false_with_the_engine_frozen() {
     let lab = Lab::new();
     // The engine shares this thread, so it cannot run between two awaits.
-    let (simba, clock) = (lab.node("a"), &lab.clock);
+    let simba = lab.node("a");
+    let clock = &lab.clock;
     let election = simba.election("job").unwrap().start().unwrap();
     let term = led(&election).await;
+
     let left = term.remaining();
     clock.advance_silently(left - Duration::from_nanos(1));
     assert!(term.is_valid());
     assert_eq!(term.remaining(), Duration::from_nanos(1));
+
     clock.advance_silently(Duration::from_nanos(1));
     assert!(!term.is_valid(), "exactly at the deadline it is over");
     assert_eq!((term.remaining(), term.deadline(), term.end_reason()), (Duration::ZERO, None, None));
@@ -425,6 +451,7 @@ async fn m10_the_first_read_after_a_pause_is_false_with_the_engine_frozen() {
     assert!(!election.leadership().is_leader(), "but asks the term");
     let error = term.ensure_valid(Duration::ZERO).unwrap_err().to_string();
     assert!(error.contains("has passed its deadline"), "{error}");
+
     clock.advance(Duration::ZERO);
     assert_eq!(soon("revoked", term.revoked()).await, RevokeReason::DeadlinePassed);
     assert!(!term.is_valid());
@@ -442,18 +469,22 @@ async fn a_sleep_of_blocking_work_ends_with_the_term_though_the_engine_is_frozen
             self.0.now()
         }
     }
+
     let lab = Lab::new();
     let clock = Arc::new(Counting(lab.clock.clone(), Mutex::default()));
     let simba = lab.builder("a").clock(Arc::clone(&clock) as _).build().unwrap();
     let election = simba.election("job").unwrap().start().unwrap();
     let term = led(&election).await;
+
     let (tell, told) = std::sync::mpsc::channel();
     for time in [term.remaining() / 2, secs(3_600)] {
-        let (term, tell) = (term.clone(), tell.clone());
+        let term = term.clone();
+        let tell = tell.clone();
         let sleeper = thread::spawn(move || tell.send(term.sleep_blocking(time))).thread().id();
         // A thread that sleeps on a test clock polls it.
         until("it sleeps", || clock.1.lock().unwrap().get(&sleeper) > Some(&10)).await;
     }
+
     // Nothing is awaited from here on, so the engine does not run.
     lab.clock.advance_silently(simba.timing().lease());
     for _ in 0..2 {
@@ -476,8 +507,10 @@ fn an_engine_whose_runtime_is_gone_leaves_no_valid_term_and_no_waiter() {
         (simba.clone(), election, terms, term, simba.closed())
     });
     assert!(term.is_valid());
+
     drop(first);
     assert!(!term.is_valid());
+
     runtime().block_on(async {
         assert_eq!(soon("revoked", term.revoked()).await, RevokeReason::Stopped);
         soon("cancelled", term.cancelled().cancelled()).await;
@@ -499,14 +532,15 @@ fn an_engine_whose_runtime_is_gone_leaves_no_valid_term_and_no_waiter() {
 /// readings of one clock is a reading of that clock.
 #[cfg(target_os = "linux")]
 #[test]
-fn m06_m07_the_boot_clock_is_read() {
+fn the_boot_clock_is_read() {
     use rustix::time::{ClockId, clock_gettime};
     const CHILD: &str = "SIMBA_TEST_TIME_NAMESPACE";
+
     if std::env::var_os(CHILD).is_none() {
         let output = std::process::Command::new("unshare")
             .args(["--time", "--boottime", "1000000", "--"])
             .arg(std::env::current_exe().unwrap())
-            .args(["--exact", "engine::m06_m07_the_boot_clock_is_read", "--nocapture"])
+            .args(["--exact", "engine::the_boot_clock_is_read", "--nocapture"])
             .env(CHILD, "")
             .output();
         // What the test harness itself exits with; anything else is unshare's own refusal.
@@ -515,6 +549,7 @@ fn m06_m07_the_boot_clock_is_read() {
             None => eprintln!("not run: this machine allows no time namespace (unshare --time)"),
         };
     }
+
     let nanos = |clock| {
         let time = clock_gettime(clock);
         u64::try_from(time.tv_sec).unwrap() * 1_000_000_000 + u64::try_from(time.tv_nsec).unwrap()
@@ -523,6 +558,7 @@ fn m06_m07_the_boot_clock_is_read() {
     let boot = nanos(ClockId::Boottime);
     assert!(far(boot, nanos(ClockId::Monotonic)), "not in a time namespace of its own");
     assert!(far(boot, nanos(ClockId::Realtime)));
+
     let simba = real_node();
     for _ in 0..1_000 {
         let before = nanos(ClockId::Boottime);

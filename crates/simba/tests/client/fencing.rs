@@ -34,7 +34,8 @@ fn the_fenced_cell_passes_the_fencing_kit() {
 #[test]
 fn a_panic_while_writing_keeps_the_token() {
     let cell = FencedCell::new(0);
-    let (seven, eight) = (FencingToken::new(7).expect("a token"), FencingToken::new(8).expect("a token"));
+    let seven = FencingToken::new(7).expect("a token");
+    let eight = FencingToken::new(8).expect("a token");
     let panicked =
         std::panic::catch_unwind(std::panic::AssertUnwindSafe(|| cell.write(eight, |_| panic!("half-way"))));
     assert!(panicked.is_err());

@@ -39,7 +39,8 @@ impl Drop for Running {
 impl Board {
     fn begin(&self, node: &str, partition: &Partition) -> Running {
         let mut runs = self.0.lock().unwrap();
-        let (index, token) = (partition.index(), partition.token().get());
+        let index = partition.index();
+        let token = partition.token().get();
         if let Some(other) = runs.now.insert(index, (node.to_owned(), token)) {
             runs.faults.push(format!("{index} is begun by {node} with {token} while {other:?} runs it"));
         }
@@ -118,9 +119,11 @@ fn work_on(
 /// 64 partitions on 1, 2, 5, 3, 8 members and back.
 #[tokio::test(start_paused = true)]
 async fn members_come_and_go_and_the_partitions_stay_even() {
-    let (lab, board) = (Lab::new(), Board::default());
+    let lab = Lab::new();
+    let board = Board::default();
     let mut nodes: Vec<Node> = Vec::new();
     let mut next = 0;
+
     for count in [1, 2, 5, 3, 8, 3, 5, 2, 1] {
         let before = board.owners();
         let begun = board.0.lock().unwrap().begun;
@@ -133,10 +136,12 @@ async fn members_come_and_go_and_the_partitions_stay_even() {
             soon("it has left", node.task.stop()).await;
             soon("closed", node.simba.close()).await;
         }
+
         let changed = lab.clock.now();
         lab.run_until("even again", || board.is_even(64, count)).await;
         let took = lab.clock.now().saturating_since(changed);
-        // What stays with whom was there before, and is there still.
+
+        // The partitions that have kept their owner.
         let stayed = board.owners().iter().filter(|(index, node)| before.get(index) == Some(node)).count();
         let gone = before
             .values()
@@ -153,6 +158,7 @@ async fn members_come_and_go_and_the_partitions_stay_even() {
         assert!(took <= timing().renew() * 2, "{count} members: {took:?}");
         board.check();
     }
+
     for node in nodes {
         soon("closed", node.simba.close()).await;
     }
@@ -163,12 +169,14 @@ async fn members_come_and_go_and_the_partitions_stay_even() {
 /// Processes of one host have its name. One that joins them moves its share, whenever they were last renewed.
 #[tokio::test(start_paused = true)]
 async fn one_that_joins_others_of_its_label_moves_its_share() {
-    let (lab, board) = (Lab::new(), Board::default());
+    let lab = Lab::new();
+    let board = Board::default();
     let member = |count: usize| {
         let simba = lab.builder("host").timing(timing()).build().unwrap();
         work_on(&simba, &board, &format!("n{count}"), 64, secs(0));
         simba
     };
+
     let mut members = Vec::new();
     for count in 1..=8 {
         let begun = || board.0.lock().unwrap().begun as usize;
@@ -180,6 +188,7 @@ async fn one_that_joins_others_of_its_label_moves_its_share() {
         eprintln!("{count} members: {moved} moved");
         assert!(moved <= 64 / count + 1, "{count} members: {moved}");
     }
+
     board.check();
     for member in members {
         soon("closed", member.close()).await;
@@ -190,7 +199,8 @@ async fn one_that_joins_others_of_its_label_moves_its_share() {
 /// The handle of a membership may be dropped: the member stays, and leaves with its client.
 #[tokio::test(start_paused = true)]
 async fn a_member_stays_when_its_handle_is_dropped() {
-    let (lab, board) = (Lab::new(), Board::default());
+    let lab = Lab::new();
+    let board = Board::default();
     let Node { simba, task } = join(&lab, &board, "a", 4, secs(0));
     drop(task);
     lab.run_until("it has them", || board.is_even(4, 1)).await;
@@ -205,8 +215,10 @@ async fn a_member_stays_when_its_handle_is_dropped() {
 #[tokio::test(start_paused = true)]
 async fn a_member_whose_runtime_is_gone_can_join_again() {
     for has_started in [false, true] {
-        let (lab, board) = (Lab::new(), Board::default());
+        let lab = Lab::new();
+        let board = Board::default();
         let simba = lab.builder("a").timing(timing()).build().unwrap();
+
         let join = async {
             let task = work_on(&simba, &board, "a", 4, secs(0));
             if has_started {
@@ -217,6 +229,7 @@ async fn a_member_whose_runtime_is_gone_can_join_again() {
         // A runtime cannot run within another one.
         let elsewhere = || tokio::runtime::Builder::new_current_thread().build().unwrap().block_on(join);
         let task = std::thread::scope(|scope| scope.spawn(elsewhere).join().unwrap());
+
         soon("it has left", task.stop()).await;
         work_on(&simba, &board, "a", 4, secs(0));
         lab.run_until("it has them", || board.is_even(4, 1)).await;
@@ -225,14 +238,16 @@ async fn a_member_whose_runtime_is_gone_can_join_again() {
 }
 
 // Guarantee: A balanced group moves nothing.
-/// B41: nothing moves while nothing changes.
+/// Nothing moves while nothing changes.
 #[tokio::test(start_paused = true)]
 async fn a_group_at_rest_does_not_move() {
-    let (lab, board) = (Lab::new(), Board::default());
+    let lab = Lab::new();
+    let board = Board::default();
     let nodes: Vec<_> = ["a", "b", "c"].map(|label| join(&lab, &board, label, 12, secs(0))).into();
     lab.run_until("even", || board.is_even(12, 3)).await;
     lab.run_for(secs(5)).await;
-    let (owners, begun) = (board.owners(), board.0.lock().unwrap().begun);
+    let owners = board.owners();
+    let begun = board.0.lock().unwrap().begun;
     lab.run_for(secs(60)).await;
     assert_eq!(board.owners(), owners);
     assert_eq!(board.0.lock().unwrap().begun, begun, "no run was begun again");
@@ -250,10 +265,12 @@ async fn a_group_at_rest_does_not_move() {
 /// While everything is in its place, members look at each other, and at the partitions once in a lease time.
 #[tokio::test(start_paused = true)]
 async fn a_group_at_rest_costs_as_much_as_its_members() {
-    let (lab, board) = (Lab::new(), Board::default());
+    let lab = Lab::new();
+    let board = Board::default();
     let nodes: Vec<_> = ["a", "b", "c"].map(|label| join(&lab, &board, label, 1_000, secs(0))).into();
     lab.run_until("even", || board.is_even(1_000, 3)).await;
     lab.run_for(secs(20)).await;
+
     let listed = || lab.store.listed.load(Ordering::SeqCst);
     let before = listed();
     lab.run_for(secs(60)).await;
@@ -261,12 +278,14 @@ async fn a_group_at_rest_costs_as_much_as_its_members() {
     // In four lease durations each member lists the partitions four times. Listing them at each poll would
     // read 140,000 records.
     assert_eq!(listed / 1_000, 3 * 4, "{listed} records");
-    // What no rule moves is seen all the same: a person frees a partition, and its owner takes it again.
+
+    // A change from outside is noticed too: an operator frees a partition, and its owner takes it again.
     let token = nodes[0].simba.inspect().who("billing.7").await.unwrap().unwrap().token;
     let begun = || board.0.lock().unwrap().begun;
     let before = begun();
     nodes[0].simba.inspect().force_release("billing.7", token).await.unwrap();
     lab.run_until("owned again", || begun() > before && board.is_even(1_000, 3)).await;
+
     for node in nodes {
         soon("closed", node.simba.close()).await;
     }
@@ -277,7 +296,8 @@ async fn a_group_at_rest_costs_as_much_as_its_members() {
 /// A member dies without a word: its partitions go to the others when its session is over, and never before.
 #[tokio::test(start_paused = true)]
 async fn the_partitions_of_a_dead_member_are_taken_over() {
-    let (lab, board) = (Lab::new(), Board::default());
+    let lab = Lab::new();
+    let board = Board::default();
     let nodes: Vec<_> = ["a", "b", "c"].map(|label| join(&lab, &board, label, 12, secs(0))).into();
     lab.run_until("even", || board.is_even(12, 3)).await;
     let session = nodes[0].simba.snapshot().session.id.unwrap();
@@ -298,10 +318,12 @@ async fn the_partitions_of_a_dead_member_are_taken_over() {
 /// A rolling restart of five members with a grace: nothing moves.
 #[tokio::test(start_paused = true)]
 async fn a_rolling_restart_moves_nothing() {
-    let (lab, board) = (Lab::new(), Board::default());
+    let lab = Lab::new();
+    let board = Board::default();
     let mut nodes: Vec<_> = (0..5).map(|n| join(&lab, &board, &format!("n{n}"), 64, secs(30))).collect();
     lab.run_until("even", || board.is_even(64, 5)).await;
     lab.run_for(secs(10)).await;
+
     for restarts in 0..5 {
         let before = board.owners();
         let label = format!("n{restarts}");
@@ -321,11 +343,13 @@ async fn a_rolling_restart_moves_nothing() {
             others(&before),
             "the others keep what they have, and get nothing"
         );
+
         nodes.push(join(&lab, &board, &label, 64, secs(30)));
         lab.run_until("even again", || board.is_even(64, 5)).await;
         lab.run_for(secs(5)).await;
         assert_eq!(board.owners(), before, "the restart of {label}");
     }
+
     for node in nodes {
         soon("closed", node.simba.close()).await;
     }
@@ -337,12 +361,14 @@ async fn a_rolling_restart_moves_nothing() {
 #[tokio::test(start_paused = true)]
 async fn a_member_that_was_killed_and_is_back_keeps_its_partitions() {
     for grace in [secs(0), secs(30)] {
-        let (lab, board) = (Lab::new(), Board::default());
+        let lab = Lab::new();
+        let board = Board::default();
         let mut nodes: Vec<_> = (0..3).map(|n| join(&lab, &board, &format!("n{n}"), 64, grace)).collect();
         let process = lab.killable_node("n3");
         work_on(&process.simba, &board, "n3", 64, grace);
         lab.run_until("even", || board.is_even(64, 4)).await;
         lab.run_for(secs(10)).await;
+
         let before = board.owners();
         let begun = board.0.lock().unwrap().begun;
         process.kill().await;
@@ -351,11 +377,13 @@ async fn a_member_that_was_killed_and_is_back_keeps_its_partitions() {
         let held: BTreeMap<u32, String> =
             (0..64).filter_map(|index| Some((index, lab.holder(&format!("billing.{index}"))?))).collect();
         assert_eq!(held, before, "the store has not noticed");
+
         nodes.push(join(&lab, &board, "n3", 64, grace));
         lab.run_until("even again", || board.is_even(64, 4)).await;
         lab.run_for(secs(20)).await;
         assert_eq!(board.owners(), before, "with a grace of {grace:?}");
         assert_eq!(board.0.lock().unwrap().begun - begun, 16, "only its own are begun again");
+
         for node in nodes {
             soon("closed", node.simba.close()).await;
         }
@@ -366,20 +394,25 @@ async fn a_member_that_was_killed_and_is_back_keeps_its_partitions() {
 /// Two processes of one host have its name for their label: they are two members all the same, and share.
 #[tokio::test(start_paused = true)]
 async fn two_members_of_one_label_share() {
-    let (lab, board) = (Lab::new(), Board::default());
+    let lab = Lab::new();
+    let board = Board::default();
     let [a, b] = ["first", "second"].map(|process| {
         let simba = lab.builder("host").timing(timing()).build().unwrap();
         let task = work_on(&simba, &board, process, 8, secs(30));
         Node { simba, task }
     });
+
     let start = lab.clock.now();
     lab.run_until("shared", || board.is_even(8, 2)).await;
     let took = lab.clock.now().saturating_since(start);
     assert!(took <= timing().renew() * 2, "{took:?}");
+
     lab.run_for(secs(60)).await;
-    let (owners, begun) = (board.owners(), board.0.lock().unwrap().begun);
+    let owners = board.owners();
+    let begun = board.0.lock().unwrap().begun;
     lab.run_for(secs(60)).await;
     assert_eq!((board.owners(), board.0.lock().unwrap().begun), (owners, begun), "at rest");
+
     for node in [a, b] {
         soon("closed", node.simba.close()).await;
     }
@@ -389,8 +422,9 @@ async fn two_members_of_one_label_share() {
 // Guarantee: When a partition moves, the next owner begins only after the last owner's work has exited.
 /// A clean move follows the handover order: the next owner begins when the work of the last one is out.
 #[tokio::test(start_paused = true)]
-async fn work_is_out_before_the_next_owner_begins() {
-    let (lab, board) = (Lab::new(), Board::default());
+async fn work_has_exited_before_the_next_owner_begins() {
+    let lab = Lab::new();
+    let board = Board::default();
     let start = |label: &'static str| {
         let simba = lab.builder(label).timing(timing()).build().unwrap();
         let work = move |partition: Partition, board: Board| async move {
@@ -404,15 +438,18 @@ async fn work_is_out_before_the_next_owner_begins() {
         let task = group.run(board.clone(), work).unwrap();
         Node { simba, task }
     };
+
     let a = start("a");
     lab.run_until("alone", || board.is_even(8, 1)).await;
     let b = start("b");
     lab.run_until("shared", || board.is_even(8, 2)).await;
+
     let stop = a.task.stop();
     lab.run_until("b has all", || board.is_even(8, 1) && board.owners().values().all(|node| node == "b"))
         .await;
     soon("a has left", stop).await;
     board.check();
+
     for node in [a, b] {
         lab.run("closed", node.simba.close()).await;
     }
@@ -431,7 +468,8 @@ async fn held_up(events: &mut simba::Events) -> String {
 /// else is alive. After a resize the old ones leave in the handover order, and only then the new ones begin.
 #[tokio::test(start_paused = true)]
 async fn another_number_of_partitions_is_refused_until_a_resize() {
-    let (lab, board) = (Lab::new(), Board::default());
+    let lab = Lab::new();
+    let board = Board::default();
     let old = join(&lab, &board, "old", 4, secs(0));
     lab.run_until("it has them", || board.is_even(4, 1)).await;
     let new = lab.builder("new").timing(timing()).build().unwrap();
@@ -467,15 +505,18 @@ async fn another_number_of_partitions_is_refused_until_a_resize() {
 /// A resize waits for work that takes its time: no partition of the new number is begun while one of the old
 /// is out.
 #[tokio::test(start_paused = true)]
-async fn nothing_of_the_new_number_begins_before_the_old_work_is_out() {
+async fn a_resized_group_starts_no_work_before_the_old_work_has_exited() {
     let lab = Lab::new();
     let busy = Arc::new(Mutex::new(BTreeMap::<u32, usize>::new()));
     let overlaps = Arc::new(Mutex::new(Vec::<String>::new()));
+
     let start = |label: &str, partitions: u32| {
         let simba = lab.builder(label).timing(timing()).build().unwrap();
-        let (busy, overlaps) = (busy.clone(), overlaps.clone());
+        let busy = busy.clone();
+        let overlaps = overlaps.clone();
         let work = move |partition: Partition, ()| {
-            let (busy, overlaps) = (busy.clone(), overlaps.clone());
+            let busy = busy.clone();
+            let overlaps = overlaps.clone();
             async move {
                 {
                     let mut busy = busy.lock().unwrap();
@@ -493,13 +534,16 @@ async fn nothing_of_the_new_number_begins_before_the_old_work_is_out() {
         let task = group.run((), work).unwrap();
         Node { simba, task }
     };
-    // Whoever comes first gives the group its number.
+
+    // The first member sets the group's number of partitions.
     let old = start("old", 4);
     lab.run_until("the first one has all", || old.task.assignment().owned.len() == 4).await;
+
     let new = start("new", 6);
     assert_eq!(soon("resized", new.simba.group("billing", 6).unwrap().resize()).await, Ok(Some(4)));
     lab.run_until("the other one has all", || new.task.assignment().owned.len() == 6).await;
     assert_eq!(*overlaps.lock().unwrap(), Vec::<String>::new());
+
     for node in [old, new] {
         lab.run("closed", node.simba.close()).await;
     }
@@ -509,12 +553,14 @@ async fn nothing_of_the_new_number_begins_before_the_old_work_is_out() {
 /// partitions, and kept them from the members.
 #[tokio::test(start_paused = true)]
 async fn a_member_that_has_lost_its_place_leaves_its_partitions_to_the_members() {
-    let (lab, board) = (Lab::new(), Board::default());
+    let lab = Lab::new();
+    let board = Board::default();
     let first = join(&lab, &board, "a", 1, secs(0));
     lab.run_until("the first one has it", || board.is_even(1, 1)).await;
     let second = join(&lab, &board, "b", 1, secs(0));
     lab.run_for(secs(10)).await;
     assert_eq!(board.owners()[&0], "a");
+
     let slot = name("billing.m:1.0");
     lab.run_until("the second one has the place", || {
         // The first one may be the first again.
@@ -525,9 +571,11 @@ async fn a_member_that_has_lost_its_place_leaves_its_partitions_to_the_members()
         holder.as_deref() == Some("b")
     })
     .await;
+
     lab.run_until("and the partition", || board.owners().get(&0).is_some_and(|owner| owner == "b")).await;
     lab.run_for(secs(10)).await;
     assert_eq!(board.owners()[&0], "b");
+
     for node in [first, second] {
         soon("closed", node.simba.close()).await;
     }
@@ -537,7 +585,8 @@ async fn a_member_that_has_lost_its_place_leaves_its_partitions_to_the_members()
 // Guarantee: Members without a partition stand by.
 #[tokio::test(start_paused = true)]
 async fn more_members_than_partitions_stand_by() {
-    let (lab, board) = (Lab::new(), Board::default());
+    let lab = Lab::new();
+    let board = Board::default();
     let nodes: Vec<_> = ["a", "b", "c"].map(|label| join(&lab, &board, label, 2, secs(0))).into();
     lab.run_until("two own one each", || board.is_even(2, 2)).await;
     lab.run_for(secs(10)).await;
@@ -556,13 +605,15 @@ async fn more_members_than_partitions_stand_by() {
 /// An election that has the name of a partition keeps it from the group: that is told. One that is called as
 /// the record was once is in nobody's way.
 #[tokio::test(start_paused = true)]
-async fn a_partition_that_a_stranger_holds_is_told() {
+async fn a_partition_held_by_a_non_member_is_reported() {
     let lab = Lab::new();
-    let (other, simba) = (lab.node("other"), lab.builder("a").timing(timing()).build().unwrap());
+    let other = lab.node("other");
+    let simba = lab.builder("a").timing(timing()).build().unwrap();
     let theirs = ["billing.1", "billing.m"].map(|name| other.election(name).unwrap().start().unwrap());
     for election in &theirs {
         led(election).await;
     }
+
     let mut events = simba.events();
     let work = |partition: Partition, ()| async move {
         partition.term().revoked().await;
@@ -571,6 +622,7 @@ async fn a_partition_that_a_stranger_holds_is_told() {
     lab.run_until("the other partition", || task.assignment().owned == [0]).await;
     lab.run_for(secs(60)).await;
     while !held_up(&mut events).await.contains("\"billing.1\"") {}
+
     soon("closed", other.close()).await;
     lab.run_until("both", || task.assignment().owned == [0, 1]).await;
     soon("it has left", task.stop()).await;
@@ -579,20 +631,23 @@ async fn a_partition_that_a_stranger_holds_is_told() {
 
 // Guarantee: A group that cannot exist is refused before anything starts.
 #[tokio::test(start_paused = true)]
-async fn what_cannot_be_a_group_is_refused() {
+async fn an_invalid_group_is_refused() {
     let lab = Lab::new();
     let simba = lab.node("a");
+
     for given in [0, 1_000_001, MOST_PARTITIONS + 1, u32::MAX] {
         let error = simba.group("billing", given).unwrap_err();
         assert!(matches!(error, Error::Partitions { .. }), "{error:?}");
         let text = error.to_string();
         assert!(text.contains(&given.to_string()) && text.contains("10000"), "{text}");
     }
+
     let long = "x".repeat(121);
     assert!(simba.group(&long[1..], 64).is_ok());
     let error = simba.group(&long, 64).unwrap_err();
     assert!(matches!(error, Error::GroupName(_)) && error.to_string().contains("at most 120"), "{error}");
     assert!(matches!(simba.group("a b", 64), Err(Error::Name(_))));
+
     let task = simba.group("billing", 1).unwrap().run((), |_, ()| std::future::pending::<()>()).unwrap();
     let again = simba.group("billing", 1).unwrap().run((), |_, ()| std::future::pending::<()>());
     assert!(matches!(again, Err(Error::AlreadyStarted(_))), "{again:?}");
@@ -603,10 +658,10 @@ async fn what_cannot_be_a_group_is_refused() {
     assert!(!lab.is_held("billing.0") && !lab.is_held("billing.m:1.0"));
 }
 
-/// M59: a view of a group in which this member is not to be found (a lost record, a stale read) makes it give
+/// A view of a group in which this member is not to be found (a lost record, a stale read) makes it give
 /// up nothing.
 #[tokio::test(start_paused = true)]
-async fn m59_a_view_without_me_moves_nothing() {
+async fn a_view_without_this_member_moves_nothing() {
     let lab = Lab::new();
     let simba = lab.node("a");
     let task = simba.group("billing", 4).unwrap().run((), |_, ()| std::future::pending::<()>()).unwrap();
@@ -644,7 +699,8 @@ async fn a_member_that_is_cut_off_claims_nothing() {
 /// soon as it has a session again; nothing of it may be worked on, however long it takes until it can look.
 #[tokio::test(start_paused = true)]
 async fn a_member_that_was_cut_off_during_a_resize_begins_nothing() {
-    let (lab, begun) = (Lab::new(), Arc::new(AtomicUsize::new(0)));
+    let lab = Lab::new();
+    let begun = Arc::new(AtomicUsize::new(0));
     let far = lab.by_another_wire();
     let old = far.node("old");
     let work = |_, begun: Arc<AtomicUsize>| async move {

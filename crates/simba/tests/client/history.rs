@@ -71,13 +71,17 @@ async fn trigger(lab: &Lab, simba: &Simba) {
 #[tokio::test(start_paused = true)]
 async fn the_history_has_each_outcome_across_leaders() {
     let lab = Lab::new();
-    let (a, b, log) = (lab.killable_node("a"), lab.node("b"), Log::default());
+    let a = lab.killable_node("a");
+    let b = lab.node("b");
+    let log = Log::default();
     drop(log.start(job(&a.simba, "every 60s"), secs(10)));
     lab.run_for(secs(185)).await;
     assert_eq!(outcomes(&b).await, [(60, "succeeded"), (120, "failed"), (180, "running")]);
+
     a.kill().await;
     lab.run_for(secs(190)).await;
     assert_eq!(outcomes(&b).await[2], (180, "interrupted"), "although no leader has written that");
+
     drop(log.start(job(&b, "every 60s").missed(Missed::Skip), secs(1)));
     lab.run_for(secs(1)).await;
     let found = history(&b).await;
@@ -89,6 +93,7 @@ async fn the_history_has_each_outcome_across_leaders() {
     assert_eq!((failed.error.as_deref(), failed.duration), (Some("no \0 disk"), Some(secs(10))));
     assert_eq!(failed.node.as_ref().unwrap().as_str(), "a");
     assert_eq!((found.failures, found.failing_since), (2, Some(failed.scheduled)));
+
     trigger(&lab, &b).await;
     let found = history(&b).await;
     assert_eq!((found.runs[0].manual, found.runs.len(), found.failing_since), (true, 5, None));
@@ -97,7 +102,8 @@ async fn the_history_has_each_outcome_across_leaders() {
 #[tokio::test(start_paused = true)]
 async fn a_client_that_closes_records_the_run_that_it_interrupts() {
     let lab = Lab::new();
-    let (a, log) = (lab.node("a"), Log::default());
+    let a = lab.node("a");
+    let log = Log::default();
     drop(log.start(job(&a, "60s after each run"), secs(100)));
     lab.run_for(secs(70)).await;
     lab.store.set(Mode::Timed);
@@ -114,7 +120,8 @@ async fn a_client_that_closes_records_the_run_that_it_interrupts() {
 #[tokio::test(start_paused = true)]
 async fn a_history_that_cannot_be_written_delays_no_run() {
     let lab = Lab::new();
-    let (a, log) = (lab.node("a"), Log::default());
+    let a = lab.node("a");
+    let log = Log::default();
     let mut events = a.events();
     lab.store.set(Mode::Unrecorded);
     drop(log.start(job(&a, "every 1s"), Duration::ZERO));
@@ -163,15 +170,19 @@ async fn long_errors_and_outputs_leave_room_for_twenty_runs() {
 async fn a_pause_survives_its_leader_and_nothing_is_made_up() {
     for (when, next) in [("every 60s", 660), ("60s after each run", 670)] {
         let lab = Lab::new();
-        let (a, b, log) = (lab.node("a"), lab.node("b"), Log::default());
+        let a = lab.node("a");
+        let b = lab.node("b");
+        let log = Log::default();
         drop(log.start(job(&a, when), Duration::ZERO));
         lab.run_for(millis(119_999)).await;
+
         pause(&b, PauseOptions::default().reason("migration")).await;
         lab.run_for(millis(190_001)).await;
         lab.run("the close", a.close()).await;
         drop(log.start(job(&b, when), Duration::ZERO));
         lab.run_for(secs(310)).await;
         assert_eq!(log.seen(), [Some(60)], "{when}");
+
         assert!(soon("the resume", b.inspect().resume_schedule("job")).await.unwrap());
         lab.run_for(secs(60)).await;
         let mut expected = vec![(60, "succeeded"), (120, "paused"), (next, "succeeded")];
@@ -179,6 +190,7 @@ async fn a_pause_survives_its_leader_and_nothing_is_made_up() {
             // Each leader has its own times.
             expected.insert(2, (370, "paused"));
         }
+
         let runs = history(&b).await.runs;
         assert_eq!(
             (runs.iter().map(|run| run.missed).sum::<u32>(), runs[1].error.as_deref()),
@@ -191,7 +203,8 @@ async fn a_pause_survives_its_leader_and_nothing_is_made_up() {
 #[tokio::test(start_paused = true)]
 async fn a_pause_expires_while_nobody_leads() {
     let lab = Lab::new();
-    let (a, log) = (lab.node("a"), Log::default());
+    let a = lab.node("a");
+    let log = Log::default();
     let first = log.start(job(&a, "every 60s"), Duration::ZERO);
     lab.run_for(secs(10)).await;
     pause(&a, PauseOptions::default().duration(secs(200))).await;
@@ -207,7 +220,8 @@ async fn a_trigger_works_whenever_no_run_is_in_progress() {
     let hour = secs(3_600);
     for state in ["paused", "spread", "initial delay", "spread after"] {
         let lab = Lab::new();
-        let (a, log) = (lab.node("a"), Log::default());
+        let a = lab.node("a");
+        let log = Log::default();
         let schedule = match state {
             "paused" => job(&a, "every 60s"),
             "spread" => job(&a, "every 31536000s at 60s").jitter(hour * 8_760),
@@ -218,11 +232,13 @@ async fn a_trigger_works_whenever_no_run_is_in_progress() {
             // The first scheduled time is a minute away.
             lab.clock.set_unix_millis(57 * 31_536_000_000);
         }
+
         drop(log.start(schedule, secs(1)));
         lab.run_for(secs(1)).await;
         if state == "paused" {
             pause(&a, PauseOptions::default()).await;
         }
+
         lab.run_for(secs(100)).await;
         trigger(&lab, &a).await;
         assert_eq!(log.seen(), [None], "{state}");
@@ -235,18 +251,21 @@ async fn a_run_that_kills_its_host_is_abandoned_at_the_limit() {
     let lab = Lab::new();
     let log = Log::default();
     let limited = |simba: &Simba| job(simba, "every 600s").at_least_once().max_restarts(2);
+
     for attempt in 1..=3 {
         let node = lab.killable_node("victim");
         drop(log.start(limited(&node.simba), secs(3_600)));
         lab.run_until("a run", || log.seen().len() == attempt).await;
         node.kill().await;
     }
+
     let last = lab.node("last");
     let mut events = last.events();
     drop(log.start(limited(&last), Duration::ZERO));
     while !matches!(lab.run("the report", events.next()).await, Some(Event::RunAbandoned { restarts: 2, .. }))
     {
     }
+
     lab.run_for(secs(600)).await;
     assert_eq!(log.seen(), [600, 600, 600, 1_200].map(Some));
     let attempts: Vec<_> =
@@ -260,18 +279,23 @@ async fn a_run_that_kills_its_host_is_abandoned_at_the_limit() {
 #[tokio::test(start_paused = true)]
 async fn a_retired_schedule_is_listed_again_only_when_it_returns() {
     let lab = Lab::new();
-    let (a, log) = (lab.node("a"), Log::default());
-    let (store, first) = (a.inspect(), log.start(job(&a, "every 60s"), Duration::ZERO));
+    let a = lab.node("a");
+    let log = Log::default();
+    let store = a.inspect();
+    let first = log.start(job(&a, "every 60s"), Duration::ZERO);
     let token = led(&first).await.token();
     lab.run_for(secs(70)).await;
+
     pause(&a, PauseOptions::default()).await;
     assert!(matches!(soon("a refusal", store.retire_schedule("job")).await, Err(Error::StillLed { .. })));
     assert!(matches!(soon("a refusal", store.retire_schedule("jbo")).await, Err(Error::NoSchedule(_))));
+
     lab.run("the stop", first.stop()).await;
     for _ in 0..2 {
         soon("the retirement", store.retire_schedule("job")).await.unwrap();
         assert!(soon("the list", store.schedules("")).await.unwrap().is_empty());
     }
+
     assert!(led(&log.start(job(&a, "every 60s"), Duration::ZERO)).await.token() > token);
     lab.run_for(secs(60)).await;
     assert_eq!(outcomes(&a).await, [(120, "paused")], "it is still paused");
@@ -283,7 +307,8 @@ async fn a_retired_schedule_is_listed_again_only_when_it_returns() {
 #[tokio::test(start_paused = true)]
 async fn the_longer_of_two_pauses_stays() {
     let lab = Lab::new();
-    let (a, log) = (lab.node("a"), Log::default());
+    let a = lab.node("a");
+    let log = Log::default();
     drop(log.start(job(&a, "every 60s"), Duration::ZERO));
     lab.run_for(secs(1)).await;
     for (lasts, is_kept) in

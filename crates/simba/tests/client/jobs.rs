@@ -54,7 +54,8 @@ fn register(simba: &Simba, app: &App, settings: &JobSettings) -> Result<jobs::Jo
 
 #[tokio::test(start_paused = true)]
 async fn jobs_run_as_their_attributes_say() {
-    let (lab, app) = (Lab::new(), App::default());
+    let lab = Lab::new();
+    let app = App::default();
     let simba = lab.builder("a").build().unwrap();
     let jobs = register(&simba, &app, &JobSettings::new()).unwrap();
     assert_eq!(jobs.names().collect::<Vec<_>>(), ["clean-up", "digest", "tail", "billing"]);
@@ -76,7 +77,8 @@ async fn jobs_run_as_their_attributes_say() {
 // Guarantee: Settings override attributes. Simba reports all their errors at once and starts nothing.
 #[tokio::test(start_paused = true)]
 async fn settings_go_before_attributes_and_later_ones_before_earlier() {
-    let (lab, app) = (Lab::new(), App::default());
+    let lab = Lab::new();
+    let app = App::default();
     let simba = lab.builder("a").build().unwrap();
     let file = "url = \"memory:\"\n[jobs.clean-up]\ndelay = \"1s\"\n[jobs.tail]\nenabled = false\n[jobs.billing]\npartitions = 2\n";
     let variables = [
@@ -86,17 +88,20 @@ async fn settings_go_before_attributes_and_later_ones_before_earlier() {
         ("SIMBA_URL", "memory:"),
     ];
     let variables = variables.map(|(name, value)| (name.to_owned(), value.to_owned()));
+
     // The "missed" of the attribute goes with the schedule that the file says again; one beside the delay has
     // no meaning.
     let both = file.replace("delay = \"1s\"", "delay = \"1s\"\nmissed = \"skip\"");
     let error = register(&simba, &app, &JobSettings::new().toml(&both, "simba.toml")).unwrap_err();
     assert_eq!(error.faults().len(), 1, "{error}");
     assert!(error.to_string().contains("simba.toml:4: \"missed\" has no meaning"), "{error}");
+
     let other = lab.builder("other").build().unwrap();
     let settings = JobSettings::new().toml(file, "simba.toml").variables(variables);
     let jobs = register(&other, &app, &settings).unwrap();
     assert_eq!(jobs.names().collect::<Vec<_>>(), ["clean-up", "billing"], "the variable says delay");
     soon("closed", other.close()).await;
+
     let file = file.replace("delay = \"1s\"", "every = \"1s\"");
     let settings = JobSettings::new().toml(&file, "simba.toml").set("digest", "enabled", "false");
     let jobs = register(&simba, &app, &settings).unwrap();
@@ -124,8 +129,9 @@ async fn a_variable_is_of_one_job_or_refused() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn every_fault_is_told_at_once_and_nothing_starts() {
-    let (lab, app) = (Lab::new(), App::default());
+async fn all_errors_are_reported_together_and_nothing_starts() {
+    let lab = Lab::new();
+    let app = App::default();
     let simba = lab.builder("a").build().unwrap();
     let file = "[jobs.clean-up]\nevery = \"0s\"\n\n[jobs.tial]\nenabled = true\n\n[jobs.billing]\npartitions = 1000001\ngrase = \"1s\"\n";
     let settings = JobSettings::new().toml(file, "simba.toml").variables([
@@ -134,6 +140,7 @@ async fn every_fault_is_told_at_once_and_nothing_starts() {
         ("SIMBA_JOBS__DIGEST_ENABLED".to_owned(), "false".to_owned()),
         ("SIMBA_JOBS_DIGEST__ENABLED".to_owned(), "false".to_owned()),
     ]);
+
     let twice = jobs![clean_up, tail, digest, bill, tail];
     let error = simba.register(app.clone(), twice, &settings).unwrap_err();
     for part in [
@@ -153,6 +160,7 @@ async fn every_fault_is_told_at_once_and_nothing_starts() {
     assert_eq!(error.faults().len(), 9, "{error}");
     lab.run_for(secs(20)).await;
     assert!(simba.snapshot().elections.is_empty() && app.0.lock().unwrap().is_empty());
+
     for (text, part) in [
         ("[jobs.clean-up\n", "simba.toml:1 is not valid TOML"),
         (
@@ -163,7 +171,7 @@ async fn every_fault_is_told_at_once_and_nothing_starts() {
         ("[jobs]\nclean-up = 1\n", "simba.toml:2: \"clean-up\" must be a table"),
         ("[jobs.clean-up]\nevery = 5\n", "simba.toml:2: \"every\" must be a quoted string"),
     ] {
-        // With what else is wrong, and not before it.
+        // This error is reported together with the others.
         let settings = JobSettings::new().toml(text, "simba.toml").set("digest", "tz", "Europe/Berln");
         let error = register(&simba, &app, &settings).unwrap_err();
         assert!(error.to_string().contains(part), "{error}");
@@ -223,7 +231,8 @@ async fn lists_of_jobs_share_their_settings() {
 /// A start that fails takes back what was started before.
 #[tokio::test(start_paused = true)]
 async fn a_name_in_use_stops_what_was_started() {
-    let (lab, app) = (Lab::new(), App::default());
+    let lab = Lab::new();
+    let app = App::default();
     let simba = lab.builder("a").build().unwrap();
     let used = simba.election("tail").unwrap().start().unwrap();
     let error = register(&simba, &app, &JobSettings::new()).unwrap_err();
@@ -234,8 +243,8 @@ async fn a_name_in_use_stops_what_was_started() {
     .await;
     lab.run_until("their leases are free", || lab.holder("clean-up").is_none()).await;
     drop(used);
-    let by_hand: [Job<()>; 1] = [Job::scheduled("by hand", &[("every", "5m")], |_, ()| async {})];
-    let error = simba.register((), by_hand, &JobSettings::new()).unwrap_err();
+    let manual: [Job<()>; 1] = [Job::scheduled("by hand", &[("every", "5m")], |_, ()| async {})];
+    let error = simba.register((), manual, &JobSettings::new()).unwrap_err();
     assert!(error.to_string().contains("\"by hand\""), "a name that cannot be: {error}");
     soon("closed", simba.close()).await;
 }

@@ -10,7 +10,8 @@ async fn leader(election: &Election) -> Option<Leader> {
 #[tokio::test(start_paused = true)]
 async fn every_node_names_the_leader_and_many_callers_cost_one_call() {
     let lab = Lab::new();
-    let (a, b) = (lab.node("a"), lab.node("b"));
+    let a = lab.node("a");
+    let b = lab.node("b");
     let first = a.election("job").unwrap().start().unwrap();
     let term = soon("elected", first.elected()).await.unwrap();
     let standby = b.election("job").unwrap().start().unwrap();
@@ -42,8 +43,8 @@ async fn every_node_names_the_leader_and_many_callers_cost_one_call() {
 async fn a_term_that_has_ended_leads_no_more() {
     let lab = Lab::new();
     let simba = lab.node("a");
-    let (inside, go) =
-        (std::sync::Arc::new(tokio::sync::Notify::new()), tokio::sync::watch::Sender::new(false));
+    let inside = std::sync::Arc::new(tokio::sync::Notify::new());
+    let go = tokio::sync::watch::Sender::new(false);
     let work = (std::sync::Arc::clone(&inside), go.subscribe());
     let election =
         simba.election("job").unwrap().graceful().run_while_leader(work, |_, (inside, mut go)| async move {
@@ -52,11 +53,13 @@ async fn a_term_that_has_ended_leads_no_more() {
         });
     let election = election.unwrap();
     soon("works", inside.notified()).await;
+
     let stopped = election.stop();
     until("revoked", || !election.leadership().is_leader()).await;
     // The store still keeps the lease for the work.
     assert!(lab.is_held("job"));
     assert_eq!(leader(&election).await, None);
+
     go.send_replace(true);
     soon("stopped", stopped).await;
     soon("closed", simba.close()).await;

@@ -36,7 +36,7 @@ pub(crate) fn lines(log: &Log) -> Vec<String> {
 
 // Guarantee: After a completed stop no callback runs, and the name is free again.
 #[tokio::test(start_paused = true)]
-async fn a_listener_is_told_in_pairs_and_nothing_after_the_stop() {
+async fn a_listener_gets_paired_callbacks_and_none_after_the_stop() {
     let lab = Lab::new();
     let simba = lab.node("a");
     let log = Log::default();
@@ -55,7 +55,7 @@ async fn a_listener_is_told_in_pairs_and_nothing_after_the_stop() {
 /// Callbacks of one election never overlap and come in pairs, in order, however many threads the runtime has;
 /// and a step-down is complete only after its callback has run.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn m34_m35_callbacks_are_serial_paired_and_before_the_answer() {
+async fn callbacks_are_serial_paired_and_before_the_answer() {
     #[derive(Default)]
     struct Calls {
         inside: AtomicUsize,
@@ -68,7 +68,7 @@ async fn m34_m35_callbacks_are_serial_paired_and_before_the_answer() {
             if self.0.inside.fetch_add(1, Ordering::SeqCst) > 0 {
                 self.0.overlaps.fetch_add(1, Ordering::SeqCst);
             }
-            // The end of the term waits to be told while its beginning still is.
+            // The term ends during `elected`, so `revoked` has to wait for it.
             term.revoked().await;
             tokio::time::sleep(millis(2)).await;
             self.0.log.lock().unwrap().push((elected, term.token().get()));
@@ -84,9 +84,11 @@ async fn m34_m35_callbacks_are_serial_paired_and_before_the_answer() {
             self.call(false, &term).await;
         }
     }
+
     let simba = real_node();
     let calls = Arc::new(Calls::default());
     let election = simba.election("job").unwrap().listen(Slow(Arc::clone(&calls))).unwrap();
+
     for round in 1..=20 {
         led(&election).await;
         soon("stepped down", election.step_down(Duration::ZERO)).await;
@@ -94,6 +96,7 @@ async fn m34_m35_callbacks_are_serial_paired_and_before_the_answer() {
         assert!(told >= round, "the answer came before the callback");
     }
     soon("stopped", election.stop()).await;
+
     assert_eq!(calls.overlaps.load(Ordering::SeqCst), 0);
     let log = calls.log.lock().unwrap().clone();
     for (at, pair) in log.chunks(2).enumerate() {
@@ -114,14 +117,17 @@ async fn a_listener_that_panics_is_reported_and_its_pairing_kept() {
             Scribe(Arc::clone(&self.0)).revoked(term, reason).await;
         }
     }
+
     let lab = Lab::new();
     let simba = lab.node("a");
     let mut events = simba.events();
     let log = Log::default();
     let election = simba.election("job").unwrap().listen(Fragile(Arc::clone(&log))).unwrap();
+
     led(&election).await;
     soon("stopped", election.stop()).await;
     assert_eq!(lines(&log), ["elected 1", "revoked 1 stopped"]);
+
     let reported = soon("an event", async {
         loop {
             if let Some(Event::ListenerPanicked { error, .. }) = events.next().await {
@@ -143,6 +149,7 @@ async fn a_listener_that_takes_long_delays_only_its_own_election() {
         }
         async fn revoked(&self, _: Term, _: RevokeReason) {}
     }
+
     let lab = Lab::new();
     let simba = lab.node("a");
     let gate = Arc::new(Notify::new());
@@ -151,13 +158,16 @@ async fn a_listener_that_takes_long_delays_only_its_own_election() {
     let quick = simba.election("quick").unwrap().listen(Scribe(Arc::clone(&log))).unwrap();
     let term = led(&slow).await;
     led(&quick).await;
+
     soon("the quick one stops", quick.stop()).await;
     assert_eq!(lines(&log), ["elected 1", "revoked 1 stopped"]);
+
     let stop = slow.stop();
     // The engine does not wait for a callback: the lease is free while the listener still sits in `elected`.
     assert_eq!(soon("revoked", term.revoked()).await, RevokeReason::Stopped);
     until("released", || !lab.is_held("slow")).await;
     assert!(!stop.is_complete(), "its last callback has not run");
+
     gate.notify_one();
     soon("the slow one stops", stop).await;
 }
@@ -173,22 +183,29 @@ async fn every_answer_comes_after_the_last_callback() {
             self.1.store(true, Ordering::SeqCst);
         }
     }
+
     let lab = Lab::new();
     let simba = lab.node("a");
-    let (gate, told) = (Arc::new(Notify::new()), Arc::new(AtomicBool::new(false)));
+    let gate = Arc::new(Notify::new());
+    let told = Arc::new(AtomicBool::new(false));
     let election = simba.election("job").unwrap().listen(Held(Arc::clone(&gate), Arc::clone(&told))).unwrap();
     let term = led(&election).await;
-    let (stop, step) = (election.stop(), election.step_down(secs(1)));
+
+    let stop = election.stop();
+    let step = election.step_down(secs(1));
     soon("revoked", term.revoked()).await;
     until("released", || !lab.is_held("job")).await;
-    let (again, later) = (election.stop(), election.step_down(secs(1)));
+    let again = election.stop();
+    let later = election.step_down(secs(1));
     let close = simba.close();
     until("the session is closed", || simba.status() == simba::SessionStatus::Closed).await;
     let close_again = simba.close();
     let all = [stop, step, again, later, close, close_again, election.ended(), simba.closed()];
+
     // The engine has ended; the listener has not, and cannot.
     lab.run_for(secs(60)).await;
     assert!(all.iter().all(|answer| !answer.is_complete()), "{all:?}");
+
     gate.notify_one();
     for answer in all {
         soon("answered", answer).await;

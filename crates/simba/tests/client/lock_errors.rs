@@ -29,7 +29,8 @@ async fn five_waits(simba: &Simba, limit: Duration) -> Vec<Causes> {
 #[tokio::test(start_paused = true)]
 async fn a_held_lock_is_contended_for_every_task_in_the_queue() {
     let lab = Lab::new();
-    let (a, b) = (lab.node("a"), lab.node("b"));
+    let a = lab.node("a");
+    let b = lab.node("b");
     let _held = a.lock("x").unwrap().acquire().await.unwrap();
     lab.store.set(Mode::Timed);
     assert_eq!(five_waits(&a, secs(1)).await, [CONTENDED; 5]);

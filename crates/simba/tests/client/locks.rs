@@ -25,7 +25,8 @@ fn poll<F: Future + Unpin>(future: &mut F) -> Poll<F::Output> {
 #[tokio::test(start_paused = true)]
 async fn a_lock_is_had_by_one_and_its_token_rises() {
     let lab = Lab::new();
-    let (a, b) = (lab.node("a"), lab.node("b"));
+    let a = lab.node("a");
+    let b = lab.node("b");
     let held = take(&a, "x").await;
     assert!(held.is_valid());
     assert_eq!((held.name().as_str(), held.token().get()), ("x", 1));
@@ -44,9 +45,11 @@ async fn a_lock_is_had_by_one_and_its_token_rises() {
 #[tokio::test(start_paused = true)]
 async fn a_try_finds_a_free_lock_right_after_a_request_that_did_not_get_it() {
     let lab = Lab::new();
-    let (a, b) = (lab.node("a"), lab.node("b"));
+    let a = lab.node("a");
+    let b = lab.node("b");
     for how in ["refused", "timed-out", "dropped"] {
-        let (_held, lock) = (take(&b, how).await, a.lock(how).unwrap());
+        let _held = take(&b, how).await;
+        let lock = a.lock(how).unwrap();
         let attempt = async {
             match how {
                 "refused" => assert!(lock.try_acquire().await.unwrap().is_none()),
@@ -87,9 +90,12 @@ async fn clients_get_a_lock_in_the_order_in_which_they_came() {
     let client = || lab.queueing_node("host");
     let holder = client();
     let held = take(&holder, "x").await;
-    let (order, mut waiting) = (Arc::new(Mutex::new(Vec::new())), Vec::new());
+
+    let order = Arc::new(Mutex::new(Vec::new()));
+    let mut waiting = Vec::new();
     for number in 0..10 {
-        let (simba, order) = (client(), Arc::clone(&order));
+        let simba = client();
+        let order = Arc::clone(&order);
         let mut events = simba.events();
         waiting.push(tokio::spawn(async move {
             let held = take(&simba, "x").await;
@@ -100,6 +106,7 @@ async fn clients_get_a_lock_in_the_order_in_which_they_came() {
         soon("a refusal", async { while !matches!(events.next().await, Some(Event::Refused { .. })) {} })
             .await;
     }
+
     held.release().await.unwrap();
     drop(take(&holder, "x").await);
     assert_eq!(*order.lock().unwrap(), Vec::from_iter(0..10), "and the first owner came last");
@@ -111,9 +118,10 @@ async fn clients_get_a_lock_in_the_order_in_which_they_came() {
 // Guarantee: A timed-out acquire reports the holder, or that the store does not answer, or that the task
 // waits for itself.
 #[tokio::test(start_paused = true)]
-async fn whoever_waits_in_vain_is_told_who_is_in_the_way() {
+async fn a_timeout_names_the_holder_of_the_lock() {
     let lab = Lab::new();
-    let (a, b) = (lab.node("a"), lab.node("b"));
+    let a = lab.node("a");
+    let b = lab.node("b");
     let held = take(&a, "x").await;
     let (result, took) = lab.timed("timed out", b.lock("x").unwrap().acquire().wait(millis(50))).await;
     assert_eq!(took, millis(50));
@@ -158,6 +166,7 @@ async fn the_tasks_of_a_client_are_served_in_the_order_in_which_they_came() {
     let lab = Lab::new();
     let a = lab.node("a");
     let held = take(&a, "x").await;
+
     let order = Arc::new(Mutex::new(Vec::new()));
     let mut waiting = Vec::new();
     for n in 0..20 {
@@ -173,16 +182,19 @@ async fn the_tasks_of_a_client_are_served_in_the_order_in_which_they_came() {
             }),
         ));
     }
+
     // Some do not wait for it, and leave no gap.
     for (n, task) in &waiting {
         if n % 5 == 3 {
             task.abort();
         }
     }
+
     let calls = lab.store.calls.load(Ordering::SeqCst);
     // Longer than the pause between two attempts, and shorter than that between two keep-alives.
     lab.run_for(secs(4)).await;
     assert_eq!(lab.store.calls.load(Ordering::SeqCst), calls, "nobody asks the store while the lock is here");
+
     held.release().await.unwrap();
     for (n, task) in waiting {
         let result = soon("its turn", task).await;
@@ -197,12 +209,16 @@ async fn the_tasks_of_a_client_are_served_in_the_order_in_which_they_came() {
 #[tokio::test(start_paused = true)]
 async fn an_acquire_that_is_dropped_at_any_point_leaves_nothing() {
     let lab = Lab::new();
-    let (a, b) = (lab.node("a"), lab.node("b"));
+    let a = lab.node("a");
+    let b = lab.node("b");
+
     // Whether the caller had the lock at the drop, and whether the store had granted it.
-    let (mut points, mut events) = (BTreeSet::new(), a.events());
+    let mut points = BTreeSet::new();
+    let mut events = a.events();
     for waits_for_cleanup in [true, false] {
         for mut polls in 0..30 {
-            let (mut acquire, store) = (a.lock("x").unwrap().acquire().into_future(), lab.clone());
+            let mut acquire = a.lock("x").unwrap().acquire().into_future();
+            let store = lab.clone();
             // A task that wakes itself lets each other task take one step between two of its polls.
             let dropping = tokio::spawn(poll_fn(move |cx| {
                 let is_ready = poll(&mut acquire).is_ready();
@@ -213,6 +229,7 @@ async fn an_acquire_that_is_dropped_at_any_point_leaves_nothing() {
                 cx.waker().wake_by_ref();
                 Poll::Pending
             }));
+
             let point = soon("dropped", dropping).await.unwrap();
             if waits_for_cleanup {
                 points.insert(point);
@@ -221,6 +238,7 @@ async fn an_acquire_that_is_dropped_at_any_point_leaves_nothing() {
             }
         }
     }
+
     assert_eq!(points, [(false, false), (false, true), (true, true)].into());
     let held = lab.run("nobody is in the way", b.lock("x").unwrap().acquire()).await.unwrap();
     assert_eq!(lab.holder("x").as_deref(), Some("b"));
@@ -232,6 +250,7 @@ async fn an_acquire_that_is_dropped_at_any_point_leaves_nothing() {
         .release()
         .await
         .unwrap();
+
     soon("closed", a.close()).await;
     while let Some(event) = events.next().await {
         assert!(!matches!(event, Event::DeliveryRefused { .. }), "a dropped acquire is no reason to warn");
@@ -241,7 +260,8 @@ async fn an_acquire_that_is_dropped_at_any_point_leaves_nothing() {
 #[tokio::test(start_paused = true)]
 async fn the_reply_to_a_dropped_acquire_is_lost_and_the_lock_is_free_all_the_same() {
     let lab = Lab::new();
-    let (a, b) = (lab.node("a"), lab.node("b"));
+    let a = lab.node("a");
+    let b = lab.node("b");
     take(&a, "warm").await.release().await.unwrap();
     lab.store.set(Mode::LoseReply);
     let error = a.lock("x").unwrap().try_acquire().await.unwrap_err();
@@ -260,18 +280,21 @@ async fn a_lost_lock_says_so_and_is_not_taken_again() {
     let simba = lab.node("a");
     let lock = simba.lock("job").unwrap();
     let held = soon("the lock", lock.acquire().into_future()).await.unwrap();
+
     lab.store.set(Mode::Fail);
     lab.run_until("the loss", || !held.is_valid()).await;
     lab.store.set(Mode::Pass);
     lab.run_until("a new session", || simba.status() == simba::SessionStatus::Live).await;
     lab.run_for(secs(20)).await;
     assert!(!lab.is_held("job"), "nobody has asked for it");
+
     let other = lab.node("b");
     let theirs = soon("it is free", other.lock("job").unwrap().acquire().into_future()).await.unwrap();
     assert_eq!(theirs.token().get(), 2);
     let error = soon("released", held.release()).await.unwrap_err();
     assert!(error.to_string().contains("with token 1 was lost"), "{error}");
     assert!(theirs.is_valid(), "a late release frees nothing");
+
     theirs.release().await.unwrap();
     lab.run_for(secs(20)).await;
     assert!(!lab.is_held("job"), "nobody has asked for it");
@@ -296,12 +319,14 @@ async fn work_under_a_lock_is_dropped_when_it_is_lost() {
     let lab = Lab::new();
     let a = lab.node("a");
     let dropped = Arc::new(AtomicBool::new(false));
+
     struct Sets(Arc<AtomicBool>);
     impl Drop for Sets {
         fn drop(&mut self) {
             self.0.store(true, Ordering::SeqCst);
         }
     }
+
     let sets = Sets(Arc::clone(&dropped));
     let lock = a.lock("x").unwrap();
     let mut work = Box::pin(lock.with(LONG, |_term| async move {
@@ -309,6 +334,7 @@ async fn work_under_a_lock_is_dropped_when_it_is_lost() {
         std::future::pending::<()>().await;
     }));
     until("the work has begun", || poll(&mut work).is_pending() && lab.is_held("x")).await;
+
     lab.store.set(Mode::Fail);
     let mut result = None;
     lab.run_until("the loss", || {
@@ -318,10 +344,12 @@ async fn work_under_a_lock_is_dropped_when_it_is_lost() {
         result.is_some()
     })
     .await;
+
     assert!(dropped.load(Ordering::SeqCst));
     let error = result.unwrap().unwrap_err();
     assert!(matches!(error, LockError::Lost { reason: RevokeReason::DeadlinePassed, .. }), "{error:?}");
     assert!(error.to_string().contains("reject stale tokens"), "{error}");
+
     lab.store.set(Mode::Pass);
     lab.run_until("a session", || a.status() == simba::SessionStatus::Live).await;
     lab.run_until("the old one is over", || !lab.is_held("x")).await;
@@ -351,11 +379,14 @@ async fn a_panic_under_a_lock_reaches_the_caller_and_frees_it() {
 async fn a_release_is_waited_for_inside_leader_work_too() {
     let lab = Lab::new();
     let a = lab.node("a");
-    let (one, all) = (a.lock("x").unwrap(), a.lock_all(["x", "y"]).unwrap());
+    let one = a.lock("x").unwrap();
+    let all = a.lock_all(["x", "y"]).unwrap();
+
     let work = a.election("job").unwrap().lead(|_| {
-        let (one, all) = (one.clone(), all.clone());
+        let one = one.clone();
+        let all = all.clone();
         async move {
-            // Many times: one that nobody has waited for may have come through all the same.
+            // Repeat it, because a release that was not awaited may still finish in time by chance.
             for _ in 0..30 {
                 let Some(held) = one.try_acquire().await? else { return Ok(Flow::Stop("one")) };
                 held.release().await?;
@@ -365,6 +396,7 @@ async fn a_release_is_waited_for_inside_leader_work_too() {
             Ok::<_, LockError>(Flow::Stop("free each time"))
         }
     });
+
     assert_eq!(soon("the work", work).await, Ok("free each time"));
 }
 
@@ -390,7 +422,8 @@ async fn a_lock_that_was_lost_says_so_inside_leader_work_too() {
 async fn a_stop_is_waited_for_under_a_lock() {
     let lab = Lab::new();
     let a = lab.node("a");
-    let (begun, go) = (Arc::new(Notify::new()), Arc::new(Notify::new()));
+    let begun = Arc::new(Notify::new());
+    let go = Arc::new(Notify::new());
     let election = a.election("job").unwrap().interrupt(Interrupt::Graceful);
     let election = election
         .run_while_leader((Arc::clone(&begun), Arc::clone(&go)), |_, (begun, go)| async move {
@@ -399,6 +432,7 @@ async fn a_stop_is_waited_for_under_a_lock() {
         })
         .unwrap();
     soon("the work begins", begun.notified()).await;
+
     let lock = a.lock("x").unwrap();
     let work = |_| async {
         let mut stop = election.stop();
@@ -426,7 +460,8 @@ async fn a_close_under_a_lock_ends_the_lock_and_its_work() {
 #[tokio::test(start_paused = true)]
 async fn several_locks_are_had_together_or_not_at_all() {
     let lab = Lab::new();
-    let (a, b) = (lab.node("a"), lab.node("b"));
+    let a = lab.node("a");
+    let b = lab.node("b");
     let middle = take(&a, "m").await;
     assert!(b.lock_all(["z", "m", "a"]).unwrap().try_acquire().await.unwrap().is_none());
     until("none is kept", || !lab.is_held("a") && !lab.is_held("z")).await;
@@ -452,10 +487,14 @@ async fn opposite_orders_do_not_wait_for_each_other() {
     let clients: Vec<Simba> = ["a", "b"]
         .map(|n| Simba::builder(store.clone()).node(n).timing(long_lease()).build().unwrap())
         .into();
-    let (inside, count) = (Arc::new(AtomicU32::new(0)), Arc::new(AtomicU32::new(0)));
+    let inside = Arc::new(AtomicU32::new(0));
+    let count = Arc::new(AtomicU32::new(0));
+
     let tasks: Vec<_> = (0..8)
         .map(|n| {
-            let (client, inside, count) = (clients[n % 2].clone(), Arc::clone(&inside), Arc::clone(&count));
+            let client = clients[n % 2].clone();
+            let inside = Arc::clone(&inside);
+            let count = Arc::clone(&count);
             tokio::spawn(async move {
                 let names = if n % 4 < 2 { ["x", "y"] } else { ["y", "x"] };
                 for _ in 0..25 {
@@ -469,6 +508,7 @@ async fn opposite_orders_do_not_wait_for_each_other() {
             })
         })
         .collect();
+
     for task in tasks {
         soon("every task comes through", task).await.unwrap();
     }
@@ -505,7 +545,8 @@ async fn a_close_ends_a_lock_and_waits_for_it_no_longer_than_its_deadline() {
 #[tokio::test(start_paused = true)]
 async fn a_close_ends_the_acquires_of_the_work_that_it_waits_for() {
     let lab = Lab::new();
-    let (a, b) = (lab.node("a"), lab.node("b"));
+    let a = lab.node("a");
+    let b = lab.node("b");
     let _held = take(&b, "x").await;
     let (told, mut hears) = tokio::sync::mpsc::unbounded_channel();
     let election = a.election("job").unwrap().graceful();
@@ -520,7 +561,7 @@ async fn a_close_ends_the_acquires_of_the_work_that_it_waits_for() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn what_cannot_be_a_lock_is_refused() {
+async fn an_invalid_lock_is_refused() {
     let lab = Lab::new();
     let a = lab.node("a");
     for bad in ["", "a b", "x\ny", "a/b/c d"] {
@@ -579,7 +620,8 @@ fn a_task_that_is_never_polled_again_does_not_hold_up_the_others() {
 #[tokio::test(start_paused = true)]
 async fn each_wait_ends_at_its_own_limit() {
     let lab = Lab::new();
-    let (a, b) = (lab.node("a"), lab.node("b"));
+    let a = lab.node("a");
+    let b = lab.node("b");
     let _held = take(&a, "x").await;
     let endless = tokio::spawn(b.lock("x").unwrap().acquire().wait(Duration::MAX).into_future());
     let limits = [secs(60), Duration::ZERO, millis(3), millis(11), millis(11)];

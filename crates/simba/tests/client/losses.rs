@@ -28,19 +28,22 @@ async fn leader(lab: &Lab) -> (Simba, simba::Election, Events) {
 // Guarantee: Each lost term has an event that says when the last renewal succeeded, what became of the later
 // ones, and how long the process was paused.
 #[tokio::test(start_paused = true)]
-async fn an_outage_is_told_with_what_became_of_each_renewal() {
+async fn an_outage_is_reported_with_the_outcome_of_each_renewal() {
     let lab = Lab::new();
     let (simba, election, mut events) = leader(&lab).await;
     let term = led(&election).await;
     let lasts = term.remaining();
+
     lab.run_for(secs(6)).await;
     lab.store.set(Mode::Fail);
     lab.run("lost", term.revoked()).await;
+
     let (name, token, loss) = lost(&mut events).await;
     assert_eq!((name.as_str(), token, loss.reason), ("job", term.token(), RevokeReason::DeadlinePassed));
     assert!(loss.attempts >= 2, "{loss:?}");
     assert_eq!(loss.failure.as_ref().unwrap().message, "the wire is cut");
     assert_eq!((loss.unrenewed, loss.paused), (lasts, secs(0)));
+
     lab.store.set(Mode::Pass);
     lab.run_until("leads again", || election.leadership().is_leader()).await;
     soon("stopped", election.stop()).await;
@@ -53,7 +56,7 @@ async fn an_outage_is_told_with_what_became_of_each_renewal() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_store_that_does_not_reply_is_told() {
+async fn a_store_that_does_not_reply_is_reported() {
     let lab = Lab::new();
     let (_simba, _election, mut events) = leader(&lab).await;
     lab.store.set(Mode::Hang);
@@ -64,7 +67,7 @@ async fn a_store_that_does_not_reply_is_told() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_pause_of_the_process_is_told_with_its_length() {
+async fn a_pause_of_the_process_is_reported_with_its_length() {
     let lab = Lab::new();
     let (_simba, _election, mut events) = leader(&lab).await;
     lab.clock.advance(secs(32));
@@ -75,7 +78,7 @@ async fn a_pause_of_the_process_is_told_with_its_length() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn what_a_person_has_done_is_told_from_an_outage() {
+async fn a_loss_caused_by_an_operator_is_distinguished_from_an_outage() {
     let lab = Lab::new();
     let (simba, _election, mut events) = leader(&lab).await;
     simba.inspect().force_release("job", FencingToken::FIRST).await.unwrap();

@@ -28,6 +28,7 @@ async fn no_gauge_claims_a_term_after_its_deadline() {
     let group = simba.group("billing", 2).unwrap().run((), |_, ()| std::future::pending::<()>()).unwrap();
     let term = led(&election).await;
     lab.run_until("owns both", || group.assignment().owned.len() == 2).await;
+
     let claims = || {
         [
             "simba_leader{name=\"job\"}",
@@ -40,10 +41,12 @@ async fn no_gauge_claims_a_term_after_its_deadline() {
     assert_eq!(claims(), [1.0, 1.0, 2.0, 1.0]);
     let left = sample(&simba, "simba_session_remaining_seconds");
     assert_eq!(left, term.remaining().as_secs_f64());
+
     lab.clock.advance_silently(secs(20));
     assert_eq!(claims(), [0.0; 4]);
     assert_eq!(sample(&simba, "simba_session_remaining_seconds"), 0.0);
     assert_eq!(sample(&simba, "simba_partitions{name=\"billing\"}"), 2.0, "that is a setting");
+
     drop(lock);
     soon("closed", simba.close()).await;
     assert_eq!(sample(&simba, "simba_session_state{state=\"closed\"}"), 1.0);
@@ -88,6 +91,7 @@ async fn names_that_are_used_once_leave_nothing_behind() {
     led(&job).await;
     let lines = || simba.metrics().lines().count();
     let before = lines();
+
     for n in 0..30 {
         let lock = simba.lock(&format!("order-{n}")).unwrap().acquire().await.unwrap();
         let election = simba.election(&format!("batch-{n}")).unwrap().start().unwrap();
@@ -96,6 +100,7 @@ async fn names_that_are_used_once_leave_nothing_behind() {
         lock.release().await.unwrap();
         soon("stopped", election.stop()).await;
     }
+
     assert_eq!(lines(), before);
     let ended = |kind| format!("simba_terms_ended_total{{kind=\"{kind}\",reason=\"stopped\"}}");
     assert_eq!(sample(&simba, &ended("lock")), 30.0);
@@ -107,10 +112,12 @@ async fn names_that_are_used_once_leave_nothing_behind() {
 #[tokio::test(start_paused = true)]
 async fn calls_are_counted_by_their_outcome() {
     let lab = Lab::new();
-    let (a, b) = (lab.node("a"), lab.node("b"));
+    let a = lab.node("a");
+    let b = lab.node("b");
     let leader = a.election("job").unwrap().start().unwrap();
     led(&leader).await;
     let _standby = b.election("job").unwrap().start().unwrap();
+
     let count = |simba: &Simba, call: &str, outcome: &str| {
         sample(simba, &format!("simba_{call}_duration_seconds_count{{outcome=\"{outcome}\"}}"))
     };
@@ -120,6 +127,7 @@ async fn calls_are_counted_by_their_outcome() {
     .await;
     assert_eq!((count(&a, "acquire", "succeeded"), count(&b, "acquire", "succeeded")), (1.0, 0.0));
     assert_eq!((count(&b, "renewal", "failed"), count(&b, "renewal", "refused")), (0.0, 0.0));
+
     lab.store.set(Mode::Fail);
     lab.run_until("both calls fail", || {
         count(&b, "acquire", "failed") > 0.0 && count(&b, "renewal", "failed") > 0.0
@@ -144,22 +152,26 @@ async fn runs_are_counted_by_their_end() {
         .unwrap()
         .run(Arc::clone(&runs), work)
         .unwrap();
+
     let last_success = || sample(&simba, "simba_run_last_success_timestamp_seconds{name=\"nightly\"}");
     let count = |outcome: &str| {
         let labels = format!("{{name=\"nightly\",outcome=\"{outcome}\"}}");
         sample(&simba, &format!("simba_run_duration_seconds_count{labels}"))
     };
     assert_eq!((last_success(), count("succeeded")), (0.0, 0.0), "it is there from the start");
+
     lab.run_until("one has succeeded", || count("succeeded") == 1.0).await;
     let at = last_success();
     assert_eq!(at, 1_767_225_610.0);
     let overdue = || sample(&simba, "simba_run_overdue_seconds{name=\"nightly\"}");
     assert_eq!(overdue(), 0.0);
+
     lab.run_until("the third runs", || runs.load(Ordering::SeqCst) == 3).await;
     lab.run_for(secs(31) - lab.clock.elapsed()).await;
     assert_eq!(overdue(), 11.0, "the failed run was due after 20 s");
     assert_eq!((count("failed"), last_success()), (1.0, at));
     assert_eq!(count("interrupted"), 0.0);
+
     lab.store.set(Mode::Unrenewed);
     lab.run_until("its term is lost", || count("interrupted") == 1.0).await;
     lab.store.set(Mode::Pass);
@@ -176,9 +188,11 @@ async fn a_failing_job_stays_failed_until_another_node_reports_it() {
     let failed = |simba: &Simba| sample(simba, "simba_job_last_run_failed{name=\"nightly\"}");
     let leads = |simba: &Simba| sample(simba, "simba_leader{name=\"nightly\"}") == 1.0;
     let overdue = |simba: &Simba| sample(simba, "simba_run_overdue_seconds{name=\"nightly\"}");
+
     let a = lab.node("a");
     let _on_a = start(&a);
     lab.run_until("a run has failed", || failed(&a) == 1.0).await;
+
     // After its third failure the lone node steps down, and leads again.
     let mut has_stepped_down = false;
     for second in 1..150 {
@@ -187,6 +201,7 @@ async fn a_failing_job_stays_failed_until_another_node_reports_it() {
         assert!(failed(&a) == 1.0 && overdue(&a) >= f64::from(second), "after {second} s: {}", a.metrics());
     }
     assert!(has_stepped_down);
+
     let b = lab.node("b");
     let _on_b = start(&b);
     for _ in 0..600 {
@@ -233,12 +248,14 @@ async fn rules_dashboard_and_manual_name_the_metrics_that_exist() {
     let text = simba.metrics();
     let families = text.lines().filter_map(|line| line.strip_prefix("# TYPE ")?.split_once(' '));
     let families: BTreeSet<_> = families.map(|(name, _)| name).collect();
+
     let read = |path: &str| {
         let path = format!("{}/../../{path}", env!("CARGO_MANIFEST_DIR"));
         std::fs::read_to_string(&path).unwrap_or_else(|error| panic!("{path}: {error}"))
     };
     let source = read("crates/simba-axum/src/metrics.rs");
     let of_serve = names(&source);
+
     for path in ["monitoring/alerts.yml", "monitoring/dashboard.json"] {
         let file = read(path);
         let file = file.replace("(store_)?", "") + &file.replace("(store_)?", "store_");
@@ -249,6 +266,7 @@ async fn rules_dashboard_and_manual_name_the_metrics_that_exist() {
             unknown.filter(|name| !families.contains(name) && !of_serve.contains(name)).collect();
         assert!(unknown.is_empty(), "{path} has {unknown:?}");
     }
+
     let manual = read("docs/guides/monitoring.md");
     let rows: Vec<_> = manual.lines().filter(|line| line.starts_with("| `simba_")).collect();
     assert_eq!(names(&rows.join("\n")), families, "the table of the manual");

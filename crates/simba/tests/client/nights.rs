@@ -25,7 +25,8 @@ impl Nights {
 
     /// A run of two seconds.
     async fn run(self, tick: Tick) {
-        let (planned, token) = (tick.planned_millis(), tick.token().get());
+        let planned = tick.planned_millis();
+        let token = tick.token().get();
         self.begun.lock().unwrap().entry(planned).or_default().push(token);
         tokio::time::sleep(secs(2)).await;
         self.ended.lock().unwrap().insert(planned);
@@ -40,7 +41,8 @@ impl Nights {
     /// Three nodes, of which the leader dies at some instant around the run: its engine, its work,
     /// everything.
     async fn pass(&self, night: u64, wait: Duration, at_least_once: bool) {
-        let (lab, due) = (&self.lab, ORIGIN + night * 60_000);
+        let lab = &self.lab;
+        let due = ORIGIN + night * 60_000;
         lab.clock.set_unix_millis(wall(lab).max(due - 5_000));
         let mut nodes: Vec<_> = ["a", "b", "c"].map(|label| lab.killable_node(label)).into();
         for node in &nodes {
@@ -66,7 +68,8 @@ async fn pass(waits: Vec<Duration>, at_least_once: bool) -> usize {
     for (night, wait) in (1..).zip(&waits) {
         nights.pass(night, *wait, at_least_once).await;
     }
-    let (begun, ended) = (nights.begun.lock().unwrap(), nights.ended.lock().unwrap());
+    let begun = nights.begun.lock().unwrap();
+    let ended = nights.ended.lock().unwrap();
     let again = begun.values().filter(|tokens| tokens.len() > 1).count();
     eprintln!("{} nights begun, {again} of them again, {} ended", begun.len(), ended.len());
     for (planned, tokens) in &*begun {
@@ -120,6 +123,7 @@ mod thorough {
                 .unwrap();
             runtime.block_on(pass(waits, at_least_once))
         };
+
         let stores = wanted.div_ceil(30);
         let ended: usize = std::thread::scope(|scope| {
             let all: Vec<_> = (0..stores).map(|store| scope.spawn(move || one(store))).collect();

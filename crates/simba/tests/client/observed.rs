@@ -40,7 +40,8 @@ impl Site {
 
     /// Tries once, in a new client. Returns whether it won, and after how many seconds.
     async fn try_once(&self) -> (bool, u64) {
-        let (simba, begun) = (self.client(), Instant::now());
+        let simba = self.client();
+        let begun = Instant::now();
         let is_won: bool = simba.lock("job").unwrap().try_acquire().await.unwrap().is_some();
         let took: u64 = begun.elapsed().as_secs();
         simba.close().await;
@@ -155,7 +156,8 @@ async fn a_crashed_holder_of_a_removed_slot_delays_one_try_by_its_lease_duration
         site.client().semaphore("api", slots).unwrap().resize().await.unwrap();
     }
     for waits in [15..=18, 0..=0] {
-        let (api, begun) = (site.client().semaphore("api", 1).unwrap(), Instant::now());
+        let api = site.client().semaphore("api", 1).unwrap();
+        let begun = Instant::now();
         api.try_acquire().await.unwrap().expect("a permit").release().await.unwrap();
         assert!(waits.contains(&begun.elapsed().as_secs()), "{:?}", begun.elapsed());
     }
@@ -177,7 +179,8 @@ async fn a_resized_group_observes_a_member_that_looks_dead() {
 async fn a_semaphore_waits_for_no_crashed_holder_while_a_slot_is_free() {
     let site = Site::new();
     site.crash_with("api.s:1").await;
-    let (api, begun) = (site.client().semaphore("api", 2).unwrap(), Instant::now());
+    let api = site.client().semaphore("api", 2).unwrap();
+    let begun = Instant::now();
     for _ in 0..20 {
         api.acquire().wait(secs(5)).await.unwrap().release().await.unwrap();
         api.try_acquire().await.unwrap().expect("a permit").release().await.unwrap();
@@ -194,7 +197,8 @@ async fn an_unreadable_object_blocks_only_its_own_name() {
     for key in ["lease/bad".to_owned(), format!("session/{session}")] {
         site.objects.write(&key, Some("edited"), |_| true);
     }
-    let (store, names) = (site.backend(), ["bad", "orphan", "good"].map(name));
+    let store = site.backend();
+    let names = ["bad", "orphan", "good"].map(name);
     let session = store.open(secs(15), &owner(), secs(5)).await.unwrap().session;
     let Acquired::Judged { outcomes, .. } = store.acquire(session, &names, secs(5)).await.unwrap() else {
         panic!("expired")
@@ -228,7 +232,8 @@ async fn a_new_node_leads_while_each_write_takes_three_seconds() {
 async fn an_operator_frees_an_expiring_lease_even_after_the_sweep() {
     for (is_swept, evicts) in [(false, false), (false, true), (true, false), (true, true)] {
         let site = Site::new();
-        let (session, operator) = (site.crash_with("job").await, site.client().inspect());
+        let session = site.crash_with("job").await;
+        let operator = site.client().inspect();
         site.objects.write(&format!("session/{session}"), None, |_| is_swept);
         let lease = operator.expiring("job").await.unwrap().expect("it is expiring");
         assert_eq!(lease.held.unwrap().session, session);

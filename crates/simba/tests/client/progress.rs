@@ -21,8 +21,10 @@ async fn work(term: Term, mut hangs: watch::Receiver<bool>) {
 
 #[tokio::test(start_paused = true)]
 async fn a_hung_leader_steps_down_in_the_usual_order_and_says_why() {
-    let (lab, hangs) = (Lab::new(), watch::Sender::new(false));
-    let (a, b) = (lab.node("a"), lab.node("b"));
+    let lab = Lab::new();
+    let hangs = watch::Sender::new(false);
+    let a = lab.node("a");
+    let b = lab.node("b");
     let mut events = a.events();
     let election = a.election("job").unwrap().progress_timeout(TIMEOUT).interrupt(Interrupt::Cooperative);
     let election = election.run_while_leader(hangs.subscribe(), work).unwrap();
@@ -52,7 +54,8 @@ async fn a_hung_leader_steps_down_in_the_usual_order_and_says_why() {
 // does not stop the others.
 #[tokio::test(start_paused = true)]
 async fn if_all_nodes_hang_the_lease_rotates_until_they_recover() {
-    let (lab, hangs) = (Lab::new(), watch::Sender::new(true));
+    let lab = Lab::new();
+    let hangs = watch::Sender::new(true);
     let elections = ["a", "b"].map(|label| {
         let election = lab.node(label).election("job").unwrap().progress_timeout(TIMEOUT);
         election.run_while_leader(hangs.subscribe(), work).unwrap()
@@ -73,7 +76,8 @@ async fn if_all_nodes_hang_the_lease_rotates_until_they_recover() {
 
 #[tokio::test(start_paused = true)]
 async fn a_schedule_needs_progress_only_during_a_run() {
-    let (lab, terms) = (Lab::new(), Arc::new(Mutex::new(Vec::new())));
+    let lab = Lab::new();
+    let terms = Arc::new(Mutex::new(Vec::new()));
     let run = |tick: Tick, terms: Arc<Mutex<Vec<Term>>>| async move {
         terms.lock().unwrap().push(tick.term().clone());
         let hangs = terms.lock().unwrap().len() == 3;
@@ -82,12 +86,14 @@ async fn a_schedule_needs_progress_only_during_a_run() {
             tick.term().progress();
         }
     };
+
     let schedule = lab.node("a").schedule("job", When::every(secs(20)).unwrap()).unwrap();
     let _schedule = schedule.progress_timeout(secs(3)).run(Arc::clone(&terms), run).unwrap();
     let runs = || terms.lock().unwrap().clone();
     lab.run_until("three runs", || runs().len() == 3).await;
     let first = runs()[0].clone();
     assert!(first.is_valid(), "neither long runs nor long pauses end the term");
+
     let (_, after) = lab.timed("the stall", first.revoked()).await;
     assert!(first.is_stalled() && after <= secs(3) && after > secs(2), "{after:?}");
     lab.run_until("the next run", || runs().len() == 4).await;
@@ -114,10 +120,13 @@ async fn token(simba: &Simba, index: u32) -> u64 {
 
 #[tokio::test(start_paused = true)]
 async fn one_stall_restarts_its_partition_and_moves_no_other() {
-    let (lab, hung) = (Lab::new(), Arc::new(Mutex::new(None)));
-    let (a, b) = (lab.node("a"), lab.node("b"));
+    let lab = Lab::new();
+    let hung = Arc::new(Mutex::new(None));
+    let a = lab.node("a");
+    let b = lab.node("b");
     let on_b = member(&b, Interrupt::Drop, |_| false);
     lab.run_until("b owns all", || on_b.assignment().owned.len() == 4).await;
+
     let first = Arc::clone(&hung);
     let on_a = member(&a, Interrupt::Drop, move |index| {
         let mut first = first.lock().unwrap();
@@ -127,6 +136,7 @@ async fn one_stall_restarts_its_partition_and_moves_no_other() {
     });
     lab.run_until("a owns half", || on_a.assignment().owned.len() == 2).await;
     let owned = on_a.assignment().owned;
+
     lab.run_for(secs(120)).await;
     assert_eq!(on_a.assignment().owned, owned);
     for index in owned {
@@ -140,16 +150,20 @@ async fn partitions_that_hang_on_one_member_move_to_another() {
     for (interrupt, all) in
         [(Interrupt::Drop, true), (Interrupt::Drop, false), (Interrupt::Cooperative, false)]
     {
-        let (lab, hung) = (Lab::new(), Mutex::new(None));
-        let (a, b) = (lab.node("a"), lab.node("b"));
+        let lab = Lab::new();
+        let hung = Mutex::new(None);
+        let a = lab.node("a");
+        let b = lab.node("b");
         let on_b = member(&b, interrupt, |_| false);
         lab.run_until("b owns all", || on_b.assignment().owned.len() == 4).await;
+
         let on_a =
             member(&a, interrupt, move |index| all || *hung.lock().unwrap().get_or_insert(index) == index);
         lab.run_until("a owns half", || on_a.assignment().owned.len() == 2).await;
         lab.run_until("b owns all again", || on_b.assignment().owned.len() == 4).await;
         lab.run_for(secs(if interrupt == Interrupt::Drop { 30 } else { 120 })).await;
         assert_eq!(on_b.assignment().owned.len(), 4, "a stays out");
+
         lab.run("b has left", on_b.stop()).await;
         let (_, after) =
             lab.timed("a returns", lab.run_until("a", || !on_a.assignment().owned.is_empty())).await;

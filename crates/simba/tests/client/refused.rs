@@ -57,7 +57,8 @@ fn wrong_attributes_do_not_compile() {
     let programs = programs.filter(|path| path.extension().is_some_and(|extension| extension == "rs"));
     let mut compiled = 0;
     for program in programs {
-        let (said, expected) = (compile(&program), program.with_extension("stderr"));
+        let said = compile(&program);
+        let expected = program.with_extension("stderr");
         if env::var_os("SIMBA_ACCEPT").is_some() {
             fs::write(&expected, &said).expect("the messages are written");
         }

@@ -53,7 +53,8 @@ impl ServerStore for Guarded {
 
 #[tokio::test]
 async fn a_registered_store_opens_by_its_url_and_reloads_its_credentials() {
-    let (url, limit) = ("guarded://ada:one@host/app", Duration::from_secs(60));
+    let url = "guarded://ada:one@host/app";
+    let limit = Duration::from_secs(60);
     assert!(Simba::builder_from_url(url).is_err());
     register_store::<Guarded>("guarded").unwrap();
     for taken in ["guarded", "postgres"] {

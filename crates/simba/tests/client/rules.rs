@@ -72,7 +72,7 @@ fn block_on<T>(future: impl Future<Output = T>) -> T {
 // -----------------------------------------------------------------------------------------------------------
 
 #[tokio::test(start_paused = true)]
-async fn lead_returns_its_value_after_the_lease_was_given_back() {
+async fn lead_returns_its_value_after_the_release() {
     let lab = Lab::new();
     let simba = lab.node("a");
     let got: Result<u64, LeadError<String>> = soon(
@@ -87,17 +87,20 @@ async fn lead_returns_its_value_after_the_lease_was_given_back() {
 #[tokio::test(start_paused = true)]
 async fn lead_dropped_revokes_the_term_and_frees_the_lease_without_time_passing() {
     let lab = Lab::new();
-    let (a, b) = (lab.node("a"), lab.node("b"));
+    let a = lab.node("a");
+    let b = lab.node("b");
     let held: Arc<Mutex<Option<Term>>> = Arc::default();
     let dropped = Arc::new(AtomicBool::new(false));
     let mut leading = Box::pin(a.election("job").unwrap().lead(|term| {
-        let (held, dropped) = (Arc::clone(&held), SetOnDrop(Arc::clone(&dropped)));
+        let held = Arc::clone(&held);
+        let dropped = SetOnDrop(Arc::clone(&dropped));
         async move {
             let _dropped = dropped;
             *held.lock().unwrap() = Some(term);
             std::future::pending::<Result<Flow<()>, String>>().await
         }
     }));
+
     soon(
         "leading",
         poll_fn(|cx| {
@@ -110,11 +113,13 @@ async fn lead_dropped_revokes_the_term_and_frees_the_lease_without_time_passing(
     let term = held.lock().unwrap().clone().unwrap();
     assert!(term.is_valid());
     let other = b.election("job").unwrap().start().unwrap();
+
     drop(leading);
     assert!(dropped.load(Ordering::SeqCst), "the work goes with it");
     assert_eq!(soon("revoked", term.revoked()).await, RevokeReason::Stopped);
     until("released", || lab.holder("job").as_deref() != Some("a")).await;
     assert_eq!(lab.clock.elapsed(), Duration::ZERO);
+
     let (term, took) = lab.timed("the other leads", other.elected()).await;
     assert!(term.is_some() && took <= b.timing().spread(), "{took:?}");
 }
@@ -190,7 +195,8 @@ async fn lead_ends_with_its_client() {
 async fn run_while_leader_runs_on_without_its_handle_and_ends_with_the_client() {
     let lab = Lab::new();
     let simba = lab.node("a");
-    let (running, dropped) = (Arc::new(Notify::new()), Arc::new(AtomicBool::new(false)));
+    let running = Arc::new(Notify::new());
+    let dropped = Arc::new(AtomicBool::new(false));
     let state = (Arc::clone(&running), Arc::clone(&dropped));
     let handle = simba.election("job").unwrap().run_while_leader(state, |_, (running, dropped)| async move {
         let _dropped = SetOnDrop(dropped);
@@ -231,6 +237,7 @@ fn user_code_needs_a_runtime_and_the_error_says_so() {
     );
     let error = simba.election("a").unwrap().listen(Scribe(Log::default())).unwrap_err();
     assert!(error.to_string().contains("listen must be called from within a tokio runtime"), "{error}");
+
     let term = {
         let election = simba.election("a").unwrap().start().unwrap();
         block_on(async {
@@ -244,6 +251,7 @@ fn user_code_needs_a_runtime_and_the_error_says_so() {
             term
         })
     };
+
     // The handle is gone, on a thread without a runtime: the engine's thread sees to it.
     assert_eq!(block_on(term.revoked()), RevokeReason::Stopped);
     drop(simba);
@@ -280,6 +288,7 @@ async fn a_panic_in_spawned_work_is_caught_and_the_election_steps_down() {
             std::future::pending::<()>().await;
         })
         .unwrap();
+
     let failed = soon("an event", async {
         loop {
             if let Some(Event::WorkFailed { error, failures, .. }) = events.next().await {
@@ -289,6 +298,7 @@ async fn a_panic_in_spawned_work_is_caught_and_the_election_steps_down() {
     })
     .await;
     assert_eq!((&*failed.0, failed.1), ("the first run is broken", 1));
+
     until("released", || !lab.is_held("job")).await;
     lab.run_until("runs again", || runs.load(Ordering::SeqCst) == 2).await;
     assert!(election.leadership().is_leader());
@@ -389,7 +399,8 @@ async fn awaited_from_inside_work_a_listener_or_a_sub_task_they_do_not_wait_for_
     // A listener.
     let lab = Lab::new();
     let simba = lab.node("a");
-    let (slot, called) = (Arc::new(Mutex::new(None)), Arc::new(AtomicUsize::new(0)));
+    let slot = Arc::new(Mutex::new(None));
+    let called = Arc::new(AtomicUsize::new(0));
     let listener = Stopper(simba.clone(), Arc::clone(&slot), Arc::clone(&called));
     let election = simba.election("job").unwrap().listen(listener).unwrap();
     *slot.lock().unwrap() = Some(election.clone());
@@ -440,6 +451,7 @@ async fn a_dropped_wait_for_a_change_or_an_event_loses_none() {
     let mut watch = election.watch();
     led(&election).await;
     soon("led, as the watch sees it", async { while !watch.changed().await.unwrap().is_leader() {} }).await;
+
     let mut waiting = Box::pin(watch.changed());
     assert!(waiting.as_mut().poll(&mut Context::from_waker(Waker::noop())).is_pending());
     drop(waiting);
@@ -449,6 +461,7 @@ async fn a_dropped_wait_for_a_change_or_an_event_loses_none() {
     while let Some(leadership) = watch.changed().await {
         assert!(!leadership.is_leader());
     }
+
     let mut seen = Vec::new();
     loop {
         // Each event is waited for twice, and the first wait dropped.

@@ -51,7 +51,8 @@ pub(crate) fn wall(lab: &Lab) -> u64 {
 #[tokio::test(start_paused = true)]
 async fn a_grid_runs_at_its_instants_and_the_next_leader_goes_on() {
     let lab = Lab::new();
-    let (a, b) = (lab.node("a"), lab.node("b"));
+    let a = lab.node("a");
+    let b = lab.node("b");
     let runs = Runs::default();
     let leader = start(&a, "a", &runs, Missed::Once);
     led(&leader).await;
@@ -85,7 +86,7 @@ async fn after_three_periods(missed: Missed) -> Vec<u64> {
 // Guarantee: A new leader continues from the last claimed time. Missed times run once, never, or as your
 // setting says.
 #[tokio::test(start_paused = true)]
-async fn what_was_missed_is_treated_as_was_said() {
+async fn missed_runs_follow_the_policy() {
     let cases: [(_, &[u64]); 6] = [
         (Missed::Once, &[60, 240, 300]),
         (Missed::Skip, &[60, 300]),
@@ -104,7 +105,8 @@ async fn what_was_missed_is_treated_as_was_said() {
 #[tokio::test(start_paused = true)]
 async fn a_long_jitter_loses_no_run() {
     let lab = Lab::new();
-    let (simba, runs) = (lab.node("a"), Runs::default());
+    let simba = lab.node("a");
+    let runs = Runs::default();
     let schedule = simba.schedule("nightly", each_minute()).unwrap().jitter(PERIOD * 60);
     let task = schedule.run(runs.clone(), move |tick, runs| async move { runs.note("a", &tick) }).unwrap();
     lab.run_until("three runs", || runs.count() >= 3).await;
@@ -146,10 +148,12 @@ async fn a_failed_run_ends_neither_schedule_nor_leadership() {
             _ => Ok(()),
         }
     };
+
     let election = simba.schedule("nightly", each_minute()).unwrap().run(Arc::clone(&count), work).unwrap();
     let term = led(&election).await;
     lab.run_until("three runs", || count.load(Ordering::SeqCst) == 3).await;
     assert!(term.is_valid(), "the same term");
+
     let mut said = Vec::new();
     while said.len() < 3 {
         if let Some(Event::RunFinished { error, .. }) = soon("events", events.next()).await {
@@ -166,7 +170,9 @@ async fn a_failed_run_ends_neither_schedule_nor_leadership() {
 #[tokio::test(start_paused = true)]
 async fn a_node_that_cannot_do_the_work_leaves_the_instant_to_the_next() {
     let lab = Lab::new();
-    let (a, b, runs) = (lab.node("a"), lab.node("b"), Runs::default());
+    let a = lab.node("a");
+    let b = lab.node("b");
+    let runs = Runs::default();
     let mut events = a.events();
     let schedule = a.schedule("nightly", each_minute()).unwrap().check(|| Err("there is no disk"));
     let sick = schedule.run(runs.clone(), |tick, runs| async move { runs.note("a", &tick) }).unwrap();
@@ -184,7 +190,8 @@ async fn a_node_that_cannot_do_the_work_leaves_the_instant_to_the_next() {
 #[tokio::test(start_paused = true)]
 async fn a_node_that_is_alone_soon_works_again() {
     let lab = Lab::new();
-    let (simba, runs) = (lab.node("a"), Runs::default());
+    let simba = lab.node("a");
+    let runs = Runs::default();
     let tries = Arc::new(AtomicU32::new(0));
     let counted = Arc::clone(&tries);
     let check = move || if counted.fetch_add(1, Ordering::SeqCst) < 8 { Err("no disk") } else { Ok(()) };
@@ -200,7 +207,9 @@ async fn a_node_that_is_alone_soon_works_again() {
 #[tokio::test(start_paused = true)]
 async fn a_node_whose_runs_fail_lets_another_one_lead() {
     let lab = Lab::new();
-    let (a, b, runs) = (lab.node("a"), lab.node("b"), Runs::default());
+    let a = lab.node("a");
+    let b = lab.node("b");
+    let runs = Runs::default();
     let schedule = a.schedule("nightly", each_minute()).unwrap();
     let work = |tick: Tick, runs: Runs| async move {
         runs.note("a", &tick);
@@ -218,12 +227,14 @@ async fn a_node_whose_runs_fail_lets_another_one_lead() {
 
 // Guarantee: Runs of one schedule never overlap. A single failed run ends neither the schedule nor the
 // leadership.
-/// B36: a run that takes longer than the time to the next is never joined by another.
+/// A run that takes longer than the time to the next is never joined by another.
 #[tokio::test(start_paused = true)]
 async fn there_are_never_two_runs_at_once() {
     let lab = Lab::new();
     let simba = lab.node("a");
-    let (running, most, runs) = (Arc::new(AtomicU32::new(0)), Arc::new(AtomicU32::new(0)), Runs::default());
+    let running = Arc::new(AtomicU32::new(0));
+    let most = Arc::new(AtomicU32::new(0));
+    let runs = Runs::default();
     let state = (running, Arc::clone(&most), runs.clone());
     let work = |tick: Tick, (running, most, runs): (Arc<AtomicU32>, Arc<AtomicU32>, Runs)| async move {
         most.fetch_max(running.fetch_add(1, Ordering::SeqCst) + 1, Ordering::SeqCst);
@@ -231,9 +242,11 @@ async fn there_are_never_two_runs_at_once() {
         tokio::time::sleep(PERIOD * 9 / 4).await;
         running.fetch_sub(1, Ordering::SeqCst);
     };
+
     let election = simba.schedule("nightly", each_minute()).unwrap().run(state, work).unwrap();
     led(&election).await;
     lab.run_until("three runs", || runs.count() == 3).await;
+
     assert_eq!(most.load(Ordering::SeqCst), 1);
     // Each ends a quarter of a period after the second one that it has made late: the last of them runs in
     // place of both.
@@ -241,7 +254,7 @@ async fn there_are_never_two_runs_at_once() {
     soon("closed", simba.close()).await;
 }
 
-/// Kills the leader in its run; answers the instants that were begun.
+/// Kills the leader during its run. Returns the runs that started.
 async fn killed_in_a_run(at_least_once: bool) -> Vec<Run> {
     let lab = Lab::new();
     let runs = Runs::default();
@@ -256,9 +269,11 @@ async fn killed_in_a_run(at_least_once: bool) -> Vec<Run> {
         };
         schedule.run(runs.clone(), work).unwrap()
     };
+
     let a = lab.node("a");
     led(&start(&a, "a", true)).await;
     lab.run_until("it hangs", || runs.count() == 1).await;
+
     let session = a.snapshot().session.id.unwrap();
     lab.store.inner.with_store(|store, now| store.evict(now, session));
     let b = lab.node("b");
@@ -272,6 +287,7 @@ async fn killed_in_a_run(at_least_once: bool) -> Vec<Run> {
         };
         assert_eq!(cut_off.as_millis(), ORIGIN + 60_000);
     }
+
     lab.run_until("the next one", || runs.seconds().contains(&120)).await;
     soon("closed", a.close()).await;
     soon("closed", b.close()).await;
@@ -301,10 +317,13 @@ async fn a_run_that_gives_up_with_its_term_is_offered_again() {
         };
         schedule.interrupt(simba::Interrupt::Graceful).run(runs.clone(), work).unwrap()
     };
-    let (a, b) = (lab.node("a"), lab.node("b"));
+
+    let a = lab.node("a");
+    let b = lab.node("b");
     let election = start(&a, "a");
     led(&election).await;
     lab.run_until("it runs", || runs.count() == 1).await;
+
     soon("stopped", election.stop()).await;
     led(&start(&b, "b")).await;
     lab.run_until("again", || runs.count() == 2).await;
@@ -319,20 +338,24 @@ async fn a_run_is_finished_in_the_handover_and_not_done_again() {
     let lab = Lab::new();
     let simba = lab.node("a");
     let runs = Runs::default();
-    let (go, went) = (Arc::new(Notify::new()), Arc::new(AtomicBool::new(false)));
+    let go = Arc::new(Notify::new());
+    let went = Arc::new(AtomicBool::new(false));
     let work = |tick: Tick, (runs, go, went): (Runs, Arc<Notify>, Arc<AtomicBool>)| async move {
         runs.note("a", &tick);
         go.notified().await;
         went.store(true, Ordering::SeqCst);
     };
+
     let schedule = simba.schedule("nightly", each_minute()).unwrap().at_least_once();
     let state = (runs.clone(), Arc::clone(&go), Arc::clone(&went));
     let election = schedule.interrupt(simba::Interrupt::Graceful).run(state, work).unwrap();
     led(&election).await;
     lab.run_until("it runs", || runs.count() == 1).await;
+
     let stop = election.stop();
     until("the term has ended", || !election.leadership().is_leader()).await;
     assert!(lab.is_held("nightly"), "the lease is kept for the work");
+
     go.notify_one();
     soon("stopped", stop).await;
     assert!(went.load(Ordering::SeqCst), "it has ended by itself");
@@ -352,11 +375,13 @@ async fn the_store_may_be_gone_when_a_run_is_due() {
         lab.store.inner.with_store(|store, _| store.last_claim(&name("nightly")).is_some())
     })
     .await;
+
     // A second before it is due the store is lost, and with it the term.
     lab.run_until("almost due", || wall(&lab) >= ORIGIN + 59_000).await;
     lab.store.set(Mode::Fail);
     lab.run_for(secs(40)).await;
     assert_eq!(runs.count(), 0, "what was not claimed is not run");
+
     lab.store.set(Mode::Pass);
     lab.run_until("it is made up for", || runs.count() == 1).await;
     assert_eq!(runs.seconds(), [60]);
@@ -384,6 +409,7 @@ async fn lose_the_answer_to_a_claim(is_paused: bool) {
     let runs = Runs::default();
     led(&start(&simba, "a", &runs, Missed::Once)).await;
     lab.run_until("almost due", || wall(&lab) >= ORIGIN + 59_000).await;
+
     lab.store.set(Mode::LoseReply);
     lab.run_until("it was claimed", || {
         lab.store
@@ -397,6 +423,7 @@ async fn lose_the_answer_to_a_claim(is_paused: bool) {
         let options = simba::schedule::PauseOptions::default();
         soon("the pause", simba.inspect().pause_schedule("nightly", options)).await.unwrap();
     }
+
     assert_eq!(runs.count(), 0, "nobody has heard of it");
     lab.run_until("it runs", || runs.count() == 1).await;
     assert_eq!(runs.seconds(), [60]);
@@ -425,7 +452,8 @@ async fn a_step_of_the_wall_clock_runs_nothing_twice() {
 /// The documented way for users' tests to reach a scheduled time.
 #[tokio::test(start_paused = true)]
 async fn on_a_manual_clock_a_step_of_the_wall_clock_is_noticed_after_100_ms() {
-    let (cluster, runs) = (simba::testing::Cluster::new(), Runs::default());
+    let cluster = simba::testing::Cluster::new();
+    let runs = Runs::default();
     let simba = cluster.node("a").ambient_runtime().build().unwrap();
     led(&start(&simba, "a", &runs, Missed::Once)).await;
     // The sleep returns when the schedule is idle.
@@ -452,7 +480,7 @@ async fn held_up(events: &mut simba::Events, word: &str) -> String {
 /// A leader whose clock stands days ahead claims what is days ahead. The next one says so, and runs nothing
 /// before that.
 #[tokio::test(start_paused = true)]
-async fn a_claim_of_a_clock_that_stood_ahead_is_told() {
+async fn a_claim_from_a_clock_that_was_ahead_is_reported() {
     const DAY: u64 = 86_400_000;
     let lab = Lab::new();
     let runs = Runs::default();
@@ -464,6 +492,7 @@ async fn a_claim_of_a_clock_that_stood_ahead_is_told() {
     })
     .await;
     soon("closed", a.close()).await;
+
     lab.clock.set_unix_millis(ORIGIN);
     let b = lab.node("b");
     let mut events = b.events();
@@ -472,6 +501,7 @@ async fn a_claim_of_a_clock_that_stood_ahead_is_told() {
     assert!(why.contains("2d ahead") && why.contains("clock"), "{why}");
     lab.run_for(PERIOD + secs(5)).await;
     assert_eq!(runs.count(), 0, "nothing runs before that instant");
+
     lab.clock.set_unix_millis(ORIGIN + 2 * DAY + 59_000);
     lab.run_until("its time has come", || runs.count() == 1).await;
     soon("closed", b.close()).await;
@@ -549,9 +579,12 @@ async fn an_instant_runs_once() {
         };
         simba.schedule("job", when).unwrap().run(Arc::clone(&begun), work).unwrap()
     };
-    let (a, b) = (lab.node("a"), lab.node("b"));
+
+    let a = lab.node("a");
+    let b = lab.node("b");
     let term = led(&start(&a)).await;
     drop(start(&b));
+
     // A keep-alive has just come through, so that the next one comes after what is due.
     let mut left = term.remaining();
     let next_due = || lab.clock.unix_millis() / 61_000 * 61_000 + 61_000;
@@ -563,6 +596,7 @@ async fn an_instant_runs_once() {
     })
     .await;
     let due = next_due();
+
     let session = a.snapshot().session.id.unwrap();
     lab.store.inner.with_store(|store, now| store.evict(now, session));
     lab.run_for(secs(10)).await;
@@ -575,7 +609,7 @@ async fn an_instant_runs_once() {
 
 /// A schedule begins when its first leader does, not when that one may run something.
 #[tokio::test(start_paused = true)]
-async fn what_passes_in_the_first_initial_delay_is_made_up_for() {
+async fn a_time_within_the_first_initial_delay_is_made_up() {
     let lab = Lab::new();
     let simba = lab.node("a");
     let origin = lab.clock.unix_millis();
@@ -591,27 +625,30 @@ async fn what_passes_in_the_first_initial_delay_is_made_up_for() {
 }
 
 // Guarantee: No run begins after its term has ended, without a claim, or while renewals are overdue.
-/// M60, I46: the term ends while the answer to a claim is under way; nothing is begun in it any more.
+/// The term ends while the answer to a claim is under way; nothing is begun in it any more.
 #[tokio::test(start_paused = true)]
 async fn no_run_begins_after_its_term() {
     let lab = Lab::new();
     let simba = lab.node("a");
     let late = Arc::new(AtomicUsize::new(0));
     let when = When::every(secs(60)).unwrap();
-    // The call itself is looked at: the future takes no step then, whatever the schedule does.
+    // Check in the call itself: after the term, the future would not be polled anyway.
     let work = |tick: Tick, late: Arc<AtomicUsize>| {
         if !tick.term().is_valid() {
             late.fetch_add(1, Ordering::SeqCst);
         }
         std::future::ready(())
     };
+
     let election = simba.schedule("job", when).unwrap().run(Arc::clone(&late), work).unwrap();
     led(&election).await;
+
     let hit = Arc::new(AtomicUsize::new(0));
     for _ in 0..3 {
         let due = lab.clock.unix_millis() / 60_000 * 60_000 + 60_000;
         lab.run_until("almost due", || lab.clock.unix_millis() + 400 >= due).await;
-        let (clock, struck) = (lab.clock.clone(), Arc::clone(&hit));
+        let clock = lab.clock.clone();
+        let struck = Arc::clone(&hit);
         lab.store.after_claim.set(move || {
             clock.advance_silently(secs(20));
             struck.fetch_add(1, Ordering::SeqCst);
@@ -620,12 +657,13 @@ async fn no_run_begins_after_its_term() {
         lab.run_until("claimed", || hit.load(Ordering::SeqCst) > before).await;
         lab.run_for(secs(5)).await;
     }
+
     assert_eq!(late.load(Ordering::SeqCst), 0, "a run was begun in a term that had ended");
     soon("closed", simba.close()).await;
 }
 
 #[test]
-fn what_cannot_be_kept_is_refused() {
+fn an_impossible_schedule_is_refused() {
     for given in [Duration::ZERO, Duration::from_micros(1_500), secs(366 * 86_400 + 1), Duration::MAX] {
         for when in [When::every(given), When::after(given)] {
             assert_eq!(when.unwrap_err(), ScheduleError::Period { given });
@@ -639,7 +677,7 @@ fn what_cannot_be_kept_is_refused() {
 // Guarantee: A leader whose claims are refused steps down and contends again.
 /// On MariaDB a person may take a lease away without its owner being told; only the claim is refused.
 #[tokio::test(start_paused = true)]
-async fn a_schedule_goes_on_after_its_lease_was_taken_without_a_word() {
+async fn a_schedule_continues_after_its_lease_was_taken_silently() {
     let lab = Lab::new();
     lab.clock.set_unix_millis(ORIGIN);
     let simba = lab.node("a");

@@ -51,11 +51,14 @@ async fn as_many_simultaneous_attempts_as_slots_all_succeed() {
 async fn many_tasks_of_several_clients_use_all_slots_and_no_more() {
     for has_queues in [true, false] {
         let lab = Lab::new();
-        let (in_use, mut tasks) = (Arc::new(Mutex::new(BTreeSet::new())), JoinSet::new());
+        let in_use = Arc::new(Mutex::new(BTreeSet::new()));
+        let mut tasks = JoinSet::new();
+
         for _ in 0..4 {
             let simba = if has_queues { lab.queueing_node("host") } else { lab.node("host") };
             for _ in 0..15 {
-                let (semaphore, in_use) = (api(&simba, 5), Arc::clone(&in_use));
+                let semaphore = api(&simba, 5);
+                let in_use = Arc::clone(&in_use);
                 let work = move |_, slot| async move {
                     assert!(slot < 5 && in_use.lock().unwrap().insert(slot), "slot {slot} is in use");
                     tokio::time::sleep(secs(10)).await;
@@ -64,6 +67,7 @@ async fn many_tasks_of_several_clients_use_all_slots_and_no_more() {
                 tasks.spawn(async move { semaphore.with(HOUR, work).await.unwrap() });
             }
         }
+
         let (_, took) = lab.timed("all work", tasks.join_all()).await;
         assert_eq!(took.as_secs() / 10, 60 / 5, "each round uses all slots: {took:?}");
     }
@@ -178,19 +182,23 @@ async fn a_wait_outlasts_a_raise_and_a_new_one_is_refused() {
     for pause in [millis(1), secs(60)] {
         let lab = Lab::new();
         let permits = fill(&api(&lab.queueing_node("holder"), 2)).await;
-        let (simba, mut tasks) = (lab.queueing_node("old"), Vec::new());
+        let simba = lab.queueing_node("old");
+        let mut tasks = Vec::new();
         // Only two of them search at once, so the others have not read the count.
         for _ in 0..5 {
             tasks.push(waiter(&lab, &api(&simba, 2)).await);
         }
+
         let new = api(&lab.queueing_node("new"), 3);
         new.resize().await.unwrap();
         lab.run_for(pause).await;
         let _third = new.try_acquire().await.unwrap().expect("the new slot");
+
         let differs = LockError::Simba(Error::SlotsDiffer { name: name("api"), given: 2, recorded: 3 });
         assert_eq!(api(&simba, 2).try_acquire().await.unwrap_err(), differs);
         assert_eq!(api(&lab.node("late"), 2).acquire().await.unwrap_err(), differs);
         assert!(tasks.iter().all(|task| !task.is_finished()), "three permits are held");
+
         drop(permits);
         for task in tasks {
             assert!(lab.run("a permit", task).await.unwrap().unwrap().slot() < 2);

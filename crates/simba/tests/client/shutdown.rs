@@ -9,7 +9,8 @@ use tokio::task::JoinSet;
 #[tokio::test(start_paused = true)]
 async fn a_shutdown_hands_over_everything_but_locks() {
     let lab = Lab::new();
-    let (a, b) = (lab.node("a"), lab.node("b"));
+    let a = lab.node("a");
+    let b = lab.node("b");
     let saving = a.election("leader").unwrap().graceful().run_while_leader((), |term, ()| async move {
         term.revoked().await;
         tokio::time::sleep(secs(1)).await;
@@ -59,6 +60,7 @@ async fn serve(signal: fn(&Simba) -> simba::Completion) -> (usize, usize) {
     lab.store.set(Mode::Timed);
     let simba = lab.node("a");
     let election = simba.election("leader").unwrap().start().unwrap();
+
     let mut requests = JoinSet::new();
     for number in 0..300 {
         requests.spawn(request(simba.clone(), number));
@@ -69,6 +71,7 @@ async fn serve(signal: fn(&Simba) -> simba::Completion) -> (usize, usize) {
     }
     let running: usize = requests.len();
     assert!(election.leadership().is_leader());
+
     drop(signal(&simba));
     until("no leader", || !election.leadership().is_leader()).await;
     let failed: usize =

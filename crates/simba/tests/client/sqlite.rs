@@ -21,20 +21,23 @@ async fn an_inspector_with_a_store_id_refuses_a_store_that_was_replaced() {
     let timing = Timing::builder().lease(HOUR).build().unwrap();
     let client = Simba::builder_from_url(&url).unwrap().timing(timing).store_id(id).build().unwrap();
     client.ready(LONG).await.unwrap();
+
     let inspectors = [open().store_id(id), client.inspect()];
     for inspector in &inspectors {
         assert_eq!(inspector.who("job").await, Ok(None));
     }
+
     let replace = "update simba_meta set value = '00000000000000000000000000000001' where key = 'store'";
     assert_eq!(rusqlite::Connection::open(&path).unwrap().execute(replace, []), Ok(1));
     let token = simba::FencingToken::new(5).unwrap();
     for inspector in &inspectors {
-        let (read, raised) =
-            (inspector.who("job").await.err(), inspector.raise_token("job", token).await.err());
+        let read = inspector.who("job").await.err();
+        let raised = inspector.raise_token("job", token).await.err();
         for error in [read, raised, inspector.create_store().await.err()] {
             assert!(matches!(&error, Some(Error::Store(failure)) if failure.is_other_store()), "{error:?}");
         }
     }
+
     assert_eq!(open().who("job").await, Ok(None), "no token was raised");
     soon("closed", client.close()).await;
 }
@@ -50,6 +53,7 @@ async fn two_clients_hand_a_lease_over_on_one_file() {
         .map(|label| Simba::builder_from_url(&url).unwrap().node(label).timing(timing).build().unwrap());
     a.ready(LONG).await.unwrap();
     b.ready(LONG).await.unwrap();
+
     let mut last = 0;
     for _ in 0..10 {
         let holder = a.election("job").unwrap().start().unwrap();
@@ -61,6 +65,7 @@ async fn two_clients_hand_a_lease_over_on_one_file() {
         .await;
         let who = b.inspect().who("job").await.unwrap().unwrap();
         assert_eq!(who.held.unwrap().owner.node.as_str(), "a");
+
         let stop = holder.stop();
         let second = led(&waiter).await.token().get();
         assert!(last < first && first < second, "{last} {first} {second}");
@@ -68,6 +73,7 @@ async fn two_clients_hand_a_lease_over_on_one_file() {
         stop.await;
         waiter.stop().await;
     }
+
     soon("closed", a.close()).await;
     soon("closed", b.close()).await;
 }

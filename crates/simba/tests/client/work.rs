@@ -83,7 +83,8 @@ async fn work_may_have_no_end() {
 async fn by_default_the_future_is_dropped_when_the_term_ends_and_only_then_the_lease_is_free() {
     let lab = Lab::new();
     let simba = lab.node("a");
-    let (out, go) = (Out::new(), Arc::new(Notify::new()));
+    let out = Out::new();
+    let go = Arc::new(Notify::new());
     let (election, _) = stubborn(&lab, &simba, Interrupt::Drop, &out, &go).await;
     soon("stopped", election.stop()).await;
     assert!(out.is_out() && !lab.is_held("job"));
@@ -93,7 +94,8 @@ async fn by_default_the_future_is_dropped_when_the_term_ends_and_only_then_the_l
 async fn graceful_work_that_does_not_end_is_dropped_at_the_deadline_as_of_the_stop() {
     let lab = Lab::new();
     let simba = lab.node("a");
-    let (out, go) = (Out::new(), Arc::new(Notify::new()));
+    let out = Out::new();
+    let go = Arc::new(Notify::new());
     let (election, term) = stubborn(&lab, &simba, Interrupt::Graceful, &out, &go).await;
     let deadline = term.deadline().unwrap();
     lab.run("stopped", election.stop()).await;
@@ -105,7 +107,8 @@ async fn graceful_work_that_does_not_end_is_dropped_at_the_deadline_as_of_the_st
 async fn cooperative_work_is_never_dropped_and_does_not_run_twice() {
     let lab = Lab::new();
     let simba = lab.node("a");
-    let (out, go) = (Out::new(), Arc::new(Notify::new()));
+    let out = Out::new();
+    let go = Arc::new(Notify::new());
     let (election, term) = stubborn(&lab, &simba, Interrupt::Cooperative, &out, &go).await;
     let deadline = term.deadline().unwrap();
     lab.run("stepped down", election.step_down(secs(1))).await;
@@ -136,10 +139,12 @@ async fn work_of_a_lost_term_is_dropped_at_once_and_runs_again_with_a_higher_tok
             .unwrap();
         let term = led(&election).await;
         until("the work begins", || !tokens.lock().unwrap().is_empty()).await;
+
         lab.store.set(Mode::Fail);
         lab.run_until("lost", || term.end_reason().is_some()).await;
         assert_eq!(soon("revoked", term.revoked()).await, RevokeReason::DeadlinePassed);
         until("dropped", || out.is_out()).await;
+
         lab.store.set(Mode::Pass);
         lab.run_until("leads again", || tokens.lock().unwrap().len() == 2).await;
         assert_eq!(*tokens.lock().unwrap(), [1, 2]);
@@ -153,7 +158,8 @@ async fn blocking_work_is_waited_for_until_it_returns() {
     let simba = lab.node("a");
     let (sender, receiver) = std::sync::mpsc::channel::<()>();
     let receiver = Arc::new(Mutex::new(receiver));
-    let (out, begun) = (Out::new(), Arc::new(Notify::new()));
+    let out = Out::new();
+    let begun = Arc::new(Notify::new());
     let election = simba
         .election("job")
         .unwrap()
@@ -167,9 +173,11 @@ async fn blocking_work_is_waited_for_until_it_returns() {
         )
         .unwrap();
     soon("the work begins", begun.notified()).await;
+
     let stop = election.stop();
     lab.run_for(secs(3)).await;
     assert!(!stop.is_complete() && lab.is_held("job"));
+
     sender.send(()).unwrap();
     soon("stopped", stop).await;
     assert!(out.is_out() && !lab.is_held("job"));
@@ -181,10 +189,12 @@ async fn the_handover_waits_for_sub_tasks_too() {
     let simba = lab.node("a");
     let (sender, receiver) = std::sync::mpsc::channel::<()>();
     let receiver = Arc::new(Mutex::new(Some(receiver)));
-    let (task_out, started) = (Out::new(), Arc::new(Notify::new()));
+    let task_out = Out::new();
+    let started = Arc::new(Notify::new());
     // A blocking task of the test's own runtime would freeze its virtual time.
     let pool = tokio::runtime::Builder::new_current_thread().build().unwrap();
     let state = (receiver, task_out.clone(), Arc::clone(&started), pool.handle().clone());
+
     let election = simba
         .election("job")
         .unwrap()
@@ -206,15 +216,19 @@ async fn the_handover_waits_for_sub_tasks_too() {
             std::future::pending::<()>().await;
         })
         .unwrap();
+
     let term = led(&election).await;
     soon("started", started.notified()).await;
+
     let stop = election.stop();
     until("the async one is dropped", || task_out.is_out()).await;
     lab.run_for(secs(2)).await;
     assert!(!stop.is_complete() && lab.is_held("job"), "the blocking one still runs");
+
     sender.send(()).unwrap();
     soon("stopped", stop).await;
     assert!(!lab.is_held("job"));
+
     // After the end nothing starts any more.
     assert_eq!(soon("refused", term.spawn(async { 1 }).unwrap()).await.unwrap(), None);
     assert_eq!(soon("refused", term.spawn_blocking(|| 1).unwrap()).await.unwrap(), None);
@@ -254,7 +268,7 @@ impl std::fmt::Display for Mute {
 // Guarantee: An error or a panic of leader work is reported. Then your policy decides: step down, restart or
 // stop.
 #[tokio::test(start_paused = true)]
-async fn an_error_that_cannot_be_told_is_a_failure_of_the_work() {
+async fn an_error_that_cannot_be_displayed_is_a_failure_of_the_work() {
     let lab = Lab::new();
     let simba = lab.node("a");
     let calls = Arc::new(AtomicUsize::new(0));
@@ -305,7 +319,9 @@ async fn work_takes_no_step_after_a_pause_in_which_its_term_has_ended() {
         let simba = lab.node("a");
         let (election, wake, steps) = walker(&simba, interrupt);
         let term = led(&election).await;
-        let (lock, mut walked) = (simba.lock("other").unwrap(), 0);
+
+        let lock = simba.lock("other").unwrap();
+        let mut walked = 0;
         let locked = lock.with(secs(10), async |term| {
             wake.notify_one();
             until("a step", || steps.load(Ordering::SeqCst) == 1).await;
@@ -314,6 +330,7 @@ async fn work_takes_no_step_after_a_pause_in_which_its_term_has_ended() {
             tokio::task::yield_now().await;
             walked += 1;
         });
+
         let locked = lab.run("the engine reads the clock", locked).await;
         assert!(matches!(locked, Err(LockError::Lost { .. })), "{locked:?}");
         assert!(!term.is_valid() && walked == 0, "{walked}");
@@ -355,7 +372,9 @@ async fn work_schedules_and_listeners_keep_their_client_open() {
         async fn revoked(&self, _: Term, _: RevokeReason) {}
     }
     let lab = Lab::new();
-    let (worker, scheduler, listener) = (lab.node("a"), lab.node("b"), lab.node("c"));
+    let worker = lab.node("a");
+    let scheduler = lab.node("b");
+    let listener = lab.node("c");
     let mut events = worker.events();
     let go = Arc::new(Notify::new());
     let work = |_: Term, go: Arc<Notify>| async move { go.notified().await };
@@ -436,6 +455,7 @@ async fn failures_in_a_row_cool_down_longer_up_to_a_limit() {
         .unwrap()
         .run_while_leader((), |_, ()| async { Err::<(), _>("no luck") })
         .unwrap();
+
     let mut waits = Vec::new();
     for n in 1..=6 {
         until("fails", || failed.load(Ordering::SeqCst) == n).await;
@@ -444,6 +464,7 @@ async fn failures_in_a_row_cool_down_longer_up_to_a_limit() {
         waits.push(wait.as_millis());
         lab.run_for(wait).await;
     }
+
     assert_eq!(waits, [500, 1_000, 2_000, 4_000, 8_000, 8_000]);
 }
 
@@ -459,12 +480,14 @@ async fn a_long_run_ends_a_row_of_failures() {
         }
     });
     let simba = simba.build().unwrap();
+
     let fail = Arc::new(Notify::new());
     let work = |_, fail: Arc<Notify>| async move {
         fail.notified().await;
         Err::<(), _>("no luck")
     };
     let election = simba.election("job").unwrap().run_while_leader(Arc::clone(&fail), work).unwrap();
+
     for (n, lasting) in [1, 1, 90, 1].into_iter().enumerate() {
         led(&election).await;
         lab.run_for(secs(lasting)).await;
@@ -506,6 +529,7 @@ async fn any_number_of_waiters_learn_of_the_end_also_after_it() {
     let simba = lab.node("a");
     let election = simba.election("job").unwrap().start().unwrap();
     let term = led(&election).await;
+
     let waiters: Vec<_> = (0..100)
         .map(|_| {
             let term = term.clone();
@@ -515,6 +539,7 @@ async fn any_number_of_waiters_learn_of_the_end_also_after_it() {
     let token = term.cancelled();
     // One that goes away leaves nothing behind.
     drop(tokio::time::timeout(millis(1), term.revoked()).await);
+
     soon("stopped", election.stop()).await;
     for waiter in waiters {
         assert_eq!(soon("told", waiter).await.unwrap(), RevokeReason::Stopped);
@@ -525,7 +550,7 @@ async fn any_number_of_waiters_learn_of_the_end_also_after_it() {
 
 // Guarantee: The error of an ended term names the lease and the token.
 #[tokio::test(start_paused = true)]
-async fn ensure_valid_is_strict_and_its_error_tells_all() {
+async fn ensure_valid_is_strict_and_its_error_has_the_details() {
     let lab = Lab::new();
     let simba = lab.node("a");
     let election = simba.election("job").unwrap().start().unwrap();
@@ -550,7 +575,9 @@ async fn ensure_valid_is_strict_and_its_error_tells_all() {
 async fn m36_graceful_work_keeps_the_lease_until_it_is_out() {
     let lab = Lab::new();
     let simba = lab.node("a");
-    let (begun, go, out) = (Arc::new(Notify::new()), Arc::new(Notify::new()), Arc::new(AtomicUsize::new(0)));
+    let begun = Arc::new(Notify::new());
+    let go = Arc::new(Notify::new());
+    let out = Arc::new(AtomicUsize::new(0));
     let state = (Arc::clone(&begun), Arc::clone(&go), Arc::clone(&out));
     let election = simba.election("job").unwrap().graceful();
     let election = election
@@ -560,14 +587,17 @@ async fn m36_graceful_work_keeps_the_lease_until_it_is_out() {
             out.fetch_add(1, Ordering::SeqCst);
         })
         .unwrap();
+
     soon("begun", begun.notified()).await;
     let term = led(&election).await;
+
     let stop = election.stop();
     soon("told", term.cancelled().cancelled()).await;
     assert!(!term.is_valid());
     lab.run_for(secs(3)).await;
     assert!(out.load(Ordering::SeqCst) == 0 && !stop.is_complete());
     assert_eq!(lab.holder("job").as_deref(), Some("a"), "nobody else may start while it finishes");
+
     go.notify_one();
     soon("stopped", stop).await;
     assert!(out.load(Ordering::SeqCst) == 1 && !lab.is_held("job"));
@@ -575,7 +605,7 @@ async fn m36_graceful_work_keeps_the_lease_until_it_is_out() {
 
 /// A plain return upon the end of a term is no end of the election.
 #[tokio::test(start_paused = true)]
-async fn what_interrupted_work_returns_does_not_end_the_election() {
+async fn the_result_of_interrupted_work_does_not_end_the_election() {
     let lab = Lab::new();
     let simba = lab.node("a");
     let runs = Arc::new(AtomicUsize::new(0));

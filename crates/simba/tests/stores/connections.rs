@@ -69,6 +69,7 @@ pub(crate) fn two_servers_that_accept_writes_are_refused_by_name<S: Host>() {
         assert_eq!(given.unwrap().id(), Some(id));
     }
     let ports = [servers[0].port(), servers[1].port()];
+
     // On a stalled machine one may answer so much later than the other that it passes for silent.
     let refusal = found("a refusal", || {
         wait(async {
@@ -80,6 +81,7 @@ pub(crate) fn two_servers_that_accept_writes_are_refused_by_name<S: Host>() {
         })
     });
     assert!(ports.iter().all(|port| refusal.contains(&format!("127.0.0.1:{port}"))), "{refusal}");
+
     found("a refusal of an operator's call", || {
         let inspector = simba::Inspector::from_url(&servers[0].url_of(&ports)).unwrap();
         wait(inspector.who("job")).err().filter(|error| error.to_string().contains("two owners"))
@@ -100,11 +102,13 @@ pub(crate) fn two_proxies_in_front_of_one_server_are_one_store<S: Host>() {
 
 /// The server has its new certificate before the node has the new CA.
 pub(crate) fn a_renewed_ca_counts_without_a_restart<S: Host>() {
-    let (old, new) = (Certificates::new(), Certificates::new());
+    let old = Certificates::new();
+    let new = Certificates::new();
     let (_server, url) = S::start_with_tls(&new);
     let stale = url.replace(new.ca().to_str().unwrap(), old.ca().to_str().unwrap());
     let store = store(&stale);
     let id = Some(StoreId::new(7));
+
     wait(async {
         // A silent host does not hide the cause. A plain Redis URL has one host, and ZooKeeper leaves silent
         // ones out.
@@ -115,6 +119,7 @@ pub(crate) fn a_renewed_ca_counts_without_a_restart<S: Host>() {
             let refused = self::store(&both).identify(id, secs(3_600)).await.unwrap_err();
             assert!(refused.message.contains("certificate"), "{refused}");
         }
+
         // A server's first handshakes may outlast the time that ZooKeeper's relay gives them.
         while !store.identify(id, LONG).await.unwrap_err().message.contains("certificate") {}
         fs::copy(new.ca(), old.ca()).unwrap();
@@ -127,6 +132,7 @@ pub(crate) fn a_demoted_primary_neither_renews_nor_grants<S: Demotes>() {
     let server = S::start();
     let node = NodeLabel::sanitized("a");
     let owner = Owner { node: node.clone(), host: node, pid: 1, version: String::new() };
+
     wait(async {
         let store = store(&server.admin_url());
         let session = store.open(secs(600), &owner, LONG).await.unwrap().session;
@@ -135,6 +141,7 @@ pub(crate) fn a_demoted_primary_neither_renews_nor_grants<S: Demotes>() {
             Ok(Acquired::Expired) | Err(_) => false,
         };
         assert!(wins("before").await);
+
         server.set_read_only(true);
         // On the open connections, and then on new ones.
         for _ in 0..2 {
@@ -142,6 +149,7 @@ pub(crate) fn a_demoted_primary_neither_renews_nor_grants<S: Demotes>() {
             assert!(!wins("meanwhile").await);
         }
         store.open(secs(600), &owner, LONG).await.unwrap_err();
+
         server.set_read_only(false);
         assert!(matches!(store.keep_alive(session, None, LONG).await, Ok(KeepAlive::Alive { .. })));
         assert!(wins("afterwards").await);

@@ -34,7 +34,8 @@ impl Node {
             .build()
             .unwrap();
         let start = |name: &str| simba.election(name).unwrap().start().unwrap();
-        let (job, own) = (start(JOB), start(&format!("own-{number}")));
+        let job = start(JOB);
+        let own = start(&format!("own-{number}"));
         Self { simba, hooks, job, own, log, started }
     }
 

@@ -16,12 +16,13 @@ const MANY: usize = 300;
 /// So many are acquired together. On a busy machine a call for all of them takes longer than its limit.
 const AT_ONCE: usize = 30;
 
-/// The median traffic from one keep-alive to the next, of a node that holds so many leases.
+/// The median traffic from one keep-alive to the next, of a node that holds this many leases.
 fn cost<S: Server>(server: &S, leases: usize) -> Counts {
     let proxy = Arc::new(Proxy::start(SocketAddr::from((Ipv4Addr::LOCALHOST, server.port()))).unwrap());
     // The connection that listens asks for a sign of life now and then, and would be counted.
     let (store, hooks) = Observed::new(&format!("{}{}", server.url_at(proxy.addr().port()), S::SILENT));
     let simba = Simba::builder(store).timing(brisk()).build().unwrap();
+
     let name = |n| format!("cost-{leases:04}-{n:04}");
     let mut elections: Vec<Election> = Vec::new();
     for n in 0..leases {
@@ -30,6 +31,7 @@ fn cost<S: Server>(server: &S, leases: usize) -> Counts {
             until("all are led", || elections.iter().all(leads));
         }
     }
+
     // The engine's own thread takes the samples, so a stall cannot shift them.
     let samples: Arc<Mutex<Vec<(u64, Counts)>>> = Arc::default();
     let write = Arc::clone(&samples);
@@ -44,6 +46,7 @@ fn cost<S: Server>(server: &S, leases: usize) -> Counts {
         (costs.len() == INTERVALS).then_some(costs)
     });
     wait(simba.close());
+
     costs.sort_by_key(|cost| cost.to_server + cost.to_client);
     let median = costs[INTERVALS / 2];
     assert!((S::CALLS.0..=S::CALLS.1).contains(&median.calls), "{leases} leases: {costs:?}");

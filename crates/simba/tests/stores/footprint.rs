@@ -34,9 +34,11 @@ fn node(url: &str, runs: &Arc<AtomicUsize>) -> (Simba, impl Sized + use<>) {
 /// A stall of the machine opens a spare connection for a while, so this waits for two runs in a row without
 /// one.
 fn a_leader_and_a_standby_keep<S: Server>(expected: usize) {
-    let (server, runs) = (S::start(), Arc::<AtomicUsize>::default());
+    let server = S::start();
+    let runs = Arc::<AtomicUsize>::default();
     let runtime = tokio::runtime::Runtime::new().unwrap();
-    let (_context, before) = (runtime.enter(), connections(server.port()));
+    let _context = runtime.enter();
+    let before = connections(server.port());
     let _leader = node(&server.url(), &runs);
     until("a run", || runs.load(Relaxed) > 0);
     let _standby = node(&server.url(), &runs);
@@ -77,7 +79,8 @@ fn a_node_on_zookeeper_keeps_two_connections() {
 /// It stands by, takes over, runs its job, and takes permits.
 fn works_with_one_connection(url: &str, limited_url: &str) {
     let runtime = tokio::runtime::Runtime::new().unwrap();
-    let (context, [first, second]) = (runtime.enter(), <[Arc<AtomicUsize>; 2]>::default());
+    let context = runtime.enter();
+    let [first, second] = <[Arc<AtomicUsize>; 2]>::default();
     let (leader, _job) = node(url, &first);
     until("a run", || first.load(Relaxed) > 0);
     let (limited, _job) = node(limited_url, &second);

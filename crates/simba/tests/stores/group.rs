@@ -27,7 +27,8 @@ struct Runs {
 
 impl Board {
     async fn run(self, node: String, partition: Partition) {
-        let (index, token) = (partition.index(), partition.token().get());
+        let index = partition.index();
+        let token = partition.token().get();
         {
             let mut runs = self.0.lock().unwrap();
             if node == DOOMED && !partition.term().is_valid() {
@@ -72,7 +73,8 @@ pub(crate) fn partitions_are_shared_evenly_and_taken_over(place: &Place) {
     let board = Board::default();
     let a = join(place, &board, "a");
     until("alone", || board.is_even(&["a"]));
-    let (b, c) = (join(place, &board, "b"), join(place, &board, DOOMED));
+    let b = join(place, &board, "b");
+    let c = join(place, &board, DOOMED);
     until("shared by three", || board.is_even(&["a", "b", DOOMED]));
     wait(b.1.stop());
     until("shared by two", || board.is_even(&["a", DOOMED]));

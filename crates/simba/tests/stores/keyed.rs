@@ -14,14 +14,17 @@ fn node(url: &str, timing: Timing) -> Simba {
 
 /// No retry is due while the test runs, so each waiter must learn of the release.
 fn waiters_follow_each_other(url: &str) {
-    let (ledger, is_busy) = (Arc::new(FencedCell::new(0)), Arc::new(AtomicBool::new(false)));
+    let ledger = Arc::new(FencedCell::new(0));
+    let is_busy = Arc::new(AtomicBool::new(false));
     let nodes = [(); 3].map(|()| node(url, dormant()));
+
     wait(async {
         let mut tasks = tokio::task::JoinSet::new();
         for simba in &nodes {
             simba.ready(LONG).await.unwrap();
-            let (lock, ledger, is_busy) =
-                (simba.keyed_lock("account", [0xff; 300]).unwrap(), ledger.clone(), is_busy.clone());
+            let lock = simba.keyed_lock("account", [0xff; 300]).unwrap();
+            let ledger = ledger.clone();
+            let is_busy = is_busy.clone();
             tasks.spawn(async move {
                 for _ in 0..10 {
                     let held = lock.acquire().await.unwrap();
@@ -35,6 +38,7 @@ fn waiters_follow_each_other(url: &str) {
         }
         tasks.join_all().await;
         assert_eq!(ledger.read(|count| *count), 30);
+
         let both = nodes[0].keyed_lock_all("account", ["b", "a"]).unwrap().acquire().await.unwrap();
         assert_eq!(nodes[1].inspect().families().await.unwrap()[0].held, 2);
         both.release().await.unwrap();
@@ -48,21 +52,26 @@ fn waiters_follow_each_other(url: &str) {
 
 /// On etcd and ZooKeeper a node has places in fewer queues than this.
 fn a_node_waits_for_many_keys(url: &str) {
-    let (owner, waiter) = (node(url, dormant()), node(url, dormant()));
+    let owner = node(url, dormant());
+    let waiter = node(url, dormant());
     let keys = || (0..70).map(|key: u8| [key]);
+
     wait(async {
         let held = owner.keyed_lock_all("many", keys()).unwrap().acquire().await.unwrap();
-        let (mut events, mut tasks) = (waiter.events(), tokio::task::JoinSet::new());
+        let mut events = waiter.events();
+        let mut tasks = tokio::task::JoinSet::new();
         for key in keys() {
             let lock = waiter.keyed_lock("many", key).unwrap();
             tasks.spawn(async move { lock.acquire().await.unwrap() });
         }
+
         let mut refused = std::collections::BTreeSet::new();
         while refused.len() < tasks.len() {
             if let Event::Refused { name, .. } = events.next().await.unwrap() {
                 refused.insert(name);
             }
         }
+
         held.release().await.unwrap();
         drop(tasks.join_all().await);
         owner.close().await;
@@ -73,7 +82,8 @@ fn a_node_waits_for_many_keys(url: &str) {
 /// The node has never seen the second key, whose resource has a high token all the same.
 fn a_family_heals<S: Stage>(store: &mut S, lose_everything: impl Fn(&mut S)) {
     let lost = Arc::new(AtomicBool::new(false));
-    let (flag, simba) = (lost.clone(), Simba::builder_from_url(&store.url()).unwrap().timing(expiring()));
+    let flag = lost.clone();
+    let simba = Simba::builder_from_url(&store.url()).unwrap().timing(expiring());
     let simba = simba.on_event(move |event| {
         flag.fetch_or(matches!(event, Event::SessionOpened { .. }), Ordering::SeqCst);
     });

@@ -45,6 +45,7 @@ fn a_large_release_is_announced_by_its_names<S: Stage>() {
     let label = NodeLabel::sanitized("busy");
     let owner = Owner { node: label.clone(), host: label, pid: 1, version: "0".into() };
     let names: Vec<LeaseName> = (0..200).map(|number| format!("order-{number}").parse().unwrap()).collect();
+
     wait(async {
         let session = store.open(secs(600), &owner, LONG).await.unwrap().session;
         let (hears, mut heard) = tokio::sync::mpsc::unbounded_channel();
@@ -65,6 +66,7 @@ fn a_large_release_is_announced_by_its_names<S: Stage>() {
                 assert!(matches!(heard.recv().await, Some(Hint::Freed(_))));
             }
         };
+
         tokio::select! {
             failure = store.watch(HintSink::new(move |hint| drop(hears.send(hint)))) => panic!("{failure}"),
             () = release => {}
@@ -95,7 +97,8 @@ fn a_call_does_not_wait_for_the_reply_before_it<S: Server>() {
     let simba = builder.timing(crate::machine::dormant()).build().unwrap();
     wait(async {
         serve(&simba, 1, Duration::ZERO).await;
-        let (direct, mut locks) = (simba::Inspector::from_url(&server.url()).unwrap(), JoinSet::new());
+        let direct = simba::Inspector::from_url(&server.url()).unwrap();
+        let mut locks = JoinSet::new();
         direct.who("a").await.unwrap();
         proxy.hold(Direction::ToClient);
         for name in ["a", "b"] {
@@ -114,13 +117,15 @@ fn locks_and_permits_are_served_over_a_slow_link<S: Server>() {
     proxy.delay(Direction::ToServer, millis(30));
     let builder = Simba::builder_from_url(&server.url_at(proxy.addr().port())).unwrap();
     let simba = builder.timing(crate::machine::surviving(secs(1))).build().unwrap();
+
     wait(async {
         simba.ready(LONG).await.unwrap();
-        let (mut events, mut requests) = (simba.events(), JoinSet::new());
+        let mut events = simba.events();
+        let mut requests = JoinSet::new();
         let load = async {
             for number in 0_u32.. {
-                let (lock, pool) =
-                    (simba.lock(&format!("order-{number}")).unwrap(), simba.semaphore("pool", 100).unwrap());
+                let lock = simba.lock(&format!("order-{number}")).unwrap();
+                let pool = simba.semaphore("pool", 100).unwrap();
                 requests.spawn(async move { lock.with(LONG, |_| async {}).await.unwrap() });
                 let key = simba.keyed_lock("user", number.to_string()).unwrap();
                 requests.spawn(async move { key.with(LONG, |_| async {}).await.unwrap() });
@@ -128,6 +133,7 @@ fn locks_and_permits_are_served_over_a_slow_link<S: Server>() {
                 tokio::time::sleep(millis(20)).await;
             }
         };
+
         let renewed =
             async { while !matches!(events.next().await.unwrap(), simba::Event::Renewed { .. }) {} };
         tokio::select! { () = load => {}, () = renewed => {} }

@@ -28,7 +28,8 @@ fn a_leader_leads_on(port: u16, change: &dyn Fn(&str, &str), url: &dyn Fn(u16, &
     let proxy = Proxy::start(SocketAddr::from((Ipv4Addr::LOCALHOST, port))).unwrap();
     let url = |password: &str| url(proxy.addr().port(), password);
     let file = Arc::new(Mutex::new(url("one")));
-    let (read, reads) = (Arc::clone(&file), Arc::new(AtomicUsize::new(0)));
+    let read = Arc::clone(&file);
+    let reads = Arc::new(AtomicUsize::new(0));
     let counted = Arc::clone(&reads);
     let options = StoreOptions::default().renewed_url(move || {
         counted.fetch_add(1, Ordering::Relaxed);

@@ -31,12 +31,15 @@ fn lose_the_next_reply<S: Server>(scene: &Scene<S>, name: &str, how: Reply) -> O
         // Then it is one call, too, and its reply is the one that is lost.
         lead_and_stop(&start());
     }
-    let (from, proxy) = (now(), Arc::clone(&scene.proxy));
+
+    let from = now();
+    let proxy = Arc::clone(&scene.proxy);
     node.hooks.before_acquire(move || proxy.lose_reply(how));
     let election = start();
     let is_lost = || node.count(from, |event| failure_of(name, event) == Some(Effect::Unknown)) > 0;
     until("the outcome of the acquire", || is_lost() || leads(&election));
     until("the call whose reply is lost", || !scene.proxy.is_waiting_for_a_call());
+
     if is_lost() {
         return Some(election);
     }

@@ -35,9 +35,11 @@ async fn each_waiter_gets_the_lease(owner: &Simba, nodes: &[Simba], cancelled: u
     let name = format!("{kind:?}-{}-{cancelled}", nodes.len()).to_lowercase();
     eprintln!("waiting for {name}");
     let held = acquire(owner.clone(), kind, name.clone()).await;
-    let (mut giving_up, mut waiting) = (JoinSet::new(), JoinSet::new());
+    let mut giving_up = JoinSet::new();
+    let mut waiting = JoinSet::new();
     for (n, simba) in nodes.iter().enumerate() {
-        let (mut events, acquire) = (simba.events(), acquire(simba.clone(), kind, name.clone()));
+        let mut events = simba.events();
+        let acquire = acquire(simba.clone(), kind, name.clone());
         if n < cancelled { &mut giving_up } else { &mut waiting }.spawn(async { drop(acquire.await) });
         while !matches!(events.next().await.unwrap(), Event::Refused { name: of, .. } if of.as_str().contains(&name))
         {

@@ -78,6 +78,7 @@ async fn many_short_locks_get_rising_tokens_and_end_free() {
     let server: Redis = Redis::start();
     let connect = || Simba::builder_from_url(&server.url()).unwrap().timing(steady()).build().unwrap();
     let simba: Simba = connect();
+
     let mut tasks: tokio::task::JoinSet<()> = tokio::task::JoinSet::new();
     for number in 0..200 {
         let lock: simba::Lock = simba.lock(&format!("order-{number}")).unwrap();
@@ -91,6 +92,7 @@ async fn many_short_locks_get_rising_tokens_and_end_free() {
         });
     }
     tasks.join_all().await;
+
     let other: Simba = connect();
     other.ready(secs(60)).await.unwrap();
     for number in 0..200 {

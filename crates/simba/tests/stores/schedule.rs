@@ -52,11 +52,12 @@ fn begin(place: &Place, label: &str, logs: &[Log; 2]) -> Process {
 
 /// Fifteen planned instants, and the leaders of both schedules die among them: at most once none is begun
 /// twice, at least once none is left out.
-pub(crate) fn each_instant_of_a_schedule_runs_as_often_as_was_said(place: &Place) {
+pub(crate) fn each_scheduled_time_runs_at_most_once_or_at_least_once(place: &Place) {
     let logs = [Log::default(), Log::default()];
     let [once, again] = &logs;
     let mut nodes: Vec<_> = (0..3).map(|n| begin(place, &format!("n{n}"), &logs)).collect();
     until("some runs", || once.ended() >= RUNS / 3 && again.ended() >= RUNS / 3);
+
     // In the middle of some run, or between two.
     std::thread::sleep(millis(55));
     for name in ["again", "once"] {
@@ -67,10 +68,12 @@ pub(crate) fn each_instant_of_a_schedule_runs_as_often_as_was_said(place: &Place
             nodes.push(begin(place, &format!("{name}-2"), &logs));
         }
     }
+
     until("all of them", || once.ended() >= RUNS && again.ended() >= RUNS);
     for node in nodes {
         wait(node.close());
     }
+
     for (log, at_least_once) in [(once, false), (again, true)] {
         let log = log.0.lock().unwrap();
         for (planned, (tokens, _)) in &*log {
@@ -82,7 +85,8 @@ pub(crate) fn each_instant_of_a_schedule_runs_as_often_as_was_said(place: &Place
             assert!(at_least_once || tokens.len() == 1, "{planned} was begun by {tokens:?}");
         }
         if at_least_once {
-            let (first, last) = (log.keys().next().unwrap(), log.keys().last().unwrap());
+            let first = log.keys().next().unwrap();
+            let last = log.keys().last().unwrap();
             let whole: Vec<u64> = (*first..*last).step_by(200).collect();
             for planned in whole {
                 assert!(

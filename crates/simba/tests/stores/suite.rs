@@ -21,8 +21,8 @@ macro_rules! on {
             $crate::suite::cases! { $crate::stage::$stage =>
                 a_lease_is_handed_over_with_a_higher_token
                 a_crash_frees_everything_after_the_lease
-                a_lock_is_had_by_one_task_of_all_nodes_at_a_time
-                each_instant_of_a_schedule_runs_as_often_as_was_said
+                a_lock_is_held_by_one_task_of_all_nodes_at_a_time
+                each_scheduled_time_runs_at_most_once_or_at_least_once
                 a_job_fails_is_paused_through_a_restart_and_succeeds
                 partitions_are_shared_evenly_and_taken_over
                 $($more)*
@@ -44,7 +44,7 @@ macro_rules! cases {
 pub(crate) use crate::group::partitions_are_shared_evenly_and_taken_over;
 pub(crate) use crate::schedule::{
     a_job_fails_is_paused_through_a_restart_and_succeeds,
-    each_instant_of_a_schedule_runs_as_often_as_was_said,
+    each_scheduled_time_runs_at_most_once_or_at_least_once,
 };
 pub(crate) use {cases, on};
 
@@ -150,6 +150,7 @@ pub(crate) fn work_runs_on_one_node_at_a_time(place: &Place) {
             self.0.fetch_sub(1, Ordering::SeqCst);
         }
     }
+
     let runtime = tokio::runtime::Builder::new_multi_thread().worker_threads(2).enable_all().build().unwrap();
     runtime.block_on(async {
         let seen = Arc::new(Seen::default());
@@ -164,6 +165,7 @@ pub(crate) fn work_runs_on_one_node_at_a_time(place: &Place) {
             })
         };
         let elections = nodes.each_ref().map(|simba| work(simba).unwrap());
+
         let runs = || seen.tokens.lock().unwrap().len();
         for round in 1..=6 {
             soon("a run", async {
@@ -177,6 +179,7 @@ pub(crate) fn work_runs_on_one_node_at_a_time(place: &Place) {
                 soon("stepped down", leader.step_down(secs(1))).await;
             }
         }
+
         for simba in &nodes {
             soon("closed", simba.close()).await;
         }
@@ -187,14 +190,17 @@ pub(crate) fn work_runs_on_one_node_at_a_time(place: &Place) {
 }
 
 /// Four tasks of each of three nodes count under a lock, and write down its tokens.
-pub(crate) fn a_lock_is_had_by_one_task_of_all_nodes_at_a_time(place: &Place) {
+pub(crate) fn a_lock_is_held_by_one_task_of_all_nodes_at_a_time(place: &Place) {
     let runtime = tokio::runtime::Builder::new_multi_thread().worker_threads(2).enable_all().build().unwrap();
     runtime.block_on(async {
-        let (inside, tokens) = (Arc::new(AtomicUsize::new(0)), Arc::new(Mutex::new(Vec::new())));
+        let inside = Arc::new(AtomicUsize::new(0));
+        let tokens = Arc::new(Mutex::new(Vec::new()));
         let nodes = ["a", "b", "c"].map(|node| place.builder(node).build().unwrap());
+
         let tasks = (0..12).map(|n| {
-            let (lock, inside, tokens) =
-                (nodes[n % 3].lock("job").unwrap(), Arc::clone(&inside), Arc::clone(&tokens));
+            let lock = nodes[n % 3].lock("job").unwrap();
+            let inside = Arc::clone(&inside);
+            let tokens = Arc::clone(&tokens);
             tokio::spawn(async move {
                 for _ in 0..3 {
                     let held = lock.acquire().await.unwrap();
@@ -206,6 +212,7 @@ pub(crate) fn a_lock_is_had_by_one_task_of_all_nodes_at_a_time(place: &Place) {
                 }
             })
         });
+
         for task in tasks.collect::<Vec<_>>() {
             soon("its turns", task).await.unwrap();
         }
@@ -243,15 +250,18 @@ pub(crate) fn a_listener_is_told_in_pairs(place: &Place) {
             self.0.lock().unwrap().push((false, term.token().get()));
         }
     }
+
     wait(async {
         let simba = place.builder("a").build().unwrap();
         let scribe = Scribe::default();
         let election = simba.election("job").unwrap().listen(scribe.clone()).unwrap();
+
         for _ in 0..20 {
             led(&election).await;
             election.step_down(Duration::ZERO).await;
         }
         simba.close().await;
+
         let log = scribe.0.lock().unwrap().clone();
         assert!(log.len() >= 40 && log.len() % 2 == 0, "{log:?}");
         for pair in log.chunks(2) {
@@ -275,7 +285,7 @@ pub(crate) fn many_names_are_taken_and_given_back_in_few_calls(place: &Place) {
     assert!(held.len() == NAMES && held.iter().all(|record| record.held.is_none()));
 }
 
-/// F11: a collation that folds cases would make one lease of two.
+/// A collation that folds cases would make one lease of two.
 pub(crate) fn names_are_told_apart_byte_by_byte(place: &Place) {
     let names = ["report", "Report", "REPORT", "report-", "report.", "report_"];
     let nodes = names.map(|_| place.node("a", steady()));
@@ -310,7 +320,8 @@ pub(crate) fn namespaces_are_apart(place: &Place) {
 }
 
 pub(crate) fn a_close_frees_everything_at_once(place: &Place) {
-    let (a, b) = (place.node("a", dormant()), place.node("b", brisk()));
+    let a = place.node("a", dormant());
+    let b = place.node("b", brisk());
     let holder = a.election("job").unwrap().start().unwrap();
     let first = wait(led(&holder)).token();
     let waiter = refused(&b);
@@ -324,11 +335,13 @@ pub(crate) fn a_close_frees_everything_at_once(place: &Place) {
 pub(crate) fn a_crash_frees_everything_after_the_lease(place: &Place) {
     let b = place.node("b", brisk());
     wait(b.ready(LONG)).unwrap();
+
     let doomed = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
     let inside = doomed.enter();
     let simba = place.builder("doomed").timing(expiring_slowly()).ambient_runtime().build().unwrap();
     let election = simba.election("job").unwrap().start().unwrap();
     drop(inside);
+
     // The engine runs only within `block_on`, so this deadline is the last one.
     let (term, deadline) = found("a term that no stall has expired", || {
         let term = doomed.block_on(async {
@@ -337,12 +350,14 @@ pub(crate) fn a_crash_frees_everything_after_the_lease(place: &Place) {
         });
         term.deadline().map(|deadline| (term, deadline))
     });
+
     drop(doomed);
     assert!(!term.is_valid());
     let waiter = b.election("job").unwrap().start().unwrap();
     assert!(wait(led(&waiter)).token() > term.token());
     let early = deadline.saturating_since(now());
     assert!(early.is_zero(), "{early:?} before the deadline of a term that nobody released");
+
     drop((simba, election));
     wait(b.close());
 }

@@ -130,9 +130,11 @@ fn look(state: &mut State, seen: &mut Terms, highest: &mut BTreeMap<String, u64>
             Seen { term, ended: false }
         });
     }
+
     let mut valid: Vec<(&str, usize, &Term)> = Vec::new();
     for ((name, node, token), seen) in seen.iter_mut() {
-        let (deadline, at) = (seen.term.deadline(), now());
+        let deadline = seen.term.deadline();
+        let at = now();
         let is_valid = seen.term.is_valid();
         let what = format!("{name}: token {token} on node {node}");
         if is_valid && seen.ended {
@@ -142,6 +144,7 @@ fn look(state: &mut State, seen: &mut Terms, highest: &mut BTreeMap<String, u64>
         if !is_valid {
             continue;
         }
+
         // Read again: it may have been renewed between the two.
         if deadline.is_some_and(|deadline| deadline <= at) && seen.term.deadline() == deadline {
             state.faults.push(format!("{what} is valid past its own deadline"));
@@ -154,6 +157,7 @@ fn look(state: &mut State, seen: &mut Terms, highest: &mut BTreeMap<String, u64>
         }
         valid.push((name, *node, &seen.term));
     }
+
     // In reverse, so that each was read before all of those that follow it, and is read after them.
     for (at, (name, node, term)) in valid.iter().enumerate() {
         let rival = valid[at + 1..].iter().find(|(other, other_node, _)| other == name && other_node != node);

@@ -296,8 +296,10 @@ impl Backend for FaultStore {
             self.stalls_watches.subscribe().wait_for(|stalls| !stalls).await.unwrap();
             return Failure::new(FailureKind::TimedOut, Effect::None, "the store is overloaded");
         }
+
         self.watching.fetch_add(1, Ordering::SeqCst);
-        let (mut mode, mut is_cut) = (self.mode.subscribe(), self.cut.subscribe());
+        let mut mode = self.mode.subscribe();
+        let mut is_cut = self.cut.subscribe();
         let cut = || Failure::new(FailureKind::Unreachable, Effect::None, "the wire is cut");
         let ended = tokio::select! {
             biased;
@@ -305,6 +307,7 @@ impl Backend for FaultStore {
             _ = is_cut.wait_for(|is_cut| *is_cut) => cut(),
             ended = self.inner.watch(sink) => ended,
         };
+
         self.watching.fetch_sub(1, Ordering::SeqCst);
         ended
     }

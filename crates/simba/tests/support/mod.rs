@@ -141,7 +141,8 @@ impl Lab {
 
     /// Resolves if virtual time does not advance for [`LONG`].
     async fn livelock(&self) {
-        let (clock, (_waiting, done)) = (self.clock.clone(), mpsc::channel::<()>());
+        let clock = self.clock.clone();
+        let (_waiting, done) = mpsc::channel::<()>();
         let (alarm, raised) = tokio::sync::oneshot::channel::<()>();
         std::thread::spawn(move || {
             let mut before = clock.elapsed();
@@ -176,7 +177,8 @@ impl Lab {
     /// Moves the clock of a threaded lab through two lease durations, and blocks until each keep-alive has
     /// extended the term.
     pub(crate) fn renew_for_two_leases(&self, term: &Term) {
-        let (timing, start) = (Timing::default(), BootClock.now());
+        let timing = Timing::default();
+        let start = BootClock.now();
         for _ in 0..(timing.lease() * 2).as_secs() / timing.renew().as_secs() {
             let before = term.deadline();
             self.clock.advance(timing.renew());
@@ -207,7 +209,8 @@ impl Killable {
 
 /// Waits until a condition holds. Virtual time is frozen meanwhile, because this task is always ready to run.
 pub(crate) async fn until(what: &str, mut holds: impl FnMut() -> bool) {
-    let (start, mut rounds) = (BootClock.now(), 0);
+    let start = BootClock.now();
+    let mut rounds = 0;
     while !holds() {
         assert!(BootClock.now().saturating_since(start) < LONG, "never: {what}");
         rounds += 1;

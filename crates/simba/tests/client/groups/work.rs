@@ -22,13 +22,16 @@ async fn work_that_ends_is_run_again_later_and_a_failure_ends_no_membership() {
             _ => std::future::pending().await,
         }
     };
+
     let task = simba.group("billing", 1).unwrap().run(state, work).unwrap();
     lab.run_until("four runs", || ran.lock().unwrap().len() == 4).await;
+
     let runs = ran.lock().unwrap().clone();
     let tokens: Vec<_> = runs.iter().map(|(token, _)| *token).collect();
     assert_eq!(tokens, [1, 2, 3, 4], "each in a term of its own");
     let pause = runs[1].1.saturating_since(runs[0].1);
     assert_eq!(pause, timing().renew());
+
     lab.run_for(secs(3)).await;
     assert_eq!(task.assignment().owned, [0]);
     soon("closed", simba.close()).await;
@@ -57,8 +60,10 @@ async fn a_partition_whose_work_fails_is_nobodys_only_for_a_while() {
 /// Nobody else gets it, and this member does not run it twice: that is told, and it is over when the earlier
 /// run is.
 #[tokio::test(start_paused = true)]
-async fn a_partition_whose_last_run_does_not_return_is_told() {
-    let (lab, runs, hangs) = (Lab::new(), Arc::new(AtomicU32::new(0)), watch::Sender::new(true));
+async fn a_partition_whose_last_run_hangs_is_reported() {
+    let lab = Lab::new();
+    let runs = Arc::new(AtomicU32::new(0));
+    let hangs = watch::Sender::new(true);
     let simba = lab.builder("a").timing(timing()).build().unwrap();
     let work = |_: Partition, (runs, mut hangs): (Arc<AtomicU32>, watch::Receiver<bool>)| async move {
         runs.fetch_add(1, Ordering::SeqCst);
@@ -67,6 +72,7 @@ async fn a_partition_whose_last_run_does_not_return_is_told() {
     let group = simba.group("billing", 1).unwrap().interrupt(Interrupt::Cooperative);
     let task = group.run((Arc::clone(&runs), hangs.subscribe()), work).unwrap();
     lab.run_until("a run", || runs.load(Ordering::SeqCst) == 1).await;
+
     let mut events = simba.events();
     lab.store.set(Mode::Fail);
     lab.run_for(secs(60)).await;
@@ -74,6 +80,7 @@ async fn a_partition_whose_last_run_does_not_return_is_told() {
     lab.run_for(secs(60)).await;
     while !held_up(&mut events).await.contains("partition 0 has not returned") {}
     assert_eq!(runs.load(Ordering::SeqCst), 1, "not beside the old one");
+
     hangs.send_replace(false);
     lab.run_until("another run", || runs.load(Ordering::SeqCst) > 1).await;
     soon("it has left", task.stop()).await;
@@ -90,9 +97,11 @@ async fn a_panic_of_the_state_ends_no_membership() {
             Self(Arc::clone(&self.0))
         }
     }
+
     let lab = Lab::new();
     let simba = lab.builder("a").timing(timing()).build().unwrap();
-    let (ran, state) = (Arc::new(AtomicU32::new(0)), Poisoned(Arc::default()));
+    let ran = Arc::new(AtomicU32::new(0));
+    let state = Poisoned(Arc::default());
     let runs = Arc::clone(&ran);
     let work = move |partition: Partition, _: Poisoned| {
         let runs = Arc::clone(&runs);
@@ -101,6 +110,7 @@ async fn a_panic_of_the_state_ends_no_membership() {
             partition.term().revoked().await;
         }
     };
+
     let task = simba.group("billing", 1).unwrap().run(state, work).unwrap();
     lab.run_for(secs(60)).await;
     assert_eq!((ran.load(Ordering::SeqCst), task.assignment().owned), (1, vec![0]));

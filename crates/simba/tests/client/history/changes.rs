@@ -16,7 +16,8 @@ async fn notice(events: &mut simba::Events, words: &str) {
 /// Runs a process with each expression, from one second to another. Returns the times that ran, and those
 /// reported as missed.
 async fn deploy(processes: &[(&str, u64, u64)]) -> [Vec<u64>; 2] {
-    let (lab, reports) = (Lab::new(), Reports::default());
+    let lab = Lab::new();
+    let reports = Reports::default();
     let nodes: Vec<_> = processes.iter().map(|_| lab.node("a")).collect();
     for second in 0..=processes.iter().map(|(.., until)| *until).max().unwrap() {
         for ((when, from, until), node) in processes.iter().zip(&nodes) {
@@ -77,8 +78,10 @@ async fn a_job_that_moves_runs_once_in_each_period() {
 #[tokio::test(start_paused = true)]
 async fn a_change_that_skips_a_run_says_so() {
     let lab = Lab::new();
-    let (a, log) = (lab.node("a"), Log::default());
-    let (mut events, first) = (a.events(), log.start(job(&a, LATE), Duration::ZERO));
+    let a = lab.node("a");
+    let log = Log::default();
+    let mut events = a.events();
+    let first = log.start(job(&a, LATE), Duration::ZERO);
     lab.run_for(secs(35)).await;
     lab.run("the stop", first.stop()).await;
     drop(log.start(job(&a, EARLY), Duration::ZERO));
@@ -90,7 +93,8 @@ async fn a_change_that_skips_a_run_says_so() {
 #[tokio::test(start_paused = true)]
 async fn a_retired_job_returns_like_a_new_one() {
     let lab = Lab::new();
-    let (a, log) = (lab.node("a"), Log::default());
+    let a = lab.node("a");
+    let log = Log::default();
     let first = log.start(job(&a, "every 60s").at_least_once(), secs(30));
     lab.run_for(secs(70)).await;
     lab.run("the stop", first.stop()).await;
@@ -107,11 +111,15 @@ async fn a_retired_job_returns_like_a_new_one() {
 async fn a_store_that_goes_back_makes_no_survivor_repeat_a_run() {
     for (next, lost_after) in [("same term", 3), ("next term", 30), ("reload", 30), ("standby", 3)] {
         let lab = Lab::new();
-        let (a, b, log) = (lab.node("a"), lab.node("b"), Log::default());
+        let a = lab.node("a");
+        let b = lab.node("b");
+        let log = Log::default();
         let start = |simba: &Simba| log.start(job(simba, EARLY), Duration::ZERO);
-        let (first, mut events) = (start(&a), if next == "standby" { b.events() } else { a.events() });
+        let first = start(&a);
+        let mut events = if next == "standby" { b.events() } else { a.events() };
         led(&first).await;
         let _standby = (next == "standby").then(|| start(&b));
+
         lab.run_for(secs(29)).await;
         let snapshot = lab.store.inner.with_store(|store, _| store.clone());
         lab.run_for(secs(lost_after)).await;
@@ -120,12 +128,14 @@ async fn a_store_that_goes_back_makes_no_survivor_repeat_a_run() {
             lab.run("the stop", first.stop()).await;
         }
         let _reloaded = (next == "reload").then(|| start(&a));
+
         lab.run_for(secs(60)).await;
         assert_eq!(log.seen(), [Some(30)], "{next}");
         notice(&mut events, "ledger went back").await;
         if lost_after == 30 {
             notice(&mut events, "history record went back").await;
         }
+
         // The ledger is restored for new processes too.
         soon("the close", a.close()).await;
         soon("the close", b.close()).await;

@@ -32,7 +32,9 @@ async fn retries_end_at_their_limit_or_before_the_next_run() {
         [(0, 10, 1), (4, 0, 5), (2, 10, 3), (9, 25, 3), (9, 30, 2), (9, u64::MAX, 1)]
     {
         let lab = Lab::new();
-        let (a, log, reports) = (lab.node("a"), Log::default(), Reports::default());
+        let a = lab.node("a");
+        let log = Log::default();
+        let reports = Reports::default();
         let schedule = reports.of(job(&a, "every 60s").retries(retries).retry_delay(secs(delay)));
         let term = led(&log.start(schedule, Duration::ZERO)).await;
         lab.run_for(secs(179)).await;
@@ -68,7 +70,8 @@ async fn a_run_whose_retry_succeeds_has_not_failed() {
 #[tokio::test(start_paused = true)]
 async fn a_pause_cancels_the_retries() {
     let lab = Lab::new();
-    let (a, reports) = (lab.node("a"), Reports::default());
+    let a = lab.node("a");
+    let reports = Reports::default();
     drop(Log::default().start(reports.of(job(&a, "every 120s").retries(5)), Duration::ZERO));
     lab.run_for(secs(135)).await;
     assert!(history(&a).await.runs[0].awaits_retry());
@@ -89,7 +92,8 @@ async fn one_later_leader_reports_what_did_not_finish() {
         ("every 120s", Some(1), vec![(120, "failed", 3), missed]),
     ] {
         let lab = Lab::new();
-        let (first, reports) = (lab.killable_node("a"), Reports::default());
+        let first = lab.killable_node("a");
+        let reports = Reports::default();
         let start = |simba: &Simba| {
             let mut schedule = reports.of(job(simba, when).retries(5).missed(Missed::Skip));
             if let Some(restarts) = restarts {
@@ -97,10 +101,12 @@ async fn one_later_leader_reports_what_did_not_finish() {
             }
             Log::default().start(schedule, Duration::ZERO)
         };
+
         drop(start(&first.simba));
         lab.run_for(secs(135)).await;
         first.kill().await;
         lab.run_for(secs(120)).await;
+
         for node in ["b", "c", "d"] {
             let election = start(&lab.node(node));
             lab.run_for(secs(1)).await;
@@ -125,15 +131,19 @@ async fn a_job_that_cannot_start_is_reported_once_for_each_time() {
 #[tokio::test(start_paused = true)]
 async fn a_leader_that_renews_but_cannot_claim_steps_down() {
     let lab = Lab::new();
-    let (a, b, log) = (lab.node("a"), lab.node("b"), Log::default());
+    let a = lab.node("a");
+    let b = lab.node("b");
+    let log = Log::default();
     let mut events = a.events();
     let term = led(&log.start(job(&a, "every 60s"), Duration::ZERO)).await;
     drop(log.start(job(&b, "every 60s"), Duration::ZERO));
+
     lab.store.set(Mode::Unclaimed);
     lab.run_for(secs(74)).await;
     assert!(term.is_valid());
     lab.run_for(secs(6)).await;
     assert_eq!(term.end_reason(), Some(simba::RevokeReason::SteppedDown));
+
     lab.store.set(Mode::Pass);
     lab.run_for(secs(10)).await;
     assert_eq!((log.seen(), lab.holder("job").as_deref()), (vec![Some(60)], Some("b")));

@@ -28,7 +28,7 @@ fn the_leader_of_three_is_killed() {
 
 /// It wakes as one that takes itself for the leader, with calls in its sockets that were given up long ago.
 #[test]
-fn the_leader_of_three_stands_still_and_comes_back() {
+fn the_leader_of_three_is_paused_and_resumes() {
     let (cluster, contenders) = start();
     let old = leader(&cluster);
     cluster.members()[old].process().freeze();
