@@ -39,7 +39,8 @@ fn main() -> Result<(), Box<dyn Error>> {
     let [url, kind, options @ .., count] = arguments.as_slice() else {
         return Err("name a URL, a load and a number".into());
     };
-    let (runtime, count): (_, usize) = (load::runtime()?, count.parse()?);
+    let runtime = load::runtime()?;
+    let count: usize = count.parse()?;
     // Simba and the other peers set it by default.
     let nodelay = TcpSettings::default().set_nodelay(true);
     let client = Client::open(url.as_str().into_connection_info()?.set_tcp_settings(nodelay))?;
@@ -58,7 +59,8 @@ fn main() -> Result<(), Box<dyn Error>> {
         let rivals = (0..count).map(|_| Contender { manager: connect(RETRY), name: name.clone() }).collect();
         println!("{}", runtime.block_on(load::contention(rivals, || None)));
     } else {
-        let (manager, has_new_keys): (LockManager, bool) = (connect(RETRY), kind == "keys");
+        let manager: LockManager = connect(RETRY);
+        let has_new_keys: bool = kind == "keys";
         let key = move |task: usize| if has_new_keys { load::new_key() as usize } else { task };
         println!("{}", runtime.block_on(load::pairs(count, move |task| pair(manager.clone(), key(task)))));
     }

@@ -19,7 +19,8 @@ const LIMIT: Duration = Duration::from_secs(60);
 
 pub(crate) fn all(rows: &mut Vec<Row>, wanted: &Wanted) -> Result<()> {
     for store in STORES.into_iter().filter(|&store| store != "memory" && wanted.has_on("burst", store)) {
-        let (runtime, stage) = (runtime()?, Stage::start(store)?);
+        let runtime = runtime()?;
+        let stage = Stage::start(store)?;
         let cell = |at_once: usize| runtime.block_on(measure(&stage.url(), at_once));
         rows.push(Row::new(stage.name(), [cell(200)?, cell(LOCKS)?]));
     }
@@ -30,14 +31,19 @@ async fn measure(url: &str, at_once: usize) -> Result<String> {
     let client = Simba::builder_from_url(url)?.timing(Timing::builder().lease(LEASE).build()?).build()?;
     client.ready(LIMIT).await?;
     let session = client.snapshot().session.id;
-    let (begun, room, mut requests) = (wall(), Arc::new(Semaphore::new(at_once)), JoinSet::new());
+
+    let begun = wall();
+    let room = Arc::new(Semaphore::new(at_once));
+    let mut requests = JoinSet::new();
     for number in 0..LOCKS {
-        let (lock, room) = (client.lock(&format!("burst-{at_once}-{number}"))?, Arc::clone(&room));
+        let lock = client.lock(&format!("burst-{at_once}-{number}"))?;
+        let room = Arc::clone(&room);
         requests.spawn(async move {
             let _permit = room.acquire().await;
             lock.with(LIMIT.saturating_sub(begun.elapsed()), |_| async {}).await.is_ok()
         });
     }
+
     let failed = requests.join_all().await.into_iter().filter(|is_served| !is_served).count();
     let expired = usize::from(client.snapshot().session.id != session);
     let cell = format!("{:.1} s, {failed}, {expired}", begun.elapsed().as_secs_f64());

@@ -69,11 +69,14 @@ impl Chart {
         for (x, (_, title)) in PANELS.iter().zip(self.panels) {
             writeln!(body, r#"<text x="{x}" y="52" font-weight="bold">{title}</text>"#)?;
         }
-        let (mut y, mut previous) = (54, "");
+
+        let mut y = 54;
+        let mut previous = "";
         for (name, values) in rows {
             let (store, lock) = name.split_once(": ").unwrap_or((name, "Simba"));
             if store != previous {
-                (y, previous) = (y + 6, store);
+                y += 6;
+                previous = store;
                 writeln!(body, r#"<text x="16" y="{}" font-weight="bold">{store}</text>"#, y + 12)?;
             }
             writeln!(
@@ -84,12 +87,14 @@ impl Chart {
             )?;
             let color = if lock.starts_with("Simba") { "#0969da" } else { "#afb8c1" };
             for ((x, value), largest) in PANELS.iter().zip(values).zip(largest) {
-                let (length, label) = ((value / largest * LONGEST_BAR).max(1.0), (self.label)(*value));
+                let length = (value / largest * LONGEST_BAR).max(1.0);
+                let label = (self.label)(*value);
                 writeln!(body, r#"<rect x="{x}" y="{y}" width="{length:.1}" height="15" fill="{color}"/>"#)?;
                 writeln!(body, r#"<text x="{x}" dx="{:.1}" y="{}">{label}</text>"#, length + 5.0, y + 12)?;
             }
             y += ROW;
         }
+
         let height = y + 10;
         Ok(format!(
             "<svg xmlns=\"http://www.w3.org/2000/svg\" width=\"{WIDTH}\" height=\"{height}\" viewBox=\"0 0 {WIDTH} {height}\" \

@@ -15,7 +15,7 @@ pub(crate) fn wall() -> Instant {
     Instant::now()
 }
 
-/// Runs the baseline and the thing in turn, the order swapped each pair; answers the median ratio, and the
+/// Runs the baseline and the thing in turn, the order swapped each pair; returns the median ratio, and the
 /// baseline's median in nanoseconds.
 pub(crate) fn paired<A, B>(
     pairs: u32,
@@ -24,6 +24,7 @@ pub(crate) fn paired<A, B>(
 ) -> (f64, f64) {
     let mut ratios = Vec::new();
     let mut baselines = Vec::new();
+
     for n in 0..pairs {
         let time_baseline = |baseline: &mut dyn FnMut()| {
             let start = wall();
@@ -32,6 +33,7 @@ pub(crate) fn paired<A, B>(
         };
         let mut run_baseline = || drop(std::hint::black_box(baseline()));
         let mut run_thing = || drop(std::hint::black_box(thing()));
+
         let (a, b) = if n % 2 == 0 {
             let a = time_baseline(&mut run_baseline);
             (a, time_baseline(&mut run_thing))
@@ -42,6 +44,7 @@ pub(crate) fn paired<A, B>(
         ratios.push(b / a);
         baselines.push(a * 1e9);
     }
+
     (median(&mut ratios), median(&mut baselines))
 }
 

@@ -41,7 +41,8 @@ pub(crate) fn all(rows: &mut Vec<Row>, wanted: &Wanted) -> Result<()> {
 }
 
 fn measure(rows: &mut Vec<Row>, stage: &Stage) -> Result<()> {
-    let (runtime, url) = (&runtime()?, &stage.url());
+    let runtime = &runtime()?;
+    let url = &stage.url();
     let mut loads: Vec<(&str, Measure<'_>)> =
         vec![("**Simba**", Box::new(|count| take_turns(runtime, url, count)))];
     if let Stage::Redis(_) = stage {
@@ -92,14 +93,16 @@ pub(crate) async fn closed(clients: &[Simba]) {
     closing.join_all().await;
 }
 
-/// As in a deploy.
+/// Closes many clients at once, as in a deploy.
 pub(crate) fn close_all(rows: &mut Vec<Row>, wanted: &Wanted) -> Result<()> {
     const CLIENTS: usize = 200;
     const LEASES: usize = 20;
     if !wanted.has_on("contention", "redis") {
         return Ok(());
     }
-    let (runtime, server) = (runtime()?, Redis::start());
+
+    let runtime = runtime()?;
+    let server = Redis::start();
     let clients = clients(&runtime, &server.url(), CLIENTS)?;
     let mut elections = Vec::new();
     for (number, client) in clients.iter().enumerate() {
@@ -107,6 +110,7 @@ pub(crate) fn close_all(rows: &mut Vec<Row>, wanted: &Wanted) -> Result<()> {
             elections.push(client.election(&format!("deploy-{number}-{lease}"))?.start()?);
         }
     }
+
     runtime.block_on(async {
         for election in &elections {
             while !matches!(election.leadership(), simba::Leadership::Leader(_)) {
@@ -114,6 +118,7 @@ pub(crate) fn close_all(rows: &mut Vec<Row>, wanted: &Wanted) -> Result<()> {
             }
         }
     });
+
     let begun = wall();
     runtime.block_on(closed(&clients));
     let what = format!("Redis: {CLIENTS} clients with {LEASES} leases each close at once");

@@ -84,7 +84,8 @@ impl Node {
     }
 
     async fn acquire(&self, primitive: Primitive) -> std::result::Result<Box<dyn Send>, LockError> {
-        let (client, name) = (&self.client, || format!("order-{}", new_key()));
+        let client = &self.client;
+        let name = || format!("order-{}", new_key());
         Ok(match primitive {
             Primitive::Lock => Box::new(client.lock(&name())?.acquire().wait(LIMIT).await?),
             Primitive::Key => Box::new(client.keyed_lock("user", name())?.acquire().wait(LIMIT).await?),
@@ -108,11 +109,12 @@ impl Node {
 
     /// The median and the 99th percentile of the waits in round trips, and the failures if there are any.
     async fn measure(&self, primitive: Primitive, rate: u32, seconds: u32) -> String {
-        let (mut arrivals, mut requests) =
-            (tokio::time::interval(Duration::from_secs(1) / rate), JoinSet::new());
+        let mut arrivals = tokio::time::interval(Duration::from_secs(1) / rate);
+        let mut requests = JoinSet::new();
         for _ in 0..rate * seconds {
             arrivals.tick().await;
-            let (node, begun) = (self.clone(), wall());
+            let node = self.clone();
+            let begun = wall();
             requests.spawn(async move {
                 let Ok(_held) = node.acquire(primitive).await else { return f64::INFINITY };
                 let waited = begun.elapsed().as_secs_f64() * 1e3 / node.round_trip_ms as f64;
@@ -120,6 +122,7 @@ impl Node {
                 waited
             });
         }
+
         let mut waits: Vec<f64> = requests.join_all().await;
         let cell = format!("{:.2}, {:.2}", median(&mut waits), waits[waits.len() * 99 / 100]);
         match waits.iter().filter(|wait| wait.is_infinite()).count() {
@@ -131,7 +134,9 @@ impl Node {
 
 pub(crate) fn beside_peers(rows: &mut Vec<Row>, wanted: &Wanted) -> Result<()> {
     for store in ["redis", "postgres"].into_iter().filter(|store| wanted.has_on("peers", store)) {
-        let (runtime, stage) = (runtime()?, Stage::start(store)?);
+        let runtime = runtime()?;
+        let stage = Stage::start(store)?;
+
         for round_trip_ms in [1, 20] {
             let url: String = delayed(&stage.url(), round_trip_ms)?;
             let client = Simba::builder_from_url(&url)?.build()?;
@@ -142,6 +147,7 @@ pub(crate) fn beside_peers(rows: &mut Vec<Row>, wanted: &Wanted) -> Result<()> {
             let loads =
                 [("**Simba**", keys(&client, true)), ("Simba, guard dropped", keys(&client, false)), peer];
             loads[0].1(&runtime, 1);
+
             let round = |tasks| loads.each_ref().map(|(_, load)| load(&runtime, tasks));
             let columns = [1, 16, 64].map(|tasks| [tasks; 3].map(round));
             for (index, (what, _)) in loads.iter().enumerate() {

@@ -24,6 +24,7 @@ fn holding(count: u32) -> (Engine, u64) {
         let name = LeaseName::new(&format!("job-{n:08}")).expect("a name");
         engine.start(at, name, StartOptions::default()).expect("free");
     }
+
     let mut version = 0;
     loop {
         engine.handle_wakeup(at);
@@ -36,6 +37,7 @@ fn holding(count: u32) -> (Engine, u64) {
         if calls.is_empty() {
             return (engine, now);
         }
+
         for (id, request) in calls {
             let reply = match request {
                 Request::Open { .. } => {
@@ -62,7 +64,7 @@ fn holding(count: u32) -> (Engine, u64) {
     }
 }
 
-/// Lets `rounds` keep-alives go by; answers the inputs handled.
+/// Lets `rounds` keep-alives go by; returns the inputs handled.
 fn renew(engine: &mut Engine, now: &mut u64, rounds: u32) -> u64 {
     let mut inputs = 0;
     for _ in 0..rounds {
@@ -70,6 +72,7 @@ fn renew(engine: &mut Engine, now: &mut u64, rounds: u32) -> u64 {
         *now = at;
         engine.handle_wakeup(Instant::from_nanos(at));
         inputs += 1;
+
         let mut call = None;
         while let Some(output) = engine.poll_output() {
             if let Output::Call { id, .. } = output {
@@ -85,6 +88,7 @@ fn renew(engine: &mut Engine, now: &mut u64, rounds: u32) -> u64 {
             }
         }
     }
+
     inputs
 }
 
@@ -139,8 +143,10 @@ pub(crate) fn throughput(rows: &mut Vec<Row>) {
             format!("{rate:.1} M"),
         ));
     }
+
     let ratio = per_lease_count[1] / per_lease_count[0];
     rows.push(Row::value("a renewal with 1,000,000 leases / with 1", format!("{ratio:.2}")));
+
     let (mut engine, mut now) = holding(1_000);
     renew(&mut engine, &mut now, 100);
     let before = allocations();

@@ -14,12 +14,14 @@ use crate::{clock::wall, table::Result};
 /// Returns the URL of the same server behind such a link, which lasts as long as this process.
 pub(crate) fn delayed(url: &str, round_trip_ms: u64) -> Result<String> {
     let server = url.split(['/', '@', '?']).find_map(|part| part.parse::<SocketAddr>().ok());
-    let (server, listener) = (server.ok_or("the URL has no address")?, TcpListener::bind("127.0.0.1:0")?);
+    let server = server.ok_or("the URL has no address")?;
+    let listener = TcpListener::bind("127.0.0.1:0")?;
     let url: String = url.replace(&server.to_string(), &listener.local_addr()?.to_string());
     let delay: Duration = Duration::from_millis(round_trip_ms) / 2;
     thread::spawn(move || {
         listener.incoming().try_for_each(|client| {
-            let (client, server) = (client?, TcpStream::connect(server)?);
+            let client = client?;
+            let server = TcpStream::connect(server)?;
             carry(client.try_clone()?, server.try_clone()?, delay)?;
             carry(server, client, delay)
         })

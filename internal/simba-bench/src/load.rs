@@ -81,28 +81,36 @@ pub(crate) async fn contention<R: Rival>(rivals: Vec<R>, attempts: impl Fn() -> 
     let shared: Arc<Mutex<Turns>> = Arc::default();
     let turns = || shared.lock().expect("no panic");
     let after_turns = async |more: usize, longest: Duration| {
-        let (begun, count) = (wall(), turns().taken.len() + more);
+        let begun = wall();
+        let count = turns().taken.len() + more;
         while turns().taken.len() < count && begun.elapsed() < longest {
             tokio::time::sleep(Duration::from_millis(5)).await;
         }
     };
+
     let mut running: JoinSet<()> = JoinSet::new();
     for (number, rival) in rivals.into_iter().enumerate() {
         // A new client opens connections, which costs far more than a turn.
         running.spawn(take_turns(number, rival, Arc::clone(&shared)));
         after_turns(2, APART).await;
     }
+
     // Newcomers may pass those who wait, so a round can have more turns than clients.
-    let (joined, begun): (usize, Instant) = (turns().taken.len(), wall());
+    let joined: usize = turns().taken.len();
+    let begun: Instant = wall();
     let served = || turns().taken[joined..].iter().map(|turn| turn.0).collect::<HashSet<usize>>().len();
     while served() < clients && begun.elapsed() < LONGEST {
         after_turns(100, LONGEST.saturating_sub(begun.elapsed())).await;
     }
     after_turns(200, LONGEST.saturating_sub(begun.elapsed())).await;
-    let (before, from) = (attempts(), turns().taken.len());
+
+    let before = attempts();
+    let from = turns().taken.len();
     after_turns((2 * clients).max(600), LONGEST).await;
-    let (after, to) = (attempts(), turns().taken.len());
+    let after = attempts();
+    let to = turns().taken.len();
     running.shutdown().await;
+
     // Whole rounds, because a part of one would count as unfair.
     let count: usize = if to - from < clients { to - from } else { (to - from) / clients * clients };
     let (owners, mut gaps): (Vec<usize>, Vec<f64>) =

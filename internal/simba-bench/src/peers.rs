@@ -39,6 +39,7 @@ pub(crate) fn advisory_locks(runtime: &Runtime, url: &str) -> Result<Peer> {
         let unlock = runtime.block_on(client.prepare("select pg_advisory_unlock($1)"))?;
         pool.push(Mutex::new((client, lock, unlock)));
     }
+
     let pool = Arc::new(pool);
     Ok(Box::new(move |runtime, tasks| {
         let pool = Arc::clone(&pool);

@@ -95,21 +95,25 @@ pub(crate) fn all(rows: &mut Vec<Row>, wanted: &Wanted) -> Result<()> {
         let directory = tempfile::tempdir()?;
         measure(rows, "SQLite", &format!("sqlite:{}", directory.path().join("bench.db").display()))?;
     }
+
     if wanted.has("redis") {
         let redis = Redis::start();
         measure(rows, "Redis", &redis.url())?;
     }
+
     if wanted.has("postgres") {
         let postgres = Postgres::start();
         let url = postgres.url("postgres");
         measure(rows, "PostgreSQL", &url)?;
         measure(rows, "PostgreSQL, broadcast off", &format!("{url}?broadcast=off"))?;
     }
+
     if wanted.has("mariadb") {
         let mariadb = MariaDb::start();
         mariadb.create_database("bench");
         measure(rows, "MariaDB", &mariadb.url("bench"))?;
     }
+
     if wanted.has("zookeeper") {
         // Its unit of time decides how late a crash is noticed: as it is by default, and as short as a test
         // wants it.
@@ -118,22 +122,26 @@ pub(crate) fn all(rows: &mut Vec<Row>, wanted: &Wanted) -> Result<()> {
         let quick = ZooKeeper::start();
         measure(rows, &format!("ZooKeeper, tickTime {TICK} ms"), &quick.url())?;
     }
+
     if wanted.has("etcd") {
         let server = Etcd::start();
         measure(rows, "etcd", &server.url())?;
     }
+
     Ok(())
 }
 
 fn measure(rows: &mut Vec<Row>, name: &str, url: &str) -> Result<()> {
     let mut leader = Node::start(url)?;
     leader.wait("elected")?;
+
     let mut gaps = [Vec::new(), Vec::new()];
     for round in 0..HANDOVERS + CRASHES {
         let crash = round >= HANDOVERS;
         let next = Node::start(url)?;
         // Until it contends, there is nobody to hand over to.
         thread::sleep(Duration::from_millis(400));
+
         let from = if crash {
             let at = boot_nanos();
             leader.signal(Signal::KILL)?;
@@ -146,6 +154,7 @@ fn measure(rows: &mut Vec<Row>, name: &str, url: &str) -> Result<()> {
         gaps[usize::from(crash)].push(Duration::from_nanos(gap).as_secs_f64() * 1e3);
         leader = next;
     }
+
     let handover = format!("{:.2} ms", median(&mut gaps[0]));
     let worst = gaps[1].iter().copied().fold(0.0, f64::max);
     rows.push(Row::new(

@@ -20,7 +20,8 @@ const LONGEST: Duration = Duration::from_secs(180);
 
 pub(crate) fn all(rows: &mut Vec<Row>, wanted: &Wanted) -> Result<()> {
     for store in STORES.into_iter().filter(|&store| store != "memory" && wanted.has_on("rush", store)) {
-        let (runtime, stage): (Runtime, Stage) = (runtime()?, Stage::start(store)?);
+        let runtime: Runtime = runtime()?;
+        let stage: Stage = Stage::start(store)?;
         let cell = |count: usize| measure(&runtime, &stage.url(), count);
         let cells: Vec<String> = CLIENTS.into_iter().map(cell).collect::<Result<_>>()?;
         rows.push(Row::new(stage.name(), cells));
@@ -42,7 +43,8 @@ fn measure(runtime: &Runtime, url: &str, count: usize) -> Result<String> {
 
 /// Returns the time until each client has had the lock. Those that have had it ask again.
 async fn rush(locks: Vec<Lock>) -> String {
-    let (count, served): (usize, Arc<Semaphore>) = (locks.len(), Arc::new(Semaphore::new(0)));
+    let count: usize = locks.len();
+    let served: Arc<Semaphore> = Arc::new(Semaphore::new(0));
     let begun = wall();
     let mut running: JoinSet<()> = JoinSet::new();
     for lock in locks {

@@ -29,6 +29,7 @@ pub(crate) fn all(rows: &mut Vec<Row>, wanted: &Wanted) -> Result<()> {
 fn redis(rows: &mut Vec<Row>, runtime: &Runtime) -> Result<()> {
     let server = Redis::start();
     let bench = Bench::open("Redis", runtime, &server.url())?;
+
     let client = simba::redis::redis::Client::open(server.url())?;
     let raw = runtime.block_on(client.get_multiplexed_async_connection())?;
     let round_trip = |command: &'static [&'static str]| {
@@ -39,6 +40,7 @@ fn redis(rows: &mut Vec<Row>, runtime: &Runtime) -> Result<()> {
             command_of.query_async::<simba::redis::redis::Value>(&mut raw).await.expect("an answer");
         }
     };
+
     bench.pair(rows, "two raw writes (HSET)", || round_trip(&["HSET", "raw", "field", "value"]))?;
     bench.pair(rows, "two raw scripts of one write (EVAL)", || {
         round_trip(&[
@@ -62,6 +64,7 @@ fn postgres(rows: &mut Vec<Row>, runtime: &Runtime) -> Result<()> {
             ""
         );
         let bench = Bench::open(name, runtime, &server.url("postgres"))?;
+
         let client = runtime.block_on(async {
             let url = server.url("postgres");
             let connected =
@@ -70,6 +73,7 @@ fn postgres(rows: &mut Vec<Row>, runtime: &Runtime) -> Result<()> {
             tokio::spawn(wire);
             Ok::<_, Box<dyn Error>>(client)
         })?;
+
         let write = || async {
             client.query_typed("update raw set n = n + 1 where id = 1", &[]).await.expect("an answer");
         };

@@ -38,6 +38,7 @@ fn measure(rows: &mut Vec<Row>, stage: &Stage) -> Result<()> {
     let client = Simba::builder_from_url(&stage.url())?.build()?;
     let mut loads: Vec<(&str, Peer)> = vec![("**Simba**", awaited(locks(&client, false)?, Lock::acquire))];
     loads.extend(others(&runtime, stage, &client)?);
+
     // The first round creates the names, and does not count.
     let mut rounds: Vec<[Round; ROUNDS + 1]> = vec![Default::default(); loads.len()];
     for round in 0..=ROUNDS {
@@ -47,6 +48,7 @@ fn measure(rows: &mut Vec<Row>, stage: &Stage) -> Result<()> {
             }
         }
     }
+
     for ((what, _), rounds) in loads.iter().zip(&rounds) {
         let of = |figure: &dyn Fn(&Round) -> f64| {
             median(&mut rounds[1..].iter().map(figure).collect::<Vec<f64>>())
@@ -55,6 +57,7 @@ fn measure(rows: &mut Vec<Row>, stage: &Stage) -> Result<()> {
         let growth: String = format!("{:.1}", of(&|&[one, _, many, _]| many / one));
         rows.push(Row::new(&format!("{}: {what}", stage.name()), rates.chain([growth])));
     }
+
     runtime.block_on(client.close());
     Ok(())
 }
@@ -65,8 +68,8 @@ fn others(runtime: &Runtime, stage: &Stage, client: &Simba) -> Result<Vec<(&'sta
     let limited = |is_keyed: bool| -> Result<Peer> {
         Ok(awaited(locks(client, is_keyed)?, |lock| lock.acquire().wait(LIMIT)))
     };
-    let (named, keyed) =
-        (("Simba, with a time limit", limited(false)?), ("Simba, keyed, with a time limit", limited(true)?));
+    let named = ("Simba, with a time limit", limited(false)?);
+    let keyed = ("Simba, keyed, with a time limit", limited(true)?);
     Ok(match stage {
         Stage::Memory => vec![named, keyed],
         Stage::Sqlite(_) => Vec::new(),

@@ -27,9 +27,11 @@ pub(crate) fn all(rows: &mut Vec<Row>, wanted: &Wanted) -> Result<()> {
 }
 
 fn measure(what: &str, parameters: &str) -> Result<Row> {
-    let (runtime, stage) = (runtime()?, Stage::start("mariadb")?);
+    let runtime = runtime()?;
+    let stage = Stage::start("mariadb")?;
     let Stage::MariaDb(server) = &stage else { return Err("this needs MariaDB".into()) };
     let nodes: Vec<Simba> = clients(&runtime, &(stage.url() + parameters), STANDBYS + 1)?;
+
     let mut pairs: Vec<[Election; 2]> = Vec::new();
     for (number, standby) in nodes[1..].iter().enumerate() {
         let start = |node: &Simba| node.election(&format!("job-{number}"))?.start();
@@ -38,6 +40,7 @@ fn measure(what: &str, parameters: &str) -> Result<Row> {
         pairs.push([leading, start(standby)?]);
     }
     sleep(SETTLED);
+
     let status = |name: &str| {
         server.sql("bench", &format!("select variable_value from information_schema.global_status where variable_name = '{name}'")).parse::<f64>()
     };
@@ -46,11 +49,15 @@ fn measure(what: &str, parameters: &str) -> Result<Row> {
         let stat = std::fs::read_to_string(format!("/proc/{}/stat", server.process().pid()))?;
         Ok(stat.split(' ').skip(13).take(2).filter_map(|ticks| ticks.parse::<f64>().ok()).sum())
     };
-    let (statements, cpu, begun) = (status("questions")?, ticks()?, wall());
+
+    let statements = status("questions")?;
+    let cpu = ticks()?;
+    let begun = wall();
     sleep(SPAN);
     let [statements, cpu] = [status("questions")? - statements, ticks()? - cpu]
         .map(|count| count / begun.elapsed().as_secs_f64());
     let connections = status("threads_connected")? - 1.0;
+
     let handover = async |[leading, standby]: [Election; 2]| {
         let begun = wall();
         leading.stop().await;
@@ -60,6 +67,7 @@ fn measure(what: &str, parameters: &str) -> Result<Row> {
     let mut times = runtime.block_on(async {
         pairs.drain(..HANDOVERS).map(handover).collect::<tokio::task::JoinSet<f64>>().join_all().await
     });
+
     runtime.block_on(closed(&nodes));
     let times = format!("{:.0} ms, {:.0} ms", median(&mut times), times[HANDOVERS - 1]);
     Ok(Row::new(what, [format!("{connections}"), format!("{statements:.0}"), format!("{cpu:.0}%"), times]))

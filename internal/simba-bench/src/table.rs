@@ -50,7 +50,8 @@ impl Page {
 
     /// Puts a row in the place of the former one of the same name. A new one comes last.
     pub(crate) fn put(&mut self, title: &str, row: &Row) -> Result<()> {
-        let (rows, name) = (self.rows(title)?, format!("| {} |", row.0[0]));
+        let rows = self.rows(title)?;
+        let name = format!("| {} |", row.0[0]);
         match rows.clone().find(|&at| self.0[at].starts_with(&name)) {
             Some(at) => self.0[at] = row.to_string(),
             None => self.0.insert(rows.end, row.to_string()),

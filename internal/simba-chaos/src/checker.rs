@@ -144,7 +144,8 @@ impl Verdict {
                 if unused.next_if(|loss| loss.since <= repeat.time).is_some() {
                     self.tolerated.repeats += 1;
                 } else {
-                    let (first, second) = (&runs[0].process, &repeat.process);
+                    let first = &runs[0].process;
+                    let second = &repeat.process;
                     self.violations
                         .push(format!("repeat: {lease} ran {scheduled} on {first} and on {second}"));
                 }

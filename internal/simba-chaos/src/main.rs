@@ -78,6 +78,7 @@ fn passes(topology: Topology, Args { seed, seconds, python, keep, .. }: &Args) -
     let name = topology.name;
     let directory = tempfile::Builder::new().prefix("simba-chaos.").tempdir().expect("a temporary directory");
     let duration = Duration::from_secs((*seconds).into());
+
     // The test servers panic if they cannot start, and the panic prints the reason.
     let verdict = panic::catch_unwind(|| run::run(topology, *seed, duration, *python, directory.path()));
     let passed = match verdict.unwrap_or_else(|_| Err("the harness panicked".into())) {
@@ -92,6 +93,7 @@ fn passes(topology: Topology, Args { seed, seconds, python, keep, .. }: &Args) -
             false
         }
     };
+
     if !passed || *keep {
         eprintln!("{name}: the history and the nodes' logs are in {}", directory.keep().display());
         let python = if *python > 0 { format!(" --python {python}") } else { String::new() };

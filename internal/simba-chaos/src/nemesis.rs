@@ -31,10 +31,13 @@ pub(crate) fn attack(nemesis: &mut dyn Nemesis, kinds: &[Fault], seed: u64, end:
     for kind in kinds {
         recorder.record(Event::Expect { goal: Goal::Fault, name: kind.name().into() });
     }
-    let (mut random, mut unproven) = (Random(seed), kinds.to_vec());
+
+    let mut random = Random(seed);
+    let mut unproven = kinds.to_vec();
     let is_due = |kind: &Fault, unproven: &[Fault]| {
         now() < if unproven.contains(kind) { after(end, OVERTIME) } else { end }
     };
+
     while kinds.iter().any(|kind| is_due(kind, &unproven)) {
         for kind in random.shuffled(kinds) {
             // Each fault has its own generator, so that its course cannot change the later ones.
@@ -42,8 +45,10 @@ pub(crate) fn attack(nemesis: &mut dyn Nemesis, kinds: &[Fault], seed: u64, end:
             if !is_due(&kind, &unproven) {
                 continue;
             }
+
             sleep(random.up_to(nemesis.calm()));
-            let (since, first) = (now(), recorder.records().len());
+            let since = now();
+            let first = recorder.records().len();
             let must_bite = unproven.contains(&kind);
             let mut attempt = Attempt { kind, must_bite, random, recorder, first };
             let Some(bit) = nemesis.inject(&mut attempt) else { continue };
@@ -171,8 +176,10 @@ impl Nemesis for NetworkNemesis<'_> {
         if attempt.kind == Fault::ProxyPage {
             return Some(self.show_pages(attempt));
         }
+
         let (owner, owned) = attempt.owner()?;
-        let (kind, proxies) = (attempt.kind, &self.0[owner]);
+        let kind = attempt.kind;
+        let proxies = &self.0[owner];
         let direction = [Direction::ToServer, Direction::ToClient][attempt.random.below(2)];
         let delay = attempt.random.up_to(LEASE / 2);
         let affected = || -> u64 {
@@ -185,6 +192,7 @@ impl Nemesis for NetworkNemesis<'_> {
                 })
                 .sum()
         };
+
         let before = affected();
         attempt.begin(&format!("n{owner} {direction:?}"));
         for proxy in proxies {
@@ -200,6 +208,7 @@ impl Nemesis for NetworkNemesis<'_> {
             Fault::Drop => attempt.hold(LEASE * 2, |attempt| attempt.saw_takeover(owner, owned)),
             _ => {}
         }
+
         for proxy in proxies {
             // TCP never delivers a stream with a gap, so no connection may outlive the loss of its bytes.
             if kind == Fault::Drop {
@@ -233,7 +242,8 @@ impl ServerNemesis {
         if has_changed && self.store.replicates_asynchronously() {
             record_loss(recorder, self.confirmed);
         }
-        (self.primary, self.confirmed) = (primary, now());
+        self.primary = primary;
+        self.confirmed = now();
         has_changed
     }
 }
@@ -252,6 +262,7 @@ impl Nemesis for ServerNemesis {
             self.store.before_failover();
         }
         self.track_primary(attempt.recorder);
+
         // The other nemeses reach one node each.
         let is_outage = |attempt: &Attempt<'_>| attempt.nodes_reporting(&["session_suspended"]) > NODES / 2;
         let mut targets = self.store.processes().into_iter().enumerate().collect::<Vec<_>>();
@@ -259,12 +270,14 @@ impl Nemesis for ServerNemesis {
         let others =
             if attempt.kind == Fault::PauseServer && !attempt.must_bite { attempt.random.next() } else { 0 };
         targets.retain(|(server, _)| *server == self.primary || others >> server & 1 == 1);
+
         attempt.begin(&format!("{:?}", targets.iter().map(|(server, _)| server).collect::<Vec<_>>()));
         // Also before a kill, so that a server cannot fork a process that survives it.
         targets.iter().for_each(|(_, process)| process.freeze());
         if attempt.kind != Fault::PauseServer {
             targets.iter().for_each(|(_, process)| process.kill());
         }
+
         Some(match attempt.kind {
             Fault::PauseServer => {
                 attempt.hold(LEASE, is_outage);

@@ -37,7 +37,8 @@ pub(crate) struct Recorder {
 impl Recorder {
     pub(crate) fn create(directory: &Path) -> io::Result<Self> {
         let address = directory.join("socket");
-        let (socket, file) = (UnixDatagram::bind(&address)?, File::create(directory.join(HISTORY))?);
+        let socket = UnixDatagram::bind(&address)?;
+        let file = File::create(directory.join(HISTORY))?;
         Ok(Self { address, socket, file, records: Mutex::default() })
     }
 

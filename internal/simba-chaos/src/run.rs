@@ -60,7 +60,8 @@ fn drive(topology: Topology, seed: u64, duration: Duration, python_nodes: usize,
             (&mut NetworkNemesis(&proxies, &pages), network),
             (&mut servers, topology.server_faults),
         ];
-        let (mut seeds, end) = (Random(seed), after(now(), duration));
+        let mut seeds = Random(seed);
+        let end = after(now(), duration);
         let inject_faults = || {
             thread::scope(|scope| {
                 for (nemesis, kinds) in nemeses {
@@ -103,7 +104,9 @@ fn drive(topology: Topology, seed: u64, duration: Duration, python_nodes: usize,
 /// Does what the documentation asks of an operator after lost writes: raises each token that the resource
 /// still rejects, because no running node remembers the highest one.
 fn raise_lost_tokens(url: &str, recorder: &Recorder) {
-    let (mut highest, mut rejected, mut has_lost) = (BTreeMap::new(), BTreeMap::new(), false);
+    let mut highest = BTreeMap::new();
+    let mut rejected = BTreeMap::new();
+    let mut has_lost = false;
     for record in recorder.records().iter() {
         match &record.event {
             Event::Loss { .. } => has_lost = true,

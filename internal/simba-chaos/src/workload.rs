@@ -84,8 +84,10 @@ impl Reporter {
     /// It is a task of its own, so that Simba cannot cancel the last write. That write is what fencing must
     /// stop.
     fn work(&self, term: Term, limit: Duration) -> JoinHandle<()> {
-        let (reporter, since) = (self.clone(), now());
-        let (lease, token) = (term.name().to_string(), term.token().get());
+        let reporter = self.clone();
+        let since = now();
+        let lease = term.name().to_string();
+        let token = term.token().get();
         tokio::spawn(async move {
             loop {
                 // The clock is read first, so a stall before the check can only shorten the recorded
@@ -112,9 +114,11 @@ pub(crate) fn run(name: &str, url: &str, recorder: &Path) -> Result<Infallible, 
         eprintln!("{panic}");
         process::exit(101);
     }));
+
     let socket = UnixDatagram::unbound()?;
     socket.connect(recorder)?;
     let reporter = Reporter { process: name.into(), socket: Arc::new(socket) };
+
     let runtime = tokio::runtime::Builder::new_multi_thread().worker_threads(2).enable_all().build()?;
     runtime.block_on(async {
         let simba = connect(url, reporter.clone())?;

@@ -85,6 +85,7 @@ async fn serve(
     let mut port = Port::take()?;
     started.send(Ok(port.addr()?)).ok();
     let mut arrivals = Arrivals::Welcome;
+
     loop {
         tokio::select! {
             biased;

@@ -36,8 +36,11 @@ impl Echo {
     pub fn start() -> Result<Self> {
         let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0))?;
         let addr = listener.local_addr()?;
-        let (over, resets) = (Arc::new(AtomicBool::new(false)), Arc::new(AtomicU64::new(0)));
-        let (ends, counts) = (Arc::clone(&over), Arc::clone(&resets));
+        let over = Arc::new(AtomicBool::new(false));
+        let resets = Arc::new(AtomicU64::new(0));
+
+        let ends = Arc::clone(&over);
+        let counts = Arc::clone(&resets);
         thread::Builder::new().name("echo".into()).spawn(move || {
             for client in listener.incoming().flatten() {
                 if ends.load(Ordering::SeqCst) {
@@ -51,6 +54,7 @@ impl Echo {
                 });
             }
         })?;
+
         Ok(Self { addr, over, resets })
     }
 

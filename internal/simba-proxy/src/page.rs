@@ -29,20 +29,24 @@ impl Page {
         (200, "<html>Back soon</html>"),
     ];
 
-    /// Starts one. With the files of a certificate and its key it speaks TLS.
+    /// Starts the server. It uses TLS if `identity` has the paths of a certificate and its key.
     ///
     /// # Errors
     /// There is no free port, or the files are unusable.
     pub fn start(status: u16, body: &str, identity: Option<&(PathBuf, PathBuf)>) -> Result<Self> {
-        let (listener, tls) = (TcpListener::bind((Ipv4Addr::LOCALHOST, 0))?, identity.map(tls).transpose()?);
+        let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0))?;
+        let tls = identity.map(tls).transpose()?;
         let page = Self { addr: listener.local_addr()?, requests: Arc::default() };
         let head = "Connection: close\r\nContent-Type: text/html\r\nETag: \"1\"\r\nLast-Modified: Thu, 01 Jan 2026 00:00:00 GMT";
         let response =
             format!("HTTP/1.1 {status} Page\r\n{head}\r\nContent-Length: {}\r\n\r\n{body}", body.len());
+
         let requests = Arc::downgrade(&page.requests);
         thread::spawn(move || {
             for stream in listener.incoming().flatten().take_while(|_| requests.strong_count() > 0) {
-                let (tls, response, requests) = (tls.clone(), response.clone(), requests.clone());
+                let tls = tls.clone();
+                let response = response.clone();
+                let requests = requests.clone();
                 let note = move |head| {
                     requests
                         .upgrade()
@@ -58,6 +62,7 @@ impl Page {
                 });
             }
         });
+
         Ok(page)
     }
 
@@ -92,12 +97,16 @@ fn tls((cert, key): &(PathBuf, PathBuf)) -> Result<Arc<ServerConfig>> {
 }
 
 fn serve(stream: impl Read + Write, response: &str, note: impl FnOnce(String) -> Option<()>) -> Result<()> {
-    let (mut stream, mut head) = (BufReader::new(stream), String::new());
+    let mut stream = BufReader::new(stream);
+    let mut head = String::new();
+    // The head ends with a line that is only CRLF.
     while stream.read_line(&mut head)? > 2 {}
     head.make_ascii_lowercase();
+
     let length = head.lines().find_map(|line| line.strip_prefix("content-length: ")?.parse().ok());
     io::copy(&mut stream.by_ref().take(length.unwrap_or(0)), &mut io::sink())?;
     note(head);
+
     stream.get_mut().write_all(response.as_bytes())?;
     stream.get_mut().flush()
 }

@@ -112,7 +112,7 @@ fn a_delay_keeps_the_order_and_does_not_add_up() {
 }
 
 #[test]
-fn what_is_held_comes_later_and_what_is_dropped_never() {
+fn held_bytes_arrive_later_and_dropped_bytes_never() {
     for direction in [Direction::ToServer, Direction::ToClient] {
         let (_server, proxy, mut client) = stage();
         proxy.hold(direction);
@@ -179,7 +179,7 @@ fn a_reset_reaches_both_ends_also_on_what_is_frozen_or_mute() {
 }
 
 #[test]
-fn who_is_mute_stays_so_and_others_work() {
+fn a_muted_connection_stays_silent_while_others_work() {
     let (_server, proxy, mut client) = stage();
     proxy.mute();
     let mut mute = connect(&proxy);
@@ -226,6 +226,7 @@ fn the_reply_of_the_next_call_alone_is_lost() {
         call(&mut other, b"another connection");
         call(&mut client, b"two");
     }
+
     proxy.lose_reply(Reply::Hold);
     client.write_all(b"three").unwrap();
     is_silent(&mut client);
@@ -233,6 +234,7 @@ fn the_reply_of_the_next_call_alone_is_lost() {
     is_silent(&mut client);
     proxy.release_replies();
     hear(&mut client, b"threefour");
+
     proxy.lose_reply(Reply::Reset);
     let before = proxy.counts();
     client.write_all(b"five").unwrap();
@@ -248,6 +250,7 @@ fn a_reply_is_lost_whole_however_the_call_was_cut_up() {
     let proxy = Proxy::start(addr).unwrap();
     let mut client = connect(&proxy);
     let mut server = server.join().unwrap();
+
     proxy.lose_reply(Reply::Drop);
     for text in [b"on", b"e\n"] {
         client.write_all(text).unwrap();
@@ -258,6 +261,7 @@ fn a_reply_is_lost_whole_however_the_call_was_cut_up() {
         thread::sleep(Duration::from_millis(20));
     }
     is_silent(&mut client);
+
     client.write_all(b"two").unwrap();
     server.read_exact(&mut [0; 3]).unwrap();
     server.write_all(b"2").unwrap();

@@ -59,12 +59,16 @@ impl Azurite {
             .map(drop)
         });
         let main: String = installed.join("node_modules/azurite/dist/src/blob/main.js").display().to_string();
-        let (directory, port) = (Directory::new(None), free_port());
-        let (accounts, port_text) = (format!("AZURITE_ACCOUNTS={LOGIN}"), port.to_string());
+
+        let directory = Directory::new(None);
+        let port = free_port();
+        let accounts = format!("AZURITE_ACCOUNTS={LOGIN}");
+        let port_text = port.to_string();
         let program = ["env", "-i", "-C", &directory.text(""), &accounts, &node, &main];
         // By default it sends telemetry to Microsoft.
         let options = ["--disableTelemetry", "--silent", "--inMemoryPersistence", "--skipApiVersionCheck"];
         let address = ["--blobHost", "127.0.0.1", "--blobPort", &port_text];
+
         let process = Process::start(
             &words(&[&program[..], &options, &address].concat()),
             None,
@@ -74,6 +78,7 @@ impl Azurite {
             assert!(process.is_running(), "Azurite did not start:\n{}", process.log());
             TcpStream::connect((Ipv4Addr::LOCALHOST, port)).is_ok()
         });
+
         try_run(&words(&["env", "-i", &node, "-e", CREATE, &port_text, LOGIN]), None)
             .expect("a new container");
         Self { process: Some(process), _directory: directory, port }

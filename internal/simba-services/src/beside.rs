@@ -46,7 +46,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_runs_beside_a_scenario_ends_with_its_panic() {
+    fn a_background_loop_stops_when_its_scenario_panics() {
         let stepped = AtomicBool::new(false);
         let fails = || {
             beside(

@@ -252,7 +252,8 @@ impl GrpcProxy {
     /// If it does not come up.
     #[must_use]
     pub fn start(members: &[SocketAddr]) -> Self {
-        let (directory, port) = (Directory::new(None), free_port());
+        let directory = Directory::new(None);
+        let port = free_port();
         let members: Vec<_> = members.iter().map(ToString::to_string).collect();
         let settings = [
             format!("--endpoints={}", members.join(",")),

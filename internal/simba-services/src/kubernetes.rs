@@ -8,7 +8,7 @@ use crate::{
     wait_until,
 };
 
-const ADMIN: &str = "canary-3c9e07";
+const ADMIN_TOKEN: &str = "canary-3c9e07";
 
 /// One `kube-apiserver` with RBAC.
 #[derive(Debug)]
@@ -39,12 +39,15 @@ impl Kubernetes {
     /// As [`start`](Self::start).
     #[must_use]
     pub fn start_with(flags: &[&str]) -> Self {
-        let (etcd, certificates, directory) = (Etcd::start(), Certificates::new(), Directory::new(None));
-        fs::write(directory.join("tokens"), format!("{ADMIN},admin,1,system:masters\n"))
+        let etcd = Etcd::start();
+        let certificates = Certificates::new();
+        let directory = Directory::new(None);
+        fs::write(directory.join("tokens"), format!("{ADMIN_TOKEN},admin,1,system:masters\n"))
             .expect("our own directory");
+
         let mut server =
             Self { process: None, etcd, certificates, directory, port: free_port(), flags: words(flags) };
-        server.add_user("admin", ADMIN);
+        server.add_user("admin", ADMIN_TOKEN);
         server.start_again();
         server
     }
@@ -55,7 +58,9 @@ impl Kubernetes {
     /// As [`start`](Self::start).
     pub fn start_again(&mut self) {
         self.process = None;
-        let (cert, key) = (self.certificates.cert(), self.certificates.key());
+        let cert = self.certificates.cert();
+        let key = self.certificates.key();
+
         // Less garbage collection saves a third of the processor time of a start.
         let mut command: Vec<String> = conda::command("kube-apiserver", &["GOGC=400"]);
         command.extend([
@@ -79,6 +84,7 @@ impl Kubernetes {
         ]));
         command.extend(words(&["--authorization-mode=RBAC"]));
         command.extend(self.flags.iter().cloned());
+
         self.process = Some(Process::start(&command, None, &self.directory.join("log")));
         for step in ["listens", "is ready"] {
             wait_until(&format!("kube-apiserver {step}"), || {
@@ -90,6 +96,7 @@ impl Kubernetes {
                 listens(self.port) && (step == "listens" || self.is_ready())
             });
         }
+
         // It creates this namespace only some time after it is ready.
         drop(self.try_kubectl(&["create", "namespace", "default"]));
     }
@@ -113,7 +120,7 @@ impl Kubernetes {
         is_ready
     }
 
-    /// Its certificate, and the CA of that.
+    /// The server's certificate and its CA.
     #[must_use]
     pub const fn certificates(&self) -> &Certificates {
         &self.certificates

@@ -62,10 +62,11 @@ pub(crate) fn first_data() -> Result<PathBuf, String> {
     if !data.exists() {
         whole(&data, |to| {
             let directory = Directory::new(USER);
-            // Whoever comes from 127.0.0.1 is not `localhost` to a server that resolves no names.
+            // A server that resolves no names does not treat 127.0.0.1 as `localhost`.
             let root = "create user root@'127.0.0.1' identified by '';\n\
                         grant all on *.* to root@'127.0.0.1' with grant option;\n";
             fs::write(directory.join("root.sql"), root).map_err(|error| error.to_string())?;
+
             let mut init = command;
             init.extend(SMALL.map(str::to_owned));
             init.push("--initialize-insecure".to_owned());
@@ -75,5 +76,6 @@ pub(crate) fn first_data() -> Result<PathBuf, String> {
             copy(&directory.join("data"), to)
         })?;
     }
+
     Ok(data)
 }

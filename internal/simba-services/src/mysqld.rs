@@ -152,6 +152,7 @@ impl<B: Brand> Mysqld<B> {
         ]);
         command.extend(self.settings.iter().cloned());
         let process = Process::start(&command, USER, &directory.join("log"));
+
         let port = format!("-P{}", self.port);
         let ping = [&program("mariadb-admin"), "--no-defaults", "-h127.0.0.1", &port, "-uroot", "ping"];
         let ping = ping.map(str::to_owned);
@@ -159,6 +160,7 @@ impl<B: Brand> Mysqld<B> {
             assert!(process.is_running(), "{} did not start:\n{}", B::NAME, process.log());
             listens(self.port) && try_run(&ping, None).is_ok()
         });
+
         self.process = Some(process);
     }
 

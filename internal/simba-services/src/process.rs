@@ -305,7 +305,8 @@ fn id(what: &str, user: &str) -> u32 {
 /// # Panics
 /// If it does not within 60 s.
 pub fn wait_until(what: &str, mut condition: impl FnMut() -> bool) {
-    let (mut waited, mut pause) = (Duration::ZERO, Duration::from_millis(5));
+    let mut waited = Duration::ZERO;
+    let mut pause = Duration::from_millis(5);
     while !condition() {
         assert!(waited < Duration::from_secs(60), "waited 60 s in vain: {what}");
         thread::sleep(pause);

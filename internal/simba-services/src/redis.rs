@@ -84,7 +84,8 @@ impl Redis {
     }
 
     fn launch(program: String, settings: &[&str], tls: Option<String>) -> Self {
-        let (directory, port) = (Directory::new(None), free_port());
+        let directory = Directory::new(None);
+        let port = free_port();
         let mut server = Self { program, directory, port, settings: words(settings), process: None, tls };
         server.start_again();
         server
@@ -299,10 +300,12 @@ impl Cluster {
                 Redis::start_with(&[&cluster[..], &more, &["--save", "", "--appendonly", "no"]].concat())
             })
             .collect();
+
         let mut create = words(&[&program("redis-cli"), "--cluster", "create"]);
         create.extend(servers.iter().map(|server| format!("127.0.0.1:{}", server.port)));
         create.extend(words(&["--cluster-replicas", "1", "--cluster-yes"]));
         run(&create, None);
+
         let whole = Self { servers };
         wait_until("the Cluster is whole", || {
             // A master votes only for a node that it knows as a replica, which it learns by gossip.

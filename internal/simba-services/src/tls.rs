@@ -117,7 +117,8 @@ impl Subject {
             return made.pem();
         }
         let mut old = Certificate::from_der(made.der()).expect("a certificate");
-        (old.tbs_certificate.version, old.tbs_certificate.extensions) = (version, None);
+        old.tbs_certificate.version = version;
+        old.tbs_certificate.extensions = None;
         let signature = ca.key.sign(&old.tbs_certificate.to_der().expect("DER")).expect("a signature");
         old.signature = BitString::from_bytes(&signature).expect("a signature");
         let text = STANDARD.encode(old.to_der().expect("DER"));
@@ -129,10 +130,13 @@ impl Subject {
 /// The CA file, the server's certificate with its intermediates, and its key.
 fn issue(kind: CertificateKind, names: &[&str]) -> [String; 3] {
     use CertificateKind as Kind;
+
     // Its name must differ from the server's, or the server's certificate would pass for one that signed
     // itself.
     let root = || Subject::new("Simba's tests", CA);
-    let (mut ca, mut middle) = (root(), Subject::new("An intermediate CA", CA));
+    let mut ca = root();
+    let mut middle = Subject::new("An intermediate CA", CA);
+
     let has_alternative_names = matches!(kind, Kind::Usual | Kind::Expired | Kind::MarkedAsCa);
     let mut server =
         Subject::new(if has_alternative_names { Certificates::COMMON_NAME } else { names[0] }, IsCa::NoCa);
@@ -160,6 +164,7 @@ fn issue(kind: CertificateKind, names: &[&str]) -> [String; 3] {
         Kind::Version1ConstrainedCa => ca.constrain(),
         _ => {}
     }
+
     let below_middle = server.signed_by(&middle, Version::V1);
     let chain = match kind {
         Kind::SelfSigned | Kind::SelfSignedExpired => {
@@ -182,6 +187,7 @@ fn issue(kind: CertificateKind, names: &[&str]) -> [String; 3] {
         }
         _ => below_middle + &middle.signed_by(&ca, Version::V3),
     };
+
     [ca.signed_by(&ca, Version::V3), chain, server.key.serialize_pem()]
 }
 

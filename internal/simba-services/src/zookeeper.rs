@@ -231,7 +231,9 @@ impl ZooKeeper {
     /// # Panics
     /// If the last one fails.
     pub fn cli(&self, commands: &[&str]) {
-        let (java, classes, port) = (program("java"), zookeeper_class_path(), self.port);
+        let java = program("java");
+        let classes = zookeeper_class_path();
+        let port = self.port;
         let prompt = format!(
             "printf '%s\\n' \"$@\" | '{java}' -Xmx64m -XX:+UseSerialGC -XX:TieredStopAtLevel=1 -cp '{classes}' \
              org.apache.zookeeper.ZooKeeperMain -server 127.0.0.1:{port}"
@@ -321,6 +323,7 @@ impl Ensemble {
                 server
             })
             .collect();
+
         let [first, others @ ..] = servers.as_mut_slice() else { unreachable!("three were made") };
         for server in others.iter_mut() {
             server.launch(None);
@@ -329,6 +332,7 @@ impl Ensemble {
             server.wait();
         }
         first.start_again();
+
         Self { servers }
     }
 

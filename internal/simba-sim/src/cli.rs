@@ -183,16 +183,20 @@ fn print_run(total: &Run) -> bool {
     for (regime, worlds) in Regime::ALL.iter().zip(total.regimes) {
         say(&format!("worlds {worlds:>10} {regime:?}"));
     }
+
     let unreached = total.unreached();
     for name in &unreached {
         say(&format!("never reached: {name}"));
     }
     let incomplete = total.simulated >= NIGHTLY && !unreached.is_empty();
+
     let speed = cpu_seconds().filter(|s| *s > 0.0).map_or_else(
         || "unknown speed".into(),
         |seconds| format!("{:.0} simulated hours per CPU minute", total.hours() / seconds * 60.0),
     );
-    let (worlds, events, violations) = (total.worlds, total.events, total.failures.len());
+    let worlds = total.worlds;
+    let events = total.events;
+    let violations = total.failures.len();
     say(&format!("{worlds} worlds, {:.0} simulated hours, {events} events, {speed}", total.hours()));
     say(&format!("{violations} violations, {} of the \"sometimes\" list never reached", unreached.len()));
     violations == 0 && !incomplete

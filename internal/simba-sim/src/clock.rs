@@ -23,7 +23,8 @@ impl Clock {
 
     fn exact(&self, at: u64) -> (u64, u64) {
         let passed = at.saturating_sub(self.since);
-        let (seconds, rest) = (passed / BILLION, passed % BILLION);
+        let seconds = passed / BILLION;
+        let rest = passed % BILLION;
         let small = rest * self.rate + self.fraction;
         (self.shown + seconds * self.rate + small / BILLION, small % BILLION)
     }

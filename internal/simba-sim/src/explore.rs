@@ -244,7 +244,8 @@ impl State {
     }
 
     fn carry_out(&mut self, request: &Request) -> Reply {
-        let (store, now) = (&mut self.store, self.now);
+        let store = &mut self.store;
+        let now = self.now;
         let reply = match request {
             Request::Open { lease } => {
                 self.sessions += 1;
@@ -276,6 +277,7 @@ impl State {
         let mut steps = Vec::new();
         let due = (0..2).find(|&node| self.is_due(node) && !self.sides[node].overslept);
         steps.extend((0..self.held.len()).map(Step::Bring));
+
         // The nodes are alike, so one of them has an application that acts, whenever nothing else is to be
         // done.
         if self.messages.is_empty() && due.is_none() {
@@ -287,6 +289,7 @@ impl State {
                 steps.push(Step::Start(0));
             }
         }
+
         if !self.messages.is_empty() {
             if self.deviations > 0 {
                 steps.push(Step::Hold);
@@ -300,6 +303,7 @@ impl State {
         } else if self.ticks > 0 {
             steps.push(Step::Tick);
         }
+
         steps
     }
 
@@ -414,12 +418,14 @@ impl Search {
         // A long run of prompt steps needs no recursion of its own: the last step of each state goes on in
         // place.
         let entered = self.path.len();
+
         loop {
             if let Some(fault) = state.fault.take() {
                 let path = self.path.iter().map(|step| format!("{step:?}")).collect();
                 self.found.violation = Some((fault, path));
                 return;
             }
+
             let left = state.deviations;
             match self.met.entry(state.digest()) {
                 Entry::Occupied(known) if *known.get() >= left => break,
@@ -431,6 +437,7 @@ impl Search {
                     self.found.states += 1;
                 }
             }
+
             self.found.depth = self.found.depth.max(self.path.len());
             let mut steps = state.steps();
             let Some(last) = steps.pop() else { break };
@@ -444,6 +451,7 @@ impl Search {
                     return;
                 }
             }
+
             self.path.push(last);
             self.found.steps += 1;
             state.take(last);

@@ -56,7 +56,8 @@ impl World {
         // Drift allowed for at most a tenth; the broken regimes have slower clocks.
         // Sessions of several servers last some ticks longer, and a client may look for a server first.
         let servers = if options.servers > 0 { options.lease() + 8 * options.tick_ms * 1_000_000 } else { 0 };
-        let (once, deaf) = (once + servers + self.last_stall(), deaf + servers);
+        let once = once + servers + self.last_stall();
+        let deaf = deaf + servers;
         let slow = once + deaf + (once + deaf) * 6 / 10;
         slow + self.set_back + 2_000_000_000
     }
@@ -67,6 +68,7 @@ impl World {
             self.crash(node);
             self.boot(node);
         }
+
         let running: Vec<_> = self.nodes[node]
             .terms
             .iter()
@@ -76,7 +78,8 @@ impl World {
         for term in running {
             self.plan(1_000_000, Event::WorkExit { node, boot, term });
         }
-        // An endless cooldown is somebody's wish; here it is taken back.
+
+        // An endless cooldown was requested by the application, so cancel it here.
         let mut commands = Vec::new();
         let horizon = self.clocks[node].read(self.at) + 4 * self.options.lease();
         for name in 0..self.names.len() {
@@ -88,6 +91,7 @@ impl World {
         if !commands.is_empty() {
             self.turn(node, Input::Commands(commands));
         }
+
         let starts = (0..self.plain)
             .filter(|&name| self.oracle.ledger(node).is_some_and(|l| l.elections[name].is_none()))
             .map(|name| Command::Start { name, work: name == 0 })

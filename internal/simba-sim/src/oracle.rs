@@ -104,7 +104,7 @@ impl Oracle {
             (Regime::Evicts, _) if overlap => Point::OverlapAfterEviction,
             // Nobody raises the former owner's version: it believes on, until its session ends.
             (Regime::Evicts, "L13") => Point::OverlapStaysAfterEviction,
-            (Regime::ByHand, _) if overlap => Point::OverlapByHand,
+            (Regime::ByHand, _) if overlap => Point::OverlapByManualEdit,
             (Regime::ClockStops, _) if overlap => Point::OverlapAfterStop,
             _ => {
                 if self.first.is_none() {
@@ -157,11 +157,8 @@ impl Oracle {
     fn reply_points(&mut self, node: usize, id: CallId, result: &Result<Reply, Failure>) {
         use crate::ledger::CallKind;
         let Some(watch) = &self.nodes[node] else { return };
-        let (Ok(Reply::KeepAlive(simba_backend::KeepAlive::Alive { .. })), Some(call)) =
-            (result, watch.ledger.calls.get(&id))
-        else {
-            return;
-        };
+        let Ok(Reply::KeepAlive(simba_backend::KeepAlive::Alive { .. })) = result else { return };
+        let Some(call) = watch.ledger.calls.get(&id) else { return };
         let CallKind::KeepAlive(session) = call.kind else { return };
         let over = watch.ledger.due.over.iter().any(|(id, _)| *id == session);
         let late = watch.ledger.now.saturating_sub(watch.ledger.last_deadline);
@@ -258,12 +255,14 @@ impl Oracle {
     pub(crate) fn output(&mut self, node: usize, at: u64, clocks: &[Clock], output: &Output) {
         let Some(watch) = &mut self.nodes[node] else { return };
         let session = watch.ledger.session.as_ref().map(|s| s.id);
+
         let mut results = Vec::new();
         results.push(watch.ledger.output(output));
         results.push(watch.pairing.output(session, output));
         if self.level == Level::Visible {
             results.clear();
         }
+
         match output {
             Output::Elected { term, .. } => {
                 let name = watch.ledger.index(term.name());
@@ -309,6 +308,7 @@ impl Oracle {
             }
             _ => {}
         }
+
         for result in results {
             self.judge(result);
         }
@@ -321,6 +321,7 @@ impl Oracle {
         if self.level == Level::Visible || self.first.is_some() {
             return;
         }
+
         let Some(watch) = &mut self.nodes[node] else { return };
         watch.pairing.end();
         if std::mem::take(&mut watch.ledger.shorter_promise) {
@@ -329,6 +330,7 @@ impl Oracle {
         if std::mem::take(&mut watch.ledger.same_token_twice) {
             self.reach.hit(Point::SameTokenTwice);
         }
+
         let view = engine.snapshot();
         let mut result = session::check(&watch.ledger, engine, &view);
         if result.is_ok() {
@@ -337,6 +339,7 @@ impl Oracle {
         if result.is_ok() && !cfg!(debug_assertions) {
             result = engine.check().map_err(|text| ("check", text));
         }
+
         if !watch.ledger.due.over.is_empty() {
             // The session is over, by the store's word or by its newest promise: nothing is held any more.
             self.exclusive.unguard(node);

@@ -70,7 +70,7 @@ reach! {
     /// ... and it lasted, for nobody told the former owner.
     OverlapStaysAfterEviction,
     /// ... because a person had changed a record.
-    OverlapByHand,
+    OverlapByManualEdit,
     /// ... because a clock stood still.
     OverlapAfterStop,
     /// A term was adopted after one with a greater token, because clocks or records were wrong.

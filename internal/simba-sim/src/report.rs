@@ -21,9 +21,9 @@ use crate::{
 /// Which seeds a run takes.
 #[derive(Clone, Copy, Debug)]
 pub enum Seeds {
-    /// These.
+    /// From the first seed up to the second, which is excluded.
     Range(u64, u64),
-    /// From this one on, until so many nanoseconds were simulated in all.
+    /// From this seed on, until the given number of nanoseconds has been simulated.
     Until(u64, u128),
 }
 
@@ -38,7 +38,7 @@ pub struct Run {
     pub events: u64,
     /// The violations, in the order of their seeds.
     pub failures: Vec<(Options, Violation)>,
-    /// Worlds by what they broke on purpose.
+    /// The number of worlds in each regime.
     pub regimes: [u64; Regime::ALL.len()],
     marks: Marks,
     reach: Reach,
@@ -63,14 +63,15 @@ pub(crate) fn guarded(plan: &Plan) -> Outcome {
     })
 }
 
-/// Runs the worlds of these seeds on so many threads. The result does not depend on the number of threads,
-/// but for where a run until some time ends. With a store, only its worlds are simulated.
+/// Simulates the worlds of `seeds`, only those of `store` if one is given. The number of threads does not
+/// affect the result, except for the last seed of [`Seeds::Until`].
 #[must_use]
 pub fn run(seeds: Seeds, store: Option<Kind>, level: Level, threads: usize, most_failures: usize) -> Run {
     let (first, last) = match seeds {
         Seeds::Range(from, to) => (from, to),
         Seeds::Until(from, _) => (from, u64::MAX),
     };
+
     let next = AtomicU64::new(first);
     let enough = AtomicBool::new(false);
     let total = Mutex::new(Run::default());
@@ -82,13 +83,16 @@ pub fn run(seeds: Seeds, store: Option<Kind>, level: Level, threads: usize, most
                     if seed >= last {
                         return;
                     }
+
                     let options = Options::draw(seed);
                     if store.is_some_and(|store| store != options.kind()) {
                         continue;
                     }
+
                     let outcome = guarded(&Plan { level, ..Plan::of(options.clone()) });
                     let mut total = total.lock().unwrap_or_else(PoisonError::into_inner);
                     total.add(options, outcome);
+
                     let done = matches!(seeds, Seeds::Until(_, most) if total.simulated >= most);
                     if done || total.failures.len() >= most_failures {
                         enough.store(true, Ordering::Relaxed);
@@ -97,6 +101,7 @@ pub fn run(seeds: Seeds, store: Option<Kind>, level: Level, threads: usize, most
             });
         }
     });
+
     let mut total = total.into_inner().unwrap_or_else(PoisonError::into_inner);
     total.failures.sort_by_key(|(options, _)| options.seed);
     total

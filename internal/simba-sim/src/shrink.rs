@@ -45,6 +45,7 @@ fn smaller(options: &Options, violation: &Violation) -> Vec<Options> {
             candidates.push(candidate);
         }
     };
+
     let seen = violation.at / 1_000_000_000 + 1;
     offer(&|o| o.horizon_s = o.horizon_s.min(seen));
     offer(&|o| o.horizon_s = (o.horizon_s / 2).max(1));
@@ -54,6 +55,7 @@ fn smaller(options: &Options, violation: &Violation) -> Vec<Options> {
     }
     offer(&|o| o.nodes = (o.nodes - 1).max(1));
     offer(&|o| o.names = (o.names - 1).max(1));
+
     let simple: [&dyn Fn(&mut Options); 27] = [
         &|o| o.queues = 0,
         &|o| o.progress_ms = 0,

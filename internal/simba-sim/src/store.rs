@@ -88,7 +88,7 @@ impl SimStore {
         self.offset = if forward { self.offset + by } else { self.offset.saturating_sub(by) };
     }
 
-    /// Carries a request out, and answers what the store says.
+    /// Executes a request, and returns the store's reply.
     pub(crate) fn carry_out(&mut self, at: u64, request: &Request) -> Reply {
         if self.keeps_copies {
             if self.copies.len() == COPIES {
@@ -96,6 +96,7 @@ impl SimStore {
             }
             self.copies.push_back((self.store.clone(), self.model.clone()));
         }
+
         let (_, now) = self.now(at);
         // The unit of the clock makes a lease up to one unit shorter than it looks: the store rounds down.
         let lost = Duration::from_nanos(self.granularity - 1);

@@ -303,7 +303,8 @@ impl Options {
     fn on_zookeeper(self, rng: &mut Rng) -> Self {
         let tick_ms = self.lease_ms / rng.pick(&[4, 5, 8, 16]);
         let (delay_min_us, delay_max_us) = rng.pick(&[(0, 1_000), (100, 2_000), (0, tick_ms * 100)]);
-        let (patience, replaces) = (rng.pick(&[5, 5, 10]), rng.pick(&[0, 0, 100, 300]));
+        let patience = rng.pick(&[5, 5, 10]);
+        let replaces = rng.pick(&[0, 0, 100, 300]);
         // What is late holds up all that comes after it.
         let tail = self.tail.min(5);
         let drawn = Self { store: 1, tail, tick_ms, patience, replaces, delay_min_us, delay_max_us, ..self };
@@ -368,7 +369,8 @@ impl Options {
         // Whole seconds are granted.
         let more = rng.pick(&[0, 0, 500]);
         let cap_ms = if more > 0 { self.lease_ms } else { 0 };
-        let (lease_ms, tick_ms) = (self.lease_ms + more, rng.pick(&[100, 1_000, self.lease_ms / 3]));
+        let lease_ms = self.lease_ms + more;
+        let tick_ms = rng.pick(&[100, 1_000, self.lease_ms / 3]);
         Self { store: 2, lease_ms, tick_ms, cap_ms, ..self.on_servers(rng) }
     }
 

@@ -399,7 +399,8 @@ impl World {
     /// Adds a line to the transcript; nothing is formatted unless there is one.
     pub(crate) fn trace(&mut self, line: impl FnOnce() -> String) {
         if let Some(lines) = &mut self.transcript {
-            let (seconds, nanos) = (self.at / 1_000_000_000, self.at % 1_000_000_000);
+            let seconds = self.at / 1_000_000_000;
+            let nanos = self.at % 1_000_000_000;
             lines.push(format!("{seconds:>5}.{nanos:09} {}", line()));
         }
     }
@@ -416,6 +417,7 @@ impl World {
 
     fn happen(&mut self, event: Event) {
         let Some(event) = self.held_up(event) else { return };
+
         match event {
             Event::Wake { node, number } => {
                 if self.nodes[node].wake_number == number {

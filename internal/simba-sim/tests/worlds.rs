@@ -46,7 +46,8 @@ fn worlds_with_hung_work_break_nothing() {
 fn the_same_seed_gives_the_same_transcript() {
     for seed in [4, 17, 43] {
         let plan = Plan { trace: true, ..Plan::seed(seed) };
-        let (one, other) = (simulate(&plan), simulate(&plan));
+        let one = simulate(&plan);
+        let other = simulate(&plan);
         assert!(one.transcript.len() > 100);
         assert!(one.transcript == other.transcript, "seed {seed}");
         // Watching changes nothing.

@@ -112,26 +112,30 @@ fn hold() -> Result<(), String> {
         tempfile::Builder::new().prefix("simba-services.").tempdir().map_err(|e| e.to_string())?.keep();
     open_to_all(&root)?;
     let _overridden = tempfile::env::override_temp_dir(&root);
+
     let postgres = Postgres::start();
     postgres.create_database("simba");
     let pooler = PgBouncer::start(&postgres);
     let mariadb = MariaDb::start();
     mariadb.create_database("simba");
-    // It cannot always be had.
+    // MySQL cannot be installed everywhere.
     let mysql = install_mysql().ok().map(|()| MySql::start());
     if let Some(server) = &mysql {
         server.create_database("simba");
     }
+
     let redis = Redis::start_durable();
     let certificates = Certificates::new();
     let tls = Redis::start_with_tls(&certificates);
     let sentinels = Sentinels::start();
     let cluster = Cluster::start();
+
     let etcd = Etcd::start();
     let members = EtcdCluster::start();
     let zookeeper = ZooKeeper::start();
     let ensemble = Ensemble::start();
     let conda = install_from_conda().ok().map(|()| (Kubernetes::start(), Minio::start()));
+
     let urls = json!({
         "postgres": postgres.url("simba"),
         "pgbouncer": pooler.url("simba"),
@@ -153,6 +157,7 @@ fn hold() -> Result<(), String> {
     let draft = format!("{STATE}.new");
     fs::write(&draft, state.to_string()).map_err(|error| error.to_string())?;
     fs::rename(&draft, STATE).map_err(|error| error.to_string())?;
+
     loop {
         thread::park();
     }

@@ -110,6 +110,7 @@ impl Report {
                         read.send(()).ok();
                     });
                 }
+
                 let status = child.wait();
                 // Whatever a failed test has left behind may have the output open for ever.
                 if is_read.recv_timeout(Duration::from_secs(10)).is_err() {
@@ -124,6 +125,7 @@ impl Report {
                 false
             }
         };
+
         let counted = *counted.lock().unwrap_or_else(std::sync::PoisonError::into_inner);
         self.steps.push(Step { name, ok, took: start.elapsed(), counted });
     }
@@ -159,7 +161,9 @@ impl Report {
     /// Prints the summary. A step counts as one, besides the tests that it ran.
     pub(crate) fn close(self) -> ExitCode {
         say!("\n==== summary");
-        let (mut passed, mut failed) = (0, 0);
+        let mut passed = 0;
+        let mut failed = 0;
+
         for Step { name, ok, took, counted } in &self.steps {
             let word = if *ok { "ok" } else { "FAILED" };
             let tests = counted.ran();
@@ -172,6 +176,7 @@ impl Report {
             passed += counted.passed + u64::from(whole);
             failed += counted.failed + u64::from(!whole);
         }
+
         for what in &self.left_out {
             say!("not run: {what}");
         }

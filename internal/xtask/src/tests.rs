@@ -65,6 +65,7 @@ pub(crate) fn run(
     if matches!(tier, Tier::Ci | Tier::Thorough) {
         jobs.push(examples(&tier.build()));
     }
+
     say!("\n==== tests");
     let start = clock();
     let [alone, shared, background] = [Lane::Alone, Lane::Shared, Lane::Background]
@@ -74,9 +75,11 @@ pub(crate) fn run(
         let real_time = [run_all(shared, cores()), run_all(alone, 1)].into_iter().flatten();
         real_time.chain(background.join().expect("a worker does not panic")).collect()
     });
+
     let mut counted = Counted::default();
     outcomes.iter().for_each(|outcome| counted.add(outcome.counted));
     let ok = outcomes.iter().all(|outcome| outcome.ok);
+
     let mut slow: Vec<_> = outcomes.into_iter().flat_map(|outcome| outcome.slow).collect();
     slow.sort_by(|a, b| b.cmp(a));
     say!("\nthe slowest tests:");
@@ -152,11 +155,13 @@ fn job(
 fn run_one(Job { name, mut command, .. }: Job) -> Outcome {
     let start = clock();
     let text = tempfile::tempfile().and_then(|file| {
-        let (out, err) = (file.try_clone()?, file.try_clone()?);
+        let out = file.try_clone()?;
+        let err = file.try_clone()?;
         let status = command.stdin(Stdio::null()).stdout(out).stderr(err).status()?;
         Ok((status, read(file)?))
     });
     let took = start.elapsed();
+
     let (ok, text) = match text {
         Ok((status, text)) if status.code() == Some(124) => {
             (false, format!("{text}\nended after {ENDED_AFTER} s"))
@@ -166,6 +171,7 @@ fn run_one(Job { name, mut command, .. }: Job) -> Outcome {
     };
     let mut counted = Counted::default();
     text.lines().for_each(|line| counted.take(line));
+
     let word = if ok { "ok    " } else { "FAILED" };
     say!("{word}  {name:28} {:6.1}s  {} tests", took.as_secs_f64(), counted.ran());
     if !ok {

@@ -138,7 +138,7 @@ mod tests {
     }
 
     #[test]
-    fn what_would_break_the_manifests_is_refused() {
+    fn an_invalid_version_or_repository_is_refused() {
         for version in ["v1.2.3", "1.2", "1.02.3", "1.2.3.4", ""] {
             assert!(Release::parse(version, "https://git.example/simba").is_err(), "{version}");
         }

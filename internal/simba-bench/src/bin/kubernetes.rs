@@ -26,7 +26,8 @@ fn timed(act: impl FnOnce()) -> Duration {
 
 fn report(what: &str, mut times: Vec<Duration>) {
     times.sort();
-    let (median, longest) = (times[times.len() / 2], times[times.len() - 1]);
+    let median = times[times.len() / 2];
+    let longest = times[times.len() - 1];
     println!("{what}: median {median:.1?}, longest {longest:.1?} of {}", times.len());
 }
 
@@ -64,18 +65,21 @@ fn failovers(url: &str, port: u16) -> Vec<Duration> {
     let round = |round: u32| {
         sleep(Duration::from_millis(300) * round);
         let address = SocketAddr::from((Ipv4Addr::LOCALHOST, port));
-        let (name, proxy) = (format!("failover-{round}"), Proxy::start(address).expect("a proxy"));
+        let name = format!("failover-{round}");
+        let proxy = Proxy::start(address).expect("a proxy");
         let leader: Election =
             start(&node(&url.replace(&address.to_string(), &proxy.addr().to_string())), &name);
         let term = wait(leader.elected()).expect("no runtime");
         let candidate: Election = start(&node(url), &name);
         sleep(Duration::from_secs(5) + Duration::from_millis(500) * round);
+
         proxy.mute();
         proxy.freeze();
         let took: Duration = timed(|| drop(wait(candidate.elected())));
         assert!(term.is_some_and(|term| !term.is_valid()), "two leaders");
         took
     };
+
     std::thread::scope(|scope| {
         let rounds: Vec<_> = (0..10).map(|number| scope.spawn(move || round(number))).collect();
         rounds.into_iter().map(|round| round.join().expect("no panic")).collect()
@@ -90,6 +94,7 @@ fn client_go(server: &Kubernetes) -> Vec<Duration> {
             sleep(Duration::from_millis(5));
         }
     };
+
     let mut leader: Process = server.start_scheduler("scheduler");
     says(&leader, "successfully acquired");
     let round = |round: u32| {
@@ -102,6 +107,7 @@ fn client_go(server: &Kubernetes) -> Vec<Duration> {
             says(&leader, "successfully acquired");
         })
     };
+
     (0..5).map(round).collect()
 }
 
@@ -130,11 +136,14 @@ fn load(server: &Kubernetes) {
     };
     let nodes: Vec<Vec<Election>> = (0..NODES).map(join).collect();
     sleep(Duration::from_secs(10));
-    let (before, mut after) = (requests(server), [0.0; 2]);
+
+    let before = requests(server);
+    let mut after = [0.0; 2];
     let took: Duration = timed(|| {
         sleep(Duration::from_secs(30));
         after = requests(server);
     });
+
     let [reads, writes] = [0, 1].map(|kind| (after[kind] - before[kind]) / took.as_secs_f64());
     let led: usize = nodes
         .iter()

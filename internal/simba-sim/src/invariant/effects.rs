@@ -12,7 +12,8 @@ pub(crate) fn check(
     view: &Snapshot,
     carried: usize,
 ) -> Result<(), Broken> {
-    let (due, seen) = (&mut ledger.due, &mut ledger.seen);
+    let due = &mut ledger.due;
+    let seen = &mut ledger.seen;
     if due.adopted != seen.adopted {
         due.adopted.sort_unstable();
         seen.adopted.sort_unstable();
@@ -20,6 +21,7 @@ pub(crate) fn check(
             return Err(("I25", format!("adopted: {:?}, must be {:?}", seen.adopted, due.adopted)));
         }
     }
+
     if due.ended != seen.ended {
         due.ended.sort_unstable();
         seen.ended.sort_unstable();
@@ -30,18 +32,22 @@ pub(crate) fn check(
             return Err((rule, format!("ended: {:?}, must be {:?}", seen.ended, due.ended)));
         }
     }
+
     releases(ledger)?;
-    let (due, seen) = (&mut ledger.due, &mut ledger.seen);
+    let due = &mut ledger.due;
+    let seen = &mut ledger.seen;
     due.revoked.sort_unstable();
     seen.revoked.sort_unstable();
     if due.revoked != seen.revoked {
         return Err(("I40", format!("revoked: {:?}, must be {:?}", seen.revoked, due.revoked)));
     }
+
     due.closed.sort_unstable();
     seen.closed.sort_unstable();
     if due.closed != seen.closed {
         return Err(("I17", format!("sessions closed: {:?}, must be {:?}", seen.closed, due.closed)));
     }
+
     due.finished.sort_unstable();
     seen.finished.sort_unstable();
     if due.finished != seen.finished {
@@ -49,6 +55,7 @@ pub(crate) fn check(
         let rule = if missing { "L6" } else { "I43" };
         return Err((rule, format!("finished: {:?}, must be {:?}", seen.finished, due.finished)));
     }
+
     if ledger.is_close_missing() {
         return Err(("L6", "the session of a closed client is not closed".into()));
     }
@@ -62,10 +69,12 @@ pub(crate) fn check(
 }
 
 fn releases(ledger: &mut Ledger) -> Result<(), Broken> {
-    let (due, seen) = (&mut ledger.due, &mut ledger.seen);
+    let due = &mut ledger.due;
+    let seen = &mut ledger.seen;
     if due.released == seen.released {
         return Ok(());
     }
+
     due.released.sort_unstable();
     due.released.dedup();
     seen.released.sort_unstable();
@@ -73,6 +82,7 @@ fn releases(ledger: &mut Ledger) -> Result<(), Broken> {
     if due.released == seen.released {
         return Ok(());
     }
+
     let text = format!("released: {:?}, must be {:?}", seen.released, due.released);
     let early = seen.released.iter().find(|r| !due.released.contains(r));
     let rule = match early.and_then(|(_, name, _)| ledger.elections.get(*name)?.as_ref()) {

@@ -19,8 +19,8 @@ struct Adopted {
     session: Option<SessionId>,
     term: Term,
     deadline: u64,
-    /// Ended by its node's own wish while its work runs: until then, on the node's clock, the lease stays
-    /// held.
+    /// If the node gave the term up while its work still runs: until when the lease stays held, on the node's
+    /// clock.
     guarded_until: Option<u64>,
 }
 
@@ -127,7 +127,8 @@ impl Exclusive {
         }
     }
 
-    /// Work is waited for until this instant of the node's clock; `None` when it is out.
+    /// Records until when the node waits for the term's work, on its own clock; `None` once the work has
+    /// stopped.
     pub(crate) fn guard(&mut self, node: usize, term: TermId, until: Option<u64>) {
         for adopted in self.by_name.iter_mut().flatten().filter(|t| t.node == node && t.id == term) {
             adopted.guarded_until = until;

@@ -50,7 +50,7 @@ impl Runs {
         self.granted.insert(planned);
     }
 
-    /// Whether the instant was begun before, as it may be.
+    /// Records the start of a run. Returns whether it is a permitted repeat of its scheduled time.
     pub(crate) fn begins(
         &mut self,
         run: Begun,
@@ -64,6 +64,7 @@ impl Runs {
         let tokens = self.begun.entry(run.planned).or_default();
         let before = tokens.clone();
         tokens.push(run.token);
+
         if !valid {
             return Err(("I53", format!("{run:?} is begun, and its term is over")));
         }
@@ -73,6 +74,7 @@ impl Runs {
         if let Some(other) = others.iter().find(|other| held(other)) {
             return Err(("I53", format!("{run:?} is begun while {other:?} goes on in a term that is held")));
         }
+
         let refused = match before.last() {
             None => false,
             Some(last) => !self.at_least_once || last.get() >= run.token.get(),

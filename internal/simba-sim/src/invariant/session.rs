@@ -7,7 +7,9 @@ use crate::ledger::Ledger;
 
 pub(crate) fn check(ledger: &Ledger, engine: &Engine, view: &Snapshot) -> Result<(), Broken> {
     ends(ledger)?;
-    let (due, seen) = (&ledger.due, &ledger.seen);
+
+    let due = &ledger.due;
+    let seen = &ledger.seen;
     if due.opened != seen.opened {
         return Err(("I18", format!("sessions opened: {:?}, must be {:?}", seen.opened, due.opened)));
     }
@@ -20,6 +22,7 @@ pub(crate) fn check(ledger: &Ledger, engine: &Engine, view: &Snapshot) -> Result
             format!("tokens told to have gone back: {}, must be {}", seen.regressed, due.regressed),
         ));
     }
+
     match &ledger.session {
         Some(session) => {
             let status = if session.suspended { SessionStatus::Suspended } else { SessionStatus::Live };
@@ -45,6 +48,7 @@ pub(crate) fn check(ledger: &Ledger, engine: &Engine, view: &Snapshot) -> Result
             }
         }
     }
+
     let planned = engine.next_wakeup().map(simba_core::Instant::as_nanos);
     if let Some(by) = ledger.wake_by()
         && planned.is_none_or(|at| at > by)
@@ -55,7 +59,8 @@ pub(crate) fn check(ledger: &Ledger, engine: &Engine, view: &Snapshot) -> Result
 }
 
 fn ends(ledger: &Ledger) -> Result<(), Broken> {
-    let (due, seen) = (&ledger.due.over, &ledger.seen.over);
+    let due = &ledger.due.over;
+    let seen = &ledger.seen.over;
     if due == seen {
         return Ok(());
     }

@@ -99,7 +99,7 @@ impl StoreModel {
     }
 
     /// A person frees a lease.
-    pub(crate) fn free_by_hand(&mut self, name: usize) {
+    pub(crate) fn free_manually(&mut self, name: usize) {
         self.free(name);
     }
 
@@ -222,7 +222,8 @@ impl StoreModel {
                 at == planned && !finished && (token == last || repeat == Repeat::Unfinished)
             }
         };
-        let (may, granted) = (lives && owns, answer == Claimed::Granted);
+        let may = lives && owns;
+        let granted = answer == Claimed::Granted;
         if may == (answer == Claimed::NotOwner) || granted != (may && free) {
             let text = format!(
                 "the claim of {planned:?} under {token} was answered {answer:?}; alive {lives}, owner {owns}, {:?}",
@@ -268,7 +269,8 @@ impl StoreModel {
     ) -> Result<(), Broken> {
         match (request, reply) {
             (Request::Open { lease }, Reply::Opened(opened)) => {
-                let (id, grant) = (opened.session, nanos(opened.granted));
+                let id = opened.session;
+                let grant = nanos(opened.granted);
                 if self.sessions.contains_key(&id) || self.dead.contains_key(&id) {
                     return Err(("I13", format!("the store opened session {id} again")));
                 }
@@ -295,6 +297,7 @@ impl StoreModel {
                         format!("a release of session {} was answered {answer:?}", release.session()),
                     ));
                 }
+
                 let before = self.version(release.session());
                 for grant in release.grants() {
                     let name = self.index(&grant.name);
@@ -318,6 +321,7 @@ impl StoreModel {
             }
             _ => return Err(("I23", format!("{request:?} was answered {reply:?}"))),
         }
+
         Ok(())
     }
 
@@ -327,7 +331,8 @@ impl StoreModel {
         // A dead session may still be recorded as the owner until somebody looks. The store looks at those
         // that wait in queues, too.
         let lasts = |id: &SessionId| self.sessions.get(id).is_some_and(|known| known.expires > now);
-        let (owner, found) = (owner.filter(lasts), found.filter(lasts));
+        let owner = owner.filter(lasts);
+        let found = found.filter(lasts);
         if (owner, token) != (found, found_token) {
             return Err((
                 rule,
@@ -374,6 +379,7 @@ impl StoreModel {
                     expires = known.expires;
                 }
                 self.lower_bound(exact, expires, nanos(*remaining))?;
+
                 let present = self.version(session);
                 let right = match owned {
                     Owned::Unchanged => named == Some(present),
@@ -385,6 +391,7 @@ impl StoreModel {
                         format!("named {named:?} at {present:?}, and was answered {owned:?}"),
                     ));
                 }
+
                 if let Owned::Listed { leases, .. } = owned {
                     let mut told: Vec<_> =
                         leases.iter().map(|g| (self.index(&g.name), g.token.get())).collect();
@@ -422,6 +429,7 @@ impl StoreModel {
             }
             Acquired::Judged { outcomes, .. } => outcomes,
         };
+
         if outcomes.len() != names.len() {
             return Err(("C10", format!("{} outcomes for {} names", outcomes.len(), names.len())));
         }
@@ -473,6 +481,7 @@ impl StoreModel {
                 }
             }
         }
+
         let right = VersionStep { before, after: self.version(session) };
         match answer {
             Acquired::Judged { step, .. } if *step != right => {

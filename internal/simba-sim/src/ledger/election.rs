@@ -145,6 +145,7 @@ impl Ledger {
             self.due.finished.extend(ticket);
             return;
         };
+
         let Some(election) = &mut self.elections[name] else { return };
         election.cool_until = election.cool_until.max(until);
         match &mut election.state {
@@ -162,13 +163,16 @@ impl Ledger {
                 election.rechecks = election.all_rechecks;
             }
         }
+
         self.due.finished.extend(ticket);
     }
 
     fn give_up_term(&mut self, name: usize, reason: RevokeReason, cool: Option<u64>, ticket: Option<Ticket>) {
-        let (Some(session), Some(election)) = (&self.session, &mut self.elections[name]) else { return };
+        let Some(session) = &self.session else { return };
+        let Some(election) = &mut self.elections[name] else { return };
         let State::Held(held) = election.state else { return };
-        let (id, working) = (session.id, election.running);
+        let id = session.id;
+        let working = election.running;
         self.due.ended.push((held.term, reason));
         election.state = State::Handover(Handover {
             held,
@@ -188,7 +192,9 @@ impl Ledger {
         let Some(election) = &mut self.elections[name] else { return };
         let State::Handover(handover) = &mut election.state else { return };
         handover.working_until = None;
-        let (term, token, reason) = (handover.held.term, handover.held.token, handover.reason);
+        let term = handover.held.term;
+        let token = handover.held.token;
+        let reason = handover.reason;
         let silent = election.silent;
         self.release_due(session, name, token);
         if !silent {
@@ -264,7 +270,8 @@ impl Ledger {
         if !self.is_current(session) {
             return Err(("I22", format!("an acquire in session {session}, which is not the present one")));
         }
-        let (jitter, spread) = (nanos(self.timing.retry_jitter()), nanos(self.timing.spread()));
+        let jitter = nanos(self.timing.retry_jitter());
+        let spread = nanos(self.timing.spread());
         for name in names.iter() {
             let index = self.index(name);
             let Some(election) = self.elections.get_mut(index).and_then(Option::as_mut) else {
@@ -328,7 +335,8 @@ impl Ledger {
 
     pub(crate) fn outlasts_reservations(&mut self, name: usize, repeats: bool) {
         if let Some(election) = self.elections[name].as_mut().filter(|_| repeats) {
-            (election.rechecks, election.all_rechecks) = (&[10, 140], &[10, 140]);
+            election.rechecks = &[10, 140];
+            election.all_rechecks = &[10, 140];
         }
     }
 
@@ -398,7 +406,8 @@ impl Ledger {
     ) {
         for (name, outcome) in names.iter().zip(outcomes) {
             let name = self.index(name);
-            let (current, here) = (self.is_attempt(name, id), self.is_current(session));
+            let current = self.is_attempt(name, id);
+            let here = self.is_current(session);
             let token = match outcome {
                 Outcome::Won { token } => *token,
                 Outcome::Held(held) => {
@@ -411,6 +420,7 @@ impl Ledger {
                     continue;
                 }
             };
+
             if self.last_won[name].replace((session, token)) == Some((session, token)) {
                 self.same_token_twice = true;
             }
@@ -420,11 +430,13 @@ impl Ledger {
             // A token below one that was spent or adopted here: the store has lost writes, and that is told.
             let below = self.floors[name].is_some_and(|floor| token < floor) || (!spent && !fresh);
             self.due.regressed += u32::from(current && here && below);
+
             if let Some(election) = election.filter(|_| current && here && !spent && fresh) {
                 election.state = State::Won(token);
                 self.due.adopted.push((name, token));
                 continue;
             }
+
             let ours = here && self.elections[name].as_ref().and_then(|e| e.state.owned()) == Some(token);
             // Its release is decided; if none is under way any more, it was lost, or the store has lost it.
             let decided = spent && self.is_release_under_way(name);
@@ -440,6 +452,7 @@ impl Ledger {
     pub(super) fn adopt(&mut self, name: usize, term: &Term) -> Result<(), Fault> {
         let adoption = self.adoptions;
         self.adoptions += 1;
+
         let Some(election) = self.elections.get_mut(name).and_then(Option::as_mut) else {
             return Err(("I25", format!("{term:?} was adopted by no election")));
         };
@@ -449,6 +462,7 @@ impl Ledger {
         if election.running {
             return Err(("I46", format!("{term:?} was adopted while the work of the last term runs")));
         }
+
         if let Some(session) = &self.session {
             self.cells.insert(term.id(), session.id);
         }
@@ -527,10 +541,12 @@ impl Ledger {
     }
 
     fn finish_handover(&mut self, name: usize) {
-        let (now, session) = (self.now, self.session.is_some());
+        let now = self.now;
+        let session = self.session.is_some();
         let Some(election) = &mut self.elections[name] else { return };
         let State::Handover(handover) = &mut election.state else { return };
-        let (term, cool) = (handover.held.term, handover.cool_until);
+        let term = handover.held.term;
+        let cool = handover.cool_until;
         self.due.finished.append(&mut handover.tickets);
         match cool {
             None => self.elections[name] = None,
@@ -541,12 +557,14 @@ impl Ledger {
 
     /// What a wake-up must do for elections.
     pub(super) fn elections_due(&mut self) {
-        let (now, session) = (self.now, self.session.as_ref().map(|s| s.id));
+        let now = self.now;
+        let session = self.session.as_ref().map(|s| s.id);
         for name in 0..self.names.len() {
             let Some(election) = &mut self.elections[name] else { continue };
             match &election.state {
                 State::Held(_) if election.wake_by(false).is_some_and(|by| by <= now) => {
-                    let (id, deadline) = (election.id, self.session.as_ref().map_or(now, |s| s.deadline));
+                    let id = election.id;
+                    let deadline = self.session.as_ref().map_or(now, |s| s.deadline);
                     self.step_down(id, deadline + 2 * nanos(self.timing.renew()), None);
                 }
                 State::Cool { until } if *until <= now => {

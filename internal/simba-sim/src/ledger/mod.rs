@@ -225,6 +225,7 @@ impl Ledger {
             .session
             .as_ref()
             .map_or(crate::nanos(self.timing.renew()), |s| s.period.min(s.deadline.saturating_sub(now)));
+
         let kind = match request {
             Request::Open { lease } => {
                 if self.session.is_some()
@@ -270,6 +271,7 @@ impl Ledger {
                 CallKind::Close
             }
         };
+
         let in_session = matches!(kind, CallKind::Acquire(..) | CallKind::Release(..));
         if in_session && patience > most {
             return Err((

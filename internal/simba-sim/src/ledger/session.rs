@@ -146,6 +146,7 @@ impl Ledger {
         if period < 1_000_000 || deadline <= self.now {
             return false;
         }
+
         self.open = None;
         self.due.opened.push(opened.session);
         self.due.shortened = u32::from(shortened);
@@ -163,6 +164,7 @@ impl Ledger {
             told: None,
         });
         self.floors.fill(None);
+
         let now = self.now;
         for election in self.elections.iter_mut().flatten() {
             if matches!(election.state, State::Idle { .. }) {
@@ -179,7 +181,8 @@ impl Ledger {
         patience: u64,
         most: u64,
     ) -> Result<(), Fault> {
-        let (now, adoptions) = (self.now, self.adoptions);
+        let now = self.now;
+        let adoptions = self.adoptions;
         let Some(live) = self.session.as_mut().filter(|s| s.id == session) else {
             return Err(("I22", format!("a keep-alive of session {session}, which is not the present one")));
         };
@@ -200,6 +203,7 @@ impl Ledger {
         let now = self.now;
         let Some(live) = self.session.as_mut().filter(|s| s.id == session) else { return };
         let counted = live.keep_alive.filter(|(call, _)| *call == id).map(|(_, mark)| mark);
+
         match result {
             Ok(Reply::KeepAlive(KeepAlive::Expired)) => self.session_over(SessionEnd::Expired),
             Ok(Reply::KeepAlive(KeepAlive::Alive { remaining, owned })) => {
@@ -208,6 +212,7 @@ impl Ledger {
                 live.keep_alive = None;
                 live.suspended = false;
                 live.unproven = None;
+
                 // The newest promise counts, also a shorter one; what it leaves no period for is renewed
                 // half-way.
                 self.shorter_promise |= to < live.deadline;
@@ -216,6 +221,7 @@ impl Ledger {
                 let periodic = sent + live.period;
                 let next = if periodic < to { periodic } else { half };
                 live.next_at = (next < to).then_some(next);
+
                 if live.latched || to <= now {
                     self.session_over(SessionEnd::DeadlinePassed);
                     return;
@@ -230,7 +236,8 @@ impl Ledger {
     }
 
     pub(super) fn keep_alive_failed(&mut self, id: CallId, session: SessionId) {
-        let (now, least) = (self.now, nanos(self.timing.min_backoff()));
+        let now = self.now;
+        let least = nanos(self.timing.min_backoff());
         let Some(live) = self.session.as_mut().filter(|s| s.id == session) else { return };
         if live.keep_alive.is_none_or(|(call, _)| call != id) {
             return;
@@ -283,6 +290,7 @@ impl Ledger {
             self.due.closed.push(session.id);
         }
         self.abandon(session.id);
+
         // What was decided for a handover goes with the session; it is not sent any more.
         self.open_by = self.now;
         if let Some(failures) = session.unproven
@@ -293,6 +301,7 @@ impl Ledger {
                 self.open_failed();
             }
         }
+
         let revoke = match reason {
             SessionEnd::DeadlinePassed => RevokeReason::DeadlinePassed,
             SessionEnd::Expired => RevokeReason::SessionExpired,

@@ -70,6 +70,7 @@ impl World {
         let lease = self.options.lease();
         let long = self.rng.below(2 * lease);
         self.trace(|| format!("fault: {fault:?} (node {node}, {long} ns)"));
+
         match fault {
             Fault::Pause => {
                 let short = self.rng.between(1_000_000, lease / 2);
@@ -225,7 +226,8 @@ impl World {
             return;
         }
         self.number += 1;
-        let (since, number) = (self.clocks[node].read(self.at), self.number);
+        let since = self.clocks[node].read(self.at);
+        let number = self.number;
         self.nodes[node].paused = Some(Pause { since, number, inbox: Vec::new() });
         self.plan(long, Event::Resume { node, number });
         if self.options.regime() == Regime::ClockStops {
@@ -268,10 +270,12 @@ impl World {
     fn break_assumption(&mut self) {
         let lease = self.options.lease();
         let name = self.rng.index(self.names.len());
+
         match self.options.regime() {
             Regime::Sound | Regime::TooMuchDrift => {}
             Regime::StoreSteps => {
-                let (forward, by) = (self.rng.chance(600), self.rng.between(1_000_000, 2 * lease));
+                let forward = self.rng.chance(600);
+                let by = self.rng.between(1_000_000, 2 * lease);
                 self.trace(|| {
                     format!("the store's clock steps {} {by} ns", if forward { "forward" } else { "back" })
                 });
@@ -287,7 +291,7 @@ impl World {
                 self.store.store.lose_lease(&self.names[name].clone());
                 self.store.model.lose(name);
             }
-            Regime::ByHand => self.by_hand(name),
+            Regime::ByHand => self.edit_manually(name),
             Regime::ClockStops => {
                 let node = self.rng.index(self.nodes.len());
                 let long = self.rng.between(lease / 2, 3 * lease);
@@ -296,11 +300,12 @@ impl World {
         }
     }
 
-    /// What a person does in an incident: at the store's own prompt, or by the two calls there are for it.
-    fn by_hand(&mut self, name: usize) {
+    /// An operator's action in an incident: a manual edit of the store, or one of the calls for operators.
+    fn edit_manually(&mut self, name: usize) {
         let lease = self.names[name].clone();
         let held = self.store.model.owner(name).zip(FencingToken::new(self.store.model.token(name)));
         let (_, now) = self.store.now(self.at);
+
         let judged = match (self.rng.index(5), held) {
             (4, _) => {
                 let present = self.store.model.token(name);
@@ -322,10 +327,11 @@ impl World {
             _ => {
                 self.trace(|| format!("a person frees name {name}"));
                 self.store.store.tamper_free(&lease);
-                self.store.model.free_by_hand(name);
+                self.store.model.free_manually(name);
                 Ok(())
             }
         };
+
         if self.oracle.is_full() {
             self.oracle.judge(judged);
         }
@@ -344,7 +350,7 @@ impl World {
         }
     }
 
-    /// Everything that can be put right is put right.
+    /// Ends all faults that can be ended.
     pub(crate) fn end_faults(&mut self) {
         self.enabled.clear();
         self.slow_network = 0;
@@ -353,6 +359,7 @@ impl World {
         self.mend_members();
         let hangs_until = self.store.mood.hangs_until;
         self.store.mood = crate::store::Mood { hangs_until, ..crate::store::Mood::default() };
+
         for node in 0..self.nodes.len() {
             self.nodes[node].cannot_send = 0;
             self.nodes[node].hears_nothing = 0;

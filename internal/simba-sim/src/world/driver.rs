@@ -34,6 +34,7 @@ impl World {
         let now = Instant::from_nanos(shown);
         self.trace(|| format!("n{node} @{now:?} {input:?}"));
         self.oracle.begin(node, shown);
+
         let mut wake = false;
         match input {
             Input::Wakeup => wake = true,
@@ -75,11 +76,13 @@ impl World {
                 }
             }
         }
+
         self.oracle.handled(node);
         if wake || engine.next_wakeup().is_some_and(|at| at <= now) {
             self.oracle.wakeup(node, shown);
             engine.handle_wakeup(now);
         }
+
         while let Some(output) = engine.poll_output() {
             self.trace(|| format!("n{node}   {output:?}"));
             self.oracle.output(node, self.at, &self.clocks, &output);
@@ -92,6 +95,7 @@ impl World {
         while let Some(Call { id, request, patience }) = self.nodes[node].batches.next_call(now) {
             self.send(node, id, request, crate::nanos(patience));
         }
+
         let carried = self.nodes[node].calls.len();
         self.oracle.end(node, self.at, &self.clocks, &engine, carried);
         self.nodes[node].closed = engine.is_closed();
@@ -121,7 +125,8 @@ impl World {
                 self.oracle.follow(node, |ledger| ledger.visits(election, crate::nanos(wait)));
                 let admitted = Visit::Admitted { has_waited: self.rng.chance(800) };
                 let visit = self.rng.pick(&[admitted, admitted, Visit::Missed, Visit::Failed]);
-                let (after, boot) = (self.rng.below(self.options.renew() / 2), self.nodes[node].boot);
+                let after = self.rng.below(self.options.renew() / 2);
+                let boot = self.nodes[node].boot;
                 self.plan(after, Event::Admission { node, boot, election, visit });
             }
             _ => {}
@@ -138,11 +143,13 @@ impl World {
             self.nodes[node].wake_number += 1;
             return;
         };
+
         // Timers are late, never early; a planned one that is right already stays.
         let at = at.max(self.at);
         if self.nodes[node].wake == Some(at) {
             return;
         }
+
         self.nodes[node].wake = Some(at);
         self.nodes[node].wake_number += 1;
         let number = self.nodes[node].wake_number;
@@ -231,6 +238,7 @@ impl World {
         let profile = self.options.profile();
         let engine = Engine::new(timing, self.rng.next(), Instant::from_nanos(shown))
             .with_store(&profile, !profile.capabilities.broadcast);
+
         let state = &mut self.nodes[node];
         state.die();
         if self.options.lock_us > 0 && node % 2 == 1 {
@@ -239,11 +247,13 @@ impl World {
         state.elections = vec![None; self.names.len()];
         state.engine = Some(Box::new(engine));
         let boot = state.boot;
+
         self.oracle.boot(node, boot, shown, timing, profile.blocks_releases);
         if self.options.kind() == Kind::Etcd {
             self.reconnect(node);
         }
         self.trace(|| format!("n{node} boots as process {boot}"));
+
         let mut starts = Vec::new();
         for name in 0..self.plain {
             if self.rng.chance(900) {
@@ -252,6 +262,7 @@ impl World {
         }
         self.turn(node, Input::Commands(starts));
         self.join(node);
+
         if self.options.command_ms > 0 && !self.healed {
             let after = self.rng.below(2 * self.options.command_ms * 1_000_000);
             self.plan(after, Event::Application { node });

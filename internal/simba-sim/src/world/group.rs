@@ -152,7 +152,8 @@ impl World {
             Meets::Fails(_) | Meets::CarriedOut { unheard: true } => {}
             Meets::CarriedOut { unheard: false } => {
                 if self.nodes[node].hears_nothing == 0 && !self.is_lost(self.options.lost_back) {
-                    let (after, view) = (self.delay(), self.view());
+                    let after = self.delay();
+                    let view = self.view();
                     self.plan(after, event(GroupEvent::Sees { number, view }));
                 }
             }
@@ -173,11 +174,12 @@ impl World {
         leases.iter().filter_map(held).collect()
     }
 
-    /// What follows from a look; whether anything moves.
+    /// Acts on one poll of the group. Returns whether anything is changing.
     fn follow(&mut self, node: usize, view: &View) -> bool {
         let Some(snapshot) = self.nodes[node].engine.as_ref().map(|engine| engine.snapshot()) else {
             return false;
         };
+
         let named = |name: &_| self.names.iter().position(|other| other == name);
         let roles: BTreeMap<usize, Role> = snapshot
             .elections
@@ -189,6 +191,7 @@ impl World {
         let Some(slot) = slot.filter(|slot| leads(*slot)) else {
             return self.take_a_slot(node, view, &roles);
         };
+
         let session = snapshot.session.id;
         let count = u32::try_from(self.partitions()).unwrap_or(0);
         let slots = self.plain..self.plain + self.partitions();
@@ -204,6 +207,7 @@ impl World {
             })
             .collect();
         let ids = identities(&sighted);
+
         let me = session.and_then(|session| ids.get(&session)).copied();
         let members: BTreeSet<Identity> = ids.values().copied().collect();
         let owner =
@@ -213,6 +217,7 @@ impl World {
         let has = |index: &u32| names.get(usize::try_from(*index).unwrap_or(0)).copied().unwrap_or(slot);
         let contending: BTreeSet<u32> = (0..count).filter(|index| roles.contains_key(&has(index))).collect();
         let owned: BTreeSet<u32> = (0..count).filter(|index| leads(has(index))).collect();
+
         let now = Instant::from_nanos(self.clocks[node].read(self.at));
         let Some(member) = &mut self.nodes[node].member else { return false };
         member.ending.retain(|index| contending.contains(index));
@@ -221,12 +226,14 @@ impl World {
             self.oracle.reach.hit(Point::GroupRested);
             return false;
         }
+
         if let Some(me) = me {
             member.roster.meet(session, &ids);
             member.roster.look(now, me, &members, &owners);
         } else {
             self.oracle.reach.hit(Point::UnseenInView);
         }
+
         let most = MOVES.saturating_sub(member.ending.len());
         let moved = member.roster.moves(me, &contending, &owned, most);
         let end: Vec<u32> = moved.end.into_iter().filter(|index| member.ending.insert(*index)).collect();
@@ -268,7 +275,8 @@ impl World {
     /// A member without a slot takes the first free one from its own place on; one that it does not get it
     /// leaves.
     fn take_a_slot(&mut self, node: usize, view: &View, roles: &BTreeMap<usize, Role>) -> bool {
-        let (first, count) = (self.plain, self.partitions());
+        let first = self.plain;
+        let count = self.partitions();
         let wanted = self.nodes[node].member.as_ref().and_then(|member| member.slot);
         let mut commands = Vec::new();
         if let Some(slot) = wanted.filter(|slot| roles.contains_key(slot)) {
@@ -309,6 +317,7 @@ impl World {
         if self.partitions() == 0 || self.options.regime() != Regime::Sound {
             return;
         }
+
         let view = self.view();
         let partitions = self.plain + self.partitions();
         let mut counts: BTreeMap<usize, usize> =
@@ -320,9 +329,11 @@ impl World {
                 None => strays += 1,
             }
         }
+
         // One that is broken for good may be a member all the same, if it was broken by a death and was
         // started again.
-        let (least, most) = (self.healthy().len(), self.nodes.len());
+        let least = self.healthy().len();
+        let most = self.nodes.len();
         let members = least.min(self.partitions())..=most.min(self.partitions());
         let owned: usize = counts.values().sum();
         if !members.contains(&counts.len()) || strays > 0 || owned != self.partitions() {
@@ -332,7 +343,9 @@ impl World {
             );
             return self.fail("I52", text);
         }
-        let (least, most) = (counts.values().min(), counts.values().max());
+
+        let least = counts.values().min();
+        let most = counts.values().max();
         if least.zip(most).is_some_and(|(least, most)| most - least > 1) {
             self.fail("I52", format!("uneven: {counts:?}"));
         }

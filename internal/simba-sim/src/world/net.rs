@@ -30,7 +30,8 @@ pub(super) enum Meets {
 impl World {
     /// One-way delay of a message; independent delays reorder.
     pub(super) fn delay(&mut self) -> u64 {
-        let (least, most) = (self.options.delay_min_us * 1_000, self.options.delay_max_us * 1_000);
+        let least = self.options.delay_min_us * 1_000;
+        let most = self.options.delay_max_us * 1_000;
         if self.healed {
             return self.rng.between(least, most).min(self.options.period() / 8);
         }
@@ -50,11 +51,13 @@ impl World {
         // The driver may carry a call longer than it must; the engine has stopped waiting by then.
         let carry = if self.rng.chance(500) { self.options.carry.max(10) } else { 10 };
         self.plan(patience.saturating_mul(carry) / 10, Event::Limit { node, boot, id });
+
         match self.options.kind() {
             Kind::Alone => {}
             Kind::ZooKeeper => return self.ask_ensemble(node, id, request),
             Kind::Etcd => return self.ask_cluster(node, id, request),
         }
+
         let request = Rc::new(request);
         if self.options.silence_ms > 0 && matches!(*request, Request::KeepAlive { .. }) {
             let late = crate::nanos(self.nodes[node].pace.late(Duration::from_nanos(patience)));
@@ -70,6 +73,7 @@ impl World {
                 Event::Arrive { node, boot, id, request: Rc::clone(&request), again: true, waited: false };
             self.plan(after, again);
         }
+
         let after = self.delay();
         self.plan(after, Event::Arrive { node, boot, id, request, again: false, waited: false });
     }
@@ -128,14 +132,18 @@ impl World {
         if mood.hangs_until > self.at {
             return Meets::Later(mood.hangs_until - self.at + self.rng.below(20_000_000));
         }
-        let (refuses, cleanly, unknown, slow) =
-            (mood.refuses, mood.fails_cleanly, mood.fails_unknown, mood.slow);
+
+        let refuses = mood.refuses;
+        let cleanly = mood.fails_cleanly;
+        let unknown = mood.fails_unknown;
+        let slow = mood.slow;
         if refuses > 0 {
             return Meets::Fails(failure(FailureKind::Unreachable, Effect::None));
         }
         if cleanly > 0 && self.rng.chance(500) {
             return Meets::Fails(failure(FailureKind::Busy, Effect::None));
         }
+
         let unheard = unknown > 0 && self.rng.chance(500);
         if unheard && self.rng.chance(500) {
             return Meets::Fails(failure(FailureKind::Busy, Effect::Unknown));
@@ -160,6 +168,7 @@ impl World {
         self.trace(|| {
             format!("store: n{node} {id:?}{} {request:?} -> {reply:?}", if again { " again" } else { "" })
         });
+
         if let Reply::Opened(opened) = &reply {
             self.owners.insert(opened.session, node);
         }
@@ -171,6 +180,7 @@ impl World {
         if granted.iter().any(|grant| kept[grant.name] == Some(grant.session)) {
             self.oracle.reach.hit(Point::TookItsTurn);
         }
+
         self.oracle.granted(self.at, &self.clocks, &granted);
         if again {
             self.oracle.reach.hit(Point::CarriedOutTwice);
@@ -236,7 +246,8 @@ impl World {
             if self.rng.chance(self.options.hints_lost) || self.nodes[node].hears_nothing > 0 {
                 continue;
             }
-            let (after, boot) = (self.delay(), self.nodes[node].boot);
+            let after = self.delay();
+            let boot = self.nodes[node].boot;
             self.plan(after, Event::Called { node, boot, turn });
         }
         for name in self.store.store.take_freed() {

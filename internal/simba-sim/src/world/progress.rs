@@ -15,7 +15,8 @@ impl World {
         if hung_until <= self.at && self.rng.chance(self.options.hangs) {
             hung_until = self.at + self.rng.below(2 * (timeout + self.options.lease()));
         }
-        let (boot, after) = (self.nodes[node].boot, self.rng.between(timeout / 8, timeout / 4));
+        let boot = self.nodes[node].boot;
+        let after = self.rng.between(timeout / 8, timeout / 4);
         self.plan(after, Event::Step { node, boot, term, hung_until });
     }
 

@@ -180,7 +180,8 @@ impl World {
         let number = self.number(node);
         let boot = self.nodes[node].boot;
         let Some(runner) = &self.nodes[node].runner else { return };
-        let (session, grant) = (runner.session, runner.grant.clone());
+        let session = runner.session;
+        let grant = runner.grant.clone();
         let event = |happening| Event::Schedule { node, boot, happening };
         let patience = self.options.renew();
         self.plan(patience, event(ScheduleEvent::Again { number, entry }));
@@ -272,9 +273,11 @@ impl World {
     fn record(&mut self, entry: LedgerCall, session: SessionId, grant: &Grant) -> LedgerReply {
         let repeat = self.policy().repeat;
         let (_, now) = self.store.now(self.at);
-        let (store, model) = (&mut self.store.store, &mut self.store.model);
+        let store = &mut self.store.store;
+        let model = &mut self.store.model;
         let wall = PlannedInstant::from_millis(self.at / 1_000_000).unwrap_or(PlannedInstant::MAX);
         self.operator.acts(store.records(), &grant.name, wall, self.healed);
+
         let (told, judged) = match entry {
             LedgerCall::Last | LedgerCall::Refused(_) => {
                 (LedgerReply::Last(store.last_claim(&grant.name)), Ok(()))
@@ -308,6 +311,7 @@ impl World {
                 (LedgerReply::Finished, model.finished(grant, planned, last))
             }
         };
+
         if self.oracle.is_full() {
             self.oracle.judge(judged);
         }
@@ -317,10 +321,13 @@ impl World {
     }
 
     fn told(&mut self, node: usize, entry: LedgerCall, told: LedgerReply) {
-        let (policy, period) = (self.policy(), self.options.schedule_ms);
+        let policy = self.policy();
+        let period = self.options.schedule_ms;
         let Some(term) = self.nodes[node].runner.as_ref().map(|runner| runner.term.clone()) else { return };
-        let (valid, now) = (self.read(node, &term), self.wall_clock(node));
+        let valid = self.read(node, &term);
+        let now = self.wall_clock(node);
         let Some(runner) = &mut self.nodes[node].runner else { return };
+
         match (entry, told, &mut runner.agenda) {
             (LedgerCall::Last, LedgerReply::Last(last), place @ None) => {
                 *place = Some(Agenda::new(Grid(period), policy, term.token(), last));
@@ -377,15 +384,19 @@ impl World {
         if Grid(self.options.schedule_ms).last_until(planned) != Some(planned) {
             self.fail("I53", format!("node {node} runs {planned:?}, which was never planned"));
         }
+
         let begun = Begun { node, term: term.id(), token: term.token(), planned };
         self.trace(|| format!("n{node} runs {planned:?} under {}", term.token()));
         self.oracle.run_begins(begun, self.at, &self.clocks, SCHEDULED);
-        let (period, lease) = (self.options.schedule_ms * 1_000_000, self.options.lease());
+
+        let period = self.options.schedule_ms * 1_000_000;
+        let lease = self.options.lease();
         let long = match self.rng.below(10) {
             0 => self.rng.below(2 * lease),
             1..3 => self.rng.below(2 * period),
             _ => self.rng.below(period / 2),
         };
+
         let number = self.number(node);
         let boot = self.nodes[node].boot;
         if let Some(runner) = &mut self.nodes[node].runner {
@@ -413,7 +424,9 @@ impl World {
             return;
         }
         let Some(agenda) = &mut runner.agenda else { return };
-        let (step, pause) = (agenda.step(now), Some(agenda.pause_version()));
+
+        let step = agenda.step(now);
+        let pause = Some(agenda.pause_version());
         match step {
             Step::Begin(planned) => self.ask(node, LedgerCall::Claim { planned, pause: None }),
             Step::Claim { planned, .. } => self.ask(node, LedgerCall::Claim { planned, pause }),

@@ -14,16 +14,19 @@ impl World {
     /// Tells the listener of a term, or fails to.
     pub(super) fn deliver(&mut self, node: usize, term: Term) {
         let Some(name) = self.names.iter().position(|name| name == term.name()) else { return };
-        let (id, boot) = (term.id(), self.nodes[node].boot);
+        let id = term.id();
+        let boot = self.nodes[node].boot;
         let refused = !self.healed && self.rng.chance(self.options.refused);
         let work = self.oracle.ledger(node).and_then(|l| l.elections[name].as_ref()).is_some_and(|e| e.work);
         let running = work && !refused;
         self.nodes[node].terms.insert(id, Delivered { term: term.clone(), refused, running });
+
         if refused {
             let after = self.rng.below(5_000_000);
             self.plan(after, Event::Refuse { node, boot, term: id });
             return;
         }
+
         if running && self.is_scheduled(name) {
             self.begin_schedule(node, &term);
         } else if running && !self.healed && self.rng.chance(200) {
@@ -119,12 +122,14 @@ impl World {
             self.plan(after, Event::Restart { node, boot });
             return;
         }
+
         let mut commands = Vec::new();
         let many = if self.rng.chance(200) { 3 } else { 1 };
         for _ in 0..many {
             commands.push(self.draw_command(node));
         }
         self.turn(node, Input::Commands(commands));
+
         let mean = self.options.command_ms * 1_000_000;
         let after = self.rng.below(2 * mean);
         self.plan(after, Event::Application { node });

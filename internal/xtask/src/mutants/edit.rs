@@ -166,6 +166,7 @@ mod tests {
                 .collect();
             apply(text, &edits)
         };
+
         let text = "x(a + b); y();";
         let changed = apply_all(text, &[change(None, "a + b", "a"), change(None, "y();", "")]);
         assert_eq!(
@@ -174,6 +175,7 @@ mod tests {
                 "x((if ::simba_mutant::is(1) { a } else { a + b })); if ::simba_mutant::is(2) {  } else { y(); }"
             )
         );
+
         let nested = apply_all(
             text,
             &[change(None, "b", "c"), change(None, "a + b", "0"), change(None, "a + b", "1")],
@@ -184,6 +186,7 @@ mod tests {
         );
         assert_eq!(nested, Ok(format!("x(({outer})); y();")));
         assert!(apply_all(text, &[change(None, "a + b", ""), change(None, "b); y", "")]).is_err());
+
         let constant = apply_all("pub const fn x() -> u8 { 1 }", &[change(None, "1", "2")]);
         assert_eq!(
             constant,

@@ -98,6 +98,7 @@ impl Copy {
     fn make(root: &Path, edits: &BTreeMap<PathBuf, Vec<Edit>>) -> Result<Self, String> {
         let own = root.join("target/mutants");
         let copy = Self { tree: own.join("tree"), target: own.join("build"), cache: root.join("target") };
+
         let files = crate::git::tracked_paths()?;
         let mut crates = BTreeSet::new();
         for file in files.iter().map(Path::new) {
@@ -114,6 +115,7 @@ impl Copy {
                 copy.write(file, &bytes)?;
             }
         }
+
         copy.add_switch(&crates)?;
         copy.remove_others(&files.iter().map(PathBuf::from).collect());
         Ok(copy)
@@ -215,6 +217,7 @@ fn judge(chosen: &[Chosen<'_>], programs: &[Program]) -> Vec<String> {
         chosen.iter().map(|(_, trial)| (*trial, OnceLock::new())).collect();
     let next = || left.lock().unwrap_or_else(PoisonError::into_inner).next();
     let workers = 2 * thread::available_parallelism().map_or(1, usize::from);
+
     thread::scope(|scope| {
         for _ in 0..workers {
             scope.spawn(|| {
@@ -231,6 +234,7 @@ fn judge(chosen: &[Chosen<'_>], programs: &[Program]) -> Vec<String> {
             });
         }
     });
+
     faults.into_inner().unwrap_or_else(PoisonError::into_inner)
 }
 

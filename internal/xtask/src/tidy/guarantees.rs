@@ -11,15 +11,18 @@ pub(crate) fn check(sources: &[Source]) -> Vec<String> {
     let Some(page) = sources.iter().find(|source| source.path == PAGE) else {
         return vec![format!("{PAGE} is missing")];
     };
+
     let words = words(sources);
     let mut faults = Vec::new();
     let mut rows = 0;
     let mut inside = false;
+
     for (n, line) in page.text.lines().enumerate() {
         inside = line == HEADING || inside && line.starts_with('|');
         let row = line.trim_end_matches([' ', '|']).rsplit_once(" | ");
         let Some((_, tests)) = row.filter(|_| inside && line != HEADING) else { continue };
         rows += 1;
+
         let names: Vec<&str> = tests.split('`').skip(1).step_by(2).collect();
         if names.is_empty() {
             faults.push(format!("{PAGE}:{}: the guarantee names no test", n + 1));
@@ -28,6 +31,7 @@ pub(crate) fn check(sources: &[Source]) -> Vec<String> {
             names.into_iter().filter(|name| !words.contains(name.rsplit("::").next().unwrap_or_default()));
         faults.extend(missing.map(|name| format!("{PAGE}:{}: there is no test {name}", n + 1)));
     }
+
     if rows == 0 {
         faults.push(format!("{PAGE} has no table that begins with {HEADING}"));
     }

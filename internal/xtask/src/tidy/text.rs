@@ -58,6 +58,7 @@ pub(crate) fn check(source: &Source) -> Vec<String> {
     let mut faults = Vec::new();
     let path = source.path.as_str();
     let mut fault = |text: String| faults.push(format!("{path}: {text}"));
+
     let stem = path.rsplit('/').next().and_then(|name| name.split('.').next()).unwrap_or_default();
     if source.is_rust() && EMPTY_NAMES.contains(&stem) {
         fault(format!("the name {stem:?} says nothing about what is inside; name it by its content"));
@@ -69,6 +70,7 @@ pub(crate) fn check(source: &Source) -> Vec<String> {
     if code && source.text.contains('\t') {
         fault("a tab; use spaces".into());
     }
+
     for (within, parts, instead) in BANNED {
         let word = parts.concat();
         let own = path.starts_with("internal/xtask/src/tidy/") || path == "Cargo.lock";
@@ -76,6 +78,7 @@ pub(crate) fn check(source: &Source) -> Vec<String> {
             fault(format!("holds {word:?}: {instead}"));
         }
     }
+
     if source.is_rust() {
         rust(source, &mut fault);
     }

@@ -62,8 +62,10 @@ impl World {
         let count = self.cluster.members.len();
         let connection = &mut self.cluster.connections[node][connection(&request)];
         connection.calls.insert(id);
-        let (member, proved) = (connection.member % count, connection.proved);
-        let (boot, request) = (self.nodes[node].boot, Rc::new(request));
+        let member = connection.member % count;
+        let proved = connection.proved;
+        let boot = self.nodes[node].boot;
+        let request = Rc::new(request);
         let call = Call { node, boot, id, request, member, tries: 0, renewed: None, guarded: None };
         if proved { self.ask_member(call) } else { self.transmit_call(call, ToMember::Probe) }
     }
@@ -72,7 +74,8 @@ impl World {
     pub(in crate::world) fn gave_up(&mut self, node: usize, id: CallId) {
         for connection in &mut self.cluster.connections[node] {
             if connection.calls.remove(&id) {
-                (connection.member, connection.proved) = (connection.member + 1, false);
+                connection.member += 1;
+                connection.proved = false;
             }
         }
     }
@@ -95,6 +98,7 @@ impl World {
         if !waited_for {
             return;
         }
+
         match told {
             FromMember::HasMajority => {
                 self.cluster.connections[call.node][connection(&call.request)].proved = true;
@@ -137,8 +141,10 @@ impl World {
     fn renew_guard(&mut self, call: &Call, answer: Answer) -> Option<Guarded> {
         let Request::KeepAlive { session, .. } = &*call.request else { return None };
         let cluster = &mut self.cluster;
-        let (time, before) = (cluster.leases.get(session)?, cluster.believed.get(session)?);
-        let (term, ends) = (answer.by()?.term, self.at + time);
+        let time = cluster.leases.get(session)?;
+        let before = cluster.believed.get(session)?;
+        let term = answer.by()?.term;
+        let ends = self.at + time;
         let lease = if before.term == term {
             before.lease
         } else {

@@ -70,7 +70,8 @@ impl World {
     /// Whether a transaction that reaches this member is done.
     fn has_majority(&self, member: usize) -> bool {
         let cluster = &self.cluster;
-        let (asked, leader) = (&cluster.members[member], &cluster.members[cluster.leader]);
+        let asked = &cluster.members[member];
+        let leader = &cluster.members[cluster.leader];
         !asked.cut && !leader.cut && asked.follows == Some(cluster.leader) && leader.follows == asked.follows
     }
 
@@ -121,6 +122,7 @@ impl World {
         if let Some(reply) = self.answer_of_the_ended(&call.request) {
             return reply;
         }
+
         let Request::Open { lease } = &*call.request else {
             let mut reply = self.carry_out_at_store(connection, &call.request, false, false);
             if let Request::Close { session } = &*call.request {
@@ -129,12 +131,16 @@ impl World {
             self.tell_of_holders(&call.request, &mut reply);
             return reply;
         };
+
         let mut reply = self.carry_out_at_store(connection, &Request::Open { lease: FOR_EVER }, false, false);
         if let Reply::Opened(opened) = &mut reply {
             // Whole seconds, rounded down.
             let time = Duration::from_secs(lease.as_secs().max(1));
-            (opened.granted, opened.remaining) = (time.min(*lease), time.min(*lease));
-            let (leader, time) = (self.cluster.leader, crate::nanos(time));
+            opened.granted = time.min(*lease);
+            opened.remaining = time.min(*lease);
+            let leader = self.cluster.leader;
+            let time = crate::nanos(time);
+
             self.cluster.leases.insert(opened.session, time);
             self.cluster.granted += 1;
             let guard = Guard { lease: self.cluster.granted, term: self.cluster.term, ends: self.at + time };
@@ -147,9 +153,8 @@ impl World {
 
     /// The part of a renewal's transaction that is about the guard.
     fn guard(&mut self, call: &Call) -> Result<(), u64> {
-        let (Request::KeepAlive { session, .. }, Some(guarded)) = (&*call.request, call.guarded) else {
-            return Ok(());
-        };
+        let Request::KeepAlive { session, .. } = &*call.request else { return Ok(()) };
+        let Some(guarded) = call.guarded else { return Ok(()) };
         let Some(guard) = self.cluster.guards.get_mut(session) else { return Ok(()) };
         if guard.lease != guarded.from {
             return Err(guard.lease);
@@ -176,20 +181,23 @@ impl World {
         self.cluster.ended.contains(&session).then_some(reply)
     }
 
-    /// A leader that was replaced wakes: its successor does as it says.
+    /// A replaced leader resumes, and its successor applies its revocations.
     fn revoke_by_old_account(&mut self, member: usize) {
-        let (at, old) = (self.at, &self.cluster.members[member]);
+        let at = self.at;
+        let old = &self.cluster.members[member];
         let term = old.term;
         let over: Vec<_> =
             old.account.iter().filter(|(_, lease)| lease.ends <= at).map(|(id, _)| *id).collect();
+
         for session in over {
             let leader = self.cluster.leader;
             self.cluster.members[leader].account.remove(&session);
             if self.cluster.leases.remove(&session).is_none() {
                 continue;
             }
+
             self.trace(|| format!("member {member} wakes and revokes session {session}"));
-            // What it did not know it cannot revoke.
+            // The old leader cannot revoke a guard that was granted after it was replaced.
             let guard =
                 self.cluster.guards.get(&session).filter(|guard| guard.term > term && guard.ends > at);
             if let Some(guard) = guard {
@@ -204,11 +212,8 @@ impl World {
     }
 
     fn tell_of_holders(&self, request: &Request, reply: &mut Reply) {
-        let (Request::Acquire { names, .. }, Reply::Acquired(Acquired::Judged { outcomes, .. })) =
-            (request, reply)
-        else {
-            return;
-        };
+        let Request::Acquire { names, .. } = request else { return };
+        let Reply::Acquired(Acquired::Judged { outcomes, .. }) = reply else { return };
         let account = &self.cluster.members[self.cluster.leader].account;
         for (name, outcome) in names.iter().zip(outcomes) {
             let Outcome::Held(held) = outcome else { continue };
@@ -255,19 +260,25 @@ impl World {
             return;
         }
         self.next_member_outage();
-        let (leader, term, election) = (self.cluster.leader, self.cluster.term, self.cluster.election);
+
+        let leader = self.cluster.leader;
+        let term = self.cluster.term;
+        let election = self.cluster.election;
         let whole = |member: &Member| !member.cut && member.follows == Some(leader);
         if !self.cluster.members.iter().all(whole) {
             return;
         }
+
         // The leader more often than others: it is the one that matters.
         let any = self.rng.index(self.cluster.members.len());
         let member = if self.rng.chance(500) { leader } else { any };
-        let (long, frozen) = (self.rng.below(3 * self.options.lease()), self.rng.chance(500));
+        let long = self.rng.below(3 * self.options.lease());
+        let frozen = self.rng.chance(500);
         self.trace(|| {
             let what = if frozen { "stands still" } else { "is cut off" };
             format!("member {member} {what} for {long} ns; member {leader} leads in term {term}")
         });
+
         self.cluster.members[member].cut = true;
         self.cluster(long, ClusterEvent::Mended(member));
         if member == leader {
@@ -297,7 +308,8 @@ impl World {
         let able: Vec<_> =
             (0..cluster.members.len()).filter(|&member| !cluster.members[member].cut).collect();
         let leader = self.rng.pick(&able);
-        (cluster.leader, cluster.term) = (leader, term + 1);
+        cluster.leader = leader;
+        cluster.term = term + 1;
         for member in able {
             cluster.members[member] = Member::of(term + 1, leader);
         }
@@ -312,7 +324,8 @@ impl World {
         if self.cluster.leader != member && self.cluster.members[member].follows == Some(member) {
             self.revoke_by_old_account(member);
         }
-        let (leader, term) = (self.cluster.leader, self.cluster.term);
+        let leader = self.cluster.leader;
+        let term = self.cluster.term;
         let mended = &mut self.cluster.members[member];
         mended.cut = false;
         if mended.term != term {

@@ -65,7 +65,8 @@ impl World {
             None => self.rng.index(count),
         };
         self.ensemble.connections += 1;
-        let (boot, number) = (self.nodes[node].boot, self.ensemble.connections);
+        let boot = self.nodes[node].boot;
+        let number = self.ensemble.connections;
         Line { node, boot, number, server, life: 0, session }
     }
 
@@ -107,6 +108,7 @@ impl World {
             let line = self.connect(node, None, None);
             return self.transmit(line, ask);
         };
+
         let index = self.client(node, session);
         let Some(index) = index.filter(|&index| self.ensemble.clients[index].ends > sent) else {
             // A session that ends is closed when the servers say so.
@@ -118,6 +120,7 @@ impl World {
             }
             return;
         };
+
         let client = &mut self.ensemble.clients[index];
         if client.connected {
             let line = client.line;
@@ -131,27 +134,32 @@ impl World {
     }
 
     pub(super) fn at_client(&mut self, line: Line, told: ToClient) {
-        let (node, now) = (line.node, self.local(line.node));
+        let node = line.node;
+        let now = self.local(line.node);
         if self.nodes[node].hears_nothing > 0 {
             self.ensemble.broken.insert(line.number);
         }
         if self.nodes[node].boot != line.boot || self.ensemble.broken.contains(&line.number) {
             return;
         }
+
         if let ToClient::Done { id, reply: Reply::Opened(opened), sent } = told {
             if self.nodes[node].calls.contains_key(&id) {
                 self.begin_client(line, opened.session, opened.granted, sent);
             }
             return self.answer((node, line.boot, id), Ok(Reply::Opened(opened)), false);
         }
+
         let clients = &mut self.ensemble.clients;
         let Some(index) = clients.iter().position(|client| client.line.number == line.number) else { return };
         let client = &mut clients[index];
         client.heard = now;
+
         match told {
             ToClient::Pong => {}
             ToClient::Connected => {
-                (client.line, client.connected) = (line, true);
+                client.line = line;
+                client.connected = true;
                 client.renewals.reconnected();
                 for ask in std::mem::take(&mut client.waiting) {
                     self.transmit(line, ask);
@@ -174,7 +182,8 @@ impl World {
     }
 
     fn begin_client(&mut self, line: Line, id: SessionId, lease: Duration, sent: Duration) {
-        let (relay, now) = (self.ensemble.relay, self.local(line.node));
+        let relay = self.ensemble.relay;
+        let now = self.local(line.node);
         let renewals = Renewals::new(relay, sent, lease + relay.reserve());
         let ends = now + lease;
         let client = Client {
@@ -224,7 +233,8 @@ impl World {
     }
 
     fn next_look(&mut self, node: usize, session: SessionId) {
-        let (boot, tick) = (self.nodes[node].boot, Duration::from_nanos(self.ensemble.tick));
+        let boot = self.nodes[node].boot;
+        let tick = Duration::from_nanos(self.ensemble.tick);
         self.later(node, tick, EnsembleEvent::Look { node, boot, session });
     }
 
@@ -247,6 +257,7 @@ impl World {
         let Some(index) = self.client(node, session).filter(|_| self.nodes[node].boot == boot) else {
             return;
         };
+
         let now = self.local(node);
         let client = &mut self.ensemble.clients[index];
         let line = client.line;
@@ -255,10 +266,12 @@ impl World {
             self.ensemble.clients.remove(index);
             return self.transmit(line, ToServer::End { session });
         }
+
         let silent = now.saturating_sub(client.heard);
         if silent > client.lease / 3 {
             let had_beat = std::mem::take(&mut client.beats);
-            (client.connected, client.heard) = (false, now);
+            client.connected = false;
+            client.heard = now;
             let line = self.connect(node, Some(line.server), line.session);
             self.ensemble.clients[index].line = line;
             self.transmit(line, ToServer::Connect);
@@ -268,6 +281,7 @@ impl World {
         } else if client.connected && silent > client.lease / 8 {
             self.transmit(line, ToServer::Ping);
         }
+
         self.next_look(node, session);
     }
 }

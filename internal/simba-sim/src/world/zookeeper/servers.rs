@@ -177,6 +177,7 @@ impl World {
     fn commit(&mut self, mut line: Line, ask: ToServer) -> (Line, ToClient) {
         self.ensemble.zxid += 1;
         self.store.number_from(self.ensemble.zxid);
+
         let lives = |session: &SessionId| self.ensemble.sessions.contains_key(session);
         let told = match ask {
             ToServer::Ping => ToClient::Pong,
@@ -215,10 +216,11 @@ impl World {
                 ToClient::Done { id, reply, sent }
             }
         };
+
         (line, told)
     }
 
-    /// What the leader notes of sessions, and what it tells of them.
+    /// Updates the leader's table of sessions, and fills in their times in the reply.
     fn note(&mut self, line: &mut Line, request: &Request, reply: &mut Reply) {
         match (request, reply) {
             (Request::Open { lease }, Reply::Opened(opened)) => {
@@ -227,7 +229,8 @@ impl World {
                 let expires = self.ensemble.expiry(self.at, timeout_ns);
                 self.ensemble.sessions.insert(opened.session, Tracked { timeout: timeout_ns, expires });
                 line.session = Some(opened.session);
-                (opened.granted, opened.remaining) = (*lease, *lease);
+                opened.granted = *lease;
+                opened.remaining = *lease;
             }
             (Request::Close { session }, _) => {
                 self.ensemble.sessions.remove(session);
@@ -264,18 +267,24 @@ impl World {
             return;
         }
         self.next_outage();
+
         let ensemble = &self.ensemble;
         if ensemble.servers.iter().any(|server| server.cut || server.down) {
             return;
         }
-        let (leader, epoch, patience, tick) =
-            (ensemble.leader, ensemble.epoch, ensemble.patience, ensemble.tick);
+
+        let leader = ensemble.leader;
+        let epoch = ensemble.epoch;
+        let patience = ensemble.patience;
+        let tick = ensemble.tick;
         let server = self.rng.index(ensemble.servers.len());
-        let (long, dies) = (self.rng.between(tick, 3 * patience), self.rng.chance(200));
+        let long = self.rng.between(tick, 3 * patience);
+        let dies = self.rng.chance(200);
         self.trace(|| {
             let what = if dies { "dies" } else { "is cut off" };
             format!("server {server} {what} for {long} ns; server {leader} leads")
         });
+
         self.ensemble.servers[server].cut = true;
         self.ensemble(long, EnsembleEvent::Mended(server));
         let life = self.ensemble.servers[server].life;
@@ -299,6 +308,7 @@ impl World {
         if self.ensemble.epoch != epoch || !(old.cut || old.down) {
             return;
         }
+
         let able: Vec<_> =
             (0..self.ensemble.servers.len()).filter(|&server| !self.ensemble.servers[server].cut).collect();
         let leader = self.rng.pick(&able);
@@ -309,7 +319,8 @@ impl World {
         for server in able {
             ensemble.servers[server].join(ensemble.epoch);
         }
-        // It knows nothing of who was heard of last.
+
+        // The new leader does not know when each session was last renewed.
         let ids: Vec<_> = ensemble.sessions.keys().copied().collect();
         for id in ids {
             let timeout = ensemble.sessions[&id].timeout;
@@ -324,7 +335,8 @@ impl World {
         if !std::mem::take(&mut ensemble.servers[server].cut) {
             return;
         }
-        let (leads, epoch) = (server == ensemble.leader, ensemble.epoch);
+        let leads = server == ensemble.leader;
+        let epoch = ensemble.epoch;
         let mended = &mut ensemble.servers[server];
         if mended.epoch != epoch {
             // A leader that was down takes part in the choice of the next one.
