@@ -55,6 +55,8 @@ fn output_is_only_the_body_of_a_mail_and_silence_sends_none() {
 
     let [odd, long] = bodies[..] else { panic!("{} mails", bodies.len()) };
     assert_eq!(odd, "Bcc: other\n.\nend\n");
+    assert!(mailbox.lines().all(|line| line.len() <= 998));
+    let long = long.replace("=\n", "");
     assert!(
         long.contains("001000\n") && long.contains("omitted 1935040 bytes") && long.ends_with("003000\n")
     );

@@ -209,6 +209,8 @@ const TABLE: &[Allowed] = &[
             "getrandom",
             "hyper",
             "hyper-util",
+            "jiff",
+            "quoted_printable",
             "subtle",
             "serde",
             "serde_json",

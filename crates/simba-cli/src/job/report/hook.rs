@@ -136,7 +136,7 @@ impl Call {
             hook: Hook::Mailer,
             command: find_sendmail(job.launch()).map(|sendmail| mail.command(sendmail)),
             variables: Variables::new(),
-            input: mail.message(),
+            input: mail.message(job.launch()),
         })
     }
 

@@ -3,9 +3,14 @@
 //! Recipients are arguments, and the headers come from the job's definition. A command's output is only ever
 //! the body, so it cannot redirect or cut a message.
 
+mod encoding;
+
 use std::{env, ffi::OsString, fmt, path::PathBuf, str::FromStr};
 
+use jiff::Timestamp;
+use nix::unistd::{User, geteuid};
 use rustix::fs::{Access, access};
+use simba::clock::{BootClock, Clock};
 
 use crate::guard::Launch;
 
@@ -79,7 +84,7 @@ pub(crate) fn find_sendmail(launch: Option<&Launch>) -> Result<PathBuf, String> 
 
 pub(crate) struct Mail<'a> {
     pub(crate) to: &'a Recipients,
-    /// Without one, the mail server names the user.
+    /// The default is the user who runs the job. As in cron, the mail server adds its domain.
     pub(crate) from: Option<&'a Address>,
     pub(crate) subject: String,
     pub(crate) content_type: Option<&'a str>,
@@ -99,22 +104,56 @@ impl Mail<'_> {
         command
     }
 
-    /// The input for `sendmail`, which adds the date and the message ID.
-    pub(crate) fn message(&self) -> Vec<u8> {
-        let to = self.to.to_string();
-        let from = self.from.map(|Address(from)| ("From", from.as_str()));
-        let headers = [
-            ("To", to.as_str()),
-            ("Subject", &self.subject),
-            ("MIME-Version", "1.0"),
-            ("Content-Type", self.content_type.unwrap_or("text/plain; charset=UTF-8")),
-            ("Content-Transfer-Encoding", self.transfer_encoding.unwrap_or("8bit")),
-            ("Auto-Submitted", "auto-generated"),
-        ];
+    /// The input for `sendmail`, which adds the message ID.
+    pub(crate) fn message(&self, launch: Option<&Launch>) -> Vec<u8> {
+        let Address(from) = self.from.cloned().unwrap_or_else(|| job_user(launch));
+        let content_type = self.content_type.unwrap_or("text/plain; charset=UTF-8");
+        let (transfer_encoding, body) = encoding::body(&self.body, content_type, self.transfer_encoding);
 
-        let line =
-            |(name, value): (&str, &str)| format!("{name}: {}\n", value.replace(char::is_control, " "));
-        let head: String = from.into_iter().chain(headers).map(line).collect();
-        [head.as_bytes(), b"\n", &self.body].concat()
+        let head = [
+            encoding::header("From", &from),
+            encoding::header("To", &self.to.to_string()),
+            encoding::subject(&self.subject),
+            encoding::header("Date", &date(BootClock.unix_millis())),
+            encoding::header("MIME-Version", "1.0"),
+            encoding::header("Content-Type", content_type),
+            encoding::header("Content-Transfer-Encoding", transfer_encoding),
+            encoding::header("Auto-Submitted", "auto-generated"),
+        ];
+        [head.concat().as_bytes(), b"\n", &body].concat()
+    }
+}
+
+/// A container's user may have no name.
+fn job_user(launch: Option<&Launch>) -> Address {
+    let own_user = || Some(User::from_uid(geteuid()).ok()??.name);
+    let user = launch.and_then(|launch| launch.user.clone()).or_else(own_user);
+    user.and_then(|name| name.parse().ok()).unwrap_or_else(|| Address("simba".to_owned()))
+}
+
+fn date(unix_millis: u64) -> String {
+    let time = Timestamp::from_millisecond(unix_millis.cast_signed()).unwrap_or(Timestamp::UNIX_EPOCH);
+    time.strftime("%a, %d %b %Y %H:%M:%S +0000").to_string()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_mail_has_a_sender_and_a_date() {
+        let mail = Mail {
+            to: &"ops".parse().unwrap(),
+            from: None,
+            subject: "backup".to_owned(),
+            content_type: None,
+            transfer_encoding: None,
+            body: Vec::new(),
+        };
+        let launch = Launch { user: Some("app".to_owned()), ..Launch::default() };
+
+        let message = String::from_utf8(mail.message(Some(&launch))).unwrap();
+        assert!(message.starts_with("From: app\nTo: ops\nSubject: backup\nDate: "), "{message}");
+        assert_eq!(date(1_798_761_661_000), "Fri, 01 Jan 2027 00:01:01 +0000");
     }
 }
