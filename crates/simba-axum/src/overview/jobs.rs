@@ -106,6 +106,8 @@ fn detail(job: &ScheduleRecord, status: &Status, now: PlannedInstant) -> String 
     } else if !status.is_running && status.next.is_some_and(|next| next < now) && status.overdue.is_zero() {
         parts.push("waiting for its random delay".to_owned());
     }
+    let running = job.history.runs.iter().find(|run| run.outcome == simba::schedule::RunOutcome::Running);
+    parts.extend(running.and_then(|run| run.note.clone()));
     if !job.other_definitions.is_empty() {
         let nodes: Vec<_> = job.other_definitions.iter().map(|held| held.owner.node.as_str()).collect();
         parts.push(format!("defined differently on {}", nodes.join(" and ")));

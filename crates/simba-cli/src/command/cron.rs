@@ -121,6 +121,8 @@ async fn load(args: &CronArgs, settings: &Settings, running: Option<Timing>) -> 
                 launch.account().map_err(|why| Exit::new(DENIED, format!("job \"{}\": {why}", job.name)))?;
             }
         }
+
+        file.mixed_slots().values().for_each(log::warn);
         Ok(file)
     };
     spawn_blocking(read).await.map_err(Exit::bug)?
@@ -220,12 +222,13 @@ struct JobJson<'a> {
     /// In the job's time zone.
     next: Option<String>,
     next_ms: Option<u64>,
-    /// Why its command, a hook or the mailer cannot work on this host.
+    /// Why its command, its lock, a hook or the mailer cannot work on this host.
     warnings: Vec<String>,
 }
 
 pub(crate) fn check(settings: &Settings, args: &CronArgs, format: Format) -> Result<ExitCode, Exit> {
     let file = file::load(&args.file, settings, args.placement, None)?;
+    let mut mixed_slots = file.mixed_slots();
 
     let mut jobs = Vec::new();
     for (name, job) in &file.jobs {
@@ -233,7 +236,7 @@ pub(crate) fn check(settings: &Settings, args: &CronArgs, format: Format) -> Res
             log::warn(format!("\"{name}\": {caution}"));
         }
 
-        let mut warnings = Vec::new();
+        let mut warnings = Vec::from_iter(mixed_slots.remove(name));
         if job.enabled {
             let program = job.plan.program().check();
             warnings

@@ -13,7 +13,7 @@ use crate::{
     client::Patience,
     duration::show,
     exit::{BUSY, Exit, INTERNAL, LOST},
-    keeper::{Keeper, Outcome, Plan, handle_signals, loss},
+    keeper::{Keeper, Outcome, Plan, handle_signals, loss, warn_of_mixed_slots},
     log,
     runtime::block_on,
     settings::Settings,
@@ -65,6 +65,8 @@ async fn decide_and_run(
         file.starts(&args.name, term.token())?;
     }
     let mut was_held_on = false;
+    warn_of_mixed_slots(&keeper.client, &term);
+
     let running = async {
         let outcome = match keeper.run(&term, Vec::new(), signals).await {
             // A raised token ends the term in order, and the command with it. Its work may not be done.

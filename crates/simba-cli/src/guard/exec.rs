@@ -12,7 +12,7 @@ use std::{
     process::{Command, ExitCode},
 };
 
-use super::{Launch, stdin::receive_stdin};
+use super::{Launch, stdin::receive_descriptor};
 use crate::{
     exit::{MISSING, NOT_EXECUTABLE, unstarted},
     log,
@@ -56,5 +56,5 @@ pub(crate) fn exec(args: &ExecArgs) -> ExitCode {
 /// the command's standard input.
 fn connect() -> io::Result<(UnixStream, OwnedFd)> {
     let guard = UnixStream::from(io::stdin().as_fd().try_clone_to_owned()?);
-    receive_stdin(&guard).map(|stdin| (guard, stdin))
+    receive_descriptor(&guard).map(|stdin| (guard, stdin))
 }

@@ -5,7 +5,7 @@ use std::{
     ffi::OsString,
     io,
     os::{
-        fd::OwnedFd,
+        fd::{AsFd, OwnedFd},
         unix::{net::UnixStream, process::CommandExt},
     },
     process::{Child, Stdio},
@@ -14,6 +14,7 @@ use std::{
     time::Duration,
 };
 
+use clap::ValueEnum;
 use parking_lot::Mutex;
 use rustix::{
     net::{SendFlags, send},
@@ -25,8 +26,8 @@ use tokio::{
 };
 
 use super::{
-    Launch, own_program,
-    stdin::{Stdin, send_stdin},
+    Children, Launch, own_program,
+    stdin::{Stdin, send_descriptor, send_stdin},
     wire::{Order, Report},
 };
 use crate::{
@@ -52,8 +53,7 @@ pub(crate) struct CommandSpec {
     pub(crate) foreground: bool,
     pub(crate) stdin: Stdin,
     pub(crate) launch: Option<Launch>,
-    /// Let the processes that the command leaves behind run until `max_run`.
-    pub(crate) linger: bool,
+    pub(crate) children: Children,
 }
 
 /// Where a command writes. Without a pipe, it inherits the stream of this process.
@@ -151,8 +151,8 @@ impl GuardHandle {
         if spec.notify {
             command.arg("--notify");
         }
-        if spec.linger {
-            command.arg("--linger");
+        if let Some(children) = spec.children.to_possible_value() {
+            command.args(["--children", children.get_name()]);
         }
         if spec.foreground {
             command.arg("--foreground");
@@ -185,6 +185,9 @@ impl GuardHandle {
 
         let guard = Self { control, process, listed, reports, main };
         send_stdin(&guard.control, &spec.stdin)?;
+        if spec.children == Children::WaitExceptDaemons {
+            send_descriptor(&guard.control, &io::stderr().as_fd().try_clone_to_owned()?)?;
+        }
         Ok(guard)
     }
 
@@ -214,6 +217,11 @@ impl GuardHandle {
     /// Stops the command within its grace period.
     pub(crate) fn cancel(&self) {
         self.order(Order::Cancel);
+    }
+
+    /// Reports that no process has the command's output open any more.
+    pub(crate) fn output_closed(&self) {
+        self.order(Order::OutputClosed);
     }
 
     /// Reports the loss of the lease: the guard kills the command now, or signals it with `notify`.

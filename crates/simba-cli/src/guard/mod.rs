@@ -40,12 +40,14 @@
 //! # Limits
 //! * This describes Linux. On macOS the [platform](crate::platform) supervises a process group, which a
 //!   daemon can leave.
+//! * A job may ask to leave its [daemons](children) running.
 //! * A process in an uninterruptible wait in the kernel dies only when that wait ends.
 //! * A suspended machine suspends the command too. After waking the command runs until the guard looks at the
 //!   clock, a fraction of a second.
 //! * If keeper and guard are killed in the same instant, the command dies, but its children live on.
 //! * Nothing undoes the requests that a command has sent to other machines.
 
+mod children;
 mod exec;
 mod handle;
 mod launch;
@@ -54,6 +56,7 @@ mod process;
 mod stdin;
 mod wire;
 
+pub(crate) use children::Children;
 pub(crate) use exec::{ExecArgs, exec};
 pub(crate) use handle::{CommandSpec, GuardHandle, KillTiming, Pipes, reap_orphans};
 pub(crate) use launch::{Launch, raise_file_limit};

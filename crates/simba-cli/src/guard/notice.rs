@@ -95,6 +95,11 @@ impl CommandName {
         )
     }
 
+    /// The message about daemons that outlive their run.
+    pub(super) fn left_daemons(&self, daemons: &[String]) -> String {
+        format!("{} has exited; its daemons keep running without the lease: {}", self.0, list(daemons))
+    }
+
     /// The message about processes that could not be killed.
     pub(super) fn survived(&self, processes: &[String]) -> String {
         format!(

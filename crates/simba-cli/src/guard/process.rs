@@ -15,12 +15,14 @@ use rustix::{
     event::{PollFd, PollFlags, Timespec, poll},
     io::{Errno, ioctl_fionread},
     process::{Pid, Signal, WaitStatus},
+    stdio::{dup2_stderr, dup2_stdout},
 };
 
 use super::{
+    children::{Children, WaitNotices},
     notice::{CommandName, KillReason},
     own_program,
-    stdin::{receive_stdin, send_descriptor},
+    stdin::{receive_descriptor, send_descriptor},
     wire::{Ended, Order, Report, signal_from_name, signal_from_number},
 };
 use crate::{
@@ -28,6 +30,7 @@ use crate::{
     exit::{INTERNAL, NOT_EXECUTABLE, refused},
     log,
     platform::{SHARES_JOB, Tree, adopt_orphans},
+    shorten::list,
     signals::stays_ignored,
     term_socket,
 };
@@ -79,9 +82,9 @@ pub(crate) struct GuardArgs {
     /// Signal a loss to the command instead of ending it.
     #[arg(long)]
     notify: bool,
-    /// Let the processes that the command leaves behind run until its time limit.
-    #[arg(long)]
-    linger: bool,
+    /// What to do with the processes that the command leaves behind.
+    #[arg(long, value_enum, default_value_t)]
+    children: Children,
     /// The keeper is a shell's job, and the command may use its terminal.
     #[arg(long)]
     foreground: bool,
@@ -141,7 +144,10 @@ struct GuardProcess {
     too_long_at: u64,
     stop_signal: Signal,
     notify: bool,
-    linger: bool,
+    orphans: Children,
+    wait_notices: WaitNotices,
+    /// The keeper has reported that. It does so only if daemons may stay.
+    is_output_closed: bool,
     /// The signal for the deadline was sent.
     is_expiring: bool,
     is_too_long: bool,
@@ -171,7 +177,9 @@ impl GuardProcess {
     fn start_command(args: &GuardArgs, keeper: UnixStream) -> io::Result<Self> {
         adopt_orphans()?;
         let stop_signal = signal_from_name(&args.stop_signal).map_err(io::Error::other)?;
-        let stdin = receive_stdin(&keeper)?;
+        let stdin = receive_descriptor(&keeper)?;
+        let leaves_daemons = args.children == Children::WaitExceptDaemons;
+        let keeper_log = leaves_daemons.then(|| receive_descriptor(&keeper)).transpose()?;
 
         let (children, signalled) = UnixStream::pair()?;
         children.set_nonblocking(true)?;
@@ -196,6 +204,12 @@ impl GuardProcess {
         }
         let child = command.spawn()?;
 
+        // From here on, only the command's processes hold its output open.
+        if let Some(log) = keeper_log {
+            dup2_stdout(&log)?;
+            dup2_stderr(&log)?;
+        }
+
         let main = child.id();
         let program = args.command.first().map_or(OsStr::new(""), OsString::as_os_str);
         let mut guard = Self {
@@ -215,7 +229,9 @@ impl GuardProcess {
             too_long_at: args.max_run_ms.map_or(u64::MAX, |ms| started.saturating_add(millis(ms))),
             stop_signal,
             notify: args.notify,
-            linger: args.linger,
+            orphans: args.children,
+            wait_notices: WaitNotices::default(),
+            is_output_closed: false,
             is_expiring: false,
             is_too_long: false,
             signalled: Signalled::Nobody,
@@ -248,6 +264,11 @@ impl GuardProcess {
         let now = now();
         if self.status.is_some() {
             if self.alone {
+                return Some(self.verdict());
+            }
+            if let Some(daemons) = self.only_daemons(now) {
+                log::info(self.name.left_daemons(&self.tree.running()));
+                daemons.into_iter().for_each(|pid| self.report(Report::LeavesDaemon(pid)));
                 return Some(self.verdict());
             }
             self.stop_orphans(now);
@@ -296,6 +317,15 @@ impl GuardProcess {
         self.next_kill().is_some() || self.is_expiring && !self.notify
     }
 
+    /// The remaining processes, if all are daemons that may stay. A run that must stop leaves none.
+    fn only_daemons(&self, now: u64) -> Option<Vec<u32>> {
+        let has_settled = now.saturating_sub(self.ended_at?) >= SETTLING;
+        if !self.is_output_closed || !has_settled || self.is_stopping() {
+            return None;
+        }
+        self.tree.all_in_other_sessions()
+    }
+
     /// Handles the processes that have outlived the command's first one.
     fn stop_orphans(&mut self, now: u64) {
         if self.is_stopping() {
@@ -310,7 +340,15 @@ impl GuardProcess {
 
         // What writes the command's output, as behind `> >(tee log)`, ends by itself a moment later.
         let ended_at = *self.ended_at.get_or_insert(now);
-        if self.linger || now.saturating_sub(ended_at) < SETTLING {
+        let waited = now.saturating_sub(ended_at);
+        if waited < SETTLING {
+            return;
+        }
+
+        if self.orphans != Children::Terminate {
+            if let Some(names) = self.wait_notices.next(waited, || list(&self.tree.running())) {
+                self.report(Report::WaitsFor(names));
+            }
             return;
         }
 
@@ -504,6 +542,7 @@ impl GuardProcess {
                     self.ordered_end = Some((at, why));
                 }
             }
+            Ok(Order::OutputClosed) => self.is_output_closed = true,
             Ok(Order::Cancel) => self.stop_within_grace(KillReason::Cancelled),
             Ok(Order::Lost) => {
                 self.loss = KillReason::Lost;

@@ -52,14 +52,14 @@ pub(super) fn send_descriptor(control: &UnixStream, fd: &OwnedFd) -> io::Result<
     let mut message = SendAncillaryBuffer::new(&mut space);
     let fds = [fd.as_fd()];
     if !message.push(SendAncillaryMessage::ScmRights(&fds)) {
-        return Err(io::Error::other("cannot pass the file descriptor of standard input"));
+        return Err(io::Error::other("cannot pass a file descriptor"));
     }
     sendmsg(control, &[IoSlice::new(b"!")], &mut message, SendFlags::empty())?;
     Ok(())
 }
 
-/// Receives it from the parent. The descriptor comes with the first byte.
-pub(super) fn receive_stdin(parent: &UnixStream) -> io::Result<OwnedFd> {
+/// Receives a descriptor from the parent. It comes with one byte.
+pub(super) fn receive_descriptor(parent: &UnixStream) -> io::Result<OwnedFd> {
     let mut byte = [0];
     let mut space = [MaybeUninit::uninit(); rustix::cmsg_space!(ScmRights(1))];
     let mut control = RecvAncillaryBuffer::new(&mut space);

@@ -1,4 +1,4 @@
-//! The messages between keeper and guard. Each has nine bytes, a tag and a number.
+//! The messages between keeper and guard. Each has nine bytes, a tag and a number. A text follows its length.
 
 use std::io::{self, Read, Write};
 
@@ -17,10 +17,12 @@ pub(crate) enum Order {
     Cancel,
     /// The lease is lost: kill the command now, or signal it with `--notify`.
     Lost,
+    /// No process has the command's output open any more.
+    OutputClosed,
 }
 
 /// A message of the guard.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Report {
     /// The command runs, with this pid.
     Started(u32),
@@ -28,7 +30,11 @@ pub(crate) enum Report {
     Asked,
     /// The command has exited by itself, and the guard terminates the processes that it left running.
     TerminatedChildren,
-    /// The command has ended, and no process of it is left.
+    /// The command has exited, and the guard waits for the processes with these names.
+    WaitsFor(String),
+    /// The guard leaves the daemon with this pid running.
+    LeavesDaemon(u32),
+    /// The command has ended, and no process of it is left, except reported daemons.
     Ended(Ended),
 }
 
@@ -77,6 +83,7 @@ impl Order {
             Self::EndBy(at) => frame(b'E', at),
             Self::Cancel => frame(b'X', 0),
             Self::Lost => frame(b'K', 0),
+            Self::OutputClosed => frame(b'O', 0),
         }
     }
 
@@ -87,6 +94,7 @@ impl Order {
             (b'E', at) => Ok(Self::EndBy(at)),
             (b'X', _) => Ok(Self::Cancel),
             (b'K', _) => Ok(Self::Lost),
+            (b'O', _) => Ok(Self::OutputClosed),
             (tag, _) => Err(unknown(tag)),
         }
     }
@@ -96,6 +104,10 @@ impl Report {
     pub(crate) fn write(self, to: &mut impl Write) -> io::Result<()> {
         to.write_all(&match self {
             Self::Started(pid) => frame(b'P', u64::from(pid)),
+            Self::WaitsFor(names) => {
+                return to.write_all(&[&frame(b'W', names.len() as u64), names.as_bytes()].concat());
+            }
+            Self::LeavesDaemon(pid) => frame(b'D', u64::from(pid)),
             Self::Asked => frame(b'A', 0),
             Self::TerminatedChildren => frame(b'O', 0),
             Self::Ended(Ended::Code(code)) => frame(b'C', u64::from(code)),
@@ -109,6 +121,8 @@ impl Report {
     pub(crate) fn read(from: &mut impl Read) -> io::Result<Self> {
         match read_frame(from)? {
             (b'P', pid) => Ok(Self::Started(u32::try_from(pid).unwrap_or(0))),
+            (b'W', length) => io::read_to_string(from.take(length)).map(Self::WaitsFor),
+            (b'D', pid) => Ok(Self::LeavesDaemon(u32::try_from(pid).unwrap_or(0))),
             (b'A', _) => Ok(Self::Asked),
             (b'O', _) => Ok(Self::TerminatedChildren),
             (b'C', code) => Ok(Self::Ended(Ended::Code(small(code)?))),
@@ -162,11 +176,13 @@ mod tests {
         for report in [
             Report::Started(77),
             Report::Asked,
+            Report::WaitsFor("sleep (process 78)".to_owned()),
+            Report::LeavesDaemon(79),
             Report::Ended(Ended::Code(255)),
             Report::Ended(Ended::NotStarted(127)),
         ] {
             let mut bytes = Vec::new();
-            report.write(&mut bytes).unwrap();
+            report.clone().write(&mut bytes).unwrap();
             assert_eq!(Report::read(&mut bytes.as_slice()).unwrap(), report);
         }
         assert!(Order::read(&mut [b'?'; 9].as_slice()).is_err());

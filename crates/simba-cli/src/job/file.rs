@@ -21,7 +21,7 @@ use crate::{
     args::{CommandArgs, OnLoss, PlacementArgs},
     duration,
     exit::{Exit, USAGE},
-    guard::{Launch, signal_from_name},
+    guard::{Children, Launch, signal_from_name},
     keeper::{Plan, check_timing},
     log,
     settings::{Settings, read_text},
@@ -67,6 +67,28 @@ pub(crate) struct JobsFile {
     /// That of the settings, with the file's `lease` and `renew`.
     pub(crate) timing: Timing,
     pub(crate) max_running: Option<NonZeroU32>,
+}
+
+impl JobsFile {
+    /// A warning for each job that uses a lock without slots, while another uses it with slots.
+    pub(crate) fn mixed_slots(&self) -> BTreeMap<&LeaseName, String> {
+        // A disabled job may run on another host.
+        let locking = self.jobs.values().filter_map(|job| Some((job.options.lock.as_ref()?, job)));
+        let with_slots: BTreeMap<_, _> =
+            locking.clone().filter(|(_, job)| job.options.slots.is_some()).collect();
+
+        let mut warnings = BTreeMap::new();
+        for (lock, job) in locking.filter(|(_, job)| job.options.slots.is_none()) {
+            let Some(other) = with_slots.get(lock) else { continue };
+            let text = format!(
+                "\"{}\" uses the lock \"{lock}\" without slots, and \"{}\" with slots: these are two locks, which \
+                 do not exclude each other; give all its jobs the same slots, or none",
+                job.name, other.name
+            );
+            warnings.insert(&job.name, text);
+        }
+        warnings
+    }
 }
 
 #[derive(Clone, Serialize)]
@@ -311,6 +333,7 @@ impl Reader<'_> {
         let said: Vec<_> = SCHEDULED.iter().filter_map(|key| Some((*key, table.text(key)?))).collect();
         let schedule = Scheduled::read_with_options(&said);
         let command = self.command(&table);
+        let children = self.parse(&table, "wait_for_children", children).unwrap_or_default();
         let history_stderr = self.parse(&table, "history_stderr", boolean).unwrap_or(false);
         let hook_timeout = self.parse(&table, "hook_timeout", duration::positive);
         let success_codes = self.parse(&table, "success_codes", exit_codes).unwrap_or_default();
@@ -338,12 +361,15 @@ impl Reader<'_> {
             self.fault(table.values["lock"].1, why);
         }
 
+        let mut plan = plan?;
+        plan.children = children;
+
         Some(Job {
             name: name.ok()?,
             enabled: scheduled.enabled,
             when: scheduled.when,
             options,
-            plan: plan?.into(),
+            plan: plan.into(),
             success_codes,
             history_stderr,
             on_failure: table.command("on_failure"),
@@ -390,7 +416,6 @@ impl Reader<'_> {
             progress_timeout: self.parse(table, "progress_timeout", duration::positive),
             on_loss: self.parse(table, "on_loss", on_loss).unwrap_or_default(),
             keep_url: self.parse(table, "keep_url", keep_url).unwrap_or(false),
-            wait_for_children: self.parse(table, "wait_for_children", boolean).unwrap_or(false),
             ..CommandArgs::default()
         }
     }
@@ -442,7 +467,15 @@ fn value_of(key: &str, entry: &TomlEntry) -> Result<Value, String> {
     if key == "lock" && text.is_empty() {
         return Ok(Value::Text(text));
     }
-    fault_of(key, &text).map_or(Ok(Value::Text(text)), Err)
+
+    match fault_of(key, &text) {
+        Some(_) if entry.key == "after" && text.starts_with(char::is_alphabetic) => Err(format!(
+            "\"after\" is a delay between runs, such as \"5m\", and {text:?} is not a duration; \
+             to run one command after another, make them one job: command = \"first && second\""
+        )),
+        Some(fault) => Err(fault),
+        None => Ok(Value::Text(text)),
+    }
 }
 
 fn scalar(entry: &TomlEntry) -> Result<String, String> {
@@ -457,6 +490,15 @@ fn exit_codes(text: &str) -> Result<Vec<u8>, String> {
     let parse =
         |code: &str| code.trim().parse().map_err(|_| format!("{code:?} is not an exit code; use 0 to 255"));
     text.split_terminator(',').map(parse).collect()
+}
+
+fn children(text: &str) -> Result<Children, String> {
+    match text {
+        "false" => Ok(Children::Terminate),
+        "true" => Ok(Children::Wait),
+        "except_daemons" => Ok(Children::WaitExceptDaemons),
+        _ => Err(format!("{text:?} must be true, false or \"except_daemons\"")),
+    }
 }
 
 fn boolean(text: &str) -> Result<bool, String> {

@@ -181,14 +181,30 @@ impl Runner {
         let begun = boot_nanos();
         self.handle.outbox.attempt_started(&output);
 
+        if let Some(lock) = tick.lock() {
+            keeper::warn_of_mixed_slots(&self.node.client, lock);
+        }
+
+        let mut waited_for = None;
+        let on_wait = |processes| {
+            let status = format!("the command has exited, and the run waits for {processes}");
+            log::notice(format!("{name:?}: {status}"));
+            tick.set_status(&status);
+            waited_for = Some(processes);
+        };
+
         let keeper = Keeper::new(&self.node, Arc::clone(&job.plan));
-        let finished =
-            keeper.run_captured(tick.term(), variables(tick), &mut capture, signals, stop(tick)).await;
+        let finished = keeper
+            .run_captured(tick.term(), variables(tick), &mut capture, signals, stop(tick), on_wait)
+            .await;
         capture.finish().await;
 
         self.handle.outbox.attempt_finished(job, tick);
         if job.history_stderr {
             tick.set_stderr(&output.lock().stderr.text());
+        }
+        if let Some(processes) = waited_for {
+            tick.add_note(&format!("waited for {processes} after the command had exited"));
         }
         if finished.terminated_children {
             tick.add_note(&advice(job, "terminated its background processes (see --wait-for-children)"));

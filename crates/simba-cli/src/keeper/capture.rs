@@ -84,7 +84,7 @@ impl Output {
 
         let gap = match after_head - tail.len() {
             0 => String::new(),
-            omitted => format!("\n[simba omitted {omitted} bytes here; its log has the whole output]\n"),
+            omitted => format!("\n[simba omitted {omitted} bytes here; see its log]\n"),
         };
         [head, gap.as_bytes(), tail].concat()
     }
@@ -172,6 +172,14 @@ impl Capture {
     /// What is kept of the output so far.
     pub(crate) fn output(&self) -> Arc<Mutex<Output>> {
         Arc::clone(&self.output)
+    }
+
+    /// Waits until no process has the pipes open any more. The future may be dropped.
+    pub(super) async fn closed(&mut self) {
+        while let Some(closed) = self.closed.last_mut() {
+            drop(closed.await);
+            self.closed.pop();
+        }
     }
 
     /// Waits for the rest of the output, after the command has exited.

@@ -4,6 +4,7 @@ mod capture;
 mod failure_streak;
 mod handoff;
 mod lockout;
+mod mixed_slots;
 mod node;
 mod plan;
 mod program;
@@ -13,12 +14,14 @@ pub(crate) use capture::{Capture, Output, Streams};
 pub(crate) use failure_streak::FailureStreak;
 use handoff::next_work;
 pub(crate) use handoff::{Handoff, NOT_STARTED, hand_off, refuse_all, try_hand_off};
+pub(crate) use mixed_slots::warn_of_mixed_slots;
 pub(crate) use node::{Node, Start};
 pub(crate) use plan::{Plan, Variables, check_timing};
 pub(crate) use program::Program;
 pub(crate) use supervise::{Finished, Outcome, Stop, loss, supervise_without_lease};
 
 use std::{
+    io::{self, IsTerminal},
     ops::{ControlFlow, Deref},
     process::ExitCode,
     rc::Rc,
@@ -33,7 +36,7 @@ use crate::{
     client::Patience,
     exit::Exit,
     guard::{self, KillTiming},
-    http,
+    http, log,
     runtime::block_on,
     settings::Settings,
     signals::Signals,
@@ -105,13 +108,21 @@ impl Keeper {
 
     /// Runs the command under a term until no process of it is left.
     pub(crate) async fn run(&self, term: &Term, variables: Variables, signals: &mut Signals) -> Outcome {
-        self.run_captured(term, variables, &mut Capture::default(), signals, std::future::pending())
+        // Under cron, a message would cause a mail.
+        let on_wait = |processes| {
+            if io::stderr().is_terminal() || log::style().verbose {
+                log::info(format!("the command for \"{}\" has exited; waiting for {processes}", term.name()));
+            }
+        };
+
+        let mut capture = Capture::default();
+        self.run_captured(term, variables, &mut capture, signals, std::future::pending(), on_wait)
             .await
             .outcome
     }
 
     /// Like [`run`](Self::run), with the command's output passing through `capture`. It also stops the
-    /// command when `stop` returns.
+    /// command when `stop` returns. `on_wait` gets the names of the background processes that delay the end.
     pub(crate) async fn run_captured(
         &self,
         term: &Term,
@@ -119,8 +130,9 @@ impl Keeper {
         capture: &mut Capture,
         signals: &mut Signals,
         stop: impl Future<Output = Stop>,
+        on_wait: impl FnMut(String),
     ) -> Finished {
-        supervise::supervise(&self.node, &self.plan, term, variables, || capture.open(), signals, stop).await
+        supervise::supervise(self, term, variables, capture, signals, stop, on_wait).await
     }
 
     /// The program of the command.

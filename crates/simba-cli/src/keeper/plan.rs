@@ -13,7 +13,7 @@ use crate::{
     args::{CommandArgs, OnLoss},
     duration::{Exactly, show},
     exit::{CONFIG, Exit, USAGE},
-    guard::{CommandSpec, KillTiming, Launch, Stdin, signal_from_name},
+    guard::{Children, CommandSpec, KillTiming, Launch, Stdin, signal_from_name},
     log, sd_notify,
     settings::{PAGE_PASSWORD, PASSWORD_COMMAND, Settings},
     watchdog,
@@ -50,7 +50,7 @@ pub(crate) struct Plan {
     /// Signal a loss to the command instead of ending it.
     pub(super) notify: bool,
     keep_url: bool,
-    wait_for_children: bool,
+    pub(crate) children: Children,
     stdin: Stdin,
     pub(super) foreground: bool,
     /// Only for the jobs of a file.
@@ -97,7 +97,7 @@ impl Plan {
             stop_signal,
             notify: args.on_loss == OnLoss::Notify,
             keep_url: args.keep_url,
-            wait_for_children: args.wait_for_children,
+            children: if args.wait_for_children { Children::Wait } else { Children::Terminate },
             stdin: if passes_stdin { Stdin::Pass } else { Stdin::Null },
             foreground: is_job_of_a_shell(),
             launch: None,
@@ -201,7 +201,7 @@ impl Plan {
             foreground: self.foreground,
             stdin: self.stdin.clone(),
             launch: self.launch.clone(),
-            linger: self.wait_for_children,
+            children: self.children,
         }
     }
 }

@@ -8,12 +8,13 @@ use std::{
 use simba::{Event, LeaseName, RevokeReason, Term};
 use tokio::{sync::Semaphore, time::Sleep};
 
-use super::{Node, Plan, Variables};
+use super::{Capture, Keeper, Plan, Variables};
 use crate::{
     clock::boot_nanos,
     exit::{INTERNAL, LOST, TIMED_OUT, refused},
-    guard::{CommandSpec, Ended, GuardHandle, KillTiming, Pipes, Report},
+    guard::{Children, CommandSpec, Ended, GuardHandle, KillTiming, Pipes, Report},
     log,
+    platform::spare_daemon,
     signals::{Caught, Signals},
     term_socket::TermSocket,
 };
@@ -148,15 +149,16 @@ pub(crate) fn loss(name: &LeaseName, reason: Option<RevokeReason>) -> String {
     format!("lost the lease {:?}, and terminated the command ({why})", name.as_str())
 }
 
-/// Runs the command until it has ended. No process of it is left when this returns or is dropped.
+/// Runs the command until it has ended. No process of it is left when this returns or is dropped, except the
+/// daemons that its plan allows.
 pub(super) async fn supervise(
-    node: &Node,
-    plan: &Plan,
+    Keeper { node, plan }: &Keeper,
     term: &Term,
     mut variables: Variables,
-    pipes: impl FnOnce() -> std::io::Result<Pipes>,
+    capture: &mut Capture,
     signals: &mut Signals,
     stop: impl Future<Output = Stop>,
+    mut on_wait: impl FnMut(String),
 ) -> Finished {
     let mut start_permit = STARTS.acquire().await.ok();
 
@@ -175,7 +177,7 @@ pub(super) async fn supervise(
     variables.extend(socket.variables());
 
     let spec = plan.spec(&node.settings, &node.client, term, variables, deadline.as_nanos());
-    let Some(guard) = spawn(&spec, pipes()) else { return Outcome::NoGuard.into() };
+    let Some(guard) = spawn(&spec, capture.open()) else { return Outcome::NoGuard.into() };
     let mut run = SupervisedRun {
         plan,
         timing: spec.timing,
@@ -191,6 +193,7 @@ pub(super) async fn supervise(
     let mut stop = pin!(stop);
     let mut has_stop_returned = false;
     let mut terminated_children = false;
+    let mut watches_output = spec.children == Children::WaitExceptDaemons;
 
     let outcome = loop {
         // By the clock too: after a freeze of the keeper, a question may come before the guard's report.
@@ -203,6 +206,8 @@ pub(super) async fn supervise(
                 Some(Report::Started(_)) => drop(start_permit.take()),
                 Some(Report::Asked) => run.is_stopping = true,
                 Some(Report::TerminatedChildren) => terminated_children = true,
+                Some(Report::WaitsFor(processes)) => on_wait(processes),
+                Some(Report::LeavesDaemon(pid)) => spare_daemon(pid),
                 Some(Report::Ended(ended)) => {
                     let outcome = run.finish(ended).await;
                     break if term.is_stalled() { Outcome::Stalled } else { outcome };
@@ -218,6 +223,10 @@ pub(super) async fn supervise(
                 break if run.term == TermState::Valid { Outcome::GuardDied } else { Outcome::Lost };
             }
             () = &mut too_long => break Outcome::TooLong,
+            () = capture.closed(), if watches_output => {
+                watches_output = false;
+                run.guard.output_closed();
+            }
             () = socket.answer(term, is_stopping) => {}
             Some(event) = events.next() => {
                 if matches!(event, Event::Renewed { .. } | Event::Lagged(_))
@@ -250,6 +259,7 @@ pub(crate) async fn supervise_without_lease(
             report = guard.next() => match report {
                 Some(Report::Started(_)) => drop(start_permit.take()),
                 Some(Report::Asked | Report::TerminatedChildren) => {}
+                Some(Report::WaitsFor(_) | Report::LeavesDaemon(_)) => {}
                 Some(Report::Ended(ended)) => {
                     guard.finish().await;
                     return ended.into();

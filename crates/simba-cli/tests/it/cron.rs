@@ -190,6 +190,28 @@ fn background_work_finishes_or_shows_in_the_history() {
 }
 
 #[test]
+fn a_lock_with_and_without_slots_is_a_warning() {
+    const WARNING: &str = "do not exclude each other";
+    let stage = Stage::new();
+    for (one, other, warns) in [("", "slots = 2", true), ("slots = 2", "slots = 2", false), ("", "", false)] {
+        write(&stage, &format!("[defaults]\nlock = 'ledger'\n{SLOW}{one}\n{QUICK}{other}"));
+        let check = stage.run(&["cron", "jobs.toml", "--check", "--json"]);
+        assert_eq!(check.code, Some(0));
+        assert_eq!([check.err.contains(WARNING), check.out.contains(WARNING)], [warns; 2], "{check:?}");
+    }
+
+    // Between processes, only the store shows it.
+    let holder = stage.spawn(&["run", "ledger", LONG_LEASE, "--", "sleep", "600"]);
+    stage.until_held("ledger");
+    write(&stage, &format!("{SLOW}lock = 'ledger'\nslots = 2"));
+    let cron = start(&stage, &[]);
+    cron.until_it_says(WARNING);
+
+    holder.end();
+    stage.spawn(&["run", "ledger", LONG_LEASE, "--", "sleep", "600"]).until_it_says(WARNING);
+}
+
+#[test]
 fn the_file_sets_the_lease_unless_a_flag_does() {
     let stage = Stage::new();
     let check = |head: &str, flags: &[&str]| {

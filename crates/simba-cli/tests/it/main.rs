@@ -18,6 +18,8 @@ mod children;
 mod clouds;
 mod contention;
 mod cron;
+#[cfg(not(simba_portable))]
+mod daemons;
 mod demo;
 mod deploy;
 mod escapes;

@@ -11,7 +11,10 @@ use std::{
 };
 use tokio_util::sync::CancellationToken;
 
-use super::stored::history;
+use super::stored::{
+    history,
+    history_writer::{Change, Journal},
+};
 use crate::{election::Term, wait::lock};
 
 /// Why a run must stop although its term may be valid; see [`Tick::stopped`].
@@ -67,6 +70,8 @@ struct Details {
     timed_out: OnceLock<()>,
     stderr: OnceLock<String>,
     notes: Mutex<Vec<String>>,
+    /// The attempt's entry in the history, while it is in progress.
+    entry: Mutex<Option<(Arc<Journal>, Run)>>,
     stop_reason: OnceLock<StopReason>,
     stopped: CancellationToken,
 }
@@ -85,6 +90,11 @@ impl Tick {
         }
     }
 
+    /// Names the entry that [`set_status`](Self::set_status) updates.
+    pub(super) fn attach(&self, journal: &Arc<Journal>, run: &Run) {
+        *lock(&self.details.entry) = Some((Arc::clone(journal), run.clone()));
+    }
+
     /// Asks the work to stop. The first reason counts.
     pub(super) fn stop(&self, reason: StopReason) {
         self.details.stop_reason.get_or_init(|| reason);
@@ -101,6 +111,8 @@ impl Tick {
 
     /// Completes the history's entry of the run that had this tick.
     pub(super) fn describe(&self, run: &mut Run, result: &Result<(), String>) {
+        *lock(&self.details.entry) = None;
+
         let is_cut_off = !self.term.is_valid() || self.lock.as_ref().is_some_and(|lock| !lock.is_valid());
         run.outcome = match self.stop_reason() {
             _ if result.is_ok() => RunOutcome::Succeeded,
@@ -162,6 +174,15 @@ impl Tick {
     /// all remarks are kept.
     pub fn add_note(&self, note: &str) {
         lock(&self.details.notes).push(history::head(note));
+    }
+
+    /// Shows what this run is doing, as its note in the [history](crate::Inspector::history), until it
+    /// returns. Each call writes to the store in the background, so use it for rare changes.
+    pub fn set_status(&self, status: &str) {
+        if let Some((journal, run)) = &mut *lock(&self.details.entry) {
+            run.note = Some(history::head(status));
+            journal.change(Change::Run(run.clone()));
+        }
     }
 
     /// Makes the [history](crate::Inspector::history) show this run as timed out, if it returns an error.

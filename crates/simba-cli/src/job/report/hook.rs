@@ -7,7 +7,7 @@ use tempfile::TempDir;
 
 use crate::{
     duration::{millis, show},
-    guard::{Launch, Stdin},
+    guard::{Children, Launch, Stdin},
     job::{self, Job},
     keeper::{Capture, Outcome, Program, Streams, Variables, supervise_without_lease},
     log,
@@ -161,7 +161,7 @@ impl Call {
         spec.max_run = Some(timeout);
         spec.foreground = false;
         // `mail` exits while its child still delivers the message.
-        spec.linger = true;
+        spec.children = Children::Wait;
         let _directory = spec.launch.as_mut().and_then(replace_missing);
 
         let mut capture = Capture::new(match spec.launch {

@@ -13,7 +13,7 @@ use std::{
 
 use rustix::process::{Signal, set_parent_process_death_signal};
 use signal_hook::low_level::siginfo::{Cause, Origin};
-pub(crate) use tree::{Tree, adopt_orphans, kill_abandoned, needs_waking, take_statuses};
+pub(crate) use tree::{Tree, adopt_orphans, kill_abandoned, needs_waking, spare_daemon, take_statuses};
 
 /// Whether a command at a terminal stays in the process group of the shell's job.
 pub(crate) const SHARES_JOB: bool = true;

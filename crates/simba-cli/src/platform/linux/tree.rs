@@ -14,6 +14,7 @@ use std::{
     time::Duration,
 };
 
+use parking_lot::Mutex;
 use rustix::{
     io::Errno,
     process::{
@@ -37,6 +38,16 @@ const BEFORE_A_SIGNAL: u64 = 20_000_000;
 /// since.
 static BEFORE: OnceLock<ProcessSet> = OnceLock::new();
 
+/// The daemons that this process has inherited from finished runs.
+static DAEMONS: Mutex<ProcessSet> = Mutex::new(ProcessSet(BTreeMap::new()));
+
+/// Keeps a daemon from being mistaken for the command of a dead guard.
+pub(crate) fn spare_daemon(pid: u32) {
+    let ProcessSet(daemons) = &mut *DAEMONS.lock();
+    daemons.retain(|pid, start| ProcessSet::start_of(*pid) == Some(*start));
+    daemons.extend(ProcessSet::start_of(pid).map(|start| (pid, start)));
+}
+
 /// Makes this process the parent of all its descendants that lose theirs.
 pub(crate) fn adopt_orphans() -> io::Result<()> {
     fs::metadata("/proc/self")
@@ -48,6 +59,7 @@ pub(crate) fn adopt_orphans() -> io::Result<()> {
 /// Kills what the keeper has inherited from a dead guard. The other guards are `spared`.
 pub(crate) fn kill_abandoned(mut spared: BTreeSet<u32>, _main: impl FnOnce() -> Option<u32>) {
     spared.extend(BEFORE.get().into_iter().flat_map(ProcessSet::alive));
+    spared.extend(DAEMONS.lock().alive());
     kill_tree(&spared, |_, _| {});
 }
 
@@ -89,6 +101,23 @@ impl Tree {
 
         others.iter().for_each(|pid| signal_one(*pid, signal));
         !others.is_empty()
+    }
+
+    /// Returns the descendants if all of them have left the session of this process.
+    pub(crate) fn all_in_other_sessions(&self) -> Option<Vec<u32>> {
+        let session = |pid: u32| field(&stat(pid)?, 3).map(str::to_owned);
+        let own_session = session(std::process::id())?;
+        let has_left = |pid: &u32| session(*pid).is_some_and(|session| session != own_session);
+
+        // This list is cheap, and usually decides.
+        let children_before = children();
+        if !children_before.iter().flatten().all(has_left) {
+            return None;
+        }
+
+        // A process that the reading has missed, because its parent exited, is a new child.
+        let all = descendants(&BTreeSet::new());
+        (!all.is_empty() && all.iter().all(has_left) && children() == children_before).then_some(all)
     }
 
     /// The descendants that have not ended, for people.

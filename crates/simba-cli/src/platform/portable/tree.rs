@@ -51,6 +51,11 @@ impl Tree {
         false
     }
 
+    /// The members of a group share their session. A daemon has left the group, so nothing waits for it.
+    pub(crate) const fn all_in_other_sessions(&self) -> Option<Vec<u32>> {
+        None
+    }
+
     /// What has not exited, for people.
     pub(crate) fn running(&self) -> Vec<String> {
         Vec::from_iter((!self.is_empty()).then(|| format!("process group {}", self.main.as_raw_nonzero())))
@@ -99,6 +104,9 @@ pub(crate) fn kill_abandoned(_guards: BTreeSet<u32>, main: impl FnOnce() -> Opti
         Tree { main, terminal: Terminal::of(getpgrp()) }.kill(|_, _| {});
     }
 }
+
+/// The keeper inherits no daemons.
+pub(crate) const fn spare_daemon(_pid: u32) {}
 
 /// The keeper cannot see whether the command of a stopped guard has exited, so it continues the guard in any
 /// case.

@@ -125,6 +125,7 @@ impl Lead<'_> {
             tick: tick.clone(),
             first_attempt: first_attempt.clone(),
         };
+        tick.attach(self.journal, &entry.run);
         let supervision = supervisor.start();
         let result = self.progress.run(self.term, self.work(tick, &entry.run)).await;
         drop(supervision);
