@@ -6,6 +6,7 @@ const PREPARING: &str =
 
 /// Words that precede the real program.
 const WRAPPERS: &str = "if then else do exec env nice ionice nohup time timeout flock run-one chronic cronic sudo \
+                        solo solo.pl lockf setlock lckdo with-lock-ex lockrun \
                         sh bash dash zsh python php perl ruby node java bundle";
 
 /// Programs that maintain the host on which they run.
@@ -87,8 +88,11 @@ pub(super) fn scheduler(command: &str) -> Option<&'static str> {
 }
 
 pub(super) fn starts_background_work(command: &str) -> bool {
-    let ends_in_background = command.trim_end_matches([' ', '\t', ')', '}', '"', '\'']).ends_with('&');
-    ends_in_background || calls(command).any(|words| is_in(DETACHING, file_name(words[0])))
+    command.trim_end_matches([' ', '\t', ')', '}', '"', '\'']).ends_with('&')
+}
+
+pub(super) fn starts_daemon(command: &str) -> bool {
+    calls(command).any(|words| is_in(DETACHING, file_name(words[0])))
 }
 
 pub(super) fn calls_simba(command: &str) -> bool {
@@ -97,5 +101,5 @@ pub(super) fn calls_simba(command: &str) -> bool {
 
 /// Whether commands often begin with this word.
 pub(super) fn is_common(word: &str) -> bool {
-    is_in(PREPARING, word) || is_in(WRAPPERS, word)
+    is_in(PREPARING, word) || is_in(WRAPPERS, word) || is_in("case while until", word)
 }

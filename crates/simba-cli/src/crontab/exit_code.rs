@@ -4,10 +4,10 @@ use super::command::{file_name, is_in};
 use crate::shell::{self, Part};
 
 /// They exit with 1 if no line matches, and with 2 after an error.
-const FILTERS: &str = "grep egrep fgrep zgrep rg";
+pub(super) const FILTERS: &str = "grep egrep fgrep zgrep rg";
 
 /// Their exit code answers a question.
-const TESTS: &str = "[ [[ test ! which type pgrep pidof mountpoint on_ac_power";
+pub(super) const TESTS: &str = "[ [[ test ! which type pgrep pidof mountpoint on_ac_power";
 
 fn is_filter(part: &Part<'_>) -> bool {
     is_in(FILTERS, file_name(part.program()))

@@ -1,16 +1,22 @@
-//! `flock` keeps jobs apart on one host only. So jobs that share a lock file also get a `lock`.
+//! `flock` and similar programs keep jobs apart on one host only. So jobs that share a lock file also get a
+//! `lock`.
 
 use std::{
-    collections::BTreeMap,
+    collections::{BTreeMap, BTreeSet},
     path::{Path, PathBuf},
 };
 
-use super::command::{file_name, slug};
+use super::command::{file_name, is_in, slug};
 
-/// A call of `flock`.
+/// They lock the first file in their arguments.
+const OTHER_LOCKERS: &str = "lockf setlock lckdo with-lock-ex lockrun lockfile lockfile-create dotlockfile";
+
+/// A call of `flock` or a similar program.
 struct Flock {
+    /// For `solo`, a name for its port.
     file: PathBuf,
     is_exclusive: bool,
+    follows_sleep: bool,
 }
 
 /// The calls in a command, also those within quotes.
@@ -21,21 +27,45 @@ fn calls(command: &str) -> Vec<Flock> {
 
     let mut directory = PathBuf::from("~");
     let mut found = Vec::new();
+    let mut follows_sleep = false;
     while let Some(word) = words.next() {
-        match file_name(word) {
-            "cd" => directory = resolve(&directory, words.next().unwrap_or("~")),
-            "flock" => found.extend(arguments(&mut words, &command, &directory)),
-            _ => {}
-        }
+        let lock = match file_name(word) {
+            "cd" => {
+                directory = resolve(&directory, words.next().unwrap_or("~"));
+                continue;
+            }
+            "sleep" => {
+                follows_sleep = true;
+                continue;
+            }
+            "flock" => flock_file(&mut words, &command, &directory),
+            "solo" | "solo.pl" => solo_port(words.clone()).map(|port| (format!("solo-{port}").into(), true)),
+            program if is_in(OTHER_LOCKERS, program) => {
+                first_file(words.clone()).map(|file| (resolve(&directory, file), true))
+            }
+            _ => continue,
+        };
+        found.extend(lock.map(|(file, is_exclusive)| Flock { file, is_exclusive, follows_sleep }));
     }
     found
 }
 
-fn arguments<'a>(
+fn solo_port<'a>(words: impl Iterator<Item = &'a str>) -> Option<&'a str> {
+    words.flat_map(|word| word.split('=')).skip_while(|word| *word != "-port").nth(1)
+}
+
+/// Skips the options, whose values are numbers.
+fn first_file<'a>(words: impl Iterator<Item = &'a str>) -> Option<&'a str> {
+    let mut words = words.map(|word| word.trim_start_matches("--lockfile="));
+    words.find(|word| !word.starts_with('-') && word.parse::<u32>().is_err())
+}
+
+/// Returns the file, and whether the lock is exclusive.
+fn flock_file<'a>(
     words: &mut impl Iterator<Item = &'a str>,
     command: &str,
     directory: &Path,
-) -> Option<Flock> {
+) -> Option<(PathBuf, bool)> {
     let mut is_exclusive = true;
     let mut word = words.next()?;
     while word.starts_with('-') {
@@ -56,7 +86,7 @@ fn arguments<'a>(
     } else {
         word
     };
-    Some(Flock { file: resolve(directory, file), is_exclusive })
+    Some((resolve(directory, file), is_exclusive))
 }
 
 /// Gives the usual spellings of one path the same form.
@@ -67,15 +97,20 @@ fn resolve(directory: &Path, path: &str) -> PathBuf {
 }
 
 /// The names of the locks for the files that several jobs use.
-pub(super) struct SharedLocks(BTreeMap<PathBuf, String>);
+pub(super) struct SharedLocks {
+    names: BTreeMap<PathBuf, String>,
+    /// The locks that some line takes only after a sleep. A job would hold its `lock` during that sleep.
+    after_sleep: BTreeSet<String>,
+}
 
 impl SharedLocks {
     pub(super) fn find(commands: &[&str]) -> Self {
-        let calls: Vec<Flock> = commands.iter().flat_map(|command| calls(command)).collect();
+        let lines: Vec<Vec<Flock>> = commands.iter().map(|command| calls(command)).collect();
 
         let mut names = BTreeMap::new();
-        for Flock { file, .. } in calls.iter().filter(|call| call.is_exclusive) {
-            if names.contains_key(file) || calls.iter().filter(|call| call.file == *file).count() < 2 {
+        for Flock { file, .. } in lines.iter().flatten().filter(|call| call.is_exclusive) {
+            let users = lines.iter().filter(|calls| calls.iter().any(|call| call.file == *file));
+            if names.contains_key(file) || users.count() < 2 {
                 continue;
             }
 
@@ -87,12 +122,20 @@ impl SharedLocks {
             }
             names.insert(file.clone(), name);
         }
-        Self(names)
+
+        let delayed = lines.iter().flatten().filter(|call| call.follows_sleep);
+        let after_sleep = delayed.filter_map(|call| names.get(&call.file).cloned()).collect();
+        Self { names, after_sleep }
+    }
+
+    /// A lock of this command that any line takes after a sleep.
+    pub(super) fn after_sleep(&self, command: &str) -> Option<&str> {
+        self.of(command).into_iter().find(|name| self.after_sleep.contains(*name))
     }
 
     pub(super) fn of(&self, command: &str) -> Vec<&str> {
         let mut names: Vec<&str> =
-            calls(command).iter().filter_map(|call| Some(self.0.get(&call.file)?.as_str())).collect();
+            calls(command).iter().filter_map(|call| Some(self.names.get(&call.file)?.as_str())).collect();
         names.dedup();
         names
     }

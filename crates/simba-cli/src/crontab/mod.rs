@@ -5,6 +5,7 @@
 //! column) is taken from this host, and shown in the file.
 
 mod command;
+mod condition;
 mod exit_code;
 mod flock;
 mod host;

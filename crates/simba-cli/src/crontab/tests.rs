@@ -54,9 +54,9 @@ lease = "2m"
 renew = "5s"
 
 [defaults]
-# As in cron, background processes may finish. Unlike in cron, runs of one
-# job never overlap: the next run waits for them.
-wait_for_children = true
+# As in cron, background processes may finish, and daemons keep running.
+# Unlike in cron, the next run waits for all of them except the daemons.
+wait_for_children = "except_daemons"
 # A missed run starts at most 5 minutes late. Cron would drop it.
 missed = "younger=5m"
 env.MAILTO = "ops@example.com"
@@ -120,6 +120,12 @@ fn a_line_that_is_not_imported_leaves_a_comment_and_a_warning() {
         "LOGNAME=/marker",
         "@daily test -x /usr/sbin/anacron || { cd / && run-parts /marker; }",
         "@daily find /tmp/marker -delete",
+        "@daily [ \"$(hostname)\" = web-1 ] && /marker",
+        "@daily test `/bin/uname -n` != web-1 || /marker",
+        r"@daily if [[ ${HOSTNAME\%.*} == web-1 ]]; then /marker; fi",
+        "@daily case $(hostname -s) in web-1) /marker;; esac",
+        "@daily sh -c 'grep -q web-1 /etc/hostname || exit 0; /marker'",
+        "@daily /sbin/ip -4 addr 2>&1 | grep -q 192.0.2.1 && /marker",
     ] {
         let Imported { text, warnings } =
             translate(format!("@daily /a\n{line}").as_bytes(), false, &host()).unwrap();
@@ -138,6 +144,12 @@ fn a_difference_from_cron_is_a_warning() {
         ("7~7 3 * * * /a", r#""7~7" became "7""#),
         ("@daily /usr/bin/simba run a -- /a", "keep_url"),
         ("@daily /a &", "background"),
+        ("@daily setsid /a &", "without the lease"),
+        ("@daily [ -e /etc/primary ] && /a", "only on the leader"),
+        ("@daily systemctl is-active -q app || exit 0; /a", "only on the leader"),
+        ("@daily H=$(hostname); [ $H = web-1 ] && /a", "only on the leader"),
+        ("@daily /a > /backup/$(hostname).tar", "changes with the leader"),
+        ("@reboot flock /db /a\n@daily flock /db /b", "simba run db.lock"),
         ("* * * * * cd /srv && php artisan schedule:run >> /dev/null 2>&1", "simba lead"),
         ("@daily -n /a", "successful runs mail"),
         ("MAILTO=-oQ/tmp", "not a mail address"),
@@ -195,6 +207,43 @@ fn jobs_that_share_a_flock_share_a_lock() {
             assert!(job["command"].as_str().unwrap().contains("flock"));
         }
         assert_eq!(warnings.contains("even with -n"), is_shared);
+    }
+}
+
+#[test]
+fn other_programs_than_flock_share_a_lock_too() {
+    for (one, other, lock) in [
+        ("solo -port=3801 /a", "/usr/bin/solo.pl -silent -port=3801 /b", Some("solo-3801.lock")),
+        ("solo -port=3801 /a", "solo -port=3802 /b", None),
+        ("/a -port=3801", "/b -port=3801", None),
+        ("lockf -t 0 /tmp/db.lock /a", "lockrun --wait --lockfile=/tmp/db.lock -- /b", Some("db.lock")),
+    ] {
+        let (file, _) = imported(&format!("@daily {one}\n@daily {other}"));
+        for job in ["a", "b"] {
+            assert_eq!(file["jobs"][job].get("lock").and_then(Value::as_str), lock, "{file}");
+        }
+    }
+}
+
+#[test]
+fn no_job_holds_a_lock_during_a_sleep_that_its_line_did_without() {
+    for (line, jobs) in [
+        ("sleep 30; flock -n /db /b", 0),
+        ("(/bin/sleep $((RANDOM / 999)) && flock /db /b)", 0),
+        ("flock /db /b; sleep 30; flock /db /b", 0),
+        ("flock /db -c 'sleep 30; /b'", 2),
+        ("flock /own /b; sleep 30; flock /own /b", 2),
+    ] {
+        let (file, warnings) = imported(&format!("* * * * * flock -n /db /a\n* * * * * {line}"));
+        assert_eq!(file["jobs"].as_table().unwrap().len(), jobs, "{line}");
+        assert_eq!(warnings.matches("not imported: a line sleeps").count(), 2 - jobs, "{warnings}");
+    }
+}
+
+#[test]
+fn a_line_that_does_the_same_on_each_host_has_no_warning() {
+    for line in [r"[ $(date +\%u) = 1 ] && /a", "/a | grep -v ok || true", "cd /srv && /a --hostname db"] {
+        assert_eq!(imported(&format!("@daily {line}")).1, imported("@daily /a").1, "{line}");
     }
 }
 

@@ -9,7 +9,9 @@ use std::{
 };
 
 use super::{
-    Imported, command, exit_code,
+    Imported, command,
+    condition::{Dependence, host_dependence},
+    exit_code,
     flock::SharedLocks,
     host::Host,
     line::{Line, first_word, split_input, with_input},
@@ -25,9 +27,9 @@ lease = "2m"
 renew = "5s"
 
 [defaults]
-# As in cron, background processes may finish. Unlike in cron, runs of one
-# job never overlap: the next run waits for them.
-wait_for_children = true
+# As in cron, background processes may finish, and daemons keep running.
+# Unlike in cron, the next run waits for all of them except the daemons.
+wait_for_children = "except_daemons"
 # A missed run starts at most 5 minutes late. Cron would drop it.
 missed = "younger=5m"
 "#;
@@ -44,6 +46,9 @@ pub(super) struct Writer<'a> {
     host: &'a Host,
     system: bool,
     locks: SharedLocks,
+    imported_locks: BTreeSet<String>,
+    /// The locks of the lines that stay in cron.
+    declined_locks: BTreeSet<String>,
     settings: Settings,
     /// `None` until they are written.
     defaults: Option<Settings>,
@@ -60,6 +65,8 @@ impl<'a> Writer<'a> {
             host,
             system,
             locks,
+            imported_locks: BTreeSet::new(),
+            declined_locks: BTreeSet::new(),
             settings: Settings::new(),
             defaults: None,
             comments: String::new(),
@@ -98,7 +105,9 @@ impl<'a> Writer<'a> {
             Line::Comment if text.trim().is_empty() => return self.paragraph(""),
             Line::Comment => return self.comments.push_str(&printable(text.trim())),
             Line::Variable { name, value } => self.variable(name, value, &mut warnings),
-            Line::Entry { fields, rest } => self.job(fields, rest, &mut warnings),
+            Line::Entry { fields, rest } => {
+                self.job(fields, rest, &mut warnings).inspect_err(|_| self.note_declined(rest))
+            }
             Line::Invalid(why) => Err((*why).to_owned()),
         };
         if let Err(why) = result {
@@ -205,15 +214,42 @@ impl<'a> Writer<'a> {
         table.extend(changed.map(|(key, value)| pair(key, value)));
         table = format!("[jobs.{}]\n{table}", self.unique(&command::name(rest)));
 
-        if let Some(program) = command::per_host(rest) {
-            let why = format!("{program} belongs on every host; keep this line in cron");
+        if let Some(why) = self.reason_to_decline(rest) {
             table = commented(&format!("Not imported: {why}\n{table}"));
+            self.note_declined(rest);
             *warnings = vec![format!("not imported: {why}")];
         } else {
             self.has_jobs = true;
+            self.imported_locks.extend(self.locks.of(rest).into_iter().map(str::to_owned));
         }
         self.paragraph(&table);
         Ok(())
+    }
+
+    /// Why a job would not do what its line does.
+    fn reason_to_decline(&self, command: &str) -> Option<String> {
+        if let Some(program) = command::per_host(command) {
+            return Some(format!("{program} belongs on every host; keep this line in cron"));
+        }
+
+        if host_dependence(command) == Some(Dependence::TestsIdentity) {
+            return Some(
+                "it tests which host it runs on, so on another leader it would do nothing, and succeed; keep this \
+                 line in cron, or remove the test and set enabled = false on the hosts that must not run it"
+                    .to_owned(),
+            );
+        }
+
+        self.locks.after_sleep(command).map(|lock| {
+            format!(
+                "a line sleeps before it takes {lock:?}, but a job would hold that lock during the sleep; keep all \
+                 its lines in cron, or replace the sleeps with jitter, or with one job such as every = \"15s\""
+            )
+        })
+    }
+
+    fn note_declined(&mut self, command: &str) {
+        self.declined_locks.extend(self.locks.of(command).into_iter().map(str::to_owned));
     }
 
     /// The keys for the command of a line.
@@ -232,11 +268,27 @@ impl<'a> Writer<'a> {
                 "{scheduler} needs overlapping runs, but here one slow task blocks all others; \
                  run the scheduler as a service under `simba lead` instead"
             ));
+        } else if command::starts_daemon(&command) {
+            warn(
+                "a detached process keeps running without the lease, so another host may start a second one; \
+                 set wait_for_children = true to make it part of the run, or run it under `simba lead`",
+            );
         } else if command::starts_background_work(&command) {
             warn(
                 "background processes belong to the run: their output is mailed, and the next run waits for them; \
                  if runs must overlap, or this starts a daemon, use `simba lead`",
             );
+        }
+        match host_dependence(&command) {
+            Some(Dependence::TestsState) => warn(
+                "its test runs only on the leader, and a run that it skips counts as a success; \
+                 if hosts differ in what it tests, set enabled = false on those that must not run the job",
+            ),
+            Some(Dependence::UsesIdentity) => warn(
+                "it uses the host's name or address, which changes with the leader; \
+                 if every host must run it, keep this line in cron",
+            ),
+            Some(Dependence::TestsIdentity) | None => {}
         }
         if command::calls_simba(&command) {
             warn(
@@ -270,7 +322,7 @@ impl<'a> Writer<'a> {
         let Some((lock, others)) = locks.split_first() else { return String::new() };
 
         warnings.push(format!(
-            "the shared flock became lock = {lock:?}; the job now waits for the others, even with -n or -w"
+            "the shared lock became lock = {lock:?}; the job now waits for the others, even with -n or -w"
         ));
         for other in others {
             warnings.push(format!(
@@ -278,7 +330,7 @@ impl<'a> Writer<'a> {
             ));
         }
 
-        "# Keeps the jobs apart across hosts. The flock stays, for other scripts.\n".to_owned()
+        "# Keeps the jobs apart across hosts. The local lock stays, for other scripts.\n".to_owned()
             + &pair("lock", lock)
     }
 
@@ -299,6 +351,12 @@ impl<'a> Writer<'a> {
             warn("no job was imported");
             return self.imported;
         };
+        for lock in self.imported_locks.intersection(&self.declined_locks) {
+            warn(&format!(
+                "a line that was not imported shares {lock:?} with a job, and excludes it only on its own host; \
+                 to exclude it everywhere, run that line under `simba run {lock} --wait`"
+            ));
+        }
         if self.host.zone.is_none() && defaults["tz"] == "UTC" {
             warn(
                 "cannot find the name of this host's time zone, so tz is UTC; correct it if cron used another",
