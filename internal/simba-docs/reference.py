@@ -55,8 +55,8 @@ def command_section(simba: str, command: list[str], shared: list[str], seen: dic
     yield f"{'#' * (len(command) + 1)} {name}\n\n{escaped(about)}\n\n```text\n{usage}\n```"
     for title, section in sections.items():
         own = [item for item in options(section) if item not in shared and "`-h, --help`" not in item]
-        if title == "Examples":
-            yield "Examples:\n\n```text\n" + re.sub(r"(?m)^  ", "", section).strip() + "\n```"
+        if title in ("Examples", "A jobs file"):
+            yield f"{title}:\n\n```text\n" + re.sub(r"(?m)^  ", "", section).strip() + "\n```"
         elif len(own) > 3 and (first := seen.setdefault(section, name)) != name:
             yield f"{title}: the same options as for [`{first}`](#{first.replace(' ', '-')})."
         elif own:

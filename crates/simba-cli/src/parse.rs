@@ -10,9 +10,11 @@ use clap::{
 use simba::jobs::text::is_slip;
 
 use crate::{
-    args::{Cli, help},
+    args::{Cli, help, short_help},
     duration,
 };
+
+const CRON_TAKES_A_FILE: &str = "`simba cron` takes one jobs file; to schedule one command: simba every NAME --cron '0 3 * * *' -- COMMAND";
 
 /// Reads the command line of this process.
 pub(crate) fn parse(args: Vec<OsString>, version: &'static str) -> Result<Cli, clap::Error> {
@@ -34,6 +36,7 @@ pub(crate) fn parse(args: Vec<OsString>, version: &'static str) -> Result<Cli, c
         if let Some(tip) = tip(&args, &error) {
             // The parser takes `job` for `join`.
             error.remove(ContextKind::SuggestedSubcommand);
+            error.remove(ContextKind::SuggestedArg);
             let tip = ContextValue::StyledStrs(vec![tip.into()]);
             error.insert(ContextKind::Suggested, tip);
         }
@@ -45,7 +48,9 @@ pub(crate) fn parse(args: Vec<OsString>, version: &'static str) -> Result<Cli, c
 fn try_parse(args: &[OsString], version: &'static str) -> Result<Cli, clap::Error> {
     Cli::try_parse_from(args).map_err(|error| match error.kind() {
         ErrorKind::DisplayHelp | ErrorKind::DisplayHelpOnMissingArgumentOrSubcommand => {
-            help::by_task(help::with_examples()).try_get_matches_from(args).err().unwrap_or(error)
+            let is_long = before_command(args).iter().any(|arg| arg == "--help");
+            let cli = if is_long { help::by_task(help::with_examples()) } else { short_help::command() };
+            cli.try_get_matches_from(args).err().unwrap_or(error)
         }
         ErrorKind::DisplayVersion => {
             Cli::command().long_version(version).try_get_matches_from(args).err().unwrap_or(error)
@@ -82,6 +87,13 @@ fn takes_command(verb: &str) -> bool {
     matches!(verb, "run" | "lead" | "every" | "join")
 }
 
+/// Whether the value of `--cron` is a single field, because the shell has split the expression.
+fn has_unquoted_cron(args: &[OsString]) -> bool {
+    let words = before_command(args).iter().filter_map(|arg| arg.to_str()).flat_map(|arg| arg.splitn(2, '='));
+    let value = words.skip_while(|word| *word != "--cron").nth(1);
+    value.is_some_and(|value| !value.contains([' ', '\t', '@']))
+}
+
 /// Advice where the parser has none, or a misleading one.
 fn tip(args: &[OsString], error: &clap::Error) -> Option<&'static str> {
     let has_command = before_command(args).len() < args.len();
@@ -93,6 +105,9 @@ fn tip(args: &[OsString], error: &clap::Error) -> Option<&'static str> {
     };
     match error.kind() {
         ErrorKind::InvalidSubcommand => match wrong(ContextKind::InvalidSubcommand) {
+            "log" | "logs" | "runs" => Some(
+                "to list a job's runs: simba history NAME; its output is in the log of the host that ran it",
+            ),
             // `jobs` takes no command, so `simba job -- true` is no slip of it.
             verb if Cli::command().get_subcommands().any(|known| {
                 is_slip(verb, known.get_name()) && (!has_command || takes_command(known.get_name()))
@@ -108,6 +123,19 @@ fn tip(args: &[OsString], error: &clap::Error) -> Option<&'static str> {
             _ => None,
         },
         ErrorKind::UnknownArgument => match wrong(ContextKind::InvalidArg) {
+            "--ttl" | "--expire" | "--expiry" => Some("to set the lease duration (TTL): --lease 30s"),
+            "--interval" | "--schedule" if verb == "every" => {
+                Some("to set the schedule: --every 1h, or --cron '0 3 * * *'")
+            }
+            "--timezone" | "--time-zone" if verb == "every" => {
+                Some("to set the time zone: --tz Europe/Berlin")
+            }
+            "--timeout" if verb == "every" => Some("to limit the command's run time: --max-run 30m"),
+            "--cron" | "--every" | "-c" if verb == "cron" => Some(CRON_TAKES_A_FILE),
+            word if verb == "cron" && !word.starts_with('-') => Some(CRON_TAKES_A_FILE),
+            word if !word.starts_with('-') && has_unquoted_cron(args) => {
+                Some("put the cron expression in quotes: --cron '0 3 * * *'")
+            }
             "--timeout" if verb == "run" => Some(
                 "--wait 30s limits the wait for the lease, and --max-run 30s limits the command's run time",
             ),
@@ -187,6 +215,13 @@ mod tests {
             ("laed job -- true", "'lead'"),
             ("run job --timeout 5s -- true", "--max-run 30s"),
             ("run job --max-run -5s -- true", "cannot be negative"),
+            ("run job --ttl 30s -- true", "--lease 30s"),
+            ("lead job --ttl=30s -- true", "--lease 30s"),
+            ("every job --cron 0 3 * * * -- true", "in quotes"),
+            ("every --cron=*/5 README.md src job -c true", "in quotes"),
+            ("every job --cron @daily true", "put -- before the command"),
+            ("cron @daily -- true", "simba every NAME"),
+            ("logs job", "simba history NAME"),
             ("list", "simba status"),
             ("unlock job", "simba force-release"),
             ("force-release job", "simba who NAME"),

@@ -2,7 +2,7 @@
 
 use std::fmt::Write;
 
-use clap::{Command, CommandFactory};
+use clap::{Arg, Command, CommandFactory};
 
 use super::Cli;
 
@@ -11,7 +11,7 @@ type Examples = (&'static str, &'static str);
 
 /// The commands by task, in the order of `simba --help`.
 #[rustfmt::skip]
-const TASKS: &[(&str, &[Examples])] = &[
+pub(super) const TASKS: &[(&str, &[Examples])] = &[
     ("Run commands", &[
         ("run", "simba run backup -- /usr/local/bin/backup\nsimba run migrate --wait 5m -- ./migrate up"),
         ("lead", "simba lead mailer -- ./mailer\nsimba lead api --advertise http://web-1:8080 -- ./api\nsimba lead relay --progress-timeout 30s -- ./relay.sh"),
@@ -72,17 +72,60 @@ const OVERVIEW: &str = "Examples:
 
 All hosts need the same store: set --url, SIMBA_URL or /etc/simba.toml.";
 
-/// The command line, with examples in the help of each command.
+/// The headings of the flags of `every`, `cron`, `run`, `lead` and `join`. Other flags keep the heading of
+/// their struct.
+const FLAGS_BY_TASK: [(&str, &str); 7] = [
+    ("Schedule", "every offset cron tz after spread initial-delay next"),
+    ("Missed and failed runs", "missed at-least-once max-restarts retries retry-delay success-codes"),
+    ("Concurrency", "lock slots"),
+    ("Alerts and mail", "on-alert mail-to mail-from remind-after test-alert"),
+    ("Hooks and history", "on-failure on-success hook-timeout history-stderr"),
+    ("Choosing the leader", "balance priority preempt-delay"),
+    ("Stopping the command", "kill-after stop-signal max-run progress-timeout wait-for-children on-loss"),
+];
+
+const JOBS_FILE: &str = r#"A jobs file:
+  [defaults]
+  tz = "Europe/Berlin"
+  mail_to = "ops@example.com"
+
+  [jobs.backup]
+  cron = "0 3 * * *"
+  command = "/srv/app/backup"
+"#;
+
+/// The command line, with headings and examples in the help of each command.
 pub(crate) fn with_examples() -> Command {
     Cli::command().after_help(OVERVIEW).mut_subcommands(|command| {
         let mut all = TASKS.iter().flat_map(|(_, commands)| *commands);
         let Some((_, examples)) = all.find(|(name, _)| *name == command.get_name()) else { return command };
-        command.after_help(section(examples.lines())).mut_subcommands(|inner| {
+
+        let text = section(examples.lines());
+        let command = match command.get_name() {
+            "cron" => command.mut_args(with_heading).after_help(format!("{JOBS_FILE}\n{text}")),
+            "every" | "run" | "lead" | "join" => command.mut_args(with_heading).after_help(text),
+            _ => command.after_help(text),
+        };
+
+        command.mut_subcommands(|inner| {
             let own = examples.lines().filter(|line| line.split(' ').nth(2) == Some(inner.get_name()));
             let text = section(own);
             inner.after_help(text)
         })
     })
+}
+
+/// Whether the flag is among these names, which are separated by spaces.
+pub(super) fn is_among(names: &str, flag: &Arg) -> bool {
+    let own = flag.get_long().unwrap_or(flag.get_id().as_str());
+    names.split(' ').any(|name| name == own)
+}
+
+fn with_heading(flag: Arg) -> Arg {
+    match FLAGS_BY_TASK.iter().find(|(_, names)| is_among(names, &flag)) {
+        Some((heading, _)) => flag.help_heading(heading),
+        None => flag,
+    }
 }
 
 fn section<'a>(examples: impl Iterator<Item = &'a str>) -> String {
@@ -133,6 +176,7 @@ mod tests {
 
     fn check_examples(command: &Command, path: &str) {
         let help = command.get_after_help().map(ToString::to_string).unwrap_or_default();
+        let help = help.trim_start_matches(JOBS_FILE);
         let examples: Vec<&str> = help.lines().filter(|line| line.starts_with("  ")).collect();
         assert!(!examples.is_empty(), "`{path}` needs a row with an example in TASKS");
         for example in examples {
@@ -151,6 +195,18 @@ mod tests {
     #[test]
     fn every_command_has_an_example_that_parses() {
         check_examples(&with_examples(), "simba");
+    }
+
+    #[test]
+    fn each_flag_of_every_has_a_heading() {
+        let cli = with_examples();
+        for flag in cli.find_subcommand("every").unwrap().get_arguments() {
+            assert!(
+                flag.is_positional() || flag.get_help_heading().is_some(),
+                "{} needs a task",
+                flag.get_id()
+            );
+        }
     }
 
     #[test]

@@ -4,6 +4,7 @@ mod global;
 pub(crate) mod help;
 mod operations;
 mod schedules;
+pub(crate) mod short_help;
 
 use std::{ffi::OsString, num::NonZeroUsize, path::PathBuf, time::Duration};
 
@@ -237,8 +238,8 @@ pub(crate) struct CommandArgs {
     /// Grace period between the stop signal and KILL when the lease is lost. [default: a fifth of the lease
     /// duration, at most 10s]
     ///
-    /// It also applies after --max-run. With that flag it may be longer than the lease allows; a lost lease
-    /// then has the default.
+    /// It also applies when --max-run stops the command. With --max-run you may choose a period that does not
+    /// fit into the lease, such as 10m. After a lost lease, the command then gets only the default period.
     #[arg(long, value_name = "DURATION", value_parser = duration::parse)]
     pub(crate) kill_after: Option<Duration>,
     /// Signal to send to stop the command.
@@ -272,7 +273,8 @@ pub(crate) struct CommandArgs {
     /// Publish this address while holding the lease. Clients read it with `simba who NAME --field address`.
     #[arg(long, value_name = "URL")]
     pub(crate) advertise: Option<String>,
-    /// Wait a random time, up to this long, before first trying to acquire the lease.
+    /// At startup, wait a random time, up to this long, before trying to acquire the lease. To delay each run
+    /// of `simba every`, use --spread.
     #[arg(long, value_name = "DURATION", value_parser = duration::parse)]
     pub(crate) jitter: Option<Duration>,
     /// The command and its arguments.

@@ -197,10 +197,18 @@ impl Sources {
 
     pub(super) fn add_file(&mut self, path: &Path, text: &str, is_shared: bool, is_trusted: bool) {
         let shown = path.display().to_string();
+        let all = TomlEntry::parse(text, &shown).unwrap_or_default();
+        if let Some(command) = job_command(&all) {
+            return self.refuse(format!(
+                "{}: a job with a \"command\" belongs in a jobs file; here, [jobs.NAME] only configures the jobs \
+                 of Rust programs: move the jobs to jobs.toml, and run `simba cron jobs.toml`",
+                command.origin
+            ));
+        }
+
         // Services may keep the settings of their jobs in this file. Only a service knows its jobs, and
         // checks their values. This also reports a file that is not valid TOML.
         JobSettings::new().toml(text, &shown).faults().into_iter().for_each(|fault| self.refuse(fault));
-        let all = TomlEntry::parse(text, &shown).unwrap_or_default();
         let entries = all.iter().filter(|entry| entry.key != "jobs").flat_map(|entry| match entry.table() {
             Some(table) => {
                 table.iter().map(|inner| (format!("{}.{}", entry.key, inner.key), inner)).collect()
@@ -261,6 +269,12 @@ fn nearest(name: &str) -> Option<&'static str> {
         .min()
         .filter(|(distance, _)| *distance <= 3 && *distance < last(name).len())
         .map(|(_, name)| name)
+}
+
+/// The first `command` in the `[jobs.NAME]` tables of a file.
+fn job_command(file: &[TomlEntry]) -> Option<&TomlEntry> {
+    let jobs = file.iter().find(|entry| entry.key == "jobs")?.table()?;
+    jobs.iter().filter_map(TomlEntry::table).flatten().find(|entry| entry.key == "command")
 }
 
 #[cfg(test)]

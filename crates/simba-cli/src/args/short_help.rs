@@ -1,0 +1,102 @@
+//! `-h` fits one screen: the common flags, and examples. `--help` has the rest.
+
+use clap::{Arg, Command};
+
+use super::help::{TASKS, is_among, with_examples};
+
+/// The common flags of the commands that have many, in their order. `shell` is `-c`. Other commands show all
+/// their own flags.
+const COMMON: [(&str, &str); 5] = [
+    ("run", "wait busy-ok hold-at-least slots max-run shell url lease"),
+    ("lead", "on-exit priority advertise listen shell url lease"),
+    ("every", "every cron tz next retries max-run lock mail-to shell url"),
+    ("cron", "check import system test-alert listen url"),
+    ("join", "partitions grace listen shell url lease"),
+];
+
+/// The global flags that the other commands show, if they use a store.
+const COMMON_GLOBAL: &str = "url json";
+const WITHOUT_STORE: [&str; 6] = ["check", "progress", "completions", "man", "fence-test", "demo"];
+
+/// The command line for `-h`.
+pub(crate) fn command() -> Command {
+    let mut cli = with_examples();
+    // It adds the global flags to each command.
+    cli.build();
+
+    let style = *cli.get_styles().get_header();
+    let mut template = "{about-with-newline}\n{usage-heading} {usage}\n\n".to_owned();
+    for (heading, commands) in TASKS {
+        let names: Vec<&str> = commands.iter().map(|(name, _)| *name).collect();
+        template += &format!("{style}{heading}:{style:#}\n  {}\n", names.join(", "));
+    }
+
+    shorten(cli).help_template(format!("{template}\n{style}Options:{style:#}\n{{options}}{{after-help}}"))
+}
+
+fn shorten(command: Command) -> Command {
+    let common = COMMON.iter().find(|(name, _)| *name == command.get_name()).map(|(_, flags)| *flags);
+    let uses_store = !WITHOUT_STORE.contains(&command.get_name());
+
+    command.mut_subcommands(shorten).mut_args(|flag| {
+        if flag.is_positional() {
+            return flag;
+        }
+        if flag.get_id() == "help" {
+            return flag.help("Print this summary; --help has all flags");
+        }
+
+        let place = match common {
+            Some(names) => names.split(' ').position(|name| is_among(name, &flag)),
+            None if flag.is_global_set() => (uses_store && is_among(COMMON_GLOBAL, &flag)).then_some(100),
+            None => Some(flag.get_display_order()),
+        };
+        match place {
+            Some(place) => first_sentence(flag).help_heading(None::<&str>).display_order(place),
+            None => flag.hide(true),
+        }
+    })
+}
+
+/// Cuts the help text after its first sentence, but keeps a default that it names.
+fn first_sentence(flag: Arg) -> Arg {
+    if flag.get_id() == "url" {
+        return flag.help("Store URL [env: SIMBA_URL]");
+    }
+
+    let help = flag.get_help().map(ToString::to_string).unwrap_or_default();
+    let Some((first, rest)) = help.split_once(". ") else { return flag };
+    match rest.find("[default: ") {
+        Some(at) => flag.help(format!("{first} {}", &rest[at..])),
+        None => flag.help(first.to_owned()),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn check(command: &Command) {
+        let help = command.clone().term_width(80).render_help().to_string();
+        assert!(help.lines().count() <= 40, "{help}");
+        assert!(help.lines().all(|line| line.chars().count() <= 80), "{help}");
+        assert!(help.contains("Examples:") && help.contains("--help has all"), "{help}");
+
+        command.get_subcommands().filter(|inner| !inner.is_hide_set()).for_each(check);
+    }
+
+    #[test]
+    fn each_short_help_fits_a_screen_and_has_an_example() {
+        check(&command());
+    }
+
+    #[test]
+    fn each_common_flag_is_shown() {
+        let cli = command();
+        for (name, common) in COMMON {
+            let command = cli.find_subcommand(name).unwrap();
+            let shown = command.get_arguments().filter(|flag| !flag.is_hide_set() && is_among(common, flag));
+            assert_eq!(shown.count(), common.split(' ').count(), "{name}");
+        }
+    }
+}
