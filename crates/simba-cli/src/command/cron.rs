@@ -32,7 +32,7 @@ use crate::{
     store,
 };
 
-/// How often the status for the service manager is updated. Only people read it.
+/// How often the status for the log and the service manager is updated. Only people read it.
 const STATUS_INTERVAL: Duration = Duration::from_secs(1);
 
 pub(crate) fn cron(mut settings: Settings, args: &CronArgs) -> Result<ExitCode, Exit> {
@@ -146,10 +146,11 @@ async fn stand_by(
     };
 
     roster.replace(jobs)?;
-    log::info(format!("standing by for {} from {file}", output::count(roster.enabled(), "job", "jobs")));
+    log::info(format!("loaded {} from {file}", output::count(roster.enabled(), "job", "jobs")));
     sd_notify::ready(&status(roster));
 
     let mut reload_note = "";
+    let mut logged_status = String::new();
     loop {
         tokio::select! {
             biased;
@@ -167,7 +168,13 @@ async fn stand_by(
                     }
                 }
             }
-            () = tokio::time::sleep(STATUS_INTERVAL) => {}
+            () = tokio::time::sleep(STATUS_INTERVAL) => {
+                let current = status(roster);
+                if current != logged_status {
+                    logged_status.clone_from(&current);
+                    roster.log_outlook(current);
+                }
+            }
         }
 
         let drain_note = if simba::control::drained().is_some() { "drained; " } else { "" };

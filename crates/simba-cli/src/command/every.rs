@@ -12,6 +12,7 @@ use tokio::task::{JoinSet, LocalSet};
 
 use crate::{
     args::EveryArgs,
+    duration::show,
     exit::{Exit, USAGE},
     http,
     job::{
@@ -38,6 +39,13 @@ pub(crate) fn every(settings: Settings, args: &EveryArgs, format: Format) -> Res
         return send_test_alert(&[job], &settings);
     }
 
+    if let Some(jitter) = args.command.jitter {
+        log::info(format!(
+            "--jitter delays the startup by up to {}; to delay each run, use --spread",
+            show(jitter)
+        ));
+    }
+
     http::begin(&args.page, &settings)?;
     block_on(LocalSet::new().run_until(async {
         let mut signals = handle_signals(&job.plan)?;
@@ -58,12 +66,13 @@ async fn serve(
     job: &Arc<Job>,
     signals: &mut Signals,
 ) -> Result<ExitCode, Exit> {
-    log::info(format!("standing by for {:?}, {}", job.name.as_str(), job.when));
     let mut reporter = JoinSet::new();
     let runner = Runner::start(node, outages, job, &mut reporter)?;
     ready("standing by");
 
+    let roles = runner.report_roles(job);
     let code = runner.serve(signals, async || node.locked_out().await).await?;
+    roles.abort();
 
     // Another signal cancels the remaining hooks.
     tokio::select! {

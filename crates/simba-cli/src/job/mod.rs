@@ -1,6 +1,7 @@
 //! A scheduled command. `simba every` runs one, from its flags, and `simba cron` runs all of a file.
 
 pub(crate) mod file;
+mod outlook;
 mod ownership;
 pub(crate) mod report;
 mod roster;

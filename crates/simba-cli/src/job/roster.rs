@@ -5,7 +5,7 @@
 
 use std::{collections::BTreeMap, future::pending, rc::Rc, sync::Arc};
 
-use simba::LeaseName;
+use simba::{LeaseName, PlannedInstant};
 use tokio::{
     sync::broadcast,
     task::{JoinSet, spawn_local},
@@ -14,6 +14,7 @@ use tokio::{
 use super::{
     Job,
     file::{Jobs, JobsFile},
+    outlook,
     report::Outages,
     runner::{JobHandle, Runner},
 };
@@ -86,6 +87,21 @@ impl Roster {
     /// The number of jobs that this process leads.
     pub(crate) fn leading(&self) -> usize {
         self.started.values().filter(|started| started.handle.election.leadership().is_leader()).count()
+    }
+
+    /// Logs `status` with the job that runs next. A standby has to ask the store for its leader.
+    pub(crate) fn log_outlook(&self, status: String) {
+        let next = self.wanted.values().min_by_key(|job| job.next_run().unwrap_or(PlannedInstant::MAX));
+        let Some((job, started)) = next.and_then(|job| Some((job, self.started.get(&job.name)?))) else {
+            return log::info(status);
+        };
+
+        let job = Arc::clone(job);
+        let election = started.handle.election.clone();
+        spawn_local(async move {
+            let outlook = outlook::describe(&job, &election).await;
+            log::info(format!("{status}; \"{}\" is due first: {outlook}", job.name));
+        });
     }
 
     /// Refuses a file that turns a lock into a job, or a job into a lock. The client would refuse that job,

@@ -6,10 +6,13 @@ use simba::{
     Election, Interrupt, PlannedInstant, Simba,
     schedule::{Schedule, StopReason, Tick},
 };
-use tokio::{sync::mpsc, task::JoinSet};
+use tokio::{
+    sync::mpsc,
+    task::{JoinHandle, JoinSet, spawn_local},
+};
 
 use super::{
-    Job,
+    Job, outlook,
     report::{self, Outages, Outbox, Reporter},
 };
 use crate::{
@@ -79,6 +82,11 @@ impl Runner {
             stops: SelfStops::default(),
             stop_cancels_retries: false,
         })
+    }
+
+    /// Logs from now on whether this node leads the job.
+    pub(crate) fn report_roles(&self, job: &Arc<Job>) -> JoinHandle<()> {
+        spawn_local(outlook::report_roles(Arc::clone(job), self.handle.election.clone()))
     }
 
     /// Runs the job, and stops its election before it returns. The exit code is that for a signal that asks

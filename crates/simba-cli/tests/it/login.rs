@@ -41,7 +41,7 @@ mod on_redis {
         let waiting = start(&["run", "held", "--wait"]);
         waiting.until_it_says("waiting");
         let schedule = start(&["every", "nightly", "--every", "1d", "--missed", "skip"]);
-        schedule.until_it_says("standing by");
+        schedule.until_it_says("leading");
         let member = start(&["join", "group", "--partitions", "1"]);
         member.until_it_says("running partition");
         change(&server, "canary-2");

@@ -25,6 +25,7 @@ mod deploy;
 mod escapes;
 mod every;
 #[cfg(feature = "server-tests")]
+mod first_steps;
 mod foreign_urls;
 mod guard;
 mod guard_lead;

@@ -1,0 +1,53 @@
+//! What a new user sees first: the log of an idle job, the sample jobs file, and advice on mistakes in files.
+
+use std::fs;
+
+use crate::{
+    cron::write,
+    stage::{LONG_LEASE, OFTEN, Stage, side_by_side},
+};
+
+#[test]
+fn the_log_says_who_leads_and_when_the_next_run_is() {
+    let commands: [&[&str]; 2] =
+        [&["every", "a", "--cron=0 3 29 2 *", "--tz=Asia/Tokyo", "-c", "true"], &["cron", "jobs.toml"]];
+
+    side_by_side(commands, |command| {
+        let stage = Stage::new();
+        write(&stage, "[jobs.a]\ncron = '0 3 29 2 *'\ntz = 'Asia/Tokyo'\ncommand = 'true'");
+        let start = |node| stage.spawn(&[command, &[LONG_LEASE, OFTEN, "--node", node]].concat());
+
+        let first = start("web-1");
+        first.until_it_says("leading");
+        first.until_it_says("-02-29T03:00:00+09:00");
+
+        let second = start("web-2");
+        second.until_it_says("web-1 leads, next run at");
+        assert!(!second.err().contains("leading"));
+
+        first.end();
+        second.until_it_says("leading");
+    });
+}
+
+#[test]
+fn the_jobs_file_in_the_help_is_valid() {
+    let stage = Stage::new();
+    let help = stage.run(&["cron", "-h"]).out;
+    let (_, rest) = help.split_once("A jobs file:").unwrap();
+    write(&stage, rest.split_once("Examples:").unwrap().0);
+
+    assert_eq!(stage.run(&["cron", "jobs.toml", "--check", "--json"]).json()["jobs"][0]["name"], "backup");
+}
+
+#[test]
+fn a_mistake_in_a_file_gets_its_remedy() {
+    let stage = Stage::new();
+    write(&stage, "[jobs.upload]\nafter = 'dump'\ncommand = 'true'");
+    let check = stage.run(&["cron", "jobs.toml", "--check"]);
+    assert!(check.err.contains("first && second"), "{check:?}");
+
+    fs::rename(stage.path("jobs.toml"), stage.path("simba.toml")).unwrap();
+    let status = stage.run(&["status"]);
+    assert!(status.code == Some(64) && status.err.contains("simba cron jobs.toml"), "{status:?}");
+}
