@@ -3,7 +3,7 @@
 import asyncio
 import sqlite3
 import time
-from datetime import datetime, timezone
+from datetime import UTC, datetime
 
 import django
 import pytest
@@ -16,7 +16,7 @@ from simba_lease.alembic import include_name
 
 PATIENCE = 50
 RARELY = "0 3 29 2 *"
-PAST = datetime(2020, 2, 29, 3, tzinfo=timezone.utc)
+PAST = datetime(2020, 2, 29, 3, tzinfo=UTC)
 
 
 def locks(a: simba.Client) -> None:
