@@ -6,7 +6,7 @@ use std::{fmt, path::PathBuf};
 use object_store::path::Path;
 use reqwest::Url;
 use simba_backend::Namespace;
-use simba_store::{Password, StoreKind, StoreUrl, UrlError};
+use simba_store::{Destination, Password, StoreKind, StoreUrl, UrlError};
 
 const KIND: StoreKind =
     StoreKind { name: "bucket", example: "s3://BUCKET/PREFIX, gs://BUCKET/PREFIX or az://CONTAINER/PREFIX" };
@@ -16,6 +16,16 @@ pub(crate) enum Cloud {
     Amazon,
     Google,
     Azure,
+}
+
+impl Cloud {
+    const fn scheme(self) -> &'static str {
+        match self {
+            Self::Amazon => "s3",
+            Self::Google => "gs",
+            Self::Azure => "az",
+        }
+    }
 }
 
 /// Where the objects are. What it leaves out comes from the environment.
@@ -84,6 +94,23 @@ impl BucketConfig {
         }
     }
 
+    /// Where this configuration leads.
+    pub fn destination(&self) -> Destination {
+        // A field with `_` selects no other leases.
+        let Self { cloud, bucket, prefix, namespace, login, endpoint, region: _, ca: _ } = self;
+
+        // On Azure each account has its own containers. An endpoint names the account itself.
+        let account = login.as_ref().filter(|_| *cloud == Cloud::Azure && endpoint.is_none());
+
+        let mut destination = Destination::new(cloud.scheme(), [bucket])
+            .within(endpoint.as_ref().map(|url| url.as_str().trim_end_matches('/')))
+            .within(account.map(|(name, _)| name))
+            .within(Some(prefix))
+            .within(namespace.as_ref());
+        destination.outside_credentials = login.is_none().then_some("your cloud credentials");
+        destination
+    }
+
     simba_store::config_setters!(namespace);
 
     /// What all keys begin with.
@@ -98,12 +125,7 @@ impl BucketConfig {
 /// Without the login.
 impl fmt::Display for BucketConfig {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let scheme: &str = match self.cloud {
-            Cloud::Amazon => "s3",
-            Cloud::Google => "gs",
-            Cloud::Azure => "az",
-        };
-        write!(f, "{scheme}://{}/{}", self.bucket, self.root())
+        write!(f, "{}://{}/{}", self.cloud.scheme(), self.bucket, self.root())
     }
 }
 

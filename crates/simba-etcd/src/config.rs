@@ -2,7 +2,7 @@
 
 use simba_backend::Namespace;
 use simba_store::{
-    Address, CertificateCheck, Kind, Password, StoreUrl, Tls, TlsParameters, UrlError,
+    Address, CertificateCheck, Destination, Kind, Password, StoreUrl, Tls, TlsParameters, UrlError,
     credentials::PasswordSource,
 };
 
@@ -88,6 +88,26 @@ impl EtcdConfig {
             _ => return Err(KIND.unknown(name, "prefix, broadcast, versions, ca, cert, key")),
         }
         Ok(())
+    }
+
+    /// Where this configuration leads.
+    pub fn destination(&self) -> Destination {
+        // A field with `_` selects no other leases.
+        let Self {
+            addresses,
+            prefix,
+            namespace,
+            tls,
+            user: _,
+            password_source: _,
+            broadcast: _,
+            any_version: _,
+        } = self;
+
+        Destination::new("etcd", addresses)
+            .within(Some(prefix))
+            .within(namespace.as_ref())
+            .with_login(tls.as_ref())
     }
 
     simba_store::config_setters!(password_source, namespace);

@@ -4,9 +4,13 @@ use std::path::PathBuf;
 
 use http::Uri;
 use simba_backend::{Namespace, trim_url};
-use simba_store::{StoreKind, StoreUrl, UrlError};
+use simba_store::{Destination, StoreKind, StoreUrl, UrlError};
+
+use crate::login;
 
 const KIND: StoreKind = StoreKind { name: "Kubernetes", example: "k8s:NAMESPACE, or k8s: in a pod" };
+
+const LONGEST_NAMESPACE: usize = 63;
 
 /// Where the Leases are, and how to log in.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -18,6 +22,7 @@ pub struct KubernetesConfig {
     pub(crate) server: Option<Uri>,
     /// An earlier login has used the pod's service account.
     pub(crate) is_in_pod: bool,
+    pub(crate) refuses_named_plugin: bool,
     pub(crate) namespace: Option<Namespace>,
 }
 
@@ -34,7 +39,7 @@ impl KubernetesConfig {
         let mut url: StoreUrl<'_> = StoreUrl::read(KIND, &usual)?;
         let is_valid = |byte: u8| byte.is_ascii_lowercase() || byte.is_ascii_digit() || byte == b'-';
         let name: &str = url.place.trim_end_matches('/');
-        if name.len() > 63 || !name.bytes().all(is_valid) {
+        if name.len() > LONGEST_NAMESPACE || !name.bytes().all(is_valid) {
             return Err(
                 KIND.refuse("a Kubernetes namespace has at most 63 lower-case letters, digits and hyphens")
             );
@@ -73,6 +78,45 @@ impl KubernetesConfig {
             "k8s:{}",
             [self.kubernetes_namespace.clone(), server, space].map(Option::unwrap_or_default).concat()
         )
+    }
+
+    /// Where this configuration leads. It reads the kubeconfig, but runs no plugin.
+    pub fn destination(&self) -> Destination {
+        // A field with `_` selects no other leases.
+        let Self {
+            kubernetes_namespace,
+            kubeconfig,
+            context,
+            server,
+            namespace,
+            is_in_pod: _,
+            refuses_named_plugin: _,
+        } = self;
+
+        // Two kubeconfigs can lead to one cluster. A process that cannot read its own has only the URL.
+        let found = login::resolve(self.clone()).ok().map(|(config, _)| config);
+        let cluster = found.as_ref().map(|config| config.cluster_url.to_string());
+        let written = [
+            kubeconfig.as_ref().map(|path| path.display().to_string()),
+            context.clone(),
+            server.as_ref().map(Uri::to_string),
+        ];
+        let written = written.map(Option::unwrap_or_default).join("\n");
+
+        let mut destination = Destination::new("kubernetes", cluster.into_iter().chain([written]))
+            .within(kubernetes_namespace.as_ref())
+            .within(namespace.as_ref());
+        destination.outside_credentials = Some("the credentials of a kubeconfig or a service account");
+        destination.runs_named_plugin = found.is_some_and(|config| login::runs_named_plugin(self, &config));
+        destination
+    }
+
+    /// Whether to refuse a credential plugin in the kubeconfig that the URL names, unless that is the user's
+    /// usual one.
+    #[must_use]
+    pub const fn refuse_named_plugin(mut self, refuse: bool) -> Self {
+        self.refuses_named_plugin = refuse;
+        self
     }
 
     simba_store::config_setters!(namespace);

@@ -1,7 +1,7 @@
 //! The configuration of a store.
 
 use simba_backend::Namespace;
-use simba_store::{Endpoint, Password, Tls, credentials::PasswordSource};
+use simba_store::{Destination, Endpoint, Password, Tls, credentials::PasswordSource};
 
 /// How the store chooses a new token.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -48,6 +48,36 @@ pub struct RedisConfig {
 }
 
 impl RedisConfig {
+    /// Where this configuration leads.
+    pub fn destination(&self) -> Destination {
+        // A field with `_` selects no other leases.
+        let Self {
+            topology,
+            servers,
+            db,
+            prefix,
+            namespace,
+            tls,
+            user: _,
+            password: _,
+            password_source: _,
+            tokens: _,
+            broadcast: _,
+        } = self;
+
+        let kind = match topology {
+            Topology::Alone => "redis",
+            Topology::Sentinel(master) => &format!("redis+sentinel/{master}"),
+            Topology::Cluster => "redis+cluster",
+        };
+
+        Destination::new(kind, servers)
+            .within(Some(db))
+            .within(Some(prefix))
+            .within(namespace.as_ref())
+            .with_login(tls.as_ref())
+    }
+
     simba_store::config_setters!(password_source, namespace, broadcast);
 
     /// Sets how the store chooses tokens.

@@ -4,6 +4,7 @@
 
 #[cfg(feature = "credentials")]
 pub mod credentials;
+mod destination;
 mod notify;
 mod pace;
 mod panic;
@@ -14,6 +15,7 @@ mod server;
 mod setters;
 mod tokens;
 
+pub use destination::Destination;
 pub use notify::{CallAddress, Listener, read_turn};
 pub use pace::Pace;
 pub use panic::{Panic, driver_panicked, panic_text};

@@ -5,7 +5,7 @@ use std::{sync::Arc, time::Duration};
 use parking_lot::Mutex;
 use simba_backend::Namespace;
 use simba_store::{
-    Address, CertificateCheck, Deadline, Kind, Password, StoreUrl, Tls, TlsParameters, UrlError,
+    Address, CertificateCheck, Deadline, Destination, Kind, Password, StoreUrl, Tls, TlsParameters, UrlError,
     credentials::PasswordSource,
 };
 
@@ -53,6 +53,7 @@ const PORT: u16 = 2181;
 const PORT_WITH_TLS: u16 = 2281;
 /// The longest path. Directories and names come after it.
 const MAX_PATH: usize = 256;
+const MAX_TICK_MILLIS: u64 = 60_000;
 
 impl ZooKeeperConfig {
     /// Parses a URL: `zk://[USER:PASSWORD@]HOST[:PORT][,HOST[:PORT]..][/PATH]`.
@@ -105,7 +106,7 @@ impl ZooKeeperConfig {
     fn parameter(&mut self, name: &str, value: &str) -> Result<(), UrlError> {
         match (name, value) {
             ("tick", _) => {
-                let millis = value.parse().ok().filter(|millis| (1..=60_000).contains(millis));
+                let millis = value.parse().ok().filter(|millis| (1..=MAX_TICK_MILLIS).contains(millis));
                 let millis = millis.ok_or_else(|| {
                     KIND.refuse("tick must be the servers' tickTime, 1 to 60000 milliseconds")
                 })?;
@@ -115,6 +116,34 @@ impl ZooKeeperConfig {
             _ => return Err(KIND.unknown(name, "tick, broadcast, ca, cert, key")),
         }
         Ok(())
+    }
+
+    /// Where this configuration leads.
+    pub fn destination(&self) -> Destination {
+        // A field with `_` selects no other leases.
+        let Self {
+            addresses,
+            chroot,
+            namespace,
+            tls,
+            user: _,
+            password_source: _,
+            tick: _,
+            broadcast: _,
+            create: _,
+            responsive: _,
+        } = self;
+
+        // The two default ports belong to one server.
+        let servers = addresses.iter().map(|address| match address.port {
+            PORT_WITH_TLS if tls.is_some() => Address { port: PORT, ..address.clone() },
+            _ => address.clone(),
+        });
+
+        Destination::new("zookeeper", servers)
+            .within(Some(chroot))
+            .within(namespace.as_ref())
+            .with_login(tls.as_ref())
     }
 
     simba_store::config_setters!(password_source, namespace, create);

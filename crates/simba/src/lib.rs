@@ -234,8 +234,8 @@ pub mod testing;
 
 pub use any_lock::AnyLock;
 pub use client::{
-    Builder, Inspector, ServerStore, Simba, Snapshot, StoreOptions, open_store, plain_url, register_store,
-    store_schema, usual_url,
+    Builder, Inspector, ServerStore, Simba, Snapshot, StoreOptions, destination, open_store, plain_url,
+    register_store, store_schema, usual_url,
 };
 pub use driver::{EndedTerm, Event, EventDescription, Events, Loss, Severity};
 pub use election::{
@@ -267,6 +267,7 @@ pub use simba_core::{
     Drift, DriftError, ElectionView, Instant, RevokeReason, Role, SessionEnd, SessionStatus, SessionView,
     Timing, TimingBuilder, TimingError, TimingWarning, local_validity,
 };
+pub use simba_store::Destination;
 
 #[cfg(feature = "bucket")]
 pub use simba_bucket as bucket;

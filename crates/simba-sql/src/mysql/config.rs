@@ -1,7 +1,7 @@
 //! The configuration of a store.
 
 use simba_backend::Namespace;
-use simba_store::{Endpoint, Password, Tls, credentials::PasswordSource};
+use simba_store::{Destination, Endpoint, Password, Tls, credentials::PasswordSource};
 
 /// The configuration of a MySQL or MariaDB store. Its `Debug` output shows no password.
 ///
@@ -32,6 +32,30 @@ pub struct MysqlConfig {
 }
 
 impl MysqlConfig {
+    /// Where this configuration leads.
+    pub fn destination(&self) -> Destination {
+        // A field with `_` selects no other leases.
+        let Self {
+            server,
+            others,
+            database,
+            namespace,
+            tls,
+            user: _,
+            password: _,
+            password_source: _,
+            tls_is_optional: _,
+            create: _,
+            terminate: _,
+            broadcast: _,
+        } = self;
+
+        Destination::new("mysql", others.iter().chain([server]))
+            .within(Some(database))
+            .within(namespace.as_ref())
+            .with_login(tls.as_ref())
+    }
+
     simba_store::config_setters!(password_source, namespace, create, terminate);
 
     /// This configuration with a password from its source.

@@ -4,11 +4,14 @@ use std::{collections::BTreeSet, path::PathBuf};
 
 use parking_lot::Mutex;
 use simba_backend::{Failure, Namespace};
-use simba_store::{Address, Tls, credentials::PasswordSource};
+use simba_store::{Address, Destination, Tls, credentials::PasswordSource};
 use tokio_postgres::config::{Config, SslMode};
 use tokio_postgres_rustls::MakeRustlsConnect;
 
-use super::passfile::{self, Login};
+use super::{
+    passfile::{self, Login},
+    role::setting,
+};
 use crate::postgres_schema::SchemaName;
 
 /// The configuration of a PostgreSQL store. Its `Debug` output shows no password.
@@ -35,6 +38,8 @@ pub struct PostgresConfig {
     pub(crate) sends_host_name: bool,
     /// The password file.
     pub(crate) passwords: Option<PathBuf>,
+    /// Names `PGPASSWORD` or the URL's `passfile`, if one of them supplies the password.
+    pub(crate) outside_password: Option<&'static str>,
     pub(crate) password_source: PasswordSource,
     pub(crate) broadcast: bool,
     pub(crate) namespace: Option<Namespace>,
@@ -50,6 +55,47 @@ impl PostgresConfig {
     #[must_use]
     pub const fn schema(&self) -> Option<&SchemaName> {
         self.schema.as_ref()
+    }
+
+    /// Where this configuration leads.
+    pub fn destination(&self) -> Destination {
+        // A field with `_` selects no other leases.
+        let Self {
+            server,
+            hosts,
+            schema,
+            namespace,
+            tls,
+            outside_password,
+            encrypts_if_refused: _,
+            sends_host_name: _,
+            passwords: _,
+            password_source: _,
+            broadcast: _,
+            create: _,
+            terminate: _,
+        } = self;
+
+        let servers = hosts.iter().map(|at| {
+            if is_socket(at) { format!("{}/.s.PGSQL.{}", at.host, at.port) } else { at.to_string() }
+        });
+
+        // A URL that only repeats the default search path selects no other tables.
+        let search_path = || setting(server.get_options()?, "search_path");
+        let schemas = schema.as_ref().map(ToString::to_string).or_else(search_path).unwrap_or_default();
+        let schemas = schemas.split(',').map(|name| name.trim_matches([' ', '"']));
+        let schemas: Vec<_> = schemas.filter(|name| !["$user", "public"].contains(name)).collect();
+
+        let mut destination = Destination::new("postgres", servers)
+            .within(Some(self.database()))
+            .within(Some(schemas.join(",")))
+            .within(namespace.as_ref())
+            .with_login(Some(tls));
+
+        let is_filed = (0..hosts.len()).any(|index| self.filed_password(index).is_some());
+        let password = outside_password.or(is_filed.then_some("a password from your password file"));
+        destination.outside_credentials = password.or(destination.outside_credentials);
+        destination
     }
 
     pub(crate) fn encrypts(&self) -> bool {

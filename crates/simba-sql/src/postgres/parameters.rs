@@ -26,7 +26,8 @@ const KIND: StoreKind = StoreKind { name: "PostgreSQL", example: "postgres://use
 const TLS: TlsParameters =
     TlsParameters { files: ["sslrootcert", "sslcert", "sslkey"], ca_only: Some("sslmode=verify-ca") };
 
-/// Parameters for the driver.
+/// Parameters for the driver. They have no fields of their own, so [`PostgresConfig::destination`] reads
+/// those that select tables from the driver's settings.
 const FOR_DRIVER: [&str; 4] = ["application_name", "connect_timeout", "dbname", "options"];
 
 /// Further parameters that are used.
@@ -212,6 +213,7 @@ fn parse(text: &str, variable: &dyn Fn(&str) -> Option<String>) -> Result<Postgr
         encrypts_if_refused,
         sends_host_name,
         passwords,
+        outside_password: outside_password(&url, &given),
         password_source: Default::default(),
         broadcast,
         namespace: None,
@@ -219,6 +221,16 @@ fn parse(text: &str, variable: &dyn Fn(&str) -> Option<String>) -> Result<Postgr
         terminate,
         schema,
     })
+}
+
+fn outside_password(url: &StoreUrl<'_>, given: &Given<'_>) -> Option<&'static str> {
+    if url.password.is_some() || given.get("password").is_some() {
+        None
+    } else if given.variable("PGPASSWORD").is_some() {
+        Some("PGPASSWORD")
+    } else {
+        given.get("passfile").map(|_| "a password from its passfile")
+    }
 }
 
 /// The hosts, the database and the login, and what the driver parses by itself.

@@ -67,7 +67,7 @@ async fn ask(client: &MarkedClient) -> Result<[String; 6], Error> {
 
 /// The last value that `options` gives a setting. As for the server, whitespace separates words unless a
 /// backslash precedes it.
-fn setting(options: &str, name: &str) -> Option<String> {
+pub(super) fn setting(options: &str, name: &str) -> Option<String> {
     let mut words = vec![String::new()];
     let mut chars = options.chars();
     while let Some(char) = chars.next() {

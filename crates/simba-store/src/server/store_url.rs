@@ -56,7 +56,10 @@ impl StoreKind {
     /// An error for a parameter that this kind does not have.
     #[must_use]
     pub fn unknown(self, parameter: &str, known: &str) -> UrlError {
-        let shown: String = parameter.chars().take(40).collect();
+        // Without its equals sign, a parameter includes its value, which may be a password.
+        let is_in_name = |c: &char| c.is_alphanumeric() || "_-.".contains(*c);
+        let shown: String = parameter.chars().take_while(is_in_name).take(40).collect();
+
         self.refuse(format!(
             "the parameter {shown:?} is not known: remove it; the supported parameters are {known}"
         ))

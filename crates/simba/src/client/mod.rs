@@ -5,6 +5,7 @@ mod store_options;
 
 mod address;
 mod builder;
+mod destination;
 mod driver_url;
 mod handle;
 mod inspect;
@@ -21,6 +22,7 @@ mod usual_url;
 pub(crate) use address::or_none;
 pub use builder::Builder;
 pub(crate) use builder::{READS_CANCELS, READS_PAUSES, process};
+pub use destination::destination;
 pub use handle::{Simba, Snapshot};
 pub use inspect::Inspector;
 pub use servers::{ServerStore, register_store};

@@ -27,7 +27,8 @@ use crate::error::Error;
 /// ```
 pub fn open_store(url: &str, options: &StoreOptions) -> Result<Arc<dyn DynBackend>, Error> {
     let url = &*usual_url(url)?;
-    let Some((scheme, _rest)) = url.split_once(':') else {
+    // An unknown scheme is shown. In a list such as `host=db password=a:b` it would include the password.
+    let Some((scheme, _rest)) = url.split_once(':').filter(|(scheme, _)| !scheme.contains(['=', '@'])) else {
         return Err(refuse(
             "a store URL must begin with a scheme and a colon, such as sqlite: or postgres:".into(),
         ));

@@ -119,9 +119,18 @@ pub(super) const FREE: [&str; 12] = [
 #[must_use]
 pub fn plain_url(url: &str) -> String {
     let url: String = canonical_url(url);
+    let is_scheme = |text: &str| text.chars().all(|c| c.is_ascii_alphanumeric() || "+-._".contains(c));
+    let Some((scheme, rest)) = url.split_once(':').filter(|(scheme, _)| is_scheme(scheme)) else {
+        // It may be a list such as `host=db password=secret`.
+        return if url.contains(['=', '@']) { String::new() } else { url };
+    };
+
     // These have no login, and an @ may be part of a path or a context.
-    let has_login = |(scheme, _): &(&str, &str)| !["sqlite", "k8s", "kubernetes"].contains(scheme);
-    let Some((scheme, rest)) = url.split_once(':').filter(has_login) else { return url };
+    let has_host = rest.starts_with("//") && !rest.starts_with("///");
+    if ["k8s", "kubernetes"].contains(&scheme) || scheme == "sqlite" && !has_host {
+        return url;
+    }
+
     let (slashes, rest) = rest.strip_prefix("//").map_or(("", rest), |rest| ("//", rest));
     let (login, rest) = rest.rsplit_once('@').unwrap_or(("", rest));
     if login.contains(['/', '?']) {

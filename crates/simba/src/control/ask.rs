@@ -16,7 +16,7 @@ use tokio::{
 
 use super::{
     directory::{Directory, short, to_ask_in},
-    location::Location,
+    location::{Location, StoreHashes},
     mark,
     wire::{Harmless, Health, LONGEST, Patience, Question, Reply, Request},
 };
@@ -40,7 +40,7 @@ pub struct Answer<R = Reply> {
 #[derive(Clone, Debug)]
 pub struct Wanted {
     name: LeaseName,
-    store: String,
+    store: StoreHashes,
     session: Option<SessionId>,
 }
 
@@ -48,7 +48,7 @@ impl Wanted {
     /// The lease of this name on the store at a URL. Processes recognise the store by its URL.
     #[must_use]
     pub fn new(name: &LeaseName, url: &str, namespace: Option<&Namespace>) -> Self {
-        Self { name: name.clone(), store: Location::new(url, namespace).hash(), session: None }
+        Self { name: name.clone(), store: Location::new(url, namespace).hashes(), session: None }
     }
 
     /// Names the owner's session as the store has it. So its process recognises the lease however it writes

@@ -63,7 +63,7 @@ impl Asked {
             Request::Drain { for_ms, patience } => self.drain(Duration::from_millis(for_ms), &patience).await,
             Request::StepDown { store, name, cooldown_ms, session, patience } => {
                 let is_mine = session.is_some_and(|session| self.is_session(&session))
-                    || self.location.as_ref().is_some_and(|location| location.hash() == store);
+                    || self.location.as_ref().is_some_and(|location| location.hashes().is_same_store(&store));
                 if !is_mine {
                     return Reply::NotMine;
                 }
@@ -334,7 +334,7 @@ impl Asked {
             (Ok(Some(Ok(_))), SessionStatus::Live) => None,
             (Ok(Some(Ok(_))), _) => Some("it has no session with the store, or cannot renew it".to_owned()),
         };
-        let store = self.location.as_ref().map_or_else(String::new, Location::hash);
+        let store = self.location.as_ref().map(Location::hashes).unwrap_or_default();
         let (permits, names) = (self.client.permits(), || registrations.iter().map(|(name, _)| name));
         // Between two acquires a semaphore has no slot among the registrations.
         let resting = permits.keys().filter(|of| !names().any(|name| is_slot_of(name.as_str(), of.as_str())));

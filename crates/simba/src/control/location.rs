@@ -1,7 +1,11 @@
 //! Which store a process uses, as other processes of the host can recognise it.
 
+use serde::{Deserialize, Serialize};
 use simba_backend::Namespace;
 use simba_core::group::key_hash;
+
+use super::legacy_location::location;
+use crate::client::destination;
 
 /// The URL and the namespace of a store.
 #[derive(Clone)]
@@ -15,108 +19,34 @@ impl Location {
         Self { url: url.to_owned(), namespace: namespace.cloned() }
     }
 
-    /// The same for all processes that write the URL alike. Computed again each time: a link in the path of a
-    /// file may lead elsewhere by now.
-    pub(super) fn hash(&self) -> String {
-        let space = self.namespace.as_ref().map_or_else(String::new, ToString::to_string);
-        format!("{:016x}", key_hash(format!("{}\n{space}", location(&self.url)).as_bytes()))
+    /// Computed again each time: a link in the path of a file may lead elsewhere by now.
+    pub(super) fn hashes(&self) -> StoreHashes {
+        let hash = |text: String| format!("{:016x}", key_hash(text.as_bytes()));
+        let namespace = self.namespace.as_ref().map_or_else(String::new, ToString::to_string);
+        let destination = destination(&self.url, self.namespace.as_ref());
+
+        StoreHashes {
+            legacy: hash(format!("{}\n{namespace}", location(&self.url))),
+            keys: destination.iter().flat_map(|found| found.keys()).map(hash).collect(),
+        }
     }
 }
 
-/// Returns the location of a store: the same string for all URLs of one store. It holds the kind, the
-/// servers, and the database, path or socket on them, but no user or password.
-#[must_use]
-pub fn location(url: &str) -> String {
-    let url = crate::client::canonical_url(url);
-    #[cfg(feature = "sqlite")]
-    if let Ok(config) = simba_sql::sqlite::SqliteConfig::from_url(&url) {
-        let path = std::fs::canonicalize(config.path()).or_else(|_| std::path::absolute(config.path()));
-        return path.map_or_else(|_| url.clone(), |path| format!("sqlite:{}", path.display()));
-    }
-    let (scheme, rest) = url.split_once(':').unwrap_or(("", &url));
-    let (kind, port) = match scheme.split('+').next().unwrap_or_default() {
-        "postgres" | "postgresql" => ("postgres", ":5432"),
-        "mysql" | "mariadb" => ("mysql", ":3306"),
-        "redis" | "rediss" => ("redis", ":6379"),
-        "etcd" | "etcds" => ("etcd", ":2379"),
-        "zk" | "zookeeper" => ("zk", ":2181"),
-        "zks" => ("zk", ":2281"),
-        "kubernetes" => ("k8s", ""),
-        other => (other, ""),
-    };
-    let (rest, parameters) = rest.split_once('?').unwrap_or((rest, ""));
-    // Other parameters change how a client uses the store.
-    let is_location = |part: &&str| {
-        ["socket=", "db=", "prefix=", "context=", "endpoint="].iter().any(|name| part.starts_with(name))
-    };
-    let special: String = parameters.split('&').filter(is_location).map(|part| format!("?{part}")).collect();
-    let rest = rest.strip_prefix("//").unwrap_or(rest);
-    let rest = rest.rsplit_once('@').map_or(rest, |(_, behind)| behind);
-    let (servers, named) = rest.split_once('/').unwrap_or((rest, ""));
-    let mut servers: Vec<String> = servers.split(',').map(str::to_ascii_lowercase).collect();
-    for server in &mut servers {
-        if let Some(host) = server.strip_suffix(port) {
-            *server = host.to_owned();
-        }
-        let port = server.strip_prefix("localhost").or_else(|| server.strip_prefix("[::1]"));
-        if let Some(port) = port.filter(|port| port.is_empty() || port.starts_with(':')) {
-            *server = format!("127.0.0.1{port}");
-        }
-    }
-    servers.sort_unstable();
-    let named = match (kind, named.trim_end_matches('/')) {
-        // What these use if none is named.
-        ("redis", "0") | ("zk" | "s3" | "gs" | "az", "simba") => "",
-        (_, named) => named,
-    };
-    format!("{kind}:{}/{named}{special}", servers.join(","))
+/// A store, as a request or a reply names it. The default stands for a client without a URL.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) struct StoreHashes {
+    /// The only one that processes up to 0.1.3 send and read.
+    #[serde(rename = "store")]
+    legacy: String,
+    #[serde(rename = "store_keys", default, skip_serializing_if = "Vec::is_empty")]
+    keys: Vec<String>,
 }
 
-#[cfg(test)]
-#[cfg(all(
-    feature = "postgres",
-    feature = "mysql",
-    feature = "redis",
-    feature = "etcd",
-    feature = "zookeeper"
-))]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn a_store_is_the_same_however_its_url_is_written() {
-        for (one, other) in [
-            ("postgres://app:a@db/app?broadcast=off", "postgresql://ops@DB:5432/app"),
-            ("redis://:s@h", "rediss://h:6379/0"),
-            ("redis://localhost:7000", "redis://127.0.0.1:7000/"),
-            ("etcd://localhost", "etcd://127.0.0.1:2379"),
-            ("etcd://[::1]", "etcd://127.0.0.1:2379"),
-            ("redis+sentinel://b,a:26379/main", "redis+sentinel://:s@a,b/main/0"),
-            ("valkeys://app@h:6379?db=2", "redis://h/2"),
-            ("unix:///nowhere/r.sock?db=0", "redis+unix://:s@/nowhere/r.sock"),
-            ("mariadb://a@h/app?sslMode=REQUIRED", "mysql://b:s@H:3306/app"),
-            ("mysql://a@localhost/app?unix_socket=/nowhere/s", "mysql://b@/app?socket=/nowhere/s"),
-            ("etcd://a,b,c/space", "etcds://c,b:2379,a/space?versions=any"),
-            ("zk://a/x", "zookeeper://a:2181/x"),
-            ("zk://a", "zk://a:2181/simba/"),
-            ("s3://key:secret@b", "s3://b/simba/?region=x"),
-            ("zks://a", "zks://a:2281"),
-            ("http://b:2379,http://a:2379", "etcd://a,b"),
-            ("a:2181/x", "zk://a/x"),
-            ("sqlite:/nowhere/x.db", "sqlite:///nowhere/x.db"),
-        ] {
-            assert_eq!(location(one), location(other));
+impl StoreHashes {
+    pub(super) fn is_same_store(&self, other: &Self) -> bool {
+        if self.keys.is_empty() || other.keys.is_empty() {
+            return self.legacy == other.legacy;
         }
-        for (one, other) in [
-            ("postgres://db/app", "postgres://db/other"),
-            ("postgres://db/app", "mysql://db/app"),
-            ("redis://h:6380", "redis://h"),
-            ("redis://h/1", "redis://h"),
-            ("redis://h?prefix=x", "redis://h"),
-            ("mysql://a@localhost/app?socket=/x", "mysql://a@localhost/app?socket=/y"),
-            ("sqlite:/nowhere/x.db", "sqlite:/nowhere/y.db"),
-        ] {
-            assert_ne!(location(one), location(other));
-        }
+        self.keys.iter().any(|key| other.keys.contains(key))
     }
 }

@@ -25,14 +25,15 @@
 mod ask;
 mod directory;
 mod handover;
+mod legacy_location;
 mod location;
 mod mark;
 mod socket;
 mod wire;
 
 pub use ask::{Answer, Wanted, drain, end_drain, health, health_of, step_down};
+pub use legacy_location::location;
 pub(crate) use location::Location;
-pub use location::location;
 pub use mark::drained;
 pub(crate) use socket::{is_wanted, start};
 pub use wire::{Health, Reply, State};

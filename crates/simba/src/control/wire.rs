@@ -6,7 +6,7 @@ use simba_backend::{LeaseName, Namespace};
 use simba_core::semaphore::slot_of;
 use std::time::Duration;
 
-use super::location::Location;
+use super::location::{Location, StoreHashes};
 
 /// The longest request or reply.
 pub(super) const LONGEST: u64 = 64 * 1024;
@@ -36,8 +36,8 @@ pub(super) enum Question {
 #[serde(tag = "ask", rename_all = "snake_case")]
 pub(super) enum Request {
     StepDown {
-        /// The hash of the store.
-        store: String,
+        #[serde(flatten)]
+        store: StoreHashes,
         name: String,
         cooldown_ms: u64,
         /// The session that holds the lease, if the store has named it.
@@ -119,8 +119,8 @@ pub struct Health {
     /// The same, one by one.
     #[serde(default)]
     pub leases: Vec<String>,
-    /// Its store, as a hash.
-    pub(super) store: String,
+    #[serde(flatten)]
+    pub(super) store: StoreHashes,
     /// What it does.
     pub state: State,
     /// Why it is unhealthy.
@@ -134,7 +134,8 @@ impl Health {
     /// Whether the client uses the store at this URL. A client whose program names no URL may use any.
     #[must_use]
     pub fn may_use(&self, url: &str, namespace: Option<&Namespace>) -> bool {
-        self.store.is_empty() || self.store == Location::new(url, namespace).hash()
+        self.store == StoreHashes::default()
+            || self.store.is_same_store(&Location::new(url, namespace).hashes())
     }
 
     /// Whether the client has an election, lock, schedule, group, semaphore or family of keyed locks of this

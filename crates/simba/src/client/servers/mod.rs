@@ -52,7 +52,7 @@ pub(super) fn open<S: ServerStore>(
 
 /// The URLs of etcd and ZooKeeper have no user without a password.
 #[cfg(any(feature = "etcd", feature = "zookeeper"))]
-fn with_placeholder(url: &str, options: &StoreOptions) -> String {
+pub(super) fn with_placeholder(url: &str, options: &StoreOptions) -> String {
     match url
         .split_once('@')
         .filter(|(login, _)| options.password_source.is_set() && login.matches(':').count() == 1)
@@ -129,8 +129,12 @@ impl ServerStore for simba_zookeeper::ZooKeeperBackend {
 #[cfg(feature = "kubernetes")]
 impl ServerStore for simba_kubernetes::KubernetesBackend {
     fn at(url: &str, options: &StoreOptions, before: Option<&Self>) -> Result<Self, Error> {
-        let leases =
-            simba_kubernetes::Leases::new(configured!(simba_kubernetes::KubernetesConfig, url, options));
+        let leases = simba_kubernetes::Leases::new(configured!(
+            simba_kubernetes::KubernetesConfig,
+            url,
+            options,
+            refuse_named_plugin
+        ));
         Ok(match before {
             Some(before) => before.reloaded(leases),
             None => Self::new(leases),

@@ -18,7 +18,7 @@ use simba_core::Instant;
 use std::{fmt, future::Future, sync::Arc, time::Duration};
 use tokio::sync::watch;
 
-use super::same_store::is_same_store;
+use super::same_store::is_interchangeable;
 use crate::{
     client::{store_options::StoreOptions, usual_url::usual_url},
     clock::{BootClock, Clock},
@@ -136,7 +136,7 @@ impl Source {
         }
         let open =
             |inherits| (before.reopen)(&url, &self.options, inherits).map_err(|error| error.to_string());
-        if !is_same_store(&url, &before.url) {
+        if !is_interchangeable(&url, &before.url) {
             // A file that is just being written may hold half a URL.
             open(false)?;
             return Err("the URL now points to a different store or has different parameters; restart this node to use it".into());

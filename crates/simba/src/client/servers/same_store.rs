@@ -1,41 +1,39 @@
-//! Whether two URLs lead to the same leases.
+//! Whether a running node may continue with a reloaded URL.
 //!
 //! A running node must not go over to another store by itself: the others may still lead on the old one. So a
 //! new URL may differ from the old one only in what no lease depends on.
 
-use crate::client::store_url::{FREE, KINDS, canonical_url};
+use simba_store::Destination;
 
-/// Whether two URLs that their stores accept lead to the same leases: all is equal but the login, the hosts
-/// and the parameters of TLS, and they have a host in common.
-pub(super) fn is_same_store(one: &str, other: &str) -> bool {
-    let (one, other) = (StoreLocation::of(&canonical_url(one)), StoreLocation::of(&canonical_url(other)));
-    one.leases == other.leases && one.hosts.iter().any(|host| other.hosts.contains(host))
+use crate::client::{
+    destination,
+    store_url::{FREE, canonical_url},
+};
+
+/// Whether two URLs lead to the same store, and their parameters differ only in the login and in TLS.
+pub(super) fn is_interchangeable(one: &str, other: &str) -> bool {
+    let at = |url| destination(url, None).unwrap_or_else(|| of_registered_store(url));
+
+    at(one).is_same_store(&at(other)) && fixed_parameters(one) == fixed_parameters(other)
 }
 
-struct StoreLocation {
-    /// The kind of store, the path and the parameters.
-    leases: Vec<String>,
-    hosts: Vec<String>,
+/// The parameters on which open sessions may depend. That includes each unknown one.
+fn fixed_parameters(url: &str) -> Vec<String> {
+    let url = canonical_url(url);
+    let (_, query) = url.split_once('?').unwrap_or_default();
+
+    let is_free = |parameter: &str| FREE.contains(&parameter.split('=').next().unwrap_or_default());
+    query.split('&').filter(|one| !one.is_empty() && !is_free(one)).map(str::to_owned).collect()
 }
 
-impl StoreLocation {
-    fn of(url: &str) -> Self {
-        let (scheme, rest) = url.split_once("://").unwrap_or((url, ""));
-        let (place, query) = rest.split_once('?').unwrap_or((rest, ""));
-        let (authority, path) = place.split_once('/').unwrap_or((place, ""));
-        let (login, hosts) = authority.rsplit_once('@').unwrap_or(("", authority));
-        // The schemes of buckets are different clouds.
-        let kind = KINDS.iter().find(|kind| kind.schemes.contains(&scheme) && kind.feature != "bucket");
-        let kind = kind.map_or(scheme, |kind| kind.feature);
-        let (_, topology) = scheme.split_once('+').unwrap_or_default();
-        // PostgreSQL names the database after the user if the URL does not name one.
-        let user = login.split(':').next().unwrap_or_default();
-        let path = if kind == "postgres" && path.is_empty() { user } else { path.trim_end_matches('/') };
-        let mut leases = vec![kind.to_owned(), topology.to_owned(), path.to_owned()];
-        let is_free = |parameter: &str| FREE.contains(&parameter.split('=').next().unwrap_or_default());
-        leases.extend(query.split('&').filter(|one| !one.is_empty() && !is_free(one)).map(str::to_owned));
-        Self { leases, hosts: hosts.split(',').map(str::to_ascii_lowercase).collect() }
-    }
+/// The store of another crate is known only by the usual form of a URL.
+fn of_registered_store(url: &str) -> Destination {
+    let (scheme, rest) = url.split_once("://").unwrap_or((url, ""));
+    let (place, _) = rest.split_once('?').unwrap_or((rest, ""));
+    let (authority, path) = place.split_once('/').unwrap_or((place, ""));
+    let (_, hosts) = authority.rsplit_once('@').unwrap_or(("", authority));
+
+    Destination::new(scheme, hosts.split(',')).within(Some(path.trim_end_matches('/')))
 }
 
 #[cfg(test)]
@@ -60,7 +58,7 @@ mod tests {
             ("zk://u:a@one,two/x?tick=500", "zks://u:b@two/x?ca=/x&tick=500"),
             ("etcd://u:a@one/", "etcds://v:b@one"),
         ] {
-            assert!(is_same_store(one, other), "{one} {other}");
+            assert!(is_interchangeable(one, other), "{one} {other}");
         }
         for (one, other) in [
             ("postgres://app:a@db/app", "postgres://app:a@db/other"),
@@ -73,7 +71,7 @@ mod tests {
             ("redis+sentinel://:a@h/main", "redis+cluster://:a@h/main"),
             ("zk://u:a@one?tick=500", "zk://u:a@one"),
         ] {
-            assert!(!is_same_store(one, other), "{one} {other}");
+            assert!(!is_interchangeable(one, other), "{one} {other}");
         }
     }
 }

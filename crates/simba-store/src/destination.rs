@@ -1,0 +1,85 @@
+//! Where a store's URL leads.
+//!
+//! Comparing URLs as text needs a list of the parameters that matter, and such a list falls behind. So each
+//! store derives a [`Destination`] from its parsed configuration, with a pattern that names every field. A
+//! new field does not compile until that function says whether it selects other leases.
+
+use std::{collections::BTreeSet, fmt::Display, fs};
+
+/// The leases to which a URL leads, and what a client brings along when it logs in there.
+///
+/// It involves no request. So two names of one server, or a server and its pooler, count as different stores.
+#[derive(Clone, Debug)]
+#[non_exhaustive]
+#[must_use]
+pub struct Destination {
+    servers: BTreeSet<String>,
+    /// The kind of store, and all that selects the leases on its servers.
+    scope: Vec<String>,
+    /// Whether the store uses a password command.
+    pub takes_password: bool,
+    /// Names credentials that the login takes from outside the URL, other than a password command.
+    pub outside_credentials: Option<&'static str>,
+    /// Whether the login runs a program from a file that the URL names, and that is not the user's usual one.
+    pub runs_named_plugin: bool,
+}
+
+impl Destination {
+    /// A store of this kind. Each server is `HOST:PORT`, the absolute path of a file, or any other name.
+    pub fn new(kind: &str, servers: impl IntoIterator<Item: Display>) -> Self {
+        Self {
+            servers: servers.into_iter().map(|server| normalize(server.to_string())).collect(),
+            scope: vec![kind.to_owned()],
+            takes_password: false,
+            outside_credentials: None,
+            runs_named_plugin: false,
+        }
+    }
+
+    /// Adds a value that selects leases, such as a database. Processes of different versions compare these,
+    /// so their order and form must stay.
+    pub fn within(mut self, part: Option<impl Display>) -> Self {
+        self.scope.push(part.map(|part| part.to_string()).unwrap_or_default());
+        self
+    }
+
+    /// Declares a login with a password, and with the client certificate of these TLS settings.
+    #[cfg(feature = "server")]
+    pub fn with_login(mut self, tls: Option<&crate::Tls>) -> Self {
+        let identity = tls.and_then(|tls| tls.files.identity.as_ref());
+
+        self.takes_password = true;
+        self.outside_credentials = identity.map(|_| "a client certificate");
+        self
+    }
+
+    /// Whether both lead to the same leases. One common server is enough, because a URL need not list all.
+    #[must_use]
+    pub fn is_same_store(&self, other: &Self) -> bool {
+        self.scope == other.scope && !self.servers.is_disjoint(&other.servers)
+    }
+
+    /// Whether this is the same store, with no server that the other one lacks.
+    #[must_use]
+    pub fn is_part_of(&self, other: &Self) -> bool {
+        self.is_same_store(other) && self.servers.is_subset(&other.servers)
+    }
+
+    /// Texts for a comparison in another process. Two destinations share one if they are the same store.
+    pub fn keys(&self) -> impl Iterator<Item = String> {
+        self.servers.iter().map(|server| format!("{server}\0{}", self.scope.join("\0")))
+    }
+}
+
+fn normalize(server: String) -> String {
+    // A file can have several paths, as below /var/run and /run.
+    if server.starts_with('/') {
+        return fs::canonicalize(&server).map_or(server, |path| path.display().to_string());
+    }
+
+    let server = server.to_ascii_lowercase();
+    match server.rsplit_once(':') {
+        Some(("localhost" | "[::1]", port)) => format!("127.0.0.1:{port}"),
+        _ => server,
+    }
+}
