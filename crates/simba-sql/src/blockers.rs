@@ -108,7 +108,8 @@ struct Blocker {
     /// Empty for the row of a fenced table.
     lease: String,
     token: String,
-    /// Tells its mark from those of the connection's other transactions. Empty if it has none.
+    /// Tells its mark from those of the connection's other transactions. Empty if it has none in this
+    /// database.
     mark: String,
 }
 
@@ -129,7 +130,9 @@ impl Blocker {
         let text = format!(
             "an open transaction on {who} blocks {what}, although the term with token {token} is over"
         );
-        let why = if self.mark.is_empty() {
+        let why = if self.mark.is_empty() && lease.is_empty() {
+            "this node does not do so automatically, because the transaction is in another database"
+        } else if self.mark.is_empty() {
             "Simba does not do so automatically, because the transaction may not be a fenced one"
         } else if server.terminates() {
             &format!("a node does so automatically if its database user is the same or has {}", D::PRIVILEGE)

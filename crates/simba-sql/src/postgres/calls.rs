@@ -162,7 +162,7 @@ impl MarkedClient {
     async fn cancel_where(&self, condition: &str) -> Result<bool, Error> {
         let sql = format!(
             "set local role none; select pg_cancel_backend(pid) from pg_stat_activity \
-             where usename = session_user and state = 'active' and {condition}"
+             where usename = session_user and datname = current_database() and state = 'active' and {condition}"
         );
 
         Ok(self.exchange.batch(&self.marked(&sql)).await? > 0)

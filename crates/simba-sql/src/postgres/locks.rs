@@ -27,6 +27,10 @@ pub(crate) use a_mark_waits;
 const CLIENT: &str = "coalesce((select concat_ws(', ', a.usename, nullif(a.application_name, ''), host(a.client_addr)) \
                       from pg_stat_activity a where a.pid = b.pid), '')";
 
+/// `pg_locks` covers the whole server. A mark in another database does not count, so its transaction is only
+/// reported: the nodes of that database decide about terminations there.
+const OWN_DATABASE: &str = "(select oid from pg_database where datname = current_database())";
+
 /// Selects the blockers. A session counts as alive under the condition `is_alive`.
 fn blockers(scope: &Scope, is_alive: &str) -> String {
     let locks = "locks as materialized (select *, classid::bigint as high, objid::bigint as low from pg_locks where granted and pid > 0)";
@@ -44,7 +48,8 @@ fn blockers(scope: &Scope, is_alive: &str) -> String {
                 select database, fence, lowest, unnest(pg_blocking_pids(pid)) from marks where not has_row
                 union select database, fence, token, unnest(pg_blocking_pids(pid)) from waits
             )
-            select distinct pid, '' as lease, highest as token, mark from marks join waits using (database, fence, pid)
+            select distinct pid, '' as lease, highest as token, case when database = {OWN_DATABASE} then mark else '' end as mark
+            from marks join waits using (database, fence, pid)
             where has_row and highest < waits.token"
         );
     }
@@ -62,7 +67,7 @@ fn blockers(scope: &Scope, is_alive: &str) -> String {
         )
         select pid, name as lease, token, max(mark) as mark from (
             select pid, name, token, virtualtransaction as mark from free join locks on free.mark = (high << 32 | low)
-            where locktype = 'advisory' and objsubid = 1 and database = (select oid from pg_database where datname = current_database())
+            where locktype = 'advisory' and objsubid = 1 and database = {OWN_DATABASE}
             union all select pid, name, token, '' from lockers join locks on transactionid = locker
             where pid in (select pid from locks where relation = 'simba_lease'::regclass)
                 and pid not in (select pid from locks where relation = 'simba_session'::regclass and mode = 'RowShareLock')

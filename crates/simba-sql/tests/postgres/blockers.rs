@@ -149,6 +149,29 @@ fn the_next_owner_terminates_a_transaction_that_was_admitted_with_a_lower_token(
     assert!(elsewhere.run("commit"), "it blocks nobody");
 }
 
+#[test]
+fn a_blocker_in_another_database_is_reported_but_never_terminated() {
+    let own = shared();
+    let superuser = node(&own.url());
+    assert_eq!(superuser.take("job", PLENTY), Ok(1));
+
+    let other = shared();
+    let mut paused = other.connect();
+    let mut next = other.connect();
+    assert_eq!(paused.admit("eu", token(3)), Some(Written::Accepted));
+
+    thread::scope(|scope| {
+        let mut paused = paused;
+        let write = scope.spawn(|| next.write("eu", token(9)));
+        wait_until("a waiter", || other.waiting() == 1);
+
+        keep_renewing(&superuser);
+        wait_until("a report", || blockers(&superuser, None).contains("in another database"));
+        assert!(paused.run("commit"));
+        assert_eq!(write.join().expect("no panic"), Some(Written::Accepted));
+    });
+}
+
 /// `low` and `high` have each written their own row `eu`, and then `high` waits for `low` at another row.
 fn wait_for_each_other(database: &Database, mut low: Client, mut high: Client) {
     let owner = database.node("app");
