@@ -5,9 +5,16 @@ from __future__ import annotations
 __all__ = ["include_name"]
 
 # A prefix would also hide the tables of an application that is called simba.
-_TABLES = frozenset(
-    f"simba_{name}" for name in ("fire", "freed", "lease", "meta", "queue", "record", "session")
-)
+_TABLES = {
+    "simba_fire",
+    "simba_freed",
+    "simba_key_count",
+    "simba_lease",
+    "simba_meta",
+    "simba_queue",
+    "simba_record",
+    "simba_session",
+}
 
 
 def include_name(name: str | None, type_: str, parent_names: object) -> bool:

@@ -52,6 +52,15 @@ pub(crate) trait Installer: Dialect {
     /// Whether this user could install additions.
     fn may_install(pool: &Pool<Self>, deadline: Deadline) -> impl Future<Output = bool> + Send;
 
+    /// Why only `simba schema apply` may install this addition, if that is so.
+    fn awaits_operator(
+        _pool: &Pool<Self>,
+        _addition: &Addition,
+        _deadline: Deadline,
+    ) -> impl Future<Output = Option<String>> + Send {
+        std::future::ready(None)
+    }
+
     /// Called now and then while this client takes keyed locks. Returns a finding if their tokens went back.
     fn track_keyed_tokens(
         _pool: &Pool<Self>,
@@ -131,6 +140,27 @@ fn advice<D: Installer>(pool: &Pool<D>, addition: &Addition) -> String {
     )
 }
 
+async fn find<D: Installer>(
+    pool: &Pool<D>,
+    addition: &Addition,
+    deadline: Deadline,
+) -> Result<bool, Failure> {
+    Ok(!D::query(pool, addition.find.to_owned(), deadline.left()).await?.is_empty())
+}
+
+/// Returns whether the addition can be used afterwards.
+async fn install<D: Installer>(
+    pool: &Pool<D>,
+    addition: &Addition,
+    deadline: Deadline,
+) -> Result<bool, Failure> {
+    match D::install(pool, addition, deadline.left()).await {
+        Err(failure) if failure.kind != FailureKind::Denied => Err(failure),
+        Ok(()) | Err(_) => find(pool, addition, deadline).await,
+    }
+}
+
+/// What a node does at the first use of an addition.
 pub(crate) async fn find_or_install<D: Installer>(
     pool: &Pool<D>,
     addition: &Addition,
@@ -138,15 +168,12 @@ pub(crate) async fn find_or_install<D: Installer>(
     limit: Duration,
 ) -> Result<bool, Failure> {
     let deadline = Deadline::after(limit);
-    let find = || async { Ok(!D::query(pool, addition.find.to_owned(), deadline.left()).await?.is_empty()) };
-    let found = find().await?;
-    if found || !create {
+    let found = find(pool, addition, deadline).await?;
+    if found || !create || D::awaits_operator(pool, addition, deadline).await.is_some() {
         return Ok(found);
     }
-    match D::install(pool, addition, deadline.left()).await {
-        Err(failure) if failure.kind != FailureKind::Denied => Err(failure),
-        Ok(()) | Err(_) => find().await,
-    }
+
+    install(pool, addition, deadline).await
 }
 
 /// Installs the additions that are missing. A user who may not do that can still use the base schema, and so
@@ -157,7 +184,7 @@ pub(crate) async fn apply<D: Installer>(
     deadline: Deadline,
 ) -> Result<(), Failure> {
     for addition in additions {
-        let is_found = find_or_install(pool, addition, true, deadline.left()).await?;
+        let is_found = find(pool, addition, deadline).await? || install(pool, addition, deadline).await?;
         if !is_found || lacks_privileges(pool, addition, deadline).await? {
             tracing::warn!("{}", advice(pool, addition));
         }
@@ -174,9 +201,12 @@ pub(crate) async fn check<D: Installer>(
     let mut findings = Vec::new();
     for addition in additions {
         let feature = addition.feature;
-        let is_found = find_or_install(pool, addition, false, deadline.left()).await?;
+        let is_found = find(pool, addition, deadline).await?;
         if !is_found && D::may_install(pool, deadline).await {
-            let advice = "run `simba schema apply`, or their first use by this user installs them";
+            let advice = match D::awaits_operator(pool, addition, deadline).await {
+                Some(why) => format!("run `simba schema apply`; {why}"),
+                None => "run `simba schema apply`, or their first use by this user installs them".to_owned(),
+            };
             findings.push(Finding::new(Level::Note, format!("{feature} are not installed yet"), advice));
         } else if !is_found || lacks_privileges(pool, addition, deadline).await? {
             let text = format!(

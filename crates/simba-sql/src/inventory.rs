@@ -156,3 +156,6 @@ impl Inventory {
         }
     }
 }
+
+#[cfg(all(test, feature = "sqlite", feature = "postgres", feature = "mysql"))]
+mod tests;

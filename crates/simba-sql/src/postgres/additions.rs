@@ -1,13 +1,14 @@
 //! The optional parts of the schema, and how they are installed.
 
-use std::time::Duration;
+use std::{sync::Arc, time::Duration};
 
 use simba_backend::{Failure, Finding};
 use simba_store::Deadline;
 
 use super::{
+    calls::MarkedClient,
     connection::{ConnectionPool, PostgresConnector, call},
-    schema, sequence,
+    publications, schema, sequence,
 };
 use crate::{
     additions::{Addition, Installer},
@@ -40,7 +41,7 @@ pub(crate) const KEYED: Addition = Addition {
     probes: &["select '' from pg_proc where proname ~ '^simba_keyed_' \
                and pronamespace = (select relnamespace from pg_class where oid = 'simba_meta'::regclass) \
          and not has_function_privilege(oid, 'execute')"],
-    sql: include_str!("keyed.sql"),
+    sql: concat!(include_str!("superseded_by_key_counts.sql"), include_str!("keyed.sql")),
 };
 
 /// Keyed locks work without them, at a higher cost. So they count as found only with every privilege.
@@ -84,7 +85,27 @@ impl Installer for PostgresConnector {
         );
         let sql = schema::change(pool.connector().config().schema(), &condition, &statements(addition));
 
-        call(pool, false, limit, |client| async move { client.batch_execute(&sql).await }).await
+        call(pool, false, limit, |client| async move { publications::change_and_warn(&client, &sql).await })
+            .await
+    }
+
+    async fn awaits_operator(
+        pool: &ConnectionPool,
+        addition: &Addition,
+        deadline: Deadline,
+    ) -> Option<String> {
+        // The other additions are features, and this one is only an optimization.
+        if addition.key != KEY_COUNTS.key {
+            return None;
+        }
+
+        let ask = |client: Arc<MarkedClient>| async move { publications::of_new_tables(&client).await };
+        match call(pool, false, deadline.left(), ask).await {
+            Ok(names) => names.first().map(|name| {
+                format!("the publication {name} would include simba_key_count, so create that table on its subscribers first")
+            }),
+            Err(failure) => Some(format!("cannot check whether a publication would include them: {failure}")),
+        }
     }
 
     async fn track_keyed_tokens(pool: &ConnectionPool, deadline: Deadline) -> Option<Finding> {
@@ -95,5 +116,29 @@ impl Installer for PostgresConnector {
         let ask = "select '' from pg_class where oid = 'simba_meta'::regclass \
                    and pg_has_role(relowner, 'usage') and has_schema_privilege(relnamespace, 'create')";
         Self::query(pool, ask.to_owned(), deadline.left()).await.is_ok_and(|rows| !rows.is_empty())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::inventory::objects;
+
+    fn functions(addition: &Addition) -> impl Iterator<Item = &'static str> {
+        objects(addition.sql).filter(|object| object.kind == "function").map(|object| object.name)
+    }
+
+    #[test]
+    fn the_checks_of_privileges_cover_every_function() {
+        let (_, pattern) = QUEUES.probes[1].split_once("^simba_(").unwrap();
+        let (starts, _) = pattern.split_once(')').unwrap();
+        for name in functions(&QUEUES) {
+            assert!(starts.split('|').any(|start| name.starts_with(&format!("simba_{start}"))), "{name}");
+        }
+
+        assert!(functions(&KEYED).all(|name| name.starts_with("simba_keyed_")));
+        assert!(functions(&KEY_COUNTS).all(|name| name.starts_with("simba_key_")));
+        assert!(KEY_COUNTS.find.ends_with(&format!(">= {}", functions(&KEY_COUNTS).count())));
+        assert!(functions(&RECORDS).all(|name| RECORDS.find.contains(name)));
     }
 }

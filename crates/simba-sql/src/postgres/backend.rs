@@ -24,7 +24,7 @@ use super::{
     calls::{Either, MarkedClient},
     config::PostgresConfig,
     connection::{self, ConnectionPool, PostgresConnector},
-    doctor, identity,
+    definers, doctor, identity,
     key_counts::KeyCounts,
     locks, records,
     repair::{self, Survey},
@@ -591,6 +591,7 @@ impl Backend for PostgresBackend {
         let deadline = Deadline::after(limit);
         let mut findings = crate::additions::check(&self.0.pool, additions::ALL, deadline).await?;
         findings.extend(sequence::went_back(&self.0.pool, deadline).await);
+        findings.extend(definers::examine(&self.0.pool, deadline).await);
         Ok(findings)
     }
 

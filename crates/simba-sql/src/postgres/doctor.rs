@@ -9,6 +9,7 @@ use super::{
     calls::MarkedClient,
     config::{PostgresConfig, is_socket},
     connection::{ConnectionPool, call, call_server},
+    definers,
     error::Error,
     failure::before,
     identity::compare_hosts,
@@ -80,6 +81,8 @@ async fn examine_server(pool: &ConnectionPool, state: SchemaState, deadline: Dea
 
     findings.extend(additions::examine(pool, super::additions::ALL, deadline).await);
     findings.extend(sequence::went_back(pool, deadline).await);
+    findings.extend(definers::examine(pool, deadline).await);
+    findings.extend(neighbours::second_store(pool, deadline).await);
     findings.extend(neighbours::examine(pool, deadline).await);
     findings.extend(blockers::examine(pool, deadline).await);
     findings.extend(compare_hosts(logins, Need::All, deadline.left()).await);

@@ -19,7 +19,7 @@ enum Counting {
     NotYet,
     /// In `simba_key_count`, with the last value that a reply had.
     Apart(u64),
-    /// The addition is missing, and this role may not install it.
+    /// The addition is missing, and this node may not install it.
     InSession,
 }
 

@@ -76,7 +76,8 @@ begin
     end loop;
 end $$;
 
--- Like `simba_keyed_acquire`. Each row also has the session's count.
+-- Returns a row for each name: the versions, the token, the holder's number and the holder, and then the
+-- session's count. No row: the session is over.
 create or replace function simba_key_acquire(
     p_session uuid, p_names text[], p_once text[], p_listener bigint, p_queues boolean, p_tell boolean, p_limit_ms int
 ) returns table (answer text[], key_count bigint) language plpgsql
@@ -159,7 +160,7 @@ begin
 end $$;
 
 -- Deletes those of the keys that the session owns and no transaction has locked, and returns their names. It
--- runs with the privileges of its owner, for the same reason as `simba_keyed_delete`.
+-- runs with the privileges of its owner and checks those of its caller, like `simba_keyed_delete`.
 create or replace function simba_key_delete(p_session uuid, p_names text[], p_tokens bigint[]) returns text[]
 language plpgsql security definer as $$
 declare
@@ -167,6 +168,10 @@ declare
     counted text := set_config('simba.counted_' || replace(p_session::text, '-', ''), 'yes', true);
     freed text[];
 begin
+    if not has_table_privilege(coalesce(nullif(current_setting('role'), 'none')::name, session_user), 'simba_lease'::text, 'update'::text) then
+        raise exception 'permission denied for table simba_lease' using errcode = '42501';
+    end if;
+
     with gone as (
         delete from simba_lease where ctid = any(array(
             select f.ctid from unnest(p_names, p_tokens) as g (name, token), lateral (

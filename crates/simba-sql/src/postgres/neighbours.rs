@@ -3,7 +3,10 @@
 use simba_backend::{Finding, Level};
 use simba_store::Deadline;
 
-use super::connection::{ConnectionPool, PostgresConnector};
+use super::{
+    connection::{ConnectionPool, PostgresConnector},
+    schema::NAMED_STORES,
+};
 use crate::blockers::Dialect;
 
 /// Selects who keeps vacuum from removing row versions, and for how many transactions. A lock takes three
@@ -23,8 +26,8 @@ select holder, age::text from (
 ) holders where age > 5000 or age is not null and since < now() - interval '1 minute'
 order by holders.age desc, own_age desc nulls last, since nulls first limit 1";
 
-/// Selects the roles that anybody can take, and what they can change. All functions but one run with the
-/// privileges of their caller, so executing them gives a role nothing.
+/// Selects the roles that anybody can take, and what they can change. All functions but two run with the
+/// privileges of their caller. Those two check them, but bypass row security.
 const EXPOSED: &str = "\
 with place as (select relnamespace as id from pg_class where oid = 'simba_lease'::regclass), roles as (
     select oid as id, rolname as name from pg_roles where rolname in ('anon', 'authenticated', 'anonymous', 'web_anon')
@@ -61,6 +64,30 @@ pub(crate) async fn examine(pool: &ConnectionPool, deadline: Deadline) -> Vec<Fi
     snapshot.await.into_iter().chain(exposed.await).collect()
 }
 
+/// Finds a store in a named schema beside one in the default schema. One of them is probably a mistake,
+/// unlike several named ones.
+pub(crate) async fn second_store(pool: &ConnectionPool, deadline: Deadline) -> Option<Finding> {
+    let sql = format!(
+        "with stores as (
+            select c.oid, nspname::text as name, nspname <> 'public' and n.oid in ({NAMED_STORES}) as is_named
+            from pg_class c join pg_namespace n on n.oid = relnamespace where relname = 'simba_lease' and relkind = 'r'
+        )
+        select own.name, string_agg(other.name, ', ' order by other.name)
+        from stores own join stores other on own.is_named <> other.is_named
+        where own.oid = 'simba_lease'::regclass group by 1"
+    );
+
+    let judge = |own: &str, others: &str| {
+        let text = format!(
+            "this URL uses the store in the schema {own}, but the schema {others} has a second store; nodes with and without \
+             the parameter `schema` do not exclude each other, so a lease can have two owners"
+        );
+        let advice = "unless they are separate applications, give all nodes the same `schema`, and drop the unused store";
+        Finding::new(Level::Warn, text, advice)
+    };
+    ask(pool, &sql, deadline, judge).await
+}
+
 /// Judges the two columns of a statement's row, if it has one.
 async fn ask(
     pool: &ConnectionPool,
@@ -70,8 +97,10 @@ async fn ask(
 ) -> Option<Finding> {
     match PostgresConnector::query(pool, sql.to_owned(), deadline.left()).await {
         Ok(rows) => rows.first().and_then(|row| Some(judge(row.first()?, row.get(1)?))),
-        Err(failure) => {
-            Some(Finding::new(Level::Note, format!("cannot check snapshots or public roles: {failure}"), ""))
-        }
+        Err(failure) => Some(Finding::new(
+            Level::Note,
+            format!("cannot check snapshots, roles or schemas: {failure}"),
+            "",
+        )),
     }
 }

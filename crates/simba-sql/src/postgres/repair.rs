@@ -1,13 +1,16 @@
 //! `simba schema check` and `apply`: compares each object of the schema, which a node's login does not.
 
-use simba_backend::{Failure, MissingObjects, SchemaState};
+use simba_backend::{Failure, Finding, MissingObjects, SchemaState};
 use simba_store::Deadline;
 
 use super::{
     additions,
     calls::MarkedClient,
     connection::{ConnectionPool, call, call_server},
+    definers,
     error::Error,
+    neighbours,
+    publications::change_and_warn,
     schema, sequence,
     tables::{MOVE_AWAY, inventory, is_bound, version},
 };
@@ -84,7 +87,7 @@ impl Survey {
 pub(crate) async fn apply(pool: &ConnectionPool, deadline: Deadline) -> Result<(), Failure> {
     let change = |condition: &str, statements: &str| {
         let sql = schema::change(pool.connector().config().schema(), condition, statements);
-        call_server(pool, deadline.left(), |client| async move { client.batch_execute(&sql).await })
+        call_server(pool, deadline.left(), |client| async move { change_and_warn(&client, &sql).await })
     };
 
     let survey = Survey::of(pool, deadline).await?;
@@ -110,5 +113,10 @@ pub(crate) async fn apply(pool: &ConnectionPool, deadline: Deadline) -> Result<(
         );
     }
 
+    if let Some(Finding { text, advice, .. }) = neighbours::second_store(pool, deadline).await {
+        tracing::warn!("{text}; {advice}");
+    }
+
+    definers::upgrade(pool, deadline).await?;
     crate::additions::apply(pool, additions::ALL, deadline).await
 }

@@ -1,4 +1,4 @@
-//! The tables and functions.
+//! The tables and functions. `functions.md` beside this file is a map of the functions.
 
 use simba_backend::Schema;
 
@@ -7,17 +7,19 @@ use crate::{inventory::objects, postgres_schema::SchemaName};
 /// The version of the tables and functions that this crate uses.
 pub const VERSION: u32 = 3;
 
-pub(crate) const BASE: &str = include_str!("schema.sql");
+pub(crate) const BASE: &str = concat!(include_str!("schema.sql"), include_str!("superseded_by_queues.sql"));
 const QUEUES: &str = include_str!("queues.sql");
 const SQL: &str = concat!(
     include_str!("schema.sql"),
+    include_str!("superseded_by_queues.sql"),
+    include_str!("superseded_by_key_counts.sql"),
     include_str!("keyed.sql"),
     include_str!("key_counts.sql"),
     include_str!("records.sql"),
     include_str!("queues.sql")
 );
 
-/// The functions run with the privileges of the calling role.
+/// The functions run with the privileges of the calling role, except those of `definers.rs`.
 const GRANTS: &str = "\
 -- A role with exactly the privileges that Simba needs. An existing role keeps its password. If your search_path finds the tables in
 -- another schema than the one below, write its name there, and run: alter role simba set search_path = SCHEMA.
@@ -92,7 +94,7 @@ pub(crate) fn place(named: Option<&SchemaName>) -> String {
 }
 
 /// Selects the schemas of the stores that were set up with the URL parameter `schema`.
-const NAMED_STORES: &str = "select pronamespace from pg_proc where proname in ('simba_open', 'simba_close') \
+pub(crate) const NAMED_STORES: &str = "select pronamespace from pg_proc where proname in ('simba_open', 'simba_close') \
                             and proconfig::text like '%search_path=%'";
 
 /// Selects the schemas of the stores that keep a node from creating one. If only some hosts have the

@@ -4,7 +4,8 @@ use simba_backend::{Effect, Failure, FailureKind};
 use tokio_postgres::error::SqlState;
 
 use super::{
-    calls::MarkedClient, config::PostgresConfig, error::Error, failure::before, login::Logins, schema,
+    calls::MarkedClient, config::PostgresConfig, error::Error, failure::before, login::Logins,
+    publications::change_and_warn, schema,
 };
 use crate::{
     inventory::{Inventory, describe, is_relevant},
@@ -66,7 +67,7 @@ async fn create_first_store(client: &MarkedClient) -> Result<(), Error> {
 
     let condition =
         format!("{} and not exists ({})", schema::lacks_table("simba_meta"), schema::other_stores(named));
-    client.batch_execute(&schema::change(named, &condition, schema::BASE)).await?;
+    change_and_warn(client, &schema::change(named, &condition, schema::BASE)).await?;
 
     if version(client).await?.is_some() {
         found.warn_after_creating(&[], MOVE_AWAY);
@@ -125,7 +126,7 @@ pub(crate) async fn is_bound(client: &MarkedClient) -> Result<bool, Error> {
     Ok(first_column(client, &schema::unbound_functions(Some(named))).await?.is_empty())
 }
 
-async fn first_column(client: &MarkedClient, sql: &str) -> Result<Vec<String>, Error> {
+pub(crate) async fn first_column(client: &MarkedClient, sql: &str) -> Result<Vec<String>, Error> {
     client.query_typed(sql, &[]).await?.iter().map(|row| Ok(row.try_get(0)?)).collect()
 }
 
@@ -160,6 +161,6 @@ async fn find_queues(client: &MarkedClient) -> Option<Functions> {
 /// Adds queues to the tables, or replaces their functions, if this user may. Returns what can be used then.
 async fn add_queues(client: &MarkedClient) -> Option<Functions> {
     // An error leaves the tables as they are, and they also work without queues.
-    client.batch_execute(&schema::add_queues(client.schema.as_ref())).await.ok();
+    change_and_warn(client, &schema::add_queues(client.schema.as_ref())).await.ok();
     find_queues(client).await
 }

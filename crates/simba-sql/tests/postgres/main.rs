@@ -16,6 +16,7 @@ mod poolers;
 mod privileges;
 mod queues;
 mod race;
+mod readers;
 mod replies;
 mod roles;
 mod urls;

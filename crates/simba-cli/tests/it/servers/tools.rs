@@ -190,3 +190,75 @@ fn on_postgres_a_transaction_checks_a_lease_in_a_named_schema() {
     assert_eq!(server.sql("postgres", "delete from leases.simba_session"), "");
     console.expect(&["run", "job", "--wait=80s", "--", "true"], 0, "terminated the connection");
 }
+
+#[test]
+fn on_postgres_a_named_store_beside_the_default_one_is_a_warning() {
+    let server = Postgres::start();
+    let console = |query: &str| Console::at(server.url("postgres") + query);
+
+    console("?schema=one").expect(APPLY, 0, "created");
+    console("?schema=two").expect(APPLY, 0, "created");
+    assert!(!warnings(&mut console("?schema=two")).contains("second store"));
+
+    for (query, other) in [("", "one, two"), ("?schema=one", "public")] {
+        let warning = format!("the schema {other} has a second store");
+        console(query).expect(APPLY, 0, &warning);
+        assert!(warnings(&mut console(query)).contains(&warning));
+    }
+}
+
+#[test]
+fn on_postgres_health_and_step_down_reach_only_their_own_schema() {
+    let server = Postgres::start();
+    let mut console = Console::at(server.url("postgres") + "?schema=one");
+    let leader =
+        console.spawn(&["lead", "job", crate::stage::LONG_LEASE, "-c", "touch leads; exec sleep 600"]);
+    console.stage.until_there("leads");
+
+    for (query, code) in [("?schema=two", 1), ("", 1), ("?broadcast=off&schema=one", 0)] {
+        let url = server.url("postgres") + query;
+        console.expect(&["health", "--timeout=60s", "--url", &url], code, "");
+        console.expect(&["step-down", "job", "--url", &url], code, "");
+    }
+    leader.end();
+}
+
+#[test]
+fn on_postgres_a_node_adds_only_necessary_tables_to_a_publication() {
+    let server = Postgres::start_with(&["wal_level=logical"]);
+
+    for (database, published, is_included) in [
+        ("everything", "all tables", true),
+        ("ours", "tables in schema simba", true),
+        ("theirs", "tables in schema public", false),
+    ] {
+        server.create_database(database);
+        let publish = format!("create schema simba; create publication reports for {published}");
+        assert_eq!(server.sql(database, &publish), "");
+
+        let has_counts =
+            || server.sql(database, "select to_regclass('simba.simba_key_count') is not null") == "t";
+        let mut console = Console::at(server.url(database) + "?schema=simba");
+
+        let ran = console.run(&["run", "account", "--key=ada", "--wait=80s", "--", "true"]);
+        assert_eq!(ran.code, Some(0), "{ran:?}");
+        assert_eq!(has_counts(), !is_included, "{published}");
+        for table in ["simba_fire", "simba_queue"] {
+            assert_eq!(
+                ran.err.contains(&format!("{table}, which the publication reports")),
+                is_included,
+                "{ran:?}"
+            );
+        }
+
+        if is_included {
+            let leader = console.spawn(&["every", "job", "--every=1s", "--", "true"]);
+            leader.until_it_says("created simba_record, which the publication reports");
+            leader.end();
+
+            console.expect(&["doctor"], 0, "would include simba_key_count");
+            console.expect(APPLY, 0, "created simba_key_count, which");
+            assert!(has_counts());
+        }
+    }
+}
