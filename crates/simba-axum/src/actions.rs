@@ -4,9 +4,9 @@ use std::time::Duration;
 
 use axum::{
     Extension,
-    extract::{Path, State},
+    extract::{FromRequest, Path, Request, State},
     http::{HeaderMap, StatusCode, header},
-    response::Response,
+    response::{IntoResponse, Response},
 };
 use serde::Deserialize;
 use serde_json::{Value, json};
@@ -20,6 +20,9 @@ use crate::{
 
 /// How long "run now" waits for the leader, which looks for requests once per renew interval.
 const RUN_NOW_TIMEOUT: Duration = Duration::from_secs(30);
+
+/// An unfinished request occupies a connection that a health check may need. No other endpoint reads a body.
+const BODY_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Lets a request run, pause and resume jobs. Without this extension those endpoints return 403, and the web
 /// UI has no buttons.
@@ -74,16 +77,25 @@ pub(crate) async fn act(
     State(app): State<App>,
     Path((name, action)): Path<(String, String)>,
     operator: Option<Extension<Operator>>,
-    headers: HeaderMap,
-    body: String,
+    request: Request,
 ) -> Response {
     let Some(Extension(operator)) = operator else {
         let text = "actions are disabled; start simba with --allow-actions and a password, or add simba_axum::Operator to the request";
         return fault(StatusCode::FORBIDDEN, text);
     };
-    if let Err(text) = check_origin(&headers) {
+    if let Err(text) = check_origin(request.headers()) {
         return fault(StatusCode::FORBIDDEN, text);
     }
+
+    let body = match tokio::time::timeout(BODY_TIMEOUT, String::from_request(request, &())).await {
+        Ok(Ok(body)) => body,
+        Ok(Err(rejection)) => return rejection.into_response(),
+        Err(_) => {
+            let text = format!("the request body did not arrive within {BODY_TIMEOUT:?}; send it again");
+            return fault(StatusCode::REQUEST_TIMEOUT, &text);
+        }
+    };
+
     // A task of its own, so that a reader who leaves does not abandon a request for a run.
     match tokio::spawn(async move { perform(&app, &name, &action, &operator, &body).await }).await {
         Ok(Ok(done)) => answer(StatusCode::OK, &done),

@@ -252,3 +252,22 @@ fn a_drained_host_is_visible_in_every_view() {
     });
     host.end();
 }
+
+#[test]
+fn a_request_whose_body_never_arrives_loses_its_connection() {
+    let stage = Stage::new();
+    assert_eq!(stage.run(&["run", "job", "--", "true"]).code, Some(0));
+    fs::write(stage.path("password"), "open sesame").unwrap();
+    let headers = "Host: localhost\r\nAuthorization: Basic YTpvcGVuIHNlc2FtZQ==\r\nContent-Type: application/json\r\nContent-Length: 9\r\n";
+
+    for (flags, status) in [(&[][..], 403), (&["--allow-actions", "--password-file=password"], 408)] {
+        let server = stage.spawn(&[&["serve", "--listen=0"], flags].concat());
+        let mut stream = TcpStream::connect(address(&server)).unwrap();
+        stream.set_read_timeout(Some(std::time::Duration::from_secs(90))).unwrap();
+        write!(stream, "POST /api/v1/jobs/job/pause HTTP/1.1\r\n{headers}\r\n").unwrap();
+
+        let answer = std::io::read_to_string(stream).expect("the server closes the connection");
+        assert!(answer.starts_with(&format!("HTTP/1.1 {status}")), "{answer}");
+        server.end();
+    }
+}
