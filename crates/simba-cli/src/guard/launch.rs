@@ -116,7 +116,7 @@ fn become_user(user: &User, stdin: &OwnedFd) -> io::Result<()> {
     if user.uid == geteuid() {
         return Ok(());
     }
-    crate::platform::init_groups(user)?;
+    crate::platform::prepare_for_user(user)?;
     // These pipes were made for this run. Only their owner can open them again, as `echo failed >/dev/stderr`
     // does.
     for stream in [stdin.as_fd(), io::stdout().as_fd(), io::stderr().as_fd()] {

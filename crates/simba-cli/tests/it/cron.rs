@@ -527,6 +527,22 @@ fn as_root_a_job_and_its_hook_get_their_user_and_no_secret() {
     assert!(ran.code == Some(77) && ran.err.contains("only root"), "{ran:?}");
 }
 
+#[cfg(all(feature = "server-tests", not(simba_portable)))]
+#[test]
+fn as_root_only_a_job_without_a_user_inherits_descriptors() {
+    let stage = Stage::new();
+    let probe = "if test -h /proc/self/fd/7; then echo open; else echo closed; fi >&2";
+    let defaults = format!("[defaults]\nevery = '1s'\ncommand = '{probe}'\non_success = '{probe}'");
+    write(&stage, &format!("{defaults}\n[jobs.a]\nuser = 'nobody'\n[jobs.b]"));
+
+    let line = format!("exec {} cron jobs.toml {LONG_LEASE} 7<jobs.toml", env!("CARGO_BIN_EXE_simba"));
+    let cron = Running::of(like(&stage.simba(&[]), "sh").args(["-c", &line]));
+    for line in ["[a] closed", "[a on_success] closed", "[b] open"] {
+        cron.until_it_says(line);
+    }
+    cron.end();
+}
+
 #[cfg(feature = "server-tests")]
 #[test]
 fn as_root_a_file_that_another_user_can_change_is_refused() {

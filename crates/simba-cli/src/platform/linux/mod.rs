@@ -5,13 +5,17 @@ mod tree;
 use std::{
     fs, io,
     os::{
+        fd::RawFd,
         linux::net::SocketAddrExt,
         unix::{net::SocketAddr, process::parent_id},
     },
     path::PathBuf,
 };
 
-use rustix::process::{Signal, set_parent_process_death_signal};
+use rustix::{
+    fs::OFlags,
+    process::{Signal, set_parent_process_death_signal},
+};
 use signal_hook::low_level::siginfo::{Cause, Origin};
 pub(crate) use tree::{Tree, adopt_orphans, kill_abandoned, needs_waking, spare_daemon, take_statuses};
 
@@ -48,7 +52,27 @@ pub(crate) fn is_from_terminal(signal: &Origin) -> bool {
     matches!(signal.cause, Cause::Kernel)
 }
 
-/// Gives this process the supplementary groups of a user.
-pub(crate) fn init_groups(user: &nix::unistd::User) -> io::Result<()> {
-    Ok(nix::unistd::initgroups(&std::ffi::CString::new(&*user.name)?, user.gid)?)
+/// Leaves what `setuid` would keep of root: the supplementary groups, and the inherited descriptors.
+pub(crate) fn prepare_for_user(user: &nix::unistd::User) -> io::Result<()> {
+    nix::unistd::initgroups(&std::ffi::CString::new(&*user.name)?, user.gid)?;
+    close_inherited_descriptors()
+}
+
+/// Closes the descriptors that would survive an `exec`, except the standard streams. No value of this process
+/// owns one of them, because Rust opens its own with `O_CLOEXEC`.
+fn close_inherited_descriptors() -> io::Result<()> {
+    for entry in fs::read_dir("/proc/self/fdinfo")? {
+        let entry = entry?;
+        let descriptor: RawFd = entry.file_name().to_string_lossy().parse().map_err(io::Error::other)?;
+
+        let info = fs::read_to_string(entry.path())?;
+        let flags = info.lines().find_map(|line| line.strip_prefix("flags:")).unwrap_or_default();
+        let flags = u32::from_str_radix(flags.trim(), 8).map_err(io::Error::other)?;
+
+        if descriptor > 2 && flags & OFlags::CLOEXEC.bits() == 0 {
+            // Linux frees the descriptor even if it reports an error.
+            nix::unistd::close(descriptor).ok();
+        }
+    }
+    Ok(())
 }

@@ -65,7 +65,7 @@ pub(crate) fn is_from_terminal(_: &Origin) -> bool {
     Terminal::of(getpgrp()).is_some_and(|terminal| terminal.is_with(getpgrp()))
 }
 
-/// There is no safe binding for this on macOS, and a job must not keep the groups of root.
-pub(crate) fn init_groups(_: &nix::unistd::User) -> io::Result<()> {
+/// There is no safe binding for `initgroups` on macOS, and a job must not keep the groups of root.
+pub(crate) fn prepare_for_user(_: &nix::unistd::User) -> io::Result<()> {
     Err(io::Error::other("this needs Linux; start one `simba cron` for each user instead"))
 }
