@@ -30,6 +30,8 @@ mod demo;
 mod duration;
 mod events;
 mod exit;
+#[cfg(test)]
+mod fuzz;
 mod guard;
 mod http;
 mod identity;
@@ -153,7 +155,7 @@ fn dispatch(cli: Cli) -> Result<ExitCode, Exit> {
         Command::Pause(args) => command::manage::pause(&settings()?, &args, format),
         Command::Resume(args) => command::manage::resume(&settings()?, &args, format),
         Command::Retire(args) => command::manage::retire(&settings()?, &args, format),
-        Command::Health(args) => command::health::health(&settings()?, &args, format),
+        Command::Health(args) => command::health::health(&Settings::load_for_report(&global)?, &args, format),
         Command::Join(args) => command::join::join(settings()?, &args),
         Command::Check(args) => command::check::check(&args),
         Command::Progress => command::check::progress(),
@@ -179,8 +181,10 @@ fn dispatch(cli: Cli) -> Result<ExitCode, Exit> {
         Command::Evict(args) => command::evict::evict(&settings()?, &args, no_input, format),
         Command::Watch(args) => command::watch::watch(&settings()?, &args, format),
         Command::Schema(what) => command::schema::schema(&settings()?, &what, no_input, format),
-        Command::Config(ConfigCommand::Show) => command::config::show(&settings()?, format),
-        Command::Config(ConfigCommand::Check) => command::config::check(&settings()?),
+        Command::Config(ConfigCommand::Show) => {
+            command::config::show(&Settings::load_for_report(&global)?, format)
+        }
+        Command::Config(ConfigCommand::Check) => command::config::check(&Settings::load_for_report(&global)?),
         Command::Doctor(args) => command::doctor::doctor(&settings()?, &args, format),
         Command::FenceTest(args) => command::fence_test::fence_test(&args, format),
         Command::Top => command::top::top(&settings()?, format),

@@ -1,9 +1,11 @@
 //! Hides passwords in URLs, wherever a user has written them.
 
-use std::borrow::Cow;
+use std::{borrow::Cow, ops::Range};
 
 /// Stands for a password.
 const HIDDEN: &str = "***";
+
+const QUOTES: [char; 3] = ['\'', '"', '`'];
 
 /// Hides the password in a URL, even if the URL is malformed.
 ///
@@ -11,33 +13,43 @@ const HIDDEN: &str = "***";
 /// scheme to the last @. It also hides parameters whose name suggests a password.
 #[must_use]
 pub(crate) fn hide_in_url(url: &str) -> Cow<'_, str> {
-    // A path may hold an @, and a file has no password.
-    if url.starts_with("sqlite:") && !url.starts_with("sqlite://") {
-        return hide_parameters(url.into());
+    // Both searches read the original, because either can take a part of the other's password for syntax.
+    let mut secrets: Vec<_> = in_login(url).into_iter().chain(in_parameters(url)).collect();
+    secrets.sort_by_key(|secret| secret.start);
+
+    let mut shown = String::new();
+    let mut done = 0;
+    for secret in secrets {
+        if secret.start > done || shown.is_empty() {
+            shown += &url[done..secret.start];
+            shown += HIDDEN;
+        }
+        done = done.max(secret.end);
     }
-    hide_parameters(hide_user(url))
+    (shown + &url[done..]).into()
 }
 
-fn hide_user(url: &str) -> Cow<'_, str> {
-    let start = url.find("://").map_or(0, |at| at + 3);
-    let Some((before, behind)) = url.rsplit_once('@') else {
+/// Finds the password before the host.
+fn in_login(url: &str) -> Option<Range<usize>> {
+    // A path may hold an @, and a file has no password.
+    if url.starts_with("sqlite:") && !url.starts_with("sqlite://") {
+        return None;
+    }
+
+    let start = url.find("://").map_or(0, |at| at + "://".len());
+    let rest = &url[start..];
+    let Some((login, _)) = rest.rsplit_once('@') else {
         // The user left out the host. A host with a port looks the same except for the digits.
-        let part = &url[start..];
-        let colon = if start > 0 { part.find(':') } else { part.match_indices(':').nth(1).map(|(at, _)| at) };
-        return match colon {
-            Some(at) if !part.starts_with('[') && !is_port(&part[at + 1..]) => {
-                format!("{}:{HIDDEN}", &url[..start + at]).into()
-            }
-            _ => url.into(),
-        };
+        let (colon, _) = rest.match_indices(':').nth(usize::from(start == 0))?;
+        let is_host = rest.starts_with('[') || is_port(&rest[colon + 1..]);
+        return (!is_host).then_some(start + colon + 1..url.len());
     };
-    match before.get(start..).and_then(|before| before.find(':')) {
-        Some(colon) => format!("{}:{HIDDEN}@{behind}", &before[..start + colon]).into(),
+
+    let end = start + login.len();
+    match login.find(':') {
+        Some(colon) => Some(start + colon + 1..end),
         // Some clients of Redis read this as a password.
-        None if url.starts_with("redis") || url.starts_with("valkey") => {
-            format!("{}{HIDDEN}@{behind}", &url[..start]).into()
-        }
-        None => url.into(),
+        None => (url.starts_with("redis") || url.starts_with("valkey")).then_some(start..end),
     }
 }
 
@@ -47,51 +59,76 @@ fn is_port(text: &str) -> bool {
     text.chars().take_while(|c| !matches!(c, '/' | '?' | ',')).all(|c| c.is_ascii_digit())
 }
 
-/// Hides the values of parameters with a suspicious name, in a query or in a list with blanks.
-fn hide_parameters(url: Cow<'_, str>) -> Cow<'_, str> {
-    let ends = |c: char| matches!(c, '&' | '?' | ';') || c.is_whitespace();
-    let secret = |part: &str| {
-        let name = part.split_once('=').map_or("", |(name, _)| name).to_ascii_lowercase();
-        ["pass", "pwd", "secret", "auth"].iter().any(|word| name.contains(word))
-    };
-    if !url.split(ends).any(secret) {
-        return url;
-    }
-    let hide = |part: &str| match part.split_once('=') {
-        Some((name, value)) if secret(part) => {
-            let end = if value.ends_with(ends) { &value[value.len() - 1..] } else { "" };
-            format!("{name}={HIDDEN}{end}")
-        }
-        _ => part.to_owned(),
-    };
-    url.split_inclusive(ends).map(hide).collect::<String>().into()
+/// Finds the values of parameters with a suspicious name, in a query or in a list such as `host=db user=app`.
+fn in_parameters(url: &str) -> impl Iterator<Item = Range<usize>> {
+    url.match_indices('=').filter_map(|(at, _)| {
+        let before = url[..at].trim_end();
+        let name = before.rsplit(['&', '?', ';', ' ', '=']).next()?;
+        let letters = name.replace(['-', '_'], "").to_ascii_lowercase();
+
+        // A store decodes the name, so it may have a letter as %XX.
+        let signs = ["pass", "pwd", "secret", "auth", "%4", "%5", "%6", "%7"];
+        let is_secret = signs.iter().any(|sign| letters.contains(sign));
+
+        let start = at + 1;
+        is_secret.then(|| start..start + value_length(&url[start..], before.contains('?')))
+    })
 }
 
-/// Hides the passwords of all URLs in a text. A URL in quotes ends at the next quote, any other one at a
-/// blank.
+/// A value may hold a separator, so it ends only where the next parameter begins.
+fn value_length(rest: &str, is_in_query: bool) -> usize {
+    let separators: &[char] = match is_in_query {
+        true => &['&'],
+        false if rest.trim_start().starts_with(QUOTES) => &[],
+        false => &['&', ';', ' '],
+    };
+    let precedes_parameter = |at: &usize| {
+        let next = &rest[at + 1..];
+        let after_name = next.trim_start_matches(|c: char| c.is_ascii_alphabetic() || "_-".contains(c));
+        after_name.starts_with('=') && after_name != next
+    };
+
+    rest.match_indices(separators).map(|(at, _)| at).find(precedes_parameter).unwrap_or(rest.len())
+}
+
+/// Hides the passwords of all URLs in a text.
 #[must_use]
 pub(crate) fn hide_in_text(text: &str) -> Cow<'_, str> {
     if !text.contains("://") {
         return text.into();
     }
-    let quotes = ['\'', '"', '`'];
+
     let of_scheme = |c: char| c.is_ascii_alphanumeric() || matches!(c, '+' | '-' | '.');
-    let (mut shown, mut rest) = (String::new(), text);
-    while let Some(at) = rest.find("://") {
-        let begin = rest[..at].trim_end_matches(of_scheme).len();
-        let quote = rest[..begin].chars().next_back().filter(|c| quotes.contains(c));
-        let behind = &rest[at + 3..];
-        let end = match quote {
-            Some(quote) => behind.find(quote),
-            None => behind.find(|c: char| c.is_whitespace() || quotes.contains(&c)),
-        };
-        let end = at + 3 + end.unwrap_or(behind.len());
-        shown.push_str(&rest[..begin]);
-        shown.push_str(&hide_in_url(&rest[begin..end]));
-        rest = &rest[end..];
+    let mut shown = String::new();
+    let mut rest = text;
+    while let Some((before, _)) = rest.split_once("://") {
+        let (before, from_url) = rest.split_at(before.trim_end_matches(of_scheme).len());
+        let quote = before.chars().next_back().filter(|c| QUOTES.contains(c));
+        let (url, after) = from_url.split_at(url_length(from_url, quote));
+
+        shown += before;
+        shown += &hide_in_url(url);
+        rest = after;
     }
-    shown.push_str(rest);
-    shown.into()
+    (shown + rest).into()
+}
+
+/// A URL in quotes ends at the closing quote, and any other at a space. A password may hold both, so a URL
+/// that would end inside a password continues to the last @ or the last such quote of its line.
+fn url_length(text: &str, quote: Option<char>) -> usize {
+    let is_end = |c: char| quote.map_or(c == ' ' || c == '\n' || QUOTES.contains(&c), |quote| c == quote);
+    let end_from = |at: usize| text[at..].find(is_end).map_or(text.len(), |length| at + length);
+
+    // A quote is part of the login if an @ follows in the same word.
+    let first_word = text.split([' ', '\n']).next().unwrap_or_default();
+    let end = end_from(first_word.rfind('@').unwrap_or(0));
+    if !hide_in_url(&text[..end]).ends_with(HIDDEN) {
+        return end;
+    }
+
+    let rest_of_line = text[end..].split('\n').next().unwrap_or_default();
+    let last = rest_of_line.rfind(|c| c == '@' || Some(c) == quote);
+    end_from(end + last.unwrap_or(0))
 }
 
 #[cfg(test)]
@@ -124,6 +161,14 @@ mod tests {
             ("redis://h:6379/1", "redis://h:6379/1"),
             ("redis://h:6379:", "redis://h:6379:"),
             ("redis+cluster://a:1,b:2", "redis+cluster://a:1,b:2"),
+            (
+                "postgres://db/app?password=s3\u{a0}&sslmode=require",
+                "postgres://db/app?password=***&sslmode=require",
+            ),
+            ("postgres://db/app?password=s3 c;r?e&t", "postgres://db/app?password=***"),
+            ("postgres://db/app?p%61ssword=s3cret", "postgres://db/app?p%61ssword=***"),
+            ("postgres://db:1/app?password=s3@cret", "postgres://db:***"),
+            ("host=db password = 's3 cr=et'", "host=db password =***"),
             ("memory:", "memory:"),
         ] {
             assert_eq!(hide_in_url(url), shown);

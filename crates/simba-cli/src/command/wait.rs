@@ -8,7 +8,7 @@ use simba_axum::view::Lease;
 use super::leases::{describe, describe_semaphore, store_is_missing};
 use crate::{
     args::WaitArgs,
-    duration::show,
+    duration::{SHORTEST_POLL, show},
     exit::{Exit, TIMED_OUT, USAGE},
     log,
     output::{self, Format},
@@ -19,7 +19,7 @@ use crate::{
 };
 
 pub(crate) fn wait(settings: &Settings, args: &WaitArgs, format: Format) -> Result<ExitCode, Exit> {
-    if args.every < Duration::from_millis(10) {
+    if args.every < SHORTEST_POLL {
         return Err(Exit::new(USAGE, "--every must be at least 10ms, because each poll queries the store"));
     }
     block_on(async {

@@ -15,7 +15,7 @@ use crate::{
     exit::{CONFIG, Exit, USAGE},
     guard::{Children, CommandSpec, KillTiming, Launch, Stdin, signal_from_name},
     log, sd_notify,
-    settings::{PAGE_PASSWORD, PASSWORD_COMMAND, Settings},
+    settings::{PAGE_PASSWORD, PARENT_STORE, PASSWORD_COMMAND, Settings},
     watchdog,
 };
 
@@ -184,6 +184,7 @@ impl Plan {
             ("SIMBA_NODE", Some(settings.node.to_string())),
             ("SIMBA_NAMESPACE", Some(namespace)),
             ("SIMBA_URL", url),
+            (PARENT_STORE, settings.parent_store()),
             (PASSWORD_COMMAND, settings.client.password_command.clone().filter(|_| self.keep_url)),
             (sd_notify::SOCKET, None),
             (PAGE_PASSWORD, None),

@@ -27,6 +27,10 @@ pub(crate) const PAGE_PASSWORD: &str = "SIMBA_LISTEN__PASSWORD";
 /// The variable with the command for the store's password. Commands see it only together with the URL.
 pub(crate) const PASSWORD_COMMAND: &str = "SIMBA_PASSWORD_COMMAND";
 
+/// The variable that keeps a `simba` in a command from using its default store. It holds the URL of the
+/// parent's store if that is the parent's default file too, and otherwise only a word.
+pub(crate) const PARENT_STORE: &str = "SIMBA_PARENT_STORE";
+
 const fn key(name: &'static str, env: &'static str, flag: &'static str, given: Given) -> Key {
     Key { name, env, flag, given }
 }

@@ -3,6 +3,7 @@
 
 mod environment;
 mod keys;
+mod local_file;
 mod paths;
 mod sources;
 
@@ -28,7 +29,8 @@ use crate::{
     secret::hide_in_url,
 };
 use environment::foreign_value;
-pub(crate) use keys::{PAGE_PASSWORD, PASSWORD_COMMAND};
+pub(crate) use keys::{PAGE_PASSWORD, PARENT_STORE, PASSWORD_COMMAND};
+use local_file::{LocalFile, PasswordCommand};
 pub(crate) use paths::read_text;
 use paths::{SettingsFile, whole_path, whole_url};
 use sources::{FOR_ALL_USERS, SourcedText, Sources};
@@ -63,6 +65,8 @@ pub(crate) struct Settings {
     pub(crate) client: ClientSettings,
     /// The file with the URL, if it can be read again.
     pub(crate) url_file: Option<PathBuf>,
+    /// `./simba.toml`, if the store comes from there. Its rules apply to each reloaded URL too.
+    local_file: Option<LocalFile>,
     pub(crate) node: NodeLabel,
     pub(crate) timing: Timing,
     pub(crate) connect_timeout: Duration,
@@ -75,6 +79,20 @@ pub(crate) struct Settings {
 impl Settings {
     /// Reads all settings, or returns all faults.
     pub(crate) fn load(global: &Global) -> Result<Self, Exit> {
+        let settings = Self::load_for_report(global)?;
+
+        let parent = env::var(PARENT_STORE).unwrap_or_default();
+        if settings.url_is_default && !parent.is_empty() && parent != settings.url {
+            let text = "this command runs under another simba, but has no settings for its store, and a private store would exclude \
+                        nobody; give the outer simba --keep-url, or this one --url or --config";
+            return Err(Exit::new(USAGE, text));
+        }
+        Ok(settings)
+    }
+
+    /// Like [`load`](Self::load), for a command that neither reads nor takes leases. It may run under another
+    /// `simba` without knowing the store.
+    pub(crate) fn load_for_report(global: &Global) -> Result<Self, Exit> {
         Self::from_sources(Sources::read(global)).inspect(|settings| settings.warn_of_kubectl_flag(global))
     }
 
@@ -115,7 +133,8 @@ impl Settings {
 
     /// A wrong value counts as a missing one until the end, so that the user gets all faults at once.
     fn from_sources(mut sources: Sources) -> Result<Self, Exit> {
-        let (url, url_origin) = find_url(&mut sources).unwrap_or_default();
+        let local_file = take_local_file(&mut sources);
+        let (url, url_origin) = find_url(&mut sources, local_file.as_ref()).unwrap_or_default();
         let (client, timing) = read_client(&mut sources);
         let options = client.store_options();
         if let Some(origin) = &url_origin {
@@ -168,6 +187,7 @@ impl Settings {
             url_is_default: url_origin.is_none(),
             client,
             url_file,
+            local_file,
             node,
             timing,
             connect_timeout,
@@ -224,24 +244,59 @@ impl Settings {
         self.url_origin().starts_with("--url") || self.url_origin() == "SIMBA_URL"
     }
 
+    /// The value of [`PARENT_STORE`] for a command.
+    pub(crate) fn parent_store(&self) -> Option<String> {
+        if self.url_is_default {
+            return None;
+        }
+
+        let at = |url: &str| simba::destination(url, None);
+        let is_own = |url: &String| {
+            self.url.starts_with("sqlite:")
+                && at(url).zip(at(&self.url)).is_some_and(|(one, own)| one.is_same_store(&own))
+        };
+        let default = default_store().map(|path| SqliteConfig::new(path).url());
+
+        Some(default.filter(is_own).unwrap_or_else(|| "shared".to_owned()))
+    }
+
     /// The URL as its file has it now. The one of the start if there is no file, or it cannot be read.
     pub(crate) fn url_now(&self) -> String {
-        let now = self.url_file.as_deref().and_then(|path| read_url(path).ok());
+        let now = self.url_file.as_deref().and_then(|path| read_url(path, self.local_file.as_ref()).ok());
         now.unwrap_or_else(|| self.url.clone())
     }
 
     /// How to open the store.
     pub(crate) fn store_options(&self) -> StoreOptions {
-        let options = self.client.store_options();
+        let local_file = self.local_file.clone();
+        let options = self.client.store_options().refuse_named_plugin(local_file.is_some());
+
         match self.url_file.clone() {
-            Some(path) => options.renewed_url(move || read_url(&path).map_err(io::Error::other)),
+            Some(path) => {
+                options.renewed_url(move || read_url(&path, local_file.as_ref()).map_err(io::Error::other))
+            }
             None => options,
         }
     }
 }
 
+/// `./simba.toml` if it names the store, with the password command that it would get.
+fn take_local_file(sources: &mut Sources) -> Option<LocalFile> {
+    let mut local_file = sources.local_file.take()?;
+
+    local_file.password_command = sources.get("password_command").map(|_| {
+        let url = match &sources.store_of_password {
+            None => return PasswordCommand::ForAnyStore,
+            Some(("url", url)) => Ok(url.text.clone()),
+            Some((_, file)) => place_of(file).and_then(|path| read_url(&path, None)),
+        };
+        PasswordCommand::For(url.ok().and_then(|url| simba::destination(&url, None)))
+    });
+    Some(local_file)
+}
+
 /// The store's URL, and its origin if the user named it.
-fn find_url(sources: &mut Sources) -> Option<(String, Option<String>)> {
+fn find_url(sources: &mut Sources, local_file: Option<&LocalFile>) -> Option<(String, Option<String>)> {
     match (sources.get("url").cloned(), sources.get("url_file").cloned()) {
         (Some(url), Some(file)) => {
             sources.refuse(format!(
@@ -251,11 +306,14 @@ fn find_url(sources: &mut Sources) -> Option<(String, Option<String>)> {
             None
         }
         (Some(found), None) => {
-            let url = sources.parse("url", |url| whole_url(url, found.file.as_ref()))?;
+            let url = sources.parse("url", |url| {
+                local_file.map_or(Ok(()), |file| file.check(url))?;
+                whole_url(url, found.file.as_ref())
+            })?;
             Some((url, Some(found.origin)))
         }
         (None, Some(file)) => {
-            let url = sources.parse("url_file", |_| read_url(&place_of(&file)?))?;
+            let url = sources.parse("url_file", |_| read_url(&place_of(&file)?, local_file))?;
             Some((url, Some(format!("{} ({})", file.origin, file.text))))
         }
         (None, None) => {
@@ -272,13 +330,20 @@ fn place_of(file: &SourcedText) -> Result<PathBuf, String> {
 }
 
 /// Reads the first line of a file.
-fn read_url(path: &Path) -> Result<String, String> {
+fn read_url(path: &Path, named_by: Option<&LocalFile>) -> Result<String, String> {
     // Before the file is read: a pipe is gone then.
     let file = SettingsFile::of_url(path);
     let text = read_text(path).map_err(|error| format!("cannot read {path:?}: {error}"))?;
     let line = text.lines().next().unwrap_or_default().trim();
     if trim_url(line).is_empty() {
         return Err(format!("the first line of {path:?} is empty; put the store's URL there"));
+    }
+
+    if let Some(local_file) = named_by {
+        local_file.check(line)?;
+        if hide_in_url(line) != line {
+            local_file.check_secret_file(path)?;
+        }
     }
     whole_url(line, file.as_ref())
 }
@@ -334,13 +399,21 @@ fn default_store() -> Option<PathBuf> {
 }
 
 #[cfg(test)]
+impl Settings {
+    /// The settings of one file, whatever the environment says.
+    pub(crate) fn of_file(text: &str) -> Result<Self, Exit> {
+        let mut sources = Sources::default();
+        sources.add_file(Path::new("simba.toml"), text, false, false);
+        Self::from_sources(sources)
+    }
+}
+
+#[cfg(test)]
 mod tests {
     use super::*;
 
     fn faults_of(file: &str) -> Exit {
-        let mut sources = Sources::default();
-        sources.add_file(Path::new("simba.toml"), file, false, false);
-        Settings::from_sources(sources).expect_err("faults")
+        Settings::of_file(file).expect_err("faults")
     }
 
     #[test]

@@ -13,6 +13,8 @@ use std::{
 
 use simba::{backend::trim_url, sqlite::SqliteConfig, usual_url};
 
+use super::local_file::is_us_or_root;
+
 /// The file in which a setting is written.
 #[derive(Clone, Debug)]
 pub(super) struct SettingsFile {
@@ -46,12 +48,11 @@ pub(crate) fn read_text(path: &Path) -> io::Result<String> {
 pub(super) fn read_trusted(path: &Path) -> io::Result<(String, bool)> {
     let file = File::open(path)?;
     let about = file.metadata()?;
-    let is_trusted =
-        [0, rustix::process::geteuid().as_raw()].contains(&about.uid()) && about.mode() & 0o022 == 0;
+    let is_trusted = is_us_or_root(about.uid()) && about.mode() & 0o022 == 0;
     Ok((read_opened(file)?, is_trusted))
 }
 
-fn read_opened(file: File) -> io::Result<String> {
+pub(super) fn read_opened(file: File) -> io::Result<String> {
     let mut text = Vec::new();
     file.take(LARGEST_FILE + 1).read_to_end(&mut text)?;
     if text.len() as u64 > LARGEST_FILE {

@@ -4,7 +4,8 @@ use std::{
     collections::BTreeMap,
     env,
     fmt::Display,
-    io::ErrorKind,
+    fs::File,
+    io::{self, ErrorKind},
     path::{Path, PathBuf},
 };
 
@@ -16,7 +17,8 @@ use simba::{
 use super::{
     environment::{foreign_value, misspelled, unless_foreign},
     keys::KEYS,
-    paths::{SettingsFile, read_trusted},
+    local_file::{self, LocalFile},
+    paths::{SettingsFile, read_opened, read_trusted},
 };
 use crate::{
     args::Global,
@@ -50,6 +52,10 @@ type Source = BTreeMap<&'static str, SourcedText>;
 pub(super) struct Sources {
     found: Source,
     faults: Vec<Exit>,
+    /// `./simba.toml`, if the store comes from there.
+    pub(super) local_file: Option<LocalFile>,
+    /// The `url` or `url_file` in the source of the password command, even if another source overrides it.
+    pub(super) store_of_password: Option<(&'static str, SourcedText)>,
 }
 
 impl Sources {
@@ -109,6 +115,10 @@ impl Sources {
 
     /// Adds a source that is weaker than the earlier ones.
     fn add(&mut self, mut source: Source) {
+        if source.contains_key("password_command") && self.get("password_command").is_none() {
+            self.store_of_password = STORE.into_iter().find_map(|key| Some((key, source.get(key)?.clone())));
+        }
+
         let has_store = self.names_store();
         source.retain(|key, _| !(self.found.contains_key(key) || has_store && STORE.contains(key)));
         self.found.extend(source);
@@ -173,25 +183,44 @@ impl Sources {
     }
 
     fn add_usual_files(&mut self) {
-        for path in
-            [Some("simba.toml".into()), of_this_user(), Some(FOR_ALL_USERS.into())].into_iter().flatten()
-        {
+        if let Err(error) = self.add_local_file() {
+            self.refuse_unless_missing(Path::new(local_file::NAME), &error);
+        }
+
+        for path in of_this_user().into_iter().chain([FOR_ALL_USERS.into()]) {
+            let is_shared = path == Path::new(FOR_ALL_USERS);
             match read_trusted(&path) {
-                // The working directory may be a checkout of somebody else's repository.
-                Ok((text, is_trusted)) => self.add_file(
-                    &path,
-                    &text,
-                    path == Path::new(FOR_ALL_USERS),
-                    is_trusted && path.is_absolute(),
-                ),
-                Err(error) if error.kind() == ErrorKind::NotFound => {}
+                Ok((text, is_trusted)) => {
+                    self.add_file(&path, &text, is_shared, is_trusted && path.is_absolute())
+                }
                 // The home directory is hidden from this process, as by ProtectHome=yes of systemd.
-                Err(_) if Some(&path) == of_this_user().as_ref() && is_hidden(&path) => {}
-                Err(error) => self.refuse(format!(
-                    "cannot read {}: {error}; to read a different file instead, use --config or SIMBA_CONFIG",
-                    path.display()
-                )),
+                Err(_) if !is_shared && is_hidden(&path) => {}
+                Err(error) => self.refuse_unless_missing(&path, &error),
             }
+        }
+    }
+
+    fn add_local_file(&mut self) -> io::Result<()> {
+        let path = Path::new(local_file::NAME);
+        let file = File::open(path)?;
+        let local_file = LocalFile::of(&file)?;
+
+        let had_store = self.names_store();
+        self.add_file(path, &read_opened(file)?, false, false);
+
+        let is_of_host = std::path::absolute(path)? == Path::new(FOR_ALL_USERS);
+        if self.names_store() && !had_store && !is_of_host {
+            self.local_file = Some(local_file);
+        }
+        Ok(())
+    }
+
+    fn refuse_unless_missing(&mut self, path: &Path, error: &io::Error) {
+        if error.kind() != ErrorKind::NotFound {
+            self.refuse(format!(
+                "cannot read {}: {error}; to read a different file instead, use --config or SIMBA_CONFIG",
+                path.display()
+            ));
         }
     }
 

@@ -37,6 +37,8 @@ mod join;
 mod keyed;
 #[cfg(feature = "server-tests")]
 mod kubectl;
+#[cfg(all(feature = "postgres", feature = "redis"))]
+mod local_file;
 #[cfg(feature = "server-tests")]
 mod login;
 mod manual;

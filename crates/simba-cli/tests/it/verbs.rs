@@ -637,6 +637,26 @@ fn a_call_within_a_command_needs_the_stores_url() {
     assert_eq!(stage.run(&["run", "outer", "-c", &named]).code, Some(0));
 }
 
+#[test]
+fn a_call_within_a_command_never_falls_back_to_a_private_store() {
+    let stage = Stage::new();
+    fs::write(stage.path("shared.toml"), "url = 'sqlite:shared.db'").unwrap();
+    fs::write(stage.path("default.toml"), "url = 'sqlite:.local/state/simba/simba.db'").unwrap();
+
+    for (outer, inner, code) in [
+        ("--config=shared.toml", "run job -- true", 64),
+        ("--config=shared.toml", "who job", 64),
+        ("--config=shared.toml", "run job --config=shared.toml -- true", 75),
+        ("--config=shared.toml", "health --timeout=60s", 0),
+        ("--quiet", "run job -- true", 75),
+        ("--config=default.toml", "run job -- true", 75),
+    ] {
+        let line = format!("{} {inner}; echo $?", env!("CARGO_BIN_EXE_simba"));
+        let ran = Running::of(&mut stage.simba_without_url(&["run", "job", outer, "-c", &line])).wait();
+        assert_eq!(ran.out.trim(), code.to_string(), "{outer}, {inner}: {ran:?}");
+    }
+}
+
 /// `--verbose` tells what happens to the session and the lease, on standard error.
 #[test]
 fn verbose_tells_what_happens() {

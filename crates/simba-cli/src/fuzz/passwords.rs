@@ -1,0 +1,79 @@
+//! No output shows a part of a password, whatever characters it has.
+
+use fastrand::Rng;
+
+use super::{any_char, for_each_seed};
+use crate::{
+    secret::{hide_in_text, hide_in_url},
+    settings::Settings,
+};
+
+/// Each password begins and ends with this. No parameter's name has a digit.
+const CANARY: &str = "tiger4711";
+
+const URLS: [&str; 13] = [
+    "postgres://app:{}@db:5432/app?sslmode=require",
+    "postgres://app@db:5432/app?password={}&sslmode=require",
+    "postgresql+asyncpg://app:{}@db/app",
+    "mysql://app:{}@db/app",
+    "redis://:{}@cache/1",
+    "rediss://cache?db=1&pass={}",
+    "etcd://app:{}@a,b/staging",
+    "https://app:{}@a:2379,https://b:2379",
+    "zk://app:{}@a/leases",
+    "sqlite://app:{}@db/app",
+    "mongodb://app:{}@db/app",
+    "host=db password={} user=app",
+    "Server=db;Pwd='{}';Uid=app",
+];
+
+fn url_with_password(rng: &mut Rng) -> String {
+    let url = rng.choice(URLS).unwrap();
+    let mut middle: String = (0..rng.u8(..4)).map(|_| any_char(rng)).collect();
+
+    // What follows these is another parameter, and no part of the password.
+    if url.contains("={}") {
+        middle.retain(|c| !"&=".contains(c));
+    }
+    url.replace("{}", &format!("{CANARY}{middle}{CANARY}"))
+}
+
+fn assert_hidden(output: &str) {
+    assert!(!output.contains(CANARY), "{output}");
+}
+
+#[test]
+fn redaction_leaves_no_part_of_a_password() {
+    for_each_seed(url_with_password, |url| {
+        assert_hidden(&hide_in_url(url));
+
+        // Within a sentence, nothing tells a quote and a space in a password from the end of the URL.
+        let is_ambiguous = url.contains(['\'', '"']) && url.contains([' ', '\n']);
+        if url.contains("://") && !is_ambiguous {
+            assert_hidden(&hide_in_text(&format!("cannot use {url:?}: it is no name")));
+            assert_hidden(&hide_in_text(&format!("unexpected argument '{url}' found")));
+        }
+    });
+}
+
+#[test]
+fn the_library_shows_no_password() {
+    for_each_seed(url_with_password, |url| {
+        assert_hidden(&format!(
+            "{:?}",
+            simba::open_store(url, &simba::StoreOptions::default().create(false))
+        ));
+        assert_hidden(&format!("{:?}", simba::destination(url, None)));
+        assert_hidden(&simba::plain_url(url));
+    });
+}
+
+#[test]
+fn the_settings_show_no_password() {
+    for_each_seed(url_with_password, |url| {
+        match Settings::of_file(&format!("url = {}", toml::Value::from(url))) {
+            Ok(settings) => assert_hidden(&format!("{:?}", settings.shown)),
+            Err(exit) => assert_hidden(&hide_in_text(&exit.message)),
+        }
+    });
+}
