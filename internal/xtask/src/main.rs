@@ -43,6 +43,7 @@ const HELP: &str = "cargo xtask COMMAND
   thorough   run every test on every topology (the first part of `all`)
   all        run the thorough tests, mutants, loom, the long simulation and the API compatibility check
   tidy       check the repository rules that the compiler cannot
+  deny       check the licences, duplicates and sources of the dependencies
   size [REV] count the lines of product code per crate, and the change since REV
   sqlx       test the fenced writers for sqlx, which `test` skips
   package    test the packaged crates in standalone programs, with the latest dependencies
@@ -119,6 +120,7 @@ fn main() -> ExitCode {
         "thorough" => thorough(&mut report, &root),
         "all" => everything(&mut report, &root),
         "tidy" => report.check("tidy", tidy::run),
+        "deny" => report.try_run("dependencies", deny()),
         "size" => return size::run(rest.first().map(String::as_str)),
         "sim" if rest.first().is_some_and(|word| word == "client") => {
             let mut command = client_simulation("clients_are");
@@ -215,6 +217,7 @@ fn thorough(report: &mut Report, root: &Path) {
 }
 
 fn everything(report: &mut Report, root: &Path) {
+    report.try_run("dependencies", deny());
     thorough(report, root);
     book::check(report);
     dist::rehearse(report);
@@ -227,6 +230,20 @@ fn everything(report: &mut Report, root: &Path) {
     report.run("public interface", Command::new("internal/simba-promises/interface.sh"));
     sqlx(report);
     package::run(report, root);
+}
+
+/// The rules of `deny.toml` that need no database of advisories.
+fn deny() -> Result<Command, String> {
+    let mut program = PathBuf::from("cargo-deny");
+    if Command::new(&program).arg("--version").output().is_err() {
+        program = install::conda_programs("cargo-deny", &["cargo-deny=0.19"])
+            .map_err(|why| format!("no cargo-deny ({why}); run: cargo install cargo-deny"))?
+            .join(program);
+    }
+
+    let mut command = Command::new(program);
+    command.args(["--locked", "check", "licenses", "bans", "sources"]);
+    Ok(command)
 }
 
 /// The fenced writers for sqlx. To build sqlx takes half a minute of processor time, which is too much for

@@ -3,6 +3,7 @@
 
 mod crates;
 mod guarantees;
+mod limits;
 mod links;
 mod release;
 mod shell;
@@ -35,6 +36,7 @@ pub(crate) fn run() -> Vec<String> {
     faults.extend(sources.iter().flat_map(release::check));
     faults.extend(sources.iter().flat_map(shell::check));
     faults.extend(guarantees::check(&sources));
+    faults.extend(limits::check(&sources));
     faults.extend(links::check(&sources));
     let words = guarantees::words(&sources);
     faults.extend(crate::mutants::check(std::path::Path::new("."), |test| words.contains(test)));
