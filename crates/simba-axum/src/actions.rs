@@ -152,6 +152,11 @@ async fn perform(app: &App, name: &str, action: &str, by: &Operator, body: &str)
                         .kept_longer
                         .then(|| "The job is already paused for longer, and that pause stays.".to_owned())
                 });
+            if let Some(time) = paused.discarded.map(crate::view::instant) {
+                let discarded = format!("The pause discards the run for {time}, which was waiting to start.");
+                warning = Some(warning.into_iter().chain([discarded]).collect::<Vec<_>>().join(" "));
+            }
+
             "paused"
         }
         "resume" => {

@@ -45,6 +45,7 @@ mod check;
 mod data;
 mod election;
 mod engine;
+mod failure_streak;
 mod few;
 mod flow;
 pub mod group;
@@ -70,6 +71,8 @@ pub use election::{
     term::{RevokeReason, Term, TermId},
 };
 pub use engine::Engine;
+#[doc(hidden)]
+pub use failure_streak::FailureStreak;
 pub use flow::{batch, call_queue};
 pub use mark::{Mark, Marks};
 pub use notice::{Notice, SessionEnd};

@@ -263,6 +263,8 @@ pub use simba_backend::{
     LeaseName, LeaseRecord, NameError, Namespace, NodeLabel, Owner, PlannedInstant, SessionId, StaleWrite,
     StoreId, TokenError,
 };
+#[doc(hidden)]
+pub use simba_core::FailureStreak;
 pub use simba_core::{
     Drift, DriftError, ElectionView, Instant, RevokeReason, Role, SessionEnd, SessionStatus, SessionView,
     Timing, TimingBuilder, TimingError, TimingWarning, local_validity,

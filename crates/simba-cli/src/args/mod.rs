@@ -515,6 +515,9 @@ pub(crate) struct EveryArgs {
     /// The hook gets SIMBA_ALERT and SIMBA_SUBJECT, and a complete message on standard input.
     #[arg(long, value_name = "STRING")]
     pub(crate) on_alert: Option<String>,
+    /// Repeat the alert if the job fails again or is still overdue after this long. [default: never]
+    #[arg(long, value_name = "DURATION", value_parser = duration::positive)]
+    pub(crate) remind_after: Option<Duration>,
     /// Mail each run's output, up to 1 MiB, and the alerts to these comma-separated addresses. Needs
     /// sendmail.
     #[arg(long, value_name = "ADDRESSES")]

@@ -10,7 +10,7 @@ use crate::{
     clock::boot_nanos,
     duration::show,
     exit::Exit,
-    keeper::{self, FailureStreak, Handoff, Keeper, Outcome, Program},
+    keeper::{self, CommandFailures, Handoff, Keeper, Outcome, Program},
     log,
     sd_notify::{ready, status},
     settings::Settings,
@@ -49,7 +49,7 @@ async fn stand_by(keeper: &Keeper, args: &LeadArgs, signals: &mut Signals) -> Re
 
     log::info(format!("standing by for {name:?}"));
     ready("standing by");
-    let mut failure_streak = FailureStreak::new(keeper.client.timing().renew());
+    let mut failure_streak = CommandFailures::new(keeper.client.timing().renew());
     loop {
         let (term, done) = match keeper.next_work(signals, &election, &mut queue).await? {
             ControlFlow::Continue(work) => work,
@@ -100,7 +100,8 @@ async fn stand_by_for_slot(
     let semaphore = keeper.client.semaphore(name, slots)?.preemptible();
     log::info(format!("standing by for {name:?}"));
     ready("standing by");
-    let (mut failure_streak, mut pause, mut has_warned) = (FailureStreak::new(renew), Duration::ZERO, false);
+    let (mut failure_streak, mut pause, mut has_warned) =
+        (CommandFailures::new(renew), Duration::ZERO, false);
     loop {
         let acquire = async {
             tokio::time::sleep(pause).await;
@@ -169,7 +170,7 @@ async fn run_term(
     args: &LeadArgs,
     signals: &mut Signals,
     term: &Term,
-    failure_streak: &mut FailureStreak,
+    failure_streak: &mut CommandFailures,
 ) -> TermEnd {
     log::info(format!("leading {:?} with token {}", term.name().as_str(), term.token()));
     status(&format!("leading, token {}", term.token()));

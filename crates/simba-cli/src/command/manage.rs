@@ -12,7 +12,6 @@ use super::leases::store_is_missing;
 use crate::{
     args::{CancelArgs, PauseArgs, ScheduleArgs},
     exit::{BUSY, Exit, NO, UNAVAILABLE, USAGE},
-    job::report::forget_alert,
     log,
     output::{self, Format},
     runtime::block_on,
@@ -123,7 +122,9 @@ pub(crate) fn pause(settings: &Settings, args: &PauseArgs, format: Format) -> Re
         }
         // A leader that has just won uses the records a moment later.
         tokio::time::sleep(FIND_INTERVAL * 5).await;
-        store.pause_schedule(name, options.clone()).await
+        let mut again = store.pause_schedule(name, options.clone()).await?;
+        again.discarded = paused.discarded;
+        Ok(again)
     })?;
 
     let until = paused.pause.until;
@@ -132,6 +133,7 @@ pub(crate) fn pause(settings: &Settings, args: &PauseArgs, format: Format) -> Re
         Format::Json => output::json(&json!({
             "v": 1, "name": name, "paused": true, "until": until.map(output::instant), "until_ms": until.map(PlannedInstant::as_millis),
             "reason": paused.pause.reason, "running": paused.running, "ignored_by": ignored_by, "kept_longer": paused.kept_longer,
+            "discarded": paused.discarded.map(output::instant), "discarded_ms": paused.discarded.map(PlannedInstant::as_millis),
         })),
         Format::Text => {
             let until = until.map_or_else(|| format!("`simba resume {name}`"), output::instant);
@@ -145,6 +147,11 @@ pub(crate) fn pause(settings: &Settings, args: &PauseArgs, format: Format) -> Re
         log::warn(printable(&format!(
             "{by} has already paused {name:?} for longer ({reason}), and that pause stays; to shorten it, run `simba resume {name}` first"
         )));
+    }
+    if let Some(time) = paused.discarded.map(output::instant) {
+        log::warn(format!(
+            "the pause discards the run for {time}, which was waiting to start; to run it anyway: simba trigger {name} --at {time}"
+        ));
     }
     if paused.running {
         log::info("a run is in progress and will continue");
@@ -177,7 +184,7 @@ pub(crate) fn retire(settings: &Settings, args: &ScheduleArgs, format: Format) -
     let name = args.name.as_str();
     with_schedule(settings, &args.name, async |store| match store.retire_schedule(name).await {
         Err(Error::NoSchedule(_)) if store.retire_group(name).await? => Ok(()),
-        Ok(()) => forget_alert(store, &args.name).await,
+        Ok(()) => simba::schedule::alerts::forget(store, &args.name).await,
         failed => failed,
     })?;
     match format {

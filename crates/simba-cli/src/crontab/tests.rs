@@ -59,6 +59,8 @@ renew = "5s"
 wait_for_children = "except_daemons"
 # A missed run starts at most 5 minutes late. Cron would drop it.
 missed = "younger=5m"
+# A job that keeps failing alerts once a day.
+remind_after = "24h"
 env.MAILTO = "ops@example.com"
 env.SHELL = "/bin/bash"
 # Gets each run's output, up to 1 MiB, with the job's name in the subject.

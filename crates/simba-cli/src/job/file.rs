@@ -46,6 +46,7 @@ const KEYS: &[&str] = &[
     "on_success",
     "on_alert",
     "hook_timeout",
+    "remind_after",
     "mail_to",
     "mail_from",
 ];
@@ -336,6 +337,7 @@ impl Reader<'_> {
         let children = self.parse(&table, "wait_for_children", children).unwrap_or_default();
         let history_stderr = self.parse(&table, "history_stderr", boolean).unwrap_or(false);
         let hook_timeout = self.parse(&table, "hook_timeout", duration::positive);
+        let remind_after = self.parse(&table, "remind_after", duration::positive);
         let success_codes = self.parse(&table, "success_codes", exit_codes).unwrap_or_default();
         let mail_to = self.parse(&table, "mail_to", str::parse).unwrap_or_default();
         let mail_from =
@@ -376,6 +378,7 @@ impl Reader<'_> {
             on_success: table.command("on_success"),
             on_alert: table.command("on_alert"),
             hook_timeout,
+            remind_after,
             mail_to,
             mail_from: mail_from.flatten(),
             definition: Some(table.definition()),

@@ -40,6 +40,7 @@ pub(crate) struct Job {
     pub(crate) on_success: Option<Vec<OsString>>,
     pub(crate) on_alert: Option<Vec<OsString>>,
     pub(crate) hook_timeout: Option<Duration>,
+    pub(crate) remind_after: Option<Duration>,
     pub(crate) mail_to: Recipients,
     pub(crate) mail_from: Option<Address>,
     /// The keys and values of a job of a file, in a form that does not depend on their order or on the host.

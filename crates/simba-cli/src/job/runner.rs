@@ -253,6 +253,7 @@ fn schedule(client: &Simba, job: &Arc<Job>, outbox: &Arc<Outbox>) -> Result<Sche
         .options(job.options.clone())
         .on_outcome(move |run| outbox.report(&reported_job, run))
         .check(move || program.check().map_err(|exit| exit.message))
+        .stop_margin(job.plan.stop_margin())
         // The run ends with the last process of the command, and the keeper ends that in time.
         .interrupt(Interrupt::Cooperative);
 

@@ -11,7 +11,7 @@ mod program;
 mod supervise;
 
 pub(crate) use capture::{Capture, Output, Streams};
-pub(crate) use failure_streak::FailureStreak;
+pub(crate) use failure_streak::CommandFailures;
 use handoff::next_work;
 pub(crate) use handoff::{Handoff, NOT_STARTED, hand_off, refuse_all, try_hand_off};
 pub(crate) use mixed_slots::warn_of_mixed_slots;

@@ -114,6 +114,11 @@ impl Plan {
         Program::new(self.command.first().cloned().unwrap_or_default(), self.launch.clone())
     }
 
+    /// A command that starts with less time than this before the deadline gets its stop signal at once.
+    pub(crate) fn stop_margin(&self) -> Duration {
+        self.timing.kill_after + self.timing.lead
+    }
+
     /// The timing for a command that starts now. The store may have granted a shorter lease than requested.
     /// The stop signal would then come before the first renewal, and end every command at its start. The
     /// grant of a session does not change.

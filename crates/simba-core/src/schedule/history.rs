@@ -97,6 +97,9 @@ pub struct Run {
     pub token: FencingToken,
     /// Whether it was triggered manually.
     pub manual: bool,
+    /// Whether it was triggered manually for a past time. Its success counts only for that time.
+    #[cfg_attr(feature = "serde", serde(default, skip_serializing_if = "core::ops::Not::not"))]
+    pub backfill: bool,
     /// 1 for the first attempt at this scheduled time, 2 for the first retry or restart, and so on.
     pub attempt: u32,
     /// How many of these attempts were retries. They do not count as restarts.
@@ -134,6 +137,7 @@ impl Run {
             node: None,
             token,
             manual: false,
+            backfill: false,
             attempt: 1,
             retries: 0,
             retried: false,
@@ -235,6 +239,9 @@ pub struct RecordedPlan {
     /// Set when that leader hands the schedule over to a better node.
     #[cfg_attr(feature = "serde", serde(default, skip_serializing_if = "Option::is_none"))]
     pub moved: Option<Moved>,
+    /// Set when that leader gives up its term for any reason, if a run waits or is about to be due.
+    #[cfg_attr(feature = "serde", serde(default, skip_serializing_if = "Option::is_none"))]
+    pub handed_over: Option<Moved>,
     /// The time of that leader's first run, if it continues a fixed delay after a move.
     #[cfg_attr(
         feature = "serde",
@@ -259,6 +266,7 @@ impl RecordedPlan {
             node: None,
             definition: None,
             moved: None,
+            handed_over: None,
             first_run: None,
         }
     }
@@ -274,13 +282,19 @@ pub struct Waiting {
     pub since: PlannedInstant,
     /// The lock or semaphore that it waits for. `None` if its node runs as many jobs as it may.
     pub lock: Option<LeaseName>,
+    /// Its scheduled time. `None` for a manual run or a retry, and under a leader of version 0.1.3.
+    #[cfg_attr(
+        feature = "serde",
+        serde(rename = "scheduled_ms", default, skip_serializing_if = "Option::is_none")
+    )]
+    pub scheduled: Option<PlannedInstant>,
 }
 
 impl Waiting {
     /// A wait that began at this time.
     #[must_use]
     pub const fn new(since: PlannedInstant, lock: Option<LeaseName>) -> Self {
-        Self { since, lock }
+        Self { since, lock, scheduled: None }
     }
 }
 
@@ -325,6 +339,9 @@ pub struct History {
     pub failing_since: Option<PlannedInstant>,
     /// The number of failures since then.
     pub failures: u32,
+    /// See [`served_until`](Self::served_until). It is set only if the last success was a backfill.
+    #[cfg_attr(feature = "serde", serde(rename = "served_ms", skip_serializing_if = "Option::is_none"))]
+    served: Option<PlannedInstant>,
     /// Set if an operator has retired the schedule: the last token of its lease at that time.
     pub retired: Option<FencingToken>,
     /// The expression that hosts last had beside or before that of the plan, and when it was installed.
@@ -397,6 +414,13 @@ impl History {
         }
     }
 
+    /// The time up to which successful runs have served the schedule: the end of the last one, or the
+    /// scheduled time of a [backfill](Run::backfill).
+    #[must_use]
+    pub fn served_until(&self) -> Option<PlannedInstant> {
+        self.served.or(self.last_success)
+    }
+
     /// The run that waits for its turn.
     #[must_use]
     pub fn waiting(&self) -> Option<&Waiting> {
@@ -415,6 +439,25 @@ impl History {
     #[must_use]
     pub fn moved(&self) -> Option<Moved> {
         self.plan.as_ref()?.moved
+    }
+
+    /// What the last leader has passed on, in a move or in any other graceful handover.
+    #[must_use]
+    pub fn handover(&self) -> Option<Moved> {
+        self.plan.as_ref()?.handed_over.or(self.moved())
+    }
+
+    /// Records that the term with this token has ended gracefully.
+    pub fn hand_over(&mut self, token: FencingToken, handover: Moved) {
+        if let Some(plan) = self.plan.as_mut().filter(|plan| plan.token == token) {
+            plan.handed_over = Some(handover);
+        }
+    }
+
+    /// The scheduled time whose run waits for its turn, or for the next leader.
+    #[must_use]
+    pub fn waiting_time(&self) -> Option<PlannedInstant> {
+        self.waiting().and_then(|waiting| waiting.scheduled).or_else(|| self.handover()?.waiting_run())
     }
 
     /// Records that the term with this token moves the schedule, or does not after all.
@@ -464,14 +507,19 @@ impl History {
         let known = &self.runs[at];
         run.attempt = known.attempt;
         run.retries = known.retries;
-        if run.outcome == RunOutcome::Running && known.outcome != RunOutcome::Running {
+        let is_outdated = match run.outcome {
+            RunOutcome::Running => known.outcome != RunOutcome::Running,
+            RunOutcome::Interrupted => known.outcome == RunOutcome::Cancelled,
+            _ => false,
+        };
+        if is_outdated {
             return;
         }
 
         // A leader may report the end after its successor has counted the run as interrupted.
         let was_miscounted =
             known.has_failed() && matches!(run.outcome, RunOutcome::Succeeded | RunOutcome::Cancelled);
-        if was_miscounted && Some(known.ended()) > self.last_success {
+        if was_miscounted && Some(known.ended()) > self.served_until() {
             self.failures = self.failures.saturating_sub(1);
         }
         if run.outcome != known.outcome && !(run.outcome.is_failure() && known.outcome.is_failure()) {
@@ -507,18 +555,38 @@ impl History {
 
     /// Counts the outcome of the entry at this index.
     fn summarize(&mut self, run: &Run, at: usize) {
+        if run.outcome == RunOutcome::Succeeded && run.backfill {
+            return self.summarize_backfill(run);
+        }
+
         let is_latest = self.runs[..at]
             .iter()
             .all(|later| matches!(later.outcome, RunOutcome::Running | RunOutcome::Paused));
         if run.outcome == RunOutcome::Succeeded && is_latest {
+            self.served = None;
             self.last_success = Some(run.ended());
             self.failing_since = None;
             self.failures = 0;
         } else if run.outcome == RunOutcome::Succeeded {
+            self.served = self.served.map(|served| served.max(run.ended()));
             self.last_success = self.last_success.max(Some(run.ended()));
         } else if is_latest && (run.has_failed() || run.outcome == RunOutcome::Missed) {
             self.failures = self.failures.saturating_add(u32::from(run.outcome.is_failure()));
             self.failing_since = self.failing_since.or((!run.manual).then_some(run.scheduled));
+        }
+    }
+
+    /// A success for last week says nothing about today.
+    fn summarize_backfill(&mut self, run: &Run) {
+        self.served = self.served_until().max(Some(run.scheduled));
+        self.last_success = self.last_success.max(Some(run.ended()));
+
+        let failed =
+            self.runs.iter().filter(|other| other.has_failed() && !other.manual).map(|other| other.scheduled);
+        let last_owed = self.failing_since.and(failed.max()).max(self.failing_since);
+        if last_owed <= Some(run.scheduled) {
+            self.failing_since = None;
+            self.failures = 0;
         }
     }
 

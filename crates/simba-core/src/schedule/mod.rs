@@ -57,6 +57,10 @@ pub use self::{
 };
 use self::{last_run::BY_HAND, pause::KnownPause};
 
+/// The quick runs with which a new leader catches up within this time belong to the handover, so they make
+/// no other time missed.
+const CATCH_UP_MILLIS: u64 = 1_000;
+
 /// What to do about scheduled times that passed while nobody led, or during an earlier run.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
@@ -167,6 +171,8 @@ pub struct Agenda<C> {
     installed: Option<PlannedInstant>,
     /// The move whose delay this term has yet to make up for.
     moved: Option<Moved>,
+    /// When that move ended. Later times follow the policy.
+    taken_over: PlannedInstant,
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -220,6 +226,7 @@ impl<C: Calendar> Agenda<C> {
             pause: KnownPause::default(),
             installed: None,
             moved: None,
+            taken_over: PlannedInstant::default(),
         };
         if let Some(last) = last {
             agenda.found(last);
@@ -267,12 +274,31 @@ impl<C: Calendar> Agenda<C> {
     /// Keeps a scheduled time from counting as missed because its run had to wait. Times that have passed
     /// since collapse into one run, unless the policy is [`Missed::UpTo`].
     pub const fn keep_due(&mut self, planned: PlannedInstant) {
-        self.kept = Some(planned);
+        if !matches!(self.kept, Some(later) if later.as_millis() > planned.as_millis()) {
+            self.kept = Some(planned);
+        }
     }
 
-    /// Continues after a move: every time that has passed since then runs, one after the other.
+    /// The time that is [kept due](Self::keep_due), unless it has been claimed or skipped since.
+    fn still_kept(&self) -> Option<PlannedInstant> {
+        let settled = self.base.max(self.pause.skips_until).max(self.passed.map(|passed| passed.last));
+        self.kept.filter(|kept| Some(*kept) > settled)
+    }
+
+    /// A time that runs whatever the policy, because only a wait or a handover has made it late.
+    #[must_use]
+    pub fn first_owed(&self) -> Option<PlannedInstant> {
+        let delayed = self
+            .moved
+            .map(|moved| moved.next_run)
+            .filter(|time| *time <= self.taken_over && Some(*time) > self.base);
+        self.still_kept().or(delayed)
+    }
+
+    /// Continues after a move: every time that has passed until `now` runs, one after the other.
     pub fn continue_after(&mut self, moved: Moved, now: PlannedInstant) {
         self.moved = Some(moved).filter(|moved| moved.owes(moved.next_run, now));
+        self.taken_over = now;
     }
 
     /// The time from which a successor would continue, right after a run.
@@ -313,6 +339,7 @@ impl<C: Calendar> Agenda<C> {
         let Some(claimed) = self.base else { return Step::Begin(Self::beginning(now)) };
 
         self.passed = self.passed.filter(|passed| passed.last <= now);
+        self.kept = self.kept.filter(|kept| *kept <= now);
         // A clock that was ahead must neither prolong the pause nor postpone the installation.
         self.installed = self.installed.map(|installed| installed.min(now));
         self.pause.skips_until = self.pause.skips_until.map(|until| until.min(now));
@@ -330,6 +357,13 @@ impl<C: Calendar> Agenda<C> {
             return Step::Claim { planned, missed: 0 };
         }
 
+        // A run that waited under another expression runs for its own time, unless a later one is due.
+        if let Some(planned) = self.still_kept()
+            && self.calendar.last_until(now).is_none_or(|last| last < planned || last <= base)
+        {
+            return Step::Claim { planned, missed: 0 };
+        }
+
         let next = self.calendar.next_after(base);
         // The mark of a beginning may lie a millisecond ahead, although no clock is wrong.
         if base.as_millis() > now.as_millis() + 1 {
@@ -337,7 +371,10 @@ impl<C: Calendar> Agenda<C> {
             return Step::Ahead { claimed: base, next };
         }
         let Some(first) = next else { return Step::Never };
-        self.moved.take_if(|moved| first > now || (first >= moved.next_run && !moved.owes(first, now)));
+
+        let is_catching_up = now.as_millis() <= self.taken_over.as_millis() + CATCH_UP_MILLIS;
+        let is_after_move = first > now || (first > self.taken_over && !is_catching_up);
+        self.moved.take_if(|moved| is_after_move || (first >= moved.next_run && !moved.owes(first, now)));
         if self.moved.is_some_and(|moved| moved.owes(first, now)) {
             return Step::Claim { planned: first, missed: passed };
         }
@@ -350,7 +387,7 @@ impl<C: Calendar> Agenda<C> {
         let cutoff = self.moved.and_then(|moved| moved.cutoff(first, now));
         let last = self.calendar.last_until(cutoff.unwrap_or(now)).map_or(first, |last| last.max(first));
         let late = Duration::from_millis(now.as_millis() - first.as_millis());
-        let is_kept = self.kept.is_some_and(|kept| (first..=last).contains(&kept));
+        let is_kept = self.still_kept().is_some_and(|kept| kept <= last);
         let awaited = self.awaited == Some(first) && late <= Self::LATE && !is_kept;
         if awaited && (first == last || self.policy.missed == Missed::Skip) {
             return Step::Claim { planned: first, missed: passed };
@@ -466,9 +503,10 @@ impl<C: Calendar> Agenda<C> {
     /// The run may take longer than the time to the next scheduled time. That is due afterwards, or counts as
     /// missed if it is [late](Self::LATE) by then.
     pub fn by_hand(&self, now: PlannedInstant) -> Option<PlannedInstant> {
-        if self.unfinished.is_some_and(|planned| !self.is_beginning(planned)) {
+        if self.unfinished.is_some_and(|planned| !self.is_beginning(planned)) || self.still_kept().is_some() {
             return None;
         }
+
         let claimed = self.due_after(self.base?);
         let base = self.passed.map_or(claimed, |passed| passed.last.max(claimed));
         let next = self.calendar.next_after(base);

@@ -1,4 +1,4 @@
-//! What a leader leaves to its successor when a schedule [moves](crate::placement).
+//! What a leader leaves to its successor when it gives up a schedule, such as in a [move](crate::placement).
 
 use simba_backend::PlannedInstant;
 
@@ -23,6 +23,12 @@ impl Moved {
     #[must_use]
     pub const fn new(at: PlannedInstant, next_run: PlannedInstant) -> Self {
         Self { at, next_run }
+    }
+
+    /// The run that was due already, and only waited. It stays due however long the handover takes.
+    #[must_use]
+    pub fn waiting_run(self) -> Option<PlannedInstant> {
+        (self.next_run <= self.at).then_some(self.next_run)
     }
 
     /// Whether the successor may still be about to take over.

@@ -188,3 +188,14 @@ fn the_mark_of_a_beginning_is_never_run() {
     let step = Agenda::new(Minutes, policy, second, Some(left)).step(planned);
     assert_eq!(step, Step::Claim { planned, missed: 0 });
 }
+
+#[test]
+fn times_after_a_takeover_follow_the_policy() {
+    let at = |second: u64| PlannedInstant::from_millis(second * 1_000).expect("an instant");
+    let mut agenda = waiting(Missed::Skip);
+    agenda.continue_after(Moved::new(at(119), minute(2)), at(123));
+    assert_eq!(agenda.step(at(123)), Step::Claim { planned: minute(2), missed: 0 });
+
+    agenda.claimed(minute(2), Claimed::Granted, true);
+    assert_eq!(agenda.step(at(190)), Step::Wait(minute(4)));
+}

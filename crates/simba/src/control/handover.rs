@@ -14,6 +14,7 @@ use super::{
     wire::{Health, Patience, Reply, Request, State, is_slot_of},
 };
 use crate::{
+    client::Simba,
     clock::millis,
     driver::{AtWork, Event, Events, Pause, Registration, Shared},
     wait::lock,
@@ -21,6 +22,9 @@ use crate::{
 
 /// Work that is being killed for a lost lease has ended within this time.
 const KILL_DURATION: Duration = Duration::from_secs(3);
+
+/// How often a drain checks whether a retry still waits for its lock.
+const RETRY_POLL: Duration = Duration::from_millis(250);
 
 /// The most names in a text.
 const MOST_NAMES: usize = 5;
@@ -184,12 +188,13 @@ impl Asked {
     /// Waits until no lock is held and no other work that ends by itself is left, then takes no more of it.
     /// Until then it may take another lock: who holds one may need a second one to finish.
     async fn end_tasks(self, pause: Pause) {
-        loop {
+        while self.client.drained().is_some() {
             let mut tasks = self.registrations();
             tasks.retain(|(_, registration)| registration.is_task());
             let at_work = tasks.iter().find(|(_, task)| task.at_work().is_some());
             match at_work {
                 Some((_, task)) => Arc::clone(task).hand_over(pause, true).await,
+                None if self.client.has_waiting_retry() => sleep(RETRY_POLL).await,
                 None => {
                     for (_, task) in tasks {
                         task.hand_over(pause, true).await;
@@ -280,6 +285,16 @@ impl Asked {
     }
 }
 
+/// Drains one client of this process as `simba drain` does, without a socket. The simulator uses it.
+pub async fn drain_client(client: &Simba, duration: Duration) {
+    Asked { client: Arc::clone(client.shared()), location: None }.catch_up(duration).await;
+}
+
+/// Ends the drain of one client of this process.
+pub fn resume_client(client: &Simba) {
+    client.shared().end_drain();
+}
+
 fn ends_by_itself() -> String {
     format!("its work runs to completion; to stop it now, send TERM to process {}", std::process::id())
 }
@@ -357,7 +372,7 @@ async fn release_failed(events: &mut Events) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::{client::Simba, lock::InTheWay, lock::LockError};
+    use crate::{lock::InTheWay, lock::LockError};
 
     /// Otherwise a task that needs two locks would keep the first one until the drain is over.
     #[tokio::test]

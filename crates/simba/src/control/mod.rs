@@ -32,6 +32,8 @@ mod socket;
 mod wire;
 
 pub use ask::{Answer, Wanted, drain, end_drain, health, health_of, step_down};
+#[doc(hidden)]
+pub use handover::{drain_client, resume_client};
 pub use legacy_location::location;
 pub(crate) use location::Location;
 pub use mark::drained;

@@ -70,8 +70,10 @@ pub(crate) struct Shared {
     pub(super) waiting_reads: Arc<Mutex<HashMap<String, Weak<dyn Any + Send + Sync>>>>,
     /// The preemptible semaphores in use.
     pub(super) standbys: Mutex<Vec<Weak<LeaseName>>>,
-    /// The seed of the next search for a permit.
+    /// The seed of the next random choice outside the engine.
     pub(crate) seeds: AtomicU64,
+    /// Each retry of a scheduled run has a clone while it waits for its lock.
+    pub(crate) retries_that_wait: Arc<()>,
     pub(crate) counters: Counters,
     pub(crate) renewals: Renewals,
     pub(crate) ended: EndedTerms,
@@ -176,9 +178,15 @@ impl Shared {
         (!self.has_task_at_work(locks)).then_some(left)
     }
 
+    /// Whether a run in progress needs a lock to finish.
+    pub(crate) fn has_waiting_retry(&self) -> bool {
+        Arc::strong_count(&self.retries_that_wait) > 1
+    }
+
     /// Whether a task works under one of so many held locks, or under an election whose work ends by itself.
     pub(super) fn has_task_at_work(&self, locks: usize) -> bool {
         locks > 0
+            || self.has_waiting_retry()
             || lock(&self.names)
                 .values()
                 .filter_map(Weak::upgrade)
@@ -202,6 +210,11 @@ impl Shared {
         self.drain
             .send_modify(|present| *present = Some(present.map_or(until, |present| present.max(until))));
         self.events.publish(Event::Drained { left: self.drained().unwrap_or_default() });
+    }
+
+    /// A random number that follows from the client's seed, so that a simulation can be replayed.
+    pub(crate) fn random(&self) -> u64 {
+        simba_core::group::key_hash(&self.seeds.fetch_add(1, Ordering::Relaxed).to_le_bytes())
     }
 
     /// Runs a task of this library on the engine's runtime.

@@ -133,6 +133,7 @@ impl Driver {
             waiting_reads: Arc::default(),
             standbys: Mutex::default(),
             seeds: seed.into(),
+            retries_that_wait: Arc::default(),
             counters: Counters::default(),
             renewals: Renewals::default(),
             ended: EndedTerms::default(),

@@ -3,7 +3,7 @@
 //!
 //! A schedule *owes* a success from the first scheduled time after its last one, whether that run failed, was
 //! missed, still runs or has no host. Only a success, a pause or a new pattern changes that. A restart, a
-//! failover and a failed manual run do not.
+//! failover, a failed manual run and a run for an earlier time do not.
 
 use std::{fmt, time::Duration};
 
@@ -15,7 +15,7 @@ use crate::clock::millis;
 
 /// A run may start this late before the state is [`State::Overdue`]. That covers a failover, and clocks that
 /// differ.
-const GRACE: Duration = Duration::from_secs(60);
+pub(crate) const GRACE: Duration = Duration::from_secs(60);
 
 /// Without a timeout, a run may take this long, or twice as long as the longest recent success.
 const USUAL_RUN: Duration = Duration::from_secs(3_600);
@@ -195,7 +195,7 @@ impl Facts<'_> {
 
     /// The time from which the schedule is overdue, unless a run succeeds.
     fn due(self) -> Option<PlannedInstant> {
-        let History { plan, runs, last_success, failing_since, .. } = self.history;
+        let History { plan, runs, failing_since, .. } = self.history;
         let when = self.when?;
         // An older leader records only its last run, and perhaps not the result. Unknown runs count as
         // successes, and a cancelled run is not owed any more.
@@ -208,7 +208,8 @@ impl Facts<'_> {
             }
             _ => None,
         });
-        let settled = assumed.max(*last_success);
+
+        let settled = assumed.max(self.served_until(when));
         let resumed = self.pause.and_then(Pause::end);
         let installed = plan.as_ref().and_then(|plan| plan.installed);
         let from = settled.max(self.since()).max(installed).max(resumed)?;
@@ -219,10 +220,26 @@ impl Facts<'_> {
                 when.next_after(from).max(self.since().and_then(|since| later(since, self.initial_delay()?)))
             }
         };
-        // Times that passed during a successful run are not owed.
+
+        // Times that passed during a successful run are not owed, unless one of them waits to be caught up.
         let failed = failing_since.filter(|failed| Some(*failed) >= settled);
-        let owed = expected.into_iter().chain(failed).min()?;
+        let waiting = self
+            .history
+            .waiting_time()
+            .filter(|time| Some(*time) > resumed)
+            .map(|time| time.max(settled.unwrap_or(time)));
+        let owed = expected.into_iter().chain(failed).chain(waiting).min()?;
         later(owed, self.spread(owed)).max(resumed)
+    }
+
+    /// A run that catches up on yesterday does not serve a later time that was due before it started.
+    fn served_until(self, when: &When) -> Option<PlannedInstant> {
+        let served = self.history.served_until()?;
+        let is_its_run =
+            |run: &&Run| run.outcome == RunOutcome::Succeeded && !run.manual && end(run) == served;
+        let was_behind = |run: &&Run| when.next_after(run.scheduled).is_some_and(|next| next < start(run));
+
+        Some(self.history.runs.iter().find(is_its_run).filter(was_behind).map_or(served, |run| run.scheduled))
     }
 
     fn next(self, now: PlannedInstant) -> Option<PlannedInstant> {
@@ -284,12 +301,16 @@ fn start(run: &Run) -> PlannedInstant {
     run.started.unwrap_or(run.scheduled)
 }
 
-fn end(run: &Run) -> PlannedInstant {
+pub(crate) fn end(run: &Run) -> PlannedInstant {
     later(start(run), run.duration.unwrap_or_default()).unwrap_or(PlannedInstant::MAX)
 }
 
 pub(crate) fn later(time: PlannedInstant, by: Duration) -> Option<PlannedInstant> {
     PlannedInstant::from_millis(time.as_millis().checked_add(millis(by))?)
+}
+
+pub(crate) fn earlier(time: PlannedInstant, by: Duration) -> PlannedInstant {
+    PlannedInstant::from_millis(time.as_millis().saturating_sub(millis(by))).unwrap_or_default()
 }
 
 pub(crate) fn between(from: PlannedInstant, to: PlannedInstant) -> Duration {

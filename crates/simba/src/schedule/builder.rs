@@ -204,6 +204,14 @@ impl Schedule {
         self
     }
 
+    /// Says that the work stops itself this long before the term's deadline. While renewals fail, Simba then
+    /// claims no run that would be stopped at once.
+    #[doc(hidden)]
+    pub const fn stop_margin(mut self, margin: Duration) -> Self {
+        self.extras.stop_margin = margin;
+        self
+    }
+
     /// Delays each run by a random time below `jitter`, so that many schedules do not start at the same
     /// moment. A run always starts before the next scheduled time.
     ///
@@ -388,6 +396,8 @@ impl Schedule {
             metrics: MetricsSource::new(&self.when, &journal),
             journal,
             failure_streak: Mutex::default(),
+            started_at: self.client.shared().clock.wall(),
+            next_run: Mutex::default(),
             runs: Arc::default(),
             requests: Requests::new(&self.client, &self.name),
         };

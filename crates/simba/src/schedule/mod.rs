@@ -41,6 +41,7 @@
 //! | No node leads at the scheduled time. | The scheduled time is missed. |
 //! | You change the expression. | A past time does not run if it is nearer to the former expression's last run than to its next. |
 //! | The schedule's [lock](Schedule::lock) is held. | The run waits, and is claimed afterwards. |
+//! | You stop the schedule, step down or close the client while a run waits. | The next leader runs it, whatever [`Missed`] says. |
 //! | A run reaches its [time limit](Schedule::timeout), or is [cancelled](crate::Inspector::cancel_run). | Simba [stops](Tick::stopped) the work, and keeps the lease. |
 //! | An operator has [paused](crate::Inspector::pause_schedule) the schedule. | No scheduled run starts, and none is caught up afterwards. |
 //! | The store is unreachable. | Nothing runs without a claim. The leader retries while its term is valid. |
@@ -51,10 +52,12 @@
 //!
 //! [`Tick::token`] is a fencing token. Pass it with every write of the work.
 
+#[doc(hidden)]
+pub mod alerts;
 mod builder;
 mod companion;
-mod failure_streak;
 mod fitness;
+mod handover;
 mod local;
 mod metrics_source;
 mod operator;
@@ -64,6 +67,7 @@ mod queue;
 mod runner;
 mod started;
 mod stored;
+mod takeover;
 mod tick;
 mod work;
 

@@ -7,6 +7,7 @@ use std::{
 
 use simba_backend::{PlannedInstant, Repeat};
 use simba_core::{
+    FailureStreak,
     placement::Preference,
     schedule::{Policy, Retries},
 };
@@ -14,7 +15,7 @@ use simba_schedule::{ScheduleOptions, When};
 use tokio_util::sync::CancellationToken;
 
 use super::{
-    failure_streak::FailureStreak,
+    handover::NextRun,
     metrics_source::MetricsSource,
     queue::Member,
     stored::{history_writer::Journal, trigger_register::Requests},
@@ -30,6 +31,8 @@ use crate::{
 pub(super) struct Extras {
     /// A time limit that the work enforces itself.
     pub(super) recorded_timeout: Option<Duration>,
+    /// How long before the deadline the work stops itself.
+    pub(super) stop_margin: Duration,
     pub(super) definition_hash: Option<String>,
     pub(super) check: Check,
     pub(super) on_outcome: Option<OnOutcome>,
@@ -80,6 +83,9 @@ pub(super) struct Context {
     /// Shared with a handover, which waits for the run in progress.
     pub(super) runs: Arc<Runs>,
     pub(super) requests: Requests,
+    pub(super) started_at: PlannedInstant,
+    /// Of the latest term.
+    pub(super) next_run: Mutex<Option<Arc<NextRun>>>,
 }
 
 impl Drop for Context {

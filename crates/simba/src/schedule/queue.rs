@@ -39,6 +39,8 @@ pub(super) enum Stage {
     Standby,
     /// It asks for no run before its time.
     Idle,
+    /// Its run sleeps before a retry. It needs no place, but an upload must not overtake its dump.
+    AwaitsRetry,
     /// Its run waits for other runs of this client: for a place, or else for those of its lock.
     Queued { needs_place: bool },
     /// Its run asks the store for the lock.
@@ -121,7 +123,7 @@ impl Table {
         let rank = |entry: &Entry| match entry.stage {
             Stage::Running | Stage::Locking { .. } => 0,
             Stage::Locked => 1,
-            Stage::Standby | Stage::Idle | Stage::Queued { .. } => 2,
+            Stage::Standby | Stage::Idle | Stage::AwaitsRetry | Stage::Queued { .. } => 2,
         };
         let mut entries: Vec<_> = self.entries.values_mut().collect();
         entries.sort_by(|a, b| (rank(a), a.time, &a.job.name).cmp(&(rank(b), b.time, &b.job.name)));
@@ -150,7 +152,9 @@ impl Table {
                 free_places = free_places.saturating_sub(1);
             }
             match lock {
-                Some(lock) if next == Stage::Running => *holders.entry(lock).or_default() += 1,
+                Some(lock) if matches!(next, Stage::Running | Stage::AwaitsRetry) => {
+                    *holders.entry(lock).or_default() += 1
+                }
                 _ => reserved.extend(lock),
             }
         }

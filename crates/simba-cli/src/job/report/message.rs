@@ -1,11 +1,15 @@
 //! What alerts and mails say, and the calls that deliver them.
 
-use std::{sync::Arc, time::Duration};
+use std::sync::Arc;
 
 use nix::unistd::{User, geteuid};
 use simba::{
-    FencingToken, NodeLabel, PlannedInstant,
-    schedule::{Run, RunOutcome},
+    FencingToken, LeaseName, NodeLabel, PlannedInstant,
+    backend::Owner,
+    schedule::{
+        Run, RunOutcome,
+        alerts::{Advice, Condition, JobAlert},
+    },
 };
 
 use super::hook::{Call, Hook, run_variables};
@@ -14,6 +18,8 @@ use crate::{
     job::{Job, between, now},
     mail::{Mail, Recipients},
     output,
+    secret::hide_in_text,
+    shorten::list,
 };
 
 /// A complete message for a person.
@@ -33,6 +39,23 @@ impl Alert {
     /// An alert about the whole process.
     pub(super) fn of_node(kind: &'static str, subject: String, details: String) -> Self {
         Self { kind, subject, details, run: None, output: String::new(), is_about_job: false }
+    }
+
+    /// `output` is the end of what the alert's run has printed.
+    pub(super) fn of_job(job: &Job, node: &NodeLabel, alert: &JobAlert, output: &str) -> Self {
+        let JobAlert { change, holders, store_error, .. } = alert;
+        let mut message = match (change.condition, &change.run) {
+            (Condition::Healthy, Some(run)) => return Self::recovered(job, run, change.since, output),
+            (Condition::Hung, Some(run)) => Self::hung(job, run, alert.advice == Advice::Running, output),
+            (Condition::Failing, Some(run)) => Self::failing(job, run, output),
+            (_, missed) => Self::overdue(job, node, change.since, missed.is_some()),
+        };
+
+        if let Some(error) = store_error {
+            message.details += &format!("\nStore:     {}", hide_in_text(error));
+        }
+        message.details += &format!("\n\n{}", advice(&job.name, &alert.advice, holders));
+        message
     }
 
     fn of_run(kind: &'static str, job: &Job, run: &Run, summary: &str, why: &str, output: &str) -> Self {
@@ -64,7 +87,7 @@ impl Alert {
         }
     }
 
-    pub(super) fn failing(job: &Job, run: &Run, output: &str) -> Self {
+    fn failing(job: &Job, run: &Run, output: &str) -> Self {
         let summary = match run.outcome {
             RunOutcome::TimedOut => "timed out",
             RunOutcome::Interrupted => "was interrupted",
@@ -77,11 +100,18 @@ impl Alert {
             (None, _) => "has no recorded result: its host stopped, or lost the store",
         };
 
-        let why = format!("The job {cause}.\nFurther failures send no alert until a run has succeeded.");
+        let reminder =
+            job.remind_after.map_or_else(String::new, |after| format!(", or {} has passed", show(after)));
+        let why =
+            format!("The job {cause}.\nFurther failures send no alert until a run has succeeded{reminder}.");
         Self::of_run("failing", job, run, summary, &why, output)
     }
 
-    pub(super) fn hung(job: &Job, run: &Run, output: &str) -> Self {
+    fn hung(job: &Job, run: &Run, is_running: bool, output: &str) -> Self {
+        if !is_running {
+            return Self::of_run("hung", job, run, "seems to hang", "The run took unusually long.", output);
+        }
+
         let why = format!(
             "The run has lasted {}, and no other run starts before it ends.\n\
              Stop it with `simba cancel {}`, or set max_run to limit all runs.",
@@ -91,17 +121,17 @@ impl Alert {
         Self::of_run("hung", job, run, "seems to hang", &why, output)
     }
 
-    pub(super) fn recovered(job: &Job, run: &Run, since: PlannedInstant, output: &str) -> Self {
+    fn recovered(job: &Job, run: &Run, since: PlannedInstant, output: &str) -> Self {
         let why = format!("A run has succeeded, {} after the last alert.", show(between(since, now())));
         Self::of_run("recovered", job, run, "recovered", &why, output)
     }
 
-    pub(super) fn overdue(job: &Job, node: &NodeLabel, by: Duration, cause: &str) -> Self {
+    fn overdue(job: &Job, node: &NodeLabel, since: PlannedInstant, was_missed: bool) -> Self {
         let name = &job.name;
+        let cause = if was_missed { ": its time was missed, and is not caught up" } else { "" };
         let details = format!(
-            "A successful run has been due for {}: {cause}.\n\n\
-             Seen by:   {node}\nHistory:   simba history {name}\nRun now:   simba trigger {name}",
-            show(by)
+            "A successful run has been due since {}{cause}.\n\nSeen by:   {node}\nHistory:   simba history {name}",
+            output::local(&job.when, since)
         );
         Self { is_about_job: true, ..Self::of_node("overdue", format!("{name} is overdue"), details) }
     }
@@ -167,6 +197,32 @@ impl Alert {
             .into_iter()
             .filter_map(|sender| self.calls(&sender, &[]).pop().map(|call| (sender, call)))
             .collect()
+    }
+}
+
+/// What happens next, or what the operator can do. `holders` have the lock that the job waits for.
+pub(super) fn advice(job: &LeaseName, advice: &Advice, holders: &[Arc<Owner>]) -> String {
+    match advice {
+        Advice::CaughtUp => "The job has caught up since.".to_owned(),
+        Advice::Running => "A run is in progress.".to_owned(),
+        Advice::NoLeader => "No node leads the job. Start it on a host, or end the drain.".to_owned(),
+        Advice::Unknown => {
+            "Simba may still run the job by itself. See `simba jobs` and the leader's log.".to_owned()
+        }
+        Advice::Waits(waiting) => {
+            let holders: Vec<_> = holders.iter().map(ToString::to_string).collect();
+            let held_by =
+                if holders.is_empty() { String::new() } else { format!(", held by {}", list(&holders)) };
+            format!("The run is {waiting}{held_by}. It starts by itself when its turn comes.")
+        }
+        Advice::Trigger { at, had_started } => {
+            let why = if *had_started {
+                "The run had started, so check first whether its work was done. To repeat it"
+            } else {
+                "Simba will not run that time. To run it"
+            };
+            format!("{why}:\n  simba trigger {job} --at {}", output::instant(*at))
+        }
     }
 }
 

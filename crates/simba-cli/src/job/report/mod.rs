@@ -10,14 +10,12 @@ mod message;
 mod outage;
 mod outbox;
 mod reporter;
-mod state;
 
 pub(crate) use outage::Outages;
 pub(super) use outbox::{Outbox, Queues};
 pub(super) use reporter::Reporter;
-pub(crate) use state::forget_alert;
 
-use std::{process::ExitCode, rc::Rc, sync::Arc, time::Duration};
+use std::{process::ExitCode, rc::Rc, sync::Arc};
 
 use super::Job;
 use crate::{
@@ -29,9 +27,6 @@ use crate::{
 };
 use hook::{DEFAULT_TIMEOUT, Hook};
 use message::Alert;
-
-/// How late a run must be for an alert. The views call it overdue at the same time.
-const OVERDUE_AFTER: Duration = Duration::from_secs(60);
 
 /// Reports until the job's election has stopped. The calls that are left by then share one more timeout.
 pub(super) async fn serve(reporter: Rc<Reporter>, queues: Queues) {

@@ -1,64 +1,31 @@
-//! Reports an outage of the store once for the whole process, and once more when it is over.
-//!
-//! An outage interrupts runs and makes jobs overdue. Those send no alerts of their own: the second message
-//! lists them.
+//! Delivers the alerts about the store, each once for the whole process.
 
-use std::{
-    cell::{Cell, OnceCell, RefCell},
-    rc::Rc,
-    sync::Arc,
-    time::Duration,
-};
+use std::{cell::RefCell, collections::BTreeSet, rc::Rc, sync::Arc, time::Duration};
 
 use simba::{
-    Inspector, PlannedInstant, SessionStatus, Simba,
-    schedule::{Calendar, Run, ScheduleRecord},
+    LeaseName, PlannedInstant, Simba,
+    clock::BootClock,
+    schedule::alerts::{Alerts, JobBehind, NodeAlert},
 };
-use simba_axum::overview::JobState;
 use tokio::{sync::Mutex, task::spawn_local};
 
-use super::{OVERDUE_AFTER, message::Alert};
+use super::{
+    hook::Hook,
+    message::{Alert, advice},
+};
 use crate::{
-    duration::show,
-    job::{Job, between, now},
-    output, sd_notify,
-    secret::hide_in_text,
-    settings::Settings,
+    duration::show, job::Job, output, sd_notify, secret::hide_in_text, settings::Settings, shorten::list,
     signals::Signals,
 };
 
 /// How often the session's status is read. That needs no call, and a shorter outage harms no run.
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
 
-/// An outage is reported after this long, or after a third of a shorter lease. A restart of the store that
-/// takes a few seconds should wake nobody.
-const LONGEST_UNREPORTED: Duration = Duration::from_secs(20);
-
-#[derive(Clone, Copy)]
-struct Outage {
-    began: PlannedInstant,
-    ended: Option<PlannedInstant>,
-    progress: Progress,
-}
-
-#[derive(Clone, Copy, PartialEq, Eq)]
-enum Progress {
-    /// Too short for an alert so far.
-    Unreported,
-    /// Its beginning was reported, or it has interrupted a run.
-    EndIsOwed,
-    Reported,
-}
-
 /// Watches the store for all jobs of this process.
 pub(crate) struct Outages {
+    pub(super) alerts: Alerts,
     settings: Settings,
-    /// Empty until the first session.
-    client: OnceCell<Simba>,
     jobs: RefCell<Vec<Arc<Job>>>,
-    latest: Cell<Option<Outage>>,
-    /// The end of the last outage that was reported.
-    reported_end: Cell<Option<PlannedInstant>>,
     /// Held while an alert is on its way.
     sending: Mutex<()>,
 }
@@ -68,11 +35,9 @@ impl Outages {
     /// within a `LocalSet`.
     pub(crate) fn watch<'a>(settings: &Settings, jobs: impl IntoIterator<Item = &'a Arc<Job>>) -> Rc<Self> {
         let outages = Rc::new(Self {
+            alerts: Alerts::new(Arc::new(BootClock), settings.timing),
             settings: settings.clone(),
-            client: OnceCell::new(),
             jobs: RefCell::default(),
-            latest: Cell::default(),
-            reported_end: Cell::default(),
             sending: Mutex::default(),
         });
         outages.set_jobs(jobs);
@@ -83,71 +48,21 @@ impl Outages {
     }
 
     pub(crate) fn connected(&self, client: &Simba) {
-        self.client.get_or_init(|| client.clone());
+        self.alerts.connected(client);
     }
 
     pub(crate) fn set_jobs<'a>(&self, jobs: impl IntoIterator<Item = &'a Arc<Job>>) {
-        self.jobs.replace(jobs.into_iter().filter(|job| job.enabled && job.has_alerts()).cloned().collect());
-    }
+        let jobs: Vec<_> = jobs.into_iter().filter(|job| job.enabled && job.has_alerts()).cloned().collect();
+        let names: BTreeSet<_> = jobs.iter().map(|job| &job.name).collect();
 
-    /// The store, unless a call would only wait for its time limit.
-    pub(super) fn store(&self) -> Option<Inspector> {
-        self.client.get().filter(|client| client.status() == SessionStatus::Live).map(Simba::inspect)
-    }
-
-    /// Returns whether the latest outage has interrupted this run. If so, that outage is reported, however
-    /// short.
-    pub(super) fn absorb_interruption(&self, run: &Run) -> bool {
-        let Some(mut outage) = self.latest.get() else { return false };
-        let ended = outage.ended.unwrap_or_else(now);
-        let timing = &self.settings.timing;
-
-        // The next leader reports the run after a cooldown and a retry. After a long outage it may also have
-        // to wait until the old session expires.
-        let was_long = between(outage.began, ended) >= timing.lease() / 2;
-        let takeover = timing.renew() * 3 + if was_long { timing.lease() } else { Duration::ZERO };
-        if run.started > Some(ended) || between(ended, now()) > takeover {
-            return false;
-        }
-
-        if outage.progress == Progress::Unreported {
-            outage.progress = Progress::EndIsOwed;
-            self.latest.set(Some(outage));
-        }
-        true
-    }
-
-    /// Whether a job has had no chance to run since an outage that is reported.
-    pub(super) fn explains_overdue(&self, job: &Job) -> bool {
-        if self.latest.get().is_some_and(|outage| outage.progress == Progress::EndIsOwed) {
-            return true;
-        }
-        let Some(ended) = self.reported_end.get() else { return false };
-
-        let first_chance = job.when.next_after(ended).unwrap_or(ended);
-        let delay =
-            job.when.delay().unwrap_or_default().saturating_add(job.options.jitter.unwrap_or_default());
-        between(first_chance, now()).saturating_sub(delay) <= OVERDUE_AFTER + self.settings.timing.lease()
+        self.alerts.retain(|name| names.contains(name));
+        self.jobs.replace(jobs);
     }
 
     /// Apart from the alerts, so that a slow hook does not falsify the times.
     async fn follow_session(self: Rc<Self>) {
         loop {
-            let is_down = match self.client.get() {
-                Some(client) => matches!(client.status(), SessionStatus::Opening | SessionStatus::Suspended),
-                None => sd_notify::current_trouble().is_some(),
-            };
-
-            self.latest.update(|latest| match latest {
-                _ if !is_down => {
-                    latest.map(|outage| Outage { ended: outage.ended.or(Some(now())), ..outage })
-                }
-                // A store that returns for a moment has one outage.
-                Some(outage) if outage.ended.is_none() || outage.progress == Progress::EndIsOwed => {
-                    Some(Outage { ended: None, ..outage })
-                }
-                _ => Some(Outage { began: now(), ended: None, progress: Progress::Unreported }),
-            });
+            self.alerts.observe(sd_notify::current_trouble().is_some());
             tokio::time::sleep(POLL_INTERVAL).await;
         }
     }
@@ -155,8 +70,7 @@ impl Outages {
     async fn send_alerts(self: Rc<Self>) {
         loop {
             tokio::time::sleep(POLL_INTERVAL).await;
-            // The jobs catch up within a renew interval.
-            self.send_due(self.settings.timing.renew()).await;
+            self.send_due(false).await;
         }
     }
 
@@ -165,93 +79,94 @@ impl Outages {
     pub(crate) async fn finish(&self, signals: &mut Signals) {
         tokio::select! {
             biased;
-            () = self.send_due(Duration::ZERO) => {}
+            () = self.send_due(true) => {}
             _ = signals.ending() => {}
         }
     }
 
-    /// The end of an outage is due once the store has been back for `settling`.
-    async fn send_due(&self, settling: Duration) {
+    async fn send_due(&self, is_exiting: bool) {
         let _turn = self.sending.lock().await;
-        let Some(outage) = self.latest.get().filter(|_| !self.jobs.borrow().is_empty()) else { return };
-        let patience = LONGEST_UNREPORTED.min(self.settings.timing.lease() / 3);
-
-        let alert = match (outage.progress, outage.ended) {
-            (Progress::Unreported, None) if between(outage.began, now()) >= patience => {
-                self.latest.set(Some(Outage { progress: Progress::EndIsOwed, ..outage }));
-                self.beginning(outage.began)
-            }
-            (Progress::EndIsOwed, Some(ended)) if between(ended, now()) >= settling => {
-                self.latest.set(Some(Outage { progress: Progress::Reported, ..outage }));
-                self.reported_end.set(Some(ended));
-                self.end(between(outage.began, ended)).await
-            }
-            _ => return,
-        };
-
-        let calls = alert.calls_for_all(&self.jobs.borrow());
-        for (sender, call) in calls {
-            // It has logged its failure.
-            call.run(&sender, &self.settings).await.ok();
+        if !self.jobs.borrow().is_empty() {
+            self.alerts.report(is_exiting, async |alert| self.send(alert).await).await;
         }
     }
 
-    fn beginning(&self, began: PlannedInstant) -> Alert {
+    /// Returns the jobs whose own hook or recipients have got the alert.
+    async fn send(&self, alert: &NodeAlert) -> Vec<LeaseName> {
+        let message = match alert {
+            NodeAlert::Unreachable(since) => self.unreachable(*since),
+            NodeAlert::Unreadable(jobs) => self.unreadable(jobs),
+            NodeAlert::Summary { lasted, jobs } => self.summary(*lasted, jobs.as_deref()),
+        };
+
+        let jobs = self.jobs.borrow().clone();
+        let mut reached = Vec::new();
+        for (sender, call) in message.calls_for_all(&jobs) {
+            let is_served = |job: &&Arc<Job>| match call.hook {
+                Hook::Mailer => !job.mail_to.is_empty(),
+                _ => job.on_alert == sender.on_alert,
+            };
+            if call.run(&sender, &self.settings).await.is_ok() {
+                reached.extend(jobs.iter().filter(is_served).map(|job| job.name.clone()));
+            }
+        }
+        reached
+    }
+
+    fn unreachable(&self, since: PlannedInstant) -> Alert {
         let details = format!(
             "No job starts on this node until the store is back. Running jobs are terminated before their\n\
              lease of {} expires; set a longer lease to let them survive longer outages.\n\n\
              Since:     {}\nCause:     {}\nDiagnose:  simba doctor",
             show(self.settings.timing.lease()),
-            output::instant(began),
+            output::instant(since),
             hide_in_text(&sd_notify::current_trouble().unwrap_or_else(|| "it does not respond".to_owned())),
         );
         Alert::of_node("store_down", format!("{} cannot reach the store", self.settings.node), details)
     }
 
-    async fn end(&self, lasted: Duration) -> Alert {
-        let aftermath = match self.jobs_behind().await {
-            Some(jobs) if jobs.is_empty() => "No job is failing or overdue.".to_owned(),
+    fn unreadable(&self, jobs: &[(LeaseName, String)]) -> Alert {
+        let names: Vec<_> = jobs.iter().map(|(name, _)| name.to_string()).collect();
+        let details = format!(
+            "The store renews this node's leases, but refuses other calls. Its jobs may not start, and it\n\
+             cannot tell whether they are overdue.\n\n\
+             Seen for:  {}\nCause:     {}\nDiagnose:  simba doctor",
+            list(&names),
+            hide_in_text(jobs.first().map_or("unknown", |(_, why)| why)),
+        );
+        Alert::of_node(
+            "store_down",
+            format!("{} cannot read the state of its jobs", self.settings.node),
+            details,
+        )
+    }
+
+    fn summary(&self, lasted: Duration, jobs: Option<&[JobBehind]>) -> Alert {
+        // A webhook may post nothing but the subject.
+        let mut subject = format!("{} can reach the store again", self.settings.node);
+        for (has_lost_run, label) in [(true, "runs were lost"), (false, "still behind")] {
+            let named = jobs.into_iter().flatten().filter(|job| job.has_lost_run == has_lost_run);
+            let names: Vec<_> = named.map(|job| job.name.to_string()).collect();
+            if !names.is_empty() {
+                subject += &format!("; {label}: {}", list(&names));
+            }
+        }
+
+        let line = |job: &JobBehind| format!("{}: {}\n", job.name, advice(&job.name, &job.advice, &[]));
+        let aftermath = match jobs {
+            Some([]) => "So far, no job is failing or overdue.".to_owned(),
             Some(jobs) => format!(
-                "These jobs have not caught up yet. Check them with `simba jobs`, and repeat a run with `simba trigger`.\n\
-                 If the outage terminated runs, set a longer lease than {}.\n\n{}",
+                "If it has terminated runs, set a longer lease than {}.\n\n{}",
                 show(self.settings.timing.lease()),
-                jobs.join("\n")
+                jobs.iter().map(line).collect::<String>()
             ),
-            None => "Check with `simba jobs` whether runs were interrupted or missed.".to_owned(),
+            None => "The state of the jobs could not be read.".to_owned(),
         };
 
-        let details = format!("The outage lasted about {}.\n{aftermath}", show(lasted));
-        Alert::of_node("store_up", format!("{} can reach the store again", self.settings.node), details)
-    }
-
-    /// A line for each job that has failed or owes a run.
-    async fn jobs_behind(&self) -> Option<Vec<String>> {
-        let records = self.store()?.schedules("").await.ok()?;
-        let jobs = self.jobs.borrow();
-
-        let own = records.iter().filter(|record| jobs.iter().any(|job| job.name == record.name));
-        Some(own.filter_map(|record| Some(format!("{}: {}", record.name, self.problem(record)?))).collect())
-    }
-
-    fn problem(&self, record: &ScheduleRecord) -> Option<String> {
-        let JobState { status, last, .. } = JobState::new(record, now());
-
-        // A run is listed as running until the store expires the session that this node has given up.
-        let session = self.client.get().and_then(|client| client.session().id);
-        let own_lease = record.leader.as_ref().filter(|leader| {
-            leader.owner.node == self.settings.node && leader.owner.pid == std::process::id()
-        });
-        if status.is_running && own_lease.is_some_and(|lease| Some(lease.session) != session) {
-            return Some("interrupted".to_owned());
-        }
-
-        match (status.failures, status.is_running) {
-            (1.., true) => Some("running again, after a failed or interrupted run".to_owned()),
-            (1.., false) => Some(last?.result),
-            (0, false) if status.overdue > self.settings.timing.renew() => {
-                Some(format!("overdue by {}", show(status.overdue)))
-            }
-            (0, _) => None,
-        }
+        let details = format!(
+            "The outage lasted about {}.\n{aftermath}\nAny other job that turns out to be affected sends an alert of its own.",
+            show(lasted)
+        );
+        Alert::of_node("store_up", subject, details)
     }
 }

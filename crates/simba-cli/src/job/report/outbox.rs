@@ -5,17 +5,13 @@ use std::{mem::take, sync::Arc};
 
 use parking_lot::Mutex;
 use simba::{
-    PlannedInstant, Term,
+    Term,
     schedule::{Run, RunOutcome, Tick},
 };
 use tokio::sync::mpsc;
 
 use super::hook::{Call, Hook, run_variables};
-use crate::{
-    job::{Job, now},
-    keeper::Output,
-    log,
-};
+use crate::{job::Job, keeper::Output, log};
 
 /// How many calls may wait behind a slow hook.
 const BACKLOG: usize = 100;
@@ -28,7 +24,6 @@ pub(super) struct Report {
     pub(super) job: Arc<Job>,
     /// `None` for output whose run has no outcome on this node.
     pub(super) run: Option<Run>,
-    pub(super) at: PlannedInstant,
     pub(super) tail: String,
     pub(super) mail_body: Vec<u8>,
 }
@@ -107,13 +102,7 @@ impl Outbox {
         };
 
         let mail_body = take(&mut run.mail_body);
-        self.queue(Report {
-            job: Arc::clone(&run.job),
-            run: None,
-            at: now(),
-            tail: String::new(),
-            mail_body,
-        });
+        self.queue(Report { job: Arc::clone(&run.job), run: None, tail: String::new(), mail_body });
     }
 
     /// Takes the final outcome of a run.
@@ -130,7 +119,7 @@ impl Outbox {
         }
 
         if job.has_alerts() {
-            self.queue(Report { job: Arc::clone(job), run: Some(run.clone()), at: now(), tail, mail_body });
+            self.queue(Report { job: Arc::clone(job), run: Some(run.clone()), tail, mail_body });
         }
     }
 

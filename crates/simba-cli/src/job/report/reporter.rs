@@ -2,7 +2,13 @@
 
 use std::{cell::RefCell, collections::BTreeMap, rc::Rc, sync::Arc, time::Duration};
 
-use simba::{Election, Error, schedule::Warning};
+use simba::{
+    Election, Error,
+    schedule::{
+        Warning,
+        alerts::{Rules, WatchedJob},
+    },
+};
 use tokio::sync::{Notify, Semaphore, mpsc};
 
 use super::{
@@ -14,7 +20,7 @@ use crate::{job::Job, keeper::Node};
 
 /// Limits the reporters that use the store at the same time. A thousand jobs must not delay each other's
 /// claims.
-pub(super) static STORE_CALLS: Semaphore = Semaphore::const_new(4);
+static STORE_CALLS: Semaphore = Semaphore::const_new(4);
 
 /// How often a job's programs are looked for. That needs no call, and a repair shows within this time.
 const RECHECK_INTERVAL: Duration = Duration::from_secs(30);
@@ -26,6 +32,8 @@ pub(crate) struct Reporter {
     pub(super) election: Election,
     /// The latest definition.
     job: RefCell<Arc<Job>>,
+    /// Set once a definition has alerts. A run of that definition may end after a reload has removed them.
+    watched: RefCell<Option<Arc<WatchedJob>>>,
     /// The hooks whose last call failed.
     failures: RefCell<BTreeMap<Hook, String>>,
     changed: Notify,
@@ -39,7 +47,7 @@ impl Reporter {
         election: &Election,
         job: &Arc<Job>,
     ) -> Rc<Self> {
-        Rc::new(Self {
+        let reporter = Self {
             node: Rc::clone(node),
             outages: Rc::clone(outages),
             outbox: Arc::clone(outbox),
@@ -47,7 +55,22 @@ impl Reporter {
             job: Arc::clone(job).into(),
             failures: RefCell::default(),
             changed: Notify::new(),
-        })
+            watched: RefCell::default(),
+        };
+        reporter.watch(job);
+        Rc::new(reporter)
+    }
+
+    fn watch(&self, job: &Job) {
+        if job.has_alerts() {
+            let restarts = job.options.at_least_once && job.when.delay().is_none();
+            let rules = Rules { restarts, remind_after: job.remind_after };
+            self.watched.replace(Some(self.outages.alerts.watch(&job.name, rules)));
+        }
+    }
+
+    pub(super) fn watched(&self) -> Option<Arc<WatchedJob>> {
+        self.watched.borrow().clone()
     }
 
     pub(super) fn job(&self) -> Arc<Job> {
@@ -56,6 +79,7 @@ impl Reporter {
 
     pub(crate) fn set_job(&self, job: &Arc<Job>) {
         self.job.replace(Arc::clone(job));
+        self.watch(job);
         self.failures.take();
         self.changed.notify_one();
     }
@@ -133,7 +157,7 @@ impl Reporter {
     /// Returns false if another attempt may succeed.
     async fn publish(&self, warnings: &[String]) -> bool {
         let _turn = STORE_CALLS.acquire().await;
-        let Some(store) = self.outages.store() else { return false };
+        let Some(store) = self.outages.alerts.store() else { return false };
 
         let result =
             store.set_schedule_warnings(self.election.name(), self.node.client.node(), warnings).await;

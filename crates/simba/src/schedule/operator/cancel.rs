@@ -11,7 +11,7 @@ use simba_backend::{FencingToken, LeaseName, Owner, PlannedInstant, RecordKind, 
 use simba_core::schedule::{Run, RunOutcome};
 
 use crate::{
-    client::{Inspector, READS_CANCELS},
+    client::{Inspector, READS_CANCELS, or_none},
     driver::Shared,
     error::Error,
     schedule::stored::{history, history_writer::Journal},
@@ -34,23 +34,39 @@ struct Cancellation {
     scheduled_ms: PlannedInstant,
     started_ms: Option<PlannedInstant>,
     by: String,
+    #[serde(default)]
+    manual: bool,
 }
 
 impl Cancellation {
     fn has_time_of(&self, run: &Run) -> bool {
-        self.token == run.token && self.scheduled_ms == run.scheduled
+        // The operator may have seen only the ledger, which has just the second of a manual run.
+        let precision = if run.manual { 1_000 } else { 1 };
+        self.token == run.token
+            && self.scheduled_ms.as_millis() / precision == run.scheduled.as_millis() / precision
+    }
+
+    fn names(&self, first_attempt: &Run) -> bool {
+        // The request may name an attempt of an earlier term, which this one restarts.
+        let is_same_time =
+            !self.manual && !first_attempt.manual && self.scheduled_ms == first_attempt.scheduled;
+        let is_restart = is_same_time && self.token < first_attempt.token;
+
+        // An earlier start belongs to another manual run for the same time.
+        let is_same_kind =
+            self.manual == first_attempt.manual || self.scheduled_ms == first_attempt.scheduled;
+        is_restart
+            || (is_same_kind && self.has_time_of(first_attempt) && self.started_ms >= first_attempt.started)
     }
 }
 
-/// Reads whether the run with this first attempt is cancelled, and returns a note for the history. A failed
-/// read counts as no: the next one finds the request.
-pub(crate) async fn read(journal: &Journal, first_attempt: &Run) -> Option<String> {
-    let record = journal.read(CANCEL).await.ok()??;
-    let request: Cancellation = serde_json::from_str(&record.text).ok()?;
-
-    // An earlier start belongs to another manual run for the same time.
-    let is_meant = request.has_time_of(first_attempt) && request.started_ms >= first_attempt.started;
-    is_meant.then(|| format!("cancelled by {}", request.by))
+/// Reads whether the run with this first attempt is cancelled, and returns a note for the history.
+pub(crate) async fn read(journal: &Journal, first_attempt: &Run) -> Result<Option<String>, Error> {
+    let record = or_none(journal.read(CANCEL).await)?;
+    let request = record.and_then(|record| serde_json::from_str::<Cancellation>(&record.text).ok());
+    Ok(request
+        .filter(|request| request.names(first_attempt))
+        .map(|request| format!("cancelled by {}", request.by)))
 }
 
 /// Waits until [`read`] finds a request.
@@ -62,7 +78,8 @@ pub(crate) async fn requested(shared: &Shared, journal: &Journal, first_attempt:
             return std::future::pending().await;
         }
 
-        if let Some(note) = read(journal, first_attempt).await {
+        // After a failed read, the next one finds the request.
+        if let Ok(Some(note)) = read(journal, first_attempt).await {
             return note;
         }
     }
@@ -111,6 +128,7 @@ impl Inspector {
             // Only the ledger knows the run so far, and that has each time only once.
             started_ms: run.started.or(Some(PlannedInstant::MAX)),
             by: history::head(by),
+            manual: run.manual,
         };
         self.update_record(CANCEL, &schedule, None, |_| serde_json::to_string(&request).ok()).await?;
 

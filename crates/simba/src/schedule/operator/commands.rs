@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use simba_backend::{FencingToken, LeaseName, Owner, PlannedInstant, RecordKind};
-use simba_core::schedule::{History, Pause};
+use simba_core::schedule::{Calendar, History, Pause, RunOutcome};
 
 use super::listing::ScheduleRecord;
 use crate::{
@@ -52,6 +52,8 @@ pub struct Paused {
     pub kept_longer: bool,
     /// Whether a run that was claimed earlier is still in progress.
     pub running: bool,
+    /// The scheduled time of a run that was due, and waited for its turn. The pause discards that run.
+    pub discarded: Option<PlannedInstant>,
     /// Processes that would ignore the pause if they lead the schedule: all of an older version that hold any
     /// lease, and a leader that has not used the store's records. An older process that holds no lease is
     /// invisible.
@@ -116,7 +118,8 @@ impl Inspector {
     /// # Cancel safety
     /// If you drop the future, the schedule may be paused. You can safely repeat the call.
     pub async fn pause_schedule(&self, name: &str, options: PauseOptions) -> Result<Paused, Error> {
-        let lease = self.existing(name).await?.name;
+        let before = self.existing(name).await?;
+        let lease = before.name.clone();
         let now = self.wall_clock();
 
         let after = |duration| later(now, duration).unwrap_or(PlannedInstant::MAX);
@@ -146,7 +149,15 @@ impl Inspector {
             }
         }
 
+        // The leader may have noticed the pause already, or have claimed the run just before it.
+        let was_claimed = |time: &PlannedInstant| {
+            let mut runs =
+                schedule.history.runs.iter().filter(|run| !run.manual && !run.outcome.is_skipped());
+            runs.any(|run| run.scheduled >= *time)
+        };
+
         Ok(Paused {
+            discarded: waiting_time(&before, now).filter(|time| !was_claimed(time)),
             kept_longer: longer.is_some(),
             pause: longer.unwrap_or(pause),
             running: schedule.is_running(),
@@ -217,4 +228,19 @@ impl Inspector {
         let lease = LeaseName::new(name)?;
         self.schedule(name).await?.ok_or(Error::NoSchedule(lease))
     }
+}
+
+/// The scheduled time that waits for its turn, its jitter or the end of a manual run.
+fn waiting_time(job: &ScheduleRecord, now: PlannedInstant) -> Option<PlannedInstant> {
+    if job.pause.as_ref().is_some_and(|pause| pause.is_active(now)) {
+        return None;
+    }
+
+    let manual_run = job.history.runs.iter().find(|run| run.manual && run.outcome == RunOutcome::Running);
+    let busy_since =
+        manual_run.and_then(|run| run.started).or(job.history.waiting().map(|waiting| waiting.since));
+    let blocked = busy_since.and_then(|since| job.when.as_ref()?.next_after(since));
+
+    let times = [job.history.waiting_time(), blocked, job.status(now).next];
+    times.into_iter().flatten().find(|time| *time <= now)
 }

@@ -7,7 +7,7 @@ use simba_core::schedule::{Calendar, History, LastRun, Pause, Run, RunOutcome};
 use simba_schedule::When;
 
 use crate::{
-    client::{Inspector, or_none},
+    client::{Inspector, READS_PAUSES, or_none},
     error::Error,
     job_status::{Facts, Status},
     placement::{self, Candidate},
@@ -122,11 +122,13 @@ impl Inspector {
         let histories = or_none(self.records(HISTORY, prefix).await)?;
         let pauses = or_none(self.records(RecordKind::PAUSE, prefix).await)?;
         let warnings = or_none(self.records(WARNINGS, prefix).await)?;
+
         let mut announced: BTreeSet<&str> =
             leases.iter().filter_map(|record| Some(patterns::read(&record.name)?.0)).collect();
         announced.extend(histories.iter().chain(&pauses).map(|record| record.name.as_str()));
         let mut found: BTreeMap<&str, Found<'_>> =
             announced.iter().map(|name| (*name, Found::default())).collect();
+
         let mut unannounced = 0;
         for record in &leases {
             let name = record.name.as_str();
@@ -143,6 +145,7 @@ impl Inspector {
                 found.entry(name).or_default().lease = Some(record);
             }
         }
+
         for record in &histories {
             found.entry(record.name.as_str()).or_default().history = Some(record);
         }
@@ -152,6 +155,7 @@ impl Inspector {
         for record in &warnings {
             found.entry(record.name.as_str()).and_modify(|found| found.warnings = Some(record));
         }
+
         let mut all: Vec<ScheduleRecord> = Vec::new();
         for (name, found) in found {
             all.extend(self.describe(LeaseName::new(name)?, &found).await?);
@@ -203,6 +207,7 @@ impl Inspector {
         if claim.is_none() && found.patterns.is_empty() && history.plan.is_none() {
             return Ok(None);
         }
+
         let leader = found.lease.and_then(|record| record.held.clone());
         let token = found.lease.filter(|_| leader.is_some()).map(|record| record.token);
         let mut in_force: Option<(LedBy, &str)> = None;
@@ -211,6 +216,7 @@ impl Inspector {
         let has_led_last =
             |by| token.is_none_or(|token| token == by) && claim.is_none_or(|claim| claim.token <= by);
         let plan = history.plan.as_ref().filter(|plan| has_led_last(plan.token));
+
         // With a plan, the announcements matter only if a standby has another pattern.
         let is_needed = plan.is_none() || found.patterns.iter().any(|(record, _)| record.held.is_some());
         for (record, pattern) in found.patterns.iter().filter(|_| is_needed) {
@@ -227,6 +233,7 @@ impl Inspector {
                 others.push(OtherPattern { pattern: pattern.as_str().into(), held: held.clone() });
             }
         }
+
         let announced = in_force.filter(|(led_by, _)| token.is_none_or(|token| led_by.is(token)));
         if let Some(retired) = history.retired {
             // A leader of an older version leaves the mark.
@@ -236,13 +243,23 @@ impl Inspector {
                 return Ok(None);
             }
         }
-        let pattern: Option<Box<str>> =
-            plan.map(|plan| &*plan.pattern).or(announced.map(|(_, pattern)| pattern)).map(Into::into);
+
+        // A leader that cannot write has recorded no pattern. Without the last one, its job would never be
+        // overdue.
+        let would_record = leader.as_ref().is_some_and(|leader| leader.owner.version.contains(READS_PAUSES));
+        let last_known = history.plan.as_ref().filter(|_| would_record).map(|plan| &*plan.pattern);
+        let pattern: Option<Box<str>> = plan
+            .map(|plan| &*plan.pattern)
+            .or(announced.map(|(_, pattern)| pattern))
+            .or(last_known)
+            .map(Into::into);
+
         // A node whose pattern the new leader has does not know that yet.
         others.retain(|other| {
             Some(&other.pattern) != pattern.as_ref()
                 && announced.is_none_or(|(_, text)| text != &*other.pattern)
         });
+
         let when: Option<When> = pattern.as_ref().and_then(|pattern| pattern.parse().ok());
         let last = claim.and_then(|claim| LastRun::read(claim, when.as_ref()));
         // A term with a higher token than the lease has begun since the listing.

@@ -1,19 +1,21 @@
 //! The wait of a run for its turn: in the [queue](crate::schedule::queue) of its client, then for its lock.
 //!
-//! Nothing is claimed during the wait. So a crash or a handover leaves the time to the next leader.
+//! Nothing is claimed during the wait, so a crash or a handover leaves the time to the next leader. The wait
+//! ends with an [`Admission`], without which no run starts.
 
-use std::{pin::pin, time::Duration};
+use std::{pin::pin, sync::Arc, time::Duration};
 
 use simba_backend::{LeaseName, PlannedInstant, Roughly};
-use simba_core::schedule::Waiting;
+use simba_core::{FailureStreak, local_validity, schedule::Waiting};
 use simba_schedule::ScheduleError;
 
 use super::{Lead, Over};
 use crate::{
-    election::{Flow, Term},
+    election::{Flow, RunGuard, Term},
     job_status::between,
     lock::{LockError, LockTerm},
-    schedule::{failure_streak, queue::Stage, stored::history_writer::Change},
+    schedule::{queue::Stage, stored::history_writer::Change},
+    wait::lock,
 };
 
 /// A shorter wait is not recorded. A free lock takes less, so it costs no write to the history.
@@ -72,6 +74,22 @@ impl Drop for Turn<'_> {
     }
 }
 
+/// The proof that a run may be claimed and started: it has its turn, no handover is about to end the term,
+/// and this node can do the work. Only [`Lead::admit`] creates one.
+pub(super) struct Admission<'a> {
+    turn: Turn<'a>,
+    guard: RunGuard<'a>,
+    /// How many scheduled times before it do not run.
+    pub(super) missed: u32,
+    pub(super) is_restart: bool,
+}
+
+impl<'a> Admission<'a> {
+    pub(super) fn into_parts(self) -> (Turn<'a>, RunGuard<'a>) {
+        (self.turn, self.guard)
+    }
+}
+
 /// The wait as the views show it. Dropping it removes it from them.
 struct ShownWait<'a> {
     lead: &'a Lead<'a>,
@@ -94,6 +112,58 @@ impl Drop for ShownWait<'_> {
 }
 
 impl Lead<'_> {
+    /// Admits a run that has its turn. Steps down if the user's check fails, and reports that for `planned`.
+    pub(super) async fn admit<'a>(
+        &'a self,
+        turn: Turn<'a>,
+        planned: Option<PlannedInstant>,
+    ) -> Result<Admission<'a>, Over> {
+        self.wait_for_overdue_renewal().await?;
+        let guard = self.run_guard().await?;
+
+        if let Some(why) = self.plan.extras.check.unfit() {
+            return Err(self.cannot_run(planned, &why));
+        }
+        lock(&self.context.failure_streak).fit();
+
+        Ok(Admission { turn, guard, missed: 0, is_restart: false })
+    }
+
+    /// Waits while a handover is about to end the term, so that it interrupts no run.
+    async fn run_guard(&self) -> Result<RunGuard<'_>, Over> {
+        while !self.plan.replaced.is_cancelled() {
+            if let Some(guard) = self.context.runs.begin() {
+                return Ok(guard);
+            }
+            self.sleep(self.short_wait()).await?;
+        }
+        Err(Over(Flow::Again))
+    }
+
+    /// Waits for an overdue renewal if the work would be stopped before the next one can come.
+    pub(super) async fn wait_for_overdue_renewal(&self) -> Result<(), Over> {
+        let timing = &self.shared.timing;
+        let margin = self.plan.extras.stop_margin;
+        if self.term.remaining() >= timing.renew().saturating_add(margin) {
+            return self.still_leads();
+        }
+
+        // The store may have granted less than was asked for.
+        let session = lock(&self.shared.engine).session();
+        let period = session.period.unwrap_or(timing.renew());
+        let overdue_below =
+            local_validity(session.granted.unwrap_or(timing.lease()), timing).saturating_sub(period);
+        let needed = period.saturating_add(margin).min(overdue_below).max(period);
+
+        // Where a store promises little, the deadline is always near, so one renewal is enough.
+        let deadline = self.term.deadline();
+        let least = || if self.term.deadline() == deadline { needed } else { margin.min(overdue_below) };
+        while self.term.remaining() < least() {
+            self.sleep(period / 20).await?;
+        }
+        self.still_leads()
+    }
+
     /// Waits until the run for `time` may start. Returns `None` if it is not wanted any more.
     pub(super) async fn wait_for_turn(
         &self,
@@ -105,6 +175,10 @@ impl Lead<'_> {
             self.plan.member.set(Stage::Running, time);
             return Ok(Some(turn));
         }
+
+        // A drain waits for the retries of a run, so it must let them take their lock.
+        let needs_lock = matches!(purpose, Purpose::Retry { .. }) && self.options.lock.is_some();
+        let _exemption = needs_lock.then(|| Arc::clone(&self.shared.retries_that_wait));
 
         let begun = self.shared.clock.now();
         let reported_time = (purpose == Purpose::Scheduled).then_some(time);
@@ -177,7 +251,7 @@ impl Lead<'_> {
     async fn wait_for_other_jobs(&self, time: PlannedInstant) -> Result<(), Over> {
         self.sleep(STARTUP.saturating_sub(between(self.plan.started_at, self.now()))).await?;
 
-        let patience = failure_streak::pause(self.shared.timing.renew());
+        let patience = FailureStreak::cooldown(self.shared.timing.renew());
         let left = patience.saturating_sub(between(self.began_at, self.now()));
         let deadline = self.shared.clock.now().saturating_add(left);
         while self.shared.clock.now() < deadline && self.plan.member.may_overtake_standby(time, self.now()) {
@@ -199,7 +273,8 @@ impl Lead<'_> {
             }
 
             let needs_place = matches!(stage, Stage::Queued { needs_place: true } | Stage::Locked);
-            let waiting = Waiting::new(since, self.options.lock.clone().filter(|_| !needs_place));
+            let mut waiting = Waiting::new(since, self.options.lock.clone().filter(|_| !needs_place));
+            waiting.scheduled = reported_time;
             if shown.waiting.is_none() {
                 self.notice(reported_time, &waiting.to_string());
             }
@@ -214,8 +289,6 @@ impl Lead<'_> {
         Ok(match purpose {
             // After a failed read the wait continues.
             Purpose::Manual => self.context.requests.is_any_open().await.unwrap_or(true),
-            // A drain waits for the retries of a run, but lets them take no lock.
-            Purpose::Retry { .. } if self.shared.drained().is_some() => false,
             Purpose::Retry { is_manual: true } => true,
             Purpose::Scheduled | Purpose::Retry { .. } => self.active_pause().await?.is_none(),
         })

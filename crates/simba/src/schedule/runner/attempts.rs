@@ -3,12 +3,11 @@
 use std::{future::pending, sync::Arc, time::Duration};
 
 use simba_backend::{PlannedInstant, Roughly};
-use simba_core::schedule::{Agenda, Calendar, Run, RunEnd, RunOutcome};
-use simba_schedule::When;
+use simba_core::schedule::{Calendar, Run, RunEnd, RunOutcome};
 
 use super::{
     EndedRun, Lead, Over,
-    admission::{Purpose, Turn},
+    admission::{Admission, Purpose, Turn},
     supervisor::Supervisor,
 };
 use crate::{
@@ -18,7 +17,9 @@ use crate::{
     job_status::{Facts, SHORTEST_HANG, between, later},
     schedule::{
         operator::cancel,
+        queue::Stage,
         stored::history_writer::{Change, OpenRun},
+        takeover::count_times,
         tick::{StopReason, Tick},
     },
     wait::lock,
@@ -36,23 +37,38 @@ enum Retry<'a> {
 }
 
 impl Lead<'_> {
-    /// Records that a run starts now.
-    pub(super) fn start(&self, planned: PlannedInstant, by_hand: bool) -> OpenRun<'_> {
+    /// The entry of a scheduled run that has not started yet.
+    pub(super) fn new_run(&self, planned: PlannedInstant) -> Run {
         let mut run = Run::new(planned, self.term.token(), RunOutcome::Running);
-        run.started = Some(self.now());
         run.node = Some(self.shared.node.clone());
-        run.manual = by_hand;
-
-        self.journal.start(run)
+        run
     }
 
-    /// Runs the work until it succeeds, or no retry may follow.
-    pub(super) async fn run<'a>(
-        &'a self,
-        mut entry: OpenRun<'a>,
-        mut turn: Turn<'a>,
-        missed: u32,
-    ) -> Result<EndedRun, Over> {
+    /// Records that a run starts now.
+    async fn start(&self, mut run: Run, is_restart: bool) -> Result<OpenRun<'_>, Over> {
+        // The reply may have been the first one after a while.
+        self.wait_for_overdue_renewal().await?;
+        run.started = Some(self.now());
+        let entry = self.journal.start(run);
+
+        if is_restart && self.options.max_restarts.is_some() {
+            // The run may kill this host, so it is counted first.
+            if let Err(error) = self.journal.saved().await {
+                self.held_up(format!(
+                    "cannot count this restart toward the limit; restarting anyway: {error}"
+                ));
+            }
+            self.wait_for_overdue_renewal().await?;
+        }
+        Ok(entry)
+    }
+
+    /// Runs the work until it succeeds, or no retry may follow. Every run starts here.
+    pub(super) async fn run<'a>(&'a self, admission: Admission<'a>, run: Run) -> Result<EndedRun<'a>, Over> {
+        let mut entry = self.start(run, admission.is_restart).await?;
+        let missed = admission.missed;
+        let (mut turn, guard) = admission.into_parts();
+
         let timer =
             Timer::begin(&self.context.runs.counters.times, &self.shared.clock, self.shared.clock.now());
         let first_attempt = entry.run.clone();
@@ -97,7 +113,7 @@ impl Lead<'_> {
         if is_over {
             self.report(&run);
         }
-        Ok(EndedRun { is_over, end, failures })
+        Ok(EndedRun { _guard: guard, is_over, end, failures })
     }
 
     fn tick(&self, run: &Run, turn: &Turn<'_>, missed: u32, retry: u32) -> Tick {
@@ -190,18 +206,11 @@ impl Lead<'_> {
         self.journal.change(Change::Blocks(first_blocked));
 
         let mut blocked = Run::new(first_blocked, run.token, RunOutcome::Missed);
-        blocked.missed = self.count_times(first_blocked, self.now());
+        blocked.missed = count_times(when, first_blocked, self.now());
         blocked.node.clone_from(&run.node);
         blocked.error = Some(why);
         self.report(&blocked);
         Ok(())
-    }
-
-    /// The number of scheduled times from `first` to `until`, as far as the history counts.
-    pub(super) fn count_times(&self, first: PlannedInstant, until: PlannedInstant) -> u32 {
-        let times = std::iter::successors(Some(first), |time| self.plan.when.next_after(*time));
-        let numbered = (1..=Agenda::<When>::COUNTED).zip(times.take_while(|time| *time <= until));
-        numbered.last().map_or(0, |(count, _)| count)
     }
 
     /// Returns the turn of a retry that starts now, after `done` earlier ones.
@@ -256,7 +265,7 @@ impl Lead<'_> {
         let what = format!("retry {} of {} in {}", done + 1, retries.limit, Roughly(retries.delay));
         self.notice(Some(run.scheduled), &what);
         self.record(run.clone());
-        self.plan.member.step_aside();
+        self.plan.member.set(Stage::AwaitsRetry, due);
         self.sleep(retries.delay).await?;
 
         let next_run = self.plan.when.next_after(due);
@@ -270,7 +279,7 @@ impl Lead<'_> {
         };
 
         // Short attempts and delays end before their first poll.
-        if let Some(note) = cancel::read(self.journal, first_attempt).await {
+        if let Some(note) = self.cancellation(first_attempt).await? {
             return Ok(Retry::Cancelled(note));
         }
         let is_paused = self.active_pause().await?.is_some() && !run.manual;
@@ -280,7 +289,7 @@ impl Lead<'_> {
             _ if is_paused => Retry::Skip("the job is paused"),
             _ if !allows(self.now()) => Retry::Skip(NEXT_RUN_FIRST),
             Some(turn) => Retry::Start(turn),
-            None => Retry::Skip("a drain or a pause cancelled the wait for its turn"),
+            None => Retry::Skip("a pause cancelled the wait for its turn"),
         })
     }
 

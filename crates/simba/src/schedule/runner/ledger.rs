@@ -6,7 +6,10 @@ use std::{fmt, future::Future};
 use simba_backend::{
     Claim, Claimed, Grant, GuardedClaim, PlannedInstant, RecordKind, RecordVersion, Repeat, Roughly,
 };
-use simba_core::schedule::{Agenda, LastRun, Pause, RunEnd, RunOutcome, Verdict};
+use simba_core::{
+    FailureStreak,
+    schedule::{Agenda, LastRun, Pause, Run, RunEnd, RunOutcome, Verdict},
+};
 use simba_schedule::When;
 
 use super::{Lead, Over, TOLERATED_SKEW};
@@ -14,34 +17,55 @@ use crate::{
     client::or_none,
     election::Flow,
     job_status::between,
-    schedule::{failure_streak, stored::history},
+    schedule::{operator::cancel, stored::history, takeover::PauseRead},
 };
 
 impl Lead<'_> {
     /// Returns the pause and its version. A store without records has none.
-    pub(super) async fn read_pause(&self) -> Result<(RecordVersion, Option<Pause>), Over> {
+    pub(super) async fn read_pause(&self) -> Result<PauseRead, Over> {
+        let asked_at = self.now();
         let record = self.retried(|| async { or_none(self.journal.read(RecordKind::PAUSE).await) }).await?;
-        Ok((RecordVersion::of(record.as_ref()), history::pause(record.as_ref())))
+        Ok(PauseRead {
+            version: RecordVersion::of(record.as_ref()),
+            pause: history::pause(record.as_ref()),
+            asked_at,
+        })
     }
 
     pub(super) async fn active_pause(&self) -> Result<Option<Pause>, Over> {
-        let asked_at = self.now();
-        Ok(self.read_pause().await?.1.filter(|pause| pause.is_active(asked_at)))
+        let read = self.read_pause().await?;
+        Ok(read.pause.filter(|pause| pause.is_active(read.asked_at)))
+    }
+
+    /// The note for the history, if an operator has cancelled the run with this first attempt.
+    pub(super) async fn cancellation(&self, first_attempt: &Run) -> Result<Option<String>, Over> {
+        self.retried(|| cancel::read(self.journal, first_attempt)).await
     }
 
     pub(super) async fn learn_pause(&self, agenda: &mut Agenda<When>) -> Result<(), Over> {
-        let asked_at = self.now();
-        let (version, pause) = self.read_pause().await?;
+        self.apply_pause(agenda, self.read_pause().await?);
+        Ok(())
+    }
 
+    pub(super) fn apply_pause(
+        &self,
+        agenda: &mut Agenda<When>,
+        PauseRead { version, pause, asked_at }: PauseRead,
+    ) {
         let next = agenda.first_unclaimed();
+        let waiting = agenda.first_owed();
         agenda.read_pause(version, pause.as_ref(), asked_at, self.now());
 
+        // A run may have waited since an earlier expression, whose times the agenda does not count.
+        let reason = pause.and_then(|pause| pause.reason);
+        if let Some(time) = waiting.filter(|_| waiting < next && agenda.first_owed().is_none()) {
+            self.record_skipped(RunOutcome::Paused, time, 1, reason.clone());
+        }
         if agenda.first_unclaimed() != next
             && let Some((first, count)) = agenda.skipped_by_pause()
         {
-            self.record_skipped(RunOutcome::Paused, first, count, pause.and_then(|pause| pause.reason));
+            self.record_skipped(RunOutcome::Paused, first, count, reason);
         }
-        Ok(())
     }
 
     /// Adds to the schedule's record how the run ended. People read it, and no run depends on it: so this
@@ -115,7 +139,8 @@ impl Lead<'_> {
         agenda: &mut Agenda<When>,
         planned: PlannedInstant,
     ) -> Result<bool, Over> {
-        let claimed = self.retried(|| self.shared.claim(self.grant(), planned, agenda.repeat())).await?;
+        let claimed =
+            self.retried_claim(|| self.shared.claim(self.grant(), planned, agenda.repeat())).await?;
         self.judge(agenda, planned, claimed).await
     }
 
@@ -130,7 +155,7 @@ impl Lead<'_> {
         let first = agenda.first_unclaimed();
         while agenda.is_still_due(planned) {
             let claim = GuardedClaim::new(self.grant(), planned, agenda.repeat(), agenda.pause_version());
-            let reply = self.retried(|| self.shared.claim_unless_paused(claim.clone())).await?;
+            let reply = self.retried_claim(|| self.shared.claim_unless_paused(claim.clone())).await?;
             if let Some(claimed) = reply {
                 return self.judge(agenda, planned, claimed).await;
             }
@@ -180,6 +205,26 @@ impl Lead<'_> {
         }
     }
 
+    /// Records that a scheduled run is over, and how it ended.
+    pub(super) async fn finish_run(
+        &self,
+        agenda: &mut Agenda<When>,
+        planned: PlannedInstant,
+        end: RunEnd,
+    ) -> Result<(), Over> {
+        // A finished claim without a result counts as a success, so a failure is recorded first.
+        if end.is_success() {
+            self.finish(planned).await?;
+            self.record_end(planned, end).await;
+        } else {
+            self.record_end(planned, end).await;
+            self.finish(planned).await?;
+        }
+
+        agenda.finished(planned);
+        Ok(())
+    }
+
     /// Marks the run as finished. The next term reports a run without this mark as cut off, or does it again.
     pub(super) async fn finish(&self, planned: PlannedInstant) -> Result<(), Over> {
         self.remember(planned, true);
@@ -199,6 +244,20 @@ impl Lead<'_> {
 
     fn grant(&self) -> Grant {
         Grant { name: self.term.name().clone(), token: self.term.token() }
+    }
+
+    /// An outage can bring the deadline near between two tries, so each of them waits for a renewal.
+    async fn retried_claim<T, E: fmt::Display, F: Future<Output = Result<T, E>>>(
+        &self,
+        claim: impl Fn() -> F,
+    ) -> Result<T, Over> {
+        let call = || async {
+            match self.wait_for_overdue_renewal().await {
+                Ok(()) => claim().await.map(Ok),
+                Err(over) => Ok(Err(over)),
+            }
+        };
+        self.retried(call).await?
     }
 
     /// Calls the store until it replies or the term ends. It calls at least once, so that a run that was
@@ -225,7 +284,7 @@ impl Lead<'_> {
                          node can run it, then retrying: {failure}",
                         Roughly(self.shared.timing.lease())
                     ));
-                    return Err(Over(Flow::StepDown(failure_streak::pause(renew))));
+                    return Err(self.give_up(FailureStreak::cooldown(renew)));
                 }
                 Err(failure) => {
                     // Once in an outage.

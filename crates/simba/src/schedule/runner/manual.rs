@@ -7,12 +7,12 @@
 use std::time::Duration;
 
 use simba_backend::PlannedInstant;
-use simba_core::schedule::{Agenda, Calendar};
+use simba_core::schedule::Agenda;
 use simba_schedule::When;
 
 use super::{
     Lead, Over,
-    admission::{Purpose, Turn},
+    admission::{Admission, Purpose},
 };
 use crate::{
     election::Flow,
@@ -59,23 +59,22 @@ impl Lead<'_> {
 
     async fn serve(&self, mut agenda: Option<&mut Agenda<When>>) -> Result<(), Over> {
         let asked_at = self.now();
-        let turn = self.wait_for_turn(asked_at, Purpose::Manual).await?;
+        self.run_requested(agenda.as_deref_mut()).await?;
 
-        // A scheduled time that has passed during that wait is not missed either.
-        let passed = self.plan.when.next_after(asked_at).filter(|time| *time <= self.now());
-        if let (Some(agenda), Some(passed)) = (&mut agenda, passed) {
-            agenda.keep_due(passed);
+        if let Some(agenda) = agenda {
+            self.keep_due(agenda, asked_at);
         }
-        let Some(turn) = turn else { return Ok(()) };
+        Ok(())
+    }
 
-        self.wait_for_overdue_renewal().await?;
-        self.run_check(None)?;
+    async fn run_requested(&self, agenda: Option<&mut Agenda<When>>) -> Result<(), Over> {
+        let Some(turn) = self.wait_for_turn(self.now(), Purpose::Manual).await? else { return Ok(()) };
+
         // Before the request is taken: no other node runs it then.
-        let _guard = self.run_guard().await?;
-
+        let admission = self.admit(turn, None).await?;
         match self.context.requests.take().await {
-            Some(request) => self.run_now(agenda, request, turn).await,
-            None => self.run_past_time(turn).await,
+            Some(request) => self.run_now(agenda, request, admission).await,
+            None => self.run_past_time(admission).await,
         }
     }
 
@@ -83,7 +82,7 @@ impl Lead<'_> {
         &self,
         agenda: Option<&mut Agenda<When>>,
         request: TakenRequest,
-        turn: Turn<'_>,
+        admission: Admission<'_>,
     ) -> Result<(), Over> {
         let claimed = agenda.as_ref().and_then(|agenda| agenda.by_hand(self.now()));
         if let (Some(agenda), Some(at)) = (agenda, claimed) {
@@ -94,9 +93,9 @@ impl Lead<'_> {
             agenda.starts_by_hand();
         }
 
-        self.wait_for_overdue_renewal().await?;
-        let entry = self.start(claimed.unwrap_or_else(|| self.now()), true);
-        let run = self.run(entry, turn, 0).await?;
+        let mut run = self.new_run(claimed.unwrap_or_else(|| self.now()));
+        run.manual = true;
+        let run = self.run(admission, run).await?;
 
         // The end of an interrupted run stays open, and the next leader reports it.
         if run.is_over {
@@ -108,7 +107,7 @@ impl Lead<'_> {
         self.step_down_after(&run)
     }
 
-    async fn run_past_time(&self, turn: Turn<'_>) -> Result<(), Over> {
+    async fn run_past_time(&self, admission: Admission<'_>) -> Result<(), Over> {
         let backfills = &self.context.requests.backfills;
         // A request that cannot be read now is left for the next poll.
         let Ok(Some(request)) = backfills.next().await else { return Ok(()) };
@@ -119,8 +118,10 @@ impl Lead<'_> {
             return Ok(());
         }
 
-        self.wait_for_overdue_renewal().await?;
-        let run = self.run(self.start(request.scheduled, true), turn, 0).await?;
+        let mut run = self.new_run(request.scheduled);
+        run.manual = true;
+        run.backfill = true;
+        let run = self.run(admission, run).await?;
 
         if run.is_over {
             self.retried(|| backfills.set(request, Stage::Ended(run.end.to_number()))).await?;

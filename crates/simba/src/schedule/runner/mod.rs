@@ -18,20 +18,23 @@
 
 mod admission;
 mod attempts;
+mod beginning;
 mod ledger;
 mod manual;
 mod moves;
 mod supervisor;
-mod takeover;
 
 use simba_backend::{Claim, PlannedInstant, Roughly};
-use simba_core::schedule::{Agenda, Calendar, Run, RunEnd, RunOutcome, Step};
+use simba_core::{
+    FailureStreak,
+    schedule::{Agenda, Calendar, Run, RunEnd, RunOutcome, Step},
+};
 use simba_schedule::{ScheduleOptions, When};
 use std::{sync::Arc, time::Duration};
 
-use self::admission::{Purpose, Turn};
+use self::admission::{Admission, Purpose};
 use super::{
-    failure_streak,
+    handover::NextRun,
     plan::{Context, Plan},
     progress::Progress,
     queue::Stage,
@@ -54,12 +57,14 @@ const TOLERATED_SKEW: Duration = Duration::from_secs(60);
 /// The term is over, or this definition of the schedule has nothing more to do in it.
 struct Over(Flow<()>);
 
-/// What never returns by itself.
+/// The result of a loop that returns only when the leadership is over.
 type Endless = Result<std::convert::Infallible, Over>;
 
 /// How a run ended.
-struct EndedRun {
-    /// What failed in a valid term was run; what failed when its term had ended was interrupted.
+struct EndedRun<'a> {
+    /// A handover waits until the end is recorded.
+    _guard: RunGuard<'a>,
+    /// False if the run was interrupted, so that a later term must restart or report it.
     is_over: bool,
     end: RunEnd,
     /// The number of failures in a row, if the node steps down for them.
@@ -76,11 +81,11 @@ struct Lead<'a> {
     term: &'a Term,
     progress: Progress,
     began_at: PlannedInstant,
+    next_run: Arc<NextRun>,
 }
 
 /// Runs what is due until the term ends, or the definition is replaced.
 pub(super) async fn lead(context: &Arc<Context>, plan: &Plan, term: &Term) -> Flow<()> {
-    lock(&context.failure_streak).leads(term.token());
     let lead = Lead {
         context,
         plan,
@@ -90,6 +95,7 @@ pub(super) async fn lead(context: &Arc<Context>, plan: &Plan, term: &Term) -> Fl
         term,
         progress: Progress::new(plan.options.progress_timeout),
         began_at: term.shared().clock.wall(),
+        next_run: NextRun::of(context, term),
     };
 
     let Err(Over(flow)) = match plan.when.delay() {
@@ -113,13 +119,11 @@ impl Lead<'_> {
         let mut skipped = None;
         let mut wait = self.options.initial_delay.unwrap_or(delay);
         loop {
-            let jitter = random_delay(self.options.jitter.unwrap_or_default());
+            let jitter = self.random_delay(self.options.jitter.unwrap_or_default());
             self.idle_for(rest_of_delay.take().unwrap_or(wait.saturating_add(jitter))).await?;
             wait = delay;
 
             let turn = self.wait_for_turn(self.now(), Purpose::Scheduled).await?;
-            self.wait_for_overdue_renewal().await?;
-            let _guard = self.run_guard().await?;
 
             // This read takes the place of the claim.
             if let Some(pause) = self.active_pause().await? {
@@ -132,9 +136,9 @@ impl Lead<'_> {
             skipped = None;
             let Some(turn) = turn else { continue };
 
-            self.wait_for_overdue_renewal().await?;
-            self.run_check(Some(self.now()))?;
-            let run = self.run(self.start(self.now(), false), turn, 0).await?;
+            let admission = self.admit(turn, Some(self.now())).await?;
+            self.next_run.set(None);
+            let run = self.run(admission, self.new_run(self.now())).await?;
             self.step_down_after(&run)?;
         }
     }
@@ -142,15 +146,8 @@ impl Lead<'_> {
     async fn run_by_calendar(&self) -> Endless {
         // Until it has read the ledger, this schedule may have missed any time.
         self.plan.member.set(Stage::Idle, PlannedInstant::default());
-        let is_replacement = *lock(&self.journal.memory.last_term) == Some(self.term.token());
-        let (mut agenda, moved) = self.take_over().await?;
-
-        let unclaimed = lock(&self.journal.memory.unclaimed).take();
-        if is_replacement {
-            self.keep_due_across_replacement(&mut agenda, unclaimed);
-        } else if let Some(moved) = moved {
-            agenda.continue_after(moved, self.now());
-        } else if let Some(delay) = self.options.initial_delay {
+        let (mut agenda, initial_delay) = self.take_over().await?;
+        if let Some(delay) = initial_delay {
             self.sleep_and_serve(Some(&mut agenda), delay).await?;
         }
 
@@ -167,13 +164,7 @@ impl Lead<'_> {
                 self.learn_pause(&mut agenda).await?;
             }
 
-            let skipped_before = agenda.skipped();
-            let step = agenda.step(self.now());
-            if agenda.skipped() != skipped_before {
-                self.record_missed(agenda.first_unclaimed(), agenda.skipped());
-            }
-
-            match step {
+            match self.step(&mut agenda) {
                 Step::Begin(mark) => self.begin(&mut agenda, mark).await?,
                 Step::Claim { planned, missed } => {
                     self.run_scheduled(&mut agenda, planned, missed).await?;
@@ -181,7 +172,7 @@ impl Lead<'_> {
                         Some(self.shared.clock.now().saturating_add(self.shared.timing.lease()));
 
                     // A schedule that is always late never waits.
-                    let next_run = agenda.next_run(self.now());
+                    let next_run = self.next_run.get();
                     Box::pin(self.move_if_due(Some(&mut agenda), next_run)).await?;
                     self.wait_or_serve(Some(&mut agenda), Duration::ZERO, None).await?;
                 }
@@ -200,6 +191,32 @@ impl Lead<'_> {
         }
     }
 
+    /// Returns what to do now, records the times that are missed, and notes the next run for a handover.
+    fn step(&self, agenda: &mut Agenda<When>) -> Step {
+        let skipped_before = agenda.skipped();
+        let step = agenda.step(self.now());
+        if agenda.skipped() != skipped_before {
+            self.record_missed(agenda.first_unclaimed(), agenda.skipped());
+        }
+
+        self.next_run.set(match step {
+            Step::Claim { planned, .. } if agenda.restarts(planned) => {
+                agenda.first_owed().or(self.plan.when.next_after(self.now()))
+            }
+            Step::Claim { planned: time, .. } | Step::Wait(time) => Some(time),
+            Step::Ahead { next, .. } => next,
+            Step::Begin(_) | Step::Superseded(_) | Step::Never => None,
+        });
+        step
+    }
+
+    /// After a wait, neither the run that waited is missed, nor a time that has passed `since` it began.
+    fn keep_due(&self, agenda: &mut Agenda<When>, since: PlannedInstant) {
+        let waited = self.next_run.get().filter(|time| *time <= self.now());
+        let passed = self.plan.when.last_until(self.now()).filter(|time| *time > since);
+        waited.max(passed).into_iter().for_each(|time| agenda.keep_due(time));
+    }
+
     /// Waits for the turn of a scheduled time, claims it and runs it. `missed` times before it do not run.
     async fn run_scheduled(
         &self,
@@ -208,91 +225,79 @@ impl Lead<'_> {
         mut missed: u32,
     ) -> Result<(), Over> {
         let first_missed = agenda.first_unclaimed();
-        *lock(&self.journal.memory.unclaimed) = Some(planned);
-
         let jitter = self.jitter_of(planned);
         if !jitter.is_zero() {
             self.sleep_and_serve(Some(agenda), jitter).await?;
         }
+
+        let queued_at = self.now();
         let Some(mut turn) = self.wait_for_turn(planned, Purpose::Scheduled).await? else {
             return self.learn_pause(agenda).await;
         };
-
-        if turn.was_queued() {
-            agenda.keep_due(planned);
+        if turn.was_queued() || agenda.first_owed() > Some(planned) {
+            self.keep_due(agenda, queued_at);
             if let Step::Claim { planned: latest, missed: passed } = agenda.step(self.now()) {
                 planned = latest;
                 turn.collapsed = passed.saturating_sub(missed);
             }
         }
 
-        self.wait_for_overdue_renewal().await?;
-        self.run_check(Some(planned))?;
-        // A claim without its run would lose the instant.
-        let _guard = self.run_guard().await?;
-
-        let restart_limit = self.options.max_restarts.filter(|_| agenda.restarts(planned));
+        let mut admission = self.admit(turn, Some(planned)).await?;
+        admission.is_restart = agenda.restarts(planned);
         let is_granted = self.claim_unless_paused(agenda, planned, &mut missed).await?;
-        *lock(&self.journal.memory.unclaimed) = None;
         if !is_granted {
             return Ok(());
         }
 
+        self.next_run.set(agenda.first_owed());
         self.record_missed(first_missed, missed);
-        self.run_claimed(agenda, planned, turn, missed, restart_limit).await
+        admission.missed = missed;
+        self.run_claimed(agenda, planned, admission).await
     }
 
     async fn run_claimed(
         &self,
         agenda: &mut Agenda<When>,
         planned: PlannedInstant,
-        turn: Turn<'_>,
-        missed: u32,
-        restart_limit: Option<u32>,
+        admission: Admission<'_>,
     ) -> Result<(), Over> {
-        if let Some(restarts) = restart_limit {
-            // Reads the earlier attempts. A failure is reported below.
-            drop(self.journal.saved().await);
-            if !self.journal.history().may_restart(planned, restarts) {
-                let run = Run::new(planned, self.term.token(), RunOutcome::Abandoned);
-                self.report(&run);
-                self.record(run);
-                self.publish(Event::RunAbandoned { name: self.term.name().clone(), planned, restarts });
-                return self.finish_run(agenda, planned, RunEnd::of_result(true)).await;
-            }
+        if admission.is_restart
+            && let Some(run) = self.refuse_restart(planned).await?
+        {
+            self.report(&run);
+            self.record(run);
+            self.finish_run(agenda, planned, RunEnd::of_result(true)).await?;
+            self.step(agenda);
+            return Ok(());
         }
 
-        // The reply may have been the first one after a while.
-        self.wait_for_overdue_renewal().await?;
-        let entry = self.start(planned, false);
-
-        if restart_limit.is_some() {
-            // The run may kill this host, so it is counted first.
-            if let Err(error) = self.journal.saved().await {
-                self.held_up(format!(
-                    "cannot count this restart toward the limit; restarting anyway: {error}"
-                ));
-            }
-            self.wait_for_overdue_renewal().await?;
-        }
-
-        let run = self.run(entry, turn, missed).await?;
+        let run = self.run(admission, self.new_run(planned)).await?;
         if run.is_over {
             self.finish_run(agenda, planned, run.end).await?;
+            // A handover or a manual run may follow at once, and must know which run it delays.
+            self.step(agenda);
         }
         self.step_down_after(&run)
     }
 
-    async fn finish_run(
-        &self,
-        agenda: &mut Agenda<When>,
-        planned: PlannedInstant,
-        end: RunEnd,
-    ) -> Result<(), Over> {
-        self.finish(planned).await?;
-        agenda.finished(planned);
-        self.record_end(planned, end).await;
-        Ok(())
+    /// Returns the entry of an interrupted run that must not start again.
+    async fn refuse_restart(&self, planned: PlannedInstant) -> Result<Option<Run>, Over> {
+        let mut run = Run::new(planned, self.term.token(), RunOutcome::Cancelled);
+        run.note = self.cancellation(&run).await?;
+        if run.note.is_some() {
+            return Ok(Some(run));
+        }
+
+        let Some(restarts) = self.options.max_restarts else { return Ok(None) };
+        // Reads the earlier attempts. The restart reports a failure.
+        drop(self.journal.saved().await);
+        if self.journal.history().may_restart(planned, restarts) {
+            return Ok(None);
+        }
+
+        self.publish(Event::RunAbandoned { name: self.term.name().clone(), planned, restarts });
+        run.outcome = RunOutcome::Abandoned;
+        Ok(Some(run))
     }
 
     /// The random delay of a run. It ends before the next scheduled time, which would be missed otherwise.
@@ -309,34 +314,13 @@ impl Lead<'_> {
         };
 
         let next = self.plan.when.next_after(now).unwrap_or(PlannedInstant::MAX);
-        random_delay(longest.min(between(now, next)))
+        self.random_delay(longest.min(between(now, next)))
     }
 
     /// Waits until a scheduled time, the next reading of the wall clock, or the end of a manual run.
     async fn idle_until(&self, agenda: &mut Agenda<When>, until: PlannedInstant) -> Result<(), Over> {
         self.plan.member.set(Stage::Idle, until);
         self.wait_or_serve(Some(agenda), self.time_until(until), Some(until)).await
-    }
-
-    /// Waits while a handover is about to end the term, so that it interrupts no run.
-    async fn run_guard(&self) -> Result<RunGuard<'_>, Over> {
-        while !self.plan.replaced.is_cancelled() {
-            if let Some(guard) = self.context.runs.begin() {
-                return Ok(guard);
-            }
-            self.sleep(self.short_wait()).await?;
-        }
-        Err(Over(Flow::Again))
-    }
-
-    /// Calls the user's check, and steps down if it fails.
-    fn run_check(&self, planned: Option<PlannedInstant>) -> Result<(), Over> {
-        if let Some(why) = self.plan.extras.check.unfit() {
-            return Err(self.cannot_run(planned, &why));
-        }
-
-        lock(&self.context.failure_streak).fit();
-        Ok(())
     }
 
     /// Steps down because this node cannot do the work. The instant is not claimed yet, so the next leader
@@ -356,11 +340,18 @@ impl Lead<'_> {
         self.held_up(format!(
             "cannot run: {why}; stepping down so that another node can run it, then retrying"
         ));
-        Over(Flow::StepDown(lock(&self.context.failure_streak).unfit(self.shared.timing.renew())))
+        self.give_up(lock(&self.context.failure_streak).unfit(self.shared.timing.renew()))
+    }
+
+    /// Steps down for a fault that may last for days, so the policy for missed runs decides about the next
+    /// run.
+    fn give_up(&self, cooldown: Duration) -> Over {
+        self.next_run.set(None);
+        Over(Flow::StepDown(cooldown))
     }
 
     /// Steps down if the run was interrupted, or too many in a row have failed.
-    fn step_down_after(&self, run: &EndedRun) -> Result<(), Over> {
+    fn step_down_after(&self, run: &EndedRun<'_>) -> Result<(), Over> {
         // The term outlives a lost lock, and only a later term restarts or reports the run.
         if !run.is_over {
             return Err(Over(Flow::StepDown(Duration::ZERO)));
@@ -371,7 +362,7 @@ impl Lead<'_> {
         self.held_up(format!(
             "the last {failures} runs failed on this node; stepping down so that another node can lead, then retrying"
         ));
-        Err(Over(Flow::StepDown(failure_streak::pause(self.shared.timing.renew()))))
+        Err(Over(Flow::StepDown(FailureStreak::cooldown(self.shared.timing.renew()))))
     }
 
     fn report_skew(&self, skew: Duration) {
@@ -394,20 +385,9 @@ impl Lead<'_> {
         Over(Flow::StepDown(self.shared.timing.renew()))
     }
 
-    /// Waits for the next renewal if one is overdue. Where a store promises little, the deadline is always
-    /// near: one is enough.
-    async fn wait_for_overdue_renewal(&self) -> Result<(), Over> {
-        let renew = self.shared.timing.renew();
-        if self.term.remaining() < renew {
-            // Shorter where less was granted.
-            let period = lock(&self.shared.engine).session().period.unwrap_or(renew);
-            let deadline = self.term.deadline();
-            while self.term.remaining() < period && self.term.deadline() == deadline {
-                self.sleep(period / 20).await?;
-            }
-        }
-
-        self.still_leads()
+    fn random_delay(&self, most: Duration) -> Duration {
+        let most = u64::try_from(most.as_nanos()).unwrap_or(u64::MAX);
+        Duration::from_nanos(self.shared.random().checked_rem(most).unwrap_or(0))
     }
 
     fn still_leads(&self) -> Result<(), Over> {
@@ -425,7 +405,7 @@ impl Lead<'_> {
 
     /// The time to a planned instant, or to the next reading of the wall clock.
     fn time_until(&self, until: PlannedInstant) -> Duration {
-        // A test sets the wall clock and moves the other one just as far as its instant.
+        // Users of `testing::Cluster` set the wall clock, and then advance the other clock only a little.
         let longest = if self.shared.clock.is_manual() { WALL_CLOCK_CHECK / 100 } else { WALL_CLOCK_CHECK };
         between(self.now(), until).min(longest)
     }
@@ -455,10 +435,4 @@ impl Lead<'_> {
     fn publish(&self, event: Event) {
         self.shared.events.publish(event);
     }
-}
-
-fn random_delay(most: Duration) -> Duration {
-    let most = u64::try_from(most.as_nanos()).unwrap_or(u64::MAX);
-    // Without random bytes nothing is lost but the spread.
-    Duration::from_nanos(getrandom::u64().unwrap_or(0).checked_rem(most).unwrap_or(0))
 }

@@ -60,7 +60,7 @@ impl Lead<'_> {
         // This term continues in the place of its successor.
         self.journal.change(Change::Moves(token, None));
         if let Some(agenda) = agenda {
-            agenda.continue_after(moved, self.now());
+            self.keep_due(agenda, moved.at);
         }
         Ok(())
     }
@@ -68,7 +68,8 @@ impl Lead<'_> {
     /// Like [`sleep_and_serve`](Self::sleep_and_serve), between two runs with a fixed delay.
     pub(super) async fn idle_for(&self, time: Duration) -> Result<(), Over> {
         let until = self.shared.clock.now().saturating_add(time);
-        self.move_if_due(None, later(self.now(), time)).await?;
+        self.next_run.set(later(self.now(), time));
+        self.move_if_due(None, self.next_run.get()).await?;
 
         loop {
             self.plan.member.step_aside();
@@ -82,7 +83,7 @@ impl Lead<'_> {
     }
 
     /// Keeps a job from returning at once to a node on which it fails.
-    pub(super) fn withdraw_after(&self, run: &EndedRun) {
+    pub(super) fn withdraw_after(&self, run: &EndedRun<'_>) {
         let Some(contender) = self.context.contender.get().filter(|_| self.plan.preference().is_some())
         else {
             return;

@@ -51,6 +51,8 @@ pub(crate) enum Change {
     Waits(FencingToken, Option<Waiting>),
     /// This term hands over to a better node, or does not after all.
     Moves(FencingToken, Option<Moved>),
+    /// This term has ended gracefully, before this run.
+    HandsOver(FencingToken, Moved),
     /// A hung run blocks the times from this one on, and that has been reported.
     Blocks(PlannedInstant),
     /// The job is switched off on this node, or was until this time.
@@ -71,6 +73,7 @@ impl Change {
             Self::Run(run) => history.record(run.clone()),
             Self::Waits(token, waiting) => history.set_waiting(*token, waiting.clone()),
             Self::Moves(token, moved) => history.set_moved(*token, *moved),
+            Self::HandsOver(token, handover) => history.hand_over(*token, *handover),
             Self::Blocks(first) => history.blocked = Some(*first),
             Self::SwitchedOff(node, until) => history.switch_off(node, *until),
         }
@@ -163,6 +166,15 @@ impl Journal {
     /// The history with the changes that are not written yet.
     pub(crate) fn history(&self) -> History {
         lock(&self.state).history()
+    }
+
+    /// Adds the ends of runs that are not written yet to a history from the store.
+    pub(crate) fn add_unsaved_runs(&self, history: &mut History) {
+        for (_, change) in &lock(&self.state).pending {
+            if matches!(change, Change::Run(run) if run.outcome != RunOutcome::Running) {
+                change.apply(history);
+            }
+        }
     }
 
     /// The move that the next leader would read.

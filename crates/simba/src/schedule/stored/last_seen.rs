@@ -27,9 +27,6 @@ pub(crate) struct Memory {
     pub(crate) last_term: Mutex<Option<FencingToken>>,
     /// The last scheduled time for which this node has reported a failed check.
     pub(crate) unfit_for: Mutex<Option<PlannedInstant>>,
-    /// The scheduled time whose run waits to be claimed. It stays due if the definition is replaced
-    /// meanwhile.
-    pub(crate) unclaimed: Mutex<Option<PlannedInstant>>,
 }
 
 /// The memories of one client.

@@ -1,4 +1,4 @@
-//! Decides when the leader of a schedule steps down after consecutive failures.
+//! Decides when a leader steps down after consecutive failures.
 //!
 //! # The problem
 //! A leader without the program, the permissions or the disk for a job would use up every scheduled time,
@@ -9,11 +9,12 @@
 //! * *Step down only if another node waits.* The store does not know who waits.
 //!
 //! # The idea
-//! The node steps down, and its next token shows whether another one has led since. If none has, the node
-//! keeps the lease through twice as many failures the next time.
+//! The node steps down. If no other node has led since, it keeps the lease through twice as many failures the
+//! next time. Tokens can have gaps, so only the caller can know that, such as from a schedule's history.
+
+use core::time::Duration;
 
 use simba_backend::FencingToken;
-use std::time::Duration;
 
 /// So many runs in a row fail before the node steps down.
 const FEW: u32 = 3;
@@ -24,9 +25,9 @@ const MANY: u32 = 48;
 /// The longest pause, unless two renew intervals are longer.
 const LONGEST: Duration = Duration::from_secs(20);
 
-/// The failures of one node, over all its terms.
+/// The failures of one node, over all its terms. This type is not a stable API.
 #[derive(Debug)]
-pub(super) struct FailureStreak {
+pub struct FailureStreak {
     /// Failed runs in a row.
     failed: u32,
     /// After so many of them the node steps down.
@@ -44,44 +45,47 @@ impl Default for FailureStreak {
 }
 
 impl FailureStreak {
-    /// A term begins.
-    pub(super) fn leads(&mut self, token: FencingToken) {
+    /// Long enough for every candidate to try once.
+    #[must_use]
+    pub fn cooldown(renew: Duration) -> Duration {
+        renew * 2
+    }
+
+    /// A term begins. `previous` is the last term that is known to have done the work.
+    pub fn leads(&mut self, previous: Option<FencingToken>) {
         if let Some(left) = self.left.take() {
-            let was_alone = token.get() == left.get() + 1;
+            let was_alone = previous <= Some(left);
             self.patience = if was_alone { (self.patience * 2).min(MANY) } else { FEW };
         }
     }
 
     /// Counts a run. Returns the number of failures in a row if the node steps down for them.
-    pub(super) fn ran(&mut self, token: FencingToken, failed: bool) -> Option<u32> {
+    pub fn ran(&mut self, token: FencingToken, failed: bool) -> Option<u32> {
         if !failed {
             *self = Self::default();
             return None;
         }
+
         self.failed += 1;
         if self.failed < self.patience {
             return None;
         }
+
         self.left = Some(token);
-        Some(std::mem::take(&mut self.failed))
+        Some(core::mem::take(&mut self.failed))
     }
 
     /// The node can do the work.
-    pub(super) const fn fit(&mut self) {
+    pub const fn fit(&mut self) {
         self.unfit = 0;
     }
 
     /// The node cannot do the work. Returns how long it does not compete for the lease.
-    pub(super) fn unfit(&mut self, renew: Duration) -> Duration {
-        let pause = pause(renew).saturating_mul(1 << self.unfit.min(10));
+    pub fn unfit(&mut self, renew: Duration) -> Duration {
+        let pause = Self::cooldown(renew).saturating_mul(1 << self.unfit.min(10));
         self.unfit += 1;
-        pause.min(LONGEST.max(self::pause(renew)))
+        pause.min(LONGEST.max(Self::cooldown(renew)))
     }
-}
-
-/// Long enough for every candidate to try once.
-pub(super) fn pause(renew: Duration) -> Duration {
-    renew * 2
 }
 
 #[cfg(test)]
@@ -89,12 +93,13 @@ mod tests {
     use super::*;
 
     fn token(number: u64) -> FencingToken {
-        FencingToken::new(number).expect("a token")
+        FencingToken::new(number * 10).expect("a token")
     }
 
     /// How many failures the node keeps the lease for.
     fn failures(failure_streak: &mut FailureStreak, number: u64) -> u32 {
-        failure_streak.leads(token(number));
+        // The tokens have gaps.
+        failure_streak.leads(FencingToken::new((number - 1) * 10));
         (1..).find(|_| failure_streak.ran(token(number), true).is_some()).expect("it steps down")
     }
 

@@ -1,0 +1,465 @@
+//! Reads and writes what the alerts need, and hands each alert to the caller for delivery.
+
+use std::{
+    collections::BTreeMap,
+    sync::{Arc, Mutex, OnceLock},
+    time::Duration,
+};
+
+use simba_backend::{FencingToken, LeaseName, Owner, PlannedInstant, RecordKind};
+use simba_core::{
+    SessionStatus, Timing,
+    schedule::{Calendar, LastRun, Run, RunEnd, RunOutcome},
+    semaphore::slot_of,
+};
+use tokio::sync::Semaphore;
+
+use super::{
+    advice::Advice,
+    job::{Action, CHECK_INTERVAL, JUST_OVERDUE, JobState, Moment, Occasion, finish_sending},
+    outage::{Access, Outage, Owed, UNREADABLE_AFTER},
+    record::{AlertRecord, Change, Rules, View, missed_times},
+    resend::Resend,
+};
+use crate::{
+    client::{Inspector, Simba},
+    clock::Clock,
+    error::Error,
+    job_status::{between, earlier, later},
+    schedule::{ScheduleRecord, started::Started, stored::history_writer::Journal},
+    wait::lock,
+};
+
+const ALERT: RecordKind = RecordKind::new("alert");
+
+/// The alerts of a thousand jobs must not delay their claims.
+const CONCURRENT_CALLS: usize = 4;
+
+/// An alert about one job.
+#[derive(Clone, Debug)]
+pub struct JobAlert {
+    /// What has happened. If earlier deliveries have failed, that may be long ago.
+    pub change: Change,
+    /// What applies now.
+    pub advice: Advice,
+    /// Who holds the lock that the job waits for.
+    pub holders: Vec<Arc<Owner>>,
+    /// Why the alert could not be recorded. The same cause may keep the job from running.
+    pub store_error: Option<String>,
+}
+
+/// An alert about a whole node.
+#[derive(Clone, Debug)]
+pub enum NodeAlert {
+    /// It has had no working session since this time.
+    Unreachable(PlannedInstant),
+    /// Its session works, but it cannot read the state of these jobs, each for this reason.
+    Unreadable(Vec<(LeaseName, String)>),
+    /// The store works again.
+    Summary {
+        /// The duration of the outage.
+        lasted: Duration,
+        /// `None` if the jobs could not be read.
+        jobs: Option<Vec<JobBehind>>,
+    },
+}
+
+/// A job that a summary names.
+#[derive(Clone, Debug)]
+pub struct JobBehind {
+    /// The job.
+    pub name: LeaseName,
+    /// Whether a run was interrupted, has failed or was missed since the outage began.
+    pub has_lost_run: bool,
+    /// What applies now.
+    pub advice: Advice,
+    /// The alerts that the summary replaces.
+    covered: Vec<Change>,
+}
+
+/// A job with alerts.
+#[derive(Debug)]
+pub struct WatchedJob {
+    name: LeaseName,
+    state: Mutex<JobState>,
+    /// Held during a change of the alert record, so that a summary and a check do not both send one alert.
+    updating: tokio::sync::Mutex<()>,
+}
+
+/// The alerts of one process.
+#[derive(Debug)]
+pub struct Alerts {
+    clock: Arc<dyn Clock>,
+    timing: Timing,
+    /// The client, and a random number for this process. Empty until the first session.
+    client: OnceLock<(Simba, u64)>,
+    jobs: Mutex<BTreeMap<LeaseName, Arc<WatchedJob>>>,
+    outage: Mutex<Outage>,
+    calls: Semaphore,
+}
+
+impl Alerts {
+    /// Starts without a client, because a process may start during an outage.
+    pub fn new(clock: Arc<dyn Clock>, timing: Timing) -> Self {
+        Self {
+            outage: Mutex::new(Outage::new(timing, clock.now())),
+            clock,
+            timing,
+            client: OnceLock::new(),
+            jobs: Mutex::default(),
+            calls: Semaphore::new(CONCURRENT_CALLS),
+        }
+    }
+
+    /// Takes the client that runs the jobs.
+    pub fn connected(&self, client: &Simba) {
+        self.client.get_or_init(|| (client.clone(), client.shared().random()));
+    }
+
+    /// Adds a job, or changes its rules. A new definition may have repaired its hook.
+    pub fn watch(&self, name: &LeaseName, rules: Rules) -> Arc<WatchedJob> {
+        let mut jobs = lock(&self.jobs);
+        let job = jobs.entry(name.clone()).or_insert_with(|| {
+            let state = Mutex::new(JobState::new(self.wall(), self.clock.now()));
+            Arc::new(WatchedJob { name: name.clone(), state, updating: tokio::sync::Mutex::default() })
+        });
+
+        let mut state = lock(&job.state);
+        state.rules = rules;
+        state.resend = Resend::default();
+        Arc::clone(job)
+    }
+
+    /// Leaves the other jobs out of the node's alerts.
+    pub fn retain(&self, is_watched: impl Fn(&LeaseName) -> bool) {
+        lock(&self.jobs).retain(|name, _| is_watched(name));
+    }
+
+    /// The store, unless a call would only wait for its time limit.
+    pub fn store(&self) -> Option<Inspector> {
+        self.client().filter(|client| client.status() == SessionStatus::Live).map(Simba::inspect)
+    }
+
+    fn client(&self) -> Option<&Simba> {
+        self.client.get().map(|(client, _)| client)
+    }
+
+    fn wall(&self) -> PlannedInstant {
+        PlannedInstant::from_millis(self.clock.unix_millis()).unwrap_or_default()
+    }
+
+    fn moment(&self, occasion: Occasion) -> Moment {
+        Moment {
+            occasion,
+            expects_summary: lock(&self.outage).expects_summary(),
+            process: self.client.get().map_or(0, |(_, process)| *process),
+            now: self.clock.now(),
+            wall: self.wall(),
+        }
+    }
+}
+
+/// The alerts of each job.
+impl Alerts {
+    /// How long the caller may wait for an outcome before it calls [`check`](Self::check).
+    pub fn time_until_check(&self, job: &WatchedJob) -> Duration {
+        let term = self.term(job);
+        let safe_for = self.safe_until(job).map_or(Duration::ZERO, |until| between(self.wall(), until));
+        lock(&job.state).time_until_check(term, safe_for, self.clock.now()).min(CHECK_INTERVAL)
+    }
+
+    fn term(&self, job: &WatchedJob) -> Option<FencingToken> {
+        let started = Started::find(self.client()?.shared(), &job.name)?;
+        Some(started.context.contender.get()?.leadership().term()?.token())
+    }
+
+    fn safe_until(&self, job: &WatchedJob) -> Option<PlannedInstant> {
+        let started = Started::find(self.client()?.shared(), &job.name)?;
+        let when = &started.plan().when;
+        let last = LastRun::read(started.context.journal.memory.claim()?, Some(when))?;
+
+        later(when.next_after(last.at)?, JUST_OVERDUE).filter(|_| last.end == Some(RunEnd::Succeeded))
+    }
+
+    /// Reads the job's state if that is due, and sends what is owed. `deliver` returns whether an alert has
+    /// reached somebody.
+    pub async fn check(&self, job: &WatchedJob, deliver: impl AsyncFnMut(&JobAlert) -> bool) {
+        if self.time_until_check(job).is_zero() {
+            self.read_and_send(job, Occasion::Timer, deliver).await;
+        }
+    }
+
+    /// Takes what [`on_outcome`](crate::schedule::Schedule::on_outcome) has reported, and sends what is owed.
+    pub async fn on_outcome(&self, job: &WatchedJob, run: &Run, deliver: impl AsyncFnMut(&JobAlert) -> bool) {
+        let Some(client) = self.client() else { return };
+        if run.outcome == RunOutcome::Missed {
+            // A hung run blocks these times. After other missed times, the job may be about to catch up.
+            if run.error.is_some() {
+                self.read_and_send(job, Occasion::Outcome, deliver).await;
+            }
+            return;
+        }
+
+        // Only the job's state shows whether this is a recovery.
+        if run.backfill {
+            lock(&job.state).hurry();
+        }
+
+        let history = Journal::of(client.shared(), &job.name).history();
+        let view = View::of_outcome(&history.runs, run, self.wall());
+        self.send_owed(job, Some(&view), Occasion::Outcome, deliver).await;
+    }
+
+    async fn read_and_send(
+        &self,
+        job: &WatchedJob,
+        occasion: Occasion,
+        deliver: impl AsyncFnMut(&JobAlert) -> bool,
+    ) {
+        // Before the read, so that a slow reply makes no job look overdue.
+        let moment = self.moment(occasion);
+        let term = self.term(job);
+        let found = self.read(job).await;
+        lock(&job.state).checked(found.as_ref(), term, moment);
+
+        let view = found.as_ref().map(|found| View::of_store(found, self.timing.renew(), moment.wall));
+        self.send_owed(job, view.as_ref(), occasion, deliver).await;
+    }
+
+    async fn send_owed(
+        &self,
+        job: &WatchedJob,
+        view: Option<&View<'_>>,
+        occasion: Occasion,
+        mut deliver: impl AsyncFnMut(&JobAlert) -> bool,
+    ) {
+        while let Some((changes, store_error)) = self.take_owed(job, view, occasion).await {
+            // Advice must be fresh, and needs the ledger.
+            let found = self.read(job).await;
+            let rules = lock(&job.state).rules;
+            let advice = found.map_or(Advice::Unknown, |found| Advice::of(&found, rules, self.wall()));
+            let holders = self.holders(&advice).await.unwrap_or_default();
+
+            let mut is_delivered = true;
+            for change in &changes {
+                let alert = JobAlert {
+                    change: change.clone(),
+                    advice: advice.clone(),
+                    holders: holders.clone(),
+                    store_error: store_error.clone(),
+                };
+                is_delivered &= deliver(&alert).await;
+            }
+            self.sent(job, &changes, is_delivered).await;
+        }
+    }
+
+    /// Returns the alerts that this node must send now, and why it could not record that.
+    async fn take_owed(
+        &self,
+        job: &WatchedJob,
+        view: Option<&View<'_>>,
+        occasion: Occasion,
+    ) -> Option<(Vec<Change>, Option<String>)> {
+        let mut action = Action::Rest;
+        let store_error = self
+            .update(job, |state, record| action = state.decide(record, view, self.moment(occasion)))
+            .await;
+        if action == Action::AwaitSummary {
+            lock(&self.outage).want_summary(self.clock.now());
+        }
+
+        let mut state = lock(&job.state);
+        state.decided(action, self.clock.now());
+        (action == Action::Send).then(|| (state.record.undelivered.clone(), store_error))
+    }
+
+    async fn sent(&self, job: &WatchedJob, changes: &[Change], is_delivered: bool) {
+        let Moment { process, now, .. } = self.moment(Occasion::Outcome);
+        self.update(job, |_, record| finish_sending(record, changes, is_delivered, process)).await;
+        lock(&job.state).resend.attempted(is_delivered, now);
+    }
+
+    /// Changes the alert record with compare-and-set, or else only this node's copy. Returns the store's
+    /// error.
+    async fn update(
+        &self,
+        job: &WatchedJob,
+        mut change: impl FnMut(&JobState, &mut AlertRecord),
+    ) -> Option<String> {
+        let _updating = job.updating.lock().await;
+        let _turn = self.calls.acquire().await;
+        let mut changed_from = |stored: Option<&AlertRecord>| {
+            let state = lock(&job.state);
+            let mut record = state.current(stored);
+            change(&state, &mut record);
+            record
+        };
+
+        let mut changed = None;
+        let mut result = None;
+        if let Some(store) = self.store() {
+            let update = store.update_record(ALERT, &job.name, None, |found| {
+                let stored =
+                    found.and_then(|found| serde_json::from_str(&found.text).ok()).unwrap_or_default();
+                let record = changed.insert(changed_from(Some(&stored)));
+                serde_json::to_string(record).ok().filter(|_| *record != stored)
+            });
+            result = Some(update.await);
+        }
+
+        let record = changed.unwrap_or_else(|| changed_from(None));
+        lock(&job.state).set_record(record, matches!(result, Some(Ok(_))));
+        match result {
+            Some(Err(Error::Store(failure))) => Some(failure.to_string()),
+            _ => None,
+        }
+    }
+
+    async fn read(&self, job: &WatchedJob) -> Option<ScheduleRecord> {
+        let _turn = self.calls.acquire().await;
+
+        let read = self.store()?.schedule(job.name.as_str()).await;
+
+        let mut state = lock(&job.state);
+        let since = state.unreadable.as_ref().map_or(self.clock.now(), |(since, _)| *since);
+        state.unreadable = read.as_ref().err().map(|error| (since, error.to_string()));
+        drop(state);
+
+        read.ok()?.map(|found| self.with_unsaved_runs(found))
+    }
+
+    /// Adds what this node has not written to the history yet, such as a run that an outage has interrupted.
+    fn with_unsaved_runs(&self, mut found: ScheduleRecord) -> ScheduleRecord {
+        if let Some(client) = self.client() {
+            Journal::of(client.shared(), &found.name).add_unsaved_runs(&mut found.history);
+        }
+        found
+    }
+
+    async fn holders(&self, advice: &Advice) -> Option<Vec<Arc<Owner>>> {
+        let Advice::Waits(waiting) = advice else { return None };
+        let name = waiting.lock.as_ref()?.as_str();
+        let is_meant = |lease: &str| lease == name || slot_of(lease).is_some_and(|(of, _)| of == name);
+
+        let mut leases = self.store()?.leases(name).await.ok()?;
+        leases.retain(|lease| is_meant(lease.name.as_str()));
+        Some(leases.into_iter().filter_map(|lease| Some(lease.held?.owner)).collect())
+    }
+}
+
+/// The alerts of the node.
+impl Alerts {
+    /// Follows the session without a call to the store. Call it about once a second. `cannot_connect` counts
+    /// until there is a client.
+    pub fn observe(&self, cannot_connect: bool) {
+        let is_down = self.client().map_or(cannot_connect, |client| {
+            matches!(client.status(), SessionStatus::Opening | SessionStatus::Suspended)
+        });
+
+        let access = if is_down {
+            // The outage explains the reads that have failed just now.
+            let now = self.clock.now();
+            for job in lock(&self.jobs).values() {
+                lock(&job.state)
+                    .unreadable
+                    .take_if(|(since, _)| now.saturating_since(*since) < UNREADABLE_AFTER);
+            }
+            Access::Unreachable
+        } else if self.unreadable_jobs().is_empty() {
+            Access::Works
+        } else {
+            Access::Unreadable
+        };
+        lock(&self.outage).observe(access, self.clock.now());
+    }
+
+    fn unreadable_jobs(&self) -> Vec<(LeaseName, String)> {
+        let now = self.clock.now();
+        let unreadable = |job: &Arc<WatchedJob>| {
+            let (since, why) = lock(&job.state).unreadable.clone()?;
+            (now.saturating_since(since) >= UNREADABLE_AFTER).then(|| (job.name.clone(), why))
+        };
+        lock(&self.jobs).values().filter_map(unreadable).collect()
+    }
+
+    /// Sends the node's alert, if one is owed. `deliver` returns the jobs whose recipients it has reached.
+    /// Two calls must not overlap.
+    pub async fn report(&self, is_exiting: bool, deliver: impl AsyncFnOnce(&NodeAlert) -> Vec<LeaseName>) {
+        let Some(owed) = lock(&self.outage).owed(is_exiting, self.clock.now()) else { return };
+
+        let is_delivered = match owed {
+            Owed::Beginning(Access::Unreadable, _) => {
+                !deliver(&NodeAlert::Unreadable(self.unreadable_jobs())).await.is_empty()
+            }
+            Owed::Beginning(_, lasted) => {
+                !deliver(&NodeAlert::Unreachable(earlier(self.wall(), lasted))).await.is_empty()
+            }
+            Owed::Summary { lasted, was_reported } => self.summarize(lasted, was_reported, deliver).await,
+        };
+        lock(&self.outage).sent(owed, is_delivered, self.clock.now());
+    }
+
+    /// Returns whether the summary is not owed any more.
+    async fn summarize(
+        &self,
+        lasted: Duration,
+        was_reported: bool,
+        deliver: impl AsyncFnOnce(&NodeAlert) -> Vec<LeaseName>,
+    ) -> bool {
+        let watched = lock(&self.jobs).clone();
+        let began = earlier(self.wall(), lasted + self.timing.renew());
+        let jobs = self.jobs_behind(&watched, began).await;
+
+        let covered: Vec<_> = jobs.iter().flatten().filter(|job| !job.covered.is_empty()).cloned().collect();
+        if covered.is_empty() && !was_reported {
+            return true;
+        }
+
+        let reached = deliver(&NodeAlert::Summary { lasted, jobs }).await;
+        for job in covered {
+            self.sent(&watched[&job.name], &job.covered, reached.contains(&job.name)).await;
+        }
+        !reached.is_empty()
+    }
+
+    async fn jobs_behind(
+        &self,
+        watched: &BTreeMap<LeaseName, Arc<WatchedJob>>,
+        began: PlannedInstant,
+    ) -> Option<Vec<JobBehind>> {
+        let renew = self.timing.renew();
+        let at = self.wall();
+
+        let mut behind = Vec::new();
+        for found in self.store()?.schedules("").await.ok()? {
+            let Some(job) = watched.get(&found.name) else { continue };
+            let found = self.with_unsaved_runs(found);
+
+            let grace = if missed_times(&found, at).is_some() { Duration::ZERO } else { renew };
+            let view = View::of_store(&found, renew, at);
+            let owed = self.take_owed(job, Some(&view), Occasion::Summary(grace)).await;
+            let covered = owed.map(|(changes, _)| changes).unwrap_or_default();
+
+            let status = found.status(at);
+            let state = lock(&job.state);
+            if !covered.is_empty() || status.failures > 0 || (status.overdue > grace && !status.is_running) {
+                behind.push(JobBehind {
+                    name: job.name.clone(),
+                    has_lost_run: state.record.is_lost && state.record.since >= began,
+                    advice: Advice::of(&found, state.rules, at),
+                    covered,
+                });
+            }
+        }
+        Some(behind)
+    }
+}
+
+/// Forgets the alerts about a retired job, so that a new job of that name reports its first failure.
+///
+/// # Errors
+/// As for [`Inspector::update_record`].
+pub async fn forget(store: &Inspector, name: &LeaseName) -> Result<(), Error> {
+    store.update_record(ALERT, name, None, |record| record.map(|_| String::new())).await.map(drop)
+}

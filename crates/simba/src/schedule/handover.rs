@@ -1,0 +1,67 @@
+//! Passes the next run on when a leader gives up its term: for a stop, a drain, a step-down or a move.
+//!
+//! The runner keeps the time of its next run here. If that time has come, the run only waits: for its lock,
+//! its jitter or a manual run. When the term ends gracefully, the time goes into the history before the lease
+//! is released. After a crash nothing does, and the next leader follows its policy for missed runs.
+
+use std::sync::{Arc, Mutex};
+
+use simba_backend::PlannedInstant;
+use simba_core::{FailureStreak, RevokeReason, schedule::Moved};
+
+use super::{
+    plan::Context,
+    stored::history_writer::{Change, Journal},
+};
+use crate::{election::Term, job_status::between, wait::lock};
+
+/// The next run of one term, whichever definitions of the schedule lead in it.
+pub(super) struct NextRun {
+    term: Term,
+    time: Mutex<Option<PlannedInstant>>,
+}
+
+impl NextRun {
+    pub(super) fn of(context: &Context, term: &Term) -> Arc<Self> {
+        let mut current = lock(&context.next_run);
+        if let Some(next_run) = current.as_ref().filter(|next_run| next_run.term.id() == term.id()) {
+            return Arc::clone(next_run);
+        }
+
+        let next_run = Arc::new(Self { term: term.clone(), time: Mutex::default() });
+        let handover = Arc::clone(&next_run).pass_on(Arc::clone(&context.journal));
+
+        // The runner may be dropped with its term, so a task of its own keeps the lease for the write.
+        let work = term.enter();
+        term.shared().spawn(async move {
+            handover.await;
+            drop(work);
+        });
+        Arc::clone(current.insert(next_run))
+    }
+
+    pub(super) fn get(&self) -> Option<PlannedInstant> {
+        *lock(&self.time)
+    }
+
+    pub(super) fn set(&self, time: Option<PlannedInstant>) {
+        *lock(&self.time) = time;
+    }
+
+    async fn pass_on(self: Arc<Self>, journal: Arc<Journal>) {
+        let reason = self.term.revoked().await;
+        let is_graceful = matches!(reason, RevokeReason::Stopped | RevokeReason::SteppedDown);
+
+        // A run that is further ahead needs no write, because a standby takes over in time.
+        let shared = self.term.shared();
+        let now = shared.clock.wall();
+        let is_near =
+            |time: &PlannedInstant| between(now, *time) < FailureStreak::cooldown(shared.timing.renew());
+
+        if is_graceful && let Some(time) = self.get().filter(is_near) {
+            journal.change(Change::HandsOver(self.term.token(), Moved::new(now, time)));
+            // The journal reports a failure.
+            drop(journal.saved().await);
+        }
+    }
+}

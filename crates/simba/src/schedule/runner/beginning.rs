@@ -1,0 +1,178 @@
+//! The beginning of a term: it reads the records, and carries out the [takeover](crate::schedule::takeover).
+
+use std::time::Duration;
+
+use simba_backend::{Claim, PlannedInstant};
+use simba_core::{
+    FailureStreak,
+    schedule::{Agenda, Calendar, History, LastRun, RecordedPlan, Run, RunOutcome, Step},
+};
+use simba_schedule::When;
+
+use super::{Lead, Over};
+use crate::{
+    driver::Event,
+    job_status::later,
+    schedule::{
+        stored::history_writer::Change,
+        takeover::{Predecessor, Start, Takeover},
+    },
+    wait::lock,
+};
+
+impl Lead<'_> {
+    /// Reports what did not run, and returns this term's agenda and its initial delay.
+    pub(super) async fn take_over(&self) -> Result<(Agenda<When>, Option<Duration>), Over> {
+        let mut last = self.restore_ledger().await?;
+        let mut history = self.read_history(last).await?;
+        let pause = self.read_pause().await?;
+
+        // A retired schedule returns as a new one, without a run to restart.
+        if let Some(last) = last.as_mut().filter(|last| Some(last.token) <= history.retired) {
+            self.finish_claim(last).await?;
+        }
+
+        let claimed = last
+            .and_then(|last| Some(Run::of_claim(LastRun::read(last, Some(&self.plan.when))?, last.token)));
+        history.settle(claimed.clone(), |term| term == self.term.token());
+        if let Some(last) = last.as_mut().filter(|last| !last.finished && self.options.at_least_once) {
+            self.finish_if_cancelled(last, &mut history).await?;
+        }
+
+        let Start { mut agenda, installed, initial_delay, skipped, notices } =
+            self.takeover(&history).by_calendar(last, &pause);
+        if let Some(planned) = last.and_then(|last| agenda.cut_off(last)) {
+            self.publish(Event::RunCutOff { name: self.term.name().clone(), planned });
+        }
+        self.report_interrupted(&history, |run| !run.manual && agenda.restarts(run.scheduled));
+
+        // The plan replaces the record of the last handover, so this term must pass that run on from now.
+        self.next_run.set(agenda.first_owed().or(self.plan.when.next_after(self.now())));
+        self.record_plan(claimed, installed, None);
+        notices.iter().for_each(|(time, what)| self.notice(Some(*time), what));
+        for run in skipped {
+            match run.outcome {
+                RunOutcome::Missed => self.record_missed(Some(run.scheduled), run.missed),
+                _ => self.record(run),
+            }
+        }
+
+        // A schedule begins before the initial delay, or what passes in it would have been before its time.
+        let first_step = last.is_none().then(|| agenda.step(self.now()));
+        if let Some(Step::Begin(mark)) = first_step {
+            self.begin(&mut agenda, mark).await?;
+        }
+
+        self.apply_pause(&mut agenda, pause);
+        Ok((agenda, initial_delay))
+    }
+
+    /// An operator may have cancelled the run of a leader that was dead already.
+    async fn finish_if_cancelled(&self, last: &mut Claim, history: &mut History) -> Result<(), Over> {
+        let is_claimed =
+            |run: &&Run| run.scheduled == last.planned && !run.manual && !run.outcome.is_skipped();
+        let Some(mut run) = history.runs.iter().find(is_claimed).cloned() else { return Ok(()) };
+        let Some(note) = self.cancellation(&self.new_run(last.planned)).await? else { return Ok(()) };
+
+        self.finish_claim(last).await?;
+        if run.outcome == RunOutcome::Interrupted {
+            run.outcome = RunOutcome::Cancelled;
+            run.note = Some(note);
+            history.record(run.clone());
+            self.record(run.clone());
+            self.report(&run);
+        }
+        Ok(())
+    }
+
+    /// Takes over a schedule with a fixed delay, which has no ledger. Returns the rest of a delay that
+    /// continues.
+    pub(super) async fn take_over_delay(&self) -> Result<Option<Duration>, Over> {
+        let mut history = self.read_history(None).await?;
+
+        // Only the history says that a run has finished, and a handover may overtake that write.
+        let seems_running = history.runs.iter().any(|run| run.outcome == RunOutcome::Running);
+        if seems_running && self.plan.extras.on_outcome.is_some() {
+            self.sleep(self.short_wait() * 2).await?;
+            history = self.read_history(None).await?;
+        }
+
+        history.settle(None, |term| term == self.term.token());
+        let takeover = self.takeover(&history);
+        self.report_interrupted(&history, |_| false);
+
+        let rest = takeover.rest_of_delay();
+        let first_run = rest.and_then(|rest| later(self.now(), rest));
+        self.record_plan(None, takeover.switched_off_until(), first_run);
+        Ok(rest)
+    }
+
+    fn takeover<'a>(&'a self, history: &'a History) -> Takeover<'a> {
+        let is_replacement = *lock(&self.journal.memory.last_term) == Some(self.term.token());
+        Takeover {
+            history,
+            predecessor: if is_replacement {
+                Predecessor::Definition(self.next_run.get())
+            } else {
+                Predecessor::EarlierTerm
+            },
+            when: &self.plan.when,
+            policy: self.plan.policy(),
+            initial_delay: self.options.initial_delay,
+            node: &self.shared.node,
+            token: self.term.token(),
+            candidate_since: self.context.started_at,
+            defined_at: self.plan.started_at,
+            handover_time: FailureStreak::cooldown(self.shared.timing.renew()),
+            began_at: self.began_at,
+            now: self.now(),
+        }
+    }
+
+    /// Reads the history, and records that this node has the job.
+    async fn read_history(&self, last: Option<Claim>) -> Result<History, Over> {
+        let history = self.retried(|| self.journal.reload()).await?;
+        if !self.plan.ending.is_cancelled() {
+            self.journal.switch_on(self.plan.started_at);
+        }
+
+        let last_leader = history.plan.as_ref().map(|plan| plan.token).max(last.map(|claim| claim.token));
+        lock(&self.context.failure_streak).leads(last_leader);
+        Ok(history)
+    }
+
+    /// Each term reports the interruptions before it, and then records its plan. So those before the recorded
+    /// plan are reported already.
+    fn report_interrupted(&self, history: &History, restarts: impl Fn(&Run) -> bool) {
+        let token = self.term.token();
+        let own = lock(&self.journal.memory.last_term).replace(token);
+        let unreported = own.max(history.plan.as_ref().map(|plan| plan.token))..Some(token);
+
+        for run in history.runs.iter().rev().filter(|run| run.outcome == RunOutcome::Interrupted) {
+            if unreported.contains(&Some(run.token)) && !restarts(run) {
+                self.report(run);
+            }
+        }
+    }
+
+    /// Starts this term's part of the history. `claimed` is the run of the last claim.
+    fn record_plan(
+        &self,
+        claimed: Option<Run>,
+        installed: Option<PlannedInstant>,
+        first_run: Option<PlannedInstant>,
+    ) {
+        let mut plan = RecordedPlan::new(self.plan.when.to_string(), self.now(), self.term.token());
+        // A clock that was ahead must not prevent later leaders from catching up.
+        plan.installed = installed.min(Some(self.now()));
+        plan.spread = self.options.jitter.filter(|jitter| !jitter.is_zero());
+        plan.initial_delay = self.options.initial_delay;
+        plan.first_run = first_run;
+        plan.timeout = self.options.timeout.or(self.plan.extras.recorded_timeout);
+        plan.max_restarts = self.options.max_restarts;
+        plan.node = Some(self.shared.node.clone());
+        plan.definition.clone_from(&self.plan.extras.definition_hash);
+
+        self.journal.change(Change::Leads(self.term.clone(), Box::new(plan), claimed));
+    }
+}
