@@ -51,6 +51,8 @@ mod page;
 mod password_command;
 mod placement;
 mod progress;
+#[cfg(feature = "server-tests")]
+mod random_operations;
 mod remedies;
 mod results;
 #[cfg(feature = "server-tests")]

@@ -139,6 +139,10 @@ impl Account {
 /// What the store does.
 impl State {
     pub(crate) fn follow_store(&mut self) {
+        if self.setup.has_only_jobs {
+            return;
+        }
+
         let (now, account, mut shared) = (self.now, &mut self.account, None);
         // The count is in the low bits of a claim.
         let count = self.store.last_claim(&account.count_name).map(|claim| claim.planned.as_millis() % 256);
@@ -338,6 +342,10 @@ impl State {
     }
 
     pub(crate) fn check(&mut self) {
+        if self.setup.has_only_jobs {
+            return;
+        }
+
         // A caller that has lost its first lock keeps the name while it waits for the second.
         let is_from_faults = |caller: &Caller| caller.wants == Wants::All && caller.begun < self.calm_at;
         if self.now > self.calm_at

@@ -60,7 +60,12 @@ impl Site {
 
 impl State {
     fn is_struck(&mut self, node: usize) -> bool {
-        self.now < self.nodes[node].cut_until || self.rng.chance(self.fault_rate)
+        let node = &self.nodes[node];
+        !node.is_observer && (self.now < node.cut_until || self.rng.chance(self.fault_rate))
+    }
+
+    fn refuses(&self, node: usize, what: &str) -> bool {
+        self.nodes[node].failing_call.is_some_and(|(call, until)| call == what && self.now < until)
     }
 
     fn notify(&mut self, node: usize, notification: Notification) {
@@ -87,6 +92,10 @@ impl State {
     ) -> T {
         let now = self.nanos();
         self.store.tell_time(now);
+        if self.setup.has_token_gaps {
+            self.store.number_from(FencingToken::new(self.now + 1).unwrap());
+        }
+
         let reply = act(self);
         self.log(format_args!("n{node} {what} -> {reply:?}"));
         self.count(what);
@@ -148,6 +157,11 @@ impl Link {
     ) -> Reply<T> {
         self.die_if_dead().await;
         self.site.state().count("call");
+        if self.site.state().refuses(self.node, what) {
+            self.travel().await;
+            return Err(Failure::new(FailureKind::Denied, Effect::None, "permission denied"));
+        }
+
         let mut running = Running(Some(&self.site));
         let is_serial = self.setup.is_all_serial || (self.setup.is_serial && leases > 0);
         let _connection = if is_serial { Some(self.connection.lock().await) } else { None };
@@ -339,12 +353,13 @@ impl Backend for Link {
         self.plain("list", move |store, now| store.inspect(now, &query)).await
     }
 
-    async fn force_release(&self, _: &LeaseName, _: FencingToken, _: Duration) -> Reply<Forced> {
-        unreachable!("a world has no operator")
+    async fn force_release(&self, name: &LeaseName, token: FencingToken, _: Duration) -> Reply<Forced> {
+        let name = name.clone();
+        self.plain("forced release", move |store, now| store.force_release(now, &name, token)).await
     }
 
-    async fn evict(&self, _: SessionId, _: Duration) -> Reply<bool> {
-        unreachable!("a world has no operator")
+    async fn evict(&self, session: SessionId, _: Duration) -> Reply<bool> {
+        self.plain("eviction", move |store, now| store.evict(now, session)).await
     }
 
     async fn raise_token(&self, name: &LeaseName, above: FencingToken, _: Duration) -> Reply<FencingToken> {

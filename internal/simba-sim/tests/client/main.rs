@@ -3,6 +3,8 @@
 //! `docs/contributing/simulator.md` is the manual.
 
 mod account;
+#[cfg(unix)]
+mod jobs;
 mod link;
 mod load;
 mod mixed;
@@ -32,9 +34,14 @@ const EVENTS: &str = "watch, broadcast, turn, next turn, leave, visit, admission
 /// `SIMBA_SEEDS` selects a range such as `0..100000`, or one seed, whose trace is printed.
 #[test]
 fn clients_are_safe_and_prompt() {
+    run_worlds("client", SEEDS, EVENTS, simulate);
+}
+
+/// Fails for each world with a violation, and if the usual seeds do not reach all `events`.
+fn run_worlds(name: &str, usual_seeds: Range<u64>, events: &str, simulate: fn(u64, bool) -> site::Report) {
     let chosen = std::env::var("SIMBA_SEEDS").ok();
     let number = |text: &str| text.parse::<u64>().expect("SIMBA_SEEDS is a seed, or a range such as 0..1000");
-    let seeds = chosen.as_deref().map_or(SEEDS, |text| match text.split_once("..") {
+    let seeds = chosen.as_deref().map_or(usual_seeds, |text| match text.split_once("..") {
         Some((from, to)) => number(from)..number(to),
         None => number(text)..number(text) + 1,
     });
@@ -49,8 +56,8 @@ fn clients_are_safe_and_prompt() {
         }
     }
     eprintln!("seeds {seeds:?}: {failed} with a violation; {counts:?}");
-    assert_eq!(failed, 0, "replay a seed with: cargo xtask sim client SEED");
-    let unreached: Vec<_> = EVENTS.split(", ").filter(|event| !counts.contains_key(event)).collect();
+    assert_eq!(failed, 0, "replay a seed with: cargo xtask sim {name} SEED");
+    let unreached: Vec<_> = events.split(", ").filter(|event| !counts.contains_key(event)).collect();
     assert!(chosen.is_some() || unreached.is_empty(), "no seed reaches {unreached:?}");
 }
 

@@ -57,6 +57,10 @@ pub(crate) struct Setup {
     pub(crate) reads_first: bool,
     /// So many of a thousand acquires read the claims that they are asked for.
     pub(crate) reads_behind: u64,
+    /// Whether tokens follow the clock, so that they have gaps.
+    pub(crate) has_token_gaps: bool,
+    /// Whether the account of locks has nothing to follow.
+    pub(crate) has_only_jobs: bool,
     /// The server's time for a call, and for each of its leases.
     pub(crate) service: (Duration, Duration),
 }
@@ -89,6 +93,10 @@ pub(crate) struct Node {
     /// When it crashed or began to close.
     pub(crate) gone_at: Option<u64>,
     pub(crate) cut_until: u64,
+    /// One kind of call that fails until this time, while the others work.
+    pub(crate) failing_call: Option<(&'static str, u64)>,
+    /// It only watches the store, and meets no fault.
+    pub(crate) is_observer: bool,
     /// Takes notifications, with their times of arrival.
     pub(crate) watch: Option<UnboundedSender<(u64, Notification)>>,
 }

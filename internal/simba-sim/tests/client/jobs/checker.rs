@@ -1,0 +1,402 @@
+//! The invariants of scheduled jobs. They know only the [evidence](super::evidence) that a user has.
+//!
+//! | rule | what must hold |
+//! |---|---|
+//! | accounted | a job is `ok` only if each past time was served, or skipped with an entry in the history |
+//! | delivered | an alert follows each spell of trouble; without faults only one, and none without trouble |
+//! | planned | without a fault, a due run and its retries happen, whatever operators drain, stop or reload |
+//! | unasked | no time runs twice or against its policy, no cancelled run restarts, and locks exclude |
+//! | advice | Simba never runs a time that an alert has offered to trigger |
+
+use std::ops::Range;
+
+use super::evidence::{Attempt, Cause, Entry, Evidence, JobEvidence, Outcome, View};
+
+/// How late a run may be before the views must show it.
+const GRACE: u64 = 60_000;
+
+/// How long a command, a view or a write to the history may take without a fault.
+const LAG: u64 = 3_000;
+
+/// How soon an alert follows its trouble while everything works. A new process waits for its first check.
+const PROMPT_ALERT: u64 = 120_000;
+
+type Verdict = Result<(), String>;
+
+macro_rules! ensure {
+    ($holds:expr, $($text:tt)*) => {
+        let holds: bool = $holds;
+        if !holds {
+            return Err(format!($($text)*));
+        }
+    };
+}
+
+/// Returns the first violation of each rule in each job.
+pub(crate) fn violations(evidence: &Evidence) -> Vec<String> {
+    let rules: [fn(&Evidence, &JobEvidence) -> Verdict; 12] = [
+        every_time_is_accounted_for,
+        failures_are_delivered,
+        shown_trouble_is_delivered,
+        alerts_have_a_reason,
+        due_runs_happen,
+        retries_happen,
+        the_job_comes_to_rest,
+        no_time_runs_twice,
+        skipped_times_do_not_run,
+        cancelled_runs_stay_cancelled,
+        runs_exclude_each_other,
+        advice_is_safe,
+    ];
+
+    let mut found = Vec::new();
+    for job in &evidence.jobs {
+        let broken = rules.iter().filter_map(|rule| rule(evidence, job).err());
+        found.extend(broken.map(|text| format!("{text} ({})", job.name)));
+    }
+    found
+}
+
+fn touches(spans: &[Range<u64>], from: u64, to: u64) -> bool {
+    spans.iter().any(|span| span.start <= to.saturating_add(LAG) && from.saturating_sub(LAG) <= span.end)
+}
+
+fn any_within(times: &[u64], from: u64, to: u64) -> bool {
+    times.iter().any(|time| (from.saturating_sub(LAG)..=to.saturating_add(LAG)).contains(time))
+}
+
+impl Attempt {
+    fn serves(&self, time: u64) -> bool {
+        let until = if self.cause == Cause::Trigger { self.end + LAG } else { self.scheduled };
+        self.outcome == Outcome::Succeeded && time <= until
+    }
+}
+
+impl JobEvidence {
+    fn scheduled(&self) -> impl DoubleEndedIterator<Item = &Attempt> {
+        self.attempts
+            .iter()
+            .filter(|attempt| attempt.cause == Cause::Schedule && attempt.start > self.retired_at)
+    }
+
+    fn views_between(&self, from: u64, to: u64) -> impl Iterator<Item = &View> {
+        self.views.iter().filter(move |view| (from..to).contains(&view.at))
+    }
+
+    fn entries(&self) -> impl Iterator<Item = &Entry> {
+        self.views.iter().flat_map(|view| &view.history)
+    }
+
+    fn covers(&self, entry: &Entry, outcome: &str, time: u64) -> bool {
+        let times = self.times.iter().filter(|other| (entry.scheduled..=time).contains(other));
+        entry.outcome == outcome && entry.scheduled <= time && times.count() <= entry.count
+    }
+
+    fn is_cancelled(&self, time: u64) -> bool {
+        self.cancels.iter().any(|(scheduled, _)| *scheduled == time)
+            || self.entries().any(|entry| entry.scheduled == time && entry.outcome == "cancelled")
+    }
+
+    /// The retry or restart of an attempt.
+    fn next_attempt(&self, attempt: &Attempt) -> Option<&Attempt> {
+        self.scheduled().find(|next| next.scheduled == attempt.scheduled && next.start > attempt.start)
+    }
+
+    /// Whether a run of an earlier time was in progress, with the delays of its retries.
+    fn is_busy(&self, time: u64) -> bool {
+        self.scheduled().filter(|run| run.scheduled < time && run.start <= time + LAG).any(|run| {
+            let may_retry = run.outcome == Outcome::Failed && run.retry < self.settings.retries;
+            let is_next = !self.times.iter().any(|other| run.end < *other && *other < time);
+            time <= run.end.saturating_add(LAG) || (may_retry && is_next && self.next_attempt(run).is_none())
+        })
+    }
+
+    /// A new expression applies only after the run in progress, so it may not have had a leader at this time.
+    fn may_lack_expression(&self, time: u64) -> bool {
+        let last_run = self.attempts.iter().rfind(|run| run.start <= time);
+        last_run.is_some_and(|run| any_within(&self.new_expressions, run.start, run.end.min(time)))
+    }
+
+    /// When the spell of trouble at this time began at the earliest.
+    fn last_recovery(&self, time: u64) -> u64 {
+        let successes = self
+            .attempts
+            .iter()
+            .filter(|run| run.outcome == Outcome::Succeeded && run.cause != Cause::Backfill);
+        // A crash can lose a success, and then the earlier spell continues.
+        let is_recorded = |run: &&Attempt| {
+            self.entries().any(|entry| entry.scheduled == run.scheduled && entry.outcome == "succeeded")
+                || self.views_between(run.end, time).any(|view| view.state == "ok")
+        };
+        successes.filter(|run| run.end < time).rfind(is_recorded).map_or(0, |run| run.end)
+    }
+
+    fn is_reported(&self, evidence: &Evidence, time: u64) -> bool {
+        let began = self.last_recovery(time);
+        let prompt = time + PROMPT_ALERT;
+        let obstacles = [&evidence.faults, &evidence.mailer_faults, &evidence.unattended, &self.off];
+        let is_hindered = obstacles.iter().any(|spans| touches(spans, began, prompt));
+
+        let mut alerts = self.alerts.iter().filter(|alert| alert.kind != "recovered");
+        alerts.any(|alert| alert.at >= began && (is_hindered || alert.at <= prompt))
+    }
+}
+
+fn every_time_is_accounted_for(evidence: &Evidence, job: &JobEvidence) -> Verdict {
+    let started = job.scheduled().map(|attempt| attempt.scheduled);
+    let listed_at = job.views.first().map_or(u64::MAX, |view| view.at);
+
+    for time in
+        job.times.iter().copied().chain(started).filter(|time| (listed_at..evidence.calm_from).contains(time))
+    {
+        let attempt = job.scheduled().rfind(|attempt| attempt.scheduled == time);
+        let served_at = job.attempts.iter().find(|run| run.serves(time)).map_or(u64::MAX, |run| run.end);
+
+        // Without a record of the attempt, only the time shows that the job is overdue.
+        let shown_from = match attempt {
+            Some(attempt) if !touches(&evidence.faults, attempt.start, attempt.end) => attempt.end,
+            _ => time + GRACE + job.settings.jitter + job.settings.initial_delay,
+        };
+        let Some(view) =
+            job.views_between(shown_from.saturating_add(LAG), served_at).find(|view| view.state == "ok")
+        else {
+            continue;
+        };
+
+        let is_skipped = job.entries().any(|entry| {
+            let stands_for_it = entry.outcome == "cancelled" && entry.scheduled >= time;
+            job.covers(entry, "paused", time) || job.covers(entry, "missed", time) || stands_for_it
+        });
+        // The policy decides after that run. It may catch up after a jitter or a failover.
+        let is_undecided = job.is_busy(time) && job.scheduled().any(|run| run.scheduled >= time);
+        let is_unrecorded = touches(&evidence.faults, time, view.at)
+            && (touches(&job.off, time, view.at) || any_within(&job.changes, time, view.at));
+
+        ensure!(
+            job.is_cancelled(time)
+                || is_unrecorded
+                || (attempt.is_none() && (is_skipped || is_undecided || job.may_lack_expression(time))),
+            "accounted: the job is ok at {}, but nothing has served {time}",
+            view.at
+        );
+    }
+    Ok(())
+}
+
+fn failures_are_delivered(evidence: &Evidence, job: &JobEvidence) -> Verdict {
+    for attempt in job.scheduled().filter(|attempt| attempt.start < evidence.calm_from) {
+        if attempt.outcome == Outcome::Succeeded
+            || job.next_attempt(attempt).is_some()
+            || job.is_cancelled(attempt.scheduled)
+        {
+            continue;
+        }
+
+        // Only its node knew of the run, and the job has recovered since.
+        let is_unrecorded = !job.entries().any(|entry| entry.scheduled == attempt.scheduled)
+            && touches(&evidence.faults, attempt.start, attempt.end);
+        let is_forgotten = touches(&evidence.store_faults, attempt.start, attempt.end)
+            && any_within(&evidence.crashes, attempt.start, u64::MAX)
+            && job
+                .views
+                .last()
+                .is_some_and(|view| view.history.iter().all(|entry| entry.scheduled != attempt.scheduled));
+
+        // A retry or a restart may have waited for its lock in vain.
+        let may_repeat = attempt.retry < job.settings.retries || job.settings.at_least_once;
+        let is_late =
+            may_repeat && job.alerts.iter().any(|alert| alert.kind != "recovered" && alert.at > attempt.end);
+
+        ensure!(
+            is_unrecorded || is_forgotten || is_late || job.is_reported(evidence, attempt.end),
+            "delivered: no alert follows {attempt:?}"
+        );
+    }
+    Ok(())
+}
+
+fn shown_trouble_is_delivered(evidence: &Evidence, job: &JobEvidence) -> Verdict {
+    let is_trouble = |view: &View| matches!(view.state, "overdue" | "failing") && !view.is_running;
+    for spell in job.views.split(|view| !is_trouble(view)) {
+        let [first, .., last] = spell else { continue };
+        let has_run = job.attempts.iter().any(|attempt| (first.at..last.at).contains(&attempt.start));
+        if last.at - first.at < PROMPT_ALERT + job.settings.jitter || has_run {
+            continue;
+        }
+
+        let is_store_reported = touches(&evidence.store_faults, first.at, last.at)
+            && any_within(&evidence.store_alerts, job.last_recovery(first.at), u64::MAX);
+        // A job that has caught up needs no alert from nodes that could not send one in time.
+        let was_hindered = any_within(&evidence.crashes, first.at, last.at)
+            || touches(&evidence.unattended, first.at, last.at)
+            || (touches(&evidence.store_faults, first.at, last.at)
+                && touches(&evidence.mailer_faults, first.at, last.at));
+        ensure!(
+            is_store_reported || was_hindered || job.is_reported(evidence, first.at + job.settings.jitter),
+            "delivered: no alert, although the job is {} from {} to {}",
+            first.state,
+            first.at,
+            last.at
+        );
+    }
+    Ok(())
+}
+
+fn alerts_have_a_reason(evidence: &Evidence, job: &JobEvidence) -> Verdict {
+    for (index, alert) in job.alerts.iter().enumerate() {
+        if touches(&evidence.faults, 0, alert.at) || touches(&evidence.mailer_faults, 0, alert.at) {
+            break;
+        }
+
+        let previous = job.alerts[..index].last().map_or("recovered", |previous| &previous.kind);
+        let is_repeated = previous == alert.kind
+            && (previous == "recovered" || (previous == "failing" && !job.settings.reminds));
+        ensure!(!is_repeated, "delivered: {alert:?} repeats the last alert");
+
+        let mut attempts = job.attempts.iter().filter(|attempt| attempt.start <= alert.at);
+        let has_failed = attempts.any(|attempt| attempt.outcome != Outcome::Succeeded)
+            || any_within(&job.changes, 0, alert.at);
+        ensure!(alert.kind != "failing" || has_failed, "delivered: nothing has failed before {alert:?}");
+    }
+    Ok(())
+}
+
+fn due_runs_happen(evidence: &Evidence, job: &JobEvidence) -> Verdict {
+    for &time in job.times.iter().filter(|time| **time < evidence.calm_from) {
+        // Times that pass during a wait collapse into one run.
+        let next_run =
+            job.scheduled().find(|run| run.scheduled >= time).map_or(u64::MAX, |run| run.scheduled);
+        let is_dropped = |view: &&View| {
+            view.history.first().is_some_and(|entry| {
+                job.times.contains(&entry.scheduled) && job.covers(entry, "missed", time)
+            })
+        };
+        let Some(view) = job.views_between(time, next_run).find(is_dropped) else { continue };
+
+        // A node steps down after failed runs, and may be the only one.
+        let cooldown = time - 4 * evidence.renew..time + LAG;
+        let may_rest =
+            job.attempts.iter().any(|run| run.outcome != Outcome::Succeeded && cooldown.contains(&run.end));
+        let is_unled =
+            may_rest || job.settings.initial_delay > 0 || touches(&evidence.unattended, time, time);
+        ensure!(
+            is_unled
+                || job.may_lack_expression(time)
+                || job.is_busy(time)
+                || touches(&evidence.faults, time, view.at)
+                || touches(&job.off, time - 2 * evidence.renew, view.at),
+            "planned: {time} was due under a leader, and is shown as missed at {}",
+            view.at
+        );
+    }
+    Ok(())
+}
+
+fn retries_happen(evidence: &Evidence, job: &JobEvidence) -> Verdict {
+    for failed in
+        job.scheduled().filter(|run| run.outcome == Outcome::Failed && run.retry < job.settings.retries)
+    {
+        let next_time = job.times.iter().copied().find(|time| *time > failed.scheduled).unwrap_or(u64::MAX);
+        let has_room = failed.end + job.settings.retry_delay + LAG < next_time;
+        if !has_room || job.next_attempt(failed).is_some() || job.is_cancelled(failed.scheduled) {
+            continue;
+        }
+
+        let Some(view) = job.views_between(failed.end + LAG, next_time).find(|view| !view.is_running) else {
+            continue;
+        };
+        ensure!(
+            touches(&evidence.faults, failed.start, view.at)
+                || touches(&job.off, failed.start, view.at)
+                || any_within(&job.changes, failed.scheduled, view.at + job.settings.retry_delay),
+            "planned: no retry follows {failed:?}"
+        );
+    }
+    Ok(())
+}
+
+fn the_job_comes_to_rest(evidence: &Evidence, job: &JobEvidence) -> Verdict {
+    let Some(view) = job.views.last() else { return Ok(()) };
+    let is_settled = |time: &&u64| (evidence.calm_from + 2 * GRACE..view.at - 2 * GRACE).contains(time);
+    let Some(&time) = job.times.iter().rfind(is_settled) else { return Ok(()) };
+
+    ensure!(
+        job.is_busy(time) || job.attempts.iter().any(|attempt| attempt.serves(time)),
+        "planned: {time} never ran, although everything works"
+    );
+    Ok(())
+}
+
+fn no_time_runs_twice(evidence: &Evidence, job: &JobEvidence) -> Verdict {
+    for attempt in job.scheduled() {
+        let Some(next) = job.next_attempt(attempt) else { continue };
+
+        let is_allowed = if next.token == attempt.token {
+            attempt.outcome != Outcome::Succeeded
+                && next.retry == attempt.retry + 1
+                && next.retry <= job.settings.retries
+        } else {
+            let is_unfinished = attempt.outcome == Outcome::Stopped
+                || (attempt.outcome == Outcome::Failed && attempt.retry < job.settings.retries);
+            let may_be_unrecorded = touches(&evidence.faults, attempt.end, attempt.end)
+                || any_within(&job.changes, attempt.start, attempt.end);
+            job.settings.at_least_once && (is_unfinished || may_be_unrecorded)
+        };
+        ensure!(is_allowed, "unasked: {next:?} repeats {attempt:?}");
+    }
+
+    let manual = job.attempts.iter().filter(|run| run.cause != Cause::Schedule && run.retry == 0).count();
+    ensure!(manual <= job.triggers, "unasked: {manual} manual runs follow {} triggers", job.triggers);
+    Ok(())
+}
+
+fn skipped_times_do_not_run(_: &Evidence, job: &JobEvidence) -> Verdict {
+    for run in job.scheduled().filter(|_| job.settings.skips_missed) {
+        let blocks =
+            |earlier: &&Attempt| earlier.start + LAG < run.scheduled && run.scheduled + LAG < earlier.end;
+        let blocker = job
+            .scheduled()
+            .find(blocks)
+            .filter(|earlier| !any_within(&job.changes, earlier.start, run.start));
+        ensure!(blocker.is_none(), "unasked: {run:?} was missed behind {blocker:?}");
+    }
+    Ok(())
+}
+
+fn cancelled_runs_stay_cancelled(evidence: &Evidence, job: &JobEvidence) -> Verdict {
+    for &(time, at) in &job.cancels {
+        // The leader may have read the requests just before, and a fault delays its start.
+        let is_late = |run: &&Attempt| {
+            let is_stopped_soon = touches(&evidence.store_faults, at, run.start) && run.start < at + GRACE;
+            run.start > at + LAG && !is_stopped_soon
+        };
+        let again = job.scheduled().filter(|run| run.scheduled == time).skip(1).find(is_late);
+        ensure!(again.is_none(), "unasked: {again:?} starts after its cancellation at {at}");
+    }
+    Ok(())
+}
+
+fn runs_exclude_each_other(evidence: &Evidence, job: &JobEvidence) -> Verdict {
+    let running = |job: &JobEvidence, at: u64| {
+        job.attempts.iter().filter(|run| (run.start..run.end).contains(&at)).count()
+    };
+    for attempt in &job.attempts {
+        ensure!(running(job, attempt.start) <= 1, "unasked: {attempt:?} overlaps another run");
+
+        let Some((name, slots)) = &job.settings.lock else { continue };
+        let rivals = evidence.jobs.iter().filter(|other| other.settings.lock == job.settings.lock);
+        let holders: usize = rivals.map(|other| running(other, attempt.start)).sum();
+        ensure!(holders <= *slots, "unasked: {holders} runs hold {name} with {attempt:?}");
+    }
+    Ok(())
+}
+
+fn advice_is_safe(_: &Evidence, job: &JobEvidence) -> Verdict {
+    for alert in &job.alerts {
+        let Some((time, says_to_check)) = alert.offer else { continue };
+        for run in job.scheduled().filter(|run| run.scheduled == time) {
+            ensure!(run.start < alert.at && says_to_check, "advice: {alert:?} repeats {run:?}");
+        }
+    }
+    Ok(())
+}

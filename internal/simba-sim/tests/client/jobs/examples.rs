@@ -1,0 +1,250 @@
+//! Exact results of single situations, where the random worlds check only bounds.
+
+use std::sync::{Arc, Mutex};
+
+use simba::{
+    Election, PlannedInstant, Simba, Timing,
+    schedule::{
+        Missed, PauseOptions, Schedule, State, Tick,
+        alerts::{Advice, Alerts, Condition, JobAlert, Rules},
+    },
+};
+use tokio::time::sleep;
+
+use crate::{
+    rng::Rng,
+    site::{Setup, Site, WALL, ms},
+};
+
+fn run(world: impl AsyncFnOnce(&Site)) {
+    let setup = Setup { delay: (1, 1), has_token_gaps: true, has_only_jobs: true, ..Setup::default() };
+    assert_eq!(Site::run(setup, Rng::new(1), false, world).violation, None);
+}
+
+fn node(site: &Site) -> Simba {
+    site.add_node().1.build().unwrap()
+}
+
+fn job(simba: &Simba, when: &str) -> Schedule {
+    simba.schedule("payroll", when.parse().unwrap()).unwrap()
+}
+
+fn at(second: u64) -> PlannedInstant {
+    PlannedInstant::from_millis(WALL + second * 1_000).unwrap()
+}
+
+async fn until(site: &Site, second: u64) {
+    site.time.sleep_until(second * 1_000).await;
+}
+
+async fn state(site: &Site, simba: &Simba) -> State {
+    let found = simba.inspect().schedule("payroll").await.unwrap().unwrap();
+    found.status(at(site.time.elapsed() / 1_000)).state
+}
+
+#[derive(Clone, Default)]
+struct Runs(Arc<Mutex<Vec<Tick>>>);
+
+impl Runs {
+    /// Each attempt takes so many seconds.
+    fn start(&self, schedule: Schedule, takes: u64, fails: fn(&Tick) -> bool) -> Election {
+        let work = move |tick: Tick, runs: Self| async move {
+            runs.0.lock().unwrap().push(tick.clone());
+            sleep(ms(takes * 1_000)).await;
+            if fails(&tick) { Err("failed") } else { Ok(()) }
+        };
+        schedule.run(self.clone(), work).unwrap()
+    }
+
+    fn seconds(&self) -> Vec<u64> {
+        self.0.lock().unwrap().iter().map(|tick| (tick.planned_millis() - WALL) / 1_000).collect()
+    }
+}
+
+/// The alerts that a new process sends by its checks alone, up to this second.
+async fn alerts(site: &Site, simba: &Simba, rules: Rules, second: u64, mailer_works: bool) -> Vec<JobAlert> {
+    let alerts = Alerts::new(Arc::new(site.time), *simba.timing());
+    alerts.connected(simba);
+    let job = alerts.watch(&simba::LeaseName::new("payroll").unwrap(), rules);
+
+    let mut sent = Vec::new();
+    while site.time.elapsed() < second * 1_000 {
+        sleep(alerts.time_until_check(&job)).await;
+        let deliver = async |alert: &JobAlert| {
+            sent.push(alert.clone());
+            mailer_works
+        };
+        alerts.check(&job, deliver).await;
+    }
+    sent
+}
+
+fn conditions(alerts: &[JobAlert]) -> Vec<Condition> {
+    alerts.iter().map(|alert| alert.change.condition).collect()
+}
+
+#[test]
+fn a_lone_node_doubles_its_patience_although_tokens_have_gaps() {
+    run(async |site| {
+        let runs = Runs::default();
+        let _job = runs.start(job(&node(site), "every 1s"), 0, |_| true);
+        until(site, 70).await;
+
+        let ticks = runs.0.lock().unwrap();
+        let terms: Vec<_> = ticks.chunk_by(|one, next| one.token() == next.token()).map(<[_]>::len).collect();
+        assert_eq!(terms[..3], [3, 6, 12]);
+    });
+}
+
+#[test]
+fn a_backfill_counts_only_for_its_own_time() {
+    run(async |site| {
+        let simba = node(site);
+        let _job = Runs::default().start(job(&simba, "every 3600s at 20s"), 0, |tick| !tick.is_by_hand());
+
+        for (now, time, expected) in [(30, 1, State::Failing), (60, 20, State::Ok)] {
+            until(site, now).await;
+            simba.trigger("payroll").unwrap().at(at(time)).unwrap().start(ms(20_000)).await.unwrap();
+            until(site, now + 25).await;
+            assert_eq!(state(site, &simba).await, expected, "after the run for {time}");
+        }
+    });
+}
+
+#[test]
+fn no_run_is_claimed_only_to_be_stopped() {
+    for back_at in 37..48 {
+        run(async |site| {
+            let timing = Timing::builder().lease(ms(50_000)).renew(ms(5_000)).build().unwrap();
+            let simba = site.add_node().1.timing(timing).build().unwrap();
+            let runs = Runs::default();
+            let schedule = job(&simba, "every 3600s at 20s").stop_margin(ms(10_000));
+            let _job = runs.start(schedule, 0, |tick| tick.term().remaining() <= ms(10_000));
+
+            // Claims work again before renewals do.
+            until(site, 1).await;
+            site.state().nodes[0].cut_until = back_at * 1_000;
+            site.state().nodes[0].failing_call = Some(("keep-alive", (back_at + 3) * 1_000));
+
+            until(site, 100).await;
+            let ticks = runs.seconds();
+            let history = simba.inspect().history("payroll").await.unwrap();
+            // A claim whose reply the outage has swallowed is lost with the term.
+            assert!(ticks.is_empty() || history.last_success.is_some(), "back at {back_at}: {history:?}");
+            assert!(back_at > 40 || ticks == [20], "back at {back_at}: {history:?}");
+        });
+    }
+}
+
+#[test]
+fn a_run_that_is_cancelled_after_a_crash_does_not_restart() {
+    run(async |site| {
+        let runs = Runs::default();
+        let start =
+            |simba: &Simba| runs.start(job(simba, "every 3600s at 10s").at_least_once(), 60, |_| false);
+        let _dead = start(&node(site));
+        until(site, 12).await;
+        site.state().nodes[0].is_dead = true;
+
+        let standby = node(site);
+        let _job = start(&standby);
+        standby.inspect().cancel_run("payroll", "operator", ms(1_000)).await.unwrap_err();
+
+        until(site, 100).await;
+        assert_eq!(runs.seconds(), [10]);
+        assert_eq!(state(site, &standby).await, State::Ok);
+    });
+}
+
+#[test]
+fn an_upload_waits_for_the_retry_of_its_dump() {
+    run(async |site| {
+        let simba = node(site);
+        let runs = Runs::default();
+        let upload = simba.schedule("upload", "every 100s at 11s".parse().unwrap()).unwrap();
+        let _upload = runs.start(upload.lock("db").unwrap(), 1, |_| false);
+        let _dump = runs.start(job(&simba, "every 100s at 10s").retries(1).lock("db").unwrap(), 3, |tick| {
+            tick.retry() == 0
+        });
+
+        until(site, 60).await;
+        assert_eq!(runs.seconds(), [10, 10, 11]);
+    });
+}
+
+#[test]
+fn an_alert_names_the_holder_of_the_lock_and_a_pause_names_the_waiting_run() {
+    run(async |site| {
+        let _held = node(site).lock("db").unwrap().acquire().await.unwrap();
+        let simba = node(site);
+        let _job = Runs::default().start(job(&simba, "every 3600s at 10s").lock("db").unwrap(), 1, |_| false);
+
+        let sent = alerts(site, &simba, Rules::default(), 200, true).await;
+        assert_eq!(conditions(&sent), [Condition::Overdue]);
+        assert!(matches!(sent[0].advice, Advice::Waits(_)));
+        assert_eq!(sent[0].holders[0].node.as_str(), "n0");
+
+        let paused = simba.inspect().pause_schedule("payroll", PauseOptions::default()).await.unwrap();
+        assert_eq!(paused.discarded, Some(at(10)));
+    });
+}
+
+#[test]
+fn a_job_that_keeps_failing_sends_reminders() {
+    for (remind_after, expected) in [(None, &[100][..]), (Some(ms(200_000)), &[100, 300, 500])] {
+        run(async |site| {
+            let simba = node(site);
+            let _job = Runs::default().start(job(&simba, "every 100s"), 1, |_| true);
+
+            let sent = alerts(site, &simba, Rules { remind_after, ..Rules::default() }, 650, true).await;
+            let times: Vec<_> =
+                sent.iter().map(|alert| alert.change.run.as_ref().unwrap().scheduled).collect();
+            assert_eq!(times, expected.iter().copied().map(at).collect::<Vec<_>>());
+        });
+    }
+}
+
+#[test]
+fn another_process_delivers_what_a_broken_mailer_has_left() {
+    run(async |site| {
+        let simba = node(site);
+        let _job =
+            Runs::default().start(job(&simba, "every 100s"), 1, |tick| tick.planned_instant() == at(100));
+        assert!(!alerts(site, &simba, Rules::default(), 600, false).await.is_empty());
+
+        let sent = alerts(site, &node(site), Rules::default(), 1_000, true).await;
+        assert_eq!(conditions(&sent), [Condition::Failing, Condition::Healthy]);
+        assert_eq!(sent[0].advice, Advice::CaughtUp);
+    });
+}
+
+#[test]
+fn a_job_that_hangs_again_after_a_cancellation_alerts_again() {
+    run(async |site| {
+        let simba = node(site);
+        let _job = Runs::default().start(job(&simba, "every 10s").missed(Missed::Skip), 10_000, |_| false);
+
+        for second in [200, 400] {
+            assert_eq!(
+                conditions(&alerts(site, &simba, Rules::default(), second, true).await),
+                [Condition::Hung]
+            );
+            simba.inspect().cancel_run("payroll", "operator", ms(20_000)).await.unwrap();
+        }
+    });
+}
+
+#[test]
+fn a_manual_run_can_be_cancelled_before_the_history_has_it() {
+    run(async |site| {
+        let runs = Runs::default();
+        let _job = runs.start(job(&node(site), "every 3600s"), 600, |_| false);
+        until(site, 2).await;
+        site.state().nodes[0].failing_call = Some(("write", 60_000));
+
+        let operator = node(site);
+        operator.trigger("payroll").unwrap().start(ms(20_000)).await.unwrap();
+        operator.inspect().cancel_run("payroll", "operator", ms(20_000)).await.unwrap();
+        assert_eq!(runs.0.lock().unwrap()[0].stop_reason(), Some(simba::schedule::StopReason::Cancelled));
+    });
+}
