@@ -96,7 +96,7 @@ pub(crate) async fn act(
         }
     };
 
-    // A task of its own, so that a reader who leaves does not abandon a request for a run.
+    // In a separate task, so that a client that disconnects does not cancel a request for a run.
     match tokio::spawn(async move { perform(&app, &name, &action, &operator, &body).await }).await {
         Ok(Ok(done)) => answer(StatusCode::OK, &done),
         Ok(Err(Refusal(status, text))) => fault(status, &text),
@@ -127,6 +127,7 @@ async fn perform(app: &App, name: &str, action: &str, by: &Operator, body: &str)
     let invalid = |text: String| Refusal(StatusCode::BAD_REQUEST, text);
     let options: Options = serde_json::from_str(if body.is_empty() { "{}" } else { body })
         .map_err(|error| invalid(format!("invalid request body: {error}")))?;
+
     let store = app.store.inspector();
     let mut warning = None;
     let done = match action {
@@ -142,6 +143,7 @@ async fn perform(app: &App, name: &str, action: &str, by: &Operator, body: &str)
             if let Some(reason) = &options.reason {
                 pause = pause.reason(reason);
             }
+
             let paused = store.pause_schedule(name, pause).await?;
             warning = paused
                 .ignored_by
@@ -170,6 +172,7 @@ async fn perform(app: &App, name: &str, action: &str, by: &Operator, body: &str)
             ));
         }
     };
+
     app.journal.add(Note::new("action", Level::Info, format!("{done} by {}", by.0)).of(name));
     Ok(json!({ "v": 1, "name": name, "state": done, "warning": warning }))
 }

@@ -132,8 +132,10 @@ fn wants_json_log() -> bool {
 
 fn dispatch(cli: Cli) -> Result<ExitCode, Exit> {
     let Cli { global, command } = cli;
-    let (format, no_input) = (global.format(), global.no_input);
+    let format = global.format();
+    let no_input = global.no_input;
     let settings = || Settings::load(&global);
+
     match command {
         Command::Run(mut args) => {
             let settings = args.key.apply(&mut args.name).and_then(|()| settings()).inspect_err(|_| {

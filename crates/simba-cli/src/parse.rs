@@ -25,14 +25,16 @@ pub(crate) fn parse(args: Vec<OsString>, version: &'static str) -> Result<Cli, c
         {
             return try_parse(&args);
         }
+
         if let Some(args) = with_endless_wait(&args) {
             match try_parse(&args) {
                 Ok(cli) => return Ok(cli),
-                // A missing -- is the greater fault.
+                // A missing -- is the more important error.
                 Err(other) if before_command(&args).len() == args.len() => error = other,
                 Err(_) => {}
             }
         }
+
         if let Some(tip) = tip(&args, &error) {
             // The parser takes `job` for `join`.
             error.remove(ContextKind::SuggestedSubcommand);
@@ -103,12 +105,13 @@ fn tip(args: &[OsString], error: &clap::Error) -> Option<&'static str> {
         Some(ContextValue::String(text)) => text.as_str(),
         _ => "",
     };
+
     match error.kind() {
         ErrorKind::InvalidSubcommand => match wrong(ContextKind::InvalidSubcommand) {
             "log" | "logs" | "runs" => Some(
                 "to list a job's runs: simba history NAME; its output is in the log of the host that ran it",
             ),
-            // `jobs` takes no command, so `simba job -- true` is no slip of it.
+            // `jobs` takes no command, so `simba job -- true` is not a typo for it.
             verb if Cli::command().get_subcommands().any(|known| {
                 is_slip(verb, known.get_name()) && (!has_command || takes_command(known.get_name()))
             }) =>
@@ -179,11 +182,12 @@ mod tests {
     }
 
     #[test]
-    fn a_name_behind_wait_is_no_time() {
+    fn a_name_after_wait_is_not_parsed_as_a_duration() {
         let name_and_wait = |line| match parsed(line).ok()?.command {
             Command::Run(run) => Some((run.name.to_string(), run.wait)),
             _ => None,
         };
+
         let minute = Wait::AtMost(Duration::from_secs(60));
         for (line, wait) in [
             ("run --wait job -- true", Some(Wait::Forever)),
@@ -196,6 +200,7 @@ mod tests {
         ] {
             assert_eq!(name_and_wait(line), Some(("job".to_owned(), wait)), "{line}");
         }
+
         for line in [
             "run --wait 5 job -- true",
             "run --wait 5 -- true",

@@ -54,7 +54,7 @@ fn in_login(url: &str) -> Option<Range<usize>> {
 }
 
 fn is_port(text: &str) -> bool {
-    // A sentence may go on behind it.
+    // Trailing punctuation belongs to the surrounding sentence.
     let text = text.trim_end_matches([':', '.', ';', ')']);
     text.chars().take_while(|c| !matches!(c, '/' | '?' | ',')).all(|c| c.is_ascii_digit())
 }
@@ -173,6 +173,7 @@ mod tests {
         ] {
             assert_eq!(hide_in_url(url), shown);
         }
+
         let text = "invalid value 'redis://:s3cret@host/x' for '<NAME>': \"a/b\" at me@home: 'no'";
         assert_eq!(hide_in_text(text), text.replace("s3cret", "***"));
         let text = "unexpected argument 'postgres://app:s3 cr@et@db/app' found, and redis://:s3cret@h too";

@@ -96,9 +96,11 @@ fn detail(job: &ScheduleRecord, status: &Status, now: PlannedInstant) -> String 
     } else if status.failures > 1 {
         parts.push(format!("{} failures in a row", status.failures));
     }
+
     if status.state.is_problem() && status.overdue.as_secs() > 0 {
         parts.push(format!("overdue by {}", show(status.overdue)));
     }
+
     if let Some(waiting) = job.history.waiting() {
         parts.push(format!("{waiting} for {}", show(between(waiting.since, now))));
     } else if status.is_hung {
@@ -108,15 +110,18 @@ fn detail(job: &ScheduleRecord, status: &Status, now: PlannedInstant) -> String 
     }
     let running = job.history.runs.iter().find(|run| run.outcome == simba::schedule::RunOutcome::Running);
     parts.extend(running.and_then(|run| run.note.clone()));
+
     if !job.other_definitions.is_empty() {
         let nodes: Vec<_> = job.other_definitions.iter().map(|held| held.owner.node.as_str()).collect();
         parts.push(format!("defined differently on {}", nodes.join(" and ")));
     }
     parts.extend(warnings(job));
+
     if job.leader.is_none() && job.history.moved().is_some_and(|moved| moved.is_recent(now)) {
         parts.push("moving to another node".to_owned());
     }
     parts.extend(candidates_in_words(&job.candidates, job.leader.as_ref()));
+
     parts.join(", ")
 }
 

@@ -138,6 +138,7 @@ pub(crate) fn by_task(cli: Command) -> Command {
     let mut list = Command::new("simba").disable_help_subcommand(true).max_term_width(100);
     list = list.subcommands(cli.get_subcommands().cloned()).help_template("{subcommands}");
     let rendered = list.render_help();
+
     // Further lines of a description are indented more than a name.
     let mut entries: Vec<(String, String)> = Vec::new();
     for (plain, styled) in rendered.to_string().lines().zip(rendered.ansi().to_string().lines()) {
@@ -147,6 +148,7 @@ pub(crate) fn by_task(cli: Command) -> Command {
             (_, None) => {}
         }
     }
+
     let style = *cli.get_styles().get_header();
     let mut template = "{about-with-newline}\n{usage-heading} {usage}\n".to_owned();
     for (heading, commands) in TASKS {
@@ -155,6 +157,7 @@ pub(crate) fn by_task(cli: Command) -> Command {
             template.extend(entries.iter().filter(|(of, _)| of == name).map(|(_, text)| text.as_str()));
         }
     }
+
     let cli = cli.mut_subcommands(|command| command.hide(true)).override_usage("simba [OPTIONS] <COMMAND>");
     cli.help_template(template + "\n{all-args}{after-help}")
 }

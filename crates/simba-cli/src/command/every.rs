@@ -108,6 +108,7 @@ fn show_next(when: &When, count: u32, format: Format) -> Result<ExitCode, Exit> 
     if let Some(caution) = when.caution() {
         log::warn(caution);
     }
+
     let mut at = PlannedInstant::from_millis(BootClock.unix_millis());
     for _ in 0..count {
         at = at.and_then(|at| when.next_after(at));
@@ -120,6 +121,7 @@ fn show_next(when: &When, count: u32, format: Format) -> Result<ExitCode, Exit> 
             }
             break;
         };
+
         let local = output::local(when, planned);
         let is_read = match format {
             Format::Text => output::line(local),
@@ -134,6 +136,7 @@ fn show_next(when: &When, count: u32, format: Format) -> Result<ExitCode, Exit> 
             break;
         }
     }
+
     Ok(ExitCode::SUCCESS)
 }
 

@@ -61,8 +61,8 @@ async fn stand_by(keeper: &Keeper, args: &LeadArgs, signals: &mut Signals) -> Re
             TermEnd::SteppedDown(pause) | TermEnd::GivenUp(pause, _) => Some(election.step_down(*pause)),
             TermEnd::Lost => None,
         };
-        // The end of the term has begun, and completes after this work. If the work ended first, the election
-        // would take that for the end of the work itself.
+        // The term is already ending. Returning before the revocation would look to the election as if the
+        // work had finished by itself.
         let reason = term.revoked().await;
         // The receiver may have ended with the term.
         drop(done.send(Ok(())));
@@ -96,12 +96,14 @@ async fn stand_by_for_slot(
     slots: u32,
     signals: &mut Signals,
 ) -> Result<ExitCode, Exit> {
-    let (name, renew) = (args.name.as_str(), keeper.client.timing().renew());
+    let name = args.name.as_str();
+    let renew = keeper.client.timing().renew();
     let semaphore = keeper.client.semaphore(name, slots)?.preemptible();
     log::info(format!("standing by for {name:?}"));
     ready("standing by");
-    let (mut failure_streak, mut pause, mut has_warned) =
-        (CommandFailures::new(renew), Duration::ZERO, false);
+    let mut failure_streak = CommandFailures::new(renew);
+    let mut pause = Duration::ZERO;
+    let mut has_warned = false;
     loop {
         let acquire = async {
             tokio::time::sleep(pause).await;
@@ -113,6 +115,7 @@ async fn stand_by_for_slot(
             acquired = acquire => acquired,
             exit = keeper.locked_out() => return Err(exit),
         };
+
         let permit = match acquired {
             Err(LockError::Simba(error @ Error::SlotsDiffer { .. })) => {
                 if !std::mem::replace(&mut has_warned, true) {
@@ -123,17 +126,22 @@ async fn stand_by_for_slot(
             }
             acquired => acquired?,
         };
+
         if let Some(timeout) = args.command.progress_timeout {
             permit.set_progress_timeout(timeout);
         }
         let end = run_term(keeper, args, signals, &permit, &mut failure_streak).await;
+
         let reason = permit.end_reason().unwrap_or(RevokeReason::SteppedDown);
         // `run_term` has reported a loss.
         drop(permit.release().await);
-        (pause, has_warned) = match &end {
-            TermEnd::SteppedDown(pause) | TermEnd::GivenUp(pause, _) => (*pause, false),
-            _ => (if reason.is_loss() { Duration::ZERO } else { renew }, false),
+        has_warned = false;
+        pause = match &end {
+            TermEnd::SteppedDown(pause) | TermEnd::GivenUp(pause, _) => *pause,
+            _ if reason.is_loss() => Duration::ZERO,
+            _ => renew,
         };
+
         if let Some(code) = end.report(name, reason) {
             return Ok(code);
         }
@@ -174,11 +182,13 @@ async fn run_term(
 ) -> TermEnd {
     log::info(format!("leading {:?} with token {}", term.name().as_str(), term.token()));
     status(&format!("leading, token {}", term.token()));
+
     let renew = keeper.client.timing().renew();
     loop {
         let begun = boot_nanos();
         let outcome = keeper.run(term, Vec::new(), signals).await;
         let lasted = Duration::from_nanos(boot_nanos().saturating_sub(begun));
+
         if signals.was_asked_to_end() {
             return TermEnd::Quit(outcome.code());
         }
@@ -190,6 +200,7 @@ async fn run_term(
             }
             return TermEnd::Lost;
         }
+
         let why = || outcome.result().err().unwrap_or_default();
         if outcome.is_cut_off() {
             return TermEnd::GivenUp(renew, why());
@@ -200,6 +211,7 @@ async fn run_term(
             let why = format!("{}; another host can lead, and this one retries in {}", why(), show(pause));
             return TermEnd::GivenUp(pause, why);
         }
+
         let code = outcome.code();
         let text = match outcome {
             Outcome::TooLong => format!("the command {}", why()),
@@ -210,6 +222,7 @@ async fn run_term(
         } else {
             log::failed_run(&text, args.name.as_str(), code, lasted);
         }
+
         match args.on_exit {
             OnExit::Quit => return TermEnd::Quit(code),
             OnExit::Contend => return TermEnd::SteppedDown(renew),

@@ -57,7 +57,7 @@ pub(super) async fn find_schedule<T>(
     Err(Error::NoSchedule(name.clone()))
 }
 
-/// Who runs this command, for other operators to read.
+/// Identifies the user who runs this command, for other operators to read.
 fn operator() -> String {
     let user = ["SUDO_USER", "USER", "LOGNAME"].into_iter().find_map(|variable| std::env::var(variable).ok());
     user.map_or_else(host_name, |user| format!("{user}@{}", host_name()))

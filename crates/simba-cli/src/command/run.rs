@@ -120,7 +120,7 @@ async fn decide_and_run(
     Ok(run)
 }
 
-/// What keeps the term of a run.
+/// The handle that keeps the term of a run alive.
 enum Holding {
     Lease(Election),
     Permit(Permit),
@@ -139,40 +139,46 @@ async fn acquire(keeper: &Keeper, args: &RunArgs) -> Result<(Term, Holding), Exi
         }
         return Ok((permit.term().clone(), Holding::Permit(permit)));
     }
+
     let mut election = args.key.election(&keeper.client, &args.name)?.ends_by_itself();
     if let Some(timeout) = args.command.progress_timeout {
         election = election.progress_timeout(timeout);
     }
+
     let election = if wait_limit(args).is_some() { election.start()? } else { election.start_once()? };
     let term = explained(keeper, args, take(args, keeper, election.terms(), events)).await?;
     Ok((term, Holding::Lease(election)))
 }
 
-/// Tries each slot, and waits for one with `--wait`. `waited` is the part of the wait that the store has
-/// taken.
+/// Tries each slot, and waits for one with `--wait`. `waited` is the time already spent waiting for the
+/// store.
 async fn take_slot(args: &RunArgs, waited: Duration, semaphore: &Semaphore) -> Result<Permit, Exit> {
-    let (name, slots) = (args.name.as_str(), semaphore.slots());
+    let name = args.name.as_str();
+    let slots = semaphore.slots();
     let full = match slots {
         1 => format!("the only slot of {name:?} is held (`simba who {name}` shows the holder)"),
         _ => format!("all {slots} slots of {name:?} are held (`simba who {name}` lists the holders)"),
     };
+
     let Some(limit) = wait_limit(args) else {
         let permit = semaphore.try_acquire().await?;
         return permit.ok_or_else(|| drained().map_or_else(|| refused(args, &full), while_drained));
     };
+
     let acquire = semaphore.acquire().wait(limit.saturating_sub(waited).max(ONE_ATTEMPT.min(limit)));
     let report = async {
         tokio::time::sleep(ONE_ATTEMPT).await;
         report_wait(args, &format!("{name:?} has no permit yet; `simba who {name}` lists the holders"));
         std::future::pending::<Infallible>().await
     };
+
     tokio::select! {
         permit = acquire.into_future() => Ok(permit?),
         never = report => match never {},
     }
 }
 
-/// Waits for the lease, and says so if a schedule holds it: that never releases it between two runs.
+/// Waits for the lease, and warns if a schedule holds it, because a schedule keeps its lease between runs.
 async fn explained(
     keeper: &Keeper,
     args: &RunArgs,
@@ -185,16 +191,19 @@ async fn explained(
             format!("{name:?} is a schedule, and its leader holds the lease between runs; use `simba trigger {name}` to run it now")
         })
     };
+
     let warning = async {
         // Most waits are short, and need no further call.
         tokio::time::sleep(LONG_WAIT).await;
         advice().await.into_iter().for_each(log::warn);
         std::future::pending::<Infallible>().await
     };
+
     let taken = tokio::select! {
         taken = take => taken,
         never = warning => match never {},
     };
+
     match taken {
         Err(exit) if exit.code == BUSY && args.busy_code() != 0 => {
             let message = advice().await.map(|advice| format!("{}\n{advice}", exit.message));
@@ -238,10 +247,10 @@ fn report_wait(args: &RunArgs, why: &str) {
     if args.busy_code() == 0 { log::detail(text) } else { log::info(text) }
 }
 
-/// Stands for ever.
+/// The limit of a wait without a timeout.
 const FOREVER: Duration = Duration::from_secs(365 * 24 * 3600);
 
-/// The least time to ask for the lease, if the store took all the others.
+/// The minimum time for acquiring the lease, even if connecting has used up the whole wait.
 const ONE_ATTEMPT: Duration = Duration::from_secs(1);
 
 /// Waits for the lease. Without `--wait` the first refusal is final.
@@ -253,14 +262,18 @@ async fn take(args: &RunArgs, keeper: &Keeper, mut terms: Terms, mut events: Eve
         // over.
         check_drain()?;
     }
+
     let limit = wait.unwrap_or(FOREVER);
     let left = limit.saturating_sub(keeper.connected_in).max(ONE_ATTEMPT.min(limit));
     let mut timeout = std::pin::pin!(tokio::time::sleep(left));
-    let (until, mut is_observing) = (timeout.deadline(), false);
+
+    let until = timeout.deadline();
+    let mut is_observing = false;
     let mut holder = Held::default();
     // While the store does not answer, its failure is the reason for the wait.
     let mut down: Option<Failure> = None;
     let mut reported = false;
+
     loop {
         tokio::select! {
             biased;
@@ -268,7 +281,7 @@ async fn take(args: &RunArgs, keeper: &Keeper, mut terms: Terms, mut events: Eve
                 Some(TermEvent::Elected(term)) => match drained() {
                     None => return Ok(term),
                     Some(left) if wait.is_none() => return Err(while_drained(left)),
-                    // It goes on by itself.
+                    // The step-down continues although its future is dropped.
                     Some(left) => drop(terms.election().step_down(left)),
                 },
                 Some(_) => {}
@@ -287,6 +300,7 @@ async fn take(args: &RunArgs, keeper: &Keeper, mut terms: Terms, mut events: Eve
                         }
                         continue;
                     }
+
                     timeout.as_mut().reset(until);
                     if wait.is_none() {
                         return Err(refused(args, &busy(name, &holder)));
@@ -339,7 +353,7 @@ fn unconfirmed(name: &LeaseName, held: &Held, left: Duration) -> String {
     format!("waiting {} to confirm that {owner} has stopped renewing {:?}", show(left), name.as_str())
 }
 
-/// Who holds the lease, and how long.
+/// Describes the owner of the lease, and its remaining time.
 fn busy(name: &LeaseName, held: &Held) -> String {
     let name = name.as_str();
     let Some(owner) = &held.holder else {
@@ -364,16 +378,19 @@ async fn hold(term: &Term, left: Duration, progress_timeout: Option<Duration>, s
     if left.is_zero() || !term.is_valid() || signals.was_asked_to_end() {
         return;
     }
+
     if log::style().verbose {
         let name = term.name().as_str();
         log::notice(format!("the command has exited; holding {name:?} for another {}", show(left)));
     }
+
     let report_progress = async {
         loop {
             term.progress();
             tokio::time::sleep(progress_timeout.unwrap_or(FOREVER) / 4).await;
         }
     };
+
     tokio::select! {
         biased;
         _ = signals.ending() => {}
@@ -391,7 +408,7 @@ fn report(
 ) -> Result<ExitCode, Exit> {
     let result = RunResult::new(&args.name, &run);
     log::document(&result);
-    // The exit code still tells the result.
+    // The exit code still reports the result.
     if let Some(Err(exit)) = file.map(|file| file.write(&result)) {
         log::warn(exit.message);
     }

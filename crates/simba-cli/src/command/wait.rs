@@ -22,11 +22,13 @@ pub(crate) fn wait(settings: &Settings, args: &WaitArgs, format: Format) -> Resu
     if args.every < SHORTEST_POLL {
         return Err(Exit::new(USAGE, "--every must be at least 10ms, because each poll queries the store"));
     }
+
     block_on(async {
         let mut tick = tokio::time::interval(args.every);
         tick.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
         let mut stop = std::pin::pin!(stop_signal()?);
-        // A year stands for ever.
+
+        // Without a timeout, wait for a year.
         let limit = args.timeout.unwrap_or(Duration::from_secs(365 * 24 * 3600));
         let mut timeout = std::pin::pin!(tokio::time::sleep(limit));
         let wanted = if args.free { "free" } else { "held" };
@@ -34,7 +36,9 @@ pub(crate) fn wait(settings: &Settings, args: &WaitArgs, format: Format) -> Resu
             let text = format!("{:?} was not {wanted} within {}", args.name.as_str(), show(limit));
             Err(Exit::new(TIMED_OUT, text))
         };
-        let (mut inspector, mut retries) = (None, store::StoreRetries::default());
+
+        let mut inspector = None;
+        let mut retries = store::StoreRetries::default();
         loop {
             tokio::select! {
                 biased;
@@ -42,6 +46,7 @@ pub(crate) fn wait(settings: &Settings, args: &WaitArgs, format: Format) -> Resu
                 _ = tick.tick() => {}
                 () = &mut timeout => return too_late(),
             }
+
             let (record, semaphore) = if inspector.is_none() && store_is_missing(settings) {
                 (None, None)
             } else {
@@ -59,6 +64,7 @@ pub(crate) fn wait(settings: &Settings, args: &WaitArgs, format: Format) -> Resu
                     },
                 }
             };
+
             let lease = Lease::new(&args.name, record.as_ref()).with_semaphore(semaphore.as_ref());
             if lease.state == wanted {
                 if let Some(inspector) = inspector.as_ref().filter(|_| args.free)

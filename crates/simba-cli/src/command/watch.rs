@@ -18,10 +18,10 @@ use crate::{
     store,
 };
 
-/// The pause is so many times as long as a look, because a store may have a million names.
+/// The pause between two reads, as a multiple of a read's duration: a store may have a million names.
 const REST: u32 = 4;
 
-/// A change between two looks.
+/// A change between two reads.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 struct LeaseChange {
     v: u8,
@@ -36,25 +36,30 @@ pub(crate) fn watch(settings: &Settings, args: &WatchArgs, format: Format) -> Re
     if args.every < SHORTEST_POLL {
         return Err(Exit::new(USAGE, "--every must be at least 10ms, because each poll reads all leases"));
     }
+
     let inspector = store::inspector(settings)?;
     block_on(async {
         let mut pause = Duration::ZERO;
         let mut stop = std::pin::pin!(stop_signal()?);
-        let (mut before, mut retries) = (BTreeMap::new(), store::StoreRetries::default());
+        let mut before = BTreeMap::new();
+        let mut retries = store::StoreRetries::default();
+
         loop {
             tokio::select! {
                 biased;
                 () = &mut stop => return Ok(ExitCode::SUCCESS),
                 () = tokio::time::sleep(pause) => {}
             }
+
             let begun = boot_nanos();
             let leases = tokio::select! {
                 biased;
                 () = &mut stop => return Ok(ExitCode::SUCCESS),
                 leases = inspector.leases_and_keys(&args.prefix) => leases,
             };
-            let look = Duration::from_nanos(boot_nanos().saturating_sub(begun));
-            pause = args.every.saturating_sub(look).max(look * REST);
+            let poll_time = Duration::from_nanos(boot_nanos().saturating_sub(begun));
+            pause = args.every.saturating_sub(poll_time).max(poll_time * REST);
+
             let Some(leases) = retries.take(leases)? else { continue };
             let now = held(&leases);
             for change in changes(&before, &now) {

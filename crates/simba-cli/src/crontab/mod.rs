@@ -57,7 +57,8 @@ pub(crate) fn import(path: &Path, system: bool) -> Result<Imported, String> {
 }
 
 fn read(source: impl Read) -> io::Result<Vec<u8>> {
-    let (mut source, mut bytes) = (source.take(MOST_BYTES + 1), Vec::new());
+    let mut source = source.take(MOST_BYTES + 1);
+    let mut bytes = Vec::new();
     source.read_to_end(&mut bytes)?;
     if source.limit() == 0 { Err(io::Error::other("it is larger than 1 MiB")) } else { Ok(bytes) }
 }
@@ -66,13 +67,16 @@ fn translate(bytes: &[u8], system: bool, host: &Host) -> Result<Imported, String
     if bytes.contains(&0) {
         return Err("it is binary or UTF-16; save it as UTF-8".to_owned());
     }
+
     let text = String::from_utf8_lossy(bytes);
     let texts = text.split_terminator(if text.contains('\n') { '\n' } else { '\r' });
     // Each of several concatenated files can begin with a byte order mark.
     let texts: Vec<&str> =
         texts.map(|text| text.trim_start_matches('\u{feff}').trim_end_matches('\r')).collect();
     let lines: Vec<Line<'_>> = texts.iter().map(|text| Line::parse(text)).collect();
-    let (mut entries, mut invalid) = (Vec::new(), None);
+
+    let mut entries = Vec::new();
+    let mut invalid = None;
     for (line, number) in lines.iter().zip(1_usize..) {
         match line {
             Line::Entry { rest, .. } => entries.push(*rest),
@@ -83,6 +87,7 @@ fn translate(bytes: &[u8], system: bool, host: &Host) -> Result<Imported, String
     if let Some((number, why)) = invalid.filter(|_| entries.is_empty()) {
         return Err(format!("it has no cron job; line {number}: {why}"));
     }
+
     let (system, guess) = if system { (true, None) } else { has_user_column(&entries, host) };
     let mut writer = Writer::new(host, system, guess, SharedLocks::find(&entries));
     for ((line, text), number) in lines.iter().zip(texts).zip(1..) {
@@ -106,6 +111,7 @@ fn has_user_column(entries: &[&str], host: &Host) -> (bool, Option<String>) {
             users.insert(word);
         }
     }
+
     let is_user = |word: &str| users.contains(word);
     // `mail` and `sync` are both users and programs.
     let is_program = |word: &str| word != "root" && (command::is_common(word) || (host.has_program)(word));
@@ -114,6 +120,7 @@ fn has_user_column(entries: &[&str], host: &Host) -> (bool, Option<String>) {
         .filter_map(|entry| possible_user(entry))
         .filter(|word| is_user(word) || !is_program(word))
         .collect();
+
     let user = words.iter().find(|word| is_user(word) && !is_program(word));
     if let Some(user) = user.filter(|_| 2 * words.len() > entries.len()) {
         let guess = format!(
@@ -121,6 +128,7 @@ fn has_user_column(entries: &[&str], host: &Host) -> (bool, Option<String>) {
         );
         return (true, Some(guess));
     }
+
     let doubtful = user.or(words.first());
     (
         false,

@@ -135,6 +135,7 @@ fn a_line_that_is_not_imported_leaves_a_comment_and_a_warning() {
         assert_eq!(text.parse::<Table>().unwrap(), imported("@daily /a").0);
         assert!(warnings[0].starts_with("line 2: not imported"), "{warnings:?}");
     }
+
     assert_eq!(first_job("CRON_TZ=Mars\n@daily /a"), None);
 }
 
@@ -326,14 +327,18 @@ impl Random {
 
     /// A time field, and its values by crontab(5).
     fn field(&mut self, first: usize, last: usize, names: &str) -> (String, Vec<usize>) {
-        let (mut parts, mut values) = (Vec::new(), Vec::new());
+        let mut parts = Vec::new();
+        let mut values = Vec::new();
+
         for _ in 0..self.between(1, 2) {
             let from = self.between(first, last);
-            let (to, step) = (self.between(from, last), self.between(1, last + 3));
+            let to = self.between(from, last);
+            let step = self.between(1, last + 3);
             let [a, b] = [from, to].map(|value| {
                 let name = names.split_whitespace().nth(value - first).filter(|_| self.between(0, 1) == 0);
                 name.map_or(format!("{value:02}"), str::to_owned)
             });
+
             let (part, range, step) = match self.between(0, 4) {
                 0 => ("*".to_owned(), first..=last, 1),
                 1 => (format!("*/{step}"), first..=last, step),
@@ -353,11 +358,13 @@ fn random_schedules_run_when_cron_runs_them() {
     // A Friday.
     const START_OF_2027: u64 = 1_798_761_600_000;
     let at = |minutes: usize| START_OF_2027 + 60_000 * minutes as u64;
+
     for seed in 0..150 {
         let mut random = Random(seed);
         let fields = [(0, 59, ""), (0, 23, ""), (1, 31, ""), (1, 12, "jan Feb MAR"), (0, 7, "sun Mon TUE")]
             .map(|(first, last, names)| random.field(first, last, names));
         let line = fields.each_ref().map(|field| field.0.as_str()).join(" ");
+
         let has = |field: usize, value: usize| fields[field].1.contains(&value);
         let needs_both = fields[2].0.starts_with('*') || fields[4].0.starts_with('*');
         let times: Vec<usize> = (0..1_440).filter(|time| has(0, time % 60) && has(1, time / 60)).collect();
@@ -368,9 +375,11 @@ fn random_schedules_run_when_cron_runs_them() {
             let by_weekday = has(4, weekday) || weekday == 0 && has(4, 7);
             has(3, month) && if needs_both { has(2, date) && by_weekday } else { has(2, date) || by_weekday }
         });
+
         let job = first_job(&format!("{line} /a"));
         let when = job.map(|job| When::cron(job["cron"].as_str().unwrap(), "UTC").unwrap());
         let next = |after| Some(when.as_ref()?.next_after(PlannedInstant::from_millis(after)?)?.as_millis());
+
         let mut previous = START_OF_2027 - 1;
         for (count, (day, _)) in days.enumerate() {
             // All runs of the first day, then the first run of each day.

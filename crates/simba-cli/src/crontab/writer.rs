@@ -131,6 +131,7 @@ impl<'a> Writer<'a> {
         if self.defaults.is_none() {
             self.paragraph("");
         }
+
         match name {
             "CRON_TZ" => {
                 if self.host.is_debian {
@@ -169,9 +170,11 @@ impl<'a> Writer<'a> {
             "TZ" => warn("applies to the commands, not to their schedules, as in cron; set tz for those"),
             _ => {}
         }
+
         if value.contains('$') || value.starts_with('~') || value.contains(" #") {
             warn("is taken literally: $, ~ and # have no special meaning in its value");
         }
+
         let is_bare = name.chars().all(|c| c.is_ascii_alphanumeric() || c == '_');
         self.set(&format!("env.{}", if is_bare { name.to_owned() } else { quoted(name) }), value);
         Ok(())
@@ -337,7 +340,8 @@ impl<'a> Writer<'a> {
     }
 
     fn unique(&mut self, proposed: &str) -> String {
-        let (mut name, mut count) = (proposed.to_owned(), 1);
+        let mut name = proposed.to_owned();
+        let mut count = 1;
         while !self.names.insert(name.clone()) {
             count += 1;
             name = format!("{proposed}-{count}");
@@ -348,6 +352,7 @@ impl<'a> Writer<'a> {
     pub(super) fn finish(mut self) -> Imported {
         self.paragraph(if self.has_jobs { "" } else { "[jobs]\n" });
         self.imported.text.pop();
+
         let mut warn = |text: &str| self.imported.warnings.push(text.to_owned());
         let Some(defaults) = self.defaults.filter(|_| self.has_jobs) else {
             warn("no job was imported");
@@ -359,6 +364,7 @@ impl<'a> Writer<'a> {
                  to exclude it everywhere, run that line under `simba run {lock} --wait`"
             ));
         }
+
         if self.host.zone.is_none() && defaults["tz"] == "UTC" {
             warn(
                 "cannot find the name of this host's time zone, so tz is UTC; correct it if cron used another",
@@ -376,6 +382,7 @@ impl<'a> Writer<'a> {
         if !defaults.contains_key("env.PATH") {
             warn("the jobs get simba's PATH instead of cron's; set env.PATH if that matters");
         }
+
         warn("each job will run on one host only; keep in cron what every host must do");
         warn("choose the names now: jobs with the same name on one store count as one job");
         self.imported

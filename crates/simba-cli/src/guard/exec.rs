@@ -33,6 +33,7 @@ pub(crate) struct ExecArgs {
 pub(crate) fn exec(args: &ExecArgs) -> ExitCode {
     let Some((program, rest)) = args.command.split_first() else { return ExitCode::from(MISSING) };
     let mut command = Command::new(program);
+
     // Changing the user clears the parent-death signal, so it comes first.
     let connected = connect().map(|(guard, stdin)| (Launch::apply(&mut command, &stdin), guard, stdin));
     let Some((launched, mut guard, stdin)) = connected.ok().filter(|_| die_with(args.guard)) else {
@@ -40,6 +41,7 @@ pub(crate) fn exec(args: &ExecArgs) -> ExitCode {
         log::warn("cannot run the command: its guard process has exited");
         return ExitCode::from(NOT_EXECUTABLE);
     };
+
     let error = launched.err().unwrap_or_else(|| command.args(rest).stdin(stdin).exec());
     let advice = if error.kind() == ErrorKind::NotFound && Path::new(program).exists() {
         "; the file exists but its interpreter or dynamic loader does not: check its #! line, or whether it was built for another system"
@@ -47,7 +49,9 @@ pub(crate) fn exec(args: &ExecArgs) -> ExitCode {
         ""
     };
     log::warn(format!("cannot run {}: {error}{advice}", program.display()));
-    // A script may return 127 after half its work. So the guard learns that this is no code of the command.
+
+    // Reports the failed start explicitly. The exit code is ambiguous: a script may return 127 after half its
+    // work.
     guard.write_all(b"!").ok();
     ExitCode::from(unstarted(error.kind()))
 }

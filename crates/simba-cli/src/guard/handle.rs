@@ -115,7 +115,7 @@ impl Drop for Listed {
 pub(crate) struct GuardHandle {
     control: UnixStream,
     process: Child,
-    /// Until its status is taken.
+    /// `None` once the guard has been reaped.
     listed: Option<Listed>,
     reports: mpsc::UnboundedReceiver<Report>,
     /// The command's first process. It is set by the guard's first report, or by its exit.
@@ -242,7 +242,7 @@ impl GuardHandle {
     /// at the deadline.
     pub(crate) fn wake_if_idle(&self) {
         if needs_waking(self.process.id()) {
-            // Its status is not taken yet, so the pid still belongs to it.
+            // The guard has not been reaped yet, so the pid still belongs to it.
             kill_process(Pid::from_child(&self.process), Signal::CONT).ok();
         }
     }

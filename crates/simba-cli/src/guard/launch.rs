@@ -42,7 +42,7 @@ pub(crate) fn raise_file_limit() {
     }
 }
 
-/// What a command does not inherit from this process.
+/// The settings of a command that it does not inherit from this process.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Launch {
     pub(crate) user: Option<String>,
@@ -95,6 +95,7 @@ impl Launch {
         if current.is_some() {
             setrlimit(Resource::Nofile, Rlimit { current, ..getrlimit(Resource::Nofile) })?;
         }
+
         let user = launch.account()?;
         if let Some(user) = &user {
             become_user(user, stdin).map_err(|error| {
@@ -102,11 +103,13 @@ impl Launch {
             })?;
             command.env("HOME", &user.dir).env("USER", &user.name).env("LOGNAME", &user.name);
         }
+
         if let Some(directory) = launch.directory(user.as_ref()) {
             env::set_current_dir(&directory)
                 .map_err(|error| io::Error::other(format!("cannot enter {directory:?}: {error}")))?;
             command.env("PWD", directory);
         }
+
         command.env_remove(VARIABLE).envs(launch.env);
         Ok(())
     }

@@ -16,8 +16,9 @@
 //! ```
 //! The **keeper** holds the session. The **guard** is one thread without a runtime or a store. It starts the
 //! command, and is the subreaper of all its descendants. After each renewal the keeper sends it the new
-//! deadline, an instant of the boot-time clock. Without news the guard acts by the last deadline: it sends
-//! the stop signal at `deadline - kill-after`, and kills the whole tree a lead before the deadline.
+//! deadline, an instant of the boot-time clock. Until the next one arrives, the guard enforces the last
+//! deadline: it sends the stop signal at `deadline - kill-after`, and kills the whole tree a lead before the
+//! deadline.
 //!
 //! | event | what happens |
 //! |---|---|

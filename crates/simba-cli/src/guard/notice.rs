@@ -1,5 +1,5 @@
-//! What the guard tells people when it ends processes: what, why, and how to get more time. The keeper may be
-//! frozen or gone then.
+//! The guard's messages when it terminates processes: which, why, and how to allow more time. The guard logs
+//! them itself, because the keeper may be paused or gone.
 
 use std::{env, ffi::OsStr, path::Path, time::Duration};
 
@@ -115,7 +115,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_kill_is_told_with_what_helps() {
+    fn a_kill_is_reported_with_advice() {
         let name = CommandName("the command for \"job\" (sh, process 7)".to_owned());
         let told = |why, has_ended| name.killed(why, Duration::from_secs(3), has_ended).unwrap_or_default();
         assert_eq!(

@@ -338,7 +338,7 @@ impl GuardProcess {
             return;
         }
 
-        // What writes the command's output, as behind `> >(tee log)`, ends by itself a moment later.
+        // A process that copies the command's output, as with `> >(tee log)`, exits by itself a moment later.
         let ended_at = *self.ended_at.get_or_insert(now);
         let waited = now.saturating_sub(ended_at);
         if waited < SETTLING {

@@ -18,7 +18,7 @@ use rustix::net::{
     SendFlags, recvmsg, sendmsg,
 };
 
-/// What a command gets.
+/// The standard input of a command.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Stdin {
     /// That of this process.

@@ -411,6 +411,7 @@ impl Reader<'_> {
             )),
             (keep, _) => Ok(keep),
         };
+
         CommandArgs {
             command: table.command("command").unwrap_or_default(),
             kill_after: self.parse(table, "kill_after", duration::parse),
@@ -430,6 +431,7 @@ fn key_of(entry: &TomlEntry, parent: &TomlEntry) -> Result<&'static str, String>
     let known = || {
         SCHEDULED.iter().filter(|key| **key != "timeout").chain(KEYS).map(|key| (*key, *key)).chain(ALIASES)
     };
+
     known().find_map(|(name, key)| (name == given).then_some(key)).ok_or_else(|| {
         // What other schedulers call these keys.
         let meant = match given {
@@ -441,6 +443,7 @@ fn key_of(entry: &TomlEntry, parent: &TomlEntry) -> Result<&'static str, String>
             "cwd" | "dir" | "workdir" => "directory",
             other => other,
         };
+
         let advice = match entry.table() {
             Some(inner) if inner.iter().any(|inner| inner.key == "command") => {
                 Some(format!("; quote a name that has a dot: [jobs.\"{}.{given}\"]", parent.key))

@@ -32,7 +32,8 @@ pub(crate) struct Roster {
     /// The enabled jobs of the last valid file.
     wanted: Jobs,
     started: BTreeMap<LeaseName, Started>,
-    /// What each name has stood for in any file so far. A run of an earlier file may still use it.
+    /// The role of each name in any version of the jobs file so far. A run from an earlier version may still
+    /// use it.
     roles: BTreeMap<LeaseName, Role>,
     runners: JoinSet<LeaseName>,
     /// They may outlast their runners.

@@ -1,4 +1,4 @@
-//! Starts the schedule of a job, and runs its command when the schedule says so.
+//! Starts the schedule of a job, and runs its command when a run is due.
 
 use std::{ops::ControlFlow, process::ExitCode, rc::Rc, sync::Arc, time::Duration};
 

@@ -51,7 +51,7 @@ enum Stream {
     Stderr,
 }
 
-/// What is kept of a command's output.
+/// The retained part of a command's output.
 #[derive(Default)]
 pub(crate) struct Output {
     pub(crate) stderr: Tail,
@@ -169,7 +169,7 @@ impl Capture {
         Ok(writer)
     }
 
-    /// What is kept of the output so far.
+    /// The output that was retained so far.
     pub(crate) fn output(&self) -> Arc<Mutex<Output>> {
         Arc::clone(&self.output)
     }

@@ -101,6 +101,7 @@ pub(super) fn whole_path(path: &Path, file: Option<&SettingsFile>) -> Result<Pat
         (Err(_), Some(file)) => file.directory.join(path),
         (Err(_), None) => return Ok(path.to_owned()),
     };
+
     // Earlier versions began at the working directory.
     match fs::canonicalize(path) {
         Ok(earlier) if whole.canonicalize().ok().as_ref() != Some(&earlier) => Err(format!(
@@ -129,13 +130,16 @@ mod tests {
         ] {
             assert_eq!(whole_url(url, Some(&shared)).as_deref(), Ok(whole));
         }
+
         let here = absolute("simba.db").expect("a working directory");
         assert_eq!(whole_url("sqlite:simba.db", None), Ok(SqliteConfig::new(here).url()));
+
         let refused = whole_url("sqlite:~/simba.db", Some(&shared)).expect_err("it differs by user");
         assert!(refused.contains("several users share this file"), "{refused}");
         let home = env::var("HOME").expect("a home directory");
         let own = whole_url("sqlite:~/simba.db", Some(&file(false)));
         assert_eq!(own, Ok(SqliteConfig::new(Path::new(&home).join("simba.db")).url()));
+
         // The tests run in the directory of the crate.
         let refused = whole_url("sqlite:Cargo.toml", Some(&shared)).expect_err("it was another file");
         assert!(

@@ -153,8 +153,10 @@ impl Sources {
             }
         }
         self.add(source);
+
         let names = env::vars_os().filter_map(|(name, _)| name.into_string().ok());
         names.filter_map(|name| misspelled(&name)).for_each(|stray| self.refuse(stray));
+
         // A user who wants another lease duration sets it. Simba sets it for a command too, and SIMBA_TOKEN
         // with it.
         if let Ok(text) = env::var("SIMBA_LEASE")
@@ -165,6 +167,7 @@ impl Sources {
                 "SIMBA_LEASE={text} does not set the lease duration: simba uses it to pass the lease name to a command; use SIMBA_SESSION__LEASE_DURATION"
             ));
         }
+
         JobSettings::new().env().faults().into_iter().for_each(|fault| self.refuse(fault));
     }
 
@@ -244,6 +247,7 @@ impl Sources {
             }
             None => vec![(entry.key.clone(), entry)],
         });
+
         let mut source = Source::new();
         for (name, entry) in entries {
             let origin = entry.origin.clone();
@@ -266,6 +270,7 @@ impl Sources {
                 }
             }
         }
+
         self.add(source);
     }
 }

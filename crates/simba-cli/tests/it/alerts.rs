@@ -63,7 +63,7 @@ fn output_is_only_the_body_of_a_mail_and_silence_sends_none() {
 }
 
 #[test]
-fn what_cannot_work_shows_in_the_check_the_test_and_the_views() {
+fn a_missing_program_shows_in_the_check_the_test_and_the_views() {
     let stage = Stage::new();
     let jobs = "[defaults]\ncron = '@yearly'\n[jobs.lost]\ncommand = ['no-such-backup']\n[jobs.a]\ncommand = 'true'\n\
                 on_alert = 'cat | no-such-pager \"$SIMBA_JOB\"'\non_success = 'cd . && test -e repaired'";

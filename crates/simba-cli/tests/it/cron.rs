@@ -63,9 +63,11 @@ fn a_check_prints_the_next_runs_or_every_error_with_its_line() {
         write(&stage, text);
         stage.run(&["cron", "jobs.toml", "--check", "--json"])
     };
+
     let valid = check("[jobs.a]\ncron = '0 3 * * *'\ntz = 'Asia/Tokyo'\ncommand = ['no-such-backup']");
     assert_eq!(valid.json()["jobs"][0]["next_ms"].as_u64().unwrap() % 86_400_000, 18 * 3_600_000);
     assert!(valid.err.contains("no-such-backup") && !stage.path("simba.db").exists(), "{valid:?}");
+
     let invalid = check(
         "url = 'x'\n[jobs.a]\ncomand = 'x'\nmax_run = 5\ncron = '61 * * * *'\n[jobs.b]\nevery = '1m'\n[jobs.c.d]\ncommand = 'x'\n\
          [jobs.e]\nuser = 'nobody'\nkeep_url = true\ncommand = [1]",
@@ -84,6 +86,7 @@ fn a_check_prints_the_next_runs_or_every_error_with_its_line() {
     for (text, (line, part)) in invalid.err.lines().zip(faults) {
         assert!(text.contains(&format!("jobs.toml:{line}: ")) && text.contains(part), "{text}");
     }
+
     let doubtful = check(
         "[defaults]\ntz = 'Asia/Tokyo'\n[jobs.a]\nevery = '1d'\nat = '3h'\ncommand = 'x'\nenv.PATH = '$PATH:/x'",
     );
@@ -106,10 +109,12 @@ fn a_reload_lets_runs_finish_and_keeps_unchanged_leases() {
         cron.signal(Signal::HUP);
         cron.until_it_says(answer);
     };
+
     stage.until_there("began");
     until_in(&stage, "quick", "\n");
     let token = || stage.run(&["who", "quick", "--field", "token"]).out;
     let before = token();
+
     reload(&format!("{QUICK}evry = 1"), "keeping the current jobs");
     reload(
         &format!("{QUICK}{}", SLOW.replace("old", "interim")),
@@ -118,6 +123,7 @@ fn a_reload_lets_runs_finish_and_keeps_unchanged_leases() {
     let added = "[jobs.added]\nevery = '200ms'\ncommand = ['touch', 'a b']";
     reload(&format!("{QUICK}{}{added}", SLOW.replace("old", "new")), "1 added, 1 changed");
     stage.until_there("a b");
+
     fs::write(stage.path("go"), "").unwrap();
     until_in(&stage, "slow", "new\n");
     assert!(stage.read("slow").starts_with("old\nnew\n"), "{}", cron.err());
@@ -447,6 +453,7 @@ fn hooks_follow_the_last_attempt_and_get_its_output() {
         ("on_failure", failure),
         ("on_success", success),
     ];
+
     side_by_side([false, true], |from_file| {
         let stage = Stage::new();
         let service = if from_file {
@@ -457,10 +464,12 @@ fn hooks_follow_the_last_attempt_and_get_its_output() {
             let flags = keys.map(|(key, value)| format!("--{}={value}", key.replace('_', "-")));
             Running::of(stage.simba(&["every", "a", LONG_LEASE, OFTEN, "-c", command]).args(flags))
         };
+
         let trigger = || stage.run(&["trigger", "a", "--wait"]).code;
         until("the failed run", || (trigger() == Some(3)).then_some(()));
         let ids = stage.read("ids");
         assert_eq!(ids, ids.split_inclusive('\n').next().unwrap().repeat(3));
+
         fs::write(stage.path("go"), "").unwrap();
         assert_eq!(trigger(), Some(0));
         service.until_it_says("on_success hook of \"a\" ran longer than the hook timeout");
@@ -480,9 +489,11 @@ fn the_unit_starts_and_reloads_and_jobs_keep_its_file_limit() {
     let unit = unit.replace("/usr/bin/simba", env!("CARGO_BIN_EXE_simba")).replace("/etc/simba-jobs", "jobs");
     let lines = |key| unit.lines().filter_map(|line| line.strip_prefix(key)).collect::<Vec<_>>().join(" && ");
     let shell = |line: String| Running::of(like(&stage.simba(&[]), "sh").arg("-c").arg(line));
+
     write(&stage, "[jobs]");
     let cron = shell(format!("ulimit -Sn 64; exec nohup {} --grace=0s", lines("ExecStart=")));
     cron.until_it_says("standing by for 0 jobs");
+
     let jobs: String = (0..12).map(|n| format!("[jobs.j{n}]\n")).collect();
     write(&stage, &format!("[defaults]\nevery = '1s'\ncommand = 'ulimit -Sn >>limits; sleep 600'\n{jobs}"));
     assert_eq!(

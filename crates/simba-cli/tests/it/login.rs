@@ -26,14 +26,17 @@ mod on_redis {
     /// counts.
     #[test]
     fn a_process_whose_login_stays_refused_ends_with_77() {
-        let (server, stage) = (Redis::start(), Stage::new());
+        let server = Redis::start();
+        let stage = Stage::new();
         change(&server, "canary-1");
         let start = |args: &[&str]| {
             let args = [args, &["--lease", "4s", "--", "sleep", "600"]].concat();
             Running::of(stage.simba(&args).env("SIMBA_URL", url(&server, "canary-1")))
         };
+
         let leader = start(&["lead", "job"]);
         leader.until_it_says("leading");
+
         // The waiter must not get its lease, even if a stall expires the short sessions.
         let holder = ["run", "held", LONG_LEASE, "-c", "touch held; exec sleep 600"];
         let _holder = Running::of(stage.simba(&holder).env("SIMBA_URL", server.url()));
@@ -44,6 +47,7 @@ mod on_redis {
         schedule.until_it_says("leading");
         let member = start(&["join", "group", "--partitions", "1"]);
         member.until_it_says("running partition");
+
         change(&server, "canary-2");
         for process in [leader, waiting, schedule, member] {
             let ended = process.wait();
@@ -56,7 +60,8 @@ mod on_redis {
     /// The command of its next term finds the new URL too.
     #[test]
     fn a_process_reads_its_file_again_after_a_refusal() {
-        let (server, stage) = (Redis::start(), Stage::new());
+        let server = Redis::start();
+        let stage = Stage::new();
         change(&server, "canary-1");
         fs::write(stage.path("url"), url(&server, "canary-1")).expect("a file");
         let command = "echo \"$SIMBA_URL\" >>seen; sleep 0.1";
@@ -79,7 +84,8 @@ mod on_postgres {
     /// The store renews its lease, and refuses it another one.
     #[test]
     fn a_process_whose_command_runs_outlasts_refusals() {
-        let (server, stage) = (Postgres::start(), Stage::new());
+        let server = Postgres::start();
+        let stage = Stage::new();
         let owner = server.url("postgres");
         let simba = |url: &str, args: &[&str]| Running::of(stage.simba(args).env("SIMBA_URL", url));
         assert_eq!(simba(&owner, &["schema", "apply", "--yes"]).wait().code, Some(0));

@@ -121,7 +121,9 @@ fn parallel_guesses_share_one_rate_limit() {
     fs::write(stage.path("password"), "open sesame\n").expect("a file");
     let leader =
         stage.spawn(&["lead", "job", "--listen", "0", "--password-file", "password", "--", "sleep", "60"]);
-    let (address, compared, begun) = (address(&leader), AtomicU64::new(0), now_ns());
+    let address = address(&leader);
+    let compared = AtomicU64::new(0);
+    let begun = now_ns();
     side_by_side(0..60, |_| {
         let answer = get(&address, "/metrics", "Authorization: Basic c2ltYmE6b3BlbiBzYXlzIG1l\r\n");
         assert!(answer.starts_with("HTTP/1.1 401") || answer.starts_with("HTTP/1.1 429"), "{answer}");
@@ -171,6 +173,7 @@ fn a_service_that_starts_on_a_drained_host_is_healthy_and_says_so() {
     let service = stage.spawn(&["lead", "job", "--listen", "0", "--", "sleep", "60"]);
     let address = address(&service);
     service.until_it_says("standing by");
+
     for (path, code) in [("/metrics", 200), ("/readyz", 200), ("/leader/job", 503)] {
         until(path, || get(&address, path, "").starts_with(&format!("HTTP/1.1 {code}")).then_some(()));
     }
@@ -178,9 +181,11 @@ fn a_service_that_starts_on_a_drained_host_is_healthy_and_says_so() {
     assert!(health.code == Some(0) && health.err.contains("drained for"), "{health:?}");
     assert!(health.json()["processes"][0]["drained_ms"].is_u64(), "{health:?}");
     assert_eq!(stage.run(&["who", "job"]).code, Some(1), "it does not lead");
+
     let is_drained = || stage.run(&["nodes", "--json"]).json()["nodes"][0]["drained_until"].is_string();
     until("the drain in the store", || is_drained().then_some(()));
     assert!(stage.run(&["nodes"]).out.contains("drained until"));
+
     stage.run(&["drain", "--end"]);
     stage.until_held("job");
     until("the end of the drain in the store", || (!is_drained()).then_some(()));
@@ -190,7 +195,8 @@ fn a_service_that_starts_on_a_drained_host_is_healthy_and_says_so() {
 /// The server accepts connections, and answers nothing.
 #[test]
 fn a_server_is_not_ready_before_its_store_has_answered() {
-    let (stage, silent) = (Stage::new(), std::net::TcpListener::bind("127.0.0.1:0").expect("a port"));
+    let stage = Stage::new();
+    let silent = std::net::TcpListener::bind("127.0.0.1:0").expect("a port");
     let url = format!("redis://{}", silent.local_addr().expect("an address"));
     let server = stage.spawn(&["serve", "--listen", "0", "--url", &url, "--connect-timeout", "2s"]);
     server.until_it_says("http://");
@@ -243,6 +249,7 @@ fn a_drained_host_is_visible_in_every_view() {
         "true",
     ]);
     stage.until_held("job");
+
     assert_eq!(stage.run(&["drain", "--for=1h"]).code, Some(0));
     until("the drain", || stage.run(&["jobs"]).out.contains("web-7 is drained until").then_some(()));
     let top = stage.run(&["top"]).out;
@@ -250,6 +257,7 @@ fn a_drained_host_is_visible_in_every_view() {
     until("the drain in the web UI", || {
         get(&address(&host), "/", "").contains(">drained for ").then_some(())
     });
+
     host.end();
 }
 

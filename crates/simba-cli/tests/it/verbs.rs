@@ -73,11 +73,13 @@ fn a_confirmation_is_for_a_change() {
 #[cfg(feature = "server-tests")]
 #[test]
 fn names_that_are_used_once_are_forgotten_on_redis() {
-    let (server, stage) = (Redis::start(), Stage::new());
+    let server = Redis::start();
+    let stage = Stage::new();
     let url = format!("{}?tokens=clock", server.url());
     let run = |args: &[&str]| stage.run(&[&["tokens"], args, &["--url", &url]].concat());
     let in_2020 = "1600000000000000";
     assert_eq!(run(&["raise", "order.1", "--above", in_2020]).code, Some(0));
+
     let asked = run(&["forget", "order."]);
     assert_eq!((asked.code, asked.err.contains("add --yes")), (Some(64), true), "{asked:?}");
     let forgotten = run(&["forget", "order.", "--yes", "--json"]);
@@ -88,6 +90,7 @@ fn names_that_are_used_once_are_forgotten_on_redis() {
         (Some(0), true),
         "{again:?}"
     );
+
     let forget = ["tokens", "forget", "order.", "--yes"];
     let counts = stage.run(&[&forget[..], &["--url", &server.url()]].concat());
     assert_eq!((counts.code, counts.err.contains("add tokens=clock")), (Some(64), true), "{counts:?}");
@@ -102,14 +105,17 @@ fn a_wait_has_its_limit() {
     let stage = Stage::new();
     let holder = stage.spawn(&["run", "job", "--", "sleep", "600"]);
     stage.until_held("job");
+
     let waited = stage.run(&["run", "job", "--wait=2s", "--", "true"]);
     assert_eq!(waited.code, Some(75), "{waited:?}");
     assert!(waited.err.contains("timed out after 2s"), "{waited:?}");
+
     // cron sends all output by mail.
     for options in [&["--busy-ok"][..], &["--busy-exit-code=0"], &["--busy-ok", "--wait=2s"]] {
         let busy = stage.run(&[&["run", "job"], options, &["--", "true"]].concat());
         assert_eq!((busy.code, &*busy.err), (Some(0), ""), "{options:?}");
     }
+
     // One that waits ends at once when it is told to, and leaves nothing behind.
     let waiting = stage.spawn(&["run", "job", "--wait", "--", "true"]);
     let mut waiting = waiting;
@@ -216,6 +222,7 @@ int main(int count, char **given) {
 fn fence_test_tells_which_rule_a_resource_breaks() {
     let stage = Stage::new();
     stage.compile("resource", RESOURCE);
+
     let kept = stage.run(&["fence-test", "--admit", "--", "./resource", "compares"]);
     assert!(kept.out.contains("a fenced read"), "{kept:?}");
     assert_eq!(kept.code, Some(0), "{kept:?}");
@@ -223,6 +230,7 @@ fn fence_test_tells_which_rule_a_resource_breaks() {
         kept.out.lines().count() >= 9 && kept.out.lines().all(|line| line.starts_with("ok ")),
         "{kept:?}"
     );
+
     let broken = stage.run(&["fence-test", "-o", "json", "--", "./resource", "overwrites"]);
     assert_eq!(broken.code, Some(1), "{broken:?}");
     let json = broken.json();
@@ -230,6 +238,7 @@ fn fence_test_tells_which_rule_a_resource_breaks() {
     assert_eq!(rules.len(), 9, "the case for admit is optional: {json}");
     let lower = rules.iter().find(|rule| rule["rule"] == "a_lower_token_is_refused_and_changes_nothing");
     assert_eq!(lower.expect("the rule")["kept"], false, "{json}");
+
     let none = stage.run(&["fence-test"]);
     assert_eq!((none.code, none.err.contains("after --")), (Some(64), true), "{none:?}");
     let missing = stage.run(&["fence-test", "--", "/nowhere/adapter"]);
@@ -249,9 +258,13 @@ fn the_shell_example_works_on_one_host() {
         command.env("SIMBA_URL", format!("sqlite:{}", stage.path("simba.db").display()));
         Running::of(&mut command)
     };
+
     let begun = now_ns();
-    let (one, other) = (host(), host());
-    let (one, other) = (one.wait(), other.wait());
+    let one = host();
+    let other = host();
+    let one = one.wait();
+    let other = other.wait();
+
     assert_eq!((one.code, other.code), (Some(0), Some(0)), "{one:?} {other:?}");
     let mut outs = [one.out, other.out];
     outs.sort();
@@ -290,7 +303,7 @@ fn a_drain_that_ends_before_its_handovers_is_no_success() {
 // Guarantee: `simba wait` reports when a lease is free or held, and creates no store by looking.
 /// Waits for a lease to be held and to be free, with a limit, also before there is a store.
 #[test]
-fn wait_waits_until_it_is_so() {
+fn wait_returns_when_the_lease_is_in_the_wanted_state() {
     let stage = Stage::new();
     let unnamed = |args: &[&str]| Running::of(&mut stage.simba_without_url(args)).wait();
     assert_eq!(unnamed(&["wait", "job", "--free"]).code, Some(0), "there is no store, and nobody holds it");
@@ -455,6 +468,7 @@ fn lead_hands_over_on_a_clean_stop() {
     let leaders = [(); 2].map(|()| stage.spawn(&["lead", "job", LONG_LEASE, "-v", "-c", &line]));
     let tokens = || stage.read("log").lines().count();
     until("a first leader", || (tokens() == 1).then_some(()));
+
     let held: u32 = {
         let who = stage.run(&["who", "job", "-o", "json"]);
         let json = who.json();
@@ -463,6 +477,7 @@ fn lead_hands_over_on_a_clean_stop() {
     let [one, other] = leaders;
     let (leader, heir) = if one.pid() == held { (one, other) } else { (other, one) };
     heir.until_it_says("Refused");
+
     leader.signal(Signal::TERM);
     until("the next leader", || (tokens() == 2).then_some(()));
     assert_eq!(leader.wait().code, Some(143), "the command's own end by the signal");
@@ -473,7 +488,7 @@ fn lead_hands_over_on_a_clean_stop() {
 
 /// A command that ends by itself: contend again after a renew interval, run again, or quit.
 #[test]
-fn lead_goes_on_as_it_was_told() {
+fn lead_follows_its_on_exit_option() {
     let stage = Stage::new();
     let quit = stage.run(&["lead", "job", "--on-exit", "quit", "--", "sh", "-c", "exit 5"]);
     assert_eq!(quit.code, Some(5));
@@ -502,6 +517,7 @@ fn watch_prints_what_happens() {
         .spawn()
         .expect("it starts");
     let mut lines = BufReader::new(watch.stdout.take().expect("a pipe")).lines();
+
     let holder = stage.spawn(&["run", "job", "-c", UNTIL_GO]);
     let mut next = || -> serde_json::Value {
         serde_json::from_str(&lines.next().expect("a line").expect("text")).expect("JSON")
@@ -512,6 +528,7 @@ fn watch_prints_what_happens() {
         (Some("held"), Some("job"), Some("1"))
     );
     assert_eq!(held["pid"], holder.pid());
+
     fs::write(stage.path("go"), "").expect("a file");
     assert_eq!(next()["event"], "released");
     holder.wait();
@@ -521,7 +538,7 @@ fn watch_prints_what_happens() {
 
 /// `simba schema` on tables that are missing, then created; and what it prints.
 #[test]
-fn the_schema_by_hand() {
+fn the_schema_can_be_applied_manually() {
     let stage = Stage::new();
     assert!(stage.run(&["schema", "print"]).out.contains("create table simba_lease"));
     assert_eq!(stage.run(&["schema", "apply"]).code, Some(64), "there is no terminal to ask on");
@@ -583,7 +600,9 @@ fn lead_tells_the_service_manager() {
     let mut command = stage.simba(&["lead", "job", "-c", &line]);
     let child =
         Running::of(command.env("NOTIFY_SOCKET", stage.path("notify")).env("WATCHDOG_USEC", "1000000"));
-    let (mut beats, mut states) = (0, Vec::new());
+
+    let mut beats = 0;
+    let mut states = Vec::new();
     // The watchdog gets more than the first signs of life.
     until("three states and four signs of life", || {
         let mut bytes = [0; 200];
@@ -594,6 +613,7 @@ fn lead_tells_the_service_manager() {
         }
         (states.len() >= 3 && beats >= 4).then_some(())
     });
+
     assert_eq!(states, ["STATUS=starting", "READY=1\nSTATUS=standing by", "STATUS=leading, token 1"]);
     let env = until("the command to run", || fs::read_to_string(&seen).ok());
     child.end();

@@ -144,13 +144,14 @@ impl Tree {
 /// The descendants of this process that `/proc` shows, except `spared` and their descendants. Zombies count:
 /// a process whose first thread has ended looks like one, and may run on.
 fn descendants(spared: &BTreeSet<u32>) -> Vec<u32> {
-    // A reading costs three calls for each process of the host, and most callers have no child.
+    // Scanning /proc costs three system calls per process, and most callers have no child.
     let only_look = WaitIdOptions::EXITED | WaitIdOptions::NOHANG | WaitIdOptions::NOWAIT;
     if matches!(waitid(WaitId::All, only_look), Err(Errno::CHILD)) {
         return Vec::new();
     }
+
     let mut children: BTreeMap<u32, Vec<u32>> = BTreeMap::new();
-    // The list comes first: a reading that also takes new processes may never reach the last one.
+    // List all pids first: a scan that also picks up new processes might never finish.
     let entries = fs::read_dir("/proc").into_iter().flatten().flatten();
     let pids: Vec<u32> = entries.filter_map(|entry| entry.file_name().to_str()?.parse().ok()).collect();
     for pid in pids {
@@ -158,6 +159,7 @@ fn descendants(spared: &BTreeSet<u32>) -> Vec<u32> {
             children.entry(parent).or_default().push(pid);
         }
     }
+
     let mut found = Vec::new();
     let mut next = vec![std::process::id()];
     while let Some(parent) = next.pop() {
@@ -314,8 +316,9 @@ fn nothing_is_left(spared: &BTreeSet<u32>, reaped: &mut impl FnMut(u32, WaitStat
             }
         };
     }
-    // Others reap the spared. The children of a process appear in this list only after its end, so a list
-    // with any other process proves nothing.
+
+    // The `spared` processes are reaped elsewhere. The children of a process appear in this list only after
+    // it has exited, so only a list without other processes proves that none is left.
     let Some(others) = children() else { return false };
     let others: Vec<_> = others.into_iter().filter(|pid| !spared.contains(pid)).collect();
     for &pid in &others {
@@ -323,6 +326,7 @@ fn nothing_is_left(spared: &BTreeSet<u32>, reaped: &mut impl FnMut(u32, WaitStat
             take(ended);
         }
     }
+
     others.is_empty()
 }
 

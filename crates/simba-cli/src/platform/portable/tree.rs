@@ -56,7 +56,7 @@ impl Tree {
         None
     }
 
-    /// What has not exited, for people.
+    /// Describes the processes that have not exited, for messages.
     pub(crate) fn running(&self) -> Vec<String> {
         Vec::from_iter((!self.is_empty()).then(|| format!("process group {}", self.main.as_raw_nonzero())))
     }
