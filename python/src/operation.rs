@@ -120,7 +120,8 @@ impl Operation {
     /// Returns the result in a tuple, or `None` if the notifier will report this operation. Every poll passes
     /// the same notifier.
     fn poll(&self, notifier: &Notifier) -> PyResult<Option<(Py<PyAny>,)>> {
-        let (state, pipe) = (self.state.get()?, notifier.0.get()?);
+        let state = self.state.get()?;
+        let pipe = notifier.0.get()?;
         // Taken out, because building an exception runs Python code, which may switch threads.
         let Some((mut future, waker)) = lock(state).take() else { return Ok(None) };
         let waker = waker.unwrap_or_else(|| Arc::new(Wakeup { pipe: Arc::clone(pipe), id: self.id }).into());

@@ -28,7 +28,7 @@ impl Cloud {
     }
 }
 
-/// Where the objects are. What it leaves out comes from the environment.
+/// The location of the objects. Missing settings come from the environment.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct BucketConfig {
     pub(crate) cloud: Cloud,
@@ -61,6 +61,7 @@ impl BucketConfig {
             "az" => Cloud::Azure,
             _ => return Err(KIND.refuse("it begins with another scheme")),
         };
+
         let bucket: &str =
             url.place.split('/').next().and_then(|part| part.rsplit('@').next()).unwrap_or_default();
         if bucket.is_empty()
@@ -68,13 +69,16 @@ impl BucketConfig {
         {
             return Err(KIND.refuse("a bucket's name has only letters, digits, dots, - and _, and a server belongs in ?endpoint=URL"));
         }
+
         let login = url.login()?.map(|(key, secret)| (key, Password(secret)));
         if cloud == Cloud::Google && login.is_some() {
             return Err(KIND.refuse("gs:// takes no login, but GOOGLE_APPLICATION_CREDENTIALS"));
         }
+
         let prefix = Path::parse(url.decoded_path()).map_err(|_| {
             KIND.refuse("the prefix has an empty part, a dot as a part, or a control character")
         })?;
+
         let server = |text: String| {
             endpoint(&text).ok_or_else(|| KIND.refuse("endpoint must be like https://HOST:9000"))
         };
@@ -88,6 +92,7 @@ impl BucketConfig {
             region: if cloud == Cloud::Amazon { url.take_parameter("region") } else { None },
             ca: url.take_parameter("ca").map(PathBuf::from),
         };
+
         match url.parameters.first() {
             Some((name, _)) => Err(KIND.unknown(name, "endpoint, ca, and region for s3://")),
             None => Ok(config),
@@ -113,7 +118,7 @@ impl BucketConfig {
 
     simba_store::config_setters!(namespace);
 
-    /// What all keys begin with.
+    /// The prefix of all keys.
     pub(crate) fn root(&self) -> String {
         match &self.namespace {
             Some(namespace) => format!("{}/{namespace}.namespace", self.prefix),
@@ -142,6 +147,7 @@ mod tests {
             assert_eq!(config.to_string(), place);
             assert!(!format!("{config:?}").contains("hunter2"));
         }
+
         for url in [
             "s3://",
             "s3://h:9000/b",

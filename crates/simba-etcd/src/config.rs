@@ -57,11 +57,13 @@ impl EtcdConfig {
             "etcds" => true,
             _ => return Err(KIND.refuse("it does not begin with etcd or etcds")),
         };
+
         let files = url.take_tls_files(speaks_tls)?;
         let namespace = match url.path.strip_suffix('/').unwrap_or(url.path) {
             "" => None,
             text => Some(Namespace::new(text).map_err(|error| KIND.refuse(error.to_string()))?),
         };
+
         let mut config = Self {
             addresses: url.addresses(PORT)?,
             user: url.login()?.map(|(name, password)| (name, Password(password))),
@@ -72,9 +74,11 @@ impl EtcdConfig {
             broadcast: true,
             any_version: false,
         };
+
         for (name, value) in url.parameters {
             config.parameter(&name, &value)?;
         }
+
         Ok(config)
     }
 
@@ -131,8 +135,8 @@ impl EtcdConfig {
         self
     }
 
-    /// The prefix of all keys. Without a namespace there is nothing between the slashes, and no namespace has
-    /// that prefix.
+    /// The prefix of all keys. Without a namespace it is `simba//`, which cannot collide with the prefix of
+    /// any namespace.
     #[must_use]
     pub fn prefix(&self) -> String {
         let namespace = self.namespace.as_ref().map_or("", Namespace::as_str);
@@ -148,7 +152,7 @@ impl EtcdConfig {
         }
     }
 
-    /// The members, for people.
+    /// The members' addresses, for messages.
     pub(crate) fn shown(&self) -> String {
         let hosts: Vec<_> = self.addresses.iter().map(ToString::to_string).collect();
         format!("etcd at {}", hosts.join(","))

@@ -34,9 +34,11 @@ impl KubernetesConfig {
     pub fn from_url(url: &str) -> Result<Self, UrlError> {
         let rest = trim_url(url).split_once(':').filter(|(scheme, _)| ["k8s", "kubernetes"].contains(scheme));
         let (_, rest) = rest.ok_or_else(|| KIND.refuse("it does not begin with k8s:"))?;
+
         // A context of GKE or kubeadm may have an @ in its name.
         let usual: String = format!("k8s://{}", rest.strip_prefix("//").unwrap_or(rest)).replace('@', "%40");
         let mut url: StoreUrl<'_> = StoreUrl::read(KIND, &usual)?;
+
         let is_valid = |byte: u8| byte.is_ascii_lowercase() || byte.is_ascii_digit() || byte == b'-';
         let name: &str = url.place.trim_end_matches('/');
         if name.len() > LONGEST_NAMESPACE || !name.bytes().all(is_valid) {
@@ -44,6 +46,7 @@ impl KubernetesConfig {
                 KIND.refuse("a Kubernetes namespace has at most 63 lower-case letters, digits and hyphens")
             );
         }
+
         let server = |text: String| {
             let uri = text
                 .parse::<Uri>()
@@ -58,13 +61,14 @@ impl KubernetesConfig {
             server: url.take_parameter("server").map(server).transpose()?,
             ..Self::default()
         };
+
         match url.parameters.first() {
             Some((name, _)) => Err(KIND.unknown(name, "kubeconfig, context and server")),
             None => Ok(config),
         }
     }
 
-    /// All that selects the Leases. One host may serve several clusters under different paths.
+    /// The settings that select the Leases. One host may serve several clusters under different paths.
     pub(crate) fn place(&self) -> String {
         let server = self.server.as_ref().and_then(|uri| {
             Some(format!(

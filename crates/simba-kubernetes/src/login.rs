@@ -57,6 +57,7 @@ pub(crate) fn resolve(mut ours: KubernetesConfig) -> Result<(Config, KubernetesC
         || env::home_dir().is_some_and(|home| home.join(".kube/config").exists());
     // Unlike with `Config::infer`, a broken kubeconfig does not lead to the pod's own cluster.
     ours.is_in_pod |= ours.kubeconfig.is_none() && ours.context.is_none() && !has_file;
+
     let config = if ours.is_in_pod {
         Config::incluster().map_err(|error| {
             format!(
@@ -75,14 +76,17 @@ pub(crate) fn resolve(mut ours: KubernetesConfig) -> Result<(Config, KubernetesC
     };
     let mut config: Config =
         config.map_err(|text| Failure::new(FailureKind::Unsuitable, Effect::None, text))?;
+
     config.cluster_url = ours.server.get_or_insert(config.cluster_url).clone();
     if config.cluster_url.scheme().is_none() {
         return Err(unusable("its server must be like https://HOST:6443"));
     }
+
     if config.default_namespace.is_empty() {
         config.default_namespace = "default".into();
     }
     config.default_namespace = ours.kubernetes_namespace.get_or_insert(config.default_namespace).clone();
+
     Ok((config, ours))
 }
 
@@ -97,6 +101,7 @@ fn read_kubeconfig(ours: &mut KubernetesConfig) -> Result<Config, KubeconfigErro
     let mut file: Kubeconfig =
         ours.kubeconfig.as_ref().map_or_else(read_usual_files, Kubeconfig::read_from)?;
     ours.context = ours.context.take().or_else(|| file.current_context.clone());
+
     let mut names_a_proxy = false;
     for cluster in file.clusters.iter_mut().filter_map(|named| named.cluster.as_mut()) {
         cluster.certificate_authority_data.take_if(|data| data.is_empty());
@@ -105,15 +110,18 @@ fn read_kubeconfig(ours: &mut KubernetesConfig) -> Result<Config, KubeconfigErro
         cluster.server = ours.server.as_ref().map(Uri::to_string).or(cluster.server.take());
         names_a_proxy |= cluster.proxy_url.is_some();
     }
+
     let options = KubeConfigOptions { context: ours.context.clone(), ..KubeConfigOptions::default() };
-    // It is async only in name.
+    // The function is async but never waits.
     let config = Config::from_custom_kubeconfig(file, &options).now_or_never();
     let mut config: Config = config.ok_or(KubeconfigError::CurrentContextNotSet)??;
+
     // As in kubectl, HTTPS_PROXY does not apply to this host.
     let host: &str = config.cluster_url.host().unwrap_or_default().trim_matches(['[', ']']);
     if !names_a_proxy && (host == "localhost" || host.parse().is_ok_and(|ip: IpAddr| ip.is_loopback())) {
         config.proxy_url = None;
     }
+
     Ok(config)
 }
 
@@ -137,7 +145,8 @@ pub(crate) fn log_in(config: &mut Config) -> Result<Fetched<Arc<ClientConfig>>, 
     let token: Option<&str> = token.as_deref().map(str::trim);
     HeaderValue::from_str(token.unwrap_or_default())
         .map_err(|_| unusable("the token contains a control character"))?;
-    (user.token, user.token_file) = (token.map(|token| token.to_owned().into()), None);
+    user.token = token.map(|token| token.to_owned().into());
+    user.token_file = None;
     let check =
         if config.accept_invalid_certs { CertificateCheck::Nothing } else { CertificateCheck::Identity };
     let tls = LoadedTls::from_contents(check, config.root_cert.clone(), identity).map_err(unusable)?;
@@ -160,13 +169,16 @@ fn read_secrets(user: &AuthInfo) -> Result<Secrets, Failure> {
         }
         None => file(name),
     };
+
     let identity = match (pem("client-certificate")?, pem("client-key")?) {
         (Some(_), None) => return Err(unusable("it has a client-certificate without a client-key")),
         (cert, key) => cert.zip(key),
     };
+
     let token = match (file("tokenFile"), text("token")) {
         (Err(_) | Ok(None), Some(token)) => Some(token.to_owned()),
         (read, _) => read?.map(|bytes| String::from_utf8_lossy(&bytes).into_owned()),
     };
+
     Ok(Secrets { token, identity })
 }

@@ -125,7 +125,7 @@ impl Optional {
         call(deadline.left()).await.map(Ok).map_err(|failure| self.failed(failure))
     }
 
-    /// What to tell a user who cannot use the addition.
+    /// The advice for a user who cannot use the addition.
     pub(crate) fn advice<D: Installer>(&self, pool: &Pool<D>) -> String {
         advice(pool, self.addition)
     }
@@ -216,6 +216,7 @@ pub(crate) async fn check<D: Installer>(
             findings.push(Finding::new(Level::Warn, text, advice));
         }
     }
+
     Ok(findings)
 }
 

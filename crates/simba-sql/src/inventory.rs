@@ -76,7 +76,7 @@ pub(crate) fn is_relevant() -> String {
     format!("(name like 'simba%' or name in ({}))", tables.join(", "))
 }
 
-/// What no repair restores, by the table that had it.
+/// For each table, the data that is lost with it and that no repair restores.
 const LOSSES: [(&str, &str); 4] = [
     (
         "simba_lease",
@@ -88,7 +88,7 @@ const LOSSES: [(&str, &str); 4] = [
     ("simba_record", "the run history is gone, and paused jobs run again"),
 ];
 
-/// What stands in the schema or database of Simba's tables.
+/// The objects that exist in the schema or database of Simba's tables.
 #[derive(Debug, Default)]
 pub(crate) struct Inventory {
     pub(crate) names: BTreeSet<String>,

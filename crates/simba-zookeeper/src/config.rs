@@ -41,11 +41,11 @@ pub struct ZooKeeperConfig {
     pub(crate) responsive: LastProbe,
 }
 
-// Programs may rely on this, and a mutex without poisoning does not imply it.
+// Users' programs may rely on this trait, and a mutex without poisoning does not implement it.
 impl std::panic::RefUnwindSafe for ZooKeeperConfig {}
 impl std::panic::UnwindSafe for ZooKeeperConfig {}
 
-/// The servers that were not silent at the last probe, and until when that counts.
+/// The servers that responded to the last probe, and when that result expires.
 type LastProbe = Arc<Mutex<Option<(Vec<Address>, Deadline)>>>;
 
 const PORT: u16 = 2181;
@@ -80,10 +80,12 @@ impl ZooKeeperConfig {
             "zks" => (true, PORT_WITH_TLS),
             _ => return Err(KIND.refuse("it does not begin with zk or zks")),
         };
+
         let user = url.login()?.map(|(name, password)| (name, Password(password)));
         if user.as_ref().is_some_and(|(name, _)| name.contains(':')) {
             return Err(KIND.refuse("a digest user name must not contain a colon"));
         }
+
         let files = url.take_tls_files(speaks_tls)?;
         let mut config = Self {
             addresses: url.addresses(port)?,
@@ -97,9 +99,11 @@ impl ZooKeeperConfig {
             create: true,
             responsive: Arc::default(),
         };
+
         for (name, value) in url.parameters {
             config.parameter(&name, &value)?;
         }
+
         Ok(config)
     }
 
@@ -167,7 +171,7 @@ impl ZooKeeperConfig {
         Layout::new(self.base())
     }
 
-    /// Whether the servers know whose connections these are.
+    /// Whether the connections authenticate, with a password or a certificate.
     pub(crate) fn has_login(&self) -> bool {
         self.user.is_some() || self.tls.as_ref().is_some_and(|tls| tls.files.identity.is_some())
     }
@@ -178,7 +182,7 @@ impl ZooKeeperConfig {
         hosts.join(",")
     }
 
-    /// The servers, for people.
+    /// The servers' addresses, for messages.
     pub(crate) fn shown(&self) -> String {
         format!("ZooKeeper at {}", self.hosts())
     }
@@ -189,6 +193,7 @@ fn chroot(path: &str) -> Result<String, UrlError> {
     if path.is_empty() {
         return Ok("/simba".to_owned());
     }
+
     let fits = |part: &str| {
         !part.is_empty()
             && part != "."
@@ -203,6 +208,7 @@ fn chroot(path: &str) -> Result<String, UrlError> {
     if path.split('/').next() == Some("zookeeper") {
         return Err(KIND.refuse("/zookeeper is reserved by ZooKeeper; choose another path"));
     }
+
     Ok(format!("/{path}"))
 }
 
@@ -221,9 +227,11 @@ mod tests {
             (config.base().as_str(), config.tick, config.broadcast),
             ("/x/y", Some(Duration::from_millis(500)), false)
         );
+
         let plain = ZooKeeperConfig::from_url("zk://a").unwrap();
         assert_eq!((plain.base().as_str(), plain.tick, plain.broadcast), ("/simba", None, true));
         assert!(plain.tls.is_none());
+
         let config = ZooKeeperConfig::from_url("zks://a,b:1/?ca=/a&cert=/b&key=/c").unwrap();
         let identity = Some(("/b".into(), "/c".into()));
         assert_eq!(
@@ -231,6 +239,7 @@ mod tests {
             simba_store::TlsFiles { ca: Some("/a".into()), identity }
         );
         assert_eq!(config.hosts(), "a:2281,b:1");
+
         let spaced = plain.namespace("staging".parse().unwrap());
         assert_eq!(spaced.base(), "/simba/ns/staging");
     }

@@ -69,16 +69,19 @@ fn main() -> ExitCode {
     if let Some(code) = rustdoc::called() {
         return code;
     }
+
     // Cargo runs this in any directory of the workspace; everything below counts from its root.
     let root = PathBuf::from(env!("CARGO_MANIFEST_DIR")).join("../..");
     if let Err(error) = env::set_current_dir(&root) {
         eprintln!("xtask: {}: {error}", root.display());
         return ExitCode::FAILURE;
     }
+
     let mut args = env::args().skip(1);
     let command = args.next().unwrap_or_default();
     let rest: Vec<String> = args.collect();
     let mut report = Report::default();
+
     match command.as_str() {
         #[cfg(unix)]
         "services" => return services::services(rest.first().map_or("", String::as_str)),
@@ -191,6 +194,7 @@ fn main() -> ExitCode {
             };
         }
     }
+
     report.close()
 }
 

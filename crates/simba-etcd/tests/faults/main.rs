@@ -4,7 +4,7 @@ mod backups;
 mod carriers;
 mod clusters;
 mod guard;
-mod hands;
+mod manual_edits;
 mod privileges;
 mod queues;
 mod relays;

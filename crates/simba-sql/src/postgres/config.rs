@@ -102,8 +102,8 @@ impl PostgresConfig {
         self.server.get_ssl_mode() != SslMode::Disable
     }
 
-    /// libpq goes on without verification in silence. A process may open a store several times, and warns
-    /// once for each file.
+    /// Warns that the CA file is missing, where libpq would silently skip verification. A process warns once
+    /// for each file, however often it opens the store.
     pub(crate) fn warn_of_missing_ca(&self) {
         static WARNED: Mutex<BTreeSet<PathBuf>> = Mutex::new(BTreeSet::new());
         if let (Some(ca), None) = (&self.tls.files.ca, self.tls.in_effect().0.ca)

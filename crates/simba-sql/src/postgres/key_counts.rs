@@ -93,7 +93,7 @@ impl KeyCounts {
     }
 }
 
-/// What the versions of a call for named leases lack.
+/// The amount to add to the session versions that a call for named leases returns.
 #[derive(Clone, Copy)]
 pub(super) struct Offset(u64);
 

@@ -53,6 +53,7 @@ fn blockers(scope: &Scope, is_alive: &str) -> String {
             where has_row and highest < waits.token"
         );
     }
+
     // The `xmax` of a row is the transaction that has locked it, or a multixact of several. Simba's own calls
     // lock a session first. A released lease that is locked without a mark just counts as held.
     format!(

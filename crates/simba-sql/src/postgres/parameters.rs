@@ -343,17 +343,20 @@ fn ssl_mode(given: &Given<'_>) -> Result<Option<&'static str>, UrlError> {
         Some("false" | "0") => None,
         other => other,
     };
+
     let mut strictest = None;
     for wanted in own.as_deref().into_iter().chain(foreign) {
         let rank = MODES.iter().position(|mode| *mode == wanted);
         let unknown = || KIND.refuse(format!("sslmode and ssl must be one of {}", MODES.join(", ")));
         strictest = strictest.max(Some(rank.ok_or_else(unknown)?));
     }
+
     if strictest.is_none() && given.variable("PGSERVICE").is_some() {
         return Err(KIND.refuse(
             "Simba does not read the service that PGSERVICE names, which may require TLS: add its sslmode",
         ));
     }
+
     Ok(strictest.map(|rank| MODES[rank]))
 }
 
@@ -366,6 +369,7 @@ fn tls(given: &Given<'_>, hosts: &[Address], server: &mut Config) -> Result<(Tls
         Some("require") => ChannelBinding::Require,
         Some(_) => return Err(KIND.refuse("channel_binding must be disable, prefer or require")),
     };
+
     let named = given.either("sslrootcert", "PGSSLROOTCERT");
     let is_system = named.as_deref() == Some("system");
     let has_certificate = given.either("sslcert", "PGSSLCERT").is_some();
@@ -385,6 +389,7 @@ fn tls(given: &Given<'_>, hosts: &[Address], server: &mut Config) -> Result<(Tls
         None if named.is_some() || has_certificate || binding == ChannelBinding::Require => "prefer",
         None => "allow",
     };
+
     // libpq never encrypts a socket.
     let mode = if hosts.iter().all(is_socket) { "disable" } else { mode };
     let (encryption, check) = match mode {
@@ -395,6 +400,7 @@ fn tls(given: &Given<'_>, hosts: &[Address], server: &mut Config) -> Result<(Tls
         _ => (SslMode::Require, CertificateCheck::Identity),
     };
     server.ssl_mode(encryption).channel_binding(binding);
+
     let ca = match encryption {
         _ if is_system || mode == "disable" => None,
         SslMode::Require => given.file("sslrootcert", "PGSSLROOTCERT", "root.crt"),
@@ -402,6 +408,7 @@ fn tls(given: &Given<'_>, hosts: &[Address], server: &mut Config) -> Result<(Tls
         // nothing.
         _ => given.get("sslrootcert").map(PathBuf::from),
     };
+
     let has_ca = ca.as_deref().is_some_and(|ca| !is_missing(ca));
     if (has_ca || check != CertificateCheck::Nothing)
         && let Some(source) = revocation_list(given, has_ca)
@@ -409,6 +416,7 @@ fn tls(given: &Given<'_>, hosts: &[Address], server: &mut Config) -> Result<(Tls
         let why = "remove it: Simba does not read certificate revocation lists";
         return Err(KIND.refuse(format!("{source} is not supported: {why}")));
     }
+
     let identity = identity(given).filter(|_| mode != "disable");
     Ok((Tls::with_optional_files(TlsFiles { ca, identity }, check, TLS), mode == "allow"))
 }

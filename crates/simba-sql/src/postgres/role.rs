@@ -21,7 +21,7 @@ select concat(extract(epoch from pg_postmaster_start_time()), ' ', current_datab
 const IS_VIEWER: &str = "\
 select from pg_settings where name = 'default_transaction_read_only' and source in ('user', 'database user', 'client')";
 
-/// Returns what tells this primary from others.
+/// Returns a value that distinguishes this primary from other servers.
 pub(crate) async fn of_primary(config: &PostgresConfig, client: &MarkedClient) -> Result<String, Failure> {
     let refuse =
         |kind, what: &str| Err(Failure::new(kind, Effect::None, format!("{}: {what}", config.shown())));

@@ -146,6 +146,7 @@ end $bind$",
 pub(crate) fn change(named: Option<&SchemaName>, condition: &str, statements: &str) -> String {
     // Even with `if not exists`, this needs a privilege on the database.
     let create = named.map(|name| format!("if place is null then create schema {name}; end if;"));
+
     format!(
         "set transaction isolation level read committed;
         select pg_advisory_xact_lock(7821402657123);

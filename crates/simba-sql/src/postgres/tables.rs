@@ -146,7 +146,7 @@ pub(crate) async fn version(client: &MarkedClient) -> Result<Option<u32>, Error>
 /// The functions of the queues.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Functions {
-    /// Those of an earlier version, which give the same results.
+    /// The functions of an earlier version, which give the same results.
     Older,
     Newest,
 }

@@ -41,7 +41,8 @@ impl Shared for Database {
     }
 
     fn tenant(&self) -> (String, String) {
-        let (tables, grants) = (paused::TABLES, grants("tenant", &format!("app_{}", self.name)));
+        let tables = paused::TABLES;
+        let grants = grants("tenant", &format!("app_{}", self.name));
         self.sql(&format!(
             "create schema tenant; set search_path = tenant; {}; {tables}; {grants}",
             schema::sql()
@@ -127,12 +128,14 @@ fn a_forced_release_terminates_a_transaction_that_checked_an_expired_lease() {
 #[test]
 fn the_next_owner_terminates_a_transaction_that_was_admitted_with_a_lower_token() {
     let shared = shared();
-    let (old, new) = (token((1 << 40) + 9), token((2 << 40) + 3));
+    let old = token((1 << 40) + 9);
+    let new = token((2 << 40) + 3);
     let owner = shared.node("app");
     assert_eq!(owner.take("job", PLENTY), Ok(1));
     let [mut paused, mut queued, mut ordinary, mut elsewhere, mut next] = [(); 5].map(|()| shared.connect());
     assert_eq!(paused.admit("eu", old), Some(Written::Accepted));
     assert_eq!(elsewhere.admit("us", old), Some(Written::Accepted));
+
     thread::scope(|scope| {
         // It owns the transaction, so that a failure ends the waits of the threads.
         let mut paused = paused;
@@ -141,6 +144,7 @@ fn the_next_owner_terminates_a_transaction_that_was_admitted_with_a_lower_token(
         scope.spawn(|| queued.admit("eu", old));
         wait_until("a longer queue", || shared.waiting() == 2);
         let write = scope.spawn(|| next.write("eu", new));
+
         wait_until("a blocker", || blockers(&owner, None).contains("blocks a fenced write"));
         wait_until("the write", || owner.keep_alive(PLENTY).is_ok() && write.is_finished());
         assert_eq!(write.join().expect("no panic"), Some(Written::Accepted));
@@ -216,7 +220,8 @@ fn a_tenant_in_the_same_table_is_never_terminated() {
 #[test]
 fn a_tenant_that_blocks_a_fenced_write_in_another_schema_is_never_terminated() {
     let database = shared();
-    let (owner, mut high) = (database.node("app"), connect(&database.tenant().0));
+    let owner = database.node("app");
+    let mut high = connect(&database.tenant().0);
     assert_eq!(owner.take("job", PLENTY), Ok(1));
     thread::scope(|scope| {
         let mut low = database.connect();

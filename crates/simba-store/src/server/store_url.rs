@@ -205,9 +205,11 @@ impl<'a> StoreUrl<'a> {
         if let Some(hidden) = hidden_in(url) {
             return Err(kind.refuse(format!("it has {hidden}")));
         }
+
         let (scheme, rest) = url.split_once("://").ok_or_else(|| kind.refuse("it has no ://"))?;
         let (place, query) = rest.split_once('?').unwrap_or((rest, ""));
         let (authority, path) = place.split_once('/').unwrap_or((place, ""));
+
         // A special character in a password that is not written as %XX makes a host or a parameter of the
         // rest.
         if rest.contains('#')
@@ -219,12 +221,14 @@ impl<'a> StoreUrl<'a> {
                 "a /, ?, # or @ in a user name or password must be percent-encoded as %2F, %3F, %23, %40";
             return Err(kind.refuse(fault));
         }
+
         // A password may have them.
         let is_pasted = |part: &str| part.trim() != part || part.contains(is_quote);
         if path.split('/').chain(query.split(['&', '='])).any(is_pasted) {
             let fault = "after the hosts it has a quote, or whitespace around a path segment or parameter; remove it, or percent-encode it as %XX";
             return Err(kind.refuse(fault));
         }
+
         let (who, hosts) = authority.rsplit_once('@').unwrap_or(("", authority));
         if !is_escaped(who) {
             return Err(kind.refuse("a % in a user name or password must be percent-encoded as %25"));
@@ -388,7 +392,7 @@ mod tests {
 
     /// Some have come with the copy, and would name another store.
     #[test]
-    fn what_a_copy_brings_along_is_removed_or_refused() {
+    fn stray_characters_from_copy_and_paste_are_removed_or_refused() {
         let url = "t://a:p'w d@h/x?prefix=y";
         for pasted in [format!("\u{feff}{url}\r\n"), format!("\"{url}\" "), format!("{url}\u{a0}")] {
             let read = StoreUrl::read(KIND, &pasted).unwrap();

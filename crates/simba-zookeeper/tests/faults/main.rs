@@ -2,8 +2,8 @@
 
 mod ensembles;
 mod grants;
-mod hands;
 mod listing;
+mod manual_edits;
 mod privileges;
 mod promises;
 mod queues;

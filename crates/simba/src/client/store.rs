@@ -33,9 +33,11 @@ pub fn open_store(url: &str, options: &StoreOptions) -> Result<Arc<dyn DynBacken
             "a store URL must begin with a scheme and a colon, such as sqlite: or postgres:".into(),
         ));
     };
+
     if let Some(open) = servers::registered(scheme) {
         return open(url, options);
     }
+
     let kind = KINDS.iter().find(|kind| kind.schemes.contains(&scheme));
     match kind.map(|kind| kind.feature) {
         #[cfg(feature = "memory")]

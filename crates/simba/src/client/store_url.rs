@@ -4,7 +4,7 @@ use super::usual_url::usual_url;
 
 /// A kind of store.
 pub(super) struct StoreKind {
-    /// What its URLs begin with.
+    /// The schemes of its URLs.
     pub(super) schemes: &'static [&'static str],
     pub(super) feature: &'static str,
     /// Whether this build has it.
@@ -49,7 +49,7 @@ pub(super) const KINDS: [StoreKind; 9] = [
             "valkeys+cluster",
             "valkey+unix",
             "unix",
-            // Those of clients in Java. The message says what to write.
+            // The schemes of Java clients. The error message names the right one.
             "redis-sentinel",
             "rediss-sentinel",
             "redis-socket",
@@ -136,6 +136,7 @@ pub fn plain_url(url: &str) -> String {
     if login.contains(['/', '?']) {
         return format!("{scheme}:{slashes}");
     }
+
     let (place, query) = rest.split_once('?').unwrap_or((rest, ""));
     let value = |name: &str| query.rsplit('&').find_map(|one| one.strip_prefix(name));
     // PostgreSQL names the database after the user if the URL does not name one.
@@ -146,6 +147,7 @@ pub fn plain_url(url: &str) -> String {
         }
         _ => place.to_owned(),
     };
+
     let is_shown = |parameter: &&str| {
         let name: &str = parameter.split('=').next().unwrap_or_default();
         let is_login: bool =

@@ -1,4 +1,4 @@
-//! Asking the processes of this host.
+//! The client side of the control sockets: sends requests to the processes of this host.
 
 use serde::{Serialize, de::DeserializeOwned};
 use simba_backend::{LeaseName, Namespace, SessionId};
@@ -22,10 +22,10 @@ use super::{
 };
 use crate::clock::millis;
 
-/// A process answers in time, and its answer takes this long at most.
+/// The extra time for a reply to arrive after the request's own time limit.
 const ANSWER_DELAY: Duration = Duration::from_secs(1);
 
-/// What a process of this host has replied.
+/// The reply of one process on this host.
 #[derive(Debug)]
 #[non_exhaustive]
 pub struct Answer<R = Reply> {
@@ -63,7 +63,7 @@ impl Wanted {
 /// Marks this host as drained for the given duration, and has its processes hand over all leases.
 ///
 /// Scheduled runs, held locks and work that runs once may finish within `patience`. All other work is stopped
-/// immediately, as in a [step-down](crate::Election::step_down). What takes longer is reported, and its
+/// immediately, as in a [step-down](crate::Election::step_down). Work that takes longer is reported, and its
 /// handover continues.
 ///
 /// # Errors
@@ -113,7 +113,7 @@ pub async fn health(patience: Duration) -> io::Result<Vec<Answer<Health>>> {
 /// You may drop the future at any time.
 pub async fn health_of(name: Option<&LeaseName>, patience: Duration) -> io::Result<Vec<Answer<Health>>> {
     let name = name.map(ToString::to_string);
-    // The process needs a moment to say why its store does not answer.
+    // Give the process a shorter limit, so that it has time to report why its store does not answer.
     ask(&Question::Health { for_ms: millis(patience * 4 / 5), name }, patience).await
 }
 
@@ -150,9 +150,10 @@ async fn ask<R: Harmless + DeserializeOwned + Send + 'static>(
     let line = serde_json::to_string(request)? + "\n";
     let mut asked = JoinSet::new();
     for directory in to_ask_in()? {
-        // One of another user may be gone by now.
+        // Another user's directory may have been removed since it was listed.
         for (process, path) in sockets(&directory.path).unwrap_or_default() {
-            let (directory, line) = (directory.clone(), line.clone());
+            let directory = directory.clone();
+            let line = line.clone();
             asked.spawn(async move {
                 match timeout(patience.saturating_add(ANSWER_DELAY), exchange(&directory, &path, &line)).await
                 {
@@ -166,6 +167,7 @@ async fn ask<R: Harmless + DeserializeOwned + Send + 'static>(
             });
         }
     }
+
     let is_gone = |error: &io::Error| {
         matches!(error.kind(), io::ErrorKind::ConnectionRefused | io::ErrorKind::NotFound)
     };
@@ -176,6 +178,7 @@ async fn ask<R: Harmless + DeserializeOwned + Send + 'static>(
             answers.push(answer);
         }
     }
+
     answers.sort_by_key(|answer| answer.process);
     Ok(answers)
 }
@@ -264,16 +267,18 @@ mod tests {
         let path = directory.path().join("1.1");
         let listener = UnixListener::bind(&path).unwrap();
         let own = rustix::process::geteuid().as_raw();
+
         for (owner, is_asked) in [(own, true), (own + 1, false)] {
             let directory = Directory { path: directory.path().to_owned(), owner };
             let answers = async {
                 let (mut stream, _) = listener.accept().await.unwrap();
                 let mut read = [0; 4];
                 let got = stream.read(&mut read).await.unwrap();
-                // Who asks nothing has gone.
+                // A client that distrusts the socket has already disconnected.
                 drop(stream.write_all(b"{\"answer\":\"not_mine\"}\n").await);
                 got > 0
             };
+
             let (reply, was_asked) = tokio::join!(exchange::<Reply>(&directory, &path, "ask\n"), answers);
             assert_eq!((reply.is_ok(), was_asked), (is_asked, is_asked), "{reply:?}");
             if let Ok((process, _)) = reply {

@@ -1,4 +1,4 @@
-//! What a request does to a client.
+//! Executes the requests of the control socket on a client: drain, resume, step-down and health.
 
 use simba_backend::{FencingToken, InspectQuery, LeaseName};
 use simba_core::{Role, SessionStatus};
@@ -32,9 +32,9 @@ const MOST_NAMES: usize = 5;
 /// The most names in a list, which must fit into a reply.
 const MOST_LEASES: usize = 400;
 
-/// A client that operators can ask.
+/// Handles the requests of operators for one client.
 #[derive(Clone)]
-pub(super) struct Asked {
+pub(super) struct RequestHandler {
     pub(super) client: Arc<Shared>,
     pub(super) location: Option<Location>,
 }
@@ -43,7 +43,7 @@ pub(super) struct Asked {
 struct Handover {
     name: LeaseName,
     registration: Arc<dyn Registration>,
-    /// The token of the term before.
+    /// The token of the term that is being handed over.
     token: Option<FencingToken>,
     task: JoinHandle<()>,
 }
@@ -59,7 +59,7 @@ impl Handover {
 /// A lease that is not handed over, and the reason.
 type Kept = (LeaseName, String);
 
-impl Asked {
+impl RequestHandler {
     pub(super) async fn act(&self, request: Request) -> Reply {
         let mut events = self.client.events.subscribe();
         let reply = match request {
@@ -74,6 +74,7 @@ impl Asked {
                 self.step_down(&name, Duration::from_millis(cooldown_ms), &patience).await
             }
         };
+
         match reply {
             Reply::HandedOver { name, .. } if release_failed(&mut events).await => {
                 Reply::Unconfirmed { name }
@@ -82,9 +83,9 @@ impl Asked {
         }
     }
 
-    /// Takes part in a drain that has begun while the socket was away.
+    /// Joins a drain that began while the socket was missing.
     pub(super) async fn catch_up(&self, left: Duration) {
-        // Nobody waits for the reply. Work that ends by itself comes to its end.
+        // Nobody waits for the reply. Work that ends by itself is still allowed to finish.
         let patience = Patience { wait_ms: Some(0), within: None };
         let _reply = self.drain(left, &patience).await;
     }
@@ -93,7 +94,8 @@ impl Asked {
         lock(&self.client.engine).session().id.is_some_and(|own| own.to_string() == session)
     }
 
-    /// The elections, locks, schedules and groups. What belongs to a group leaves with it.
+    /// The client's elections, locks, schedules and groups, except the leases of a group, which it hands over
+    /// itself.
     fn registrations(&self) -> Vec<(LeaseName, Arc<dyn Registration>)> {
         let mut registrations = self.client.registrations();
         let groups = registrations.iter().filter(|(_, registration)| registration.is_group());
@@ -107,7 +109,7 @@ impl Asked {
         let mut registrations = self.registrations();
         registrations.retain(|(_, registration)| registration.at_work() != Some(AtWork::Term));
         let name = list(registrations.iter().map(|(name, _)| name));
-        // A user ends his own drain, and not that of root.
+        // Users can cancel their own drain, but not one that root has started.
         if let Some(left) = drained() {
             return Reply::Cannot { name, why: format!("this host is still drained for {left:.0?}") };
         }
@@ -115,15 +117,17 @@ impl Asked {
         if name.is_empty() { Reply::NotMine } else { Reply::Resumed { name } }
     }
 
-    async fn drain(&self, long: Duration, patience: &Patience) -> Reply {
-        // First, so that no election that starts now is missed.
-        self.client.begin_drain(long);
-        let pause = Pause::Until(self.client.clock.now().saturating_add(long));
+    async fn drain(&self, duration: Duration, patience: &Patience) -> Reply {
+        // Begin the drain before listing, so that an election that starts now is not missed.
+        self.client.begin_drain(duration);
+        let pause = Pause::Until(self.client.clock.now().saturating_add(duration));
+
         let registrations = self.registrations();
         let names = match list(registrations.iter().map(|(name, _)| name)) {
             names if names.is_empty() => "any lease".to_owned(),
             names => names,
         };
+
         let waits = patience.wait_ms.is_some();
         let (tasks, others): (Vec<_>, Vec<_>) =
             registrations.into_iter().partition(|(_, registration)| registration.is_task());
@@ -131,6 +135,7 @@ impl Asked {
         let mut handovers: Vec<_> =
             others.into_iter().map(|one| Handover::begin(one, pause, waits)).collect();
         let tasks_ended = tokio::spawn(self.clone().end_tasks(pause));
+
         let ended = async {
             self.all_ended(&mut handovers, patience).await;
             if !is_task_at_work || waits && !self.is_asked_from_within(patience) {
@@ -139,10 +144,12 @@ impl Asked {
             }
         };
         within(patience.limit(), ended).await;
+
         let mut kept = self.kept(&handovers, patience);
         let mut tasks = self.registrations();
         tasks.retain(|(_, registration)| registration.at_work() == Some(AtWork::Term));
         kept.extend(tasks.into_iter().map(|(name, _)| (name, ends_by_itself())));
+
         let token = match &handovers[..] {
             [only] => only.token,
             _ => None,
@@ -163,6 +170,7 @@ impl Asked {
                 "the group assigns its partitions; use `simba drain` to make this member leave".to_owned(),
             );
         }
+
         let is_lease = registrations.iter().any(|(of, _)| of.as_str() == name);
         let concerns =
             |of: &LeaseName| if is_lease { of.as_str() == name } else { is_slot_of(of.as_str(), name) };
@@ -170,7 +178,8 @@ impl Asked {
         if wanted.is_empty() && !self.client.permits().contains_key(name) {
             return Reply::NotMine;
         }
-        // A candidate goes on competing after a step-down: it is to take over.
+
+        // Only leaders step down. A candidate keeps competing, because it should take over.
         wanted.retain(|(_, registration)| registration.token().is_some());
         let Some(token) = wanted.first().and_then(|(_, registration)| registration.token()) else {
             return Reply::DoesNotLead { name: name.to_owned() };
@@ -178,15 +187,18 @@ impl Asked {
         if wanted.iter().any(|(_, registration)| registration.is_task()) {
             return cannot(ends_by_itself());
         }
+
         let begin = |one| Handover::begin(one, Pause::For(cooldown), patience.wait_ms.is_some());
         let mut handovers: Vec<_> = wanted.into_iter().map(begin).collect();
         within(patience.limit(), self.all_ended(&mut handovers, patience)).await;
+
         let kept = self.kept(&handovers, patience);
         self.reply(name.to_owned(), Some(token), kept, concerns).await
     }
 
-    /// Waits until no lock is held and no other work that ends by itself is left, then takes no more of it.
-    /// Until then it may take another lock: who holds one may need a second one to finish.
+    /// Waits until all locks are released and all other work that ends by itself has finished, then blocks
+    /// new ones. Until then the client may take further locks, because a holder may need a second one to
+    /// finish.
     async fn end_tasks(self, pause: Pause) {
         while self.client.drained().is_some() {
             let mut tasks = self.registrations();
@@ -205,7 +217,8 @@ impl Asked {
         }
     }
 
-    /// Whether a command asks the process that runs it. Its work ends only after the reply.
+    /// Whether the request comes from a command that this client runs. Waiting for that command would
+    /// deadlock, because it waits for the reply.
     fn is_asked_from_within(&self, patience: &Patience) -> bool {
         patience.within.as_ref().is_some_and(|session| self.is_session(session))
     }
@@ -220,7 +233,7 @@ impl Asked {
         }
     }
 
-    /// What was not handed over in time, or not at all.
+    /// The leases that were not handed over in time, each with the reason.
     fn kept(&self, handovers: &[Handover], patience: &Patience) -> Vec<Kept> {
         let why = |handover: &Handover| {
             let is_same_term = || handover.token.is_some() && handover.registration.token() == handover.token;
@@ -256,6 +269,7 @@ impl Asked {
                     .map(|name| (name, "it has lost the lease, but its work is still running".to_owned())),
             );
         }
+
         match &kept[..] {
             [] => Reply::HandedOver { name, token: token.map(|token| token.to_string()) },
             [(name, why)] => Reply::Cannot { name: name.to_string(), why: why.clone() },
@@ -287,7 +301,7 @@ impl Asked {
 
 /// Drains one client of this process as `simba drain` does, without a socket. The simulator uses it.
 pub async fn drain_client(client: &Simba, duration: Duration) {
-    Asked { client: Arc::clone(client.shared()), location: None }.catch_up(duration).await;
+    RequestHandler { client: Arc::clone(client.shared()), location: None }.catch_up(duration).await;
 }
 
 /// Ends the drain of one client of this process.
@@ -299,7 +313,7 @@ fn ends_by_itself() -> String {
     format!("its work runs to completion; to stop it now, send TERM to process {}", std::process::id())
 }
 
-/// Some names for people, sorted as they are.
+/// Formats the first few names for a message, in their given order.
 fn list<'a>(names: impl Iterator<Item = &'a LeaseName>) -> String {
     let names: Vec<_> = names.map(LeaseName::as_str).collect();
     match names.get(MOST_NAMES..) {
@@ -313,13 +327,13 @@ fn list<'a>(names: impl Iterator<Item = &'a LeaseName>) -> String {
 /// Waits for a future, at most as long as the limit.
 async fn within(limit: Option<Duration>, future: impl Future<Output = ()>) {
     match limit {
-        // What is left is seen afterwards.
+        // The caller checks afterwards which handovers are unfinished.
         Some(limit) => drop(timeout(limit, future).await),
         None => future.await,
     }
 }
 
-impl Asked {
+impl RequestHandler {
     /// Whether this client works. The answer takes the same way as a renewal: through the engine's thread to
     /// the store. It waits for no handover, which may take minutes: a probe that fails then would end the
     /// process in the middle of it.
@@ -328,6 +342,7 @@ impl Asked {
         if let Some(at) = registrations.iter().position(|(name, _)| Some(name.as_str()) == only) {
             registrations = vec![registrations.swap_remove(at)];
         }
+
         let any = |is: fn(&dyn Registration) -> bool| {
             registrations.iter().any(|(_, registration)| is(&**registration))
         };
@@ -338,6 +353,7 @@ impl Asked {
         } else {
             State::StandingBy
         };
+
         let prefix = registrations.first().map_or_else(String::new, |(name, _)| name.to_string());
         let query = InspectQuery { prefix, after: None, limit: 1 };
         let answer = self.client.call_store(limit, async move |store, _| store.inspect(&query, limit).await);
@@ -350,11 +366,13 @@ impl Asked {
             (Ok(Some(Ok(_))), _) => Some("it has no session with the store, or cannot renew it".to_owned()),
         };
         let store = self.location.as_ref().map(Location::hashes).unwrap_or_default();
-        let (permits, names) = (self.client.permits(), || registrations.iter().map(|(name, _)| name));
+        let permits = self.client.permits();
+        let names = || registrations.iter().map(|(name, _)| name);
         // Between two acquires a semaphore has no slot among the registrations.
         let resting = permits.keys().filter(|of| !names().any(|name| is_slot_of(name.as_str(), of.as_str())));
         let leases = permits.keys().chain(names()).take(MOST_LEASES).map(ToString::to_string).collect();
-        let (name, drained_ms) = (list(resting.chain(names())), self.client.drained().map(millis));
+        let name = list(resting.chain(names()));
+        let drained_ms = self.client.drained().map(millis);
         Health { name, leases, store, state, trouble, drained_ms }
     }
 }
@@ -378,20 +396,23 @@ mod tests {
     #[tokio::test]
     async fn a_drained_client_takes_a_lock_only_beside_another_one() {
         let simba = Simba::connect("memory:").await.unwrap();
-        let asked = Asked { client: Arc::clone(simba.shared()), location: None };
+        let asked = RequestHandler { client: Arc::clone(simba.shared()), location: None };
         let limit = Duration::from_secs(60);
         let lock = |name| simba.lock(name).unwrap();
+
         let first = lock("first").acquire().await.unwrap();
         let drain =
             Request::Drain { for_ms: 3_600_000, patience: Patience { wait_ms: Some(0), within: None } };
         let Reply::Cannot { name, .. } = asked.act(drain).await else { panic!("a lock is held") };
         assert_eq!(name, "first");
+
         let second = lock("second").acquire().wait(limit).await.unwrap();
         first.release().await.unwrap();
         second.release().await.unwrap();
         assert!(lock("third").try_acquire().await.unwrap().is_none());
         let refused = lock("third").acquire().wait(Duration::from_millis(20)).await.unwrap_err();
         assert!(matches!(refused, LockError::TimedOut { in_the_way: InTheWay::Drain(_), .. }), "{refused:?}");
+
         let waiting = lock("third").acquire().wait(limit);
         let (held, _) = tokio::join!(waiting, async {
             tokio::task::yield_now().await;

@@ -15,7 +15,7 @@ use tokio::{
 use super::{
     ask::sockets,
     directory::{short, to_serve_in},
-    handover::Asked,
+    handover::RequestHandler,
     location::Location,
     mark,
     wire::{LONGEST, Question, Received},
@@ -81,7 +81,7 @@ pub(crate) fn is_wanted(shared: &Shared) -> bool {
 
 /// Serves the control socket on a thread of its own. From now on, a drain of this host applies to the client.
 pub(crate) fn start(shared: &Arc<Shared>, location: Option<Location>) {
-    let handler = Asked { client: Arc::clone(shared), location };
+    let handler = RequestHandler { client: Arc::clone(shared), location };
     let mut control = ControlSocket { handler, path: None, is_reported: false };
     let listener = control.open();
     // Read the mark after creating the socket, so that a later drain finds the socket.
@@ -97,7 +97,7 @@ pub(crate) fn start(shared: &Arc<Shared>, location: Option<Location>) {
 
 /// Keeps a socket for as long as the client is open.
 struct ControlSocket {
-    handler: Asked,
+    handler: RequestHandler,
     /// The path of the present socket, which no other socket ever has.
     path: Option<PathBuf>,
     is_reported: bool,
@@ -171,7 +171,7 @@ async fn accept(listener: Option<&tokio::net::UnixListener>) -> tokio::net::Unix
     }
 }
 
-async fn serve(stream: tokio::net::UnixStream, handler: &Asked) -> io::Result<()> {
+async fn serve(stream: tokio::net::UnixStream, handler: &RequestHandler) -> io::Result<()> {
     let (from, mut to) = stream.into_split();
     let mut line = String::new();
     let mut from = BufReader::new(from.take(LONGEST));

@@ -1,5 +1,5 @@
-//! What goes over a socket. Processes of other versions read it: fields may be added, and none changes or
-//! goes.
+//! The messages of the control socket. Processes of other versions read them, so fields may be added, but
+//! never changed or removed.
 
 use serde::{Deserialize, Serialize};
 use simba_backend::{LeaseName, Namespace};
@@ -121,7 +121,7 @@ pub struct Health {
     pub leases: Vec<String>,
     #[serde(flatten)]
     pub(super) store: StoreHashes,
-    /// What it does.
+    /// Whether the client leads, runs work or stands by.
     pub state: State,
     /// Why it is unhealthy.
     pub trouble: Option<String>,
@@ -152,7 +152,7 @@ pub(super) fn is_slot_of(lease: &str, semaphore: &str) -> bool {
     slot_of(lease).is_some_and(|(of, _)| of == semaphore)
 }
 
-/// What a client does.
+/// The activity of a client.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 #[non_exhaustive]
@@ -176,7 +176,8 @@ fn clean(text: String) -> String {
 
 impl Harmless for Health {
     fn harmless(self) -> Self {
-        let (name, trouble) = (clean(self.name), self.trouble.map(clean));
+        let name = clean(self.name);
+        let trouble = self.trouble.map(clean);
         Self { name, trouble, leases: self.leases.into_iter().map(clean).collect(), ..self }
     }
 }
@@ -202,7 +203,7 @@ mod tests {
 
     /// Lines of the first version, and what it must still be able to read.
     #[test]
-    fn the_first_version_is_understood_and_understands() {
+    fn messages_are_compatible_with_the_first_version() {
         let old = r#"{"ask":"step_down","store":"00ff","name":"job","cooldown_ms":60000}"#;
         let read: Request = serde_json::from_str(old).unwrap();
         assert_eq!(serde_json::to_string(&read).unwrap(), old);

@@ -1,4 +1,4 @@
-//! What the handles of one client share with its driver.
+//! The state that the handles of one client share with its driver.
 
 use simba_backend::{Failure, FencingToken, LeaseName, NodeLabel};
 use simba_core::{Engine, Instant, SessionStatus, Timing};
@@ -57,12 +57,12 @@ pub(crate) struct Shared {
     pub(crate) names: Mutex<Names>,
     /// Until when this client takes no lease, because its host is drained.
     pub(crate) drain: watch::Sender<Option<Instant>>,
-    /// What is removed when the client has closed.
+    /// A value to drop when the client has closed: the file of its control socket.
     pub(crate) at_close: Mutex<Option<Box<dyn Send>>>,
     pub(crate) locks: Locks,
     /// The waiting tasks of each semaphore, whose type belongs to a higher layer.
     pub(crate) semaphores: Mutex<HashMap<SemaphoreKey, Weak<dyn Any + Send + Sync>>>,
-    /// What higher layers keep once per client; see [`extension`](Self::extension).
+    /// The per-client state of higher layers; see [`extension`](Self::extension).
     pub(super) extensions: Mutex<HashMap<TypeId, Arc<dyn Any + Send + Sync>>>,
     /// The number of slots that some semaphores had when this client last read it. It only saves a read.
     pub(crate) slot_counts: Mutex<HashMap<LeaseName, u32>>,
@@ -203,8 +203,8 @@ impl Shared {
         registration.is_group().then_some(group)
     }
 
-    /// Takes no lease for so long. The longer one of two drains counts. What is held already is for the
-    /// caller to hand over.
+    /// Stops acquiring leases for `duration`. If two drains overlap, the longer one applies. The caller hands
+    /// over the leases that are already held.
     pub(crate) fn begin_drain(&self, duration: Duration) {
         let until = self.clock.now().saturating_add(duration);
         self.drain

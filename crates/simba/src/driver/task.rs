@@ -40,13 +40,13 @@ use super::{
 };
 use crate::{clock::ClientClock, counters::Counters, user_code::caught_sync, wait::lock};
 
-/// The most inputs that are taken before the outputs are looked at.
+/// The maximum number of inputs to handle before the outputs are executed.
 const MOST_INPUTS: usize = 1_024;
 
-/// The most outputs that are taken while the engine is locked once.
+/// The maximum number of outputs to take under one lock of the engine.
 const MOST_OUTPUTS: usize = 256;
 
-/// What a driver is made of.
+/// The arguments for creating a driver.
 pub(crate) struct Parts {
     pub(crate) id: u64,
     pub(crate) owner: Owner,
@@ -69,7 +69,7 @@ pub(crate) struct Driver {
     owner: Arc<Owner>,
     batches: Batches,
     direct_calls: CallQueue<DirectCall>,
-    /// Replies on their way to the engine, and outputs on their way out. Both are kept for their memory.
+    /// Buffers for the store's replies and the engine's outputs, kept to reuse their allocations.
     answers: Vec<Answer>,
     outputs: Vec<Output>,
     /// The elections that are not those of locks.
@@ -92,7 +92,7 @@ pub(crate) struct Driver {
     due: Instant,
 }
 
-/// What a ticket completes.
+/// The operation that a ticket belongs to.
 enum Completes {
     Stop(ElectionId),
     StepDown(ElectionId, DropGuard),
@@ -304,7 +304,7 @@ impl Driver {
     /// Takes inputs until the callers that were woken have returned, for less than a millisecond. Returns
     /// `false` if it has not tried.
     async fn gather(&mut self, woken: usize) -> bool {
-        // Another clock may stand still.
+        // A test's clock may not advance, so the polling would never time out.
         let plan = self.gather.begin(woken).filter(|_| self.shared.clock.is_real());
         let Some((mut callers, limit)) = plan else { return false };
         let until: Instant = self.shared.clock.now().saturating_add(limit);
@@ -451,8 +451,8 @@ impl Driver {
     }
 
     fn start(&mut self, name: LeaseName, late: &LateId, observer: Box<dyn ElectionObserver>) {
-        // Every election counts as one with work: only what really runs under a term is waited for, and a
-        // term without any is reported as free of work in the same turn in which it ends.
+        // Every election is registered as having work. If nothing runs under a term, the driver reports the
+        // end of its work in the turn in which the term ends.
         let pause = self.shared.pause_of(&name);
         match self.with_engine(|engine, now| engine.start(now, name, StartOptions { work: true })) {
             Ok(id) => {
@@ -553,7 +553,7 @@ impl Driver {
             drop(at_close.take());
             lock(&self.shared.open).take()
         };
-        // Without the lock, because a waker is somebody else's code.
+        // Outside the lock, because wakers run user code.
         drop(open);
     }
 

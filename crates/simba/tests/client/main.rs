@@ -2,7 +2,6 @@
 //! locks, schedules, groups and jobs.
 
 mod arguments;
-mod by_hand;
 #[path = "../support/capture.rs"]
 mod capture;
 mod conveniences;
@@ -24,6 +23,7 @@ mod lock_ends;
 mod lock_errors;
 mod locks;
 mod losses;
+mod manual_runs;
 mod metrics;
 mod nights;
 mod observed;

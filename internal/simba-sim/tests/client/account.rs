@@ -115,8 +115,8 @@ impl Account {
             nodes: BTreeMap::new(),
         };
         let slots = (0..).take(SLOTS.len()).map(|slot| plain(&slot_name("api", slot)));
-        let (leases, count_name) =
-            (names.into_iter().chain(slots).map(lease).collect(), plain(&record_name("api")));
+        let leases = names.into_iter().chain(slots).map(lease).collect();
+        let count_name = plain(&record_name("api"));
         Self { leases, callers: BTreeMap::new(), last_caller: 0, count: 0, count_name }
     }
 
@@ -143,14 +143,18 @@ impl State {
             return;
         }
 
-        let (now, account, mut shared) = (self.now, &mut self.account, None);
+        let now = self.now;
+        let account = &mut self.account;
+        let mut shared = None;
         // The count is in the low bits of a claim.
         let count = self.store.last_claim(&account.count_name).map(|claim| claim.planned.as_millis() % 256);
         account.count = usize::try_from(count.unwrap_or(0)).unwrap();
         for lease in &mut account.leases {
             let owner = self.store.recorded(&lease.name).and_then(|(owner, token)| Some((owner?, token)));
             if std::mem::replace(&mut lease.owner, owner) != owner && owner.is_some() {
-                (lease.granted_at, lease.count, lease.notified) = (now, 0, None);
+                lease.granted_at = now;
+                lease.count = 0;
+                lease.notified = None;
                 shared = shared.or(lease.term.clone().filter(Term::is_valid));
             }
             let expires = owner.and_then(|(session, _)| self.store.expires_at(session));
@@ -165,7 +169,8 @@ impl State {
     pub(crate) fn attempted(&mut self, node: usize, name: &LeaseName, waits: bool, outcome: &Outcome) {
         self.count("attempt");
         let reserved = self.store.kept_for(self.nanos(), name).map(|session| self.node_of(session));
-        let (now, is_dead) = (self.now, reserved.is_some_and(|node| self.nodes[node].is_dead));
+        let now = self.now;
+        let is_dead = reserved.is_some_and(|node| self.nodes[node].is_dead);
         let Some(at) = self.account.leases.iter().position(|lease| lease.name == *name) else { return };
         let is_orphan = now < self.calm_at && self.account.callers(node, at).next().is_none();
         let lease = &mut self.account.leases[at];
@@ -198,7 +203,8 @@ impl State {
     }
 
     pub(crate) fn notified(&mut self, turn: &Turn) {
-        let (now, node) = (self.now, self.node_of(turn.session));
+        let now = self.now;
+        let node = self.node_of(turn.session);
         self.log(format_args!("the store notifies n{node} of {} after {:?}", turn.name, turn.after));
         let Some(lease) = self.account.lease(&turn.name) else { return };
         if turn.after.is_zero() {
@@ -213,7 +219,9 @@ impl State {
 /// What the callers do.
 impl State {
     pub(crate) fn begin(&mut self, node: usize, leases: Range<usize>, wants: Wants, tries_once: bool) -> u64 {
-        let (now, account, mut was_alone) = (self.now, &mut self.account, true);
+        let now = self.now;
+        let account = &mut self.account;
+        let mut was_alone = true;
         for lease in leases.clone() {
             let is_first = account.callers(node, lease).next().is_none();
             let interest = account.leases[lease].nodes.entry(node).or_default();
@@ -221,10 +229,8 @@ impl State {
             interest.since = if is_first { now } else { interest.since };
         }
         account.last_caller += 1;
-        let (id, caller) = (
-            account.last_caller,
-            Caller { node, leases, wants, tries_once, begun: now, was_alone, holds: None },
-        );
+        let id = account.last_caller;
+        let caller = Caller { node, leases, wants, tries_once, begun: now, was_alone, holds: None };
         self.log(format_args!("c{id} begins: {caller:?}"));
         self.account.callers.insert(id, caller);
         id
@@ -269,8 +275,8 @@ impl State {
     /// `is_clean`: the name can be used again at once.
     pub(crate) fn end(&mut self, id: u64, is_clean: bool) {
         self.log(format_args!("c{id} ends"));
-        let (caller, cleans_until) =
-            (self.account.callers.remove(&id).unwrap(), self.now + self.round_trips(0));
+        let caller = self.account.callers.remove(&id).unwrap();
+        let cleans_until = self.now + self.round_trips(0);
         for lease in &mut self.account.leases[caller.leases] {
             lease.disturbed_at = self.now;
             lease.nodes.entry(caller.node).and_modify(|interest| {
@@ -295,7 +301,8 @@ impl State {
 
     /// How long a lease may be free after `since` although this caller waits for it.
     fn patience(&self, caller: &Caller, at: usize, since: u64) -> u64 {
-        let (setup, lease) = (&self.setup, &self.account.leases[at]);
+        let setup = &self.setup;
+        let lease = &self.account.leases[at];
         // A search reads the count, then lists and tries for each slot.
         let search = if caller.wants == Wants::Any { 1 + 2 * caller.leases.len() as u64 } else { 0 };
 
@@ -365,7 +372,8 @@ impl State {
                 if self.now > since + self.round_trips(0)
                     && self.now > since + self.patience(caller, at, since)
                 {
-                    let (name, most) = (&lease.name, self.patience(caller, at, since));
+                    let name = &lease.name;
+                    let most = self.patience(caller, at, since);
                     return Some(format!(
                         "promptness: {name} is free since {since} ms, and c{id} may wait {most} ms"
                     ));

@@ -60,20 +60,25 @@ fn served(load: Load) -> Served {
     let service = (Duration::from_micros(load.service.0), Duration::from_micros(load.service.1));
     let delay = (load.round_trip / 2, load.round_trip / 2);
     let setup = Setup { wakes, delay, is_serial: true, reads_first, service, ..Setup::default() };
-    let (waits, mut took) = (Arc::new(Mutex::new(Vec::new())), 0);
+    let waits = Arc::new(Mutex::new(Vec::new()));
+    let mut took = 0;
     let report = Site::run(setup, Rng::new(1), false, async |site| {
         let timing = Timing::builder().lease(ms(load.lease)).build().unwrap();
         let nodes: Vec<_> =
             (0..load.nodes).map(|_| site.add_node().1.timing(timing).build().unwrap()).collect();
         sleep(ms(4_000)).await;
-        let (time, begun, mut tasks) = (site.time, site.time.elapsed(), JoinSet::new());
+        let time = site.time;
+        let begun = site.time.elapsed();
+        let mut tasks = JoinSet::new();
         let (names, rounds) = if load.interval.is_some() { (load.locks, 1) } else { (1, load.locks) };
         for (simba, name) in nodes.iter().flat_map(|simba| (0..names).map(move |name| (simba, name))) {
-            let (lock, waits) = (simba.lock(&format!("job-{name}")).unwrap(), Arc::clone(&waits));
+            let lock = simba.lock(&format!("job-{name}")).unwrap();
+            let waits = Arc::clone(&waits);
             tasks.spawn(async move {
                 sleep(load.interval.unwrap_or_default() * name).await;
                 for _ in 0..rounds {
-                    let (asked, held) = (time.elapsed(), lock.acquire().wait(ms(load.limit)).await.unwrap());
+                    let asked = time.elapsed();
+                    let held = lock.acquire().wait(ms(load.limit)).await.unwrap();
                     waits.lock().unwrap().push(time.elapsed() - asked);
                     sleep(ms(load.hold)).await;
                     held.release().await.unwrap();
@@ -87,7 +92,8 @@ fn served(load: Load) -> Served {
         }
         sleep(ms(load.lease)).await;
     });
-    let (counts, mut waits) = (report.counts, waits.lock().unwrap());
+    let counts = report.counts;
+    let mut waits = waits.lock().unwrap();
     assert_eq!((counts["reply"], counts["open"]), (counts["call"], load.nodes), "{counts:?} of {load:?}");
     waits.sort_unstable();
     Served { median: waits[waits.len() / 2], took, attempts: counts["attempt"] }

@@ -101,7 +101,8 @@ fn served(load: Load<'_>) -> (Waits, BTreeMap<&'static str, u64>) {
     Site::run(setup, Rng::new(1), false, async |site| {
         // Time for the schedules to start.
         site.time.sleep_until(START - if load.pipelines { 30_000 } else { 120_000 }).await;
-        let (simba, log) = (site.add_node().1.build().unwrap(), Log(site.time, Arc::clone(&waits)));
+        let simba = site.add_node().1.build().unwrap();
+        let log = Log(site.time, Arc::clone(&waits));
         drop(acquire(&simba, Kind::Permit, 0).await.unwrap());
         let schedule = |number| {
             let schedule = simba.schedule(&format!("job-{number}"), When::every(ms(START)).unwrap()).unwrap();
@@ -121,7 +122,8 @@ fn served(load: Load<'_>) -> (Waits, BTreeMap<&'static str, u64>) {
         for (kind, number) in
             ALL[..4].iter().flat_map(|&kind| (0..count(kind)).map(move |number| (kind, number)))
         {
-            let (simba, log) = (simba.clone(), log.clone());
+            let simba = simba.clone();
+            let log = log.clone();
             let asked = START + site.state().rng.below(load.requests * load.interval);
             tasks.spawn(async move {
                 log.0.sleep_until(asked).await;

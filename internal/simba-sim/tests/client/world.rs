@@ -79,7 +79,8 @@ pub(crate) fn simulate(seed: u64, traces: bool) -> Report {
         Wakes::Queues,
         Wakes::QueuesAlone,
     ];
-    let (wakes, delay) = (rng.pick(&kinds), rng.pick(&[(1, 1), (1, 3), (2, 8), (10, 14), (50, 60)]));
+    let wakes = rng.pick(&kinds);
+    let delay = rng.pick(&[(1, 1), (1, 3), (2, 8), (10, 14), (50, 60)]);
     // Without a broadcast a waiter depends on its place, which it would lose if its attempt overtook an
     // earlier leave.
     let is_serial = wakes == Wakes::QueuesAlone || rng.chance(300);
@@ -101,8 +102,11 @@ pub(crate) fn simulate(seed: u64, traces: bool) -> Report {
             vec![Kind::Lock, Kind::Key, Kind::LockAll, Kind::KeyAll, Kind::Permit, Kind::Election];
         rng.shuffle(&mut kinds);
         kinds.truncate(rng.pick(&[1, 1, 2, 2, 3, 6]));
-        let (names, repeats) = (rng.pick(&[1, 1, 2]), rng.chance(120).then(|| rng.chance(500)));
-        let (round_trip, runs, processes) = (setup.round_trip(), Runs::default(), Vec::new());
+        let names = rng.pick(&[1, 1, 2]);
+        let repeats = rng.chance(120).then(|| rng.chance(500));
+        let round_trip = setup.round_trip();
+        let runs = Runs::default();
+        let processes = Vec::new();
         let world = World { site, rng, round_trip, kinds, names, repeats, runs, processes };
         if timeout(ms(3_600_000), world.run()).await.is_err() {
             site.state().violate("progress: a caller waits for ever".into());
@@ -148,7 +152,8 @@ impl World<'_> {
             let schedule = simba.schedule("job", When::every(ms(PERIOD)).unwrap()).unwrap();
             let schedule = if repeats { schedule.at_least_once().missed(up_to(u32::MAX)) } else { schedule };
             let run = move |tick: Tick, (site, runs): (Site, Runs)| async move {
-                let (planned, token) = (tick.planned_millis() - WALL, tick.token().get());
+                let planned = tick.planned_millis() - WALL;
+                let token = tick.token().get();
                 let earlier = runs.lock().unwrap().entry(planned).or_default().0.last().copied();
                 runs.lock().unwrap().entry(planned).or_default().0.push(token);
                 site.state().count(if earlier.is_some() { "repeated run" } else { "run" });
@@ -181,7 +186,8 @@ impl World<'_> {
             }
             match self.rng.below(if has_faults { 16 } else { 10 }) {
                 10 | 11 => {
-                    let (node, time) = (self.processes[at].node, self.rng.below(2 * LEASE));
+                    let node = self.processes[at].node;
+                    let time = self.rng.below(2 * LEASE);
                     let state = &mut *self.site.state();
                     state.nodes[node].cut_until = state.now + time;
                     state.fault(node, "partition", time + RECOVERY);
@@ -205,7 +211,8 @@ impl World<'_> {
 
     /// The node crashes or closes, and another one takes its place.
     async fn restart(&mut self, at: usize) {
-        let (new, crashes) = (self.boot(), self.rng.chance(800));
+        let new = self.boot();
+        let crashes = self.rng.chance(800);
         let mut old = std::mem::replace(&mut self.processes[at], new);
         {
             let state = &mut *self.site.state();
@@ -219,9 +226,10 @@ impl World<'_> {
     }
 
     fn resize(&mut self, at: usize) {
-        let (site, process) = (self.site.clone(), &mut self.processes[at]);
-        let (node, semaphore) =
-            (process.node, process.simba.semaphore("api", 1 + any_slot(&mut self.rng)).unwrap());
+        let site = self.site.clone();
+        let process = &mut self.processes[at];
+        let node = process.node;
+        let semaphore = process.simba.semaphore("api", 1 + any_slot(&mut self.rng)).unwrap();
         // Tasks poll while removed slots are held.
         site.state().fault(node, "resize", LEASE + RECOVERY);
         process.callers.spawn(async move { drop(semaphore.resize().await) });
@@ -229,10 +237,14 @@ impl World<'_> {
 
     /// A task that asks for the same thing a few times in a row.
     fn call(&mut self, at: usize, span: u64, has_faults: bool) {
-        let (kind, name) = (self.rng.pick(&self.kinds), self.rng.index(self.names));
-        let (site, process, mut rng) =
-            (self.site.clone(), &mut self.processes[at], Rng::new(self.rng.next()));
-        let (node, simba, round_trip) = (process.node, process.simba.clone(), self.round_trip);
+        let kind = self.rng.pick(&self.kinds);
+        let name = self.rng.index(self.names);
+        let site = self.site.clone();
+        let process = &mut self.processes[at];
+        let mut rng = Rng::new(self.rng.next());
+        let node = process.node;
+        let simba = process.simba.clone();
+        let round_trip = self.round_trip;
         process.callers.spawn(async move {
             for _ in 0..rng.between(1, 4) {
                 let time = |rng: &mut Rng| {
@@ -243,7 +255,8 @@ impl World<'_> {
                     };
                     rng.below(most)
                 };
-                let (short, hold) = (time(&mut rng), time(&mut rng));
+                let short = time(&mut rng);
+                let hold = time(&mut rng);
                 // A partition revokes only a term that outlasts the session.
                 let hold = if has_faults && rng.chance(150) { LEASE + RENEW } else { hold };
                 let endless = Patience::Endless;
@@ -265,7 +278,8 @@ impl World<'_> {
         let done = self.site.time.elapsed();
         sleep(ms(LEASE + RENEW + if self.repeats == Some(true) { done / 2 } else { 0 })).await;
         if self.kinds.contains(&Kind::Permit) {
-            let (count, mut tries) = (self.site.state().account.count, JoinSet::new());
+            let count = self.site.state().account.count;
+            let mut tries = JoinSet::new();
             for _ in 0..count {
                 let simba = &self.processes[self.rng.index(self.processes.len())].simba;
                 let semaphore = simba.semaphore("api", u32::try_from(count).unwrap()).unwrap();
@@ -284,7 +298,8 @@ impl World<'_> {
             }
         }
         sleep(ms(RENEW)).await;
-        let (runs, state) = (self.runs.lock().unwrap(), &mut *self.site.state());
+        let runs = self.runs.lock().unwrap();
+        let state = &mut *self.site.state();
         let first = runs.keys().next().copied().filter(|_| self.repeats == Some(true)).unwrap_or(done);
         let is_ended = |planned: &u64| runs.get(planned).is_some_and(|(_, has_ended)| *has_ended);
         if let Some(planned) =
@@ -357,7 +372,9 @@ macro_rules! acquire {
 
 impl Task<'_> {
     async fn run(&self, hold: u64, awaits_release: bool) {
-        let (site, one, slots) = (self.site, |at: usize| at..at + 1, self.site.state().account.count);
+        let site = self.site;
+        let one = |at: usize| at..at + 1;
+        let slots = self.site.state().account.count;
         let (leases, wants) = match self.kind {
             Kind::Lock => (one(LOCKS.start + self.name), Wants::One),
             Kind::Key => (one(KEYS.start + self.name), Wants::One),
@@ -368,8 +385,8 @@ impl Task<'_> {
         };
         let tries_once =
             matches!(self.patience, Patience::Once | Patience::Limit(0)) && self.kind != Kind::Election;
-        let (begun, mut caller) =
-            (site.time.elapsed(), Caller::begin(site, self.node, leases, wants, tries_once));
+        let begun = site.time.elapsed();
+        let mut caller = Caller::begin(site, self.node, leases, wants, tries_once);
         let result = match self.patience {
             Patience::Cancelled(time) => timeout(ms(time), self.acquire(slots)).await,
             _ => Ok(self.acquire(slots).await),
@@ -420,7 +437,9 @@ impl Task<'_> {
     }
 
     async fn acquire(&self, slots: usize) -> Result<Option<Guard>, LockError> {
-        let (simba, name, patience) = (self.simba, ["a", "b"][self.name], self.patience);
+        let simba = self.simba;
+        let name = ["a", "b"][self.name];
+        let patience = self.patience;
         Ok(match self.kind {
             Kind::Lock => acquire!(simba.lock(name)?, patience)?.map(Guard::One),
             Kind::Key => acquire!(simba.keyed_lock("key", name)?, patience)?.map(Guard::One),

@@ -295,6 +295,7 @@ fn judge(metadata: &Value, read: &dyn Fn(&str) -> String) -> Vec<String> {
     let packages = metadata["packages"].as_array().cloned().unwrap_or_default();
     let names: Vec<&str> = packages.iter().filter_map(|package| package["name"].as_str()).collect();
     let table: BTreeMap<_, _> = TABLE.iter().map(|row| (row.name, row)).collect();
+
     for package in &packages {
         let name = package["name"].as_str().unwrap_or_default();
         let Some(row) = table.get(name) else {
@@ -303,6 +304,7 @@ fn judge(metadata: &Value, read: &dyn Fn(&str) -> String) -> Vec<String> {
             ));
             continue;
         };
+
         for dependency in package["dependencies"].as_array().into_iter().flatten() {
             // Tests of a crate may use what they need.
             if dependency["kind"].as_str() == Some("dev") {
@@ -319,6 +321,7 @@ fn judge(metadata: &Value, read: &dyn Fn(&str) -> String) -> Vec<String> {
                 faults.push(format!("{name} switches planted bugs of {on} on, in a product"));
             }
         }
+
         if name == "simba-lease" {
             faults.extend(unwanted_stores(package));
         }
@@ -338,6 +341,7 @@ fn judge(metadata: &Value, read: &dyn Fn(&str) -> String) -> Vec<String> {
             }
         }
     }
+
     faults
 }
 
@@ -388,6 +392,7 @@ mod tests {
         let pure = |_: &str| "#![no_std]\n#[cfg(test)]\nextern crate std;\n".to_owned();
         let dependency = |name: &str| serde_json::json!([{ "name": name, "kind": null, "features": [] }]);
         let faults = |metadata: &Value| judge(metadata, &pure).join("; ");
+
         assert_eq!(
             faults(&package("simba-core", dependency("simba-backend"))),
             "simba-core may not depend on \
@@ -398,16 +403,19 @@ mod tests {
         assert!(faults(&package("new", dependency("rand"))).contains("not in the dependency table"));
         let planted = serde_json::json!([{ "name": "tokio", "kind": null, "features": ["planted"] }]);
         assert!(faults(&package("simba-lease", planted)).contains("planted bugs"));
+
         let std = |_: &str| "extern crate std;\n".to_owned();
         let core = package("simba-core", serde_json::json!([]));
         assert!(judge(&core, &std).join("; ").contains("must be no_std"));
         assert!(judge(&core, &std).join("; ").contains("in tests only"));
+
         let serde = |optional: bool| {
             let serde = serde_json::json!([{ "name": "serde", "optional": optional, "uses_default_features": false }]);
             faults(&package("simba-core", serde))
         };
         assert!(serde(false).contains("only behind its feature"));
         assert_eq!(serde(true), "");
+
         assert!(
             faults(&package("simba-lease", dependency("simba-kubernetes")))
                 .contains("only through a feature")

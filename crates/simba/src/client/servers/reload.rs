@@ -157,7 +157,8 @@ async fn accepts(store: &dyn DynBackend) -> bool {
 
 impl ReloadingStore {
     pub(super) fn wrap(first: OpenStore, options: &StoreOptions) -> Store {
-        let (options, current) = (options.clone(), watch::Sender::new(Arc::new(first)));
+        let options = options.clone();
+        let current = watch::Sender::new(Arc::new(first));
         Arc::new(Self(Arc::new(Source { options, current, last_read: tokio::sync::Mutex::default() })))
     }
 
@@ -173,11 +174,13 @@ impl ReloadingStore {
     {
         let until = BootClock.now().saturating_add(limit);
         let left = || until.saturating_since(BootClock.now());
+
         let used = self.0.current();
         let refusal = match caught_call(act(used.store.clone(), limit)).await {
             Err(failure) if is_refusal(&failure) && self.0.options.renewed_url.is_some() => failure,
             answered => return answered,
         };
+
         // If this call runs out of time, the reload continues for later calls.
         let reload = tokio::spawn(Arc::clone(&self.0).reload(used));
         match tokio::time::timeout(left(), reload).await {

@@ -60,6 +60,7 @@ mod tests {
         ] {
             assert!(is_interchangeable(one, other), "{one} {other}");
         }
+
         for (one, other) in [
             ("postgres://app:a@db/app", "postgres://app:a@db/other"),
             ("postgres://app:a@db/app", "postgres://app:a@db2/app"),
