@@ -359,7 +359,8 @@ impl Schedule {
     /// keeps its lease, so the job does not move to a node that still has the old definition.
     ///
     /// An attempt in progress finishes first, and is not retried. Then Simba drops the old work, state and
-    /// callbacks. Only the [`interrupt`](Self::interrupt) of the first definition stays.
+    /// callbacks. Only the [`interrupt`](Self::interrupt) of the first definition stays. A fixed delay that
+    /// is the same in both does not start again.
     ///
     /// # Errors
     /// [`Error::Schedule`], also if `election` is not such a schedule of this name, or has ended. The old

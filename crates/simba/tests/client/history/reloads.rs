@@ -43,6 +43,21 @@ async fn a_replaced_job_keeps_its_lease_and_names_the_nodes_that_differ() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_replacement_does_not_restart_the_same_delay() {
+    let lab = Lab::new();
+    let a = lab.node("a");
+    let schedule = || job(&a, "60s after each run");
+    let election = Log::default().start(schedule(), secs(5));
+
+    // The third replacement comes during a run.
+    for _ in 0..7 {
+        lab.run_for(secs(21)).await;
+        replace(schedule(), &election);
+    }
+    assert_eq!(outcomes(&a).await, [(60, "succeeded"), (125, "succeeded")]);
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_replacement_takes_over_the_run_that_waits() {
     let lab = Lab::new();
     let a = lab.node("a");
