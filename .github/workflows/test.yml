@@ -26,6 +26,8 @@ jobs:
       - run: git config --system --add safe.directory "$PWD"
       - run: rustup component add clippy rustfmt
       - run: .ci/run
+      - name: The oldest and the newest Python, Django and SQLAlchemy
+        run: cargo test --package simba-python --test pytest versions_on_postgres
 
   experimental:
     continue-on-error: true

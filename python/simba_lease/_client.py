@@ -149,7 +149,8 @@ class BaseClient:
             graceful: Whether a shutdown lets an `async def` finish, until the deadline at most.
             shared_loop: In a `Client`, runs an `async def` on one event loop with all jobs that set this, so
                 that they can share a connection pool. Otherwise each job keeps a loop of its own.
-            replace: Replaces a schedule of this name. That first stops, as with `unschedule`.
+            replace: Replaces a schedule of this name. A run in progress is told to stop, and keeps the lease
+                until it returns.
             retries: How often a run that raises or times out is repeated, until the next scheduled time.
             retry_delay: The time from a failed attempt to its retry.
             lock: A lock that each run waits for and holds, so that jobs which share it never overlap.
@@ -190,7 +191,8 @@ class BaseClient:
 
         def register(job: JobT) -> JobT:
             check_work(job)
-            self._own_schedules().add(name, Definition(schedule, job, graceful, shared_loop), replace)
+            definition = Definition(schedule, job, graceful, shared_loop, (lock, slots) if lock else None)
+            self._own_schedules().add(name, definition, replace)
             return job
 
         return register

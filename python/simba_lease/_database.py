@@ -10,6 +10,8 @@ from contextlib import closing
 from itertools import count
 from typing import Any, NamedTuple
 
+from ._django import own_connection
+
 _DRIVERS = {
     "sqlite3": "sqlite",
     "psycopg": "postgresql",
@@ -55,16 +57,17 @@ class Database:
             # A `scoped_session` returns the real one.
             self.session = connection() if callable(connection) else connection
             # A handler of a flush may not flush again.
-            if not self.session._flushing:
+            if not self.is_flushing:
                 self.session.flush()
             connection = self.session.connection(bind_arguments=bind)
 
         self.is_django = hasattr(connection, "vendor")
         self.is_bare = not (self.is_django or hasattr(connection, "exec_driver_sql"))
-        if self.is_django and hasattr(connection, "_connections"):
-            # `django.db.connection` stands for another connection in each thread.
-            connection = connection._connections[connection.alias]
+        if self.is_django:
+            connection = own_connection(connection)
         self.connection = connection
+        self.handle = connection if self.session is None else self.session
+        """What the program commits."""
 
         packages = [kind.__module__.partition(".")[0] for kind in type(connection).__mro__]
         driver = next((package for package in packages if package in _DRIVERS), None)
@@ -78,6 +81,10 @@ class Database:
             known = ", ".join(_DRIVERS)
             raise TypeError(f"{connection!r} is not a blocking connection of SQLAlchemy, Django, {known}")
         self.dialect: str = "mysql" if dialect == "mariadb" else dialect
+
+    @property
+    def is_flushing(self) -> bool:
+        return getattr(self.session, "_flushing", False)
 
     def execute(self, sql: str, *values: object) -> _Result:
         sql, ordered = self._translate(sql, values)
@@ -126,16 +133,13 @@ class Database:
         if self.is_django:
             return not self.connection.get_autocommit()
 
-        driver = self.connection if self.is_bare else self.connection.connection.driver_connection
+        pooled = self.connection if self.is_bare else self.connection.connection
+        driver = getattr(pooled, "driver_connection", pooled)
         reported = _reports_transaction(driver)
         if reported is not None:
             return reported
 
         return not (driver.get_autocommit() if hasattr(driver, "get_autocommit") else driver.autocommit)
-
-    def needs_commit(self) -> bool:
-        """Whether the next write of SQLAlchemy or Django is part of a transaction."""
-        return self.is_in_transaction() or not (self.is_django or self.connection._is_autocommit_isolation())
 
     def is_fence_open(self) -> bool:
         """Whether a bare connection is known to be still in the transaction of a fenced write."""

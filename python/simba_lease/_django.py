@@ -26,8 +26,14 @@ def is_in_transaction() -> bool:
     if not (db := django_db()):
         return False
     connections = db.connections.all(initialized_only=True)
+    blocks = [block for connection in connections for block in getattr(connection, "atomic_blocks", ())]
     # Django's own test cases run in a transaction.
-    return any(not block._from_testcase for connection in connections for block in connection.atomic_blocks)
+    return any(not getattr(block, "_from_testcase", False) for block in blocks)
+
+
+def own_connection(connection: Any) -> Any:
+    """`django.db.connection` stands for another connection in each thread."""
+    return connection if hasattr(type(connection), "vendor") else django_db().connections[connection.alias]
 
 
 def _close_connections() -> None:

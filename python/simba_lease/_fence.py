@@ -4,18 +4,21 @@ from __future__ import annotations
 
 import json
 import sys
-from collections.abc import Iterable, Mapping
+from collections.abc import Iterable, Iterator, Mapping
 from typing import Any
 from uuid import UUID
 
 from ._database import Database
 from ._django import model_field, watch_token_column
 from ._hold import holds_with
+from ._keeping import check_reuse, follow, keep, watch_table
 from ._models import DjangoModel, SqlAlchemyModel, model_of, models_that_convert
 from ._native import Statements
-from ._transaction import check_reuse, keep
+from ._sqlalchemy_transaction import is_outdated, warn_of_outdated
+from ._term import Term
+from ._transaction import Protection
 from ._wait import warn
-from .errors import FenceError
+from .errors import FenceError, Stale
 
 # The columns for which PostgreSQL's drivers convert a list or a dict themselves.
 _CONTAINERS = (
@@ -43,6 +46,7 @@ class _Row:
 
         self.key = model.stored_key(database, key) if model else self.adapt(self.key_column, key)
         self.identity = getattr(database.connection, "alias", None), self.name, str(self.key)
+        self.id_in_orm = self.table.rpartition(".")[2], str(self.key if database.is_django else key)
 
         if database.is_django:
             watch_token_column(self.name, self.token_column)
@@ -99,14 +103,20 @@ class _Row:
         lossy = self.database.select(self.statements.sqlite_lossy_column()) if is_sqlite else []
         self.statements.refuse(highest, token, lossy[0][0] if lossy else None)
 
-    def refresh(self, key: object) -> None:
-        """Reloads the row's objects in a SQLAlchemy session. An async session could not read expired ones."""
+    def objects(self, key: object) -> Iterator[Any]:
+        """Yields the states of the row's objects in a SQLAlchemy session."""
         session = self.database.session
-        for state in session.identity_map.all_states() if session and not session._flushing else ():
+        for state in session.identity_map.all_states() if session and not self.database.is_flushing else ():
             loaded = [one for one in state.mapper.column_attrs if one.key in state.dict]
             keys = [state.dict[one.key] for one in loaded if any(map(self._is_key, one.columns))]
             if str(key) in map(str, keys):
-                session.refresh(state.obj(), [one.key for one in loaded])
+                yield state
+
+    def refresh(self, key: object) -> None:
+        """Reloads those objects. An async session could not read expired ones."""
+        for state in self.objects(key):
+            loaded = [one.key for one in state.mapper.column_attrs if one.key in state.dict]
+            self.database.session.refresh(state.obj(), loaded)
 
     def _is_key(self, column: Any) -> bool:
         table = getattr(getattr(column, "table", None), "name", None)
@@ -120,7 +130,8 @@ class FencedTable:
     on PostgreSQL, MySQL, MariaDB or SQLite. It runs in your transaction, and does not commit. It flushes a
     `Session` first, and reloads the row's objects after a write.
 
-    If the token is that of a lock, a transaction of SQLAlchemy or Django keeps the lock until it ends.
+    `token` is a term, or its token. If it is that of a lock, a transaction of SQLAlchemy or Django keeps the
+    lock until it ends.
     """
 
     def __init__(self, table: object, key: str = "id", token_column: str = "fencing_token") -> None:
@@ -136,10 +147,12 @@ class FencedTable:
         if not isinstance(table, str):
             self._model = model_of(table, key, token_column)
 
-        self._name = table if isinstance(table, str) else ""
+        self._name = self._model.table if self._model else str(table)
         self._key_column = self._model.key_column if self._model else key
         self._token_column = self._model.token_column if self._model else token_column
         self._plain_columns: set[str] = set()
+
+        watch_table(self._name, self._key_column)
 
     def ensure(self, connection: object, key: object) -> None:
         """Creates the row of `key` if it is missing, with the other columns at their defaults."""
@@ -165,59 +178,90 @@ class FencedTable:
             if code not in Statements.NEW_ROW_REJECTED or not row.look():
                 raise
 
-    def fence(self, connection: object, key: object, token: int) -> None:
+    def fence(self, connection: object, key: object, token: Term | int) -> None:
         """Records the token and changes nothing else, or raises `Stale`. Call it before you read the row.
 
         Once that is committed, no earlier owner can change what you read. Check the token again when you
         write, with `write` or `admit`.
         """
-        self.write(connection, key, token, {})
+        self._write(connection, key, token, {}, Protection.FENCE)
 
-    def write(self, connection: object, key: object, token: int, values: Mapping[str, object]) -> None:
+    def write(self, connection: object, key: object, token: Term | int, values: Mapping[str, object]) -> None:
         """Sets columns of the row of `key`, or raises `Stale` if the row has accepted a higher token.
 
         If the values depend on what you have read, call `fence` before that read. Without a model, a `dict`
         or a `list` is written as JSON, except to an array or `hstore` column.
         """
-        self._write(connection, key, token, values)
+        self._write(connection, key, token, values, Protection.WRITE)
 
-    def admit(self, connection: object, key: object, token: int) -> None:
+    def admit(self, connection: object, key: object, token: Term | int) -> None:
         """Records the token, or raises `Stale`. That protects the transaction's later reads, and its writes.
 
         None of them may lower the token column. In Django, make it a `simba_lease.django.TokenField`.
         """
-        database = self._write(connection, key, token, {})
+        database = self._write(connection, key, token, {}, Protection.FENCE)
         if not database.is_in_transaction():
             raise FenceError(
                 "admit() protects only writes of the same transaction; begin one, or use write()"
             )
 
-    def _write(self, connection: object, key: object, token: int, values: Mapping[str, object]) -> Database:
-        if type(token) is not int or not 0 < token < 2**63:
-            raise ValueError(f"{token!r} is not a fencing token; pass term.token")
+    def _write(
+        self,
+        connection: object,
+        key: object,
+        token: Term | int,
+        values: Mapping[str, object],
+        protection: Protection,
+    ) -> Database:
+        number = token._id[1] if isinstance(token, Term) else token
+        if type(number) is not int or not 0 < number < 2**63:
+            raise ValueError(f"{token!r} is not a fencing token; pass the term, or term.token")
 
+        # The program may have imported its ORM after it made this object.
+        watch_table(self._name, self._key_column)
         row = _Row(connection, self, key)
         database = row.database
+
+        transaction = follow(database)
         holds = holds_with(token)
         check_reuse(database, holds, row.identity)
 
+        objects = row.objects(key) if holds and values else ()
+        outdated = [state for state in objects if is_outdated(database.session, state, values)]
+
+        try:
+            self._update(row, key, number, values)
+        except Stale as stale:
+            if transaction:
+                transaction.reject(row.id_in_orm, stale)
+            raise
+
+        for state in outdated:
+            warn_of_outdated(holds[0].locks, state)
+
+        if transaction:
+            transaction.record_write(row.id_in_orm, is_fenced=True)
+            if not holds and isinstance(token, Term) and protection is Protection.FENCE:
+                transaction.record_fence_after_block(token._id)
+
+        if holds and (transaction or database.is_bare) and database.is_in_transaction():
+            for hold in holds:
+                keep(database, hold, hold.sources_of(token), protection, row.identity)
+
+        row.refresh(key)
+        return database
+
+    def _update(self, row: _Row, key: object, token: int, values: Mapping[str, object]) -> None:
         if self._model:
             # Refuses the key and the token among the values.
             row.statements.update([self._model.column_name(name) for name in values])
             row.write(token, {})
             # The update requires this very token, since without a transaction a later owner can come first.
-            if values and not self._model.update(database, key, token, values):
+            if values and not self._model.update(row.database, key, token, values):
                 row.refuse(token)
         else:
             self._warn_of_conversions(values)
             row.write(token, values)
-
-        if holds and database.is_in_transaction():
-            for hold in holds:
-                keep(database, hold, row.identity)
-
-        row.refresh(key)
-        return database
 
     def _warn_of_conversions(self, columns: Iterable[str]) -> None:
         for column in set(columns) - self._plain_columns - {self._token_column}:

@@ -14,6 +14,7 @@ import time
 from typing import Any, NamedTuple, Protocol, TypeAlias
 
 from . import _native
+from ._django import is_in_transaction
 
 Lease: TypeAlias = tuple[str, bytes | int | None]
 """A name, with a key or with the number of a semaphore's slots."""
@@ -23,6 +24,9 @@ Kept: TypeAlias = dict[Lease, list["Grant"]]
 
 REFRESH_SHARE = 0.1
 """Statements restart the idle timeout once in this share of it, since a transaction may keep many leases."""
+
+_TIMER_SHARE = 0.05
+"""The term ends this much after the idle timeout, so that a restart in time always reaches the timer."""
 
 
 class Flow(NamedTuple):
@@ -35,6 +39,7 @@ class Flow(NamedTuple):
 
 class Block(Protocol):
     leases: list[Lease]
+    transaction: Any
 
     def is_own(self) -> bool: ...
 
@@ -42,9 +47,17 @@ class Block(Protocol):
 
     def variables(self) -> list[object]: ...
 
+    def attributes(self, left_by: Flow | None) -> list[object]: ...
+
+
+class Source(Protocol):
+    client: _native.Client
+    lease: float
+    kept: Kept
+
 
 class Keeper(Protocol):
-    def is_used_by(self, block: Block) -> bool | None:
+    def is_used_by(self, block: Block, left_by: Flow | None) -> bool | None:
         """Whether the block runs in this transaction, or `None` if nothing shows it."""
 
 
@@ -55,17 +68,22 @@ class Grant:
     left_by: Flow | None = None
     """Who last left a block while a transaction was open."""
     _ends_at = math.inf
+    _idle_at = math.inf
 
     def __init__(
-        self, held: _native.Held, leases: list[Lease], block: Block, kept: Kept, idle_timeout: float
+        self, held: _native.Held, leases: list[Lease], block: Block, locks: Source, idle_timeout: float | None
     ) -> None:
         self.held = held
         self.leases = leases
-        self.idle_timeout = idle_timeout
+        self.idle_timeout = idle_timeout or locks.lease
+        self._has_default_timeout = idle_timeout is None
+        self.acquired_at = time.monotonic()
+        self.was_acquired_in_atomic = is_in_transaction()
         self.fenced_rows: dict[object, Any] = {}
         """The transaction that last fenced each row."""
         self._blocks = {block}
-        self._kept = kept
+        self._client = locks.client
+        self._kept = locks.kept
         self._mutex = threading.RLock()
 
     def lend(self, lease: Lease, block: Block) -> bool:
@@ -80,7 +98,7 @@ class Grant:
             if not is_callers:
                 return False
 
-            if not self.held.term.is_valid:
+            if self._is_idle() or not self.held.term.is_valid:
                 # Its transaction is the caller, so it is not in the middle of a commit.
                 if not others:
                     self._release().cancel()
@@ -90,7 +108,7 @@ class Grant:
             return True
 
     def _is_kept_for(self, block: Block) -> bool:
-        answers = [keeper.is_used_by(block) for keeper in self.keepers]
+        answers = [keeper.is_used_by(block, self.left_by) for keeper in self.keepers]
         return True in answers or (None in answers and self.left_by == block.flow())
 
     def enter(self, hold_at_most: float | None) -> None:
@@ -101,6 +119,7 @@ class Grant:
         if self.left_by:
             self._release_after(math.inf)
             self.held.term.ensure_valid()
+            self._idle_at = math.inf
 
     def leave(self, block: Block) -> _native.Operation[object] | None:
         """Returns the release, unless the leases are still needed. An interrupted call may be repeated."""
@@ -134,8 +153,33 @@ class Grant:
 
     def restart_idle_timeout(self) -> None:
         with self._mutex:
-            if not self._blocks:
-                self._release_after(self.idle_timeout * (1 + REFRESH_SHARE))
+            if self._blocks or self._is_idle():
+                return
+
+            # A term that has ended in another way never becomes idle.
+            seconds = self.idle_timeout * (1 + REFRESH_SHARE) if self.held.term.is_valid else math.inf
+            self._idle_at = time.monotonic() + seconds
+            self._release_after(seconds + self.idle_timeout * _TIMER_SHARE)
+
+    def _is_idle(self) -> bool:
+        return time.monotonic() >= self._idle_at
+
+    def is_freed_by_default(self) -> bool:
+        """Whether the default idle timeout has passed, and neither a loss nor a limit that the user set."""
+        if not (self._has_default_timeout and self._idle_at <= time.monotonic() < self._ends_at):
+            return False
+        return self.held.term.is_valid or self.held.term.end_reason == "stopped"
+
+    def advice_after_stop(self) -> str:
+        # The library's limit began a moment earlier than ours.
+        if self._ends_at - time.monotonic() < self.idle_timeout * _TIMER_SHARE:
+            return "commit sooner, or raise the lock's hold_at_most"
+        if self._is_idle():
+            return "commit sooner, or raise the lock's idle_timeout"
+        return "commit before you close the client"
+
+    def confirm(self) -> _native.Operation[bool]:
+        return self.held.confirm(self._client)
 
     def _release_after(self, seconds: float) -> None:
         seconds = min(seconds, max(0, self._ends_at - time.monotonic()))

@@ -11,22 +11,26 @@ from __future__ import annotations
 import asyncio
 import dis
 import inspect
+import logging
 import re
 import sys
 import threading
 import time
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import _AsyncGeneratorContextManager, _GeneratorContextManager, suppress
 from contextvars import ContextVar
-from functools import cached_property, lru_cache
-from types import CodeType, FrameType
-from typing import Any
+from functools import cache, cached_property, lru_cache
+from types import CodeType, FrameType, GetSetDescriptorType, MemberDescriptorType, ModuleType
+from typing import Any, NamedTuple, TypeAlias
 from weakref import ref
 
 from . import _native
 from ._grant import Flow, Grant, Kept, Lease
 from ._wait import CancelOnLoss, warn
 from .errors import Deadlock, SimbaError
+
+TermId: TypeAlias = tuple[str, int]
+"""The name of a lease, and a token."""
 
 _held: dict[Lease, list[Hold]] = {}
 
@@ -44,6 +48,15 @@ _GENERATOR = inspect.CO_GENERATOR | inspect.CO_ASYNC_GENERATOR
 _DECORATORS = _GeneratorContextManager.__enter__.__code__, _AsyncGeneratorContextManager.__aenter__.__code__
 
 
+class JobHold(NamedTuple):
+    """The lock or the permit of a scheduled run."""
+
+    job: str
+    lease: Lease
+    held: _native.Held
+    caller: tuple[int, asyncio.Task[Any] | None]
+
+
 class Locks:
     """The locks and permits of one client in one process."""
 
@@ -56,6 +69,16 @@ class Locks:
         self.were_used = False
         self.collector = threading.Lock()
         """Held by the thread that looks for abandoned generators."""
+        self.jobs: dict[object, JobHold] = {}
+        self._warnings: set[str] = set()
+
+        _check_bytecode()
+
+    def warn_once(self, text: str) -> None:
+        """For a suspicion. A `RuntimeWarning` would fail sound programs that turn warnings into errors."""
+        if text not in self._warnings:
+            self._warnings.add(text)
+            logging.getLogger("simba_lease").warning("%s", text)
 
     def kept_grants(self) -> list[Grant]:
         return [grant for grants in self.kept.copy().values() for grant in grants]
@@ -77,6 +100,8 @@ class Hold:
     bare_transactions: Mapping[int, Callable[[], bool]] = {}
     """For each bare connection that was fenced with its token, whether that transaction is still open."""
     is_in_test_transaction = False
+    transaction: Any = None
+    """The `Transaction` that the lock names."""
 
     def __init__(
         self, locks: Locks, siblings: list[Hold], leases: list[Lease], frame: FrameType, is_block: bool
@@ -125,8 +150,24 @@ class Hold:
         return list(self.value.values()) if type(self.value) is dict else [self.value]
 
     @cached_property
-    def tokens(self) -> set[int]:
-        return {term.token for term in self.terms()}
+    def term_ids(self) -> frozenset[TermId]:
+        return frozenset(term._id for term in self.terms())
+
+    @cached_property
+    def _terms_by_token(self) -> dict[int, list[Any]]:
+        terms: dict[int, list[Any]] = {}
+        for term in self.terms():
+            terms.setdefault(term._id[1], []).append(term)
+        return terms
+
+    def sources_of(self, token: Any) -> frozenset[TermId]:
+        """Returns its terms that a term or a number may stand for. A number must have been read first."""
+        if type(token) is not int:
+            return self.term_ids & {token._id}
+
+        is_reused = any(grant.left_by for grant in self.grants)
+        terms = self._terms_by_token.get(token, ())
+        return frozenset(term._id for term in terms if term._was_token_read or is_reused)
 
     def begin(self, value: object) -> None:
         self.value = value
@@ -146,6 +187,9 @@ class Hold:
         if self.block.f_code.co_flags & _GENERATOR:
             self.in_generator_since = time.monotonic()
 
+        if self.transaction:
+            self.transaction.enter(self)
+
     def end(self) -> list[_native.Operation[object]]:
         """Returns the releases of the leases that no transaction keeps. It may be called again."""
         self.is_active = False
@@ -158,6 +202,9 @@ class Hold:
                 holds.remove(self)
             if not holds:
                 _held.pop(lease, None)
+
+        if self.transaction:
+            self.transaction.leave(self)
 
         releases = []
         for grant in self.grants:
@@ -197,6 +244,18 @@ class Hold:
             return [*variables.get("args", ()), *variables.get("kwargs", {}).values()]
         return [*variables.values(), *self.block.f_locals.values()]
 
+    def attributes(self, left_by: Flow | None) -> list[object]:
+        """Returns the attributes of those variables, such as `self.session`.
+
+        A rival may share the object. So only those count that the function mentions, unless the lock's last
+        block ran in a subtask that is over.
+        """
+        follows_subtask = left_by and left_by.thread == self.thread and left_by.task and left_by.task.done()
+        names = {*self.frame.f_code.co_names, *self.block.f_code.co_names}
+
+        found = (attribute for variable in self.variables() for attribute in _attributes(variable))
+        return [value for name, value in found if follows_subtask or name in names]
+
     def disown(self) -> None:
         """It outlasts its block, so the block's thread and task may wait for it."""
         self.thread, self.task, self.offset = 0, None, -1
@@ -210,17 +269,61 @@ class Hold:
 
     def is_nested(self) -> bool:
         """Whether its thread or task has one of its leases already."""
+        if any(
+            job.lease in self.leases and job.caller == caller() for job in self.locks.jobs.copy().values()
+        ):
+            return True
         return any(hold.is_own() for lease in self.leases for hold in _held.get(lease, [])[:])
 
-    def check_wait(self, slots: int, is_blocking: bool) -> tuple[_native.Held, str] | None:
+    def check_wait(self, slots: int, is_blocking: bool, is_limited: bool) -> tuple[_native.Held, str] | None:
         """Raises if a wait without a limit cannot end. Returns a holder to report if the wait lasts."""
+        if is_limited:
+            return self._check_transactions(slots)
+        return (
+            self._check_blocks(slots, is_blocking)
+            or self._check_jobs(slots)
+            or self._check_transactions(slots)
+        )
+
+    def _occupied(self, lease: Lease) -> int:
+        jobs = sum(job.lease == lease for job in self.locks.jobs.copy().values())
+        return jobs + len(_held.get(lease, ())) + len(self.locks.kept.get(lease, ()))
+
+    def _check_transactions(self, slots: int) -> tuple[_native.Held, str] | None:
+        for lease in self.leases:
+            grants = [grant for grant in self.locks.kept.get(lease, ()) if grant not in self.grants]
+            if self.transaction:
+                holds = _held.get(lease, [])[:]
+                grants += [hold.grants[-1] for hold in holds if hold.transaction is self.transaction]
+
+            if grants and self._occupied(lease) >= slots:
+                return grants[0].held, (
+                    f"{lease[0]!r} is kept for an open transaction of this process; commit that sooner, or, "
+                    "if it is the caller's own, pass transaction= and run its blocks one after the other"
+                )
+        return None
+
+    def _check_jobs(self, slots: int) -> tuple[_native.Held, str] | None:
+        for job in self.locks.jobs.copy().values():
+            # A job's lock has no keys.
+            if job.lease != self.leases[0] or self._occupied(job.lease) < slots:
+                continue
+
+            held = f"{job.lease[0]!r} is held by the job {job.job!r}"
+            if slots == 1 and job.caller == caller() and job.held.term.is_valid:
+                raise Deadlock(
+                    f"this wait would never end: {held}, which is the caller, and a lock is not reentrant; "
+                    "use tick.lock instead"
+                )
+            return (
+                job.held,
+                f"possible deadlock: {held}; if that waits for this caller, use tick.lock instead",
+            )
+        return None
+
+    def _check_blocks(self, slots: int, is_blocking: bool) -> tuple[_native.Held, str] | None:
         suspect = None
         for lease in self.leases:
-            kept = [grant for grant in self.locks.kept.get(lease, ()) if grant not in self.grants]
-            if len(kept) >= slots > 0:
-                text = f"{lease[0]!r} is kept for an open transaction of this process; commit that sooner"
-                suspect = kept[0].held, text
-
             if len(holds := _held.get(lease, [])[:]) < slots:
                 continue
             key = f" with the key {lease[1].decode(errors='replace')!r}" if type(lease[1]) is bytes else ""
@@ -274,14 +377,33 @@ def active_holds() -> set[Hold]:
     return {hold for holds in _held.copy().values() for hold in holds[:]}
 
 
-def holds_with(token: int) -> list[Hold]:
-    """Finds the locks that a token may come from. Each name counts its own, so the caller's go first."""
-    own = [hold for hold in inherited_holds() if token in hold.tokens]
+def holds_with(token: Any) -> list[Hold]:
+    """Finds the locks that a term or a token may come from. Those of the caller go first."""
+    own = [hold for hold in inherited_holds() if hold.sources_of(token)]
     if own or token == work_token.get():
         return own
 
     # As from a dependency of FastAPI, which runs in another context than its handler.
-    return [hold for hold in active_holds() if token in hold.tokens]
+    return [hold for hold in active_holds() if hold.sources_of(token)]
+
+
+def _attributes(value: object) -> Iterator[tuple[str, object]]:
+    """Runs none of the object's code, which may be lazy."""
+    if issubclass(type(value), type | ModuleType):
+        return
+
+    for kind in type(value).__mro__:
+        for name, slot in vars(kind).items() if "__slots__" in vars(kind) else ():
+            if type(slot) is MemberDescriptorType:
+                with suppress(AttributeError):
+                    yield name, slot.__get__(value)
+
+    descriptor: Any = next(
+        (vars(kind)["__dict__"] for kind in type(value).__mro__ if "__dict__" in vars(kind)), None
+    )
+    if type(descriptor) in (GetSetDescriptorType, MemberDescriptorType):
+        with suppress(AttributeError):
+            yield from descriptor.__get__(value).copy().items()
 
 
 def ended_by(holds: list[Hold], frame: FrameType) -> Hold:
@@ -312,3 +434,21 @@ def _enters_with(code: CodeType, offset: int) -> bool:
     """Whether an instruction starts a `with` block. It may also be a plain call of `__enter__`."""
     last = " ".join([step.opname for step in dis.get_instructions(code) if step.offset <= offset][-5:])
     return bool(re.search(r"(BEFORE_\w*WITH|LOAD_SPECIAL CALL)( GET_AWAITABLE LOAD_\w+ SEND)?$", last))
+
+
+class _Probe:
+    def __enter__(self) -> bool:
+        frame = sys._getframe(1)
+        return _enters_with(frame.f_code, frame.f_lasti)
+
+    def __exit__(self, *_: object) -> None: ...
+
+
+@cache
+def _check_bytecode() -> None:
+    with _Probe() as is_recognised:
+        if not (is_recognised and {"GET_AWAITABLE", "SEND", "RESUME"} <= dis.opmap.keys()):
+            warn(
+                "Simba does not know the bytecode of this version of Python, so a nested lock waits instead "
+                "of raising Deadlock; set wait=, or use a supported version"
+            )

@@ -19,7 +19,9 @@ from ._decorated import check_lockable, finished, is_async, key_of_call
 from ._django import is_in_transaction
 from ._grant import Grant, Lease
 from ._hold import Hold, ended_by, inherited_holds, is_awaited
+from ._keeping import transaction_of, transaction_of_async
 from ._process import Session
+from ._sqlalchemy_transaction import watch_begins
 from ._term import Duration, Term
 from ._threads import Threads
 from ._wait import CancelOnLoss, wait, wait_async, wait_briefly, warn, warn_if_loop_runs
@@ -47,6 +49,10 @@ class LockOptions(NamedTuple):
     hold_at_most: float | None
     idle_timeout: float | None
     raise_on_loss: bool
+    transaction: object = None
+
+    def naming(self, transaction: object) -> LockOptions:
+        return self if transaction is None else self._replace(transaction=transaction)
 
 
 # Each request asks for its lock again.
@@ -66,7 +72,8 @@ class Lock(Generic[TermT]):
     Leaving raises `Lost` if the term ended before the block did. In `async with`, a loss first cancels
     the block.
 
-    If a transaction of SQLAlchemy or Django was fenced with its token, the lock stays held until that ends.
+    If it names a transaction of SQLAlchemy or Django, or one was fenced with its token, the lock stays held
+    until that ends.
     """
 
     _key_count = 1
@@ -204,7 +211,8 @@ class Lock(Generic[TermT]):
     def _start(
         self, hold: Hold, missing: list[Lease], limit: float | None, is_blocking: bool
     ) -> _native.Operation[_native.Held]:
-        suspect = hold.check_wait(self._slots or 1, is_blocking) if limit is None else None
+        watch_begins()
+        suspect = hold.check_wait(self._slots or 1, is_blocking, is_limited=limit is not None)
         if is_blocking:
             warn_if_loop_runs()
 
@@ -225,6 +233,8 @@ class Lock(Generic[TermT]):
             session.locks.holds.add(hold)
             if limit == 0 and session.has_connect_timeout:
                 wait_briefly(session.native.ready(None))
+            if self._options.transaction is not None:
+                hold.transaction = transaction_of(self._options.transaction)
 
             missing = hold.reuse_kept()
             if missing:
@@ -243,6 +253,8 @@ class Lock(Generic[TermT]):
             session.locks.holds.add(hold)
             if limit == 0 and session.has_connect_timeout:
                 await wait_async(session.native.ready(None))
+            if self._options.transaction is not None:
+                hold.transaction = await transaction_of_async(self._options.transaction)
 
             missing = hold.reuse_kept()
             if missing:
@@ -261,8 +273,7 @@ class Lock(Generic[TermT]):
         return value
 
     def _add_grant(self, hold: Hold, leases: list[Lease], held: _native.Held) -> None:
-        idle_timeout = self._options.idle_timeout or hold.locks.lease
-        hold.grants.append(Grant(held, leases, hold, hold.locks.kept, idle_timeout))
+        hold.grants.append(Grant(held, leases, hold, hold.locks, self._options.idle_timeout))
 
     def _begin(self, hold: Hold) -> TermT:
         for grant in hold.grants:
@@ -391,7 +402,4 @@ def _warn_of_bare_transaction(hold: Hold) -> None:
 
 def _warn_of_django_transaction(hold: Hold) -> None:
     if is_in_transaction() and not (hold.is_in_test_transaction or hold.grants[-1].keepers):
-        warn(
-            f"{_RELEASED_EARLY}; call term.keep_until_commit(connection), or acquire and release it outside "
-            "of atomic()"
-        )
+        warn(f"{_RELEASED_EARLY}; pass transaction=connection, or acquire and release it outside of atomic()")

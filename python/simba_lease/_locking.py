@@ -34,6 +34,7 @@ class _Locking(ABC, Generic[_One, _All, _Slots]):
         hold_at_most: Duration | None = None,
         idle_timeout: Duration | None = None,
         raise_on_loss: bool = True,
+        transaction: object = None,
     ) -> _One:
         """Returns a lock for `with`, `async with` or `acquire`, or to decorate a function.
 
@@ -44,11 +45,15 @@ class _Locking(ABC, Generic[_One, _All, _Slots]):
             hold_at_most: Ends the term after this time. The lease is released when the block ends, or at the
                 deadline.
             idle_timeout: How long a transaction keeps the lock after the block and after its last statement.
-                Then its commit raises `Lost`. The default is the lease duration.
+                Then its commit raises `Lost`. The default is the lease duration, and does not fail a
+                transaction that has called `fence` or `admit`.
             raise_on_loss: With `False`, a loss neither cancels the block nor raises at its end. Use that if
                 all its writes are fenced, so that a committed write is not reported as a failure.
+            transaction: A SQLAlchemy session or connection, blocking or async, or Django's `connection`. If
+                its transaction is open at the end of the block, the lock stays held until that ends. After a
+                loss, its commit rolls back and raises `Lost`.
         """
-        options = lock_options(wait, hold_at_most, idle_timeout, raise_on_loss)
+        options = lock_options(wait, hold_at_most, idle_timeout, raise_on_loss).naming(transaction)
         if callable(key):
             return cast(_One, self._computed(name, options, key, self._one))
         return cast(_One, self._one(name, key, options))
@@ -72,12 +77,13 @@ class _Locking(ABC, Generic[_One, _All, _Slots]):
         hold_at_most: Duration | None = None,
         idle_timeout: Duration | None = None,
         raise_on_loss: bool = True,
+        transaction: object = None,
     ) -> _All:
         """Like `lock`, for all these keys or none. It gives the term of each key; one loss ends them all.
 
         A caller keeps a key only with all that sort before it, so opposite transfers cannot deadlock.
         """
-        options = lock_options(wait, hold_at_most, idle_timeout, raise_on_loss)
+        options = lock_options(wait, hold_at_most, idle_timeout, raise_on_loss).naming(transaction)
         if not isinstance(keys, Iterable) and callable(keys):
             return cast(_All, self._computed(name, options, keys, self._all))
         return cast(_All, self._all(name, keys, options))
@@ -108,9 +114,10 @@ class _Locking(ABC, Generic[_One, _All, _Slots]):
         hold_at_most: Duration | None = None,
         idle_timeout: Duration | None = None,
         raise_on_loss: bool = True,
+        transaction: object = None,
     ) -> _Slots:
         """Returns a lock that admits `slots` holders at a time. All nodes must give the same number."""
-        options = lock_options(wait, hold_at_most, idle_timeout, raise_on_loss)
+        options = lock_options(wait, hold_at_most, idle_timeout, raise_on_loss).naming(transaction)
         return cast(_Slots, self._lock_type(self._session, name, [], slots, options, _permit))
 
     def _computed(

@@ -30,6 +30,7 @@ class SqlAlchemyModel:
         has_default_key = key == "id" and key not in self._model.columns and len(primary) == 1
         self._key = primary[0] if has_default_key else self._table.c[self._column(key).key]
 
+        self.table: str = self._table.name
         self.key_column: str = self._key.name
         self.token_column: str = self._token.name
 
@@ -90,6 +91,7 @@ class DjangoModel:
         has_default_key = key == "id" and key not in self._fields
         self._key = single_primary_key(self._token.model) if has_default_key else self._field(key)
 
+        self.table = table_name(self._token)
         self.key_column: str = self._key.column
         self.token_column: str = self._token.column
 
@@ -105,7 +107,7 @@ class DjangoModel:
         return database
 
     def place(self, database: Database) -> tuple[str | None, str]:
-        return database.split(table_name(self._token))
+        return database.split(self.table)
 
     def column_name(self, name: str) -> str:
         return str(self._field(name).column)
@@ -157,7 +159,7 @@ def models_that_convert(table: str, column: str) -> Iterator[str]:
         yield field.model.__name__
 
     mappers = sys.modules.get("sqlalchemy.orm.mapper")
-    for registry in mappers._all_registries() if mappers else ():
+    for registry in getattr(mappers, "_all_registries", tuple)():
         for mapper in registry.mappers:
             if getattr(mapper.local_table, "fullname", None) != table:
                 continue

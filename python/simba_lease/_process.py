@@ -15,6 +15,7 @@ import threading
 from collections.abc import Callable
 from contextlib import suppress
 from dataclasses import dataclass
+from typing import TYPE_CHECKING
 from weakref import WeakKeyDictionary
 
 from . import _native
@@ -22,6 +23,9 @@ from ._hold import Locks
 from ._loops import OwnLoops, SharedLoop
 from ._wait import wait
 from .errors import Closed
+
+if TYPE_CHECKING:
+    from ._work import Runner
 
 logger = logging.getLogger("simba_lease")
 
@@ -31,12 +35,13 @@ class Started:
     """A schedule in one process."""
 
     worker: _native.Worker
+    runner: Runner
     own_loops: OwnLoops
     loop: asyncio.AbstractEventLoop | None
     """That of an `AsyncClient`, on which `task` serves it."""
     task: asyncio.Task[None] | None = None
     is_stopping: bool = False
-    """Whether it was replaced or removed."""
+    """Whether it was removed, or stops to make way for another definition."""
 
     def is_served(self) -> bool:
         return self.loop is None or (self.loop.is_running() and not (self.task and self.task.done()))

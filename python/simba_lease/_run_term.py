@@ -11,6 +11,7 @@ from ._wait import wait_async
 from .errors import Lost
 
 TIMED_OUT = "timed_out"
+REPLACED = "stopped"
 
 
 class RunTerm(Term):
@@ -22,6 +23,8 @@ class RunTerm(Term):
     def _stopped(self, reason: str) -> Lost:
         if reason == TIMED_OUT:
             why = f"needs more than its time limit of {self._time_limit:g}s"
+        elif reason == REPLACED:
+            why = "must stop, because its schedule was replaced"
         else:
             why = "has lost its lock" if reason == "lock_lost" else "was cancelled"
 

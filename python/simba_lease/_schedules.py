@@ -13,6 +13,7 @@ from typing import NamedTuple
 
 from . import _native
 from ._decorated import scheduled
+from ._grant import Lease
 from ._loops import OwnLoops
 from ._process import Session, Started, logger, this_process
 from ._wait import wait, wait_briefly, warn
@@ -27,6 +28,14 @@ class Definition(NamedTuple):
     job: Work
     graceful: bool
     shared_loop: bool
+    lock: Lease | None
+
+    def apply(self, runner: Runner, own_loops: OwnLoops) -> None:
+        runner.work = self.job
+        runner.graceful = self.graceful
+        runner.loops = this_process().shared_loop if self.shared_loop else own_loops
+        runner.timeout = self.schedule.timeout
+        runner.lock = self.lock
 
 
 class Schedules:
@@ -50,7 +59,7 @@ class Schedules:
                     self.start(session)
 
                 if name in session.schedules:
-                    self._stop(session, name)
+                    self._replace(session, name, definition)
                 elif self._is_served(session):
                     self._start(session, name, definition, OwnLoops())
 
@@ -99,17 +108,9 @@ class Schedules:
         _warn_in_uwsgi_master()
 
         native = definition.schedule.start(session.native)
-        loops = this_process().shared_loop if definition.shared_loop else own_loops
-        runner = Runner(
-            self._client,
-            session,
-            native,
-            definition.job,
-            definition.graceful,
-            loops,
-            definition.schedule.timeout,
-        )
-        started = Started(native, own_loops, session.loop)
+        runner = Runner(self._client, session, native, definition.job, definition.graceful, own_loops)
+        definition.apply(runner, own_loops)
+        started = Started(native, runner, own_loops, session.loop)
 
         def serve() -> None:
             started.task = start_task(runner)
@@ -126,6 +127,16 @@ class Schedules:
             raise
 
         session.schedules[name] = started
+
+    def _replace(self, session: Session, name: str, definition: Definition) -> None:
+        started = session.schedules[name]
+        is_running = started.is_served() and not started.is_stopping
+        is_replaced = is_running and definition.schedule.replace(session.native, started.worker)
+
+        if is_replaced:
+            definition.apply(started.runner, started.own_loops)
+        else:
+            self._stop(session, name)
 
     def _stop(self, session: Session, name: str) -> _native.Operation[None]:
         """The name is in use until the run returns, and that run may be the caller. So a thread waits."""

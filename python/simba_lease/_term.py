@@ -12,9 +12,10 @@ from typing import NoReturn, Self, TypeAlias
 
 from . import _native
 from ._database import Database
-from ._hold import active_holds
+from ._hold import TermId, active_holds
+from ._keeping import keep, transaction_of
 from ._keys import Key, partition_key
-from ._transaction import keep
+from ._transaction import Protection
 from ._wait import wait, wait_async
 from .errors import Lost
 
@@ -37,6 +38,18 @@ class Term(_native.Term):
     _loop: asyncio.AbstractEventLoop | None = None
     """The event loop of the task that a loss cancels."""
     _release: Callable[[BaseException | None], None] | None = None
+    _was_token_read = False
+    _is_for_tests = False
+
+    @property
+    def token(self) -> int:
+        """The fencing token. Pass it with every write to the protected resource."""
+        self._was_token_read = True
+        return super().token
+
+    @property
+    def _id(self) -> TermId:
+        return self.name, super().token
 
     def __enter__(self) -> Self:
         """`with lock.acquire():` releases at its end. An error here would leave the lock held for ever."""
@@ -69,12 +82,15 @@ class Term(_native.Term):
     def keep_until_commit(self, connection: object) -> None:
         """Keeps this term's lock after its block, until the connection's transaction commits or rolls back.
 
-        A fenced write does that by itself. It takes Django's `connection`, or a SQLAlchemy `Session` or
+        Prefer the lock's `transaction`. This takes Django's `connection`, or a SQLAlchemy `Session` or
         `Connection`, in asyncio through `run_sync`. If the term ends first, the commit raises `Lost`.
         """
         database = Database(connection)
         if database.is_bare:
             raise TypeError(f"Simba cannot see when {connection!r} commits; commit inside the lock's block")
+
+        if self._is_for_tests:
+            return
 
         hold = next((hold for hold in active_holds() if self in hold.terms()), None)
         if hold is None:
@@ -82,8 +98,8 @@ class Term(_native.Term):
                 f"{self!r} is not the term of a lock in use; call this inside the lock's block"
             )
 
-        if database.needs_commit():
-            keep(database, hold)
+        if database.is_in_transaction() or transaction_of(database.connection).needs_commit():
+            keep(database, hold, hold.term_ids, Protection.LEASE)
 
     def __reduce__(self) -> NoReturn:
         raise TypeError("a term cannot be pickled: it is valid only in its own process; pass its token")
@@ -94,7 +110,7 @@ class Term(_native.Term):
 
     def __repr__(self) -> str:
         state = "valid" if self.is_valid else "ended"
-        return f"<{type(self).__name__} {self.name!r} token={self.token} {state}>"
+        return f"<{type(self).__name__} {self.name!r} token={super().token} {state}>"
 
 
 class Permit(Term):

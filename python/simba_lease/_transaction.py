@@ -1,130 +1,265 @@
-"""Follows the transactions of SQLAlchemy and Django, so that they can keep leases.
+"""How a transaction keeps a lock, and when it may commit.
 
-SQLAlchemy's connection has no event after a commit. Django has none before a commit or after a rollback, and
-a savepoint's rollback discards `on_commit` callbacks. So this wraps the methods through which every
-transaction ends, on the one connection object that was fenced.
+A transaction that has called `fence` or `admit` holds the row's lock. The next owner fences before it reads,
+and so waits for the commit even if the lease is free. Any other transaction has only the lease.
+
+The subclasses learn from Django and SQLAlchemy what happens to their transactions.
 """
 
 from __future__ import annotations
 
 import asyncio
 import math
-import sys
 import time
 from abc import ABC, abstractmethod
-from collections.abc import Callable
+from collections.abc import Callable, Iterable
 from contextlib import suppress
-from dataclasses import dataclass
+from enum import Enum, auto
 from functools import partial
-from typing import Any, TypeAlias
+from typing import Any, NamedTuple, TypeAlias, TypeVar
 from weakref import WeakSet, finalize, ref
 
 from . import _native
-from ._database import Database
-from ._django import django_db
-from ._grant import REFRESH_SHARE, Block, Grant
-from ._hold import Hold
-from ._wait import wait_async, wait_briefly
-from .errors import FenceError, Lost, SimbaError
+from ._grant import REFRESH_SHARE, Block, Flow, Grant
+from ._hold import Hold, TermId
+from ._wait import wait_briefly
+from .errors import FenceError, Lost, SimbaError, Stale
 
-_Method: TypeAlias = Callable[..., Any]
+T = TypeVar("T")
+
+Method: TypeAlias = Callable[..., Any]
+
+RowId: TypeAlias = tuple[str, str]
+"""A table without its schema, and a key as text."""
+
+key_columns: dict[str, frozenset[str]] = {}
+"""Those of each fenced table. The ORMs' changes to their rows are recorded."""
 
 
-@dataclass
-class _Use:
-    """Writes of a transaction that depend on a grant."""
+class Protection(Enum):
+    LEASE = auto()
+    WRITE = auto()
+    """The row rejects a stale write, but the read before it had only the lease."""
+    FENCE = auto()
 
-    savepoints: list[str]
-    """A rollback to any of these undoes the writes."""
+
+class _Use(NamedTuple):
+    """Writes that depend on a grant."""
+
+    grant: Grant
+    terms: frozenset[TermId]
+    protection: Protection
+
+
+class _RowWrite(NamedTuple):
+    row: RowId
     is_fenced: bool
 
 
-class _Transaction(ABC):
-    """The current transaction of one connection."""
+class Unsupported(FenceError):
+    """A library lacks a private name that Simba needs."""
 
-    def __init__(self, connection: Any) -> None:
+
+def require(library: str, owner: object, *names: str) -> None:
+    for name in names:
+        if not hasattr(owner, name):
+            raise Unsupported(
+                f"Simba cannot follow the transactions of this version of {library}, which has no {name}; "
+                "commit inside the lock's block, and roll back after Stale, or install a supported version"
+            )
+
+
+class Transaction(ABC):
+    """The current transaction of one connection or session."""
+
+    def __init__(self, handle: Any) -> None:
         # Weak, because the garbage collector rolls back an abandoned connection.
-        self._connection: Callable[[], Any] = ref(connection)
-        finalize(connection, self._end, False).atexit = False
+        self._handle: Callable[[], Any] = ref(handle)
+        finalize(handle, self._end, False).atexit = False
+        handle._simba_transaction = self
 
         self.sessions: WeakSet[Any] = WeakSet()
+        self._named_by: set[Hold] = set()
+        """The blocks in progress that name this connection or session. They may span several transactions."""
         self._grants: set[Grant] = set()
-        self._uses: dict[Grant, _Use] = {}
+        self._log: dict[_Use | _RowWrite, Stale | None] = {}
+        """In order, so that a savepoint is a length. The value is the error that has rejected a write."""
+        self._savepoints: dict[object, int] = {}
+        self._is_checked = False
         self._next_refresh = 0.0
 
     @abstractmethod
-    def is_used_by(self, block: Block) -> bool | None: ...
+    def is_open(self) -> bool:
+        """Whether a transaction has begun. It does no I/O."""
 
     @abstractmethod
-    def _savepoints(self) -> list[str]: ...
+    def is_used_by(self, block: Block, left_by: Flow | None) -> bool | None: ...
 
-    def keep(self, grant: Grant, is_fenced: bool) -> None:
-        use = self._uses.setdefault(grant, _Use(self._savepoints(), is_fenced))
-        use.is_fenced &= is_fenced
+    def needs_commit(self) -> bool:
+        """Whether the next write is part of a transaction."""
+        return self.is_open()
 
-        self._grants.add(grant)
-        self._next_refresh = min(self._next_refresh, time.monotonic() + grant.idle_timeout * REFRESH_SHARE)
-        grant.add_keeper(self)
+    def belongs_to_test(self, hold: Hold) -> bool:
+        """A transaction around a whole test never commits."""
+        return False
 
-    def _wrap(self, name: str, around: _Method) -> None:
-        connection = self._connection()
-        own = vars(connection).get(name)
+    def _has_snapshot_before(self, grant: Grant) -> bool:
+        return False
+
+    def _group(self) -> set[Transaction]:
+        """Returns the transactions that one call commits, as those of a session's databases."""
+        return {self}
+
+    def enter(self, hold: Hold) -> None:
+        """A block begins that names this transaction."""
+        if self.belongs_to_test(hold):
+            hold.is_in_test_transaction = True
+            return
+
+        self._named_by.add(hold)
+        self.watch_reads(hold)
+
+        if self.is_open():
+            self.keep(hold, hold.term_ids, Protection.LEASE)
+
+    def leave(self, hold: Hold) -> None:
+        if hold in self._named_by and self.is_open():
+            self.keep(hold, hold.term_ids, Protection.LEASE)
+
+        self._named_by.discard(hold)
+
+    def watch_reads(self, hold: Hold) -> None:
+        """Warns if the transaction may read data from before the lock."""
+        if any(one._has_snapshot_before(hold.grants[-1]) for one in self._group()):
+            hold.locks.warn_once(
+                f"a transaction began before it got the lock {hold.leases[0][0]!r}, and at REPEATABLE READ "
+                "it may read older data and overwrite the last owner's writes; set isolation_level to READ "
+                "COMMITTED, or begin the transaction inside the lock's block"
+            )
+
+    def keep(self, hold: Hold, terms: frozenset[TermId], protection: Protection) -> None:
+        self.keep_grants(hold.grants)
+        for grant in hold.grants:
+            self._log[_Use(grant, terms, protection)] = None
+
+    def keep_grants(self, grants: Iterable[Grant]) -> None:
+        for grant in grants:
+            self._grants.add(grant)
+            grant.add_keeper(self)
+
+            due = time.monotonic() + grant.idle_timeout * REFRESH_SHARE
+            self._next_refresh = min(self._next_refresh, due)
+
+    def record_fence_after_block(self, term: TermId) -> None:
+        for use in self._uses() if any(one._grants for one in self._group()) else ():
+            if term in use.terms and use.grant.held.term.is_valid:
+                self._log[_Use(use.grant, frozenset([term]), Protection.FENCE)] = None
+
+    def record_write(self, row: RowId, is_fenced: bool) -> None:
+        if self.is_open():
+            self._log.setdefault(_RowWrite(row, is_fenced))
+
+    def reject(self, row: RowId, stale: Stale) -> None:
+        """If an ORM has changed the row before its token was checked, that change must not commit."""
+        change = _RowWrite(row, is_fenced=False)
+        if change in self._log and _RowWrite(row, is_fenced=True) not in self._log:
+            advice = "the row was changed before that check, so call admit() first, or roll back after Stale"
+            self._log[change] = Stale(_refusal(stale, advice), stale.token, stale.highest)
+
+    def _wrap(self, name: str, around: Method) -> None:
+        """Replaces a method of this one object."""
+        own = vars(self._handle()).get(name)
 
         def wrapped(*args: object, **kwargs: object) -> object:
-            connection = self._connection()
-            method = own or partial(getattr(type(connection), name), connection)
+            handle = self._handle()
+            method = own or partial(getattr(type(handle), name), handle)
             return around(method, *args, **kwargs)
 
-        setattr(connection, name, wrapped)
+        setattr(self._handle(), name, wrapped)
 
-    def _around_statement(self, execute: _Method, /, *args: object, **kwargs: object) -> object:
-        """The timeout also runs during a statement, which may wait for a row of the lease's next owner."""
-        self._refresh()
+    def _around_end(self, end: Method, /, *args: object, **kwargs: object) -> object:
         try:
-            return execute(*args, **kwargs)
-        finally:
-            self._refresh()
-
-    def _around_savepoint_rollback(self, roll_back: _Method, name: str) -> None:
-        """The leases stay, for the rest of their blocks' writes. But a loss no longer fails the commit."""
-        roll_back(name)
-        self._uses = {grant: use for grant, use in self._uses.items() if name not in use.savepoints}
-
-    def _around_end(self, end: _Method, /, *args: object) -> object:
-        try:
-            return end(*args)
+            return end(*args, **kwargs)
         finally:
             self._end(True)
 
-    def _refresh(self) -> None:
-        if not self._grants or time.monotonic() < self._next_refresh:
-            return
+    def _begin_savepoint(self, savepoint: object) -> None:
+        self._savepoints[savepoint] = len(self._log)
 
-        shortest = min((grant.idle_timeout for grant in self._grants), default=math.inf)
-        self._next_refresh = time.monotonic() + shortest * REFRESH_SHARE
+    def _roll_back_to(self, savepoint: object) -> None:
+        """The leases stay, for the rest of their blocks' writes. An unknown savepoint precedes the log."""
+        while len(self._log) > self._savepoints.get(savepoint, 0):
+            self._log.popitem()
 
-        for grant in self._grants:
-            # A forked child has no part in its parent's leases.
-            with suppress(SimbaError):
-                grant.restart_idle_timeout()
+    def _refresh(self, *_: object) -> None:
+        """The timeout also runs during a statement, which may wait for a row of the lease's next owner."""
+        for one in self._group():
+            if not one._grants or time.monotonic() < one._next_refresh:
+                continue
+
+            shortest = min((grant.idle_timeout for grant in one._grants), default=math.inf)
+            one._next_refresh = time.monotonic() + shortest * REFRESH_SHARE
+
+            for grant in one._grants.copy():
+                # A forked child has no part in its parent's leases.
+                with suppress(SimbaError):
+                    grant.restart_idle_timeout()
+
+    def _uses(self) -> list[_Use]:
+        uses = []
+        for one in self._group():
+            uses += [entry for entry in one._log.copy() if isinstance(entry, _Use)]
+            for hold in one._named_by.copy():
+                uses += [_Use(grant, hold.term_ids, Protection.LEASE) for grant in hold.grants]
+        return uses
 
     def _check_commit(self) -> None:
-        """Inside its block, a fenced transaction may commit after a loss: leaving the block reports that."""
+        """Decides once for the group, because its first commit cannot be undone."""
+        if self._is_checked:
+            return
+
+        group = self._group()
+        for stale in (stale for one in group for stale in one._log.values() if stale):
+            raise Stale(str(stale), stale.token, stale.highest)
+
         self._refresh()
+        self._check_leases(self._uses())
+
+        for one in group:
+            one._is_checked = True
+
+    def _check_leases(self, uses: list[_Use]) -> None:
+        # A row stays locked from its first fence on, also under the later terms of that lock.
+        fences = {term for use in uses if use.protection is Protection.FENCE for term in use.terms}
+        first_fence = dict(sorted(fences, reverse=True))
+
+        def is_fenced(use: _Use) -> bool:
+            return all(first_fence.get(name, math.inf) <= token for name, token in use.terms)
+
+        # Inside its block, a fenced write may commit after a loss: leaving the block reports that.
+        needed = [use for use in uses if use.grant.left_by or use.protection is Protection.LEASE]
+        unfenced = {use.grant for use in needed if not is_fenced(use)}
+
         try:
-            for grant, use in self._uses.items():
-                if grant.left_by or not use.is_fenced:
+            for grant in unfenced:
+                grant.held.term.ensure_valid()
+                has_answered = self._wait(grant.confirm())
+                self._refresh()
+                if not has_answered:
+                    break
+
+            for grant in {use.grant for use in needed}:
+                if grant in unfenced or not grant.is_freed_by_default():
                     grant.held.term.ensure_valid()
         except Lost as lost:
-            advice = "run it again"
-            if lost.reason == "stopped":
-                advice = "commit sooner and before you close the client, or raise the lock's idle_timeout"
-            message = f"the transaction was rolled back instead of committed: {lost}; {advice}"
-            raise Lost(message, lost.name, lost.token, lost.reason) from None
+            advice = grant.advice_after_stop() if lost.reason == "stopped" else "run it again"
+            raise Lost(_refusal(lost, advice), lost.name, lost.token, lost.reason) from None
 
-    def _end(self, may_wait: bool) -> None:
-        """Reports no loss, because the caller would take a committed transaction for a failed one."""
-        self._uses.clear()
+    def _reset(self) -> list[_native.Operation[object]]:
+        """Returns the releases of the leases that nobody needs any more."""
+        self._log.clear()
+        self._savepoints.clear()
+        self._is_checked = False
 
         releases = []
         while self._grants:
@@ -132,9 +267,14 @@ class _Transaction(ABC):
                 release = self._grants.pop().remove_keeper(self)
                 if release:
                     releases.append(release)
+        return releases
+
+    def _end(self, may_wait: bool) -> None:
+        """Reports no loss, because the caller would take a committed transaction for a failed one."""
+        releases = self._reset()
 
         # A cancelled release continues. So all are sent together, and the last one is awaited.
-        last = releases.pop() if releases and may_wait else None
+        last = releases.pop() if releases and may_wait and not self._would_block_loop() else None
         for release in releases:
             release.cancel()
 
@@ -142,161 +282,12 @@ class _Transaction(ABC):
             with suppress(SimbaError):
                 self._wait(last)
 
-    def _wait(self, release: _native.Operation[object]) -> None:
-        if asyncio._get_running_loop():
-            release.cancel()
-        else:
-            wait_briefly(release)
+    def _would_block_loop(self) -> bool:
+        return asyncio._get_running_loop() is not None
+
+    def _wait(self, operation: _native.Operation[T]) -> T | None:
+        return wait_briefly(operation)
 
 
-class _DjangoTransaction(_Transaction):
-    def __init__(self, connection: Any) -> None:
-        super().__init__(connection)
-
-        self._wrap("_commit", self._around_commit)
-        self._wrap("_rollback", self._around_end)
-        self._wrap("_close", self._around_end)
-        self._wrap("_savepoint_rollback", self._around_savepoint_rollback)
-        # At the front, because `execute_wrapper` removes the last one.
-        connection.execute_wrappers.insert(0, self._around_statement)
-
-    def is_used_by(self, block: Block) -> bool | None:
-        # A coroutine under `async_to_sync` queries on another thread.
-        return self._connection() in django_db().connections.all(initialized_only=True) or None
-
-    def _savepoints(self) -> list[str]:
-        return list(self._connection().savepoint_ids)
-
-    def _around_commit(self, commit: _Method) -> object:
-        try:
-            self._check_commit()
-        except Lost:
-            # `atomic` rolls back only after a database error.
-            try:
-                self._connection().rollback()
-            except django_db().Error:
-                self._connection().close()
-            raise
-
-        return self._around_end(commit)
-
-
-class _SqlAlchemyTransaction(_Transaction):
-    def __init__(self, connection: Any) -> None:
-        super().__init__(connection)
-
-        self._wrap("_commit_impl", partial(self._around_commit, "_rollback_impl"))
-        self._wrap("_commit_twophase_impl", partial(self._around_commit, "_rollback_twophase_impl"))
-        self._wrap("_prepare_twophase_impl", self._around_prepare)
-        self._wrap("_rollback_impl", self._around_end)
-        self._wrap("_rollback_twophase_impl", self._around_end)
-        self._wrap("close", self._around_end)
-        self._wrap("_rollback_to_savepoint_impl", self._around_savepoint_rollback)
-        self._wrap("_execute_context", self._around_statement)
-
-    def is_used_by(self, block: Block) -> bool | None:
-        """A session belongs to no thread. So the sessions in the variables of the block's function decide."""
-        connection = self._connection()
-        found = [handle for handle in map(_session_or_connection, block.variables()) if handle is not None]
-        if not found:
-            return None
-
-        return any(one in self.sessions or getattr(one, "bind", one) is connection for one in found)
-
-    def _savepoints(self) -> list[str]:
-        names = []
-        nested = self._connection().get_nested_transaction()
-        while nested:
-            names.append(nested._savepoint)
-            nested = nested._previous_nested
-        return names
-
-    def _around_commit(self, rollback_method: str, commit: _Method, /, *args: object) -> object:
-        try:
-            self._check_commit()
-        except Lost as lost:
-            # After a failed commit SQLAlchemy sends no rollback, and the pool's next user would commit.
-            try:
-                getattr(self._connection(), rollback_method)(*args)
-            except Exception as error:
-                self._connection().invalidate()
-                raise lost from error
-            raise
-
-        return self._around_end(commit, *args)
-
-    def _around_prepare(self, prepare: _Method, xid: object) -> None:
-        """A prepared transaction has promised to commit, so this is its last check."""
-        self._check_commit()
-        prepare(xid)
-        self._uses.clear()
-
-    def _wait(self, release: _native.Operation[object]) -> None:
-        concurrency = sys.modules["sqlalchemy.util.concurrency"]
-        if self._connection().dialect.is_async and concurrency.in_greenlet():
-            concurrency.await_only(wait_async(release))
-        else:
-            super()._wait(release)
-
-
-def _session_or_connection(value: Any) -> object:
-    # `isinstance` would evaluate a lazy object.
-    names = {kind.__name__ for kind in type(value).__mro__ if str(kind.__module__).startswith("sqlalchemy.")}
-
-    if "AsyncSession" in names:
-        return value.sync_session
-    if "AsyncConnection" in names:
-        return value.sync_connection
-    return value if names & {"Session", "Connection"} else None
-
-
-def _transaction_of(database: Database) -> _Transaction:
-    connection = database.connection
-    if "_simba_transaction" not in vars(connection):
-        kind = _DjangoTransaction if database.is_django else _SqlAlchemyTransaction
-        connection._simba_transaction = kind(connection)
-
-    transaction: _Transaction = connection._simba_transaction
-    if database.session is not None:
-        transaction.sessions.add(database.session)
-    return transaction
-
-
-def _belongs_to_test(database: Database, hold: Hold) -> bool:
-    """A transaction around a whole test never commits."""
-    if database.is_django:
-        return any(block._from_testcase for block in database.connection.atomic_blocks)
-
-    session = database.session
-    has_joined = session is not None and session.bind is database.connection
-    return hold.locks.is_in_memory and has_joined and session.join_transaction_mode == "create_savepoint"
-
-
-def check_reuse(database: Database, holds: list[Hold], row: object) -> None:
-    """Refuses a fenced write if its block has reused the lease of what proves to be another transaction."""
-    own: Any = getattr(database.connection, "_simba_transaction", None)
-
-    for grant in (grant for hold in holds for grant in hold.grants if grant.left_by):
-        earlier = grant.fenced_rows.get(row, own)
-        if earlier is not own and database.session not in earlier.sessions:
-            raise FenceError(
-                f"cannot fence this row with {grant.held.term.name!r}: the lock was kept for another "
-                "transaction of this thread or task, whose write this one may not have seen; commit that "
-                "transaction before you take the lock again, or use the same session"
-            )
-
-
-def keep(database: Database, hold: Hold, row: object = None) -> None:
-    """Keeps the hold's leases until the open transaction ends. `row` is the row that it has fenced."""
-    if database.is_bare:
-        hold.bare_transactions = {**hold.bare_transactions, id(database.connection): database.is_fence_open}
-        return
-
-    if _belongs_to_test(database, hold):
-        hold.is_in_test_transaction = True
-        return
-
-    transaction = _transaction_of(database)
-    for grant in hold.grants:
-        transaction.keep(grant, is_fenced=row is not None)
-        grant.fenced_rows[row] = transaction
+def _refusal(cause: SimbaError, advice: str) -> str:
+    return f"the transaction was rolled back instead of committed: {cause}; {advice}"

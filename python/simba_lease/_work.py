@@ -10,16 +10,18 @@ import traceback
 from collections.abc import Awaitable, Callable, Iterator
 from contextlib import contextmanager, suppress
 from contextvars import ContextVar
+from copy import copy
 from dataclasses import dataclass, field
 from typing import Any, TypeAlias
 
 from . import _native
 from ._django import closing_connections, closing_connections_async
-from ._hold import work_token
+from ._grant import Lease
+from ._hold import JobHold, caller, work_token
 from ._jobs import utc
 from ._loops import OwnLoops, SharedLoop
-from ._process import Session, logger
-from ._run_term import TIMED_OUT, RunTerm
+from ._process import Session, logger, this_process
+from ._run_term import REPLACED, TIMED_OUT, RunTerm
 from ._term import Duration, Partition, Term, Tick
 from ._threads import Threads
 from ._wait import wait, wait_async, warn_if_loop_runs
@@ -64,13 +66,17 @@ class Runner:
     loops: OwnLoops | SharedLoop = field(default_factory=OwnLoops)
     """Where a `Client` runs async work."""
     timeout: float | None = None
+    lock: Lease | None = None
 
 
 class _Call:
     """One call of the function. The library keeps the lease until it is reported, or until the deadline."""
 
     def __init__(self, runner: Runner, call: _native.Call) -> None:
-        self.runner = runner
+        # A replacement changes the runner under this lock.
+        with this_process().lock:
+            self.runner = copy(runner)
+
         self.call = call
         self.lease = call.term
         self.threads = Threads()
@@ -82,6 +88,12 @@ class _Call:
             self.term._call = call
             self.term._time_limit = runner.timeout
             runner.session.runs[call] = runner.native
+
+    def start_on(self, loop: asyncio.AbstractEventLoop) -> None:
+        if inspect.iscoroutinefunction(self.runner.work):
+            self.start_task(loop)
+        else:
+            self.start_thread(loop)
 
     def start_thread(self, loop: asyncio.AbstractEventLoop | None) -> None:
         def run() -> None:
@@ -122,12 +134,19 @@ class _Call:
         partition = self.call.partition
         return self.runner.work(Partition(self.term, *partition) if partition else self.term)
 
+    def _register_lock(self) -> None:
+        """Records which thread or task holds the run's lock, so that its wait for that lock is noticed."""
+        if self.runner.lock and (term := self.call.lock):
+            hold = JobHold(self.term.name, self.runner.lock, _native.Held.of_run(term), caller())
+            self.runner.session.locks.jobs[self.call] = hold
+
     @contextmanager
     def _reported(self) -> Iterator[None]:
         """Reports to the library how the block ended."""
         self.has_started = True
         working_for.set(self.runner.client)
         work_token.set(self.term.token)
+        self._register_lock()
         # A cancellation leaves threads behind. Those of an ended term must not meet the next term's work.
         patience = 0.0
         text = None
@@ -135,7 +154,7 @@ class _Call:
         try:
             yield
             # A loop over `is_valid` returns, although its work is not done.
-            if isinstance(self.term, RunTerm) and (reason := self.call.stop_reason):
+            if isinstance(self.term, RunTerm) and (reason := self.call.stop_reason) and reason != REPLACED:
                 raise self.term._stopped(reason)
         except BaseException as error:
             # As from the `main` of a script.
@@ -151,7 +170,7 @@ class _Call:
             if isinstance(error, asyncio.CancelledError | TimeoutError):
                 patience = self.lease.remaining
 
-            was_ended = not self.lease.is_valid or self.term.end_reason == "cancelled"
+            was_ended = not self.lease.is_valid or self.term.end_reason in ("cancelled", REPLACED)
             if not was_ended or not isinstance(error, Lost | Closed | asyncio.CancelledError):
                 logger.error("the work of %r failed", self.term.name, exc_info=error)
             if not isinstance(error, Exception):
@@ -165,11 +184,13 @@ class _Call:
 
     def _finish(self, error: str | None) -> None:
         self.runner.session.runs.pop(self.call, None)
+        self.runner.session.locks.jobs.pop(self.call, None)
         self.call.finish(error)
 
     async def _cancelled_at_end(self, start: Callable[[], object]) -> None:
         loop = self.term._loop = asyncio.get_running_loop()
         self.threads.follow()
+        self._register_lock()
         async with closing_connections_async():
             self.term.ensure_valid()
             watch = loop.create_task(self._cancel(asyncio.current_task(), loop.time() + self.lease.remaining))
@@ -255,12 +276,11 @@ def _keep(task: asyncio.Task[None], at_end: Callable[[], object]) -> asyncio.Tas
 def start_task(runner: Runner) -> asyncio.Task[None]:
     """Serves a worker on the running event loop. Cancelling the task stops the worker."""
     loop, native = asyncio.get_running_loop(), runner.native
-    start = _Call.start_task if inspect.iscoroutinefunction(runner.work) else _Call.start_thread
 
     async def dispatch() -> None:
         try:
             while call := await wait_async(native.next()):
-                start(_Call(runner, call), loop)
+                _Call(runner, call).start_on(loop)
         except Exception:
             logger.exception("cannot call %r any more", runner.work)
             raise

@@ -127,7 +127,9 @@ def raise_tokens(above: int) -> None:
 
 def term() -> Term:
     """Returns a term that is valid until `lose`. Each has a higher token than the one before."""
-    return Term(_native.new_term())
+    made = Term(_native.new_term())
+    made._is_for_tests = True
+    return made
 
 
 def lose(term: Term) -> None:

@@ -11,8 +11,8 @@ use std::{
 
 use pyo3::prelude::*;
 use simba::{
-    AnyLock, Error, ErrorKind, InTheWay, LeaseName, LeaseRecord, LockError, LockTerms, SessionStatus, Simba,
-    keyed,
+    AnyLock, Error, ErrorKind, FencingToken, InTheWay, Inspector, LeaseName, LeaseRecord, LockError,
+    LockTerms, RevokeReason, SessionStatus, Simba, keyed,
 };
 
 use crate::{
@@ -27,6 +27,9 @@ use crate::{
 /// How long a wait without a limit is behind a holder in its own process before the log suspects a deadlock.
 /// Most blocks are over by then.
 const DEADLOCK_WARNING_AFTER: Duration = Duration::from_secs(3);
+
+/// How long a commit waits at least for the store's confirmation, however short the renew interval is.
+const SHORTEST_CONFIRMATION: Duration = Duration::from_secs(1);
 
 /// What to acquire. It belongs to no client, so it survives a fork.
 #[pyclass(frozen, module = "simba_lease._native")]
@@ -140,6 +143,14 @@ async fn busy(lock: &AnyLock, lease: &LeaseName) -> PyErr {
     raise("Busy", (message, holder))
 }
 
+/// On a store without a clock, a live holder may seem to be expiring.
+async fn holders_token(inspector: &Inspector, lease: &LeaseName) -> Result<Option<FencingToken>, Error> {
+    match inspector.who(lease.as_str()).await? {
+        Some(record) if record.held.is_some() => Ok(Some(record.token)),
+        _ => Ok(inspector.expiring(lease.as_str()).await?.map(|record| record.token)),
+    }
+}
+
 fn holder(record: &LeaseRecord) -> Option<OwnerFields> {
     Some(owner(&record.held.as_ref()?.owner, Some(record.token), None))
 }
@@ -161,6 +172,8 @@ pub(crate) struct Held {
     slot: Option<u32>,
     /// Whether the log has named this holder as a possible deadlock.
     is_reported: Arc<AtomicBool>,
+    /// Whether a limit of `release_after` runs, after which the lease outlasts the term.
+    is_limited: Arc<AtomicBool>,
 }
 
 impl Held {
@@ -170,15 +183,20 @@ impl Held {
             slot: guard.slot(),
             guard: Local::new(Mutex::new(Some(guard))),
             is_reported: Arc::default(),
+            is_limited: Arc::default(),
         }
     }
 
     fn warn_if_still_held(&self, text: String) -> Option<impl Future<Output = ()> + use<>> {
         let term = self.term.get().ok()?.clone();
         let is_reported = Arc::clone(&self.is_reported);
+        let is_limited = Arc::clone(&self.is_limited);
 
         Some(async move {
-            let Ok(()) = term.sleep(DEADLOCK_WARNING_AFTER).await else { return };
+            let has_ended = term.sleep(DEADLOCK_WARNING_AFTER).await.is_err();
+            if has_ended && !is_limited.load(Ordering::Relaxed) {
+                return;
+            }
 
             let was_reported = is_reported.swap(true, Ordering::Relaxed);
             if !was_reported {
@@ -190,6 +208,18 @@ impl Held {
 
 #[pymethods]
 impl Held {
+    /// Stands for the lock of a scheduled run, which the library releases.
+    #[staticmethod]
+    fn of_run(term: &Term) -> PyResult<Self> {
+        Ok(Self {
+            term: Term::new(term)?,
+            slot: None,
+            guard: Local::new(Mutex::new(None)),
+            is_reported: Arc::default(),
+            is_limited: Arc::default(),
+        })
+    }
+
     #[getter]
     fn term(&self) -> PyResult<Term> {
         Term::new(&self.term)
@@ -208,9 +238,34 @@ impl Held {
         Ok(Term::part_of(term, joint.clone()))
     }
 
+    /// The operation raises `Lost` if the store no longer has these leases under their tokens. It returns
+    /// whether the store has answered.
+    fn confirm(&self, client: &Client) -> PyResult<Operation> {
+        let simba = client.get()?.clone();
+        let joint = self.term.joint()?.clone();
+        let longest = simba.timing().renew().max(SHORTEST_CONFIRMATION);
+
+        Ok(Operation::new(async move {
+            for term in joint.terms() {
+                // A store that hangs must leave time for the commit.
+                let inspector = simba.inspect().limit(longest.min(term.remaining() / 2));
+                let Ok(token) = holders_token(&inspector, term.name()).await else { return Ok(false) };
+
+                if token != Some(term.token()) {
+                    let name = term.name().to_string();
+                    let token = term.token().get();
+                    let message = format!("the store no longer has the lock \"{name}\" with token {token}");
+                    return Err(raise("Lost", (message, name, token, RevokeReason::TakenOver.as_str())));
+                }
+            }
+            Ok(true)
+        }))
+    }
+
     /// Replaces the hold limit by one that counts from now, or removes it.
     fn release_after(&self, limit: Option<Seconds>) -> PyResult<()> {
         if let Some(guard) = &*lock(self.guard.get()?) {
+            self.is_limited.store(limit.is_some(), Ordering::Relaxed);
             guard.release_after(limit.map(|limit| limit.0));
         }
         Ok(())
@@ -220,6 +275,7 @@ impl Held {
     fn release(&self) -> PyResult<Operation> {
         let expired = self.term.joint()?.ensure_valid(Duration::ZERO);
         let guard = lock(self.guard.get()?).take();
+        self.is_limited.store(false, Ordering::Relaxed);
 
         Ok(Operation::new(async move {
             if let Some(guard) = guard {

@@ -4,6 +4,7 @@
 use std::{
     future::{pending, poll_fn},
     sync::{Arc, Mutex},
+    time::Duration,
 };
 
 use pyo3::{prelude::*, types::PyDict};
@@ -13,7 +14,7 @@ use simba::{
     schedule::{ScheduleOptions, StopReason, Tick, When},
 };
 use simba_schedule::{Field, text};
-use tokio::sync::{mpsc, oneshot};
+use tokio::sync::{mpsc, oneshot, watch};
 
 use crate::{
     client::Client,
@@ -28,11 +29,15 @@ use crate::{
 /// the deadline has passed.
 const INTERRUPT: Interrupt = Interrupt::Cooperative;
 
+/// Gets the schedule's election when a definition is replaced.
+type Replaced = watch::Receiver<Option<Election>>;
+
 /// One call of the user's function.
 #[pyclass(frozen, module = "simba_lease._native")]
 pub(crate) struct Call {
     term: Term,
     tick: Local<Option<Tick>>,
+    replaced: Local<Replaced>,
     /// The partition's index, and the number of partitions.
     #[pyo3(get)]
     partition: Option<(u32, u32)>,
@@ -57,13 +62,12 @@ impl Call {
             .map(|tick| (tick.planned_millis(), tick.missed(), tick.is_by_hand(), tick.retry())))
     }
 
-    /// Whether this node gave the term up, and not for lack of progress. The lease then stays held for the
-    /// work.
+    /// Whether the lease stays held for work that was told to stop.
     #[getter]
     fn is_handed_over(&self) -> PyResult<bool> {
         let term = self.term.get()?;
-        Ok(matches!(term.end_reason(), Some(RevokeReason::Stopped | RevokeReason::SteppedDown))
-            && !term.is_stalled())
+        let is_replaced = self.replaced.get()?.borrow().is_some();
+        Ok(is_handed_over(term) || (is_replaced && term.is_valid()))
     }
 
     /// The seconds until the time limit of a scheduled run, if it has one.
@@ -75,25 +79,43 @@ impl Call {
     /// Why a scheduled run must stop, although its term may be valid.
     #[getter]
     fn stop_reason(&self) -> PyResult<Option<&'static str>> {
-        Ok(self.tick.get()?.as_ref().and_then(Tick::stop_reason).map(StopReason::as_str))
+        let reason = self.tick.get()?.as_ref().and_then(Tick::stop_reason).map(StopReason::as_str);
+        let is_replaced = self.replaced.get()?.borrow().is_some();
+        Ok(reason.or(is_replaced.then_some(RevokeReason::Stopped.as_str())))
     }
 
-    /// The operation returns that reason once there is one.
+    /// The operation returns when even graceful work must stop at once.
     fn stopped(&self) -> PyResult<Operation> {
+        let term = self.term.get()?.clone();
         let tick = self.tick.get()?.clone();
-        Ok(Operation::new(async move { Ok(stopped(tick).await.as_str()) }))
+
+        let lost = async move {
+            term.revoked().await;
+            if is_handed_over(&term) {
+                pending::<()>().await;
+            }
+        };
+        Ok(Operation::until(async move {
+            tokio::select! {
+                biased;
+                _ = stopped(tick) => {}
+                () = lost => {}
+            }
+        }))
     }
 
     /// Like the term's sleep, but it returns early if a scheduled run must stop.
     fn sleep(&self, duration: Seconds) -> PyResult<Operation> {
         let term = self.term.get()?.clone();
         let tick = self.tick.get()?.clone();
+        let mut replaced = self.replaced.get()?.clone();
 
         Ok(Operation::new(async move {
             tokio::select! {
                 biased;
                 slept = term.sleep(duration.0) => slept.map_err(of_term),
                 _ = stopped(tick) => Ok(()),
+                true = async { replaced.wait_for(Option::is_some).await.is_ok() } => Ok(()),
             }
         }))
     }
@@ -119,6 +141,11 @@ impl Call {
     }
 }
 
+/// Whether this node gave the term up, and not for lack of progress.
+fn is_handed_over(term: &simba::Term) -> bool {
+    matches!(term.end_reason(), Some(RevokeReason::Stopped | RevokeReason::SteppedDown)) && !term.is_stalled()
+}
+
 async fn stopped(tick: Option<Tick>) -> StopReason {
     match tick {
         Some(tick) => tick.stopped().await,
@@ -126,7 +153,12 @@ async fn stopped(tick: Option<Tick>) -> StopReason {
     }
 }
 
-type Calls = mpsc::UnboundedSender<Call>;
+/// Where the calls of one definition go.
+#[derive(Clone)]
+struct Calls {
+    sender: mpsc::UnboundedSender<Call>,
+    replaced: Replaced,
+}
 
 async fn call(
     calls: Calls,
@@ -137,11 +169,32 @@ async fn call(
     let (sender, result) = oneshot::channel();
     let sender = Local::new(Mutex::new(Some(sender)));
     // A refused call drops its sender.
-    drop(calls.send(Call { term: (&term).into(), tick: Local::new(tick), partition, result: sender }));
+    drop(calls.sender.send(Call {
+        term: (&term).into(),
+        tick: Local::new(tick),
+        replaced: Local::new(calls.replaced),
+        partition,
+        result: sender,
+    }));
     result
         .await
         .map_err(|_| "the Python function was not called, because its event loop stopped")?
         .map_or(Ok(()), Err)
+}
+
+/// A run that a replacement cuts short ends its term. So it counts as interrupted rather than failed, and
+/// `at_least_once` repeats it.
+async fn scheduled_call(tick: Tick, calls: Calls) -> Result<(), String> {
+    let term = tick.term().clone();
+    let replaced = calls.replaced.clone();
+    let result = call(calls, term.clone(), Some(tick), None).await;
+
+    let election = replaced.borrow().clone();
+    if let Some(election) = election.filter(|_| result.is_err() && term.is_valid()) {
+        drop(election.step_down(Duration::ZERO));
+        term.revoked().await;
+    }
+    result
 }
 
 enum Handle {
@@ -151,16 +204,32 @@ enum Handle {
 
 /// A started election, schedule or group.
 #[pyclass(frozen, module = "simba_lease._native")]
-pub(crate) struct Worker(Local<(Handle, Arc<Mutex<mpsc::UnboundedReceiver<Call>>>)>);
+pub(crate) struct Worker(Local<Started>);
+
+struct Started {
+    handle: Handle,
+    calls: Arc<Mutex<mpsc::UnboundedReceiver<Call>>>,
+    /// Weak, because a group has stopped when its last sender is gone.
+    sender: mpsc::WeakUnboundedSender<Call>,
+    /// Tells the calls of the current definition that it is replaced.
+    definition: Mutex<watch::Sender<Option<Election>>>,
+}
 
 impl Worker {
     fn start(start: impl FnOnce(Calls) -> Result<Handle, simba::Error>) -> PyResult<Self> {
-        let (calls, received) = mpsc::unbounded_channel();
-        Ok(Self(Local::new((start(calls).map_err(of_client)?, Arc::new(Mutex::new(received))))))
+        let (sender, calls) = mpsc::unbounded_channel();
+        let (definition, replaced) = watch::channel(None);
+
+        Ok(Self(Local::new(Started {
+            sender: sender.downgrade(),
+            handle: start(Calls { sender, replaced }).map_err(of_client)?,
+            calls: Arc::new(Mutex::new(calls)),
+            definition: Mutex::new(definition),
+        })))
     }
 
     pub(crate) fn begin_stop(&self) -> PyResult<Completion> {
-        Ok(match &self.0.get()?.0 {
+        Ok(match &self.0.get()?.handle {
             Handle::Election(election) => election.stop(),
             Handle::Group(group) => group.stop(),
         })
@@ -211,7 +280,7 @@ impl Worker {
 
     /// The operation returns the next call, or `None` once the worker has stopped.
     fn next(&self) -> PyResult<Operation> {
-        let (handle, calls) = self.0.get()?;
+        let Started { handle, calls, .. } = self.0.get()?;
         let calls = Arc::clone(calls);
         let ended = match handle {
             Handle::Election(election) => Some(election.ended()),
@@ -232,7 +301,7 @@ impl Worker {
     }
 
     fn step_down(&self, cooldown: Seconds) -> PyResult<Operation> {
-        match &self.0.get()?.0 {
+        match &self.0.get()?.handle {
             Handle::Election(election) => Ok(Operation::until(election.step_down(cooldown.0))),
             Handle::Group(_) => Err(invalid("a group member cannot step down; stop it instead")),
         }
@@ -240,7 +309,7 @@ impl Worker {
 
     /// Stops, and fails the calls that nobody will take.
     fn abandon(&self) {
-        let Some((_, calls)) = self.0.here() else { return };
+        let Some(Started { calls, .. }) = self.0.here() else { return };
         drop(self.stop());
         let mut calls = lock(calls);
         calls.close();
@@ -295,11 +364,31 @@ impl Schedule {
     }
 
     fn start(&self, client: &Client) -> PyResult<Worker> {
-        let schedule = client.get()?.schedule(self.name.as_str(), self.when.clone()).map_err(of_client)?;
-        let schedule = schedule.interrupt(INTERRUPT).options(self.options.clone());
+        let schedule = self.on(client)?;
+        Worker::start(|calls| schedule.run(calls, scheduled_call).map(Handle::Election))
+    }
 
-        let work = |tick: Tick, calls| call(calls, tick.term().clone(), Some(tick), None);
-        Worker::start(|calls| schedule.run(calls, work).map(Handle::Election))
+    /// Becomes the definition of a started schedule, and tells its run to stop. Returns false if the library
+    /// refuses that, as for a schedule that has ended.
+    fn replace(&self, client: &Client, worker: &Worker) -> PyResult<bool> {
+        let started = worker.0.get()?;
+        let Handle::Election(election) = &started.handle else { return Ok(false) };
+        let Some(sender) = started.sender.upgrade() else { return Ok(false) };
+
+        let (definition, replaced) = watch::channel(None);
+        let result = self.on(client)?.replace(election, Calls { sender, replaced }, scheduled_call);
+        if result.is_ok() {
+            let former = std::mem::replace(&mut *lock(&started.definition), definition);
+            former.send_replace(Some(election.clone()));
+        }
+        Ok(result.is_ok())
+    }
+}
+
+impl Schedule {
+    fn on(&self, client: &Client) -> PyResult<simba::schedule::Schedule> {
+        let schedule = client.get()?.schedule(self.name.as_str(), self.when.clone()).map_err(of_client)?;
+        Ok(schedule.interrupt(INTERRUPT).options(self.options.clone()))
     }
 }
 

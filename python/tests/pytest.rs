@@ -7,8 +7,13 @@ use simba_services::{MariaDb, Minio, Postgres, Redis};
 
 /// Runs the tests that `selection` names. `url` is the store of the tests that take any.
 fn pytest(url: &str, selection: &[&str]) {
+    pytest_in("python", url, selection);
+}
+
+/// `environment` is a directory in `target`.
+fn pytest_in(environment: &str, url: &str, selection: &[&str]) {
     let package = Path::new(env!("CARGO_MANIFEST_DIR"));
-    let program = package.join("../target/python/bin/pytest");
+    let program = package.join(format!("../target/{environment}/bin/pytest"));
     assert!(program.exists(), "the wheels are not installed; run `cargo xtask test python`");
     let directory = tempfile::tempdir().unwrap();
     let mut command = Command::new(program);
@@ -134,6 +139,43 @@ fn bank_on_postgres() {
 #[test]
 fn thorough_bank_on_postgres() {
     with_postgres(&["test_bank.py", "-m", "thorough"]);
+}
+
+#[test]
+fn programs_on_postgres() {
+    with_postgres(&["test_programs.py"]);
+}
+
+#[test]
+fn programs_on_mariadb() {
+    with_mariadb(&["test_programs.py"]);
+}
+
+/// Runs what depends on the versions of Python, Django and SQLAlchemy.
+fn with_versions(versions: &str) {
+    let install = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/versions");
+    let installed = Command::new(install).arg(versions).output().unwrap();
+    assert!(installed.status.success(), "{}", String::from_utf8_lossy(&installed.stderr));
+
+    let server = Postgres::start();
+    server.create_database("app");
+    let url = server.url("app");
+    let environment = format!("python-{versions}");
+
+    pytest_in(&environment, "memory:", &["test_lock_api.py", "test_schedules.py"]);
+    pytest_in(&environment, &url, &["test_fencing.py", "test_transactions.py"]);
+    pytest_in(&environment, &url, &["test_programs.py"]);
+    pytest_in(&environment, &url, DJANGO_STORE);
+}
+
+#[test]
+fn thorough_oldest_versions_on_postgres() {
+    with_versions("oldest");
+}
+
+#[test]
+fn thorough_newest_versions_on_postgres() {
+    with_versions("newest");
 }
 
 const KIT: &[&str] = &["test_fencing.py", "-m", "thorough"];

@@ -74,6 +74,74 @@ def test_a_job_replaces_itself_after_its_run_and_is_removed(client):
     until(lambda: "again" in events)
 
 
+def test_a_replaced_run_is_told_to_stop_and_keeps_the_lease(client):
+    ticks = queue.Queue()
+    may_return = threading.Event()
+
+    @client.schedule("job", every=0.05)
+    def old(tick):
+        ticks.put(tick)
+        may_return.wait(PATIENCE)
+
+    first = ticks.get(timeout=PATIENCE)
+    client.schedule("job", every=0.02, replace=True)(ticks.put)
+    assert first.term.wait(PATIENCE) and first.term.end_reason == "stopped" and ticks.empty()
+
+    may_return.set()
+    assert ticks.get(timeout=PATIENCE).token == first.token
+
+
+@pytest.mark.parametrize("is_async", [False, True])
+def test_a_run_that_a_replacement_interrupts_is_repeated_if_it_must_run_at_least_once(client, is_async):
+    ticks = queue.Queue()
+    schedule = client.schedule(
+        "job", every=1, missed="last=500", at_least_once=True, graceful=False, replace=True
+    )
+
+    def blocking(tick):
+        ticks.put(tick)
+        tick.term.sleep(3600)
+
+    async def awaiting(tick):
+        ticks.put(tick)
+        await asyncio.sleep(3600)
+
+    schedule(awaiting if is_async else blocking)
+    first = ticks.get(timeout=PATIENCE)
+    schedule(ticks.put)
+
+    assert ticks.get(timeout=PATIENCE).planned == first.planned
+    until(lambda: "interrupted" in [run.outcome for run in client.history("job")])
+
+
+@pytest.mark.parametrize("is_async", [False, True])
+def test_a_job_cannot_wait_for_its_own_lock(client, is_async):
+    def blocking(tick):
+        with client.lock("stock"):
+            pass
+
+    async def awaiting(tick):
+        async with client.lock("stock"):
+            pass
+
+    client.schedule("job", cron=YEARLY, lock="stock")(awaiting if is_async else blocking)
+    with pytest.raises(simba.RunFailed):
+        client.trigger("job", wait=True, timeout=PATIENCE)
+    until(lambda: any("Deadlock" in str(run.error) for run in client.history("job")))
+
+
+def test_a_subtask_that_waits_for_the_lock_of_its_job_is_logged(client, caplog):
+    async def step():
+        async with client.lock("stock"):
+            pass
+
+    @client.schedule("job", after=0.01, lock="stock", graceful=False)
+    async def job(tick):
+        await asyncio.gather(step())
+
+    until(lambda: "is held by the job 'job'" in caplog.text)
+
+
 def test_a_thread_changes_the_schedules_of_an_async_client():
     client = simba.AsyncClient("memory:", **TIMING)
 

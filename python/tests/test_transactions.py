@@ -83,16 +83,23 @@ def test_a_commit_inside_the_block_releases_nothing(bank, db):
     assert not bank.lock().locked()
 
 
-def test_a_session_that_has_joined_a_transaction_does_not_end_it(bank):
+@pytest.mark.parametrize("is_fenced", [False, True])
+def test_a_session_that_has_joined_a_transaction_does_not_end_it(bank, connect, is_fenced):
+    bank.client = connect("on-a-real-store")
+
     with bank.engine.begin() as outer:
         with Session(outer) as session, session.begin():
-            term = bank.deposit(session)
+            session.execute(sa.select(1))
+            with bank.lock(transaction=None if is_fenced else session) as term:
+                if is_fenced:
+                    bank.add(session, term)
         assert term.is_valid
     assert not term.is_valid
 
 
-def test_the_transaction_around_a_test_keeps_nothing(bank):
-    with bank.engine.begin() as outer, Session(outer, join_transaction_mode="create_savepoint") as session:
+@pytest.mark.parametrize("mode", ["create_savepoint", "conditional_savepoint"])
+def test_the_transaction_around_a_test_keeps_nothing(bank, mode):
+    with bank.engine.begin() as outer, Session(outer, join_transaction_mode=mode) as session:
         assert not bank.deposit(session).is_valid
 
 
@@ -143,11 +150,126 @@ def test_a_commit_without_the_lease_raises_and_rolls_back(bank, db, cause):
         bank.cluster.expire(term)
     assert term.wait(PATIENCE)
 
-    with pytest.raises(simba.Lost, match="rolled back"):
+    with pytest.raises(simba.Lost, match=f"rolled back.*{'again' if cause == 'loss' else cause}"):
         db.commit()
     db.close()
     assert bank.balance() == 0
     until(lambda: not bank.lock().locked())
+
+
+@pytest.mark.parametrize(
+    "case", ["fence", "fence after the block", "write", "own limit", "undone", "other key"]
+)
+def test_only_a_fence_outlasts_the_default_idle_timeout(bank, db, case):
+    # The default, without a session that a busy machine could lose.
+    bank.client._session().locks.lease = 0.05 if case != "fence after the block" else 3
+    keys = ["a", "b"] if case == "other key" else ["a"]
+    limit = 0.05 if case == "own limit" else None
+
+    with bank.client.lock_all("account", keys, transaction=db, idle_timeout=limit) as terms:
+        bank.add(db, terms["a"])
+        savepoint = db.begin_nested()
+        if case not in ("write", "fence after the block"):
+            bank.accounts.fence(db, "a", terms["a"])
+        savepoint.rollback() if case == "undone" else savepoint.commit()
+
+    if case == "fence after the block":
+        bank.accounts.fence(db, "a", terms["a"])
+    assert terms["a"].wait(PATIENCE)
+
+    with suppress(simba.Lost):
+        db.commit()
+    db.close()
+    assert bank.balance() == case.startswith("fence")
+
+
+def test_without_a_fence_the_store_decides_the_commit(bank, db, connect, revoke, name):
+    client = connect("rarely-renewed", lease=3600, renew=1200)
+    for lock in (
+        client.lock_all(name, ["a", "b"], transaction=db),
+        client.semaphore(f"{name}s", 2, transaction=db),
+    ):
+        with lock:
+            db.execute(bank.table.update().values(balance=1))
+        db.commit()
+
+    with client.lock(name, transaction=db) as term:
+        db.execute(bank.table.update().values(balance=2))
+    revoke(term)
+
+    with pytest.raises(simba.Lost, match="rolled back"):
+        db.commit()
+    db.close()
+    assert bank.balance() == 1
+
+
+def test_in_an_outage_the_term_decides_the_commit(bank, db):
+    bank.deposit(db, transaction=db)
+    with bank.cluster.outage():
+        db.commit()
+    assert bank.balance() == 1
+
+
+def test_a_lock_is_kept_until_each_database_of_a_session_has_committed(bank):
+    other = sa.create_engine("sqlite://")
+    were_held = []
+
+    with Session(other, binds={bank.table: bank.engine}) as session, session.begin():
+        with bank.lock() as term:
+            term.keep_until_commit(session)
+        session.execute(bank.table.update().values(balance=1))
+
+        for database in other, bank.engine:
+            sa.event.listen(database, "commit", lambda _: were_held.append(term.is_valid))
+
+    assert were_held == [True, True] and not term.is_valid
+
+
+def test_a_loss_between_the_commits_of_two_databases_raises_nothing(bank):
+    other = sa.create_engine("sqlite://")
+
+    with Session(other, binds={bank.table: bank.engine}) as session, session.begin():
+        with bank.lock(transaction=session) as term:
+            session.execute(sa.select(1))
+            session.execute(bank.table.update().values(balance=1))
+
+        for database in other, bank.engine:
+            sa.event.listen(database, "commit", lambda _: bank.cluster.expire(term))
+
+    assert bank.balance() == 1
+
+
+def test_a_missing_private_name_is_reported_before_the_write(bank, db, monkeypatch):
+    monkeypatch.delattr(sa.Connection, "_commit_twophase_impl")
+
+    with pytest.raises(simba.FenceError, match="no _commit_twophase_impl"):
+        bank.deposit(db, transaction=db)
+    with pytest.warns(RuntimeWarning, match="no _commit_twophase_impl"):
+        bank.deposit(db)
+
+    db.commit()
+    assert bank.balance() == 1
+
+
+def test_a_limited_wait_behind_a_transaction_of_this_process_is_logged(bank, db, caplog):
+    def wait():
+        with bank.lock():
+            pass
+
+    bank.deposit(db)
+    with ThreadPoolExecutor(1) as pool:
+        waiting = pool.submit(wait)
+        until(lambda: "pass transaction=" in caplog.text)
+        db.commit()
+        waiting.result()
+
+
+def test_the_term_of_a_test_can_be_kept(bank, db):
+    term = simba.testing.term()
+    term.keep_until_commit(db)
+    bank.add(db, term)
+    db.commit()
+    assert bank.balance() == 1
 
 
 def test_a_transaction_that_works_is_not_idle(bank):

@@ -10,8 +10,10 @@ from django.db.models.sql import UpdateQuery
 
 from .._django import table_name
 from .._fence import FencedTable
+from .._keeping import watch_table
 from .._models import single_primary_key
 from .._native import raise_test_tokens
+from .._term import Term
 from ..errors import FenceError
 
 ModelT = TypeVar("ModelT", bound=models.Model)
@@ -34,6 +36,10 @@ class TokenField(models.BigIntegerField):
     def contribute_to_class(self, cls: Any, name: str, private_only: bool = False) -> None:
         super().contribute_to_class(cls, name, private_only)
         models.signals.post_save.connect(self._stay_above_fixture, sender=cls)
+        models.signals.class_prepared.connect(self._watch_table, sender=cls)
+
+    def _watch_table(self, sender: Any, **_: object) -> None:
+        watch_table(table_name(self), sender._meta.pk.column)
 
     def _stay_above_fixture(self, instance: object, raw: bool, **_: object) -> None:
         token = getattr(instance, self.attname) if raw else None
@@ -59,8 +65,8 @@ class TokenField(models.BigIntegerField):
         return self.get_placeholder(value, compiler, connection) % sql, parameters
 
 
-def admit(model: type[ModelT], pk: object, token: int, *, using: str | None = None) -> ModelT:
-    """Records the token in a row's `TokenField` and returns the row, or raises `Stale`.
+def admit(model: type[ModelT], pk: object, token: Term | int, *, using: str | None = None) -> ModelT:
+    """Records a term's token in a row's `TokenField` and returns the row, or raises `Stale`.
 
     Call it first in `atomic()`. It protects the reads and writes that follow in that transaction, and keeps
     the token's lock until the transaction ends.
@@ -88,7 +94,7 @@ def admit(model: type[ModelT], pk: object, token: int, *, using: str | None = No
     return rows.get()
 
 
-def fence(model: type[ModelT], pk: object, token: int, *, using: str | None = None) -> ModelT:
+def fence(model: type[ModelT], pk: object, token: Term | int, *, using: str | None = None) -> ModelT:
     """Like `admit` in a transaction of its own. Use it to load a row that you save in a later transaction.
 
     No earlier owner can change the row afterwards. A later one can, so begin that transaction with `admit`.

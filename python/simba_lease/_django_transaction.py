@@ -1,0 +1,124 @@
+"""Follows the transactions of Django.
+
+Django has no signal before a commit or after a rollback, and a savepoint's rollback discards `on_commit`
+callbacks. So this wraps the public methods of the one connection object.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import importlib
+import sys
+import threading
+from contextlib import suppress
+from functools import cache
+from typing import Any
+
+from ._django import django_db, table_name
+from ._grant import Block, Flow, Grant
+from ._hold import Hold
+from ._transaction import Method, Transaction, Unsupported, key_columns, require
+
+
+class DjangoTransaction(Transaction):
+    @classmethod
+    def of(cls, connection: Any) -> DjangoTransaction:
+        return vars(connection).get("_simba_transaction") or cls(connection)
+
+    def __init__(self, connection: Any) -> None:
+        require("Django", connection, "atomic_blocks", "in_atomic_block", "closed_in_transaction")
+        require("Django", importlib.import_module("django.db.transaction").atomic(), "_from_testcase")
+        super().__init__(connection)
+        self._thread = threading.current_thread()
+
+        self._wrap("commit", self._around_commit)
+        self._wrap("rollback", self._around_rollback)
+        self._wrap("close", self._around_end)
+        self._wrap("savepoint", self._around_savepoint)
+        self._wrap("savepoint_rollback", self._around_savepoint_rollback)
+        # At the front, because `execute_wrapper` removes the last one.
+        connection.execute_wrappers.insert(0, self._around_statement)
+
+    def is_open(self) -> bool:
+        connection = self._handle()
+        if connection is None or connection.connection is None:
+            return False
+        return not (connection.autocommit or connection.closed_in_transaction)
+
+    def is_used_by(self, block: Block, left_by: Flow | None) -> bool | None:
+        if block.transaction is not None:
+            return block.transaction is self
+
+        is_own = self._handle() in django_db().connections.all(initialized_only=True)
+        return is_own or _thread_in_async_to_sync() is self._thread or None
+
+    def belongs_to_test(self, hold: Hold) -> bool:
+        return any(block._from_testcase for block in self._handle().atomic_blocks)
+
+    def _has_snapshot_before(self, grant: Grant) -> bool:
+        # `None` is the default of a MySQL server.
+        level = getattr(self._handle(), "isolation_level", "")
+        is_repeatable = level in (None, "repeatable read") or getattr(level, "name", "") == "REPEATABLE_READ"
+        return is_repeatable and grant.was_acquired_in_atomic
+
+    def _around_statement(self, execute: Method, /, *args: object) -> object:
+        self._refresh()
+        try:
+            return execute(*args)
+        finally:
+            self._refresh()
+
+    def _around_savepoint(self, create: Method) -> object:
+        sid = create()
+        self._begin_savepoint(sid)
+        return sid
+
+    def _around_savepoint_rollback(self, roll_back: Method, sid: str) -> None:
+        roll_back(sid)
+        self._roll_back_to(sid)
+
+    def _around_rollback(self, roll_back: Method) -> object:
+        # Inside `atomic`, Django refuses a rollback or a commit, and the transaction continues.
+        return roll_back() if self._handle().in_atomic_block else self._around_end(roll_back)
+
+    def _around_commit(self, commit: Method) -> object:
+        connection = self._handle()
+        if connection.in_atomic_block or not self.is_open():
+            return commit()
+
+        try:
+            self._check_commit()
+        except BaseException:
+            # `atomic` rolls back only after a database error.
+            try:
+                connection.rollback()
+            except django_db().Error:
+                connection.close()
+            raise
+
+        return self._around_end(commit)
+
+
+def _thread_in_async_to_sync() -> object:
+    """Returns the thread that runs the queries of the calling coroutine, if asgiref tells it."""
+    executors = getattr(sys.modules["asgiref.sync"].AsyncToSync, "executors", None)
+    executor = getattr(executors, "current", None) if asyncio._get_running_loop() else None
+    return getattr(executor, "_work_thread", None)
+
+
+@cache
+def watch_saves() -> None:
+    importlib.import_module("django.db.models.signals").post_save.connect(_record_save)
+
+
+def _record_save(instance: Any, using: str, created: bool, **_: object) -> None:
+    for field in () if created else instance._meta.concrete_fields:
+        table = table_name(field).rpartition(".")[2]
+        if field.column not in key_columns.get(table, ()):
+            continue
+
+        connection = django_db().connections[using]
+        key = field.get_db_prep_value(getattr(instance, field.attname), connection)
+        # The fenced write reports that.
+        with suppress(Unsupported):
+            DjangoTransaction.of(connection).record_write((table, str(key)), is_fenced=False)

@@ -1,0 +1,333 @@
+"""Follows the transactions of SQLAlchemy.
+
+Its events serve for all but one thing: a connection has none *after* a commit or a rollback. So this wraps
+the four private methods that send those, on the one connection object.
+"""
+
+from __future__ import annotations
+
+import sys
+import time
+from collections.abc import Container, Iterable
+from contextlib import suppress
+from functools import cache, partial
+from typing import Any
+from weakref import WeakKeyDictionary
+
+from . import _native
+from ._grant import Block, Flow, Grant
+from ._hold import Hold, Locks
+from ._transaction import Method, Protection, T, Transaction, Unsupported, key_columns, require
+from ._wait import wait_async
+
+_ROLLBACK_OF_COMMIT = {"_commit_impl": "_rollback_impl", "_commit_twophase_impl": "_rollback_twophase_impl"}
+
+
+class _SqlAlchemyTransaction(Transaction):
+    def _listen(self, **listeners: Method) -> None:
+        for event, listener in listeners.items():
+            sys.modules["sqlalchemy"].event.listen(self._handle(), event, listener)
+
+    def is_used_by(self, block: Block, left_by: Flow | None) -> bool | None:
+        """A session belongs to no thread. Unless the block names one, those in its variables decide."""
+        if block.transaction is not None:
+            return block.transaction in self._group() or self._is_among([block.transaction._handle()])
+
+        handles = _handles(block.variables())
+        if handles:
+            return self._is_among(handles)
+        return self._is_among(_handles(block.attributes(left_by))) or None
+
+    def _is_among(self, handles: list[Any]) -> bool:
+        own = {one._handle() for one in self._group()} - {None}
+        return any(one in own or one in self.sessions or getattr(one, "bind", None) in own for one in handles)
+
+
+class ConnectionTransaction(_SqlAlchemyTransaction):
+    @classmethod
+    def of(cls, connection: Any) -> ConnectionTransaction:
+        return vars(connection).get("_simba_transaction") or cls(connection)
+
+    def __init__(self, connection: Any) -> None:
+        _require_connection()
+        super().__init__(connection)
+        self.parents: set[SessionTransaction] = set()
+
+        for commit, rollback in _ROLLBACK_OF_COMMIT.items():
+            self._wrap(commit, partial(self._around_commit, rollback))
+            self._wrap(rollback, self._around_end)
+        self._wrap("close", self._around_end)
+
+        self._listen(
+            before_cursor_execute=self._refresh,
+            after_cursor_execute=self._refresh,
+            # A prepared transaction has promised to commit, so this is its last check.
+            prepare_twophase=lambda *_: self._check_commit(),
+            # A savepoint has no name yet, so its depth stands for it.
+            savepoint=lambda *_: self._begin_savepoint(len(self._savepoints) + 1),
+            release_savepoint=self._end_savepoint,
+            rollback_savepoint=self._roll_back_savepoint,
+        )
+
+    def is_open(self) -> bool:
+        connection = self._handle()
+        return connection is not None and connection.in_transaction() and self.needs_commit()
+
+    def needs_commit(self) -> bool:
+        # In autocommit mode, a fenced write may have found a transaction that the program began in SQL.
+        return bool(self._log) or not self._handle()._is_autocommit_isolation()
+
+    def _has_snapshot_before(self, grant: Grant) -> bool:
+        connection = self._handle()
+        if not self.is_open() or vars(connection).get("_simba_began_at", 0) > grant.acquired_at:
+            return False
+
+        level = connection.get_execution_options().get("isolation_level", connection.default_isolation_level)
+        return str(level).upper().replace("_", " ") == "REPEATABLE READ"
+
+    def _group(self) -> set[Transaction]:
+        return super()._group().union(*(parent._group() for parent in self.parents.copy()))
+
+    def _end_savepoint(self, *_: object) -> None:
+        self._savepoints.pop(len(self._savepoints), None)
+
+    def _roll_back_savepoint(self, *_: object) -> None:
+        self._roll_back_to(len(self._savepoints))
+        self._end_savepoint()
+
+    def _around_commit(self, rollback: str, commit: Method, /, *args: object, **kwargs: object) -> object:
+        try:
+            if self.is_open() or self._log:
+                self._check_commit()
+        except BaseException as refusal:
+            # After a failed commit SQLAlchemy sends no rollback, and the pool's next user would commit.
+            try:
+                getattr(self._handle(), rollback)(*args)
+            except Exception as error:
+                self._handle().invalidate()
+                raise refusal from error
+            raise
+
+        return self._around_end(commit, *args, **kwargs)
+
+    def _reset(self) -> list[_native.Operation[object]]:
+        releases = super()._reset()
+
+        while self.parents:
+            parent = self.parents.pop()
+            parent.connections.discard(self)
+            if not parent.connections:
+                releases += parent._reset()
+        return releases
+
+    def _would_block_loop(self) -> bool:
+        return not self._handle().dialect.is_async and super()._would_block_loop()
+
+    def _wait(self, operation: _native.Operation[T]) -> T | None:
+        if not self._handle().dialect.is_async:
+            return super()._wait(operation)
+
+        sqlalchemy = sys.modules["sqlalchemy"]
+        waiting = wait_async(operation)
+        try:
+            result: T = getattr(sqlalchemy.util, _name_of_await())(waiting)
+            return result
+        except sqlalchemy.exc.MissingGreenlet:
+            waiting.close()
+            operation.cancel()
+            return None
+
+
+class SessionTransaction(_SqlAlchemyTransaction):
+    """It keeps a lock until the last of its databases has committed."""
+
+    @classmethod
+    def of(cls, session: Any) -> SessionTransaction:
+        transaction: SessionTransaction = vars(session).get("_simba_transaction") or cls(session)
+
+        for connection in _connections_of(session.get_transaction()):
+            transaction._add(connection)
+        return transaction
+
+    def __init__(self, session: Any) -> None:
+        _require_connection()
+        require("SQLAlchemy", session, "_flushing")
+        super().__init__(session)
+
+        self.connections: set[ConnectionTransaction] = set()
+        self._loaded_earlier: WeakKeyDictionary[Any, Locks] = WeakKeyDictionary()
+        """The states of the objects that may be older than a lock."""
+
+        self._listen(
+            after_begin=lambda _session, _transaction, connection: self._add(connection),
+            after_transaction_create=self._after_create,
+            after_soft_rollback=self._after_rollback,
+            after_transaction_end=self._after_end,
+            before_flush=self._before_flush,
+        )
+
+    def is_open(self) -> bool:
+        session = self._handle()
+        return session is not None and bool(session.in_transaction())
+
+    def belongs_to_test(self, hold: Hold) -> bool:
+        return hold.locks.is_in_memory and handle_of(self._handle().bind) is not None
+
+    def watch_reads(self, hold: Hold) -> None:
+        super().watch_reads(hold)
+        self._loaded_earlier.update(dict.fromkeys(self._handle().identity_map.all_states(), hold.locks))
+
+    def _group(self) -> set[Transaction]:
+        return {self, *self.connections}
+
+    def _add(self, connection: Any) -> None:
+        transaction = ConnectionTransaction.of(connection)
+        transaction.sessions.add(self._handle())
+        transaction.parents.add(self)
+        self.connections.add(transaction)
+
+    def _after_create(self, _: object, transaction: Any) -> None:
+        if transaction.nested:
+            self._begin_savepoint(id(transaction))
+
+    def _after_rollback(self, _: object, transaction: Any) -> None:
+        if transaction.nested:
+            self._roll_back_to(id(transaction))
+
+    def _after_end(self, _: object, transaction: Any) -> None:
+        if transaction.parent is not None:
+            return
+
+        # The session has only joined the transactions of these, which continue.
+        while self.connections:
+            joined = self.connections.pop()
+            joined.parents.discard(self)
+
+            if joined.is_open():
+                joined.keep_grants(self._grants)
+                joined._log.update(self._log)
+                for hold in self._named_by:
+                    joined.keep(hold, hold.term_ids, Protection.LEASE)
+
+        if not self._named_by:
+            self._loaded_earlier.clear()
+        self._end(True)
+
+    def _before_flush(self, session: Any, *_: object) -> None:
+        for state in map(sys.modules["sqlalchemy"].inspect, session.dirty if self._loaded_earlier else ()):
+            locks = self._loaded_earlier.pop(state, None)
+            if locks and is_outdated(session, state):
+                warn_of_outdated(locks, state)
+
+
+def warn_of_outdated(locks: Locks, state: Any) -> None:
+    locks.warn_once(
+        f"an object of {state.class_.__name__} was loaded before its lock, and a newer value is overwritten; "
+        "load it inside the lock's block, or call session.refresh() there"
+    )
+
+
+def is_outdated(session: Any, state: Any, written: Container[str] = ()) -> bool:
+    """Whether an object has loaded an old value of an attribute that it changes, or that is `written`."""
+    mapper = state.mapper
+
+    loaded = {}
+    for one in mapper.column_attrs:
+        history = state.attrs[one.key].history
+        is_written = one.key in written or one.columns[0].name in written
+        if values := history.deleted or (is_written and history.unchanged):
+            loaded[one] = values[0]
+
+    if not loaded:
+        return False
+
+    query = session.query(*(getattr(mapper.class_, one.key) for one in loaded)).autoflush(False)
+    query = query.filter(
+        *(key == value for key, value in zip(mapper.primary_key, state.identity, strict=True))
+    )
+    stored = query.first() or ()
+    # The comparison of two arrays is another array.
+    return any((old != new) is True for old, new in zip(loaded.values(), stored, strict=False))
+
+
+def _name_of_await() -> str:
+    return "await_" if hasattr(sys.modules["sqlalchemy"].util, "await_") else "await_only"
+
+
+def _require_connection() -> None:
+    sqlalchemy = sys.modules["sqlalchemy"]
+    methods = *_ROLLBACK_OF_COMMIT, *_ROLLBACK_OF_COMMIT.values(), "_is_autocommit_isolation"
+    require("SQLAlchemy", sqlalchemy.engine.Connection, *methods)
+    require("SQLAlchemy", sqlalchemy.util, _name_of_await())
+
+
+def _connections_of(transaction: Any) -> set[Any]:
+    if transaction is None:
+        return set()
+    if hasattr(transaction, "connections"):
+        return set(transaction.connections)
+
+    require("SQLAlchemy", transaction, "_connections")
+    return {entry[0] for entry in transaction._connections.values()}
+
+
+def handle_of(value: Any) -> Any:
+    """Returns the blocking session or connection that a value stands for, or `None`."""
+    # `isinstance` would evaluate a lazy object.
+    names = {kind.__name__ for kind in type(value).__mro__ if str(kind.__module__).startswith("sqlalchemy.")}
+
+    if "AsyncSession" in names:
+        return value.sync_session
+    if "AsyncConnection" in names:
+        return value.sync_connection
+    return value if names & {"Session", "Connection"} else None
+
+
+def _handles(values: Iterable[object]) -> list[Any]:
+    return [handle for handle in map(handle_of, values) if handle is not None]
+
+
+def watch_begins() -> None:
+    """From now on, each connection knows when its transaction began."""
+    _listen_to_all("sqlalchemy.engine", "Engine", "begin", _record_begin)
+
+
+def watch_updates() -> None:
+    _listen_to_all("sqlalchemy.orm", "Mapper", "after_update", _record_update)
+
+
+def _listen_to_all(module: str, name: str, event: str, listener: Method) -> None:
+    # Another thread may be in the middle of the import.
+    loaded = sys.modules.get(module)
+    if hasattr(loaded, "events") and (kind := getattr(loaded, name, None)):
+        _listen_once(kind, event, listener)
+
+
+@cache
+def _listen_once(kind: type, event: str, listener: Method) -> None:
+    sys.modules["sqlalchemy.event"].listen(kind, event, listener)
+
+
+def _record_begin(connection: Any) -> None:
+    connection._simba_began_at = time.monotonic()
+
+
+def _record_update(mapper: Any, connection: Any, target: object) -> None:
+    names = {table: str(table.name).rpartition(".")[2] for table in mapper.tables}
+    if not any(name in key_columns for name in names.values()):
+        return
+    if (
+        not sys.modules["sqlalchemy.orm"]
+        .object_session(target)
+        .is_modified(target, include_collections=False)
+    ):
+        return
+
+    for attribute in mapper.column_attrs:
+        for column in attribute.columns:
+            table = names.get(getattr(column, "table", None))
+            if table and column.name in key_columns.get(table, ()):
+                row = table, str(getattr(target, attribute.key))
+                # The fenced write reports that.
+                with suppress(Unsupported):
+                    ConnectionTransaction.of(connection).record_write(row, is_fenced=False)
