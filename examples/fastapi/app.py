@@ -21,11 +21,18 @@ accounts = simba.FencedTable(Account)
 
 @asynccontextmanager
 async def lifespan(app: FastAPI) -> AsyncIterator[None]:
-    async with client.lock("create-tables"):
-        await create_tables()
-    async with client:  # starts the job, and closes the client after the last request
+    async with client:  # opens the client, and closes it after the last request
+        async with client.lock("create-tables"):
+            await create_tables()
+
+        # The job starts at once, so it follows its table.
+        client.schedule("statement", every=1, timeout=60)(send_statement)
         client.shutdown_on_signal()  # hands the job over as soon as SIGTERM arrives
-        yield
+        try:
+            yield
+        finally:
+            await client.unschedule("statement")
+
     await engine.dispose()
 
 
@@ -43,7 +50,7 @@ async def balance_of(name: str, term: simba.Term) -> int:
         if not await session.scalar(select(Account.name).filter_by(name=name)):
             raise HTTPException(404, f"there is no account {name}")
 
-        await session.run_sync(accounts.fence, name, term.token)
+        await session.run_sync(accounts.fence, name, term)
         return (await session.get_one(Account, name)).balance
 
 
@@ -61,7 +68,7 @@ async def deposit(name: str, amount: PositiveInt) -> dict[str, int]:
 
         # If this process was paused and a later owner has fenced the row, this raises Stale.
         async with sessions.begin() as session:
-            await session.run_sync(accounts.write, name, term.token, {"balance": balance})
+            await session.run_sync(accounts.write, name, term, {"balance": balance})
 
     return {name: balance}
 
@@ -79,12 +86,11 @@ async def transfer(source: str, target: str, amount: PositiveInt) -> dict[str, i
 
         async with sessions.begin() as session:
             for name, balance in sorted(balances.items()):
-                await session.run_sync(accounts.write, name, terms[name].token, {"balance": balance})
+                await session.run_sync(accounts.write, name, terms[name], {"balance": balance})
 
     return balances
 
 
-@client.schedule("statement", every=1, timeout=60)
 async def send_statement(tick: simba.Tick) -> None:
     """Runs in one process at a time. A shutdown lets it finish."""
     async with sessions() as session:

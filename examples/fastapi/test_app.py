@@ -6,6 +6,7 @@ from pathlib import Path
 import app
 import database
 import pytest
+from fastapi import FastAPI
 from fastapi.testclient import TestClient
 from sqlalchemy.ext.asyncio import create_async_engine
 
@@ -13,7 +14,7 @@ import simba_lease as simba
 
 
 @pytest.fixture
-def web(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[TestClient]:
+def ledger(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[FastAPI]:
     engine = create_async_engine(f"sqlite+aiosqlite:///{tmp_path}/ledger.db?timeout=30")
     monkeypatch.setattr(app, "engine", engine)
     monkeypatch.setattr(database, "engine", engine)
@@ -21,8 +22,19 @@ def web(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[TestClient]
 
     with simba.testing.Cluster() as cluster:
         cluster.attach(app.client)
-        with TestClient(app.app) as web:
-            yield web
+        yield app.app
+
+
+@pytest.fixture
+def web(ledger: FastAPI) -> Iterator[TestClient]:
+    with TestClient(ledger) as web:
+        yield web
+
+
+def test_the_app_starts_twice(ledger: FastAPI) -> None:
+    for balance in 1, 2:
+        with TestClient(ledger) as web:
+            assert web.post("/deposit/ada/1").json() == {"ada": balance}
 
 
 def test_a_transfer_moves_the_amount(web: TestClient) -> None:

@@ -13,15 +13,15 @@ ledger = simba.FencedTable("ledger", key="id")
 
 with client.lock("ledger") as first, db:
     ledger.ensure(db, "ada")
-    ledger.write(db, "ada", first.token, {"balance": 10})
+    ledger.write(db, "ada", first, {"balance": 10})
 
 with client.lock("ledger") as second, db:
-    ledger.fence(db, "ada", second.token)  # before the read, so that no late write can follow it
+    ledger.fence(db, "ada", second)  # before the read, so that no late write can follow it
     [balance] = db.execute("select balance from ledger where id = 'ada'").fetchone()
-    ledger.write(db, "ada", second.token, {"balance": balance + 10})
+    ledger.write(db, "ada", second, {"balance": balance + 10})
 print(f"accepted the tokens {first.token} and {second.token}")
 
 try:
-    ledger.write(db, "ada", first.token, {"balance": 0})
+    ledger.write(db, "ada", first, {"balance": 0})
 except simba.Stale as stale:
     print(f"rejected the late write with token {stale.token}")

@@ -32,13 +32,13 @@ def deposit(request: HttpRequest, name: str, amount: int) -> HttpResponse:
     # The fence decides whether the deposit counts. A loss after the commit must not make it look failed.
     with client.lock("account", key=name, wait=30, raise_on_loss=False) as term:
         # Commits the token and reads the row, which no earlier owner can change from now on.
-        account = fence(Account, name, term.token)
+        account = fence(Account, name, term)
         ask_the_bank(account)
         account.balance += amount
 
         with transaction.atomic():
             # If this process was paused and a later owner has fenced the row, this raises Stale.
-            admit(Account, name, term.token)
+            admit(Account, name, term)
             account.save()
 
     return JsonResponse({name: account.balance})
@@ -50,14 +50,14 @@ def transfer(request: HttpRequest, source: str, target: str, amount: int) -> Htt
         return JsonResponse({"detail": "a transfer needs two accounts"}, status=400)
 
     with client.lock_all("account", [source, target], wait=30, raise_on_loss=False) as terms:
-        accounts = {name: fence(Account, name, terms[name].token) for name in sorted([source, target])}
+        accounts = {name: fence(Account, name, terms[name]) for name in sorted([source, target])}
         ask_the_bank(*accounts.values())
         accounts[source].balance -= amount
         accounts[target].balance += amount
 
         with transaction.atomic():
             for name, account in accounts.items():
-                admit(Account, name, terms[name].token)
+                admit(Account, name, terms[name])
                 account.save()
 
     return JsonResponse({name: account.balance for name, account in accounts.items()})
