@@ -83,10 +83,18 @@ def test_each_example_has_a_test():
 
 
 @pytest.mark.parametrize(
-    "file", ["readme.py", "front_page.py", "locks.py", "transfer.py", "acquire.py", "fenced.py"]
+    "file", ["readme.py", "front_page.py", "transfer.py", "acquire.py", "bank.py", "commit_inside.py"]
 )
 def test_a_script_succeeds(notes, spawn, file):
     assert spawn(sys.executable, file).wait(PATIENCE) == 0
+
+
+@pytest.mark.parametrize("file", ["locks.py", "lost.py", "fenced.py", "name_transaction.py", "tenants.py"])
+def test_a_script_prints_what_the_manual_shows(notes, spawn, file):
+    script = spawn(sys.executable, file)
+    # Any slot may be the first.
+    output = re.sub(r"slot \d", "slot 0", script.communicate(timeout=PATIENCE)[0])
+    assert script.returncode == 0 and f"{SNIPPETS[file]}```\n\n```text\n{output}```" in MANUAL
 
 
 def test_the_example_of_a_test_passes(notes, spawn):
