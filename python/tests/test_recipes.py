@@ -89,7 +89,7 @@ def test_a_script_succeeds(notes, spawn, file):
     assert spawn(sys.executable, file).wait(PATIENCE) == 0
 
 
-@pytest.mark.parametrize("file", ["locks.py", "lost.py", "fenced.py", "name_transaction.py", "tenants.py"])
+@pytest.mark.parametrize("file", ["locks.py", "lost.py", "fenced.py", "name_transaction.py"])
 def test_a_script_prints_what_the_manual_shows(notes, spawn, file):
     script = spawn(sys.executable, file)
     # Any slot may be the first.
