@@ -6,21 +6,18 @@ use std::{
     time::Duration,
 };
 
-use simba_backend::{LeaseName, PlannedInstant};
-use simba_core::schedule::Moved;
+use simba_backend::LeaseName;
 
 use super::{
     companion::Companion,
     fitness,
     plan::{Context, Plan},
     runner,
-    stored::history_writer::Change,
 };
 use crate::{
     driver::{Input, Shared},
     election::{Contender, Flow, Term},
     executor::Executor,
-    job_status::later,
     placement,
     wait::lock,
 };
@@ -91,33 +88,7 @@ impl Started {
         self.context.metrics.set_when(&plan.when);
         self.apply_progress_timeout(&term, plan.options.progress_timeout);
 
-        let clock = &term.shared().clock;
-        let began_at = clock.wall();
-        let flow = runner::lead(&self.context, &plan, &term).await;
-
-        // A definition with the same delay continues it, as after a move.
-        if plan.replaced.is_cancelled()
-            && term.is_valid()
-            && let Some(next_run) = self.end_of_delay(&plan, &term, began_at)
-        {
-            self.context
-                .journal
-                .change(Change::Moves(term.token(), Some(Moved::new(clock.wall(), next_run))));
-        }
-        flow
-    }
-
-    /// When the next run of a definition with a fixed delay is due, if it has led since `began_at`.
-    fn end_of_delay(&self, plan: &Plan, term: &Term, began_at: PlannedInstant) -> Option<PlannedInstant> {
-        let delay = plan.when.delay()?;
-        let history = self.context.journal.history();
-
-        let mut own_runs = history.runs.iter().filter(|run| run.token == term.token() && !run.manual);
-        if let Some(last) = own_runs.find(|run| run.started >= Some(began_at)) {
-            return later(last.started?, last.duration?.saturating_add(delay));
-        }
-
-        history.plan?.first_run.or_else(|| later(began_at, plan.options.initial_delay.unwrap_or(delay)))
+        runner::lead(&self.context, &plan, &term).await
     }
 
     fn apply_progress_timeout(&self, term: &Term, timeout: Option<Duration>) {
