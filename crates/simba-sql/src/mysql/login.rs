@@ -15,14 +15,19 @@ pub(crate) type ResultSets = Vec<Vec<Row>>;
 /// Sets up a connection. The `select` returns 0 if `sysdate` advances during a statement, and 1 if it equals
 /// `now`. It is all one request, which a proxy that splits reads from writes sends to the primary. MariaDB
 /// and MySQL each lack some of the variables.
+///
+/// An administrator may have changed the defaults. Those of the second `set` would reject statements, cut a
+/// list of leases short, or change what a statement finds.
 const SET_UP: &str = "\
 set session transaction isolation level read committed; \
 set time_zone = '+00:00', autocommit = 1, sql_mode = 'STRICT_ALL_TABLES,NO_ENGINE_SUBSTITUTION'; \
+set sql_safe_updates = 0, sql_select_limit = 18446744073709551615, sql_big_selects = 1, sql_auto_is_null = 0, \
+    unique_checks = 1; \
 select sleep(0.002) + (sysdate(6) = now(6)); \
 select 'now', unix_timestamp(); show status like 'Uptime'; \
 show global variables where variable_name in ('hostname', 'port', 'server_id', 'server_uuid', 'server_uid', 'datadir', 'read_only', \
     'innodb_read_only', 'transaction_read_only', 'tx_read_only', 'wsrep_on', 'group_replication_group_name', \
-    'version', 'thread_handling', 'max_connections')";
+    'version', 'thread_handling', 'max_connections', 'completion_type')";
 
 /// Each of these makes a server read-only unless it is off. Aurora's readers have the second. MariaDB 12 has
 /// more values than `ON`.
@@ -103,6 +108,11 @@ async fn log_in_at(host: &MysqlConfig, ip: Option<IpAddr>) -> Result<(Conn, Serv
     if facts.is("wsrep_on", "ON") {
         let cluster = conn.query::<Row, _>("show global status like 'wsrep_cluster_state_uuid'").await;
         facts.0.extend(cluster.map_err(failed)?.into_iter().filter_map(pair));
+    }
+
+    // Otherwise a commit begins a transaction, or closes the connection. Not every proxy knows the variable.
+    if !["", "NO_CHAIN"].contains(&facts.get("completion_type")) {
+        conn.query_drop("set completion_type = 'NO_CHAIN'").await.map_err(failed)?;
     }
     Ok((conn, Server::new(&facts)))
 }

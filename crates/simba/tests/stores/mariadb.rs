@@ -138,3 +138,24 @@ fn the_watch_reports_an_awaited_lease_when_it_is_free() {
         }
     });
 }
+
+#[test]
+fn the_defaults_of_session_variables_change_nothing() {
+    let (server, url) = database();
+    let defaults = "set global sql_safe_updates = 1, sql_select_limit = 1, max_join_size = 1, sql_auto_is_null = 1, \
+        unique_checks = 0, completion_type = 'RELEASE'";
+    assert_eq!(server.sql("mysql", &defaults.replace(", ", ", global ")), "");
+
+    wait(async {
+        let simba = Simba::builder_from_url(&url).unwrap().timing(steady()).build().unwrap();
+        for _ in 0..2 {
+            let named = simba.lock_all(["a", "b", "c"]).unwrap().acquire().await.unwrap();
+            let keyed = simba.keyed_lock_all("account", ["a", "b", "c"]).unwrap().acquire().await.unwrap();
+            assert_eq!(simba.inspect().keyed_locks("account").await.unwrap().len(), 3);
+
+            named.release().await.unwrap();
+            keyed.release().await.unwrap();
+            assert_eq!(simba.inspect().keyed_locks("account").await.unwrap().len(), 0);
+        }
+    });
+}
