@@ -11,15 +11,13 @@ use super::{
     connection::{ConnectionPool, call, call_server},
     definers,
     error::Error,
-    failure::before,
     identity::compare_hosts,
     login::Listening,
     neighbours,
-    pooler::notification_arrives,
+    pooler::try_listen,
     repair::Survey,
     schema, sequence,
     tables::{MOVE_AWAY, why_missing},
-    watch::LISTEN,
 };
 use crate::{
     additions, blockers,
@@ -244,9 +242,8 @@ async fn hears_releases(pool: &ConnectionPool, deadline: Deadline) -> Result<boo
     let step: Deadline = Deadline::after(limit);
     let open = pool.connector().logins.until(step).await?;
     let (client, mut heard): Listening = open.listen(limit).ok_or_else(late)?;
-    let listens = tokio::time::timeout_at(step.0, client.run_short(LISTEN)).await;
-    listens.map_err(|_| late())?.map_err(|error| before(config, &error))?;
-    notification_arrives(pool, &client, &mut heard, limit.min(NOTIFICATION_WAIT)).await
+    let listens = try_listen(pool, &client, &mut heard, limit.min(NOTIFICATION_WAIT));
+    tokio::time::timeout(limit * 2, listens).await.map_err(|_| late())?
 }
 
 /// Each process needs one or two.

@@ -60,6 +60,8 @@ pub(crate) struct Exchange {
     client: Client,
     next_number: AtomicI64,
     is_direct: AtomicBool,
+    /// Whether a pooler was found to share its server connections among clients.
+    pub(crate) is_multiplexed: AtomicBool,
     /// Held from a statement to the end of its reply, unless the connection is direct.
     turn: Mutex<()>,
     must_close: watch::Sender<bool>,
@@ -72,6 +74,7 @@ impl Exchange {
             client,
             next_number: AtomicI64::new(first_number),
             is_direct: AtomicBool::new(false),
+            is_multiplexed: AtomicBool::new(false),
             turn: Mutex::new(()),
             must_close: watch::Sender::new(false),
         }

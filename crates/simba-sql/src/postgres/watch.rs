@@ -18,7 +18,7 @@ use super::{
     connection::{ConnectionPool, STEP, checkout, step},
     failure::during,
     login::Listening,
-    pooler::notification_arrives,
+    pooler::{LISTEN, try_listen},
 };
 use crate::names::StoredNames;
 
@@ -28,9 +28,6 @@ const PING_AFTER: Duration = Duration::from_secs(20);
 /// A connection that closes sooner was not closed for being idle. Listening again at once could be a busy
 /// loop.
 const SHORTEST_IDLE_TIMEOUT: Duration = Duration::from_secs(1);
-
-/// Subscribes a connection to the releases of all leases.
-pub(crate) const LISTEN: &str = "listen simba_freed";
 
 /// The number of the channel on which queues notify this client.
 pub(crate) type NotifyChannel = CallAddress<i64>;
@@ -69,14 +66,13 @@ async fn listen(
 ) -> Result<(), Failure> {
     let config = pool.connector().config();
     let Some((client, mut heard)) = connection(pool).await? else { return Ok(()) };
-    if !client.is_direct() {
+    if client.is_direct() {
+        step(config, client.run_short(LISTEN)).await?;
+    } else {
         sink.request_polling();
-    }
 
-    step(config, client.run_short(LISTEN)).await?;
-    if !client.is_direct() {
         let sender = ConnectionPool::new(pool.connector(), Stays::Briefly);
-        let is_notified = notification_arrives(&sender, &client, &mut heard, STEP).await?;
+        let is_notified = try_listen(&sender, &client, &mut heard, STEP).await?;
         if !is_notified {
             return Err(behind_a_pooler(config));
         }

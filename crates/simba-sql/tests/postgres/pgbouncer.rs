@@ -2,6 +2,7 @@
 
 use simba_backend::{Effect, FailureKind, Hint};
 use simba_services::{PgBouncer, Postgres};
+use simba_sql::postgres::tokio_postgres::{NoTls, connect};
 use simba_tck::rig::{Node, PLENTY, Watcher, again, grant, name, wait};
 
 use crate::{Database, node, store};
@@ -111,4 +112,29 @@ fn a_search_path_that_pgbouncer_drops_is_refused() {
         database.server.sql(&database.name, "select count(*) from pg_class where relname = 'simba_meta'"),
         "0"
     );
+}
+
+// Guarantee: PostgreSQL: Simba leaves no `LISTEN` on the server connections of a pooler.
+#[test]
+fn no_listen_stays_on_a_pooled_connection() {
+    let server = Postgres::start_with(&["fsync=off"]);
+    let pooler = PgBouncer::start(&server);
+    let node = node(&pooler.url("postgres"));
+
+    let failure = wait(node.store.watch(simba_backend::HintSink::new(drop)));
+    assert_eq!(failure.kind, FailureKind::Unsuitable, "{failure}");
+    wait(node.store.examine(PLENTY));
+
+    // Four open transactions occupy all server connections of the pool.
+    wait(async {
+        let mut clients = Vec::new();
+        for _ in 0..4 {
+            let (client, wire) = connect(&pooler.url("postgres"), NoTls).await.unwrap();
+            tokio::spawn(wire);
+            client.batch_execute("begin").await.unwrap();
+
+            assert_eq!(client.query("select pg_listening_channels()", &[]).await.unwrap().len(), 0);
+            clients.push(client);
+        }
+    });
 }
