@@ -78,6 +78,11 @@ impl Minio {
         });
     }
 
+    /// Deletes the objects below a prefix that ends at a slash.
+    pub fn delete(&self, prefix: &str) {
+        self.directory.remove(&format!("data/leases/{prefix}"));
+    }
+
     fn is_ready(&self) -> std::io::Result<bool> {
         let (mut stream, mut reply) = (TcpStream::connect((Ipv4Addr::LOCALHOST, self.port))?, String::new());
         stream.write_all(b"GET /minio/health/cluster HTTP/1.0\r\nHost: 127.0.0.1\r\n\r\n")?;

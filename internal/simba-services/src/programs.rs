@@ -6,10 +6,11 @@ use std::{
 };
 
 /// A program, and the system's package that holds it.
-const PROGRAMS: [(&str, &str); 11] = [
+const PROGRAMS: [(&str, &str); 12] = [
     ("sqlite3", "sqlite3"),
     ("postgres", "postgresql"),
     ("pgbouncer", "pgbouncer"),
+    ("haproxy", "haproxy"),
     ("mariadbd", "mariadb-server"),
     ("redis-server", "redis-server"),
     ("redis-cli", "redis-tools"),

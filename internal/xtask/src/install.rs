@@ -25,7 +25,8 @@ impl Skips {
 
     fn add_packages(&mut self, missing: &[&str], why: &str) {
         let parts = PARTS.iter().filter(|part| part.packages.iter().any(|package| missing.contains(package)));
-        let words: Vec<&str> = parts.flat_map(|part| part.words).copied().collect();
+        let proxy = missing.contains(&"haproxy").then_some("haproxy");
+        let words: Vec<&str> = parts.flat_map(|part| part.words).copied().chain(proxy).collect();
         let missing = missing.join(" ");
         self.add(
             &words,

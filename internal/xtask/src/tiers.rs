@@ -130,7 +130,10 @@ impl Tier {
         if matches!(self, Self::First) {
             return vec!["postgresql", "redis-server", "redis-tools"];
         }
-        PARTS.iter().filter(|part| self.covers(part.name)).flat_map(|part| part.packages).copied().collect()
+
+        let parts = PARTS.iter().filter(|part| self.covers(part.name));
+        let proxy = matches!(self, Self::Thorough).then_some("haproxy");
+        parts.flat_map(|part| part.packages).copied().chain(proxy).collect()
     }
 
     pub(crate) fn runs(self, program: &Program, test: &str) -> bool {
