@@ -52,6 +52,9 @@ pub trait Backend: fmt::Debug + Send + Sync + 'static {
 
     /// Renews a session. If `known` is the session's version, the reply contains no list.
     ///
+    /// The client regularly names no version, to find leases that were deleted manually. So build the list
+    /// from the records that an acquire reads.
+    ///
     /// # Errors
     /// A [`Failure`]. An expired session is a reply, not a failure.
     fn keep_alive(
@@ -60,6 +63,17 @@ pub trait Backend: fmt::Debug + Send + Sync + 'static {
         known: Option<Version>,
         limit: Duration,
     ) -> impl Future<Output = Result<KeepAlive, Failure>> + Send;
+
+    /// Lets the running keep-alive, or the next one, use a new connection instead of one that has never
+    /// answered. The client calls it late in an outage, shortly before it would have to stop work. It needs
+    /// no request, and the default does nothing.
+    ///
+    /// # Errors
+    /// A [`Failure`], which the client ignores.
+    fn redial(&self, limit: Duration) -> impl Future<Output = Result<(), Failure>> + Send {
+        let _unused = limit;
+        core::future::ready(Ok(()))
+    }
 
     /// Tries to acquire each of `names`.
     ///

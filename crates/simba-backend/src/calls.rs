@@ -14,6 +14,7 @@ macro_rules! with_calls {
             self, limit;
             open(lease: ::core::time::Duration, owner: &$a $crate::Owner) -> $crate::Opened;
             keep_alive(session: $crate::SessionId, known: Option<$crate::Version>) -> $crate::KeepAlive;
+            redial() -> () = Ok(());
             acquire(session: $crate::SessionId, names: &$a [$crate::LeaseName]) -> $crate::Acquired;
             acquire_or_queue(session: $crate::SessionId, names: &$a [$crate::LeaseName], once: &$a [$crate::LeaseName])
                 -> $crate::Acquired = self.acquire(session, names, limit).await;

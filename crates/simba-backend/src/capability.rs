@@ -68,6 +68,9 @@ pub struct Profile {
     /// the next task of a client asks for a lock before the release has its reply. Safety does not depend on
     /// that order.
     pub acquires_behind_releases: bool,
+    /// Other nodes may wait without a place in a queue, as they do behind a pooler. A client that takes a
+    /// lock again and again then leaves it free for one of their polls now and then.
+    pub has_unqueued_waiters: bool,
 }
 
 impl Profile {

@@ -1,6 +1,6 @@
 //! The replies of a store: one small type for each call.
 
-use crate::{Claim, FencingToken, LeaseName, Owner, SessionId};
+use crate::{Claim, Failure, FencingToken, LeaseName, Owner, SessionId};
 use alloc::{sync::Arc, vec::Vec};
 use core::time::Duration;
 
@@ -154,13 +154,24 @@ pub struct ReleaseReport {
     /// Grants that a live session did not own any more when the call began. If the store cannot tell, it
     /// lists none.
     pub lost: Vec<Grant>,
+    /// Why the store could not release the other grants. Only a report with lost grants has it: otherwise
+    /// the call itself fails.
+    pub failure: Option<Failure>,
 }
 
 impl ReleaseReport {
     /// Creates a report.
     #[must_use]
     pub const fn new(released: Released, lost: Vec<Grant>) -> Self {
-        Self { released, lost }
+        Self { released, lost, failure: None }
+    }
+
+    /// The result of the release itself.
+    ///
+    /// # Errors
+    /// Its [`failure`](Self::failure).
+    pub fn into_result(self) -> Result<Released, Failure> {
+        self.failure.map_or(Ok(self.released), Err)
     }
 
     /// The report for a session that is over.

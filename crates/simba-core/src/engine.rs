@@ -1,7 +1,10 @@
 //! The engine of one client. This file routes inputs, queues outputs and finds the next wake-up. The rules
 //! are in the modules beside it.
 
-use alloc::{collections::VecDeque, vec::Vec};
+use alloc::{
+    collections::{BTreeMap, VecDeque},
+    vec::Vec,
+};
 use core::time::Duration;
 use simba_backend::{Failure, Hint, LeaseName, Profile, SessionId, StoreId, Turn};
 
@@ -64,9 +67,13 @@ pub struct Engine {
     pub(crate) floors: Floors,
     /// The last identity that the store had.
     pub(crate) store_id: Option<StoreId>,
-    /// Of this node and the owners that it has seen.
+    /// The shortest quarantine.
     pub(crate) longest_lease: Duration,
+    /// The longer leases of other nodes, by the names on which this node saw them.
+    pub(crate) longer_leases: BTreeMap<LeaseName, Duration>,
     pub(crate) quarantine_ends: Instant,
+    /// How many pieces of work have each grace period.
+    pub(crate) grace_periods: BTreeMap<Duration, usize>,
     pub(crate) progress: ProgressChecks,
     pub(crate) placements: Placements,
     pub(crate) queued: VecDeque<QueuedRelease>,
@@ -108,7 +115,9 @@ impl Engine {
             floors: Floors::default(),
             store_id: None,
             longest_lease: timing.lease(),
+            longer_leases: BTreeMap::new(),
             quarantine_ends: now,
+            grace_periods: BTreeMap::new(),
             progress: ProgressChecks::default(),
             placements: Placements::default(),
             queued: VecDeque::new(),

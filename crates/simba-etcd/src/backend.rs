@@ -18,7 +18,7 @@ use simba_backend::{
     RecordWrite, ReleaseReport, Released, Repeat, Schema, SessionId, StoreId, Version,
 };
 use simba_store::{
-    Deadline, NameGuard, NameOrder, Pool, Retries, Retry, Stays, again_if_cut, queue::Places,
+    Connector, Deadline, NameGuard, NameOrder, Pool, Retries, Retry, Stays, again_if_cut, queue::Places,
     release_again_if_cut,
 };
 
@@ -175,7 +175,9 @@ impl Backend for EtcdBackend {
     }
 
     fn profile(&self) -> Profile {
-        Profile::with_keyed_locks(self).pipelining(true)
+        let mut profile = Profile::with_keyed_locks(self).pipelining(true);
+        profile.has_unqueued_waiters = !self.config().broadcast;
+        profile
     }
 
     async fn open(&self, lease: Duration, owner: &Owner, limit: Duration) -> Result<Opened, Failure> {
@@ -210,6 +212,11 @@ impl Backend for EtcdBackend {
             tokio::spawn(async move { this.sweep_keys(limit).await });
         }
         kept
+    }
+
+    async fn redial(&self, _limit: Duration) -> Result<(), Failure> {
+        self.0.pool.connector().link().dialer().redial();
+        Ok(())
     }
 
     async fn acquire(

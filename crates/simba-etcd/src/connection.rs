@@ -25,7 +25,7 @@ use crate::{
 };
 
 /// What the connections of a store know of the members together.
-#[derive(Debug, Default)]
+#[derive(Debug)]
 pub(crate) struct Members {
     pub(crate) link: Link,
     /// The cluster of the members; 0 until one has told it.
@@ -34,6 +34,12 @@ pub(crate) struct Members {
     /// name may lead to another cluster one day. So a store stays with its cluster. After a backup was
     /// restored all members have a new one: so the store believes more than half of the members.
     cluster: AtomicU64,
+}
+
+impl Default for Members {
+    fn default() -> Self {
+        Self { link: Link::with_cheap_logins(), cluster: AtomicU64::new(0) }
+    }
 }
 
 impl Members {

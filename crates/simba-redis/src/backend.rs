@@ -60,7 +60,7 @@ impl RedisBackend {
     /// # Errors
     /// None at present.
     pub fn new(config: RedisConfig) -> Result<Self, Failure> {
-        Self::on(config, Arc::default(), Arc::default())
+        Self::on(config, Arc::new(Link::with_cheap_logins()), Arc::default())
     }
 
     /// The same store with other credentials, other certificates or more hosts. Running sessions continue,
@@ -177,6 +177,8 @@ impl Backend for RedisBackend {
     fn profile(&self) -> Profile {
         let mut profile = Profile::with_keyed_locks(self).pipelining(true);
         profile.acquires_behind_releases = self.0.config.broadcast;
+        // An ACL may forbid subscriptions.
+        profile.has_unqueued_waiters = true;
         profile
     }
 
@@ -213,6 +215,11 @@ impl Backend for RedisBackend {
         let answer = self.0.pool.hedged(limit, renew).await?;
         let answer = self.parsed(replies::keep_alive(answer))?;
         Ok(self.doubts_master_if(answer == KeepAlive::Expired, answer))
+    }
+
+    async fn redial(&self, _limit: Duration) -> Result<(), Failure> {
+        self.0.link.dialer().redial();
+        Ok(())
     }
 
     async fn acquire(

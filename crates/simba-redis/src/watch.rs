@@ -30,7 +30,12 @@ pub(crate) async fn watch(
     channel: &NotifyChannel,
     sink: HintSink,
 ) -> Failure {
-    match listen(config, link, channel, &sink).await {
+    let ended = tokio::select! {
+        ended = listen(config, link, channel, &sink) => ended,
+        () = link.primary.replaced() => Ok(()),
+    };
+
+    match ended {
         Ok(()) => {
             let text = format!("{}: the subscription was interrupted; resubscribing", config.shown());
             Failure::new(FailureKind::Unreachable, Effect::None, text)

@@ -369,32 +369,41 @@ impl Searches {
         }
         let others: Vec<Grant> = grants.iter().filter(|grant| !blocked.contains(grant)).cloned().collect();
 
-        let mut released = Ok(ReleaseReport::default());
+        let mut report = ReleaseReport::default();
         if blocked.is_empty() || !others.is_empty() {
-            released = call(others, deadline.left()).await;
-        }
-        if released.is_ok() && !blocked.is_empty() {
-            released = Err(parts::blocked(&pool.connector().shown(), blocked.len()));
-        }
-        if !is_busy(&released) {
-            return released;
-        }
-
-        let overdue = self.overdue(grants, limit).map(|grant| (stored.key(&grant.name), grant.token.get()));
-        let overdue: Vec<_> = overdue.collect();
-        if overdue.is_empty() {
-            return released;
-        }
-
-        match Box::pin(unblock(pool, &Scope::Released(overdue), deadline.left() / 2)).await {
-            Ok(false) => released,
-            // The first call may have released the other leases, so they are not lost.
-            Ok(true) => {
-                let again = Box::pin(call(grants.to_vec(), deadline.left())).await;
-                again.map(|report| report.released.into()).map_err(with_unknown_effect)
+            match call(others, deadline.left()).await {
+                Ok(reply) => report = reply,
+                Err(failure) => report.failure = Some(failure),
             }
-            Err(blocked) => Err(with_unknown_effect(blocked)),
         }
+        if report.failure.is_none() && !blocked.is_empty() {
+            report.failure = Some(parts::blocked(&pool.connector().shown(), blocked.len()));
+        }
+
+        let mut overdue = Vec::new();
+        if report.failure.as_ref().is_some_and(|failure| failure.kind == FailureKind::Busy) {
+            overdue.extend(
+                self.overdue(grants, limit).map(|grant| (stored.key(&grant.name), grant.token.get())),
+            );
+        }
+
+        if !overdue.is_empty() {
+            match Box::pin(unblock(pool, &Scope::Released(overdue), deadline.left() / 2)).await {
+                Ok(false) => {}
+                // The first call may have released the other leases, so only its losses count.
+                Ok(true) => {
+                    let again = Box::pin(call(grants.to_vec(), deadline.left())).await;
+                    match again.and_then(ReleaseReport::into_result) {
+                        Ok(released) => report = ReleaseReport::new(released, report.lost),
+                        Err(failure) => report.failure = Some(with_unknown_effect(failure)),
+                    }
+                }
+                Err(blocked) => report.failure = Some(with_unknown_effect(blocked)),
+            }
+        }
+
+        // The holders of the lost leases must learn of that, whatever blocks the others.
+        if report.lost.is_empty() { report.into_result().map(ReleaseReport::from) } else { Ok(report) }
     }
 
     /// Those of the grants that were part of a blocked release.

@@ -65,9 +65,9 @@ impl ReleasedPart {
         unowned: impl FnOnce() -> Result<Vec<Grant>, E>,
     ) -> Result<Self, E> {
         let freed = released.step.map(|step| step.after.0.saturating_sub(step.before.0));
-        let lost = match freed.filter(|_| busy == 0) {
+        let lost = match freed.map(|freed| freed.saturating_add_signed(busy)) {
             Some(0) => grants.to_vec(),
-            Some(freed) if freed < grants.len() as u64 => unowned()?,
+            Some(owned) if owned < grants.len() as u64 => unowned()?,
             Some(_) | None => Vec::new(),
         };
 
@@ -81,7 +81,8 @@ impl AsMut<ReleaseReport> for ReleasedPart {
     }
 }
 
-/// Fails if a transaction blocks any of the leases, so that the engine releases all of them again.
+/// The report has a failure if a transaction blocks any of the leases, so that the engine releases all of
+/// them again.
 pub(crate) async fn release<'a, F>(
     at: &str,
     grants: &'a [Grant],
@@ -106,16 +107,16 @@ where
         all_busy += busy;
     }
 
-    if all_busy > 0 {
-        return Err(blocked(at, all_busy));
-    }
-    Ok(ReleaseReport::new(Released { step: steps.step() }, lost))
+    let mut report = ReleaseReport::new(Released { step: steps.step() }, lost);
+    report.failure = (all_busy > 0).then(|| blocked(at, all_busy));
+    Ok(report)
 }
 
 /// The failure of a release in which transactions block `count` leases.
 pub(crate) fn blocked(at: &str, count: impl Display) -> Failure {
-    let text =
-        format!("{at}: an open transaction works under {count} of the leases; retrying until it finishes");
+    let text = format!(
+        "{at}: an open transaction works under {count} of the leases, or a slow call of another node locks them; retrying until it finishes"
+    );
     Failure::new(FailureKind::Busy, Effect::Unknown, text)
 }
 

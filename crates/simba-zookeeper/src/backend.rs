@@ -110,6 +110,7 @@ impl Backend for ZooKeeperBackend {
     fn profile(&self) -> Profile {
         let mut profile = Profile::with_keyed_locks(self).pipelining(true);
         profile.batches_key_releases = true;
+        profile.has_unqueued_waiters = !self.config().broadcast;
         profile
     }
 

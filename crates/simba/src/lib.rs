@@ -234,8 +234,8 @@ pub mod testing;
 
 pub use any_lock::AnyLock;
 pub use client::{
-    Builder, Inspector, ServerStore, Simba, Snapshot, StoreOptions, destination, open_store, plain_url,
-    register_store, store_schema, usual_url,
+    Builder, GracePeriod, Inspector, ServerStore, Simba, Snapshot, StoreOptions, destination, open_store,
+    plain_url, register_store, store_schema, usual_url,
 };
 pub use driver::{EndedTerm, Event, EventDescription, Events, Loss, Severity};
 pub use election::{

@@ -178,6 +178,7 @@ pub(super) async fn supervise(
 
     let spec = plan.spec(&node.settings, &node.client, term, variables, deadline.as_nanos());
     let Some(guard) = spawn(&spec, capture.open()) else { return Outcome::NoGuard.into() };
+    let _grace_period = node.client.grace_period(spec.timing.kill_after);
     let mut run = SupervisedRun {
         plan,
         timing: spec.timing,

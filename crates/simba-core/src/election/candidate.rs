@@ -146,7 +146,7 @@ impl Engine {
 
         for ((name, &index), outcome) in names.iter().zip(indices).zip(outcomes) {
             if let Outcome::Held(held) = &outcome {
-                self.see_lease_duration(held.remaining.unwrap_or_default());
+                self.see_foreign_lease(name, held.remaining.unwrap_or_default());
             }
 
             let current = self.attempt_of(index, id);
@@ -254,6 +254,7 @@ impl Engine {
         election.regressed = false;
 
         let term = held.term(election.name.clone());
+        self.longer_leases.remove(term.name());
         self.elections.seen.see_family(term.name(), token);
         self.elections.set_phase(index, Phase::Holding(held));
         self.wait_succeeded(index);

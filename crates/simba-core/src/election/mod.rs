@@ -254,6 +254,8 @@ pub(crate) struct Elections {
     /// The elections that have [vacated](crate::election::succession) their names. They are not in `names`.
     vacated: NameIndex,
     timers: Timers,
+    /// How many hold a term.
+    terms: usize,
     generation: u32,
     /// What elections that are over had seen.
     pub(crate) seen: SeenTokens,
@@ -267,6 +269,7 @@ impl Elections {
             names: NameIndex::new(seed),
             vacated: NameIndex::new(seed),
             timers: Timers::default(),
+            terms: 0,
             generation: 0,
             seen: SeenTokens::default(),
         }
@@ -372,7 +375,14 @@ impl Elections {
         let before = core::mem::replace(&mut election.phase, phase);
         self.timers.remove(index, &before);
         self.timers.insert(index, &election.phase);
+
+        self.terms += usize::from(matches!(election.phase, Phase::Holding(_)));
+        self.terms -= usize::from(matches!(before, Phase::Holding(_)));
         before
+    }
+
+    pub(crate) const fn term_count(&self) -> usize {
+        self.terms
     }
 
     /// The earliest end of a handover's wait or of a cooldown.

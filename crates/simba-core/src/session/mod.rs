@@ -9,13 +9,14 @@
 //!
 //! At most one keep-alive is in flight. It times out after the current period, or at the deadline if that is
 //! sooner. The next one follows after half the time left: at most a period, and at least the shortest
-//! backoff.
+//! backoff. A [redial] may bring one of them forward.
 //!
 //! A reply after the deadline changes nothing. Each input first calls [`Engine::advance`], which ends the
 //! session then.
 
 pub(crate) mod deadline;
 pub(crate) mod quarantine;
+pub(crate) mod redial;
 pub(crate) mod state;
 pub(crate) mod takeover;
 pub(crate) mod validity;
@@ -63,13 +64,15 @@ impl Engine {
             }
             Session::Live(live) => {
                 let renew = if live.keep_alive.is_none() { live.next_at } else { None };
-                Some(renew.map_or(live.deadline, |renew| renew.min(live.deadline)))
+                Some(renew.into_iter().chain(self.next_redial()).fold(live.deadline, Instant::min))
             }
             Session::Opening(_) | Session::Closing { .. } | Session::Closed => None,
         }
     }
 
     pub(crate) fn handle_session_timers(&mut self) {
+        self.redial_if_due();
+
         match &self.session {
             Session::Opening(opening)
                 if opening.call.is_none() && opening.retry_at <= self.now && self.closing.is_none() =>
@@ -207,6 +210,8 @@ impl Engine {
             keep_alive: None,
             next_at: Some(sent_at.saturating_add(period)),
             known: Some(Version::default()),
+            verified_at: sent_at,
+            redialed_at: sent_at,
             blocked: BlockedReleases::default(),
         });
 
@@ -232,10 +237,13 @@ impl Engine {
         let later_terms = self.next_serial;
         let Some(&Live { id: session, known, .. }) = self.live() else { return };
 
-        let call =
-            self.call(CallKind::KeepAlive { session }, Request::KeepAlive { session, known }, patience);
+        let named = self.version_to_name();
+        let withheld = known.filter(|_| named.is_none());
+
+        let request = Request::KeepAlive { session, known: named };
+        let call = self.call(CallKind::KeepAlive { session }, request, patience);
         if let Some(live) = self.live_mut() {
-            live.keep_alive = Some(KeepAliveInFlight { call, later_terms });
+            live.keep_alive = Some(KeepAliveInFlight { call, later_terms, withheld, retries_at_once: false });
         }
     }
 
@@ -258,7 +266,7 @@ impl Engine {
             (Ok(Reply::KeepAlive(KeepAlive::Alive { remaining, owned })), Some(in_flight)) => {
                 let lives_on = self.renew(sent_at, remaining);
                 if lives_on {
-                    self.compare_owned(id, owned, in_flight.later_terms);
+                    self.compare_owned(owned, &in_flight);
                 }
             }
             (Ok(Reply::KeepAlive(KeepAlive::Expired)), in_flight) => {
@@ -267,17 +275,19 @@ impl Engine {
                 }
                 self.end_session(SessionEnd::Expired);
             }
-            (Ok(_), Some(_)) => self.keep_alive_failed(wrong_reply()),
-            (Err(failure), Some(_)) => self.keep_alive_failed(failure),
+            (Ok(_), Some(in_flight)) => self.keep_alive_failed(&in_flight, wrong_reply()),
+            (Err(failure), Some(in_flight)) => self.keep_alive_failed(&in_flight, failure),
             // The reply to a keep-alive that has timed out proves less than the one after it.
             (Ok(_) | Err(_), None) => {}
         }
     }
 
     pub(crate) fn keep_alive_gave_up(&mut self, id: CallId, session: SessionId) {
-        let in_flight = self.live().and_then(|live| live.keep_alive.as_ref());
-        if self.is_current(session) && in_flight.is_some_and(|keep_alive| keep_alive.call == id) {
-            self.keep_alive_failed(timed_out());
+        let Some(live) = self.live_mut().filter(|live| live.id == session) else { return };
+
+        let in_flight = live.keep_alive.take_if(|keep_alive| keep_alive.call == id);
+        if let Some(in_flight) = in_flight {
+            self.keep_alive_failed(&in_flight, timed_out());
         }
     }
 
@@ -320,14 +330,14 @@ impl Engine {
         true
     }
 
-    fn keep_alive_failed(&mut self, failure: Failure) {
+    fn keep_alive_failed(&mut self, failed: &KeepAliveInFlight, failure: Failure) {
         let now = self.now;
         let min_backoff = self.timing.min_backoff();
         let Some(live) = self.live_mut() else { return };
-        live.keep_alive = None;
 
         let time_left = live.deadline.saturating_since(now);
         let at = now.saturating_add((time_left / 2).min(live.period).max(min_backoff));
+        let at = if failed.retries_at_once { now } else { at };
         live.next_at = (at < live.deadline).then_some(at);
 
         let session = live.id;

@@ -13,31 +13,37 @@
 //! one, the engine adopts no term until every term of the former store has expired. It sends no attempt
 //! meanwhile, and reports those that are due as failed, so that a caller who does not wait learns why.
 //!
+//! Another node's long lease prolongs the quarantine of all names, because that node may hold others too. The
+//! engine forgets it once it has won each name on which it saw it.
+//!
 //! # Limits
 //! A new process knows no former identity, and a restored backup has the same one. Of other nodes' lease
 //! durations the engine knows only the time that they had left when it was refused.
 
 use alloc::{format, vec::Vec};
 use core::time::Duration;
-use simba_backend::{Effect, Failure, FailureKind, Roughly, StoreId};
+use simba_backend::{Effect, Failure, FailureKind, LeaseName, Roughly, StoreId};
 
 use crate::{
     election::Phase, engine::Engine, notice::Notice, output::Output, session::deadline::local_validity,
     time::Instant,
 };
 
+/// The most names with a longer lease. The duration of a further one is never forgotten.
+const MOST_NAMES: usize = 10_000;
+
 impl Engine {
     /// Takes the identity of the store on which a session has opened; `None` if it has none, or hides it.
     /// Call this before handing in that reply.
     ///
     /// If the engine knew another identity, it adopts no term for the longest lease duration that it has used
-    /// or seen.
+    /// or has seen on a name that it has not won since.
     pub fn handle_store_identity(&mut self, now: Instant, found: Option<StoreId>) {
         self.advance(now);
 
         if self.store_id.is_some() && found != self.store_id {
             // This node's clock may run fast, so it adds what an owner subtracts.
-            let lease = self.longest_lease;
+            let lease = self.longer_leases.values().copied().fold(self.longest_lease, Duration::max);
             let allowance = lease.saturating_sub(local_validity(lease, &self.timing));
             self.quarantine_ends = self.now.saturating_add(lease.saturating_add(allowance));
         }
@@ -49,6 +55,21 @@ impl Engine {
     /// Records that some session lives this long without a renewal.
     pub(crate) fn see_lease_duration(&mut self, duration: Duration) {
         self.longest_lease = self.longest_lease.max(duration);
+    }
+
+    /// Records the time that the owner of a name had left.
+    pub(crate) fn see_foreign_lease(&mut self, name: &LeaseName, remaining: Duration) {
+        if remaining <= self.longest_lease {
+            return;
+        }
+
+        if let Some(longest) = self.longer_leases.get_mut(name) {
+            *longest = remaining.max(*longest);
+        } else if self.longer_leases.len() < MOST_NAMES {
+            self.longer_leases.insert(name.clone(), remaining);
+        } else {
+            self.see_lease_duration(remaining);
+        }
     }
 
     pub(crate) fn is_quarantined(&self) -> bool {

@@ -9,6 +9,7 @@ use crate::{
 };
 
 #[derive(Debug)]
+#[expect(clippy::large_enum_variant, reason = "an engine has one, which is nearly always live")]
 pub(crate) enum Session {
     Opening(Opening),
     Live(Live),
@@ -45,6 +46,10 @@ pub(crate) struct Live {
     /// The version of our leases at which the engine knows them all. Without it the next keep-alive asks for
     /// the list.
     pub(crate) known: Option<Version>,
+    /// When the engine last asked for the list, or had no term to verify.
+    pub(crate) verified_at: Instant,
+    /// When the engine last [redialed](crate::session::redial), or opened the session.
+    pub(crate) redialed_at: Instant,
     pub(crate) blocked: BlockedReleases,
 }
 
@@ -53,4 +58,8 @@ pub(crate) struct KeepAliveInFlight {
     pub(crate) call: CallId,
     /// Terms with this serial or a later one began after it was sent.
     pub(crate) later_terms: u64,
+    /// The version that the engine knew, and did not name in order to get the list.
+    pub(crate) withheld: Option<Version>,
+    /// Whether the next one must follow a failure at once, because work is about to be stopped.
+    pub(crate) retries_at_once: bool,
 }

@@ -23,9 +23,14 @@
 //! Usually there is nothing to compare: the store returns "unchanged since your version", in constant time
 //! and size.
 //!
+//! # Verification
+//! A `TRUNCATE` or a manual edit may remove a lease without raising the version. So once per lease duration a
+//! keep-alive names no version, and gets the list. With more than [`VERIFIED_PER_LEASE`] terms the interval
+//! grows in proportion, so that the mean cost of a renewal stays bounded.
+//!
 //! # Limits
-//! Some changes may reach the store's records without raising the session's version. The engine sees them
-//! only when it gets the list for another reason.
+//! A verification that fails is not repeated before the next one is due. A list that is too slow for its
+//! time limit would otherwise cost the session.
 
 use alloc::{
     collections::{BTreeMap, BTreeSet},
@@ -34,21 +39,41 @@ use alloc::{
 use simba_backend::{FencingToken, Grant, LeaseName, Owned, Version};
 
 use crate::{
-    call::CallId,
     election::{Phase, term::RevokeReason},
     engine::Engine,
     mark::Mark,
     notice::Notice,
     output::Output,
     pending::{CallKind, Pending},
+    session::state::KeepAliveInFlight,
 };
 
 pub(crate) type Names = BTreeSet<LeaseName>;
 
+/// For so many terms, the interval between two verifications is one lease duration.
+const VERIFIED_PER_LEASE: usize = 1_000;
+
 impl Engine {
-    /// Compares the list of the keep-alive `id` with our terms. Those with the serial `later_terms` or a
-    /// later one began after it was sent.
-    pub(crate) fn compare_owned(&mut self, id: CallId, owned: Owned, later_terms: u64) {
+    /// The version for a keep-alive that is sent now; `None` asks for the list.
+    pub(crate) fn version_to_name(&mut self) -> Option<Version> {
+        let now = self.now;
+        let terms = self.elections.term_count();
+        let live = self.live_mut()?;
+
+        let durations = u32::try_from(terms.div_ceil(VERIFIED_PER_LEASE)).unwrap_or(u32::MAX);
+        let due = live.verified_at.saturating_add(live.granted.saturating_mul(durations));
+
+        // The keep-alive that is nearest to that time.
+        let verifies = terms > 0 && now.saturating_add(live.period / 2) >= due;
+        if verifies || terms == 0 {
+            live.verified_at = now;
+        }
+        live.known.filter(|_| !verifies)
+    }
+
+    /// Compares the list of a keep-alive with our terms.
+    pub(crate) fn compare_owned(&mut self, owned: Owned, keep_alive: &KeepAliveInFlight) {
+        let &KeepAliveInFlight { call: id, later_terms, withheld, .. } = keep_alive;
         let (version, leases) = match owned {
             Owned::Unchanged => return,
             Owned::Listed { version, leases } => (version, leases),
@@ -62,6 +87,12 @@ impl Engine {
         let complete = has_compared_terms && has_compared_list;
         if !complete {
             self.mark(Mark::ListJudgedInPart);
+        }
+
+        // Without a verification the reply would have been "unchanged". If the engine forgot its version
+        // now, a busy node would ask for one list after the other.
+        if withheld == Some(version) {
+            return;
         }
 
         if let Some(live) = self.live_mut() {

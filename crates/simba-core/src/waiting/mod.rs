@@ -61,6 +61,12 @@ const ADMITTED_POLL: Duration = Duration::from_millis(10);
 /// interval, a database that sleeps when nobody uses it must not be woken for polls.
 const LONGEST_POLL: Duration = Duration::from_millis(2_500);
 
+/// The least poll interval while the watch is down. A new one usually listens sooner, so it costs no poll.
+const POLL_WITHOUT_WATCH: Duration = Duration::from_millis(100);
+
+/// The same in round trips. It allows for a login, so the nodes of a herd do not poll while they subscribe.
+const ROUND_TRIPS_WITHOUT_WATCH: u32 = 8;
+
 /// The least poll interval for each lease that the client waits for. So a client polls at most 4,000 leases a
 /// second.
 const POLL_PER_LEASE: Duration = Duration::from_micros(250);
@@ -271,10 +277,10 @@ impl Engine {
     fn earliest_retry(&mut self, refusal: &Refusal, held: &Held, round: &mut Round) -> Instant {
         let is_notified = self.is_notified();
         let is_busy = refusal.has_moved || !self.overload_backoff(round).is_zero();
-        let polls = self.waiting.knows_store && !is_notified;
+        let polls = self.waiting.knows_store && (!is_notified || self.waiting.watch.is_down);
 
         let normal = self.shared_retry(is_notified && is_busy, round);
-        let poll = if polls { self.poll_at(refusal, round) } else { None };
+        let poll = if polls { self.poll_at(refusal.known_since, refusal.is_admitted, round) } else { None };
         let recheck = refusal.stalled_since.map(|since| self.after_reservation(since, round));
         let expiry = self.after_expiry(held, round);
 
@@ -297,12 +303,17 @@ impl Engine {
     }
 
     /// The next poll; `None` if only the normal retry is left.
-    fn poll_at(&mut self, refusal: &Refusal, round: &Round) -> Option<Instant> {
-        let term_age = self.now.saturating_since(refusal.known_since);
+    fn poll_at(&mut self, known_since: Instant, is_admitted: bool, round: &Round) -> Option<Instant> {
+        let term_age = self.now.saturating_since(known_since);
         let leases = u32::try_from(self.waiting.waiters.len().max(round.leases)).unwrap_or(u32::MAX);
         let spread = self.timing.spread();
 
-        let wanted = if refusal.is_admitted { ADMITTED_POLL } else { FIRST_POLL.max(term_age / 4) };
+        let least = if self.is_notified() {
+            POLL_WITHOUT_WATCH.max(round.took.saturating_mul(ROUND_TRIPS_WITHOUT_WATCH))
+        } else {
+            FIRST_POLL
+        };
+        let wanted = if is_admitted { ADMITTED_POLL } else { least.max(term_age / 4) };
         let interval = wanted
             .max(round.took)
             .max(self.overload_backoff(round))
@@ -314,6 +325,32 @@ impl Engine {
         }
 
         Some(self.join_or_draw(self.now.saturating_add(interval), spread.max(interval / 8)))
+    }
+
+    /// The time within which a node like this one polls again, for a term of this age.
+    pub(crate) fn poll_gap(&self, term_age: Duration) -> Duration {
+        let round_trip = self.flow.latency.baseline();
+        let interval = (term_age / 4)
+            .clamp(FIRST_POLL, LONGEST_POLL)
+            .min(self.timing.renew())
+            .max(round_trip)
+            .max(self.profile.min_poll_interval);
+
+        interval + self.timing.spread().max(interval / 8) + round_trip * 2
+    }
+
+    /// Lets the candidates poll that have relied on the watch. Those that have known their term for long
+    /// keep their normal retry, so a store that ends all watches gets no burst.
+    fn plan_first_polls(&mut self) {
+        let round = Round::new(self.flow.latency.latest().unwrap_or_default(), 0);
+        let known_since = |(&index, waiter): (&u32, &Waiter)| Some((index, waiter.term.as_ref()?.since));
+        let refused: Vec<(u32, Instant)> = self.waiting.waiters.iter().filter_map(known_since).collect();
+
+        for (index, since) in refused {
+            let Some(&Phase::Waiting { at }) = self.phase(index) else { continue };
+            let Some(poll) = self.poll_at(since, false, &round) else { continue };
+            self.elections.set_phase(index, Phase::Waiting { at: at.min(poll) });
+        }
     }
 
     /// An instant shortly after the end of the owner's session, if the store returned that. A store that

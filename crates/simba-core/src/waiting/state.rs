@@ -28,8 +28,8 @@ pub enum Wait {
     },
 }
 
-/// What the driver does for waiting candidates; see [`Engine::poll_wait`](crate::Engine::poll_wait). Safety
-/// depends on none of it.
+/// What the driver does for candidates and renewals that wait; see
+/// [`Engine::poll_wait`](crate::Engine::poll_wait). Safety depends on none of it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum WaitAction {
@@ -58,6 +58,8 @@ pub enum WaitAction {
         /// The election.
         election: ElectionId,
     },
+    /// Call [`Backend::redial`](simba_backend::Backend::redial).
+    Redial,
 }
 
 /// What happens to a watch before it ends; see [`Engine::handle_watch`](crate::Engine::handle_watch).
@@ -80,6 +82,8 @@ pub(crate) struct Watch {
     pub(crate) started_at: Instant,
     /// Until it listens: the session's deadline at its start, if renewals were succeeding then.
     pub(crate) deadline_at_start: Option<Instant>,
+    /// Whether it has failed or is starting, and so does not listen.
+    pub(crate) is_down: bool,
     pub(crate) is_unreliable: bool,
     /// Whether the store has refused a watch, and none has listened since.
     pub(crate) is_refused: bool,

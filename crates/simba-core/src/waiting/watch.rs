@@ -3,11 +3,13 @@
 //! A watch that begins makes the node's candidates try, because it may have missed a release. An overloaded
 //! store ends the watches of all nodes at the same moment, so they must not return together.
 //!
+//! Candidates poll whenever no watch listens, so a pause here delays no handover.
+//!
 //! | the watch has ended because | the next one starts |
 //! |---|---|
 //! | its poll has failed | after a few renew intervals, at random |
-//! | the store renews the session, but had no time to begin the watch | after up to eleven renew intervals, at random |
-//! | the store refuses it | after a pause that doubles up to minutes; candidates poll meanwhile |
+//! | the store renews the session slowly, and had no time to begin the watch | after up to eleven renew intervals, at random |
+//! | the store refuses it | after a pause that doubles up to minutes |
 //! | its connection was lost | soon, and after up to one renew interval if that repeats |
 
 use core::time::Duration;
@@ -37,11 +39,13 @@ impl Engine {
                 let healthy = self.live().filter(|live| !live.suspended);
                 self.waiting.watch.deadline_at_start = healthy.map(|live| live.deadline);
                 self.waiting.watch.started_at = self.now;
+                self.watch_went_down();
                 self.waiting.watch.is_unreliable = false;
             }
             WatchEvent::Listening => {
                 self.waiting.watch.deadline_at_start = None;
                 self.waiting.watch.is_refused = false;
+                self.waiting.watch.is_down = false;
             }
             WatchEvent::Unreliable => {
                 self.wake_for_polling();
@@ -62,7 +66,7 @@ impl Engine {
 
         let pause = if self.profile.polls_awaited {
             self.spread_pause(renew, SPREAD_AFTER_POLL)
-        } else if kind == FailureKind::TimedOut && self.has_renewed_without_watch() {
+        } else if kind == FailureKind::TimedOut && self.has_renewed_without_watch() && self.is_slow() {
             self.spread_pause(renew, SPREAD_AFTER_OVERLOAD)
         } else if matches!(kind, FailureKind::Denied | FailureKind::Unsuitable) {
             self.on_watch_refused(doubled)
@@ -72,12 +76,13 @@ impl Engine {
             doubled.min(renew)
         };
         self.waiting.watch.last_pause = pause;
+        self.watch_went_down();
 
         self.settle();
         pause
     }
 
-    /// Whether candidates can expect to hear of a release.
+    /// Whether candidates can expect to hear of a release while the watch is up.
     pub(crate) const fn is_notified(&self) -> bool {
         let watch = &self.waiting.watch;
 
@@ -100,6 +105,20 @@ impl Engine {
         if self.is_notified() {
             self.on_hint(&Hint::Missed);
         }
+    }
+
+    fn watch_went_down(&mut self) {
+        if self.is_notified() && !self.waiting.watch.is_down {
+            self.plan_first_polls();
+        }
+        self.waiting.watch.is_down = true;
+    }
+
+    /// Whether the last ordinary call showed an overload.
+    fn is_slow(&self) -> bool {
+        let latency = &self.flow.latency;
+
+        latency.latest().is_some_and(|took| !latency.backoff_after(took).is_zero())
     }
 
     fn has_renewed_without_watch(&self) -> bool {

@@ -23,7 +23,7 @@ fn has_attempted(rig: &mut Rig) -> bool {
 }
 
 // Guarantee: A node that finds its store emptied or replaced adopts no term for the longest lease duration
-// that it has used or seen.
+// that it has used, or has seen on a name that it has not won since.
 #[test]
 fn no_term_begins_until_those_of_the_former_store_have_expired() {
     for (found, seen_ms, wait_ms) in
@@ -75,4 +75,28 @@ fn an_attempt_in_flight_wins_no_term_on_a_replaced_store() {
     identify(&mut rig, Some(2));
     rig.win_call(rig.acquire(), 1);
     assert_eq!(rig.take(), [Event::Release(vec![("job".to_owned(), 1)])]);
+}
+
+#[test]
+fn a_long_lease_is_forgotten_once_all_its_names_were_won() {
+    for (won, wait_ms) in [(&["a"][..], 60_650), (&["a", "b"], 15_200)] {
+        let mut rig = Rig::live();
+        identify(&mut rig, Some(1));
+        for name in ["a", "b"] {
+            let refused = rig.start(name);
+            rig.answer(rig.acquire(), Ok(held(Some(60_000))));
+            rig.stop(refused);
+        }
+        for name in won {
+            rig.start(name);
+            rig.win(1);
+        }
+
+        reopen_on(&mut rig, Some(2));
+        rig.advance_renewing(wait_ms - 1);
+        assert!(!has_attempted(&mut rig), "{won:?}");
+
+        rig.advance_renewing(1);
+        assert!(has_attempted(&mut rig), "{won:?}");
+    }
 }

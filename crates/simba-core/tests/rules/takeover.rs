@@ -181,3 +181,42 @@ fn a_version_that_went_back_is_not_known_any_more() {
     let (rig, _, term) = Rig::leading(false);
     assert!(hears_of_a_release_after_versions_went_back(rig, &term));
 }
+
+// Guarantee: An owner verifies its leases once per lease duration for each 1,000 that it holds.
+#[test]
+fn the_interval_between_verifications_grows_with_the_terms() {
+    for (terms, expected) in
+        [(0, &[][..]), (1, &[15, 30, 45, 60]), (1_000, &[15, 30, 45, 60]), (1_001, &[30, 60])]
+    {
+        let mut rig = Rig::live();
+        for number in 0..terms {
+            rig.start(&format!("job-{number}"));
+            rig.win(1);
+        }
+
+        let mut verified_after = Vec::new();
+        for _ in 0..12 {
+            rig.advance_renewing(5_000);
+            if rig.take().contains(&Event::KeepAlive(None)) {
+                verified_after.push(rig.elapsed_ms() / 1_000);
+            }
+        }
+        assert_eq!(verified_after, expected, "{terms} terms");
+    }
+}
+
+#[test]
+fn a_verification_that_fails_or_meets_a_new_term_is_not_repeated_at_once() {
+    for reply in [Err(failed()), Ok(alive(15_000, listed(1, vec![grant("job", 1)])))] {
+        let (mut rig, ..) = Rig::leading(false);
+        rig.advance_renewing(10_000);
+        rig.advance(5_000);
+        rig.start("new");
+        rig.win(1);
+        assert!(rig.take().contains(&Event::KeepAlive(None)));
+
+        rig.answer(rig.keep_alive(), reply);
+        rig.advance(5_000);
+        assert_eq!(rig.take(), [Event::KeepAlive(Some(2))]);
+    }
+}

@@ -371,8 +371,19 @@ fn a_refused_watch_backs_off_for_minutes_however_long_the_refusal_takes() {
 #[test]
 fn the_clients_of_an_overloaded_store_return_at_different_times() {
     let mut rig = notifying();
+    assert_eq!(watch_fails(&mut rig, 6_000, FailureKind::TimedOut), 100, "its other calls are quick");
 
-    let mut pauses = [6_000; 100].map(|ms| watch_fails(&mut rig, ms, FailureKind::TimedOut));
+    let mut pauses = [(); 100].map(|()| {
+        rig.engine.handle_watch(rig.now(), WatchEvent::Started);
+        rig.advance_renewing(9_600);
+
+        let slow = rig.start("job");
+        rig.pause(400);
+        refuse(&mut rig, 1);
+        rig.stop(slow);
+
+        rig.engine.handle_watch_failure(rig.now(), FailureKind::TimedOut).as_millis()
+    });
     pauses.sort_unstable();
     assert!((5_000..10_000).contains(&pauses[0]) && (50_000..55_000).contains(&pauses[99]), "{pauses:?}");
 }

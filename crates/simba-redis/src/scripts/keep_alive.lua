@@ -23,10 +23,12 @@ if not whole then
   redis.call('HSETNX', terms, '', now)
   redis.call('HSET', mine, 'seen', redis.call('HGET', terms, ''))
 end
+-- Without a version the caller verifies its leases: the stamp does not show that a single term was deleted.
+local trusts = whole and ARGV[2]
 local answer = { lease, 0 }
 for _, field in ipairs(redis.call('HKEYS', mine)) do
   local name, token = string.match(field, '^=(%S+) (%d+)$')
-  if name and (whole or redis.call('HGET', terms_of(name), name) == ARGV[1] .. ' ' .. token) then
+  if name and (trusts or redis.call('HGET', terms_of(name), name) == ARGV[1] .. ' ' .. token) then
     answer[#answer + 1] = name
     answer[#answer + 1] = token
   elseif name then

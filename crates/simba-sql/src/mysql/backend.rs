@@ -8,7 +8,9 @@ use simba_backend::{
     LeaseName, Opened, Owner, PlannedInstant, Profile, RecordPage, RecordQuery, RecordVersion, RecordWrite,
     ReleaseReport, Released, Repeat, Schema, SchemaState, SessionId, StoreId, Turnstile, Version,
 };
-use simba_store::{Deadline, Stays, Tls, again_if_cut, lease_micros, new_session_id, next_token, unreadable};
+use simba_store::{
+    Connector, Deadline, Stays, Tls, again_if_cut, lease_micros, new_session_id, next_token, unreadable,
+};
 
 use super::{
     additions, admin,
@@ -125,6 +127,7 @@ impl Backend for MysqlBackend {
         let mut profile = Profile::with_keyed_locks(self);
         profile.polls_awaited = self.config().broadcast;
         profile.blocks_releases = true;
+        profile.has_unqueued_waiters = true;
         profile
     }
 
@@ -162,6 +165,11 @@ impl Backend for MysqlBackend {
         }
         self.0.keyed.sweep_later(limit);
         self.parsed(replies::keep_alive(&results, &self.0.names))
+    }
+
+    async fn redial(&self, _limit: Duration) -> Result<(), Failure> {
+        self.0.pool.connector().link().dialer().redial();
+        Ok(())
     }
 
     async fn acquire(
@@ -210,7 +218,7 @@ impl Backend for MysqlBackend {
         grants: &[Grant],
         limit: Duration,
     ) -> Result<Released, Failure> {
-        Ok(Backend::release_and_report(self, session, grants, limit).await?.released)
+        Backend::release_and_report(self, session, grants, limit).await?.into_result()
     }
 
     async fn release_and_report(

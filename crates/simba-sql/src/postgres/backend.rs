@@ -188,6 +188,8 @@ impl Backend for PostgresBackend {
         let mut profile = Profile::with_keyed_locks(self).pipelining(self.config().broadcast);
         profile.blocks_releases = true;
         profile.acquires_behind_releases = self.config().broadcast;
+        // Other nodes may be behind a pooler, even if this one is not.
+        profile.has_unqueued_waiters = true;
         profile
     }
 
@@ -279,6 +281,11 @@ impl Backend for PostgresBackend {
         self.parsed(replies::keep_alive(&rows, &self.0.names))
     }
 
+    async fn redial(&self, _limit: Duration) -> Result<(), Failure> {
+        self.0.connector.logins.link.dialer().redial();
+        Ok(())
+    }
+
     async fn acquire(
         &self,
         session: SessionId,
@@ -361,7 +368,7 @@ impl Backend for PostgresBackend {
         grants: &[Grant],
         limit: Duration,
     ) -> Result<Released, Failure> {
-        Ok(Backend::release_and_report(self, session, grants, limit).await?.released)
+        Backend::release_and_report(self, session, grants, limit).await?.into_result()
     }
 
     async fn release_and_report(

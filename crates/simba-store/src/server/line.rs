@@ -83,6 +83,10 @@ impl LastUse {
 }
 
 impl Line {
+    pub(crate) fn new(dialer: Dialer) -> Self {
+        Self { dialer, ..Self::default() }
+    }
+
     /// Returns the last use of a connection that is used now.
     #[must_use]
     pub fn used(&self) -> LastUse {

@@ -7,6 +7,7 @@
 use std::time::Duration;
 
 use parking_lot::{Mutex, MutexGuard};
+use tokio::sync::Notify;
 
 use super::call::Deadline;
 
@@ -15,7 +16,10 @@ const DEPOSED_SERVES: Duration = Duration::from_secs(12);
 
 /// The primary that a client uses, by the string that distinguishes it from other servers.
 #[derive(Debug, Default)]
-pub struct Primary(Mutex<History>);
+pub struct Primary {
+    history: Mutex<History>,
+    replaced: Notify,
+}
 
 // Programs may rely on this, and a mutex without poisoning does not imply it.
 impl std::panic::RefUnwindSafe for Primary {}
@@ -30,11 +34,16 @@ struct History {
 
 impl Primary {
     fn history(&self) -> MutexGuard<'_, History> {
-        self.0.lock()
+        self.history.lock()
     }
 
     pub(crate) fn epoch(&self) -> u64 {
         self.history().epoch
+    }
+
+    /// Returns when a connection finds another primary. A subscription to the former one hears nothing.
+    pub async fn replaced(&self) {
+        self.replaced.notified().await;
     }
 
     /// Makes every connection look for the primary again.
@@ -56,6 +65,7 @@ impl Primary {
                 return None;
             }
             history.epoch += 1;
+            self.replaced.notify_waiters();
         }
         let before = history.current.replace(server.to_owned());
         history.deposed = before.map(|before| (before, Deadline::after(DEPOSED_SERVES)));

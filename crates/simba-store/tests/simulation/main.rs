@@ -5,6 +5,7 @@ mod server;
 
 use std::{ops::Range, sync::Arc, time::Duration};
 
+use simba_core::Timing;
 use tokio::time::{Instant, sleep};
 
 use crate::{
@@ -41,6 +42,23 @@ impl Fleet {
         }
 
         sleep(secs(10)).await;
+        Self { nodes, server: Arc::clone(&servers[0]) }
+    }
+
+    /// Nodes of all kinds in all phases, whose work has a grace period. Times are seconds.
+    async fn working(lease: u64, renew: u64, grace: u64) -> Self {
+        let timing = Timing::builder().lease(secs(lease)).renew(secs(renew)).build().unwrap();
+        let grace = (grace > 0).then(|| secs(grace));
+        let servers = [Server::new(200)];
+
+        let mut nodes = Vec::new();
+        for number in 0..12 {
+            let kind = [Kind::Mysql, Kind::Postgres, Kind::CheapLogins][number % 3];
+            nodes.push(Node::start_with(number, kind, &servers, timing, grace));
+            sleep(secs(renew) / 12).await;
+        }
+
+        sleep(secs(2 * renew)).await;
         Self { nodes, server: Arc::clone(&servers[0]) }
     }
 
@@ -257,4 +275,75 @@ async fn nodes_that_start_together_lose_no_session() {
 
     fleet.recovers_within(LEASE * 2).await;
     assert_eq!(fleet.lost_sessions(), 0);
+}
+
+/// Lease durations, renew intervals and grace periods that leave time for an outage.
+fn timings() -> impl Iterator<Item = (u64, u64, u64)> {
+    let sessions = [(6, 2), (15, 5), (20, 2), (45, 5), (60, 20), (120, 10)];
+    let all = sessions.into_iter().flat_map(|(lease, renew)| [0, 3, 10].map(|grace| (lease, renew, grace)));
+
+    all.filter(|(lease, renew, grace)| grace + 2 * renew < *lease)
+}
+
+// Guarantee: Work survives an outage of the lease duration, less its grace period and two renew intervals.
+#[test]
+fn an_outage_that_the_lease_was_sized_for_stops_no_work() {
+    for (lease, renew, grace) in timings() {
+        let longest = secs(lease - grace - 2 * renew);
+        let outages = [
+            (Mode::Swallowing, longest),
+            (Mode::Unreachable, longest),
+            (Mode::Refusing, longest),
+            (Mode::Stalled, longest),
+        ];
+
+        for (mode, outage) in outages {
+            in_virtual_time(async {
+                let fleet = Fleet::working(lease, renew, grace).await;
+                fleet.cut_connections();
+                fleet.suffer(mode, outage).await;
+                sleep(secs(lease + renew) - outage).await;
+
+                let stopped = fleet.nodes.iter().filter(|node| node.sessions.lock().has_stopped_work).count();
+                assert_eq!(stopped, 0, "{mode:?} for {outage:?} with {:?}", (lease, renew, grace));
+                assert_eq!(fleet.broken_limits(), [""; 0]);
+            });
+        }
+    }
+}
+
+#[test]
+fn redials_keep_the_limits_on_logins() {
+    for (lease, renew, grace) in timings() {
+        in_virtual_time(async {
+            let fleet = Fleet::working(lease, renew, grace).await;
+            let start = Instant::now();
+            fleet.suffer(Mode::Stalled, MINUTE).await;
+
+            assert!(fleet.most_opened(start..start + MINUTE) <= 4, "{:?}", (lease, renew, grace));
+            assert_eq!(fleet.broken_limits(), [""; 0]);
+        });
+    }
+}
+
+// Guarantee: On Redis and etcd, a login that is never answered delays the recovery by at most 30 s.
+#[tokio::test(start_paused = true)]
+async fn a_swallowed_login_is_abandoned_sooner_where_logins_are_cheap() {
+    for outage in [45, 100, 200] {
+        let fleet = Fleet::start(12, &[Kind::CheapLogins]).await;
+        fleet.cut_connections();
+        fleet.suffer(Mode::Swallowing, secs(outage)).await;
+
+        fleet.recovers_within(secs(30 + 6)).await;
+    }
+}
+
+/// The nodes stop with their runtime.
+fn in_virtual_time(world: impl Future<Output = ()>) {
+    tokio::runtime::Builder::new_current_thread()
+        .enable_time()
+        .start_paused(true)
+        .build()
+        .unwrap()
+        .block_on(world);
 }

@@ -1,11 +1,18 @@
-//! A node with the default timing. It calls the pool as the engine and the stores do.
+//! A node that leads one election. Its engine is the real one, and it calls the pool as the stores do.
 
 use std::{future::pending, sync::Arc, time::Duration};
 
 use parking_lot::Mutex;
-use simba_backend::{Effect, Failure};
+use simba_backend::{
+    Acquired, Effect, Failure, FencingToken, KeepAlive, Opened, Outcome, Owned, Profile, Released, SessionId,
+    VersionStep,
+};
+use simba_core::{Engine, Notice, Output, Reply, Request, StartOptions, Timing, WaitAction};
 use simba_store::{Connector, Counted, Deadline, Demand, Link, Pool, Purpose, Stays};
-use tokio::time::{Instant, sleep, sleep_until, timeout, timeout_at};
+use tokio::{
+    task::JoinSet,
+    time::{Instant, sleep, sleep_until, timeout, timeout_at},
+};
 
 use crate::server::{Server, Socket};
 
@@ -22,8 +29,16 @@ pub(crate) enum Kind {
     Postgres,
     /// Pipelined, with a subscription.
     Redis,
+    /// The same on a server that bans no host.
+    CheapLogins,
     /// Without the pool: each call that finds no connection logs in, and abandons that at its limit.
     LoginPerCall,
+}
+
+impl Kind {
+    const fn subscribes(self) -> bool {
+        matches!(self, Self::Redis | Self::CheapLogins)
+    }
 }
 
 struct Store {
@@ -72,6 +87,8 @@ impl Connector for Store {
 pub(crate) struct Sessions {
     pub(crate) is_live: bool,
     pub(crate) lost: usize,
+    /// Whether a renewal has come too late for work with the grace period.
+    pub(crate) has_stopped_work: bool,
 }
 
 pub(crate) struct Node {
@@ -84,63 +101,105 @@ pub(crate) struct Node {
 
 impl Node {
     pub(crate) fn start(node: usize, kind: Kind, servers: &[Arc<Server>]) -> Arc<Self> {
-        let store = Arc::new(Store { node, servers: servers.to_vec(), link: Link::default() });
-        let pool =
-            if kind == Kind::Redis { Pool::new(&store, Stays::Long) } else { Pool::with_spare(&store) };
+        Self::start_with(node, kind, servers, Timing::default(), None)
+    }
+
+    pub(crate) fn start_with(
+        node: usize,
+        kind: Kind,
+        servers: &[Arc<Server>],
+        timing: Timing,
+        grace: Option<Duration>,
+    ) -> Arc<Self> {
+        let link = if kind == Kind::CheapLogins { Link::with_cheap_logins() } else { Link::default() };
+        let store = Arc::new(Store { node, servers: servers.to_vec(), link });
+        let pool = if kind.subscribes() { Pool::new(&store, Stays::Long) } else { Pool::with_spare(&store) };
         let node = Arc::new(Self { sessions: Mutex::default(), kind, pool, unpooled: Mutex::default() });
 
-        tokio::spawn(Arc::clone(&node).keep_a_session());
+        tokio::spawn(Arc::clone(&node).run_engine(timing, grace));
         tokio::spawn(Arc::clone(&node).poll());
-        if kind == Kind::Redis {
+        if kind.subscribes() {
             tokio::spawn(subscribe(store));
         }
         node
     }
 
-    async fn keep_a_session(self: Arc<Self>) {
-        loop {
-            let opened_at = self.open().await;
-            self.sessions.lock().is_live = true;
+    async fn run_engine(self: Arc<Self>, timing: Timing, grace: Option<Duration>) {
+        let start = Instant::now();
+        let now = || simba_core::Instant::default().saturating_add(start.elapsed());
+        let store = self.pool.connector();
 
-            self.renew_until_expired(opened_at).await;
-            self.sessions.lock().is_live = false;
-            self.sessions.lock().lost += 1;
+        let mut engine = Engine::new(timing, store.node as u64, now()).with_store(&Profile::default(), false);
+        engine.start(now(), "job".parse().unwrap(), StartOptions::default()).unwrap();
+        if let Some(grace) = grace {
+            engine.add_grace_period(grace);
         }
-    }
 
-    async fn open(&self) -> Instant {
-        let mut backoff = Duration::from_millis(100);
+        let mut calls = JoinSet::new();
         loop {
-            let sent_at = Instant::now();
-            if self.call(self.pool.clone(), RENEW).await.is_ok() {
-                return sent_at;
-            }
-
-            sleep(backoff).await;
-            backoff = RENEW.min(backoff * 2);
-        }
-    }
-
-    async fn renew_until_expired(&self, opened_at: Instant) {
-        let mut deadline = Deadline(opened_at + LEASE);
-        let mut next = opened_at + RENEW;
-        while next < deadline.0 {
-            sleep_until(next).await;
-
-            let limit = RENEW.min(deadline.left());
-            let renewed = tokio::select! {
+            let wakes_at = start + Duration::from_nanos(engine.next_wakeup().unwrap().as_nanos());
+            let deadline = engine.session().deadline;
+            tokio::select! {
                 biased;
-                renewed = self.pool.hedged(limit, |pool, limit| self.call(pool, limit)) => renewed,
-                never = self.diagnose(limit) => never,
-            };
+                Some(Ok((id, result))) = calls.join_next() => engine.handle_reply(now(), id, result),
+                () = sleep_until(wakes_at) => engine.handle_wakeup(now()),
+            }
 
-            if renewed.is_ok() {
-                deadline = Deadline(next + LEASE);
-                next += RENEW;
-            } else {
-                next = Instant::now() + (deadline.left() / 2).max(Duration::from_millis(100));
+            let mut sessions = self.sessions.lock();
+            sessions.is_live = engine.session().id.is_some();
+            sessions.has_stopped_work |= deadline
+                .is_some_and(|deadline| deadline.saturating_since(now()) <= grace.unwrap_or_default());
+
+            while let Some(output) = engine.poll_output() {
+                if let Output::Call { id, request, patience } = output {
+                    let reply = Arc::clone(&self).reply(request, timing.lease(), now().as_nanos(), patience);
+                    calls.spawn(async move { (id, reply.await) });
+                } else if matches!(output, Output::Notice(Notice::SessionEnded { .. })) {
+                    sessions.lost += 1;
+                }
+            }
+            while let Some(action) = engine.poll_wait() {
+                assert_eq!(action, WaitAction::Redial);
+                store.link.dialer().redial();
             }
         }
+    }
+
+    /// The server grants everything. `number` rises, and serves as session and as token.
+    async fn reply(
+        self: Arc<Self>,
+        request: Request,
+        lease: Duration,
+        number: u64,
+        limit: Duration,
+    ) -> Result<Reply, Failure> {
+        if matches!(request, Request::KeepAlive { .. }) {
+            tokio::select! {
+                biased;
+                renewed = self.pool.hedged(limit, |pool, limit| self.call(pool, limit)) => renewed?,
+                never = self.diagnose(limit) => return never,
+            }
+        } else {
+            self.call(self.pool.clone(), limit).await?;
+        }
+
+        let step = VersionStep::default();
+        Ok(match request {
+            Request::Open { .. } => Reply::Opened(Opened {
+                session: SessionId::new(number.into()),
+                granted: lease,
+                remaining: lease,
+            }),
+            Request::KeepAlive { .. } => {
+                Reply::KeepAlive(KeepAlive::Alive { remaining: lease, owned: Owned::Unchanged })
+            }
+            Request::Acquire { .. } => {
+                let outcomes = vec![Outcome::Won { token: FencingToken::new(number).unwrap() }];
+                Reply::Acquired(Acquired::Judged { step, outcomes })
+            }
+            Request::Release(_) => Reply::Released(Released { step: Some(step) }),
+            Request::Close { .. } => Reply::Closed,
+        })
     }
 
     async fn diagnose<T>(&self, limit: Duration) -> T {
@@ -199,7 +258,7 @@ impl Node {
 
     /// Its connections on a good day.
     pub(crate) fn usual_connections(&self) -> usize {
-        1 + usize::from(self.kind == Kind::Redis)
+        1 + usize::from(self.kind.subscribes())
     }
 }
 

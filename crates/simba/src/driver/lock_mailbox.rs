@@ -38,6 +38,8 @@ pub(crate) struct Demand {
     pub(crate) reads_count: bool,
     pub(crate) begun: Instant,
     pub(crate) limit: Option<Duration>,
+    /// When the task stops waiting, which for a slot is after several requests. `begun` if none waits.
+    pub(crate) gives_up_at: Instant,
 }
 
 /// How an attempt to acquire a lease failed.

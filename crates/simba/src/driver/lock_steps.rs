@@ -3,8 +3,7 @@
 
 use simba_backend::{Grant, LeaseName};
 use simba_core::{
-    ElectionId, Engine, Instant, StartError, StartOptions, Streak, Term, TermId, Ticket, Wait,
-    semaphore::OwnUse,
+    ElectionId, Engine, Instant, StartError, StartOptions, Term, TermId, Ticket, Wait, semaphore::OwnUse,
 };
 use std::{collections::BTreeSet, sync::MutexGuard};
 
@@ -62,8 +61,10 @@ impl LockSteps<'_> {
         let gives_up = demand.wait == Wait::Once && self.is_busy(&demand.name);
 
         let table = &mut *self.table;
-        let new_queue =
-            || Queue { first: id, waiting: BTreeSet::new(), contended_at: None, streak: Streak::default() };
+        let new_queue = || {
+            let streak = table.streaks.remove(&demand.name).unwrap_or_default();
+            Queue { first: id, waiting: BTreeSet::new(), contended_at: None, streak }
+        };
         let queue = table.queues.entry(demand.name.clone()).or_insert_with(new_queue);
         let first = queue.first;
         if first != id {
@@ -140,7 +141,7 @@ impl LockSteps<'_> {
             let Err(error) = self.start(id) else { return };
 
             self.fail(id, Err(error));
-            first = self.table.remove(id);
+            first = self.table.remove(id, self.shared.clock.now());
         }
     }
 
@@ -148,7 +149,7 @@ impl LockSteps<'_> {
         let shared = self.shared;
         let table = &mut *self.table;
         let request = table.requests.get_mut(&id).ok_or(Error::Closed)?;
-        let Demand { name, kind, wait, rechecks, .. } = &request.demand;
+        let Demand { name, kind, wait, rechecks, gives_up_at, .. } = &request.demand;
         if lock(&shared.names).contains_key(name) {
             return Err(Error::AlreadyStarted(name.clone()));
         }
@@ -161,6 +162,11 @@ impl LockSteps<'_> {
 
         let election = shared.with_engine(|engine, now| {
             let election = engine.start(now, name.clone(), StartOptions { work: true })?;
+            if let Some(queue) = table.queues.get_mut(name) {
+                let pause_ends = engine.give_way(election, &queue.streak, *gives_up_at);
+                queue.contended_at = pause_ends.or(queue.contended_at);
+            }
+
             engine.set_wait(election, *wait);
             if !rechecks {
                 engine.skip_rechecks(election);
@@ -212,7 +218,7 @@ impl LockSteps<'_> {
 
         match request.election {
             Some(election) => self.stop(id, election),
-            None => _ = table.remove(id),
+            None => _ = table.remove(id, self.shared.clock.now()),
         }
 
         // After the stop: otherwise the election of a lost term would compete again.
@@ -290,6 +296,10 @@ impl LockSteps<'_> {
         };
         table.tasks_at_work += usize::from(request.demand.kind == LockKind::Task);
 
+        if let Some(queue) = table.queues.get_mut(term.name()) {
+            queue.streak.begin_turn(self.shared.clock.now());
+        }
+
         let has_entered = request.state == State::Waiting && self.shared.terms.enter(&term);
         if has_entered {
             request.state = State::Holding(term.id());
@@ -309,6 +319,10 @@ impl LockSteps<'_> {
         let term = request.term.take()?;
         let kind = request.demand.kind;
         table.tasks_at_work -= usize::from(kind == LockKind::Task);
+
+        if let Some(queue) = table.queues.get_mut(term.name()) {
+            self.shared.with_engine(|engine, now| engine.end_turn(now, &mut queue.streak));
+        }
 
         let is_offered = request.state == State::Holding(term.id());
         let unseen = if is_offered { lock(&request.mailbox).term.take() } else { None };
@@ -368,7 +382,7 @@ impl LockSteps<'_> {
         let warning = request.ended_term.as_ref().and_then(|term| self.warning_after_release(term));
         self.table.events.extend(warning);
 
-        let next = self.table.remove(id);
+        let next = self.table.remove(id, self.shared.clock.now());
         self.start_first(next);
     }
 

@@ -44,6 +44,8 @@ pub(crate) struct Locks {
 pub(super) struct Table {
     pub(super) requests: HashMap<RequestId, Request>,
     pub(super) queues: HashMap<LeaseName, Queue>,
+    /// Of the locks that were in use a moment ago. A loop takes its lock again after the queue has gone.
+    pub(super) streaks: HashMap<LeaseName, Streak>,
     pub(super) elections: HashMap<ElectionId, RequestId>,
     /// The commands that the engine has not completed. A stop has its request, and a step-down has none.
     pub(super) tickets: HashMap<Ticket, Option<RequestId>>,
@@ -71,7 +73,8 @@ pub(super) struct TurnEnd {
 pub(super) struct Queue {
     pub(super) first: RequestId,
     pub(super) waiting: BTreeSet<RequestId>,
-    /// When a request last left that had held the lock, or had found it held.
+    /// When a request last left that had held the lock, or had found it held. In the pause after a
+    /// streak, the end of that.
     pub(super) contended_at: Option<Instant>,
     pub(super) streak: Streak,
 }
@@ -143,7 +146,7 @@ impl Table {
 
     /// Removes a request whose election is over or has not started. Returns the request that is first in its
     /// place.
-    pub(super) fn remove(&mut self, id: RequestId) -> Option<RequestId> {
+    pub(super) fn remove(&mut self, id: RequestId, now: Instant) -> Option<RequestId> {
         let request = self.requests.remove(&id)?;
         if let Some(at) = request.waits_until {
             self.wait_limits.remove(&(at, id));
@@ -163,13 +166,29 @@ impl Table {
             return None;
         }
 
-        queue.streak = Streak::default();
+        queue.streak.release_awaited();
         let next = queue.waiting.pop_first();
         match next {
             Some(next) => queue.first = next,
-            None => drop(entry.remove()),
+            None => {
+                let (name, queue) = entry.remove_entry();
+                self.keep_streak(name, queue.streak, now);
+            }
         }
         next
+    }
+
+    fn keep_streak(&mut self, name: LeaseName, streak: Streak, now: Instant) {
+        if streak.is_over(now) {
+            return;
+        }
+
+        // With room for as many again, each pass serves many locks.
+        if self.streaks.len() == self.streaks.capacity() {
+            self.streaks.retain(|_, streak| !streak.is_over(now));
+            self.streaks.reserve(self.streaks.len());
+        }
+        self.streaks.insert(name, streak);
     }
 
     pub(super) fn set_hold_limit(&mut self, id: RequestId, until: Option<Instant>) {

@@ -3,7 +3,7 @@
 
 use simba_backend::{DynBackend, Effect, Failure, FailureKind, LeaseName, Owner, Roughly};
 use simba_core::{CallId, Reply, Request, batch::Call};
-use std::{pin::pin, sync::Arc, time::Duration};
+use std::{mem::take, pin::pin, sync::Arc, time::Duration};
 
 use super::{input::Input, measured::Measured, shared::Shared, timeout::bounded};
 
@@ -102,12 +102,12 @@ async fn call_store(
             Reply::Acquired(report.acquired)
         }
         Request::Release(release) => {
-            let report = backend.release_and_report(release.session(), release.grants(), limit).await?;
+            let mut report = backend.release_and_report(release.session(), release.grants(), limit).await?;
             if !report.lost.is_empty() {
                 // Ahead of the reply, which completes the handovers.
-                shared.report(Input::LostGrants(report.lost));
+                shared.report(Input::LostGrants(take(&mut report.lost)));
             }
-            Reply::Released(report.released)
+            Reply::Released(report.into_result()?)
         }
         Request::Close { session } => {
             backend.close(session, limit).await?;

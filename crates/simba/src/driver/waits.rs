@@ -59,6 +59,13 @@ impl Waits {
                     tokio::spawn(visit(Arc::clone(shared), turnstile, (election, name), wait, over));
                 }
                 WaitAction::LeaveTurnstile { election } => drop(self.visits.remove(&election)),
+                WaitAction::Redial => {
+                    let backend = Arc::clone(&self.backend);
+                    let limit = shared.timing.renew();
+
+                    // The keep-alive reports whatever is wrong with the store.
+                    tokio::spawn(async move { bounded(limit, backend.redial(limit)).await });
+                }
                 _ => {}
             }
         }

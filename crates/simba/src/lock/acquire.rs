@@ -59,6 +59,8 @@ pub struct Lock {
     /// A semaphore waits for all its slots at once. It counts that as one wait, and a turnstile would need a
     /// connection for each.
     is_slot: bool,
+    /// When the task that waits for this slot's semaphore gives up.
+    search_ends: Option<Instant>,
     observes: bool,
     hold_limit: Option<Duration>,
 }
@@ -76,12 +78,21 @@ impl Simba {
 
 impl Lock {
     pub(crate) const fn new(client: Simba, name: LeaseName) -> Self {
-        Self { client, name, kind: LockKind::Task, is_slot: false, observes: true, hold_limit: None }
+        Self {
+            client,
+            name,
+            kind: LockKind::Task,
+            is_slot: false,
+            search_ends: None,
+            observes: true,
+            hold_limit: None,
+        }
     }
 
-    pub(crate) const fn slot(mut self, is_preemptible: bool) -> Self {
+    pub(crate) const fn slot(mut self, is_preemptible: bool, search_ends: Option<Instant>) -> Self {
         self.kind = if is_preemptible { LockKind::Preemptible } else { LockKind::Task };
         self.is_slot = true;
+        self.search_ends = search_ends;
         self
     }
 
@@ -339,6 +350,8 @@ impl Lock {
     pub(super) fn demand(&self, wait: Wait, begun: Instant, limit: Option<Duration>) -> Demand {
         // A standby retries for days, and is in no hurry when it wins.
         let reads_count = self.is_slot && self.kind == LockKind::Task;
+        let gives_up_at =
+            if let Wait::Lock { until } = wait { until } else { self.search_ends.unwrap_or(begun) };
 
         Demand {
             name: self.name.clone(),
@@ -346,6 +359,7 @@ impl Lock {
             wait,
             begun,
             limit,
+            gives_up_at,
             observes: self.observes,
             rechecks: true,
             reads_count,

@@ -69,6 +69,7 @@ impl Simba {
             count: slots,
             is_preemptible: false,
             hold_limit: None,
+            search_ends: None,
             drained: Arc::default(),
             seen: Arc::default(),
         }))

@@ -63,6 +63,8 @@ pub(super) struct Slots {
     pub(super) count: u32,
     pub(super) is_preemptible: bool,
     pub(super) hold_limit: Option<Duration>,
+    /// In the copy of a task that waits: when it gives up.
+    pub(super) search_ends: Option<Instant>,
     /// See [`Search::drained`].
     pub(super) drained: Arc<Mutex<Option<Count>>>,
     /// All acquires of a preemptible handle are one wait, which has seen this.
@@ -113,6 +115,9 @@ impl Slots {
             return self.try_acquire().await?.ok_or_else(|| self.timed_out(begun, Obstacle::Full));
         }
 
+        let search_ends = Some(limit.map_or(Instant::MAX, |limit| begun.saturating_add(limit)));
+        let waiting = Self { search_ends, ..self.clone() };
+
         let shared = self.client.shared();
         let mut obstacle = Obstacle::NoReply;
         let wait = shared.counters.wait(&shared.clock, begun);
@@ -127,7 +132,7 @@ impl Slots {
 
                 let waiter = Waiter::new(shared, (self.name.clone(), self.count, self.is_preemptible));
                 let seen = seen.get_or_insert_with(|| waiter.seen());
-                obstacle = match self.run(&mut search, Some(waiter), seen, &mut obstacle).await {
+                obstacle = match waiting.run(&mut search, Some(waiter), seen, &mut obstacle).await {
                     Ok(Some(won)) => return Ok::<_, LockError>(won),
                     Ok(None) => Obstacle::Full,
                     Err(error) => Obstacle::of(error)?,
@@ -280,7 +285,10 @@ impl Slots {
     }
 
     fn lock(&self, slot: u32) -> Result<Lock, Error> {
-        Ok(self.client.lock(&slot_name(self.name.as_str(), slot))?.slot(self.is_preemptible))
+        Ok(self
+            .client
+            .lock(&slot_name(self.name.as_str(), slot))?
+            .slot(self.is_preemptible, self.search_ends))
     }
 
     async fn read_count(&self) -> Result<Count, LockError> {

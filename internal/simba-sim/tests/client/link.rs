@@ -15,7 +15,7 @@ use tokio::{
     time::{sleep, timeout},
 };
 
-use crate::site::{LEASE, Node, Notification, RENEW, Setup, Site, State, Wakes, ms};
+use crate::site::{LEASE, Node, Notification, RENEW, Setup, Site, State, Subscription, Wakes, ms};
 
 /// How long a failed call may have consequences: a session that its node has given up expires, and its
 /// waiters make a normal retry.
@@ -302,7 +302,9 @@ impl Backend for Link {
             (self.node, self.setup, names.len(), names.to_vec(), once.to_vec());
         let acquire = move |state: &mut State| {
             state.log(format_args!("n{node} asks for {names:?}, once for {once:?}"));
-            let joins = |name: &LeaseName| setup.keeps_queues() && !once.contains(name);
+            let joins = |name: &LeaseName| {
+                setup.keeps_queues() && setup.subscription == Subscription::Works && !once.contains(name)
+            };
             let mut reply = state.store.acquire_or_queue(state.nanos(), session, &names, joins);
             let Acquired::Judged { outcomes, .. } = &mut reply else { return reply };
             for (name, outcome) in names.iter().zip(outcomes) {
@@ -418,6 +420,15 @@ impl Backend for Link {
     }
 
     async fn watch(&self, sink: HintSink) -> Failure {
+        match self.setup.subscription {
+            Subscription::Works => {}
+            Subscription::Fails(kind, after) => {
+                sleep(ms(after)).await;
+                return Failure::new(kind, Effect::None, "cannot subscribe");
+            }
+            Subscription::Hangs => return pending().await,
+        }
+
         sleep(ms(LOGIN * self.setup.round_trip())).await;
         let (node, (sender, mut notifications)) = (self.node, mpsc::unbounded_channel());
         {

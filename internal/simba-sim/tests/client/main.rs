@@ -13,6 +13,7 @@ mod placement;
 mod rng;
 mod round_trips;
 mod site;
+mod topologies;
 mod world;
 
 use std::{collections::BTreeMap, ops::Range};

@@ -8,7 +8,7 @@ use std::{
 };
 
 use simba::clock::Clock;
-use simba_backend::{Hint, LeaseName, Profile, SessionId, Turn};
+use simba_backend::{FailureKind, Hint, LeaseName, Profile, SessionId, Turn};
 use simba_memory::Store;
 use tokio::{sync::mpsc::UnboundedSender, time::Instant};
 
@@ -38,10 +38,22 @@ pub(crate) enum Wakes {
     QueuesAlone,
 }
 
+/// What becomes of a node's watch. Without one that works, the node joins no queue.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(crate) enum Subscription {
+    #[default]
+    Works,
+    /// After so many milliseconds.
+    Fails(FailureKind, u64),
+    /// A proxy accepts its connection, and never answers.
+    Hangs,
+}
+
 /// The store and the network.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct Setup {
     pub(crate) wakes: Wakes,
+    pub(crate) subscription: Subscription,
     /// The limits. The link adds what follows from `wakes`.
     pub(crate) profile: Profile,
     /// The least and the most time of a message.

@@ -22,7 +22,7 @@ use tokio::{
 
 use super::{
     demand::{Demand, Purpose},
-    policy::{Id, LONGEST_PATIENCE, Policy, Step},
+    policy::{Id, LONGEST_CHEAP_PATIENCE, LONGEST_PATIENCE, Policy, Step},
 };
 use crate::{
     panic::driver_panicked,
@@ -36,6 +36,7 @@ type Login = BoxFuture<'static, Result<AnyConnection, Failure>>;
 #[derive(Default)]
 pub struct Dialer {
     servers: AssertUnwindSafe<Mutex<BTreeMap<String, Arc<Server>>>>,
+    has_cheap_logins: bool,
 }
 
 /// One address. Its login and its unused connections close when it is dropped.
@@ -48,6 +49,10 @@ struct Server {
 }
 
 impl Dialer {
+    pub(crate) fn with_cheap_logins() -> Self {
+        Self { has_cheap_logins: true, ..Self::default() }
+    }
+
     /// Returns the result of `login`, or of another caller's login to `address` with the same type of result.
     /// It never times out. If this future is dropped, the login continues, and serves the next caller.
     ///
@@ -71,9 +76,20 @@ impl Dialer {
             Box::pin(async move { Ok(Box::new(login.await?) as AnyConnection) })
         };
 
-        let server = Arc::clone(self.servers.lock().entry(address).or_insert_with(Server::new));
+        let longest_patience = if self.has_cheap_logins { LONGEST_CHEAP_PATIENCE } else { LONGEST_PATIENCE };
+        let server =
+            Arc::clone(self.servers.lock().entry(address).or_insert_with(|| Server::new(longest_patience)));
         let counted = server.serve(TypeId::of::<T>(), demand, &erased).await?;
         Ok(counted.map(|any| *any.downcast().expect("the policy compares the types")))
+    }
+
+    /// Lets a renewal replace the logins that are silent now, within the limit on logins. It implements
+    /// [`Backend::redial`](simba_backend::Backend::redial).
+    pub fn redial(&self) {
+        for server in self.servers.lock().values() {
+            server.policy.lock().redial(now());
+            server.changed.notify_waiters();
+        }
     }
 
     pub(crate) fn is_logging_in(&self) -> bool {
@@ -88,8 +104,8 @@ impl fmt::Debug for Dialer {
 }
 
 impl Server {
-    fn new() -> Arc<Self> {
-        let policy = Mutex::new(Policy::new());
+    fn new(longest_patience: Duration) -> Arc<Self> {
+        let policy = Mutex::new(Policy::new(longest_patience));
         Arc::new(Self { policy, changed: Notify::new(), login: Mutex::default(), known_since: now() })
     }
 
@@ -132,11 +148,12 @@ impl Server {
 
         // The policy also learns of a task whose runtime stops.
         let end = self.on_drop(End::Login(id));
+        let longest_patience = self.policy.lock().longest_patience;
         tokio::spawn(async move {
             let result = tokio::select! {
                 biased;
                 _ = abandoned => return,
-                result = timeout(LONGEST_PATIENCE, login) => result,
+                result = timeout(longest_patience, login) => result,
             };
             let Ok(result) = result else { return };
 
@@ -189,7 +206,7 @@ impl Drop for ReportOnDrop {
 
         match self.end {
             End::Request(id) => server.policy.lock().withdraw(id),
-            End::Login(id) => server.policy.lock().forget(id),
+            End::Login(id) => server.policy.lock().forget(id, now()),
             End::Connection(purpose) => server.policy.lock().closed(purpose),
         }
         server.changed.notify_waiters();

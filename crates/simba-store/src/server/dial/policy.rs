@@ -20,7 +20,8 @@
 //!
 //! # Limits
 //! A proxy that accepts a login and never answers looks like a stalled server. It delays the recovery until
-//! the login is abandoned.
+//! the login is abandoned. Only the engine knows when that would stop work, and then asks for a
+//! [redial](Policy::redial).
 
 use std::{any::TypeId, time::Duration};
 
@@ -44,10 +45,20 @@ const LEAST_PATIENCE: Duration = Duration::from_secs(4);
 /// The longest wait for the first silent login: the default lease duration.
 const FIRST_PATIENCE: Duration = Duration::from_secs(15);
 
-/// The waits for the second and third silent login. The fourth starts after the first minute.
+/// The waits for the second and third silent login.
 const LATER_PATIENCE: [Duration; 2] = [Duration::from_secs(25), Duration::from_secs(50)];
 
-/// The wait for each further one, and so the longest delay of a recovery.
+/// The most logins in the [`FIRST_MINUTE`] of a silence.
+const MOST_SILENT_LOGINS: usize = 4;
+const FIRST_MINUTE: Duration = Duration::from_secs(60);
+
+/// A redial spares a login that is younger than this, or than twice the last one. It is not silent yet.
+const YOUNG_LOGIN: Duration = Duration::from_millis(100);
+
+/// The longest wait on a server that bans no host, and spends little on an abandoned login.
+pub(super) const LONGEST_CHEAP_PATIENCE: Duration = Duration::from_secs(30);
+
+/// The wait for any further login, and so the longest delay of a recovery.
 pub(super) const LONGEST_PATIENCE: Duration = Duration::from_secs(90);
 
 /// The pause after one refusal. It is short, because a full server often has room again at once.
@@ -121,14 +132,26 @@ struct Request {
     failure: Option<Failure>,
 }
 
+/// The logins that were abandoned since the server last answered one.
+#[derive(Clone, Copy)]
+struct Silence {
+    /// The start of the first.
+    since: Instant,
+    abandoned: usize,
+    /// How many of them make the next wait longer.
+    awaited: usize,
+}
+
 pub(super) struct Policy<T> {
     state: State,
     /// In the order of their claims.
     requests: Vec<Request>,
     finished: Vec<Finished<T>>,
     in_use: Vec<Purpose>,
-    /// The logins that were abandoned since the server last answered one.
-    abandoned: usize,
+    silence: Option<Silence>,
+    pub(super) longest_patience: Duration,
+    /// The login that a renewal may replace at once.
+    overdue: Option<Id>,
     /// The refusals since the last success.
     refusals: u32,
     /// When the last successful login ended, and how long it took.
@@ -141,13 +164,15 @@ pub(super) struct Policy<T> {
 
 /// What callers report.
 impl<T> Policy<T> {
-    pub(super) const fn new() -> Self {
+    pub(super) const fn new(longest_patience: Duration) -> Self {
         Self {
             state: State::Ready,
             requests: Vec::new(),
             finished: Vec::new(),
             in_use: Vec::new(),
-            abandoned: 0,
+            silence: None,
+            longest_patience,
+            overdue: None,
             refusals: 0,
             last_login: None,
             was_needless: false,
@@ -168,6 +193,16 @@ impl<T> Policy<T> {
         self.requests.retain(|other| other.id != request);
     }
 
+    /// Lets a renewal replace the login in progress, because its work is about to be stopped.
+    pub(super) fn redial(&mut self, now: Instant) {
+        let State::LoggingIn { id, since, .. } = self.state else { return };
+        let usual = self.last_login.map_or(Duration::ZERO, |(_, took)| took);
+
+        if now - since >= (usual * 2).clamp(YOUNG_LOGIN, LEAST_PATIENCE) {
+            self.overdue = Some(id);
+        }
+    }
+
     pub(super) fn closed(&mut self, purpose: Purpose) {
         if let Some(index) = self.in_use.iter().position(|other| *other == purpose) {
             self.in_use.swap_remove(index);
@@ -182,7 +217,7 @@ impl<T> Policy<T> {
         let Some((kind, since)) = self.end_login(login) else { return Duration::ZERO };
         let took = now - since;
 
-        self.abandoned = 0;
+        self.silence = None;
         self.refusals = 0;
         self.last_login = Some((now, took));
         self.was_needless = self.requests.is_empty() && !self.in_use.is_empty();
@@ -208,17 +243,26 @@ impl<T> Policy<T> {
             let half = doubled.min(LONGEST_BACKOFF) / 2;
             let until = now + half + half * u32::from(jitter) / 256;
 
-            self.abandoned = 0;
+            self.silence = None;
             self.refusals = self.refusals.saturating_add(1);
             self.state = State::BackingOff { until, refusal: failure };
         }
     }
 
     /// The login is abandoned if it was still in progress. Its connection closes if nobody has taken it.
-    pub(super) fn forget(&mut self, login: Id) {
-        let in_progress = self.end_login(login);
-        self.abandoned += usize::from(in_progress.is_some());
+    pub(super) fn forget(&mut self, login: Id, now: Instant) {
+        self.abandon(login, now);
         self.finished.retain(|finished| finished.id != login);
+    }
+
+    fn abandon(&mut self, login: Id, now: Instant) {
+        let Some((_, since)) = self.end_login(login) else { return };
+        let silence = self.silence.get_or_insert(Silence { since, abandoned: 0, awaited: 0 });
+        silence.abandoned += 1;
+
+        // A redial cuts a wait short. It stands in for the first one, but must not delay the later logins.
+        let ends_first_wait = silence.awaited == 0 && now - silence.since >= LEAST_PATIENCE;
+        silence.awaited += usize::from(self.overdue != Some(login) || ends_first_wait);
     }
 
     /// Returns its kind and its start, if it was in progress.
@@ -276,6 +320,9 @@ impl<T> Policy<T> {
 
         let start = match &self.state {
             State::Ready => now,
+            State::LoggingIn { id, .. } if self.overdue == Some(*id) && demand.purpose <= Purpose::Hedge => {
+                now
+            }
             State::LoggingIn { since, .. } => *since + self.patience(demand),
             State::BackingOff { .. }
                 if matches!(demand.purpose, Purpose::Renewal | Purpose::Hedge | Purpose::Survey) =>
@@ -287,6 +334,11 @@ impl<T> Policy<T> {
                 return Plan::Fail(refusal.clone());
             }
             State::BackingOff { until, .. } => *until,
+        };
+
+        let start = match self.exhausted_silence() {
+            Some(silence) => start.max(silence.since + FIRST_MINUTE),
+            None => start,
         };
 
         let (ended, took) = self.last_login.unwrap_or((now, Duration::ZERO));
@@ -306,7 +358,10 @@ impl<T> Policy<T> {
         self.finished.retain(|finished| finished.kind != kind);
         self.finished.truncate((MOST_CONNECTIONS - 1).saturating_sub(self.counted()));
 
-        self.abandoned += usize::from(self.is_logging_in());
+        if let State::LoggingIn { id, .. } = self.state {
+            self.abandon(id, now);
+        }
+
         self.last_id += 1;
         self.state = State::LoggingIn { id: self.last_id, kind, since: now };
         self.last_id
@@ -314,12 +369,21 @@ impl<T> Policy<T> {
 
     /// How long the login in progress is awaited.
     fn patience(&self, demand: &Demand) -> Duration {
-        match self.abandoned {
+        let patience = match self.silence.map_or(0, |silence| silence.awaited) {
+            _ if self.exhausted_silence().is_some() => LONGEST_PATIENCE,
             0 => {
                 demand.limit().saturating_mul(FIRST_PATIENCE_IN_LIMITS).clamp(LEAST_PATIENCE, FIRST_PATIENCE)
             }
-            abandoned => LATER_PATIENCE.get(abandoned - 1).copied().unwrap_or(LONGEST_PATIENCE),
-        }
+            awaited => LATER_PATIENCE.get(awaited - 1).copied().unwrap_or(LONGEST_PATIENCE),
+        };
+        patience.min(self.longest_patience)
+    }
+
+    /// The silence, if it has had all the logins that its first minute allows.
+    fn exhausted_silence(&self) -> Option<Silence> {
+        let in_progress = usize::from(self.is_logging_in());
+
+        self.silence.filter(|silence| silence.abandoned + in_progress >= MOST_SILENT_LOGINS)
     }
 
     fn has_room(&self, purpose: Purpose) -> bool {

@@ -28,6 +28,13 @@ pub struct Link {
 }
 
 impl Link {
+    /// For a server that bans no host, and spends little on an abandoned login. A silent login is then
+    /// awaited for at most 30 s instead of 90 s.
+    #[must_use]
+    pub fn with_cheap_logins() -> Self {
+        Self { line: Arc::new(Line::new(Dialer::with_cheap_logins())), ..Self::default() }
+    }
+
     /// Every login of the store goes through this.
     #[must_use]
     pub fn dialer(&self) -> &Dialer {

@@ -1,0 +1,208 @@
+//! Progress behind proxies and poolers: subscriptions that fail, and waiters without a place in a queue.
+
+use std::ops::Range;
+
+use simba::Simba;
+use simba_backend::FailureKind;
+use tokio::{task::JoinSet, time::sleep};
+
+use crate::{
+    rng::Rng,
+    site::{LEASE, Setup, Site, Subscription, Wakes, ms},
+};
+
+const SEEDS: Range<u64> = 0..16;
+
+fn direct(rng: &mut Rng) -> Setup {
+    let delay = rng.pick(&[1, 2, 5]);
+    let mut setup = Setup { delay: (delay, delay), is_ordered: true, ..Setup::default() };
+
+    setup.profile.has_unqueued_waiters = true;
+    setup.profile.acquires_behind_releases = rng.chance(500);
+    setup
+}
+
+fn without_subscription(rng: &mut Rng) -> Setup {
+    use FailureKind::{Busy, Denied, TimedOut, Unreachable, Unsuitable};
+
+    let setup = direct(rng);
+    let kind = rng.pick(&[Busy, Denied, TimedOut, Unreachable, Unsuitable]);
+    match rng.below(6) {
+        0 => Setup { wakes: Wakes::Polling, ..setup },
+        1 => Setup { wakes: Wakes::Turnstile, ..setup },
+        2 => Setup { subscription: Subscription::Hangs, ..setup },
+        _ => Setup { subscription: Subscription::Fails(kind, rng.pick(&[1, 6_000])), ..setup },
+    }
+}
+
+fn run(seed: u64, setup: Setup, world: impl AsyncFnOnce(&Site)) {
+    assert_eq!(Site::run(setup, Rng::new(seed), false, world).violation, None, "seed {seed}");
+}
+
+async fn node(site: &Site, setup: Setup) -> Simba {
+    let simba = site.add_node_with(setup).1.build().unwrap();
+    simba.ready(ms(10_000)).await.unwrap();
+    simba
+}
+
+/// A keyed lock, or the only permit of a semaphore.
+#[derive(Clone, Copy, Debug)]
+enum Wanted {
+    Key,
+    Permit,
+}
+
+impl Wanted {
+    /// Returns whether it has got its turn.
+    async fn hold(self, simba: &Simba, wait: u64, hold: u64) -> bool {
+        match self {
+            Self::Key => {
+                let lock = simba.keyed_lock("account", "ada").unwrap();
+                let Ok(held) = lock.acquire().wait(ms(wait)).await else { return false };
+                sleep(ms(hold)).await;
+                held.release().await.is_ok()
+            }
+            Self::Permit => {
+                let semaphore = simba.semaphore("exports", 1).unwrap();
+                let Ok(held) = semaphore.acquire().wait(ms(wait)).await else { return false };
+                sleep(ms(hold)).await;
+                held.release().await.is_ok()
+            }
+        }
+    }
+}
+
+/// The work of a busy process.
+#[derive(Clone, Copy, Debug)]
+struct Backlog {
+    wanted: Wanted,
+    tasks: u64,
+    /// The mean length of a turn.
+    turn: u64,
+}
+
+impl Backlog {
+    fn draw(rng: &mut Rng) -> Self {
+        let wanted = rng.pick(&[Wanted::Key, Wanted::Permit]);
+        Self { wanted, tasks: rng.between(1, 4), turn: rng.pick(&[100, 400, 1_000]) }
+    }
+
+    fn start(self, simba: &Simba, turns: u64) -> JoinSet<()> {
+        let task = |seed: u64| {
+            let simba = simba.clone();
+            let mut rng = Rng::new(seed);
+
+            async move {
+                for _ in 0..turns {
+                    let hold = rng.between(self.turn * 4 / 5, self.turn * 6 / 5);
+                    assert!(self.wanted.hold(&simba, 600_000, hold).await);
+                }
+            }
+        };
+        (0..self.tasks).map(task).collect()
+    }
+}
+
+#[test]
+fn an_owner_learns_of_a_lease_that_has_vanished_without_a_new_version() {
+    for seed in SEEDS {
+        let rng = &mut Rng::new(seed);
+        let setup = direct(rng);
+
+        run(seed, setup, async |site| {
+            let held = node(site, setup).await.lock("mailer").unwrap().acquire().await.unwrap();
+            sleep(ms(rng.below(3 * LEASE))).await;
+            assert!(held.is_valid());
+
+            site.state().store.lose_lease(held.name());
+            sleep(ms(LEASE + setup.round_trip())).await;
+            assert!(!held.is_valid(), "seed {seed}");
+        });
+    }
+}
+
+// Guarantee: Whenever no subscription listens, waiters poll.
+#[test]
+fn a_sole_waiter_gets_a_lock_that_stays_free_for_two_poll_intervals() {
+    for seed in SEEDS {
+        let rng = &mut Rng::new(seed);
+        let setup = without_subscription(rng);
+        let wanted = rng.pick(&[Wanted::Key, Wanted::Permit]);
+
+        run(seed, setup, async |site| {
+            let owner = node(site, setup).await;
+            let waiter = node(site, setup).await;
+            assert!(wanted.hold(&owner, 1_000, 0).await);
+
+            for _ in 0..8 {
+                let hold = rng.between(100, 3_000);
+                let interval = (hold / 4).max(100);
+                let waits = async {
+                    sleep(ms(50)).await;
+                    wanted.hold(&waiter, hold + 2 * interval, 0).await
+                };
+
+                let served = tokio::join!(wanted.hold(&owner, 1_000, hold), waits);
+                assert_eq!(served, (true, true), "seed {seed}: {wanted:?}, {setup:?}");
+                sleep(ms(rng.between(1_000, 10_000))).await;
+            }
+        });
+    }
+}
+
+// Guarantee: A node that takes a lock again and again leaves it free for a node that polls.
+#[test]
+fn no_process_starves_beside_a_busy_one() {
+    for seed in SEEDS {
+        let rng = &mut Rng::new(seed);
+        let setup = without_subscription(rng);
+        let of_worker = if rng.chance(500) { setup } else { direct(rng) };
+        let backlog = Backlog::draw(rng);
+
+        run(seed, setup, async |site| {
+            let web = node(site, setup).await;
+            let _busy = backlog.start(&node(site, of_worker).await, u64::MAX);
+
+            let mut served = 0;
+            for _ in 0..16 {
+                sleep(ms(rng.between(500, 3_000))).await;
+                served += u32::from(backlog.wanted.hold(&web, 8_000, 0).await);
+            }
+            assert!(served >= 14, "seed {seed}: {served} of 16 beside {backlog:?}, {setup:?}");
+        });
+    }
+}
+
+#[test]
+fn a_busy_process_without_rivals_keeps_nine_tenths_of_its_throughput() {
+    for seed in SEEDS {
+        let rng = &mut Rng::new(seed);
+        let mut setup = direct(rng);
+        setup.profile.min_poll_interval = ms(rng.pick(&[0, 0, 250, 1_000]));
+        let backlog = Backlog::draw(rng);
+
+        let [plain, pausing] = [false, true].map(|pauses| {
+            setup.profile.has_unqueued_waiters = pauses;
+            let mut took = 0;
+            run(seed, setup, async |site| {
+                backlog.start(&node(site, setup).await, 60).join_all().await;
+                took = site.time.elapsed();
+            });
+            took
+        });
+        assert!(pausing * 9 <= plain * 10, "seed {seed}: {pausing} ms instead of {plain} for {backlog:?}");
+    }
+}
+
+#[test]
+fn the_pause_after_a_streak_fails_no_short_wait() {
+    let setup = direct(&mut Rng::new(0));
+    for wanted in [Wanted::Key, Wanted::Permit] {
+        run(0, setup, async |site| {
+            let simba = node(site, setup).await;
+            for wait in [[0; 20], [100; 20]].concat() {
+                assert!(wanted.hold(&simba, wait, 1_000).await, "{wanted:?} within {wait} ms");
+            }
+        });
+    }
+}
