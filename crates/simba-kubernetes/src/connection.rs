@@ -8,6 +8,7 @@ use std::{
         Arc, OnceLock,
         atomic::{AtomicU64, Ordering},
     },
+    time::Duration,
 };
 
 use http::{HeaderMap, Method, Request, Response, StatusCode, header};
@@ -18,6 +19,7 @@ use rustls::ClientConfig;
 use serde_json::Value;
 use simba_backend::{Effect, Failure, FailureKind};
 use simba_store::{
+    Deadline,
     credentials::{Credentials, Fetched, on_thread},
     foreign_response, http_failure, with_sources,
 };
@@ -27,6 +29,9 @@ use crate::{
     login::{find, log_in, unusable},
     transport,
 };
+
+/// A longer `Retry-After` counts as this, so that one wrong header cannot stop a node for hours.
+const LONGEST_RETRY_AFTER: Duration = Duration::from_secs(60);
 
 /// One set of credentials, and the connections that use it.
 struct Login {
@@ -44,6 +49,8 @@ pub(crate) struct Connector {
     first: Arc<OnceLock<KubernetesConfig>>,
     logins: Credentials<Login>,
     resets: AtomicU64,
+    /// The end of the last `Retry-After`, and the refusal that had it.
+    throttled: Mutex<Option<(Deadline, Failure)>>,
 }
 
 impl fmt::Debug for Connector {
@@ -60,7 +67,7 @@ impl Connector {
             let (ours, first) = (ours.clone(), Arc::clone(&pinned));
             on_thread(move || connect(ours, &first))
         });
-        Self { config, first, logins, resets: AtomicU64::new(0) }
+        Self { config, first, logins, resets: AtomicU64::new(0), throttled: Mutex::default() }
     }
 
     pub(crate) fn place(&self) -> String {
@@ -70,6 +77,28 @@ impl Connector {
     /// The next request opens a new connection.
     pub(crate) fn reset(&self) {
         self.resets.fetch_add(1, Ordering::Relaxed);
+    }
+
+    pub(crate) fn retry_after(&self) -> Option<(Duration, Failure)> {
+        let throttled = self.throttled.lock();
+        let (until, refusal) = throttled.as_ref().filter(|(until, _)| !until.left().is_zero())?;
+
+        Some((until.left(), refusal.clone()))
+    }
+
+    /// The API server always gives the time in seconds.
+    fn note_retry_after(&self, connection: &Connection, response: &Response<Body>) {
+        let status = response.status();
+        if !matches!(status.as_u16(), 429 | 503) {
+            return;
+        }
+
+        let value = response.headers().get(header::RETRY_AFTER);
+        let Some(seconds) = value.and_then(|value| value.to_str().ok()?.parse().ok()) else { return };
+
+        let until = Deadline::after(Duration::from_secs(seconds).min(LONGEST_RETRY_AFTER));
+        let refusal = connection.failure(&Reply { status, headers: HeaderMap::new(), json: Value::Null });
+        *self.throttled.lock() = Some((until, Failure { effect: Effect::None, ..refusal }));
     }
 
     fn connection_of(&self, login: &Login) -> Result<Connection, Failure> {
@@ -108,7 +137,10 @@ impl Connector {
                     Err(connection
                         .failure(&connection.read(response).await.inspect_err(|_| self.logins.doubt())?))
                 }
-                response => Ok((connection, response)),
+                response => {
+                    self.note_retry_after(&connection, &response);
+                    Ok((connection, response))
+                }
             }
         };
         self.logins.with(attempt).await

@@ -123,6 +123,7 @@ pub(crate) fn revision(lease: &Value) -> Option<Revision> {
     let mut revision = Revision::new(format!("{uid} {version}"));
     // Half of the tokens' range is left for raising them.
     revision.number = version.parse().ok().filter(|number| *number < 1 << 62);
+    revision.object_id = Some(uid.to_owned());
     Some(revision)
 }
 

@@ -7,7 +7,8 @@ use parking_lot::Mutex;
 use serde_json::{Value, json};
 use simba_backend::{Effect, Examination, Failure, FailureKind, Schema};
 use simba_observed::{Change, Content, Features, Listed, Object, ObjectStore, Revision};
-use simba_store::{Deadline, unreadable};
+use simba_store::{Deadline, no_answer, unreadable};
+use tokio::sync::Notify;
 
 use crate::{
     KubernetesConfig,
@@ -25,6 +26,8 @@ pub struct Leases {
     layout: Layout,
     /// Until when the namespace is assumed to exist.
     exists: Mutex<Option<Deadline>>,
+    /// Ends the watch, which would take minutes to notice that its connection is half-open too.
+    reconnected: Notify,
 }
 
 // Programs may rely on this, and a mutex without poisoning does not imply it.
@@ -38,6 +41,7 @@ impl Leases {
             layout: Layout::new(config.namespace.as_ref()),
             connector: Connector::new(config),
             exists: Mutex::default(),
+            reconnected: Notify::new(),
         }
     }
 
@@ -174,12 +178,19 @@ impl ObjectStore for Leases {
     }
 
     async fn watch(&self, directories: &[&str], report: &(dyn Fn(Change<'_>) + Send + Sync)) -> Failure {
-        let Err(failure) = watch::run(&self.connector, &self.layout, directories, report).await;
-        failure
+        tokio::select! {
+            Err(failure) = watch::run(&self.connector, &self.layout, directories, report) => failure,
+            () = self.reconnected.notified() => no_answer(self.place(), Effect::None),
+        }
     }
 
     fn reconnect(&self) {
         self.connector.reset();
+        self.reconnected.notify_waiters();
+    }
+
+    fn retry_after(&self) -> Option<(Duration, Failure)> {
+        self.connector.retry_after()
     }
 
     async fn examine(&self) -> Examination {

@@ -68,6 +68,7 @@ impl<S: ObjectStore> Backend for Observed<S> {
         profile.keyed_locks = features.keyed_locks;
         profile.max_batch = Some(4 * AT_ONCE);
         profile.min_poll_interval = features.min_poll_interval;
+        profile.has_unqueued_waiters = true;
         profile
     }
 
@@ -88,7 +89,12 @@ impl<S: ObjectStore> Backend for Observed<S> {
         known: Option<Version>,
         limit: Duration,
     ) -> Result<KeepAlive, Failure> {
-        self.0.keep_alive(&self.0.call(limit).hedged(), session, known).await
+        self.0.keep_alive(&self.0.call(limit).renewing(&self.0.node.redials), session, known).await
+    }
+
+    async fn redial(&self, _limit: Duration) -> Result<(), Failure> {
+        self.0.node.redials.notify_waiters();
+        Ok(())
     }
 
     async fn acquire(
@@ -222,6 +228,10 @@ impl<S: ObjectStore> Backend for Observed<S> {
                 }
             }
         };
+
+        if let Some((pause, _)) = self.0.store.retry_after() {
+            tokio::time::sleep(pause).await;
+        }
         self.0.store.watch(&[LEASES, KEYED], &report).await
     }
 }

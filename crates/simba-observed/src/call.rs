@@ -9,7 +9,10 @@ use std::{
 
 use futures_util::{StreamExt, TryStreamExt, stream};
 use simba_backend::{Effect, Failure, FailureKind, Roughly};
-use tokio::time::{Instant, sleep, timeout_at};
+use tokio::{
+    sync::Notify,
+    time::{Instant, sleep, timeout_at},
+};
 
 use crate::{
     Host, Listed, ObjectStore, Revision,
@@ -44,8 +47,8 @@ pub(crate) struct Call<'a, S> {
     deadline: Instant,
     /// No throttled request is repeated after this.
     retries_until: Instant,
-    /// Repeats a late request on a new connection.
-    hedges: bool,
+    /// Only a renewal has this. It repeats a late request on a new connection, and again at each redial.
+    redials: Option<&'a Notify>,
     wrote: AtomicBool,
     unsure: AtomicBool,
 }
@@ -54,11 +57,11 @@ impl<'a, S: ObjectStore> Call<'a, S> {
     pub(crate) fn new(store: &'a S, host: &'a dyn Host, limit: Duration) -> Self {
         let deadline: Instant = runtime_now() + limit.min(MAX_CALL_LIMIT);
         let (wrote, unsure) = (AtomicBool::new(false), AtomicBool::new(false));
-        Self { store, host, limit, deadline, retries_until: deadline, hedges: false, wrote, unsure }
+        Self { store, host, limit, deadline, retries_until: deadline, redials: None, wrote, unsure }
     }
 
-    pub(crate) const fn hedged(mut self) -> Self {
-        self.hedges = true;
+    pub(crate) const fn renewing(mut self, redials: &'a Notify) -> Self {
+        self.redials = Some(redials);
         self
     }
 
@@ -108,6 +111,8 @@ impl<'a, S: ObjectStore> Call<'a, S> {
     {
         let (mut backoff, mut was_cut) = (BACKOFF, false);
         loop {
+            self.honour_retry_after().await?;
+
             let failure: Failure = match self.in_time(self.attempt(&send)).await? {
                 Ok(reply) => return Ok(reply),
                 Err(failure) => failure,
@@ -127,19 +132,38 @@ impl<'a, S: ObjectStore> Call<'a, S> {
         }
     }
 
+    /// A renewal does not wait: its session could expire meanwhile.
+    async fn honour_retry_after(&self) -> Result<(), Failure> {
+        let Some((pause, refusal)) = self.store.retry_after().filter(|_| self.redials.is_none()) else {
+            return Ok(());
+        };
+        if runtime_now() + pause >= self.retries_until {
+            return Err(self.failed(refusal));
+        }
+
+        sleep(pause).await;
+        Ok(())
+    }
+
     async fn attempt<F: Future>(&self, send: &impl Fn() -> F) -> F::Output {
         let mut first = pin!(send());
+        let Some(redials) = self.redials else { return first.await };
         tokio::select! {
             biased;
             reply = &mut first => return reply,
-            () = sleep(self.left() / 3), if self.hedges => {}
+            () = sleep(self.left() / 3) => {}
+            () = redials.notified() => {}
         }
+
         self.unsure.store(true, Ordering::Relaxed);
-        self.store.reconnect();
-        tokio::select! {
-            biased;
-            reply = first => reply,
-            reply = send() => reply,
+        loop {
+            self.store.reconnect();
+            tokio::select! {
+                biased;
+                reply = &mut first => return reply,
+                reply = send() => return reply,
+                () = redials.notified() => {}
+            }
         }
     }
 

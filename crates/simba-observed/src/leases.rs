@@ -85,11 +85,8 @@ impl<S: ObjectStore> Protocol<S> {
                     let since: u64 = self.node.host.unix_millis();
                     let holder =
                         Holder { session: own.id, owner: own.owner.clone(), lease: own.lease, since };
-                    let floor = stored
-                        .revision
-                        .number
-                        .unwrap_or(0)
-                        .saturating_add(self.family_offset(call, name).await?);
+                    let number = stored.revision.number.unwrap_or(0);
+                    let floor = number.saturating_add(self.family_offset(call, name, number).await?);
                     match stored.body.taken(holder, floor) {
                         Some(taken) => taken,
                         None => return Ok((Outcome::Held(stored.body.freed().refusal(None)), false)),
@@ -155,18 +152,6 @@ impl<S: ObjectStore> Protocol<S> {
             let observed: Observation = self.judge(call, holder, observed).await?;
             return Ok((!observed.has_ended()).then(|| stored.body.refusal(observed.remaining())));
         }
-    }
-
-    /// What a keyed lock adds to the number of its revision. The family's record keeps it, so that an
-    /// operator can raise it.
-    async fn family_offset(&self, call: &Call<'_, S>, name: &LeaseName) -> Result<u64, Failure> {
-        let Some(family) = name.family_record() else { return Ok(0) };
-        self.node.next_keyed_sweep.lock().get_or_insert_default();
-        let offset = |found: Option<&Lease>| match found {
-            Some(record) => (None, record.token),
-            None => (Some(Lease { token: 1, ..Lease::default() }), 1),
-        };
-        call.update(&lease_key(&family), offset).await
     }
 
     pub(crate) async fn release(

@@ -28,6 +28,7 @@
 mod admin;
 mod backend;
 mod call;
+mod family;
 mod host;
 mod leases;
 mod listing;

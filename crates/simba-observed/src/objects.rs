@@ -151,6 +151,17 @@ pub(crate) struct Lease {
     pub(crate) claim: Option<StoredClaim>,
     /// The record that guards claims.
     pub(crate) pause: Option<StoredRecord>,
+    /// Only the record of a family has it. Older versions ignore it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) ceiling: Option<Ceiling>,
+}
+
+/// A bound on the revision numbers from which a family's tokens were made.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub(crate) struct Ceiling {
+    pub(crate) number: u64,
+    /// The [`Revision::object_id`] of the record. If that differs, the record is a copy.
+    pub(crate) object_id: String,
 }
 
 impl Body for Lease {

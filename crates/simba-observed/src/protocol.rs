@@ -8,6 +8,7 @@ use std::{
 
 use parking_lot::Mutex;
 use simba_backend::{Failure, SessionId};
+use tokio::sync::Notify;
 
 use crate::{
     Host, ObjectStore,
@@ -34,6 +35,8 @@ pub(crate) struct Node {
     pub(crate) next_sweep: Mutex<Duration>,
     /// `None` until this node uses a keyed lock.
     pub(crate) next_keyed_sweep: Mutex<Option<Duration>>,
+    /// Makes a renewal that waits for its reply use a new connection.
+    pub(crate) redials: Notify,
     /// The warnings that this node has logged.
     warnings: Mutex<BTreeSet<String>>,
 }
@@ -47,6 +50,7 @@ impl Node {
             is_probed: AtomicBool::new(is_probed),
             next_sweep: Mutex::default(),
             next_keyed_sweep: Mutex::default(),
+            redials: Notify::new(),
             warnings: Mutex::default(),
         }
     }

@@ -79,6 +79,12 @@ pub trait ObjectStore: fmt::Debug + Send + Sync + 'static {
     /// be half-open.
     fn reconnect(&self) {}
 
+    /// How much longer the server wants no requests, and the refusal in which it said so. Only renewals are
+    /// sent meanwhile.
+    fn retry_after(&self) -> Option<(Duration, Failure)> {
+        None
+    }
+
     /// Checks the store's settings and permissions for `simba doctor`, and says what its tokens survive.
     fn examine(&self) -> impl Future<Output = Examination> + Send;
 
@@ -127,12 +133,14 @@ pub struct Revision {
     /// The number of the write, if the store numbers all its writes in rising order. Tokens then rise even if
     /// an object is deleted.
     pub number: Option<u64>,
+    /// What tells the object from a copy of it. A copy on another server has unrelated numbers.
+    pub object_id: Option<String>,
 }
 
 impl Revision {
     /// Creates a revision without a number.
     pub fn new(tag: impl Into<String>) -> Self {
-        Self { tag: tag.into(), number: None }
+        Self { tag: tag.into(), number: None, object_id: None }
     }
 }
 

@@ -40,7 +40,14 @@ async fn run(seed: u64, gain: u32) -> Witness {
     let (world, witness) = (World::new(seed, conditions), Arc::<Mutex<Witness>>::default());
     let mut names: Vec<LeaseName> = vec!["a".parse().unwrap(), "b".parse().unwrap()];
     let rate = || [0, 3, 15][usize::try_from(world.below(3)).unwrap()];
-    let mut faults = Faults { lost: rate(), delayed: rate(), repeated: rate(), stale: 0, throttled: rate() };
+    let mut faults = Faults {
+        lost: rate(),
+        delayed: rate(),
+        repeated: rate(),
+        stale: 0,
+        throttled: rate(),
+        retry_at: None,
+    };
     match seed % 4 {
         0 | 1 => faults.stale = 5 + 2 * rate(),
         2 => names.push(LeaseName::stored("~family=key").unwrap()),

@@ -38,6 +38,8 @@ pub(crate) struct Faults {
     pub(crate) repeated: u64,
     pub(crate) stale: u64,
     pub(crate) throttled: u64,
+    /// The end of a `Retry-After`.
+    pub(crate) retry_at: Option<Instant>,
 }
 
 #[derive(Debug)]
@@ -162,6 +164,11 @@ impl Host for Link {
 }
 
 impl ObjectStore for Link {
+    fn retry_after(&self) -> Option<(Duration, Failure)> {
+        let pause = self.world.faults().retry_at?.checked_duration_since(Instant::now())?;
+        Some((pause, Failure::new(FailureKind::Busy, Effect::None, "429")))
+    }
+
     fn place(&self) -> String {
         "the simulated store".into()
     }

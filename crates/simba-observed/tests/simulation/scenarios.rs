@@ -7,7 +7,7 @@ use std::{
 
 use simba_backend::{Acquired, Backend, FailureKind, FencingToken, KeepAlive, LeaseName, Outcome, Owned};
 use simba_tck::rig::{name, owner};
-use tokio::time::{sleep, timeout};
+use tokio::time::{Instant, sleep, timeout};
 
 use crate::{
     YEAR,
@@ -172,4 +172,19 @@ async fn an_interrupted_forced_release_leaves_one_owner() {
         let is_won = matches!(acquired, Acquired::Judged { outcomes, .. } if matches!(outcomes[..], [Outcome::Won { .. }]));
         assert_ne!(is_won, is_listed, "interrupted after {millis} ms");
     }
+}
+
+#[tokio::test(start_paused = true)]
+async fn only_renewals_are_sent_before_a_retry_after_has_passed() {
+    let world = World::new(1, Conditions::Obeyed);
+    let store = world.host(0, 0).backend();
+    let session = store.open(seconds(60), &owner(), seconds(5)).await.unwrap().session;
+
+    let retry_at = Instant::now() + seconds(8);
+    world.faults.lock().unwrap().retry_at = Some(retry_at);
+    assert!(matches!(store.keep_alive(session, None, seconds(5)).await, Ok(KeepAlive::Alive { .. })));
+    assert_eq!(store.acquire(session, &[name("job")], seconds(5)).await.unwrap_err().kind, FailureKind::Busy);
+
+    store.acquire(session, &[name("job")], seconds(10)).await.unwrap();
+    assert!(Instant::now() > retry_at);
 }

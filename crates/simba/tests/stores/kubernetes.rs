@@ -49,7 +49,7 @@ impl Kubernetes {
 }
 
 /// A server for a test that breaks it.
-pub(crate) struct OwnKubernetes(simba_services::Kubernetes);
+pub(crate) struct OwnKubernetes(pub(crate) simba_services::Kubernetes);
 
 impl Stage for OwnKubernetes {
     fn start() -> Self {
@@ -336,6 +336,35 @@ fn the_printed_role_is_enough_and_a_leader_outlasts_a_burst_of_429s() {
     assert_eq!(nodes[0].token(), Some(first));
     wait(nodes[0].simba.close());
     term_above(&nodes, first);
+}
+
+// Guarantee: Kubernetes: keyed tokens continue to rise after the Leases were copied to another cluster.
+/// A copy to another namespace gets new UIDs too. It cannot lower the resource versions, so the token must
+/// skip all that the old place may have used.
+#[test]
+fn keyed_tokens_of_a_copy_are_above_those_of_its_original() {
+    let [old, new] = [(); 2].map(|()| Kubernetes::start());
+    let token = |place: &Kubernetes| {
+        let simba = Simba::builder_from_url(&place.url()).unwrap().timing(dormant()).build().unwrap();
+        let held = wait(simba.keyed_lock("account", "ada").unwrap().acquire().into_future()).unwrap();
+        let token = held.token();
+
+        wait(held.release()).unwrap();
+        token
+    };
+    token(&old);
+
+    for lease in old.raw("")[0]["items"].as_array().unwrap() {
+        let kept = &lease["metadata"];
+        let metadata = json!({ "namespace": new.0, "name": kept["name"], "labels": kept["labels"], "annotations": kept["annotations"] });
+        SERVER.apply(
+            &json!({ "apiVersion": "coordination.k8s.io/v1", "kind": "Lease", "metadata": metadata })
+                .to_string(),
+        );
+    }
+
+    let of_copy = token(&new);
+    assert!(of_copy > token(&old));
 }
 
 fn files_under(directory: &Path) -> Vec<PathBuf> {
