@@ -96,9 +96,11 @@ mod thorough {
     use crate::{faults, suite};
 
     mod etcd;
+    mod invariants;
     mod mysql;
     mod postgres;
     mod redis;
+    mod topologies;
     mod zookeeper;
 
     suite::on!(on_redis_with_tls, RedisWithTls);

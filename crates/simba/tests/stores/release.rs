@@ -148,6 +148,18 @@ async fn the_key_is_free_after_the_transaction<C>(url: &str, check: impl AsyncFn
         drop(connection);
         next.await.unwrap().unwrap().release().await.unwrap();
     }
+
+    // A blocked lease does not hide the loss of another one in the same call.
+    let held = a.keyed_lock_all("account", ["x", "y", "z"]).unwrap().acquire().await.unwrap();
+    let grants: Vec<Grant> =
+        held.iter().map(|lock| Grant { name: lock.name().clone(), token: lock.token() }).collect();
+    let _connection = check(held.iter().next().unwrap()).await;
+
+    let store = simba::open_store(url, &StoreOptions::default()).unwrap();
+    store.force_release(&grants[1].name, grants[1].token, LONG).await.unwrap();
+    let report = store.release_and_report(a.session().id.unwrap(), &grants, LONG).await.unwrap();
+    assert_eq!(report.lost, grants[1..2]);
+    assert!(report.into_result().unwrap_err().message.contains("an open transaction"));
 }
 
 #[test]

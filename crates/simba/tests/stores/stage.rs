@@ -370,7 +370,7 @@ pub(crate) use with_zookeeper::{Ensemble, ZooKeeper};
 mod with_zookeeper {
     use super::{Duration, Process, Server, Stage};
 
-    pub(crate) struct ZooKeeper(simba_services::ZooKeeper);
+    pub(crate) struct ZooKeeper(pub(crate) simba_services::ZooKeeper);
 
     impl Stage for ZooKeeper {
         fn start() -> Self {
@@ -425,7 +425,7 @@ mod with_zookeeper {
 
 pub(crate) use crate::kubernetes::{Kubernetes, OwnKubernetes};
 
-pub(crate) struct Minio(simba_services::Minio);
+pub(crate) struct Minio(pub(crate) simba_services::Minio);
 
 impl Stage for Minio {
     fn start() -> Self {
