@@ -113,27 +113,46 @@ fn a_backfill_counts_only_for_its_own_time() {
 
 #[test]
 fn no_run_is_claimed_only_to_be_stopped() {
-    for back_at in 37..48 {
+    for due in 38..44 {
         run(async |site| {
             let timing = Timing::builder().lease(ms(50_000)).renew(ms(5_000)).build().unwrap();
             let simba = site.add_node().1.timing(timing).build().unwrap();
             let runs = Runs::default();
-            let schedule = job(&simba, "every 3600s at 20s").stop_margin(ms(10_000));
+            let schedule = job(&simba, &format!("every 3600s at {due}s")).stop_margin(ms(10_000));
             let _job = runs.start(schedule, 0, |tick| tick.term().remaining() <= ms(10_000));
 
             // Claims work again before renewals do.
-            until(site, 1).await;
-            site.state().nodes[0].cut_until = back_at * 1_000;
-            site.state().nodes[0].failing_call = Some(("keep-alive", (back_at + 3) * 1_000));
+            site.state().nodes[0].failing_call = Some(("keep-alive", 45_000));
 
             until(site, 100).await;
-            let ticks = runs.seconds();
-            let history = simba.inspect().history("payroll").await.unwrap();
-            // A claim whose reply the outage has swallowed is lost with the term.
-            assert!(ticks.is_empty() || history.last_success.is_some(), "back at {back_at}: {history:?}");
-            assert!(back_at > 40 || ticks == [20], "back at {back_at}: {history:?}");
+            assert_eq!(runs.seconds(), [due]);
+            assert_eq!(state(site, &simba).await, State::Ok, "due at {due}");
         });
     }
+}
+
+#[test]
+fn a_stop_passes_the_waiting_run_on_however_late_the_next_leader_comes() {
+    run(async |site| {
+        let runs = Runs::default();
+        let start = |simba: &Simba| {
+            runs.start(job(simba, "every 3600s at 10s").missed(Missed::Skip).lock("db").unwrap(), 1, |_| {
+                false
+            })
+        };
+        let held = node(site).lock("db").unwrap().acquire().await.unwrap();
+        let first = node(site);
+        let _stopped = start(&first);
+
+        until(site, 200).await;
+        first.close().await;
+        drop(held);
+
+        until(site, 500).await;
+        let _job = start(&node(site));
+        until(site, 520).await;
+        assert_eq!(runs.seconds(), [10]);
+    });
 }
 
 #[test]

@@ -254,6 +254,11 @@ impl World {
             _ if OPERATIONS.contains(&event) => self.operate_host(event, host, job, time).await,
             _ => self.strike(event, host, time).await,
         }
+
+        // The views still list the run of a dead host.
+        if event == "crash" && self.rng.chance(300) {
+            self.cancel(job).await;
+        }
     }
 }
 
@@ -437,7 +442,8 @@ impl World {
 
         match event {
             "failing call" => {
-                let call = self.rng.pick(&["claim", "finish", "last claim", "read", "write", "list"]);
+                let call =
+                    self.rng.pick(&["keep-alive", "claim", "finish", "last claim", "read", "write", "list"]);
                 state.log(format_args!("* {call} fails on {nodes:?}"));
                 nodes.iter().for_each(|node| state.nodes[*node].failing_call = Some((call, until)));
             }
