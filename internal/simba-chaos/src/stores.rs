@@ -5,7 +5,7 @@ use std::{fs, path::PathBuf, thread};
 use simba_proxy::Page;
 use simba_services::{
     Azurite, Brand, Cluster, Directory, Ensemble, Etcd, EtcdCluster, Kubernetes, MariaDb, Minio, MySql,
-    Mysqld, Postgres, Process, Redis, Sentinels, ZooKeeper, wait_until,
+    Mysqld, Postgres, Process, Redis, Sentinels, Server, ZooKeeper, wait_until,
 };
 
 use crate::{
@@ -146,51 +146,80 @@ impl Store for Sqlite {
     }
 }
 
-macro_rules! single_server {
-    ([$($generics:tt)*] $type:ty, |$server:ident| url: $url:expr, empty: $empty:expr $(, pages: $pages:expr)?) => {
-        impl<$($generics)*> Store for $type {
-            fn url_of(&self, _: usize) -> String {
-                let $server = self;
-                $url
-            }
+/// What differs between the topologies that consist of one server.
+trait SingleServer: Server + Send {
+    const STORE_NAME: &'static str = "chaos";
 
-            fn proxied_ports(&self) -> Vec<u16> {
-                vec![self.port()]
-            }
+    fn lose_data(&mut self) {
+        self.start_empty();
+    }
 
-            fn processes(&self) -> Vec<&Process> {
-                vec![self.process()]
-            }
-
-            fn recover(&mut self, _: usize) {
-                self.start_again();
-            }
-
-            fn recover_empty(&mut self) {
-                let $server = self;
-                $empty;
-            }
-
-            $(fn pages(&self) -> Vec<Page> {
-                $pages(self)
-            })?
-        }
-    };
+    fn error_pages(&self) -> Vec<Page> {
+        Vec::new()
+    }
 }
 
-single_server!([] Postgres, |server| url: server.url("postgres"), empty: server.start_empty());
-single_server!([] Etcd, |server| url: server.url(), empty: server.start_empty());
-single_server!([] ZooKeeper, |server| url: server.url(), empty: server.start_empty());
-single_server!([] Minio, |server| url: server.url("chaos"), empty: server.start_empty(), pages: |_| pages(None));
-single_server!([] Kubernetes, |server| url: server.url("default", "admin"), empty: server.start_empty(), pages: |server: &Self| {
-    pages(Some(&(server.certificates().cert(), server.certificates().key())))
-});
-// Its data-loss topology has no persistence.
-single_server!([] Redis, |server| url: server.url(), empty: server.start_again());
-single_server!([B: Brand] Mysqld<B>, |server| url: server.url("chaos"), empty: {
-    server.start_empty();
-    server.create_database("chaos")
-});
+impl<S: SingleServer> Store for S {
+    fn url_of(&self, _: usize) -> String {
+        self.store_url(S::STORE_NAME)
+    }
+
+    fn pages(&self) -> Vec<Page> {
+        self.error_pages()
+    }
+
+    fn proxied_ports(&self) -> Vec<u16> {
+        vec![self.port()]
+    }
+
+    fn processes(&self) -> Vec<&Process> {
+        vec![self.process()]
+    }
+
+    fn recover(&mut self, _: usize) {
+        self.start_again();
+    }
+
+    fn recover_empty(&mut self) {
+        self.lose_data();
+    }
+}
+
+impl SingleServer for Etcd {}
+
+impl SingleServer for ZooKeeper {}
+
+impl SingleServer for Postgres {
+    const STORE_NAME: &'static str = "postgres";
+}
+
+impl SingleServer for Minio {
+    fn error_pages(&self) -> Vec<Page> {
+        pages(None)
+    }
+}
+
+impl SingleServer for Kubernetes {
+    const STORE_NAME: &'static str = "default";
+
+    fn error_pages(&self) -> Vec<Page> {
+        pages(Some(&(self.certificates().cert(), self.certificates().key())))
+    }
+}
+
+impl SingleServer for Redis {
+    /// Its data-loss topology has no persistence.
+    fn lose_data(&mut self) {
+        self.start_again();
+    }
+}
+
+impl<B: Brand> SingleServer for Mysqld<B> {
+    fn lose_data(&mut self) {
+        self.start_empty();
+        self.create_database(Self::STORE_NAME);
+    }
+}
 
 fn pages(identity: Option<&(PathBuf, PathBuf)>) -> Vec<Page> {
     Page::OF_PROXIES.map(|(status, body)| Page::start(status, body, identity).expect("a free port")).into()

@@ -26,6 +26,7 @@ mod postgres;
 mod process;
 mod programs;
 mod redis;
+mod server;
 mod tls;
 mod zookeeper;
 
@@ -43,5 +44,6 @@ pub use postgres::{PgBouncer, Postgres, Standby};
 pub use process::{Directory, Process, wait_until};
 pub use programs::{install, missing};
 pub use redis::{Cluster, Redis, Sentinels};
+pub use server::Server;
 pub use tls::{CertificateKind, Certificates};
 pub use zookeeper::{Ensemble, Peer, TICK, ZooKeeper};

@@ -116,6 +116,15 @@ impl Redis {
         });
     }
 
+    /// Starts it again, and deletes all keys.
+    ///
+    /// # Panics
+    /// If it does not start.
+    pub fn start_empty(&mut self) {
+        self.start_again();
+        assert_eq!(self.cli(&["flushall"]), "OK");
+    }
+
     /// The URL.
     #[must_use]
     pub fn url(&self) -> String {

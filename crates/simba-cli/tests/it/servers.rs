@@ -11,9 +11,7 @@ mod warnings;
 use std::fs;
 
 use rustix::process::Signal;
-use simba_services::{
-    Brand, Etcd, MariaDb, MySql, Mysqld, Postgres, Process, Redis, TICK, ZooKeeper, free_port,
-};
+use simba_services::{Brand, Etcd, MariaDb, MySql, Mysqld, Postgres, Redis, TICK, ZooKeeper, free_port};
 
 use crate::guard::{STAMPS, VALIDITY_NS, assert_stopped_at, last_stamp, until_it_writes};
 use crate::stage::{LONG_LEASE, Ran, Running, SHORT_LEASE, Stage, now_ns, until};
@@ -22,11 +20,9 @@ use crate::stage::{LONG_LEASE, Ran, Running, SHORT_LEASE, Stage, now_ns, until};
 const CANARY: &str = "canary-7d02b1";
 
 /// A kind of server, for users with a password.
-trait Server {
+trait Server: simba_services::Server {
     /// Starts one that has the user `ada` with the password above.
     fn start() -> Self;
-    fn process(&self) -> &Process;
-    fn port(&self) -> u16;
     /// Makes room for a store with this number, apart from the others.
     fn make_room(&self, _number: u32) {}
     /// The URL of a store, for `user:password`.
@@ -41,23 +37,11 @@ trait Server {
     const REFUSES: bool = true;
 }
 
-macro_rules! process {
-    () => {
-        fn process(&self) -> &Process {
-            self.process()
-        }
-        fn port(&self) -> u16 {
-            self.port()
-        }
-    };
-}
-
 impl Server for Redis {
     fn start() -> Self {
         let password = format!(">{CANARY}");
         Self::start_with(&["--save", "", "--user", "ada", "on", &password, "~*", "&*", "+@all"])
     }
-    process!();
     fn url(port: u16, number: u32, who: &str) -> String {
         format!("redis://{who}@127.0.0.1:{port}/{number}")
     }
@@ -69,7 +53,6 @@ impl Server for ZooKeeper {
     fn start() -> Self {
         Self::start()
     }
-    process!();
     fn url(port: u16, number: u32, who: &str) -> String {
         format!("zk://{who}@127.0.0.1:{port}/leases{number}?tick={TICK}")
     }
@@ -84,7 +67,6 @@ impl Server for Etcd {
         server.ask_for_passwords("ada", CANARY);
         server
     }
-    process!();
     fn url(port: u16, number: u32, who: &str) -> String {
         format!("etcd://{who}@127.0.0.1:{port}/leases{number}")
     }
@@ -100,7 +82,6 @@ impl Server for Postgres {
         assert_eq!(server.sql("postgres", &user), "");
         server
     }
-    process!();
     fn make_room(&self, number: u32) {
         self.create_database(&format!("leases{number}"));
     }
@@ -117,7 +98,6 @@ impl<B: Brand> Server for Mysqld<B> {
         assert_eq!(server.sql("mysql", &user), "");
         server
     }
-    process!();
     fn make_room(&self, number: u32) {
         self.create_database(&format!("leases{number}"));
     }

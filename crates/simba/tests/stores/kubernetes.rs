@@ -65,24 +65,12 @@ impl Server for OwnKubernetes {
     /// After a lost reply a renewal is three requests, and the first one needs a TLS handshake.
     const WAY: std::time::Duration = std::time::Duration::from_millis(50);
 
-    fn port(&self) -> u16 {
-        self.0.port()
+    fn service(&self) -> &dyn simba_services::Server {
+        &self.0
     }
 
-    fn url_at(&self, port: u16) -> String {
-        self.url().replace(&format!("127.0.0.1:{}", self.port()), &format!("127.0.0.1:{port}"))
-    }
-
-    fn process(&self) -> &simba_services::Process {
-        self.0.process()
-    }
-
-    fn start_again(&mut self) {
-        self.0.start_again();
-    }
-
-    fn start_empty(&mut self) {
-        self.0.start_empty();
+    fn service_mut(&mut self) -> &mut dyn simba_services::Server {
+        &mut self.0
     }
 }
 
@@ -237,15 +225,18 @@ fn sessions_do_not_pile_up() {
         wait(simba.ready(LONG)).unwrap();
         simba
     };
+
     let _crashed: Simba = start("crashed");
     let name: String = store.leases("get", "session", &["--output=name"]);
     let _alive: Simba = start("alive");
+
     // Backdates the last write. The server ignores a change of the time alone.
     let patch = json!([
         { "op": "replace", "path": "/metadata/managedFields/0/time", "value": "2020-01-01T00:00:00Z" },
         { "op": "replace", "path": "/metadata/managedFields/0/manager", "value": "test" },
     ]);
     SERVER.kubectl(&["patch", &name, "-n", &store.0, "--type=json", "--patch", &patch.to_string()]);
+
     wait(start("closed").close());
     let left: String = store.leases("get", "session", &["--no-headers"]);
     assert!(left.lines().count() == 1 && left.contains("alive"), "{left}");
@@ -257,8 +248,8 @@ fn a_semaphore_admits_as_many_as_it_has_permits() {
     let nodes =
         [(); 3].map(|()| Simba::builder_from_url(&store.url()).unwrap().timing(lasting()).build().unwrap());
     let [a, b, c] = nodes.each_ref().map(|simba| simba.semaphore("pool", 2).unwrap());
-    let (first, _second) =
-        (wait(a.acquire().into_future()).unwrap(), wait(b.acquire().into_future()).unwrap());
+    let first = wait(a.acquire().into_future()).unwrap();
+    let _second = wait(b.acquire().into_future()).unwrap();
     assert!(wait(c.try_acquire()).unwrap().is_none());
     wait(first.release()).unwrap();
     assert!(wait(c.try_acquire()).unwrap().is_some());
@@ -387,7 +378,8 @@ fn all_manifests_pass_pod_security_restricted() {
         }
     }
     manifests.retain(|text| text.contains("apiVersion:"));
-    let (directory, all) = (tempfile::tempdir().unwrap(), manifests.join("\n---\n"));
+    let directory = tempfile::tempdir().unwrap();
+    let all = manifests.join("\n---\n");
     let file: String = directory.path().join("all.yaml").display().to_string();
     std::fs::write(&file, &all).unwrap();
 

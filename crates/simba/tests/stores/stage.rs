@@ -16,21 +16,35 @@ pub(crate) trait Stage: Sized + Send + Sync + 'static {
 
 /// A server of one process, for the tests that break it.
 pub(crate) trait Server: Stage {
-    fn port(&self) -> u16;
+    fn service(&self) -> &dyn simba_services::Server;
+
+    fn service_mut(&mut self) -> &mut dyn simba_services::Server;
+
+    fn port(&self) -> u16 {
+        self.service().port()
+    }
 
     /// The URL through another port, where a proxy stands.
-    fn url_at(&self, port: u16) -> String;
+    fn url_at(&self, port: u16) -> String {
+        self.url().replace(&format!("127.0.0.1:{}", self.port()), &format!("127.0.0.1:{port}"))
+    }
 
     /// A parameter of the URL with which nobody listens for releases.
     const SILENT: &'static str = "?broadcast=off";
 
-    fn process(&self) -> &Process;
+    fn process(&self) -> &Process {
+        self.service().process()
+    }
 
     /// Starts it again with what it has kept, which is everything.
-    fn start_again(&mut self);
+    fn start_again(&mut self) {
+        self.service_mut().start_again();
+    }
 
     /// Starts it again, and it has lost everything.
-    fn start_empty(&mut self);
+    fn start_empty(&mut self) {
+        self.service_mut().start_empty();
+    }
 
     /// So many leases cost as much as many: an owner of few may have all of them looked at each time.
     const FEW: usize = 1;
@@ -87,7 +101,7 @@ impl Stage for Sqlite {
 pub(crate) use with_redis::{Cluster, Redis, RedisWithTls, Sentinels};
 
 mod with_redis {
-    use super::{Cuts, Process, Server, Stage};
+    use super::{Cuts, Server, Stage};
     use simba_services::Certificates;
 
     /// It keeps everything on a disk.
@@ -106,25 +120,12 @@ mod with_redis {
     impl Server for Redis {
         const PING_BYTES: u64 = b"*1\r\n$4\r\nPING\r\n".len() as u64;
 
-        fn port(&self) -> u16 {
-            self.0.port()
+        fn service(&self) -> &dyn simba_services::Server {
+            &self.0
         }
 
-        fn url_at(&self, port: u16) -> String {
-            format!("redis://127.0.0.1:{port}")
-        }
-
-        fn process(&self) -> &Process {
-            self.0.process()
-        }
-
-        fn start_again(&mut self) {
-            self.0.start_again();
-        }
-
-        fn start_empty(&mut self) {
-            self.0.start_again();
-            assert_eq!(self.0.cli(&["flushall"]), "OK");
+        fn service_mut(&mut self) -> &mut dyn simba_services::Server {
+            &mut self.0
         }
     }
 
@@ -180,7 +181,7 @@ mod with_redis {
 pub(crate) use with_etcd::{Etcd, EtcdCluster};
 
 mod with_etcd {
-    use super::{Process, Server, Stage};
+    use super::{Server, Stage};
 
     /// One member.
     pub(crate) struct Etcd(pub(crate) simba_services::Etcd);
@@ -201,24 +202,12 @@ mod with_etcd {
         const CALLS: (u64, u64) = (2, 4);
         const FEW: usize = 8;
 
-        fn port(&self) -> u16 {
-            self.0.port()
+        fn service(&self) -> &dyn simba_services::Server {
+            &self.0
         }
 
-        fn url_at(&self, port: u16) -> String {
-            format!("etcd://127.0.0.1:{port}")
-        }
-
-        fn process(&self) -> &Process {
-            self.0.process()
-        }
-
-        fn start_again(&mut self) {
-            self.0.start_again();
-        }
-
-        fn start_empty(&mut self) {
-            self.0.start_empty();
+        fn service_mut(&mut self) -> &mut dyn simba_services::Server {
+            &mut self.0
         }
     }
 
@@ -239,7 +228,7 @@ mod with_etcd {
 pub(crate) use with_postgres::{Pooled, Postgres};
 
 mod with_postgres {
-    use super::{Cuts, Process, Server, Stage};
+    use super::{Cuts, Server, Stage};
 
     const DATABASE: &str = "leases";
 
@@ -258,20 +247,12 @@ mod with_postgres {
     }
 
     impl Server for Postgres {
-        fn port(&self) -> u16 {
-            self.0.port()
+        fn service(&self) -> &dyn simba_services::Server {
+            &self.0
         }
 
-        fn url_at(&self, port: u16) -> String {
-            format!("postgres://postgres@127.0.0.1:{port}/{DATABASE}")
-        }
-
-        fn process(&self) -> &Process {
-            self.0.process()
-        }
-
-        fn start_again(&mut self) {
-            self.0.start_again();
+        fn service_mut(&mut self) -> &mut dyn simba_services::Server {
+            &mut self.0
         }
 
         fn start_empty(&mut self) {
@@ -310,7 +291,7 @@ mod with_postgres {
 pub(crate) use with_mysql::{MariaDb, MySql};
 
 mod with_mysql {
-    use super::{Cuts, Process, Server, Stage};
+    use super::{Cuts, Server, Stage};
     use simba_services::{Brand, brand};
 
     const DATABASE: &str = "leases";
@@ -335,20 +316,12 @@ mod with_mysql {
     impl<B: Brand> Server for Mysqld<B> {
         const SILENT: &'static str = "";
 
-        fn port(&self) -> u16 {
-            self.0.port()
+        fn service(&self) -> &dyn simba_services::Server {
+            &self.0
         }
 
-        fn url_at(&self, port: u16) -> String {
-            format!("mysql://simba:simba@127.0.0.1:{port}/{DATABASE}")
-        }
-
-        fn process(&self) -> &Process {
-            self.0.process()
-        }
-
-        fn start_again(&mut self) {
-            self.0.start_again();
+        fn service_mut(&mut self) -> &mut dyn simba_services::Server {
+            &mut self.0
         }
 
         fn start_empty(&mut self) {
@@ -368,7 +341,7 @@ mod with_mysql {
 pub(crate) use with_zookeeper::{Ensemble, ZooKeeper};
 
 mod with_zookeeper {
-    use super::{Duration, Process, Server, Stage};
+    use super::{Duration, Server, Stage};
 
     pub(crate) struct ZooKeeper(pub(crate) simba_services::ZooKeeper);
 
@@ -388,24 +361,12 @@ mod with_zookeeper {
         /// An answer counts from the beat before the last, and each beat is a round trip and a tick.
         const WAY: Duration = Duration::from_millis(100);
 
-        fn port(&self) -> u16 {
-            self.0.port()
+        fn service(&self) -> &dyn simba_services::Server {
+            &self.0
         }
 
-        fn url_at(&self, port: u16) -> String {
-            format!("zk://127.0.0.1:{port}/simba?tick={}", simba_services::TICK)
-        }
-
-        fn process(&self) -> &Process {
-            self.0.process()
-        }
-
-        fn start_again(&mut self) {
-            self.0.start_again();
-        }
-
-        fn start_empty(&mut self) {
-            self.0.start_empty();
+        fn service_mut(&mut self) -> &mut dyn simba_services::Server {
+            &mut self.0
         }
     }
 
@@ -441,24 +402,12 @@ impl Server for Minio {
     // A call is several requests.
     const WAY: Duration = Duration::from_millis(50);
 
-    fn port(&self) -> u16 {
-        self.0.port()
+    fn service(&self) -> &dyn simba_services::Server {
+        &self.0
     }
 
-    fn url_at(&self, port: u16) -> String {
-        self.url().replace(&format!(":{}", self.port()), &format!(":{port}"))
-    }
-
-    fn process(&self) -> &Process {
-        self.0.process()
-    }
-
-    fn start_again(&mut self) {
-        self.0.start_again();
-    }
-
-    fn start_empty(&mut self) {
-        self.0.start_empty();
+    fn service_mut(&mut self) -> &mut dyn simba_services::Server {
+        &mut self.0
     }
 }
 
