@@ -83,7 +83,7 @@ impl Profile {
         Self { capabilities, keeps_queues, overlaps_from, raises_tokens, ..Self::default() }
     }
 
-    /// What the default of [`Backend::profile`] returns, with [`keyed_locks`](Self::keyed_locks).
+    /// The default of [`Backend::profile`], with [`keyed_locks`](Self::keyed_locks) enabled.
     #[must_use]
     pub fn with_keyed_locks(store: &impl Backend) -> Self {
         let collected = Self::collected(

@@ -3,7 +3,7 @@
 use alloc::{format, string::String};
 
 use crate::{
-    election::{Phase, Stage},
+    election::{HandoverStage, Phase},
     engine::Engine,
     session::state::Session,
 };
@@ -36,16 +36,16 @@ impl Engine {
 
             match phase {
                 Phase::HandingOver(handover) => match handover.stage {
-                    Stage::Working { .. } if !election.running => {
+                    HandoverStage::Working { .. } if !election.running => {
                         return Err(format!("{name} waits for work that is not running"));
                     }
-                    Stage::Queued if !self.queued.iter().any(|q| q.index == Some(index)) => {
+                    HandoverStage::Queued if !self.queued.iter().any(|q| q.index == Some(index)) => {
                         return Err(format!("{name} waits for a release that is not queued"));
                     }
-                    Stage::Releasing(call) if self.calls.get(call).is_none_or(|p| p.abandoned) => {
+                    HandoverStage::Releasing(call) if self.calls.get(call).is_none_or(|p| p.abandoned) => {
                         return Err(format!("{name} waits for a release that is not in flight"));
                     }
-                    Stage::Working { .. } | Stage::Queued | Stage::Releasing(_) => {}
+                    HandoverStage::Working { .. } | HandoverStage::Queued | HandoverStage::Releasing(_) => {}
                 },
                 Phase::Attempting(attempt) if self.calls.get(attempt.call).is_none_or(|p| p.abandoned) => {
                     return Err(format!("{name} waits for an attempt that is not in flight"));

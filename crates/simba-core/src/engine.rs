@@ -447,7 +447,7 @@ fn view_election(election: &Election) -> ElectionView {
     }
 }
 
-/// What the modules of the rules share.
+/// Helpers for the modules that implement the rules.
 impl Engine {
     pub(crate) fn push(&mut self, output: Output) {
         self.outputs.push_back(output);

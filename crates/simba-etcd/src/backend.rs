@@ -50,9 +50,9 @@ struct Inner {
     renewals: AtomicU32,
 }
 
-/// A client without keyed locks deletes those of crashed owners after so many keep-alives: five minutes by
-/// default.
-const RARELY: u32 = 60;
+/// A client that uses no keyed locks deletes those of crashed owners once per this many keep-alives: every
+/// five minutes by default.
+const SWEEP_EVERY: u32 = 60;
 
 impl fmt::Debug for EtcdBackend {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -60,7 +60,7 @@ impl fmt::Debug for EtcdBackend {
     }
 }
 
-/// etcd itself takes longer leases.
+/// Our own limit: etcd accepts longer leases.
 const LONGEST_LEASE: Duration = Duration::from_secs(365 * 24 * 3_600);
 
 impl EtcdBackend {
@@ -85,7 +85,8 @@ impl EtcdBackend {
         let config = Arc::new(config);
         let connector =
             Arc::new(EtcdConnector { config: Arc::clone(&config), members: Arc::clone(&members) });
-        let (pool, order) = (Pool::new(&connector, Stays::Long), NameOrder::default());
+        let pool = Pool::new(&connector, Stays::Long);
+        let order = NameOrder::default();
         let context = Context::new(config, places);
         Ok(Self(Arc::new(Inner { context, members, pool, order, renewals: AtomicU32::new(0) })))
     }
@@ -117,12 +118,15 @@ impl EtcdBackend {
         let (_order, limit) = self.in_order(names.iter().cloned().collect(), limit).await?;
         let Inner { context, pool, .. } = &*self.0;
         let deadline = Deadline::after(limit);
+
         let first = |client| lease::acquire(context, client, lease, names, &mode, limit);
         let Some(mut judged) = call(pool, limit, first).await? else {
             context.places.forget(lease);
             return Ok(Acquired::Expired);
         };
-        let (mut kept, mut retries) = (std::mem::take(&mut judged.kept), Retries::until(deadline));
+
+        let mut kept = std::mem::take(&mut judged.kept);
+        let mut retries = Retries::until(deadline);
         while let Some((name, first)) = kept.iter().next()
             && let Some(retry) = retries.next().await
         {
@@ -130,17 +134,20 @@ impl EtcdBackend {
                 let pass = |client| async {
                     Ok(pass_first(client, &context.layout, name, i64::MAX, first.free_at).await?)
                 };
-                // The next attempt shows what has become of it.
+                // The next attempt shows whether this succeeded.
                 drop(call(pool, deadline.left(), pass).await);
             }
-            let (names, limit) = (kept.keys().cloned().collect::<Vec<_>>(), deadline.left());
+
+            let names = kept.keys().cloned().collect::<Vec<_>>();
+            let limit = deadline.left();
             let mode = AcquireMode::Tries(if retry == Retry::Take { kept.clone() } else { HashMap::new() });
             let again = |client| lease::acquire(context, client, lease, &names, &mode, limit);
-            // What it may have won without an answer is in the next list of the session's leases.
+            // If the failed call has won a lease, the next keep-alive lists it.
             let Ok(Some(later)) = call(pool, limit, again).await else { break };
             kept.retain(|name, _| later.kept.contains_key(name));
             judged.add(later);
         }
+
         Ok(judged.acquired(names))
     }
 
@@ -167,7 +174,7 @@ impl Backend for EtcdBackend {
     fn capabilities(&self) -> Capabilities {
         Capabilities {
             broadcast: self.config().broadcast,
-            // They are revisions of the whole cluster.
+            // Tokens are revisions of the whole cluster.
             consecutive_tokens: false,
             // Each keep-alive looks at eight leases, so only an owner of few sees them at once.
             sees_foreign_changes: true,
@@ -201,16 +208,19 @@ impl Backend for EtcdBackend {
         let Some(lease) = lease_of(session) else { return Ok(KeepAlive::Expired) };
         let Inner { context, pool, .. } = &*self.0;
         let deadline = Deadline::after(limit);
+
         let renewal = |client| keep_alive::keep_alive(context, client, lease, known, deadline);
         let kept = pool.hedged(limit, |slot, limit| async move { call(&slot, limit, renewal).await }).await;
         if kept == Ok(KeepAlive::Expired) {
             context.places.forget(lease);
         }
-        let is_due = self.0.renewals.fetch_add(1, Ordering::Relaxed) % RARELY == RARELY - 1;
+
+        let is_due = self.0.renewals.fetch_add(1, Ordering::Relaxed) % SWEEP_EVERY == SWEEP_EVERY - 1;
         if kept.is_ok() && (is_due || context.uses_keyed_locks()) {
             let this = self.clone();
             tokio::spawn(async move { this.sweep_keys(limit).await });
         }
+
         kept
     }
 
@@ -287,7 +297,7 @@ impl Backend for EtcdBackend {
         context.session(lease, |own| *own = SessionMemory::default());
         context.places.forget(lease);
         let call = |limit| call(pool, limit, |client| session::end(context, client, lease));
-        // A session that was over before is as it should be.
+        // Closing a session that has already expired is no error.
         let deadline = Deadline::after(limit);
         again_if_cut(limit, call).await?;
         self.sweep_keys(deadline.left()).await;
@@ -385,7 +395,8 @@ impl Backend for EtcdBackend {
         limit: Duration,
     ) -> Result<IfRecords<Option<Claimed>>, Failure> {
         let Some(lease) = lease_of(session) else { return Ok(Ok(Some(Claimed::NotOwner))) };
-        let (Inner { context, pool, .. }, guard) = (&*self.0, Some((claim.kind, claim.version)));
+        let Inner { context, pool, .. } = &*self.0;
+        let guard = Some((claim.kind, claim.version));
         let claim =
             |client| ledger::claim(context, client, lease, &claim.grant, claim.planned, claim.repeat, guard);
         call(pool, limit, claim).await.map(Ok)

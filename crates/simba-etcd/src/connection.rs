@@ -24,15 +24,15 @@ use crate::{
     rpc::{AuthenticateRequest, Client, RangeRequest},
 };
 
-/// What the connections of a store know of the members together.
+/// The state that all connections of a store share.
 #[derive(Debug)]
 pub(crate) struct Members {
     pub(crate) link: Link,
-    /// The cluster of the members; 0 until one has told it.
+    /// The cluster id; 0 until a member has reported it.
     ///
-    /// A member whose disk was replaced may have begun a cluster of its own, without any lease, and a host
-    /// name may lead to another cluster one day. So a store stays with its cluster. After a backup was
-    /// restored all members have a new one: so the store believes more than half of the members.
+    /// A member whose disk was replaced may have formed an empty cluster of its own, and a host name may one
+    /// day resolve to another cluster. So a store stays with its first cluster. Restoring a backup changes
+    /// the id on all members, so the store accepts a new id from a majority.
     cluster: AtomicU64,
 }
 
@@ -43,7 +43,7 @@ impl Default for Members {
 }
 
 impl Members {
-    /// Whether this is the store's cluster. The first one is.
+    /// Whether `cluster` is the store's cluster. The first call adopts it.
     fn knows(&self, cluster: u64) -> bool {
         let known = self.cluster.compare_exchange(0, cluster, Ordering::Relaxed, Ordering::Relaxed);
         known.map_or_else(|known| known == cluster, |_| true)
@@ -76,7 +76,7 @@ impl EtcdConnector {
 }
 
 impl Connector for EtcdConnector {
-    /// With the index of its member.
+    /// A client, and the index of its member.
     type Connection = (Client, usize);
     type Error = Fault;
 
@@ -132,14 +132,18 @@ pub(crate) async fn call<T, F>(
 where
     F: Future<Output = Result<T, Fault>>,
 {
-    let (connector, deadline) = (slot.connector(), Deadline::after(limit));
+    let connector = slot.connector();
+    let deadline = Deadline::after(limit);
     let mut may_log_in_again = connector.config.user.is_some();
+
     loop {
         let mut open = slot.checkout(deadline).await?;
         open.pipeline();
         let outcome = timeout_at(deadline.0, act(open.0.clone())).await;
+
         match &outcome {
-            // The member has judged only our user's token, which is too old. A new connection gets a new one.
+            // The member has rejected an expired authentication token, and done nothing. A new connection
+            // gets a new token.
             Ok(Err(Fault::Status(error))) if has_forgotten_user(error) && may_log_in_again => {
                 may_log_in_again = false;
                 continue;
@@ -150,6 +154,7 @@ where
             }
             Ok(_) => {}
         }
+
         return open.finish(outcome);
     }
 }
@@ -162,9 +167,8 @@ fn foreign(at: &Address) -> Failure {
     Failure::new(FailureKind::Unreachable, Effect::None, text)
 }
 
-/// Connects to one member, and tests it with a read that needs a majority. So a member that stands still, is
-/// cut off from the others or wants a password fails before a call is sent, and the call certainly was not
-/// done.
+/// Connects to one member, and tests it with a quorum read. So a member that is stalled, is partitioned or
+/// requires a password fails before a call is sent, and the call certainly had no effect.
 async fn connect(config: Arc<EtcdConfig>, at: Address) -> Result<Client, Failure> {
     let mut client = reach(&config, &at, false).await?;
     let key = format!("{}w", config.prefix()).into();
@@ -173,17 +177,19 @@ async fn connect(config: Arc<EtcdConfig>, at: Address) -> Result<Client, Failure
     Ok(client.tested(tested.header))
 }
 
-/// Connects to one member without a test. A connection that is `lasting` waits for news, and so asks for
-/// signs of life: otherwise a member that is gone without a word would look quiet.
+/// Connects to one member without testing it. A `lasting` connection carries watches, so it sends HTTP/2
+/// pings: otherwise a dead member would look like an idle one.
 pub(crate) async fn reach(config: &EtcdConfig, at: &Address, lasting: bool) -> Result<Client, Failure> {
     let unsuitable = |text: String| Failure::new(FailureKind::Unsuitable, Effect::None, text);
+
     let scheme = if config.tls.is_some() { "https" } else { "http" };
     let uri = format!("{scheme}://{at}");
     let endpoint = Endpoint::from_shared(uri).map_err(|error| unsuitable(format!("{at}: {error}")))?;
     let mut endpoint =
         endpoint.connect_timeout(TCP_CONNECT).tcp_nodelay(true).tcp_keepalive(Some(SIGNS_OF_LIFE));
+
     if lasting {
-        // A member refuses clients that ask more often than every five seconds.
+        // A member rejects clients that ping more often than every five seconds.
         endpoint = endpoint
             .http2_keep_alive_interval(Duration::from_secs(6))
             .keep_alive_timeout(Duration::from_secs(4));
@@ -191,8 +197,10 @@ pub(crate) async fn reach(config: &EtcdConfig, at: &Address, lasting: bool) -> R
     if let Some(tls) = &config.tls {
         endpoint = encrypted(endpoint, tls)?;
     }
+
     let channel: Channel = endpoint.connect().await.map_err(|error| unreached(config, at, &error))?;
     let mut client = Client::new(channel);
+
     if let Some((name, password)) = &config.user {
         let attempt = |fetched: Option<String>| {
             let login = AuthenticateRequest {
@@ -208,6 +216,7 @@ pub(crate) async fn reach(config: &EtcdConfig, at: &Address, lasting: bool) -> R
             token.map_err(|_| unsuitable(format!("{at}: its authentication token is not valid text")))?,
         );
     }
+
     Ok(client)
 }
 

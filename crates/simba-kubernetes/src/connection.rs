@@ -38,7 +38,7 @@ struct Login {
     config: Config,
     tls: Arc<ClientConfig>,
     has_plugin: bool,
-    /// With the number of resets before it.
+    /// The HTTP client, and the number of resets before it was created.
     client: Mutex<Option<(u64, Client)>>,
 }
 
@@ -62,9 +62,11 @@ impl fmt::Debug for Connector {
 impl Connector {
     pub(crate) fn new(config: KubernetesConfig) -> Self {
         let first: Arc<OnceLock<KubernetesConfig>> = Arc::default();
-        let (ours, pinned) = (config.clone(), Arc::clone(&first));
+        let ours = config.clone();
+        let pinned = Arc::clone(&first);
         let logins = Credentials::new(move |_| {
-            let (ours, first) = (ours.clone(), Arc::clone(&pinned));
+            let ours = ours.clone();
+            let first = Arc::clone(&pinned);
             on_thread(move || connect(ours, &first))
         });
         Self { config, first, logins, resets: AtomicU64::new(0), throttled: Mutex::default() }
@@ -123,6 +125,7 @@ impl Connector {
         let attempt = |login: Arc<Login>| async move {
             let connection: Connection = self.connection_of(&login)?;
             let response = connection.send(method.clone(), path, body).await.inspect_err(|_| self.reset());
+
             // A file may have been replaced. A plugin is too expensive to run for each outage.
             let is_suspect = match &response {
                 Ok(response) => !login.has_plugin && response.status() == StatusCode::FORBIDDEN,
@@ -131,6 +134,7 @@ impl Connector {
             if is_suspect {
                 self.logins.doubt();
             }
+
             match response? {
                 response if response.status() == StatusCode::UNAUTHORIZED => {
                     // A gateway that checks tokens refuses them in its own words.
@@ -143,6 +147,7 @@ impl Connector {
                 }
             }
         };
+
         self.logins.with(attempt).await
     }
 
@@ -156,12 +161,14 @@ impl Connector {
     ) -> Result<Reply, Failure> {
         let (connection, response) = self.send(&method, path, body).await?;
         let reply: Reply = connection.read(response).await?;
+
         // A server that does not serve Leases yet answers 404 too, but names no object.
         let is_about_object: bool =
             reply.json["details"]["name"].is_string() && reply.json["details"]["kind"] != "namespaces";
         if reply.status.is_success() || matches!(reply.status.as_u16(), 404 | 409) && is_about_object {
             return Ok(reply);
         }
+
         let failure: Failure = connection.failure(&reply);
         // A server that is starting has not loaded its Roles yet.
         if failure.kind == FailureKind::Denied
@@ -173,6 +180,7 @@ impl Connector {
                 format!("{failure}; the API server may still be starting"),
             ));
         }
+
         Err(failure)
     }
 
@@ -224,6 +232,7 @@ impl Connection {
             Some('?') => format!("{leases}{path}"),
             _ => format!("{leases}/{path}"),
         };
+
         let request =
             Request::builder().method(method).uri(uri).header(header::CONTENT_TYPE, "application/json");
         let request = request.header(header::USER_AGENT, concat!("simba/", env!("CARGO_PKG_VERSION")));
@@ -232,6 +241,7 @@ impl Connection {
         let request = request.map_err(|error| {
             Failure::new(FailureKind::Unsuitable, Effect::None, format!("{}: {error}", self.place))
         })?;
+
         self.client.send(request).await.map_err(|error| self.broken(&error))
     }
 

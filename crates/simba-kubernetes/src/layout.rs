@@ -31,7 +31,7 @@ const LONGEST_STEM: usize = 40;
 
 #[derive(Debug)]
 pub(crate) struct Layout {
-    /// Stands for Simba's namespace.
+    /// A hash of Simba's namespace.
     space: String,
 }
 
@@ -117,9 +117,10 @@ fn selector(labels: &str) -> String {
     form_urlencoded::Serializer::new(String::new()).append_pair("labelSelector", labels).finish()
 }
 
-/// With the UID, or a write would recreate a deleted Lease.
+/// The revision includes the UID. Otherwise a write would recreate a deleted Lease.
 pub(crate) fn revision(lease: &Value) -> Option<Revision> {
-    let (uid, version) = (lease["metadata"]["uid"].as_str()?, lease["metadata"]["resourceVersion"].as_str()?);
+    let uid = lease["metadata"]["uid"].as_str()?;
+    let version = lease["metadata"]["resourceVersion"].as_str()?;
     let mut revision = Revision::new(format!("{uid} {version}"));
     // Half of the tokens' range is left for raising them.
     revision.number = version.parse().ok().filter(|number| *number < 1 << 62);

@@ -30,7 +30,7 @@ pub struct Leases {
     reconnected: Notify,
 }
 
-// Programs may rely on this, and a mutex without poisoning does not imply it.
+// Users' programs may rely on this trait, and a mutex without poisoning does not implement it.
 impl std::panic::RefUnwindSafe for Leases {}
 
 impl Leases {
@@ -53,6 +53,7 @@ impl Leases {
             if exists().is_some_and(|until| !until.left().is_zero()) {
                 return Ok(());
             }
+
             let path = format!("/api/v1/namespaces/{}", self.connector.namespace());
             let mut missing: Option<Failure> = None;
             // Simba's Role may not read namespaces. The server checks the namespace of a create before it
@@ -73,6 +74,7 @@ impl Leases {
             }
             missing.map_or(Ok(()), Err)?;
         }
+
         *exists() = Some(Deadline::after(Duration::from_secs(60)));
         Ok(())
     }
@@ -142,9 +144,11 @@ impl ObjectStore for Leases {
         } else {
             (Method::POST, String::new())
         };
+
         let lease: Value = self.layout.lease(key, content, replaces);
         let reply: Reply =
             self.connector.request(method, &format!("{name}?fieldManager=simba"), Some(&lease)).await?;
+
         if reply.status.is_success() {
             return revision(&reply.json)
                 .map(Some)
@@ -160,7 +164,8 @@ impl ObjectStore for Leases {
     async fn list_prefix(&self, directory: &str, prefix: &str) -> Result<Vec<Listed>, Failure> {
         let entry = |(key, object): (String, Object)| {
             let mut entry = Listed::new(key);
-            (entry.age, entry.object) = (object.age, Some(object));
+            entry.age = object.age;
+            entry.object = Some(object);
             entry
         };
         Ok(self

@@ -30,7 +30,7 @@ const BACKOFF: Duration = Duration::from_millis(200);
 /// progress.
 const UNSETTLED: Duration = Duration::from_millis(25);
 
-/// Far beyond any call, and no overflow.
+/// Caps the limit of a call, so that its deadline cannot overflow.
 const MAX_CALL_LIMIT: Duration = Duration::from_secs(24 * 3_600);
 
 /// The result of a conditional write.
@@ -56,7 +56,8 @@ pub(crate) struct Call<'a, S> {
 impl<'a, S: ObjectStore> Call<'a, S> {
     pub(crate) fn new(store: &'a S, host: &'a dyn Host, limit: Duration) -> Self {
         let deadline: Instant = runtime_now() + limit.min(MAX_CALL_LIMIT);
-        let (wrote, unsure) = (AtomicBool::new(false), AtomicBool::new(false));
+        let wrote = AtomicBool::new(false);
+        let unsure = AtomicBool::new(false);
         Self { store, host, limit, deadline, retries_until: deadline, redials: None, wrote, unsure }
     }
 
@@ -65,7 +66,8 @@ impl<'a, S: ObjectStore> Call<'a, S> {
         self
     }
 
-    /// For a call that outlasts its caller, who should learn why the store throttles it.
+    /// Stops retrying throttled requests after `time`. A call that outlasts its caller uses this, so that the
+    /// caller still gets the store's error.
     pub(crate) fn retrying_for(mut self, time: Duration) -> Self {
         self.retries_until = runtime_now() + time;
         self
@@ -109,7 +111,8 @@ impl<'a, S: ObjectStore> Call<'a, S> {
     where
         F: Future<Output = Result<T, Failure>> + Send,
     {
-        let (mut backoff, mut was_cut) = (BACKOFF, false);
+        let mut backoff = BACKOFF;
+        let mut was_cut = false;
         loop {
             self.honour_retry_after().await?;
 
@@ -118,6 +121,7 @@ impl<'a, S: ObjectStore> Call<'a, S> {
                 Err(failure) => failure,
             };
             self.unsure.fetch_or(failure.effect == Effect::Unknown, Ordering::Relaxed);
+
             match failure.kind {
                 FailureKind::Unreachable if failure.effect == Effect::Unknown && !was_cut => {
                     was_cut = true;
@@ -224,6 +228,7 @@ impl<'a, S: ObjectStore> Call<'a, S> {
     ) -> Result<Write<T>, Failure> {
         let stamp = Stamp::new(self.host.random()?);
         let content = encode(&body, &stamp)?;
+
         let written = match self.request(|| self.store.put(key, &content, replaces)).await? {
             Some(revision) => Write::Done(Stored { body, stamp, revision, age: None }),
             None => match self.read::<T>(key).await? {
@@ -232,6 +237,7 @@ impl<'a, S: ObjectStore> Call<'a, S> {
                 found => Write::Refused(found),
             },
         };
+
         match &written {
             Write::Done(_) => self.wrote.store(true, Ordering::Relaxed),
             Write::Refused(found) if revision(found.as_ref()) == replaces => {
@@ -239,6 +245,7 @@ impl<'a, S: ObjectStore> Call<'a, S> {
             }
             Write::Refused(_) => {}
         }
+
         Ok(written)
     }
 

@@ -29,10 +29,12 @@ impl<S: ObjectStore> Protocol<S> {
         let Some(own) = self.own(session) else { return Ok(Acquired::Expired) };
         let keys: Vec<String> = names.iter().map(lease_key).collect();
         let leases = call.read_all::<Lease>(&keys).await?;
+
         let holders =
             leases.iter().flatten().flatten().filter_map(|lease| Some(lease.body.holder.as_ref()?.session));
         let others: BTreeSet<SessionId> = holders.filter(|holder| *holder != session).collect();
         let seen: ObservedSessions = self.read_sessions(call, others).await?;
+
         let attempts: Vec<_> = names
             .iter()
             .zip(leases)
@@ -42,11 +44,13 @@ impl<S: ObjectStore> Protocol<S> {
         if let Some(Err(failure)) = results.first().filter(|_| results.iter().all(Result::is_err)) {
             return Err(failure.clone());
         }
+
         let refuse = |failure: Failure| {
             self.warn_of_skipped(&failure);
             (Outcome::Held(Held::default()), false)
         };
         let judged: Vec<Judged> = results.into_iter().map(|result| result.unwrap_or_else(refuse)).collect();
+
         if !own.is_alive(self.now()) {
             return Ok(Acquired::Expired);
         }
@@ -65,6 +69,7 @@ impl<S: ObjectStore> Protocol<S> {
         let mut found: Option<Stored<Lease>> = found?;
         let _locked = call.in_time(own.lock(name)).await?;
         let key: String = lease_key(name);
+
         // A keyed lock's token must exceed those of its whole family, so it needs a revision that is newer
         // than this call.
         let mut is_recent: bool = !name.is_keyed();
@@ -77,9 +82,11 @@ impl<S: ObjectStore> Protocol<S> {
             {
                 return Ok((Outcome::Won { token }, false));
             }
+
             if let Some(held) = self.refusal(call, own, name, &mut found, seen).await? {
                 return Ok((Outcome::Held(held), false));
             }
+
             let next: Lease = match &found {
                 Some(stored) if is_recent => {
                     let since: u64 = self.node.host.unix_millis();
@@ -94,6 +101,7 @@ impl<S: ObjectStore> Protocol<S> {
                 }
                 _ => found.as_ref().map(|stored| stored.body.freed()).unwrap_or_default(),
             };
+
             {
                 let mut list = own.list();
                 if list.is_over {
@@ -101,6 +109,7 @@ impl<S: ObjectStore> Protocol<S> {
                 }
                 list.doubt(name);
             }
+
             is_recent = true;
             found = match call.write(&key, next, revision(found.as_ref())).await? {
                 Write::Done(stored) => match stored.body.token().filter(|_| stored.body.holder.is_some()) {
@@ -132,11 +141,13 @@ impl<S: ObjectStore> Protocol<S> {
             let Some(stored) = found.as_ref() else {
                 return Ok(self.node.observations.lock().awaits_restore(name, self.now()));
             };
+
             let holder = stored.body.holder.as_ref().filter(|holder| holder.session != own.id);
             if !name.is_keyed() {
                 self.node.observations.lock().saw(name, holder.map(|_| &stored.body), self.now());
             }
             let Some(holder) = holder else { return Ok(None) };
+
             let observed: Option<Observation> = match seen.get(&holder.session) {
                 Some(observed) => Some(observed.clone()),
                 None => self.read_session(call, holder.session).await?,
@@ -149,6 +160,7 @@ impl<S: ObjectStore> Protocol<S> {
                     continue;
                 }
             }
+
             let observed: Observation = self.judge(call, holder, observed).await?;
             return Ok((!observed.has_ended()).then(|| stored.body.refusal(observed.remaining())));
         }
@@ -174,6 +186,7 @@ impl<S: ObjectStore> Protocol<S> {
         Grant { name, token }: &Grant,
     ) -> Result<bool, Failure> {
         let _locked = call.in_time(own.lock(name)).await?;
+
         let (known, is_in_doubt) = {
             let mut list = own.list();
             let known = if list.token(name) == Some(*token) { list.lose(name) } else { None };
@@ -182,6 +195,7 @@ impl<S: ObjectStore> Protocol<S> {
             }
             (known, list.is_in_doubt(name))
         };
+
         let was_owned: bool = known.is_some();
         if is_in_doubt {
             // An unreadable object stays in doubt, so a keep-alive frees it once it is restored.
@@ -189,6 +203,7 @@ impl<S: ObjectStore> Protocol<S> {
                 .await?
                 .unwrap_or_else(|failure| self.warn_of_skipped(&failure));
         }
+
         Ok(was_owned)
     }
 
@@ -203,7 +218,8 @@ impl<S: ObjectStore> Protocol<S> {
         let found = call.read_all::<Lease>(&names.iter().map(lease_key).collect::<Vec<_>>()).await?;
         let mut list = own.list();
         for ((name, found), before) in names.iter().zip(found).zip(before) {
-            let (Some(token), Ok(found)) = (list.token(name), found) else { continue };
+            let Some(token) = list.token(name) else { continue };
+            let Ok(found) = found else { continue };
             match found.filter(|found| found.body.is_held_by(own.id)) {
                 Some(stored) if stored.body.token() == Some(token) => list.gain(name, stored),
                 None if before == Some(token) && !list.is_in_doubt(name) => list.doubt_all(),
@@ -252,12 +268,14 @@ impl<S: ObjectStore> Protocol<S> {
         let key: String = lease_key(name);
         let last: Option<Lease> = known.as_ref().map(|stored| stored.body.clone());
         let mut found = if known.is_some() { known } else { call.read(&key).await? };
+
         let settled: Option<Stored<Lease>> = loop {
             let next: Lease = {
                 let mut list = own.list();
                 if list.is_revoked(name) {
                     list.lose(name);
                 }
+
                 let listed: Option<&Lease> = list.get(name).map(|stored| &stored.body);
                 // The owner restores an object that somebody has deleted.
                 let lease = found.as_ref().map(|stored| &stored.body).or(listed).or(last.as_ref());
@@ -272,6 +290,7 @@ impl<S: ObjectStore> Protocol<S> {
                     lease.freed()
                 }
             };
+
             found = match &found {
                 None if name.is_keyed() => break None,
                 Some(stored) if name.is_keyed() && next.holder.is_none() => {
@@ -286,6 +305,7 @@ impl<S: ObjectStore> Protocol<S> {
                 },
             };
         };
+
         let mut list = own.list();
         match settled.filter(|stored| stored.body.is_held_by(own.id)) {
             Some(stored) if list.get(name).is_some() => list.gain(name, stored),

@@ -34,7 +34,7 @@ pub(crate) fn name_in(key: &str) -> &str {
     key.split_once('/').map_or(key, |(_, name)| name)
 }
 
-/// What an object holds.
+/// The parsed body of an object.
 pub(crate) trait Body: Clone + Send + Sync + Serialize + DeserializeOwned {
     /// For [`Content::holder`].
     fn held_by(&self) -> Option<&Owner> {
@@ -42,8 +42,8 @@ pub(crate) trait Body: Clone + Send + Sync + Serialize + DeserializeOwned {
     }
 }
 
-/// A random number for each write. It tells a writer its own write after a lost reply, and it makes every
-/// body unique.
+/// A random number for each write. It lets a writer recognize its own write after a lost reply, and makes
+/// every body unique.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Stamp(String);
 
@@ -116,7 +116,7 @@ pub(crate) struct Session {
     pub(crate) state: State,
     pub(crate) owner: Owner,
     pub(crate) lease: Duration,
-    /// By the wall clock of the node.
+    /// The time of the last renewal, by the node's wall clock.
     pub(crate) renewed: u64,
     /// Messages from operators, which the node's next renewal reads and removes.
     pub(crate) notes: Vec<Note>,
@@ -219,13 +219,14 @@ impl Lease {
     }
 }
 
-/// It repeats the session's owner and lease duration, because the session object may be missing.
+/// The holder of a lease. It repeats the session's owner and lease duration, because the session object may
+/// be missing.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(crate) struct Holder {
     pub(crate) session: SessionId,
     pub(crate) owner: Owner,
     pub(crate) lease: Duration,
-    /// By the wall clock of the node.
+    /// The start of the term, by the node's wall clock.
     pub(crate) since: u64,
 }
 

@@ -21,7 +21,7 @@ use crate::{
 #[derive(Debug)]
 pub(crate) struct Protocol<S> {
     pub(crate) store: S,
-    /// It outlives a reload of the store's credentials.
+    /// The state that outlives a reload of the store's credentials.
     pub(crate) node: Arc<Node>,
 }
 
@@ -129,6 +129,7 @@ impl<S: ObjectStore> Protocol<S> {
                 }
                 None => call.write(&key, holder.vanished(), None).await?,
             };
+
             let found = match written {
                 Write::Done(stored) => Some(stored),
                 Write::Refused(found) => found,

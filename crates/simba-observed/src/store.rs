@@ -17,7 +17,7 @@ use simba_backend::{Effect, Examination, Failure, FailureKind, Schema};
 /// Each request fails with [`FailureKind::Busy`] if the store is throttling, and with [`Effect::Unknown`] if
 /// it may have written.
 pub trait ObjectStore: fmt::Debug + Send + Sync + 'static {
-    /// Where the objects are, for people. It must not contain a secret.
+    /// Where the objects are, for messages. It must not contain a secret.
     fn place(&self) -> String;
 
     /// The store's options and limits. The value never changes.

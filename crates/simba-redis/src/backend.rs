@@ -76,7 +76,8 @@ impl RedisBackend {
         let config = Arc::new(config);
         let connector = Arc::new(RedisConnector { config: Arc::clone(&config), link: Arc::clone(&link) });
         let pool = Pool::new(&connector, Stays::Long);
-        let (prefix, scripts) = (config.prefix(), Scripts::new());
+        let prefix = config.prefix();
+        let scripts = Scripts::new();
         Ok(Self(Arc::new(Inner {
             config,
             prefix,
@@ -105,9 +106,10 @@ impl RedisBackend {
         names: &[LeaseName],
         once: &[LeaseName],
     ) -> Cmd {
-        // Who joins no queue need not say which names it tries once.
+        // Without a channel the session joins no queue, so the script does not need `once`.
         let channel = self.0.channel.get().filter(|_| once.len() < names.len());
         let once = if channel.is_some() { once } else { &[] };
+
         let mut call = self.call(script);
         call.arg(session.to_string()).arg(match self.0.config.tokens {
             Tokens::Counter => "counter",
@@ -117,6 +119,7 @@ impl RedisBackend {
         for name in once.iter().chain(names) {
             call.arg(name.as_str());
         }
+
         call
     }
 
@@ -423,8 +426,8 @@ impl Backend for RedisBackend {
         query: &RecordQuery,
         limit: Duration,
     ) -> Result<IfRecords<RecordPage>, Failure> {
-        let (script, InspectQuery { prefix, after, limit: wanted }) =
-            (&self.0.scripts.read_records, &query.names);
+        let script = &self.0.scripts.read_records;
+        let InspectQuery { prefix, after, limit: wanted } = &query.names;
         let mut call = self.call(script);
         call.arg(query.kind.as_str())
             .arg(prefix)
@@ -439,7 +442,8 @@ impl Backend for RedisBackend {
         write: &RecordWrite,
         limit: Duration,
     ) -> Result<IfRecords<Option<RecordVersion>>, Failure> {
-        let (script, version) = (&self.0.scripts.write_record, write.replaces.0 + 1);
+        let script = &self.0.scripts.write_record;
+        let version = write.replaces.0 + 1;
         let mut call = self.call(script);
         call.arg(write.kind.as_str())
             .arg(write.name.as_str())
@@ -455,8 +459,8 @@ impl Backend for RedisBackend {
         claim: &GuardedClaim,
         limit: Duration,
     ) -> Result<IfRecords<Option<Claimed>>, Failure> {
-        let (script, GuardedClaim { grant, planned, repeat, kind, version, .. }) =
-            (&self.0.scripts.claim_unless, claim);
+        let script = &self.0.scripts.claim_unless;
+        let GuardedClaim { grant, planned, repeat, kind, version, .. } = claim;
         let mut call = self.call(script);
         call.arg(session.to_string()).arg(grant.name.as_str()).arg(grant.token.get());
         call.arg(planned.as_millis())
@@ -498,7 +502,8 @@ impl Backend for RedisBackend {
     }
 
     async fn identify(&self, new: Option<StoreId>, limit: Duration) -> Result<Identity, Failure> {
-        let (script, deadline) = (&self.0.scripts.identify, Deadline::after(limit));
+        let script = &self.0.scripts.identify;
+        let deadline = Deadline::after(limit);
         let mut call = self.call(script);
         call.arg(new.map_or_else(String::new, |id| id.to_string()));
         let (found, is_empty) = self.run(script, &call, limit).await?;

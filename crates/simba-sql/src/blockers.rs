@@ -69,12 +69,12 @@ pub(crate) trait Dialect: Connector + Sized {
     fn remedy(connection: Option<u64>) -> String;
 }
 
-/// What may be blocked.
+/// Where to search for blockers.
 pub(crate) enum Scope {
     /// Rows of fenced tables, for which a write with a higher token waits.
     #[cfg(feature = "postgres")]
     Rows,
-    /// Those of these leases that have no owner. An empty list stands for all leases.
+    /// The listed leases that have no owner. An empty list stands for all leases.
     Leases(Vec<String>),
     /// Leases with the tokens of terms that their owner has ended.
     Released(Vec<(String, u64)>),
@@ -152,6 +152,7 @@ impl Blocker {
         if matches!(scope, Scope::Leases(_)) {
             D::query(pool, D::expire(&self.lease), deadline.left()).await?;
         }
+
         let text = self.finding(&**pool.connector()).text;
         match D::query(pool, D::terminate(scope, connection, &self.mark), deadline.left()).await {
             Ok(rows) if rows.is_empty() => {}
@@ -162,6 +163,7 @@ impl Blocker {
                 return Err(failure);
             }
         }
+
         Ok(())
     }
 }
@@ -229,31 +231,36 @@ pub(crate) async fn unblock<D: Dialect>(
     scope: &Scope,
     limit: Duration,
 ) -> Result<bool, Failure> {
-    let (server, deadline) = (&**pool.connector(), Deadline::after(limit));
+    let server = &**pool.connector();
+    let deadline = Deadline::after(limit);
     let mut found = find(pool, scope, deadline).await.unwrap_or_default();
     let was_blocked = !found.is_empty();
+
     // Another transaction of the same term may be next in the queue for the row.
     for _round in 0..3 {
         if !server.terminates() || found.iter().all(|blocker| blocker.mark.is_empty()) {
             break;
         }
+
         let mut has_failed = false;
         for blocker in &found {
             has_failed |= blocker.terminate(pool, scope, deadline).await.is_err();
         }
+
         settle(deadline).await;
         found = find(pool, scope, deadline).await.unwrap_or(found);
         if has_failed {
             break;
         }
     }
+
     let Some(Finding { text, advice, .. }) = found.first().map(|blocker| blocker.finding(server)) else {
         return Ok(was_blocked);
     };
     Err(Failure::new(FailureKind::Busy, Effect::None, format!("{}: {text}; {advice}", server.shown())))
 }
 
-/// Those of the grants that are not released, and whose rows are locked. It waits for none.
+/// Returns the grants that are not released, and whose rows are locked. It waits for no lock.
 async fn still_blocked<D: Dialect>(
     pool: &Pool<D>,
     stored: &StoredNames,
@@ -330,12 +337,14 @@ impl Searches {
         let deadline = Deadline::after(limit);
         let mut acquired = call(limit).await?;
         let Acquired::Judged { outcomes, .. } = &acquired else { return Ok(acquired) };
+
         let is_locked = |outcome: &Outcome| {
             // The remaining time is rounded up.
             matches!(outcome, Outcome::Held(held) if held.token.is_some() && held.remaining <= Some(Duration::from_micros(1)))
         };
         let locked = names.iter().zip(outcomes).filter(|(_, outcome)| is_locked(outcome));
         let locked: Vec<String> = locked.map(|(name, _)| stored.key(name)).collect();
+
         if !locked.is_empty() && self.is_due() {
             // In a box, because every call would carry its size.
             match Box::pin(unblock(pool, &Scope::Leases(locked), deadline.left() / 2)).await {
@@ -346,6 +355,7 @@ impl Searches {
                 Err(blocked) => return Err(blocked),
             }
         }
+
         self.remember(names, &acquired);
         Ok(acquired)
     }
@@ -406,16 +416,17 @@ impl Searches {
         if report.lost.is_empty() { report.into_result().map(ReleaseReport::from) } else { Ok(report) }
     }
 
-    /// Those of the grants that were part of a blocked release.
+    /// Returns the grants that were part of a blocked release.
     fn blocked_before(&self, grants: &[Grant]) -> HashSet<Grant> {
         let periods = self.grace_periods.lock();
         grants.iter().filter(|grant| periods.contains_key(grant)).cloned().collect()
     }
 
-    /// Those of the grants whose release was first blocked more than half a call limit ago.
+    /// Returns the grants whose release was first blocked more than half a call limit ago.
     fn overdue<'a>(&self, grants: &'a [Grant], limit: Duration) -> impl Iterator<Item = &'a Grant> + use<'a> {
         let mut periods = self.grace_periods.lock();
-        let (now, end) = (Deadline::after(Duration::ZERO).0, Deadline::after(limit / 2));
+        let now = Deadline::after(Duration::ZERO).0;
+        let end = Deadline::after(limit / 2);
         // The engine repeats a release within a renew interval, so these have succeeded.
         periods.retain(|_, end| now.saturating_duration_since(end.0) / 10 < limit);
         let is_overdue = |grant: &&Grant| periods.entry((*grant).clone()).or_insert(end).0 <= now;
@@ -480,7 +491,8 @@ mod tests {
     use super::*;
 
     fn win(searches: &Searches, name: &str, token: u64) -> [Grant; 1] {
-        let (name, token) = (LeaseName::new(name).unwrap(), FencingToken::new(token).unwrap());
+        let name = LeaseName::new(name).unwrap();
+        let token = FencingToken::new(token).unwrap();
         let acquired = Acquired::Judged { step: Default::default(), outcomes: vec![Outcome::Won { token }] };
         searches.remember(std::slice::from_ref(&name), &acquired);
         [Grant { name, token }]

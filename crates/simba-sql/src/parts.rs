@@ -19,7 +19,7 @@ fn parts<T>(all: &[T]) -> Vec<&[T]> {
     if all.is_empty() { vec![all] } else { all.chunks(PART).collect() }
 }
 
-/// The failure of a part. Those before it have changed the store.
+/// The failure of a part. Earlier parts may already have changed the store.
 fn failed(failure: Failure, done: &Steps) -> Failure {
     let effect = if done.step().is_some() { Effect::Unknown } else { failure.effect };
     Failure { effect, ..failure }
@@ -34,7 +34,9 @@ where
     F: Future<Output = Result<Acquired, Failure>>,
 {
     let deadline = Deadline::after(limit);
-    let (mut steps, mut all) = (Steps::default(), Vec::with_capacity(names.len()));
+    let mut steps = Steps::default();
+    let mut all = Vec::with_capacity(names.len());
+
     for part in parts(names) {
         match call(part, deadline.left()).await.map_err(|failure| failed(failure, &steps))? {
             Acquired::Expired => return Ok(Acquired::Expired),
@@ -44,6 +46,7 @@ where
             }
         }
     }
+
     let step = steps.step().unwrap_or_default();
     Ok(Acquired::Judged { step, outcomes: all })
 }

@@ -100,7 +100,7 @@ impl Backend for ZooKeeperBackend {
     fn capabilities(&self) -> Capabilities {
         Capabilities {
             broadcast: self.config().broadcast,
-            // They are numbers of transactions.
+            // Tokens are transaction ids (zxids).
             consecutive_tokens: false,
             // Each keep-alive looks at eight leases, so only an owner of few sees them at once.
             sees_foreign_changes: true,
@@ -136,7 +136,7 @@ impl Backend for ZooKeeperBackend {
         limit: Duration,
     ) -> Result<KeepAlive, Failure> {
         match self.session(session) {
-            // The library has found a new connection by then, and the session goes on there.
+            // By the retry, the client library has reconnected and resumed the session.
             Some(session) => {
                 again_if_cut(limit, |limit| session.keep_alive(known, Deadline::after(limit))).await
             }

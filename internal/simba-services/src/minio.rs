@@ -84,7 +84,8 @@ impl Minio {
     }
 
     fn is_ready(&self) -> std::io::Result<bool> {
-        let (mut stream, mut reply) = (TcpStream::connect((Ipv4Addr::LOCALHOST, self.port))?, String::new());
+        let mut stream = TcpStream::connect((Ipv4Addr::LOCALHOST, self.port))?;
+        let mut reply = String::new();
         stream.write_all(b"GET /minio/health/cluster HTTP/1.0\r\nHost: 127.0.0.1\r\n\r\n")?;
         stream.read_to_string(&mut reply)?;
         Ok(reply.starts_with("HTTP/1.0 200"))

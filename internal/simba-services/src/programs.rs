@@ -76,6 +76,7 @@ pub fn install(is_wanted: impl Fn(&str) -> bool) -> Result<(), String> {
     if !rustix::process::geteuid().is_root() || !Path::new("/usr/bin/apt-get").exists() {
         return Err("only root on Debian or Ubuntu can install them from here".to_owned());
     }
+
     let apt = |args: &[&str]| {
         let mut command = Command::new("apt-get");
         command.args(args).env("DEBIAN_FRONTEND", "noninteractive");
@@ -83,6 +84,7 @@ pub fn install(is_wanted: impl Fn(&str) -> bool) -> Result<(), String> {
         command.env("RUNLEVEL", "1").stdin(Stdio::null()).stdout(Stdio::null());
         command.status().is_ok_and(|status| status.success())
     };
+
     if !apt(&["update", "-q"]) {
         return Err("apt-get update failed".to_owned());
     }

@@ -96,7 +96,7 @@ impl Oracle {
             (Regime::StoreSteps, _) if overlap => Point::OverlapAfterStep,
             (Regime::TooMuchDrift, _) if overlap => Point::OverlapAfterDrift,
             // Who believes too long may also adopt too late; the store's own tokens rise all the same (I5).
-            (Regime::StoreSteps | Regime::TooMuchDrift | Regime::ClockStops | Regime::ByHand, "I4") => {
+            (Regime::StoreSteps | Regime::TooMuchDrift | Regime::ClockStops | Regime::ManualEdits, "I4") => {
                 Point::AdoptedOutOfOrder
             }
             (Regime::LostWrites | Regime::Evicts, "I4") => Point::TokenCameAgain,
@@ -104,7 +104,7 @@ impl Oracle {
             (Regime::Evicts, _) if overlap => Point::OverlapAfterEviction,
             // Nobody raises the former owner's version: it believes on, until its session ends.
             (Regime::Evicts, "L13") => Point::OverlapStaysAfterEviction,
-            (Regime::ByHand, _) if overlap => Point::OverlapByManualEdit,
+            (Regime::ManualEdits, _) if overlap => Point::OverlapByManualEdit,
             (Regime::ClockStops, _) if overlap => Point::OverlapAfterStop,
             _ => {
                 if self.first.is_none() {
@@ -279,7 +279,7 @@ impl Oracle {
                 }
             }
             Output::Notice(simba_core::Notice::TokenRegressed { .. })
-                if !matches!(self.regime, Regime::LostWrites | Regime::Evicts | Regime::ByHand) =>
+                if !matches!(self.regime, Regime::LostWrites | Regime::Evicts | Regime::ManualEdits) =>
             {
                 results.push(Err((
                     "I51",
@@ -290,7 +290,7 @@ impl Oracle {
             Output::Ended { reason: RevokeReason::Stopped, .. } if self.grouped => {}
             // A schedule whose record has a token that the store has lost leaves the term for a later one.
             Output::Ended { reason: RevokeReason::SteppedDown, .. }
-                if matches!(self.regime, Regime::LostWrites | Regime::Evicts | Regime::ByHand) => {}
+                if matches!(self.regime, Regime::LostWrites | Regime::Evicts | Regime::ManualEdits) => {}
             Output::Ended { term, reason } if self.steady[node] => {
                 results
                     .push(Err(("L7", format!("node {node} lost {term:?} for {reason} without any fault"))));

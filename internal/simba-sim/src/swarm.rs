@@ -158,7 +158,7 @@ pub enum Regime {
     /// The store loses writes: an old copy takes over.
     LostWrites,
     /// A person changes records manually.
-    ByHand,
+    ManualEdits,
     /// The nodes' clocks stand still while the machine is suspended.
     ClockStops,
     /// The store evicts single records.
@@ -172,7 +172,7 @@ impl Regime {
         Self::StoreSteps,
         Self::TooMuchDrift,
         Self::LostWrites,
-        Self::ByHand,
+        Self::ManualEdits,
         Self::ClockStops,
         Self::Evicts,
     ];

@@ -38,13 +38,15 @@ impl Skips {
 /// Installs what this user may install, and returns what remains.
 #[cfg(unix)]
 pub(crate) fn install(tier: Tier) -> Skips {
-    let (mut skips, packages) = (Skips::default(), tier.packages());
+    let mut skips = Skips::default();
+    let packages = tier.packages();
     let is_wanted = |package: &str| packages.contains(&package);
     if let Err(why) = simba_services::install(is_wanted) {
         let mut missing = simba_services::missing();
         missing.retain(|package| is_wanted(package));
         skips.add_packages(&missing, &why);
     }
+
     if tier.covers("python")
         && let Err(why) = python::install_tools()
     {
@@ -67,6 +69,7 @@ pub(crate) fn install(tier: Tier) -> Skips {
     {
         skips.add(&["on_mysql"], format!("the tests on MySQL ({why}); install micromamba"));
     }
+
     if matches!(tier, Tier::Thorough) && is_missing("curl") {
         skips.add(&["with_curl"], "the tests that need curl; run: sudo apt-get install curl".into());
     }
@@ -77,6 +80,7 @@ pub(crate) fn install(tier: Tier) -> Skips {
     if tier.covers("sqlite") && !rustix::process::geteuid().is_root() {
         skips.add(&["as_root"], "the tests with as_root in their names, which need root".into());
     }
+
     skips
 }
 

@@ -44,7 +44,7 @@ pub(crate) enum Stop {
     LockLost,
 }
 
-/// What is known about a run once no process of it is left.
+/// The result of a run whose processes have all exited.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Finished {
     pub(crate) outcome: Outcome,
@@ -96,7 +96,7 @@ impl Outcome {
         }
     }
 
-    /// The result for the library, and for people.
+    /// The outcome as the library records it, with a message for a failure.
     pub(crate) fn result(self) -> Result<(), String> {
         match self {
             Self::Exited(0) => Ok(()),

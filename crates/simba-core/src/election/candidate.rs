@@ -20,8 +20,8 @@
 //! # Tokens that go back
 //! A store that has lost data counts tokens from the beginning, and the resource refuses them. So the engine
 //! remembers the highest token of each name that it has seen, in its own terms and in refusals. It adopts no
-//! lower one. When it meets one, it says so with [`Notice::TokenRegressed`], and the driver asks the store to
-//! raise the name's token. If another session has the low token, it learns of the new one from its list; see
+//! lower one. When it sees one, it reports [`Notice::TokenRegressed`], and the driver asks the store to raise
+//! the name's token. If another session has the low token, it learns of the new one from its list; see
 //! [`crate::session::takeover`].
 //!
 //! # When candidates try

@@ -40,7 +40,7 @@ use simba_backend::{Effect, Failure, FailureKind, Grant, Released, SessionId};
 use crate::{
     call::{CallId, Release, Reply, Request},
     election::{
-        After, Draining, Handover, Phase, Stage, Ticket,
+        After, Draining, Handover, HandoverStage, Phase, Ticket,
         term::{Releasable, RevokeReason, TermId},
     },
     engine::{Engine, QueuedRelease, ROOM_KEPT},
@@ -163,12 +163,12 @@ impl Engine {
         self.push(Output::Ended { term: ended.id, reason });
 
         // The term has ended before its release is queued, so no reader overlaps with the next owner.
-        let stage = if working { Stage::Working { until } } else { Stage::Queued };
+        let stage = if working { HandoverStage::Working { until } } else { HandoverStage::Queued };
         let tickets = ticket.into_iter().collect();
         let handover = Box::new(Handover { ended, stage, then, tickets });
         self.elections.set_phase(index, Phase::HandingOver(handover));
 
-        if stage == Stage::Queued {
+        if stage == HandoverStage::Queued {
             self.queue_handover(index);
         }
     }
@@ -209,7 +209,7 @@ impl Engine {
 
         election.running = false;
         match election.phase() {
-            Phase::HandingOver(handover) if matches!(handover.stage, Stage::Working { .. }) => {
+            Phase::HandingOver(handover) if matches!(handover.stage, HandoverStage::Working { .. }) => {
                 self.queue_handover(term.index);
             }
             Phase::Draining(draining) => {
@@ -258,7 +258,7 @@ impl Engine {
     /// Queues the release for the next batch. From now on the token is spent.
     fn queue_handover(&mut self, index: u32) {
         let Phase::HandingOver(mut handover) = self.elections.set_phase(index, Phase::Parked) else { return };
-        handover.stage = Stage::Queued;
+        handover.stage = HandoverStage::Queued;
 
         let name = self.elections.get(index).map(|e| e.name.clone());
         if let (Some(session), Some(name)) = (self.live().map(|live| live.id), name) {
@@ -291,7 +291,7 @@ impl Engine {
         let call = self.call(kind, Request::Release(release), self.patience());
 
         for &index in indices.iter() {
-            self.update_handover(index, |handover| handover.stage = Stage::Releasing(call));
+            self.update_handover(index, |handover| handover.stage = HandoverStage::Releasing(call));
             self.push_revoked(index);
         }
     }
@@ -443,7 +443,7 @@ impl Engine {
     fn finish_releasing(&mut self, id: CallId, indices: &[u32]) {
         for &index in indices {
             if let Some(Phase::HandingOver(handover)) = self.phase(index)
-                && handover.stage == Stage::Releasing(id)
+                && handover.stage == HandoverStage::Releasing(id)
             {
                 self.finish_handover(index);
             }

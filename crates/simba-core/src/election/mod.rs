@@ -96,7 +96,7 @@ const _: () = assert!(size_of::<Phase>() <= 16);
 /// An attempt in flight.
 pub(crate) struct Attempt {
     pub(crate) call: CallId,
-    /// What came since, so that a refusal is out of date.
+    /// A notification that arrived during the attempt, and makes a refusal out of date.
     pub(crate) notification: Notification,
 }
 
@@ -113,7 +113,7 @@ pub(crate) enum Notification {
 /// A lease that the node gives up.
 pub(crate) struct Handover {
     pub(crate) ended: EndedTerm,
-    pub(crate) stage: Stage,
+    pub(crate) stage: HandoverStage,
     pub(crate) then: After,
     /// The commands that wait for its end.
     pub(crate) tickets: Few<Ticket>,
@@ -121,7 +121,7 @@ pub(crate) struct Handover {
 
 /// How far a handover has come.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Stage {
+pub(crate) enum HandoverStage {
     /// Its work is still running. The engine waits until this instant, the deadline as of the stop.
     Working { until: Instant },
     /// The release goes out with the next batch.
@@ -159,8 +159,8 @@ impl Phase {
             Self::Waiting { at } => Some(*at),
             Self::CoolingDown { until } => Some(*until),
             Self::HandingOver(handover) => match handover.stage {
-                Stage::Working { until } => Some(until),
-                Stage::Queued | Stage::Releasing(_) => None,
+                HandoverStage::Working { until } => Some(until),
+                HandoverStage::Queued | HandoverStage::Releasing(_) => None,
             },
             Self::Parked | Self::Attempting(_) | Self::Holding(_) | Self::Draining(_) => None,
         }
@@ -257,7 +257,7 @@ pub(crate) struct Elections {
     /// How many hold a term.
     terms: usize,
     generation: u32,
-    /// What elections that are over had seen.
+    /// The highest tokens that stopped elections had seen.
     pub(crate) seen: SeenTokens,
 }
 
@@ -279,6 +279,7 @@ impl Elections {
         if self.by_name(&name).is_some() {
             return Err(StartError::AlreadyStarted(name));
         }
+
         self.generation = self.generation.wrapping_add(1);
         let election = Election {
             name: name.clone(),
@@ -290,6 +291,7 @@ impl Elections {
             silent: false,
             regressed: false,
         };
+
         let index = match self.free.pop() {
             Some(index) => {
                 self.entries[index as usize] = Some(election);
@@ -302,6 +304,7 @@ impl Elections {
                 index
             }
         };
+
         self.names.insert(&name, index);
         Ok(ElectionId { index, generation: self.generation })
     }

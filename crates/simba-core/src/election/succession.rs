@@ -29,7 +29,7 @@ use core::time::Duration;
 use simba_backend::LeaseName;
 
 use crate::{
-    election::{After, ElectionId, Phase, Stage},
+    election::{After, ElectionId, HandoverStage, Phase},
     engine::Engine,
     time::Instant,
 };
@@ -134,7 +134,9 @@ impl Engine {
         let Some(election) = self.elections.get(index) else { return false };
         let Phase::HandingOver(handover) = election.phase() else { return false };
 
-        matches!(handover.stage, Stage::Releasing(_)) && handover.then == After::Remove && !election.running
+        matches!(handover.stage, HandoverStage::Releasing(_))
+            && handover.then == After::Remove
+            && !election.running
     }
 
     /// The release of a vacated name is over. A successor whose attempt has overtaken it tries again now.

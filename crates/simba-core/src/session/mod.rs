@@ -26,7 +26,7 @@ use simba_backend::{Effect, Exactly, Failure, FailureKind, KeepAlive, Opened, Ro
 
 use crate::{
     call::{CallId, Reply, Request},
-    election::{Phase, Stage, blocked::BlockedReleases, term::RevokeReason},
+    election::{HandoverStage, Phase, blocked::BlockedReleases, term::RevokeReason},
     engine::Engine,
     mark::Mark,
     notice::{Notice, SessionEnd},
@@ -411,7 +411,7 @@ impl Engine {
                     handover.ended.record_loss(reason);
                 }
 
-                let is_revoked = matches!(handover.stage, Stage::Releasing(_));
+                let is_revoked = matches!(handover.stage, HandoverStage::Releasing(_));
                 self.mark(Mark::SessionEndedInHandover);
                 if !is_revoked {
                     self.push_revoked(index);

@@ -1,4 +1,4 @@
-//! What the engine remembers of its session.
+//! The state of the engine's session.
 
 use core::time::Duration;
 

@@ -75,7 +75,7 @@ const POLL_PER_LEASE: Duration = Duration::from_micros(250);
 /// first. The second outlasts the reservation, and lets the next waiter come first.
 const RECHECKS: [Duration; 2] = [Duration::from_millis(10), Duration::from_millis(140)];
 
-/// What the candidates of one reply share, so that they stay together.
+/// The inputs that all candidates of one reply share, so that they retry in one batch.
 pub(crate) struct Round {
     took: Duration,
     leases: usize,

@@ -37,7 +37,7 @@ fn the_refusal_of_an_abandoned_attempt_is_not_reported() {
 
 /// Two attempts get one token; the first reply is released late; the second must not be adopted.
 #[test]
-fn f5_a_token_that_was_released_is_spent() {
+fn a_token_that_was_released_is_spent() {
     let mut rig = Rig::live();
     rig.start("job");
     let first = rig.acquire();
@@ -158,7 +158,7 @@ fn a_token_that_goes_back_is_refused_and_reported() {
 
 /// Another owner has a token below one that was seen: the driver hears of it, and has it raised.
 #[test]
-fn the_low_token_of_another_owner_is_told() {
+fn the_low_token_of_another_owner_is_reported() {
     let refused = |at: u64| {
         let outcomes = vec![Outcome::Held(Held { token: Some(token(at)), ..Held::default() })];
         Ok(Reply::Acquired(Acquired::Judged { step: VersionStep::default(), outcomes }))

@@ -97,7 +97,7 @@ fn a_term_that_has_read_invalid_never_reads_valid() {
 // traffic.
 /// L5: the engine wakes at the deadline by itself.
 #[test]
-fn the_end_is_told_at_the_deadline_without_traffic() {
+fn the_end_is_reported_at_the_deadline_without_traffic() {
     let (mut rig, _, term) = Rig::leading(false);
     rig.advance(14_800);
     assert!(rig.take().contains(&Event::Revoked(term.id(), RevokeReason::DeadlinePassed)));

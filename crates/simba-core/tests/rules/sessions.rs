@@ -259,7 +259,7 @@ fn a_session_that_opens_too_late_is_not_used() {
 // Guarantee: When the store grants a shorter lease than requested, the node renews more often and warns once.
 /// A grant in which two keep-alives do not fit: a third of its local validity, and one notice.
 #[test]
-fn a_shortened_lease_is_renewed_more_often_and_told_once() {
+fn a_shortened_lease_is_renewed_more_often_and_reported_once() {
     let mut rig = Rig::new();
     rig.start("job");
     rig.open_granted(4_000, 4_000);

@@ -21,12 +21,13 @@ fn a_steady_keep_alive_names_the_version() {
 }
 
 // Guarantee: `TakenOver`: the store no longer lists the lease as this session's.
-/// I31: a list that lacks the lease ends the term, at once and without a release (I32).
+/// A list that lacks the lease ends the term, at once and without a release (I32).
 #[test]
 fn a_list_without_the_lease_is_a_takeover() {
     let (mut rig, _, term) = Rig::leading(false);
     renew(&mut rig, listed(2, vec![]));
-    let (id, reason) = (term.id(), RevokeReason::TakenOver);
+    let id = term.id();
+    let reason = RevokeReason::TakenOver;
     assert_eq!(rig.take(), [Event::KeepAlive(Some(1)), Event::Ended(id, reason), Event::Revoked(id, reason)]);
     rig.advance_renewing(5_000);
     assert!(rig.take().contains(&Event::Acquire(vec!["job".into()])), "it contends again");
@@ -67,7 +68,7 @@ fn a_raised_token_is_taken_once_the_work_has_ended() {
     assert_eq!(rig.terms.last().map(Term::token), Some(token(3004)));
 }
 
-/// I31: a term is judged only by a keep-alive that was sent after it was adopted.
+/// A term is judged only by a keep-alive that was sent after it was adopted.
 #[test]
 fn a_list_from_before_the_win_ends_nothing() {
     let mut rig = Rig::live();

@@ -12,7 +12,8 @@ fn notifying() -> Rig {
 
 fn queueing() -> Rig {
     let mut profile = Profile::default();
-    (profile.capabilities.broadcast, profile.keeps_queues) = (true, true);
+    profile.capabilities.broadcast = true;
+    profile.keeps_queues = true;
     Rig::on(&profile, false)
 }
 

@@ -37,8 +37,10 @@ fn simulate(seed: u64, gain: u32) -> Witness {
 
 async fn run(seed: u64, gain: u32) -> Witness {
     let conditions = if seed % 4 == 3 { Conditions::Lax } else { Conditions::Obeyed };
-    let (world, witness) = (World::new(seed, conditions), Arc::<Mutex<Witness>>::default());
+    let world = World::new(seed, conditions);
+    let witness = Arc::<Mutex<Witness>>::default();
     let mut names: Vec<LeaseName> = vec!["a".parse().unwrap(), "b".parse().unwrap()];
+
     let rate = || [0, 3, 15][usize::try_from(world.below(3)).unwrap()];
     let mut faults = Faults {
         lost: rate(),
@@ -54,11 +56,13 @@ async fn run(seed: u64, gain: u32) -> Witness {
         _ => {}
     }
     *world.faults.lock().unwrap() = faults;
+
     let start = || {
         let skew: i64 = [0, 0, 8_000, -8_000, YEAR, -YEAR][usize::try_from(world.below(6)).unwrap()];
         Node::start(world.host(if world.chance(50) { gain } else { 0 }, skew), &names, &witness)
     };
     let mut nodes: Vec<Node> = (0..3).map(|_| start()).collect();
+
     let mut deleted = BTreeSet::new();
     for _ in 0..40 {
         sleep(world.millis_below(10_000)).await;
@@ -85,10 +89,12 @@ async fn run(seed: u64, gain: u32) -> Witness {
             }
         }
     }
+
     *world.faults.lock().unwrap() = Faults::default();
     nodes.iter().for_each(|node| node.link.is_cut_off.store(false, Ordering::Relaxed));
     // The last delayed request arrives, and a candidate observes what it has left.
     sleep(Duration::from_secs(150)).await;
+
     let mut witness: Witness = std::mem::take(&mut witness.lock().unwrap());
     for name in &names {
         if witness.leader(name).is_none() {

@@ -54,7 +54,9 @@ pub(crate) struct World {
 
 impl World {
     pub(crate) fn new(seed: u64, conditions: Conditions) -> Arc<Self> {
-        let (objects, faults, writes) = (Objects::default(), Mutex::default(), AtomicU64::new(0));
+        let objects = Objects::default();
+        let faults = Mutex::default();
+        let writes = AtomicU64::new(0);
         Arc::new(Self { objects, conditions, faults, writes, random: seed.into(), start: Instant::now() })
     }
 
@@ -118,10 +120,12 @@ impl Link {
         &self,
         act: impl Fn(&World) -> T + Send + 'static,
     ) -> Result<T, Failure> {
-        let (world, faults) = (Arc::clone(&self.world), self.world.faults());
+        let world = Arc::clone(&self.world);
+        let faults = self.world.faults();
         if world.chance(faults.throttled) {
             return Err(Failure::new(FailureKind::Busy, Effect::None, "429"));
         }
+
         let (reply, received) = oneshot::channel();
         if !self.is_cut_off.load(Ordering::Relaxed) && !world.chance(faults.lost) {
             tokio::spawn(async move {
@@ -139,6 +143,7 @@ impl Link {
         } else {
             drop(reply);
         }
+
         match received.await {
             Ok(reply) => Ok(reply),
             Err(_) if self.world.chance(50) => {
@@ -194,7 +199,9 @@ impl ObjectStore for Link {
         content: &Content,
         replaces: Option<&Revision>,
     ) -> Result<Option<Revision>, Failure> {
-        let (key, body, replaces) = (key.to_owned(), content.body.clone(), replaces.cloned());
+        let key = key.to_owned();
+        let body = content.body.clone();
+        let replaces = replaces.cloned();
         self.send(move |world| {
             let is_ignored = |present: Option<&Revision>| match world.conditions {
                 Conditions::Obeyed | Conditions::NeverMet => false,
@@ -219,7 +226,8 @@ impl ObjectStore for Link {
     }
 
     async fn delete(&self, key: &str, revision: &Revision) -> Result<bool, Failure> {
-        let (key, revision) = (key.to_owned(), revision.clone());
+        let key = key.to_owned();
+        let revision = revision.clone();
         self.send(move |world| {
             let allows = |present: Option<&Revision>| {
                 present == Some(&revision) || world.conditions == Conditions::Lax

@@ -30,7 +30,8 @@ struct Pair {
 
 impl Pair {
     async fn start(seed: u64, skew: i64) -> Self {
-        let (world, witness) = (World::new(seed, Conditions::Obeyed), Arc::<Mutex<Witness>>::default());
+        let world = World::new(seed, Conditions::Obeyed);
+        let witness = Arc::<Mutex<Witness>>::default();
         let leader = Node::start(world.host(0, skew), &[name("job")], &witness);
         sleep(seconds(1)).await;
         let candidate = Node::start(world.host(0, 0), &[name("job")], &witness);
@@ -79,7 +80,8 @@ async fn a_deleted_session_object_ends_the_term_and_starts_a_full_wait() {
 
 #[tokio::test(start_paused = true)]
 async fn a_node_writes_once_per_renew_interval_whatever_it_owns() {
-    let (world, witness) = (World::new(0, Conditions::Obeyed), Arc::<Mutex<Witness>>::default());
+    let world = World::new(0, Conditions::Obeyed);
+    let witness = Arc::<Mutex<Witness>>::default();
     let names: Vec<LeaseName> = (0..50).map(|number| name(&format!("job-{number}"))).collect();
     let _node = Node::start(world.host(0, 0), &names, &witness);
     sleep(seconds(12)).await;
@@ -91,19 +93,25 @@ async fn a_node_writes_once_per_renew_interval_whatever_it_owns() {
 
 #[tokio::test(start_paused = true)]
 async fn closed_and_crashed_nodes_leave_no_session_objects_and_no_keyed_locks() {
-    let (world, witness) = (World::new(0, Conditions::Obeyed), Arc::<Mutex<Witness>>::default());
+    let world = World::new(0, Conditions::Obeyed);
+    let witness = Arc::<Mutex<Witness>>::default();
     let start = |key: &str, skew| {
         let names = [name(key), LeaseName::stored(&format!("~family={key}")).unwrap()];
         Node::start(world.host(0, skew), &names, &witness)
     };
-    let (closed, crashed, _behind) = (start("a", 0), start("b", YEAR), start("c", -YEAR));
+
+    let closed = start("a", 0);
+    let crashed = start("b", YEAR);
+    let _behind = start("c", -YEAR);
     let counts = || ["session", "keyed"].map(|directory| world.objects.list(directory).len());
     sleep(seconds(1)).await;
     assert_eq!(counts(), [3, 4], "with the family's record");
+
     closed.order(Order::Close);
     drop(crashed);
     sleep(seconds(1)).await;
     assert_eq!(counts(), [2, 3]);
+
     sleep(seconds(30)).await;
     assert_eq!(counts(), [2, 2]);
     sleep(seconds(1_300)).await;
@@ -132,7 +140,8 @@ async fn a_store_that_ignores_conditions_is_refused() {
 /// never asks again.
 #[tokio::test(start_paused = true)]
 async fn a_grant_whose_reply_was_lost_is_freed_by_the_next_keep_alive() {
-    let (job, limit) = ([name("job")], seconds(5));
+    let job = [name("job")];
+    let limit = seconds(5);
     for millis in 0..80 {
         let world = World::new(millis, Conditions::Obeyed);
         let [a, b] = [0, 1].map(|_| world.host(0, 0).backend());
@@ -153,18 +162,22 @@ async fn a_grant_whose_reply_was_lost_is_freed_by_the_next_keep_alive() {
 #[tokio::test(start_paused = true)]
 async fn an_interrupted_forced_release_leaves_one_owner() {
     for millis in (0..150).step_by(3) {
-        let (world, limit) = (World::new(millis, Conditions::Obeyed), seconds(5));
+        let world = World::new(millis, Conditions::Obeyed);
+        let limit = seconds(5);
         let [a, b, operator] = [0, 1, 2].map(|_| world.host(0, 0).backend());
         let first = a.open(seconds(15), &owner(), limit).await.unwrap().session;
         let second = b.open(seconds(15), &owner(), limit).await.unwrap().session;
+
         // The keep-alive verifies only the first one.
         let names = [name("another"), name("job")];
         let Acquired::Judged { outcomes, .. } = a.acquire(first, &names, limit).await.unwrap() else {
             panic!()
         };
         let Outcome::Won { token } = outcomes[1] else { panic!("{outcomes:?}") };
+
         drop(timeout(Duration::from_millis(millis), operator.force_release(&names[1], token, limit)).await);
         sleep(seconds(1)).await;
+
         let kept = a.keep_alive(first, None, limit).await.unwrap();
         let is_listed =
             matches!(kept, KeepAlive::Alive { owned: Owned::Listed { leases, .. }, .. } if leases.len() == 2);

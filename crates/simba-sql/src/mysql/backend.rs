@@ -1,4 +1,4 @@
-//! The contract, call by call.
+//! The `Backend` implementation for MySQL and MariaDB.
 
 use std::{fmt, sync::Arc, time::Duration};
 
@@ -92,7 +92,7 @@ impl MysqlBackend {
         run(&self.0.pool, text, Access::Write, limit).await
     }
 
-    /// For calls that do nothing the second time.
+    /// Runs idempotent statements, which may be retried.
     async fn repeatable(&self, limit: Duration, text: String) -> Result<ResultSets, Failure> {
         again_if_cut(limit, |limit| self.call(limit, text.clone())).await
     }
@@ -153,17 +153,21 @@ impl Backend for MysqlBackend {
         // No session has a version that the server cannot store, so it counts as unknown.
         let known = known.filter(|version| i64::try_from(version.0).is_ok());
         let known = known.map_or_else(|| "null".to_owned(), |version| version.0.to_string());
+
         let has_owned = self.0.searches.may_own();
         let signs = if has_owned { locks::signs() } else { String::new() };
         let text = format!("call simba_keep_alive(x'{session}', {known}){signs}");
+
         let text = &text;
         let renew = |pool, limit| async move { run(&pool, text.clone(), Access::Write, limit).await };
         let holders = |limit| locks::holders(&self.0.pool, limit);
         let mut results = explained(limit, self.0.pool.hedged(limit, renew), holders).await?;
+
         if has_owned {
             locks::follow_signs(&self.0.pool, self.0.searches.log.clone(), &mut results, limit);
         }
         self.0.keyed.sweep_later(limit);
+
         self.parsed(replies::keep_alive(&results, &self.0.names))
     }
 
@@ -397,7 +401,7 @@ impl Backend for MysqlBackend {
     }
 
     async fn apply_schema(&self, limit: Duration) -> Result<(), Failure> {
-        // A connection that has seen the tables does not look again.
+        // A new connection, because an existing one has cached its check of the tables.
         let new = ConnectionPool::new(&self.0.connector, Stays::Briefly);
         let deadline = Deadline::after(limit);
         run(&new, "do 0".to_owned(), Access::Create, limit).await?;

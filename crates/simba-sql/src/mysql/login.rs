@@ -37,7 +37,7 @@ const READ_ONLY: [&str; 4] = ["read_only", "innodb_read_only", "transaction_read
 /// this one.
 pub(crate) const HAS_BECOME_READ_ONLY: &str = "select cast(@@global.read_only as char) not in ('0', 'OFF')";
 
-/// What a server says of itself.
+/// The facts that a server reports at the login.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Server {
     /// Tells it from other servers, whatever proxies are in between.
@@ -94,6 +94,7 @@ async fn log_in_at(host: &MysqlConfig, ip: Option<IpAddr>) -> Result<(Conn, Serv
     let failed = |error: Error| before(host, &error);
     let attempt = |password| async move { open(&host.with_password(password), ip).await.map_err(failed) };
     let mut conn = host.password_source.log_in(attempt).await?;
+
     let results = run(&mut conn, SET_UP.to_owned()).await.map_err(failed)?;
     let mut rows = results.into_iter().flatten();
     if rows.next().and_then(|row| row.get::<i64, _>(0)) != Some(0) {
@@ -103,6 +104,7 @@ async fn log_in_at(host: &MysqlConfig, ip: Option<IpAddr>) -> Result<(Conn, Serv
              without --sysdate-is-now",
         ));
     }
+
     let pair = |row: Row| Some((row.get_opt(0)?.ok()?, row.get_opt(1)?.ok()?));
     let mut facts = Facts(rows.filter_map(pair).collect::<BTreeMap<String, String>>());
     if facts.is("wsrep_on", "ON") {
@@ -114,6 +116,7 @@ async fn log_in_at(host: &MysqlConfig, ip: Option<IpAddr>) -> Result<(Conn, Serv
     if !["", "NO_CHAIN"].contains(&facts.get("completion_type")) {
         conn.query_drop("set completion_type = 'NO_CHAIN'").await.map_err(failed)?;
     }
+
     Ok((conn, Server::new(&facts)))
 }
 

@@ -1,4 +1,4 @@
-//! The contract, call by call.
+//! The `Backend` implementation for PostgreSQL.
 
 mod leases;
 mod read_behind;
@@ -170,7 +170,7 @@ fn lock_wait(limit: Duration) -> i32 {
     millis(limit / 4)
 }
 
-/// It is never 0, which would mean no limit.
+/// Converts to milliseconds, but never to 0, which would mean no limit.
 fn millis(limit: Duration) -> i32 {
     i32::try_from(limit.as_millis()).unwrap_or(i32::MAX).max(1)
 }
@@ -607,7 +607,7 @@ impl Backend for PostgresBackend {
     }
 
     async fn apply_schema(&self, limit: Duration) -> Result<(), Failure> {
-        // A connection that has seen the tables does not look again.
+        // A new connection, because an existing one has cached its check of the tables.
         let own = ConnectionPool::new(&self.0.connector, Stays::Briefly);
         repair::apply(&own, Deadline::after(limit)).await
     }

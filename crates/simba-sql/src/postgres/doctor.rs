@@ -246,7 +246,7 @@ async fn hears_releases(pool: &ConnectionPool, deadline: Deadline) -> Result<boo
     tokio::time::timeout(limit * 2, listens).await.map_err(|_| late())?
 }
 
-/// Each process needs one or two.
+/// Checks the number of free connections. Each process needs one or two.
 fn connections(facts: &Facts) -> Vec<Finding> {
     let used = facts.number("connections");
     let most = facts.number("max_connections");

@@ -58,7 +58,7 @@ impl Stays {
     }
 }
 
-/// What the connections of a store know together of the way to its server.
+/// The state of the network path to a server, shared by the connections of a store.
 #[derive(Debug, Default)]
 pub struct Line {
     /// How often it was found cut.
@@ -103,7 +103,7 @@ impl Line {
     /// connection. The first reply counts, so a way that has become slow costs nothing.
     ///
     /// # Errors
-    /// Those of `first`, if neither succeeds.
+    /// The failure of `first`, if neither succeeds.
     pub async fn renew<T, F, G>(
         &self,
         limit: Duration,

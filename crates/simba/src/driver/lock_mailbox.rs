@@ -14,7 +14,7 @@ use crate::error::Error;
 /// Rises with each request, so it also orders a queue.
 pub(crate) type RequestId = u64;
 
-/// Who works under a lock.
+/// The kind of caller that holds a lock.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum LockKind {
     /// A task, which a drain lets finish.
@@ -25,7 +25,7 @@ pub(crate) enum LockKind {
     Note,
 }
 
-/// What a caller asks for.
+/// A caller's request for a lock.
 pub(crate) struct Demand {
     pub(crate) name: LeaseName,
     pub(crate) kind: LockKind,
@@ -76,7 +76,7 @@ pub(crate) struct Mail {
     pub(super) waker: Option<Waker>,
     /// The term, until the caller takes it. If it ends before, the driver takes it back.
     pub(super) term: Option<Term>,
-    /// What came with the last reply.
+    /// The count that was read together with the last reply.
     pub(super) count: Option<CountRead>,
     /// Why the driver has given the request up.
     pub(super) failure: Option<Box<Result<Obstacle, Error>>>,

@@ -69,6 +69,7 @@ impl Waits {
                 _ => {}
             }
         }
+
         while let Some((session, names)) = self.leaving.pop_first() {
             for part in names.chunks(MOST_LEAVES) {
                 let shared = Arc::clone(shared);

@@ -211,7 +211,7 @@ pub(crate) fn wait_span(name: &LeaseName) -> Span {
     tracing::info_span!("simba.lock.wait", lease = %name)
 }
 
-/// Takes no step of the work once its term is over, also if nobody has reported that yet.
+/// Stops polling the work once its term is invalid, even before the revocation is reported.
 async fn while_valid<T>(term: &Term, work: impl Future<Output = T>) -> T {
     let mut work = pin!(work);
     poll_fn(|cx| if term.is_valid() { work.as_mut().poll(cx) } else { Poll::Pending }).await

@@ -39,7 +39,7 @@ const MAX_REMEMBERED_COUNTS: usize = 10_000;
 /// A slot, and the lock on its lease.
 type Won = (u32, LockTerm);
 
-/// What the last attempt of a search has brought.
+/// The result of a search's last attempt.
 #[derive(Default)]
 struct Found {
     won: Option<Won>,

@@ -431,7 +431,7 @@ async fn inspection_pages_through_everything() {
 /// Validity is read, not told. The engine does not run at all between the move of the clock and the
 /// read.
 #[tokio::test(start_paused = true)]
-async fn m10_the_first_read_after_a_pause_is_false_with_the_engine_frozen() {
+async fn the_first_read_after_a_pause_is_false_with_the_engine_frozen() {
     let lab = Lab::new();
     // The engine shares this thread, so it cannot run between two awaits.
     let simba = lab.node("a");

@@ -572,7 +572,7 @@ async fn ensure_valid_is_strict_and_its_error_has_the_details() {
 
 /// The handover order: the lease is kept until the work is out.
 #[tokio::test(start_paused = true)]
-async fn m36_graceful_work_keeps_the_lease_until_it_is_out() {
+async fn graceful_work_keeps_the_lease_until_it_has_exited() {
     let lab = Lab::new();
     let simba = lab.node("a");
     let begun = Arc::new(Notify::new());

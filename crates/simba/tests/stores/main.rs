@@ -46,7 +46,7 @@ suite::on!(
     Sqlite,
     work_runs_on_one_node_at_a_time,
     lead_gives_its_value_and_the_lease_back,
-    a_listener_is_told_in_pairs,
+    a_listener_gets_paired_callbacks,
     many_names_are_taken_and_given_back_in_few_calls,
     names_are_told_apart_byte_by_byte,
     namespaces_are_apart,

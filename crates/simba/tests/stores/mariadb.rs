@@ -37,12 +37,15 @@ fn has_fair_rounds(owners: &[usize], clients: usize, rounds: usize) -> bool {
 /// Each client takes the lock again and again, until `has_enough` says so for its number and the owners so
 /// far.
 async fn compete(url: &str, contenders: Contenders, has_enough: fn(usize, &[usize]) -> bool) {
-    let (owners, is_held) = (Arc::<Mutex<Vec<usize>>>::default(), Arc::<AtomicBool>::default());
+    let owners = Arc::<Mutex<Vec<usize>>>::default();
+    let is_held = Arc::<AtomicBool>::default();
     let mut clients: JoinSet<()> = JoinSet::new();
+
     for number in 0..contenders.clients {
         let simba = Simba::builder_from_url(url).unwrap().timing(steady()).build().unwrap();
         simba.ready(secs(30)).await.unwrap();
-        let (owners, is_held) = (Arc::clone(&owners), Arc::clone(&is_held));
+        let owners = Arc::clone(&owners);
+        let is_held = Arc::clone(&is_held);
         clients.spawn(async move {
             let lock = simba.lock("job").unwrap();
             while !has_enough(number, &owners.lock().unwrap()) {
@@ -56,6 +59,7 @@ async fn compete(url: &str, contenders: Contenders, has_enough: fn(usize, &[usiz
             simba.close().await;
         });
     }
+
     clients.join_all().await;
 }
 
@@ -113,24 +117,30 @@ fn the_watch_reports_an_awaited_lease_when_it_is_free() {
     use simba::backend::{Hint, HintSink, NodeLabel, Owner};
     let (_server, url) = database();
     let open = |url: &str| simba::open_store(url, &simba::StoreOptions::default()).unwrap();
-    let (store, label) = (open(&url), NodeLabel::sanitized("a"));
+    let store = open(&url);
+    let label = NodeLabel::sanitized("a");
     assert!(store.profile().polls_awaited && !open(&format!("{url}?broadcast=off")).profile().polls_awaited);
     let owner = Owner { node: label.clone(), host: label, pid: 1, version: String::new() };
-    let (names, limit) = (["tried", "released", "closed"].map(crate::support::name), secs(60));
+    let names = ["tried", "released", "closed"].map(crate::support::name);
+    let limit = secs(60);
+
     let (hears, mut heard) = tokio::sync::mpsc::unbounded_channel();
     let handover = async {
         assert_eq!(heard.recv().await, Some(Hint::Missed), "the watch begins");
         let leader = Simba::builder_from_url(&url).unwrap().timing(steady()).build().unwrap();
         let held = leader.lock_all(["tried", "released"]).unwrap().acquire().await.unwrap();
         let session = async || store.open(secs(600), &owner, limit).await.unwrap().session;
-        let (other, standby) = (session().await, session().await);
+        let other = session().await;
+        let standby = session().await;
         store.acquire(other, &names[2..], limit).await.unwrap();
         store.acquire_or_queue(standby, &names, &names[..1], limit).await.unwrap();
+
         drop(held);
         assert_eq!(heard.recv().await, Some(Hint::Freed(names[1].clone())));
         store.close(other, limit).await.unwrap();
         assert_eq!(heard.recv().await, Some(Hint::Freed(names[2].clone())));
     };
+
     wait(async {
         tokio::select! {
             failure = store.watch(HintSink::new(move |hint| drop(hears.send(hint)))) => panic!("{failure}"),

@@ -238,7 +238,7 @@ pub(crate) fn lead_gives_its_value_and_the_lease_back(place: &Place) {
     wait(simba.close());
 }
 
-pub(crate) fn a_listener_is_told_in_pairs(place: &Place) {
+pub(crate) fn a_listener_gets_paired_callbacks(place: &Place) {
     #[derive(Clone, Default)]
     struct Scribe(Arc<Mutex<Vec<(bool, u64)>>>);
     impl Listener for Scribe {

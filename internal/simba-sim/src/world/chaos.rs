@@ -291,7 +291,7 @@ impl World {
                 self.store.store.lose_lease(&self.names[name].clone());
                 self.store.model.lose(name);
             }
-            Regime::ByHand => self.edit_manually(name),
+            Regime::ManualEdits => self.edit_manually(name),
             Regime::ClockStops => {
                 let node = self.rng.index(self.nodes.len());
                 let long = self.rng.between(lease / 2, 3 * lease);

@@ -215,7 +215,8 @@ impl Link {
             "refused request" => return Err(broken(Effect::None)),
             _ => {}
         }
-        let (site, node) = (self.site.clone(), self.node);
+        let site = self.site.clone();
+        let node = self.node;
         let executed = tokio::spawn(async move {
             sleep(ms(there)).await;
             site.state().execute(node, what, act)
@@ -253,8 +254,10 @@ impl Backend for Link {
 
     fn profile(&self) -> Profile {
         let mut profile = self.setup.profile;
-        (profile.capabilities, profile.keeps_queues) = (self.capabilities(), self.setup.keeps_queues());
-        (profile.keyed_locks, profile.raises_tokens) = (true, true);
+        profile.capabilities = self.capabilities();
+        profile.keeps_queues = self.setup.keeps_queues();
+        profile.keyed_locks = true;
+        profile.raises_tokens = true;
         profile
     }
 
@@ -263,7 +266,8 @@ impl Backend for Link {
     }
 
     async fn open(&self, lease: Duration, owner: &Owner, _: Duration) -> Reply<Opened> {
-        let (node, owner) = (self.node, Arc::new(owner.clone()));
+        let node = self.node;
+        let owner = Arc::new(owner.clone());
         let open = move |state: &mut State| {
             let session = SessionId::new(state.sessions.len() as u128);
             state.sessions.push(node);
@@ -298,8 +302,11 @@ impl Backend for Link {
         claims: &[LeaseName],
         _: Duration,
     ) -> Reply<AcquireReport> {
-        let (node, setup, leases, names, once) =
-            (self.node, self.setup, names.len(), names.to_vec(), once.to_vec());
+        let node = self.node;
+        let setup = self.setup;
+        let leases = names.len();
+        let names = names.to_vec();
+        let once = once.to_vec();
         let acquire = move |state: &mut State| {
             state.log(format_args!("n{node} asks for {names:?}, once for {once:?}"));
             let joins = |name: &LeaseName| {
@@ -331,7 +338,9 @@ impl Backend for Link {
     }
 
     async fn leave_queues(&self, session: SessionId, names: &[LeaseName], _: Duration) -> Reply<()> {
-        let (node, leases, names) = (self.node, names.len(), names.to_vec());
+        let node = self.node;
+        let leases = names.len();
+        let names = names.to_vec();
         let leave = move |state: &mut State| {
             state.store.leave_queues(state.nanos(), session, &names);
             names.iter().for_each(|name| state.set_place(node, name, None));
@@ -341,7 +350,8 @@ impl Backend for Link {
     }
 
     async fn release(&self, session: SessionId, grants: &[Grant], _: Duration) -> Reply<Released> {
-        let (leases, grants) = (grants.len(), grants.to_vec());
+        let leases = grants.len();
+        let grants = grants.to_vec();
         let release = move |state: &mut State| (state.store.release(state.nanos(), session, &grants), grants);
         Ok(self.call("release", leases, release).await?.0)
     }
@@ -430,7 +440,8 @@ impl Backend for Link {
         }
 
         sleep(ms(LOGIN * self.setup.round_trip())).await;
-        let (node, (sender, mut notifications)) = (self.node, mpsc::unbounded_channel());
+        let node = self.node;
+        let (sender, mut notifications) = mpsc::unbounded_channel();
         {
             let state = &mut *self.site.state();
             state.nodes[node].watch = Some(sender);
@@ -460,7 +471,9 @@ impl Backend for Link {
 impl Turnstile for Link {
     fn enter<'a>(&'a self, name: &'a LeaseName, wait: Duration) -> BoxFuture<'a, Reply<Option<Admission>>> {
         Box::pin(async move {
-            let (node, lease, wait) = (self.node, name.clone(), Duration::from_secs(wait.as_secs()));
+            let node = self.node;
+            let lease = name.clone();
+            let wait = Duration::from_secs(wait.as_secs());
             if wait.is_zero() {
                 return Ok(None);
             }
@@ -476,8 +489,10 @@ impl Turnstile for Link {
                 state.set_place(node, name, Some(state.now));
                 Arc::clone(state.turnstiles.entry(lease).or_default())
             };
-            let (has_waited, link) = (line.try_lock().is_err(), self.clone());
-            let ((admit, admitted), (stay, left)) = (oneshot::channel(), oneshot::channel::<()>());
+            let has_waited = line.try_lock().is_err();
+            let link = self.clone();
+            let (admit, admitted) = oneshot::channel();
+            let (stay, left) = oneshot::channel::<()>();
             // The server does not see that a dead client has left.
             tokio::spawn(async move {
                 let gone = async {

@@ -46,7 +46,8 @@ fn run_worlds(name: &str, usual_seeds: Range<u64>, events: &str, simulate: fn(u6
         Some((from, to)) => number(from)..number(to),
         None => number(text)..number(text) + 1,
     });
-    let (mut counts, mut failed) = (BTreeMap::<&str, u64>::new(), 0);
+    let mut counts = BTreeMap::<&str, u64>::new();
+    let mut failed = 0;
     for seed in seeds.clone() {
         let report = simulate(seed, seeds.end - seeds.start == 1);
         report.trace.iter().flatten().for_each(|line| eprintln!("{line}"));
@@ -65,7 +66,8 @@ fn run_worlds(name: &str, usual_seeds: Range<u64>, events: &str, simulate: fn(u6
 #[test]
 fn a_seed_replays_exactly() {
     for seed in 0..30 {
-        let (one, other) = (simulate(seed, true), simulate(seed, true));
+        let one = simulate(seed, true);
+        let other = simulate(seed, true);
         let mut lines = one.trace.iter().flatten().zip(other.trace.iter().flatten());
         assert_eq!(lines.find(|(one, other)| one != other), None, "seed {seed}");
         assert_eq!(one.counts, simulate(seed, false).counts, "seed {seed} without its trace");

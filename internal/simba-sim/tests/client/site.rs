@@ -204,8 +204,8 @@ impl Site {
     /// Nothing changes but through this, so the invariants are checked before the first change of each
     /// instant.
     pub(crate) fn state(&self) -> MutexGuard<'_, State> {
-        let (mut state, now) =
-            (self.state.lock().unwrap_or_else(PoisonError::into_inner), self.time.elapsed());
+        let mut state = self.state.lock().unwrap_or_else(PoisonError::into_inner);
+        let now = self.time.elapsed();
         if std::mem::replace(&mut state.now, now) != now {
             state.check();
         }

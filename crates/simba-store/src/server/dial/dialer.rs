@@ -60,7 +60,7 @@ impl Dialer {
     /// [`TCP_CONNECT`](crate::TCP_CONNECT).
     ///
     /// # Errors
-    /// Those of the login. During the backoff after a refusal, that refusal.
+    /// The failure of the login. During the backoff after a refusal, that refusal.
     pub async fn log_in<T, F>(
         &self,
         address: String,

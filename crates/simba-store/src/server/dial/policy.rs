@@ -162,7 +162,7 @@ pub(super) struct Policy<T> {
     last_id: Id,
 }
 
-/// What callers report.
+/// Inputs from the callers that need a connection.
 impl<T> Policy<T> {
     pub(super) const fn new(longest_patience: Duration) -> Self {
         Self {
@@ -210,7 +210,7 @@ impl<T> Policy<T> {
     }
 }
 
-/// What logins report.
+/// Inputs from the logins.
 impl<T> Policy<T> {
     /// Returns after which time to [forget](Self::forget) the login.
     pub(super) fn succeeded(&mut self, login: Id, connection: T, now: Instant) -> Duration {

@@ -16,7 +16,7 @@ use crate::server::{
     primary::Primary,
 };
 
-/// What all connections of a store share.
+/// The state that all connections of a store share.
 #[derive(Debug, Default)]
 pub struct Link {
     /// The logins, and how long replies take.
@@ -42,7 +42,7 @@ impl Link {
     }
 }
 
-/// What is a store's own about its connections. Implement either `connect` or `dial`.
+/// The store-specific part of a connection. Implement either `connect` or `dial`.
 pub trait Connector: Send + Sync + 'static {
     /// A connection that closes when it is dropped.
     type Connection: Send + 'static;
