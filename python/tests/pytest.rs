@@ -142,6 +142,11 @@ fn thorough_bank_on_postgres() {
 }
 
 #[test]
+fn placement_and_logging_on_postgres() {
+    with_postgres(&["test_placement.py", "test_log.py"]);
+}
+
+#[test]
 fn programs_on_postgres() {
     with_postgres(&["test_programs.py"]);
 }
