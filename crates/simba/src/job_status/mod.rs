@@ -147,6 +147,7 @@ impl Facts<'_> {
         let running = runs.iter().find(|run| run.outcome == RunOutcome::Running);
         let overdue = self.due().filter(|_| !is_paused).map_or(Duration::ZERO, |due| between(due, now));
         let is_moving = self.history.moved().is_some_and(|moved| moved.is_recent(now));
+
         let state = match running {
             _ if is_paused => State::Paused,
             _ if self.led_for.is_none() && !is_moving => State::NoLeader,
@@ -160,6 +161,7 @@ impl Facts<'_> {
             None if self.history.waiting().is_some() => State::Waiting,
             None => State::Ok,
         };
+
         Status {
             state,
             is_running: running.is_some(),
@@ -243,11 +245,13 @@ impl Facts<'_> {
     }
 
     fn next(self, now: PlannedInstant) -> Option<PlannedInstant> {
-        let (when, led_for) = (self.when?, self.led_for?);
+        let when = self.when?;
+        let led_for = self.led_for?;
         let resumed = match self.pause {
             Some(pause) => Some(pause.end()?),
             None => None,
         };
+
         let last = self.history.runs.iter().find(|run| !run.manual && run.outcome != RunOutcome::Paused);
         if let Some(delay) = when.delay() {
             // Each new leader waits again.
@@ -258,11 +262,13 @@ impl Facts<'_> {
                 Some(run) => later(end(run), delay)?,
                 None => plan.first_run.or(later(elected, plan.initial_delay.unwrap_or(delay)))?,
             };
+
             // The leader counts delays during a pause too.
-            let (paused, step) =
-                (resumed.map_or(0, |resumed| millis(between(next, resumed))), millis(delay).max(1));
+            let paused = resumed.map_or(0, |resumed| millis(between(next, resumed)));
+            let step = millis(delay).max(1);
             return later(next, Duration::from_millis(paused.div_ceil(step).checked_mul(step)?));
         }
+
         let done = last.map(|run| run.scheduled).max(self.since()).max(resumed);
         let waiting = when
             .last_until(now)

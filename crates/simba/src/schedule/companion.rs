@@ -203,10 +203,10 @@ impl Companion {
     }
 
     async fn compare_patterns(&mut self, holder: &Held, leadership: &Leadership) -> Result<(), LockError> {
-        let (Some(token), Some(lease), Leadership::Candidate) = (holder.token, &self.lease, leadership)
-        else {
-            return Ok(());
-        };
+        let Leadership::Candidate = leadership else { return Ok(()) };
+        let Some(token) = holder.token else { return Ok(()) };
+        let Some(lease) = &self.lease else { return Ok(()) };
+
         // Nobody has refused this node the lease since its own term.
         if self.announced.is_some_and(|own| token <= own) {
             return Ok(());

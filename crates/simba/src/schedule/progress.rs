@@ -12,12 +12,12 @@ use std::{
 use crate::election::Term;
 
 #[derive(Debug)]
-pub(super) struct Progress {
+pub(super) struct ProgressReporter {
     timeout: Option<Duration>,
     is_running: AtomicBool,
 }
 
-impl Progress {
+impl ProgressReporter {
     pub(super) const fn new(timeout: Option<Duration>) -> Self {
         Self { timeout, is_running: AtomicBool::new(false) }
     }

@@ -9,10 +9,10 @@
 //! * *Keep a place while another node has the lock.* One busy lock would stop all jobs of this node.
 //!
 //! # The idea
-//! Each schedule has a [`Stage`]. Between two runs it names the earliest time that it may ask for, and no
-//! later run overtakes that. A run takes a *place* under the client's limit, and then its lock. If the lock
-//! is busy, the run gives its place back, and gets the next free one once it has the lock. So every place
-//! becomes free without waiting for a lock, which excludes deadlock.
+//! Each schedule has a [`QueueStage`]. Between two runs it names the earliest time that it may ask for, and
+//! no later run overtakes that. A run takes a *place* under the client's limit, and then its lock. If the
+//! lock is busy, the run gives its place back, and gets the next free one once it has the lock. So every
+//! place becomes free without waiting for a lock, which excludes deadlock.
 //!
 //! # Limits
 //! The runs of different clients get a lock in the store's order.
@@ -34,7 +34,7 @@ use crate::{job_status::between, wait::lock};
 
 /// How far a schedule is from running.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Stage {
+pub(super) enum QueueStage {
     /// This node does not lead it.
     Standby,
     /// It asks for no run before its time.
@@ -63,7 +63,7 @@ struct Table {
 
 struct Entry {
     job: Arc<Job>,
-    stage: Stage,
+    stage: QueueStage,
     /// Its position in the order.
     time: PlannedInstant,
 }
@@ -121,9 +121,9 @@ impl Table {
 
         // Runs that have left the line come first, then those with their lock, then all others by time.
         let rank = |entry: &Entry| match entry.stage {
-            Stage::Running | Stage::Locking { .. } => 0,
-            Stage::Locked => 1,
-            Stage::Standby | Stage::Idle | Stage::AwaitsRetry | Stage::Queued { .. } => 2,
+            QueueStage::Running | QueueStage::Locking { .. } => 0,
+            QueueStage::Locked => 1,
+            QueueStage::Standby | QueueStage::Idle | QueueStage::AwaitsRetry | QueueStage::Queued { .. } => 2,
         };
         let mut entries: Vec<_> = self.entries.values_mut().collect();
         entries.sort_by(|a, b| (rank(a), a.time, &a.job.name).cmp(&(rank(b), b.time, &b.job.name)));
@@ -135,11 +135,11 @@ impl Table {
                 lock.is_some_and(|lock| reserved.contains(lock) || holders.get(lock) >= Some(&slots));
 
             let next = match *stage {
-                Stage::Standby => continue,
-                Stage::Queued { .. } if is_lock_busy => Stage::Queued { needs_place: false },
-                Stage::Queued { .. } if free_places == 0 => Stage::Queued { needs_place: true },
-                Stage::Queued { .. } if lock.is_some() => Stage::Locking { has_place: true },
-                Stage::Queued { .. } | Stage::Locked if free_places > 0 => Stage::Running,
+                QueueStage::Standby => continue,
+                QueueStage::Queued { .. } if is_lock_busy => QueueStage::Queued { needs_place: false },
+                QueueStage::Queued { .. } if free_places == 0 => QueueStage::Queued { needs_place: true },
+                QueueStage::Queued { .. } if lock.is_some() => QueueStage::Locking { has_place: true },
+                QueueStage::Queued { .. } | QueueStage::Locked if free_places > 0 => QueueStage::Running,
                 unchanged => unchanged,
             };
             if next != *stage {
@@ -148,11 +148,14 @@ impl Table {
             }
 
             // An idle schedule matters only to later runs. If one of those waits, this one is about to ask.
-            if matches!(next, Stage::Running | Stage::Locking { has_place: true } | Stage::Idle) {
+            if matches!(
+                next,
+                QueueStage::Running | QueueStage::Locking { has_place: true } | QueueStage::Idle
+            ) {
                 free_places = free_places.saturating_sub(1);
             }
             match lock {
-                Some(lock) if matches!(next, Stage::Running | Stage::AwaitsRetry) => {
+                Some(lock) if matches!(next, QueueStage::Running | QueueStage::AwaitsRetry) => {
                     *holders.entry(lock).or_default() += 1
                 }
                 _ => reserved.extend(lock),
@@ -194,9 +197,10 @@ impl Member {
             advanced: Notify::new(),
         });
         let id = table.entries.last_key_value().map_or(0, |(last, _)| last + 1);
-        table
-            .entries
-            .insert(id, Entry { job: Arc::clone(&job), stage: Stage::Standby, time: PlannedInstant::MAX });
+        table.entries.insert(
+            id,
+            Entry { job: Arc::clone(&job), stage: QueueStage::Standby, time: PlannedInstant::MAX },
+        );
         drop(table);
 
         Ok(Self { queue, id, job })
@@ -207,16 +211,16 @@ impl Member {
         lock(&self.queue.0).restricts(&self.job)
     }
 
-    pub(super) fn stage(&self) -> Stage {
+    pub(super) fn stage(&self) -> QueueStage {
         lock(&self.queue.0).entries[&self.id].stage
     }
 
-    pub(super) fn set(&self, stage: Stage, time: PlannedInstant) {
+    pub(super) fn set(&self, stage: QueueStage, time: PlannedInstant) {
         let mut table = lock(&self.queue.0);
         table.entries.insert(self.id, Entry { job: Arc::clone(&self.job), stage, time });
 
         // A run may have got here just as the limit was lifted.
-        let is_waiting = |stage| matches!(stage, Stage::Queued { .. } | Stage::Locked);
+        let is_waiting = |stage| matches!(stage, QueueStage::Queued { .. } | QueueStage::Locked);
         let affects_others =
             table.restricts(&self.job) && table.entries.values().any(|entry| is_waiting(entry.stage));
         if is_waiting(stage) || affects_others {
@@ -226,13 +230,13 @@ impl Member {
 
     /// Lets all other runs go first, while this schedule sleeps for a reason of its own.
     pub(super) fn step_aside(&self) {
-        self.set(Stage::Idle, PlannedInstant::MAX);
+        self.set(QueueStage::Idle, PlannedInstant::MAX);
     }
 
-    /// Enters [`Stage::Queued`] or [`Stage::Locked`], and waits until the queue moves the run on.
-    pub(super) async fn pass(&self, stage: Stage, time: PlannedInstant) {
+    /// Enters [`QueueStage::Queued`] or [`QueueStage::Locked`], and waits until the queue moves the run on.
+    pub(super) async fn pass(&self, stage: QueueStage, time: PlannedInstant) {
         self.set(stage, time);
-        while matches!(self.stage(), Stage::Queued { .. } | Stage::Locked) {
+        while matches!(self.stage(), QueueStage::Queued { .. } | QueueStage::Locked) {
             self.job.advanced.notified().await;
         }
     }
@@ -240,7 +244,7 @@ impl Member {
     /// Whether a run before `time` is in line for the same lock, or about to be.
     pub(super) fn has_earlier_rival(&self, time: PlannedInstant) -> bool {
         lock(&self.queue.0).entries.values().any(|entry| {
-            let is_in_line = matches!(entry.stage, Stage::Idle | Stage::Queued { .. });
+            let is_in_line = matches!(entry.stage, QueueStage::Idle | QueueStage::Queued { .. });
             is_in_line && entry.time < time && entry.job.options.lock == self.job.options.lock
         })
     }
@@ -249,7 +253,7 @@ impl Member {
     /// this one's at `time`.
     pub(super) fn may_overtake_standby(&self, time: PlannedInstant, now: PlannedInstant) -> bool {
         let table = lock(&self.queue.0);
-        let standbys = table.entries.values().filter(|entry| entry.stage == Stage::Standby);
+        let standbys = table.entries.values().filter(|entry| entry.stage == QueueStage::Standby);
         standbys
             .map(|entry| &entry.job)
             .filter(|job| table.limit.is_some() || job.options.lock == self.job.options.lock)

@@ -56,7 +56,7 @@ pub struct Tick {
     term: Term,
     planned: PlannedInstant,
     pub(super) missed: u32,
-    pub(super) by_hand: bool,
+    pub(super) manual: bool,
     pub(crate) retry: u32,
     pub(super) time_limit: Option<Instant>,
     pub(super) lock: Option<Term>,
@@ -82,7 +82,7 @@ impl Tick {
             term,
             planned,
             missed: 0,
-            by_hand: false,
+            manual: false,
             retry: 0,
             time_limit: None,
             lock: None,
@@ -200,7 +200,7 @@ impl Tick {
     /// its start time, or the [past time](super::Trigger::at) that was asked for.
     #[must_use]
     pub const fn is_by_hand(&self) -> bool {
-        self.by_hand
+        self.manual
     }
 
     /// Adds an exit code to a run that fails, if it was a command.

@@ -11,8 +11,8 @@ use crate::{
     error::Error,
     lock::LockError,
     schedule::stored::{
-        backfill::{Backfill, Backfills, Stage},
-        trigger_register::{Progress, RENEWAL_SECONDS, Request, RequestRegister},
+        backfill::{Backfill, BackfillState, Backfills},
+        trigger_register::{RENEWAL_SECONDS, Request, RequestRegister, RequestState},
     },
 };
 
@@ -136,12 +136,14 @@ impl Trigger {
             };
             if let Some(request) = request {
                 match (asked, request.progress) {
-                    (Some(first), Progress::Taken | Progress::Ended(_)) if request.asked_at >= first => {
+                    (Some(first), RequestState::Taken | RequestState::Ended(_))
+                        if request.asked_at >= first =>
+                    {
                         return Ok(self.started(Asked::Now(request)).await);
                     }
-                    (Some(first), Progress::Lost) if request.asked_at >= first => return Err(self.lost()),
+                    (Some(first), RequestState::Lost) if request.asked_at >= first => return Err(self.lost()),
                     // Written again in time, so that it does not expire.
-                    (_, Progress::Waiting) => {
+                    (_, RequestState::Waiting) => {
                         let first = *asked.get_or_insert(request.asked_at);
                         let is_old = self.register.now() > request.asked_at.max(first) + RENEWAL_SECONDS;
                         if is_old {
@@ -149,10 +151,10 @@ impl Trigger {
                         }
                     }
                     // Another one who waited has withdrawn it.
-                    (_, Progress::Withdrawn) => asked = None,
+                    (_, RequestState::Withdrawn) => asked = None,
                     // An earlier manual run goes on, or its end is still to be read by those who asked for
                     // it.
-                    (_, Progress::Taken | Progress::Ended(_) | Progress::Lost) => {}
+                    (_, RequestState::Taken | RequestState::Ended(_) | RequestState::Lost) => {}
                 }
             }
             self.client.shared().rest(POLL_INTERVAL.min(left())).await;
@@ -163,7 +165,7 @@ impl Trigger {
             None => None,
         };
         match taken {
-            Some(request) if request.progress == Progress::Lost => Err(self.lost()),
+            Some(request) if request.progress == RequestState::Lost => Err(self.lost()),
             Some(request) => Ok(self.started(Asked::Now(request)).await),
             None => Err(TriggerError::NotStarted(Box::new(self.reason(limit).await?))),
         }
@@ -175,15 +177,15 @@ impl Trigger {
     /// [`TriggerError::Lock`].
     pub async fn withdraw(&self) -> Result<bool, TriggerError> {
         if let Some(backfill) = self.backfill {
-            let stage = self.backfills().change_waiting(backfill, Stage::Withdrawn).await?;
-            return Ok(stage == Some(Stage::Withdrawn));
+            let stage = self.backfills().change_waiting(backfill, BackfillState::Withdrawn).await?;
+            return Ok(stage == Some(BackfillState::Withdrawn));
         }
 
         let mut was_waiting = false;
         let withdrawn = |last: Option<Request>| {
-            let last = last.filter(|last| last.progress == Progress::Waiting)?;
+            let last = last.filter(|last| last.progress == RequestState::Waiting)?;
             was_waiting = true;
-            Some(Request { progress: Progress::Withdrawn, ..last })
+            Some(Request { progress: RequestState::Withdrawn, ..last })
         };
         self.register.change(self.patience(), withdrawn).await?;
         Ok(was_waiting)
@@ -201,7 +203,7 @@ impl Trigger {
         let deadline = self.client.now().saturating_add(limit);
         let backfills = self.backfills();
         self.check_leader_version().await?;
-        backfills.set(backfill, Stage::Waiting(self.register.now())).await?;
+        backfills.set(backfill, BackfillState::Waiting(self.register.now())).await?;
 
         // The request waits on through an outage, so failed calls are repeated.
         let mut is_announced = false;
@@ -213,19 +215,21 @@ impl Trigger {
 
             let now = self.register.now();
             match backfills.stage(backfill).await {
-                Ok(Some(Stage::Waiting(asked_at))) if now > asked_at + RENEWAL_SECONDS => {
-                    drop(backfills.change_waiting(backfill, Stage::Waiting(now)).await);
+                Ok(Some(BackfillState::Waiting(asked_at))) if now > asked_at + RENEWAL_SECONDS => {
+                    drop(backfills.change_waiting(backfill, BackfillState::Waiting(now)).await);
                     // The leader may have found it expired.
                     is_announced = false;
                 }
-                Ok(Some(Stage::Waiting(_))) | Err(Error::Store(_)) => {}
+                Ok(Some(BackfillState::Waiting(_))) | Err(Error::Store(_)) => {}
                 _ => break,
             }
         }
 
-        match backfills.change_waiting(backfill, Stage::Withdrawn).await.map_err(LockError::from)? {
-            Some(Stage::Taken(_) | Stage::Ended(_)) => Ok(self.started(Asked::Past(backfill)).await),
-            Some(Stage::Waiting(_) | Stage::Withdrawn) => {
+        match backfills.change_waiting(backfill, BackfillState::Withdrawn).await.map_err(LockError::from)? {
+            Some(BackfillState::Taken(_) | BackfillState::Ended(_)) => {
+                Ok(self.started(Asked::Past(backfill)).await)
+            }
+            Some(BackfillState::Waiting(_) | BackfillState::Withdrawn) => {
                 self.check_leader_version().await?;
                 Err(TriggerError::NotStarted(Box::new(self.reason(limit).await?)))
             }
@@ -250,7 +254,7 @@ impl Trigger {
 
         let touch = |last: Option<Request>| {
             let changes_anyway = last != seen || last.is_some_and(|last| last.is_open(now));
-            (!changes_anyway).then(|| Request { progress: Progress::Lost, ..Request::after(last, now) })
+            (!changes_anyway).then(|| Request { progress: RequestState::Lost, ..Request::after(last, now) })
         };
         self.register.change(self.client.timing().renew(), touch).await?;
         Ok(())
@@ -259,7 +263,7 @@ impl Trigger {
     /// Reads the last request. If it has ended, waits until its senders have read that too.
     async fn read_after_others(&self, limit: Duration) -> Result<Option<Request>, Error> {
         let last = self.register.read().await?;
-        if last.is_some_and(|last| matches!(last.progress, Progress::Ended(_))) {
+        if last.is_some_and(|last| matches!(last.progress, RequestState::Ended(_))) {
             self.client.shared().rest((POLL_INTERVAL * 2).min(limit)).await;
         }
         Ok(last)
@@ -270,9 +274,11 @@ impl Trigger {
         let mut is_leader_gone = false;
         loop {
             match backfills.stage(backfill).await {
-                Ok(Some(Stage::Ended(end))) => return RunEnd::from_number(end).ok_or_else(|| self.lost()),
+                Ok(Some(BackfillState::Ended(end))) => {
+                    return RunEnd::from_number(end).ok_or_else(|| self.lost());
+                }
                 // Its last act may be the answer, so one more read follows.
-                Ok(Some(Stage::Taken(token))) if !is_leader_gone => {
+                Ok(Some(BackfillState::Taken(token))) if !is_leader_gone => {
                     let leader = self.leader().await;
                     is_leader_gone = leader.is_ok_and(|leader| leader.is_none_or(|(now, _)| now != token));
                 }
@@ -291,7 +297,7 @@ impl Trigger {
 
         let now = self.register.now();
         let ask = |last: Option<Request>| match last.map(|last| last.progress) {
-            Some(Progress::Taken) => None,
+            Some(RequestState::Taken) => None,
             _ => Some(Request::after(last, now)),
         };
         match self.register.change(limit.min(self.patience()), ask).await {
@@ -304,7 +310,7 @@ impl Trigger {
     async fn renew(&self, limit: Duration) -> Result<(), TriggerError> {
         let now = self.register.now();
         let renew = |last: Option<Request>| {
-            let last = last.filter(|last| last.progress == Progress::Waiting)?;
+            let last = last.filter(|last| last.progress == RequestState::Waiting)?;
             Some(Request::after(Some(last), now))
         };
         match self.register.change(limit.min(self.patience()), renew).await {
@@ -319,7 +325,7 @@ impl Trigger {
             return Ok(None);
         }
         let last = self.register.read().await?;
-        Ok(last.filter(|last| last.asked_at >= first && last.progress != Progress::Withdrawn))
+        Ok(last.filter(|last| last.asked_at >= first && last.progress != RequestState::Withdrawn))
     }
 
     /// A process that died while it wrote to the register keeps its lease for a while.
@@ -399,9 +405,9 @@ impl TriggeredRun {
         loop {
             match trigger.register.read().await {
                 Ok(Some(now)) if now.asked_at == request.asked_at => match now.progress {
-                    Progress::Ended(end) => return Ok(end),
-                    Progress::Lost | Progress::Withdrawn => return Err(trigger.lost()),
-                    Progress::Waiting | Progress::Taken => {}
+                    RequestState::Ended(end) => return Ok(end),
+                    RequestState::Lost | RequestState::Withdrawn => return Err(trigger.lost()),
+                    RequestState::Waiting | RequestState::Taken => {}
                 },
                 // A later request has replaced the answer.
                 Ok(_) => return Err(trigger.lost()),
@@ -419,7 +425,7 @@ impl TriggeredRun {
                 && let Ok(last) = trigger.register.read().await
             {
                 return match last.map(|last| last.progress) {
-                    Some(Progress::Ended(end)) => Ok(end),
+                    Some(RequestState::Ended(end)) => Ok(end),
                     _ => Err(trigger.lost()),
                 };
             }

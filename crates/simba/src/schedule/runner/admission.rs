@@ -14,7 +14,7 @@ use crate::{
     election::{Flow, RunGuard, Term},
     job_status::between,
     lock::{LockError, LockTerm},
-    schedule::{queue::Stage, stored::history_writer::Change},
+    schedule::{queue::QueueStage, stored::history_writer::Change},
     wait::lock,
 };
 
@@ -70,7 +70,7 @@ impl Drop for Turn<'_> {
     fn drop(&mut self) {
         self.lock = None;
         // Its next missed time may still come before the runs that wait.
-        self.lead.plan.member.set(Stage::Idle, self.time);
+        self.lead.plan.member.set(QueueStage::Idle, self.time);
     }
 }
 
@@ -172,7 +172,7 @@ impl Lead<'_> {
     ) -> Result<Option<Turn<'_>>, Over> {
         let mut turn = Turn { lead: self, time, lock: None, waited: None, collapsed: 0 };
         if !self.plan.member.is_restricted() {
-            self.plan.member.set(Stage::Running, time);
+            self.plan.member.set(QueueStage::Running, time);
             return Ok(Some(turn));
         }
 
@@ -201,12 +201,12 @@ impl Lead<'_> {
     ) -> Result<Option<LockTerm>, Over> {
         let member = &self.plan.member;
         if time < self.began_at {
-            member.set(Stage::Idle, time);
+            member.set(QueueStage::Idle, time);
             self.wait_for_other_jobs(time).await?;
         }
 
         loop {
-            member.pass(Stage::Queued { needs_place: false }, time).await;
+            member.pass(QueueStage::Queued { needs_place: false }, time).await;
             let Some(name) = &self.options.lock else { return Ok(None) };
 
             let mut acquire = pin!(self.acquire(name));
@@ -214,7 +214,7 @@ impl Lead<'_> {
                 biased;
                 acquired = &mut acquire => acquired,
                 () = self.shared.rest(PLACE_KEPT) => {
-                    member.set(Stage::Locking { has_place: false }, time);
+                    member.set(QueueStage::Locking { has_place: false }, time);
                     acquire.await
                 }
             };
@@ -226,7 +226,7 @@ impl Lead<'_> {
                 Ok(lock) => tokio::select! {
                     biased;
                     _ = lock.revoked() => {}
-                    () = member.pass(Stage::Locked, time) => return Ok(Some(lock)),
+                    () = member.pass(QueueStage::Locked, time) => return Ok(Some(lock)),
                 },
                 // The term ends with a client that closes, and with an outage that lasts.
                 Err(error) if error.is_store_unavailable() || self.shared.check().is_err() => {
@@ -268,11 +268,11 @@ impl Lead<'_> {
 
         while self.is_wanted(purpose).await? {
             let stage = self.plan.member.stage();
-            if matches!(stage, Stage::Locking { .. }) {
+            if matches!(stage, QueueStage::Locking { .. }) {
                 self.refuse_lock_of_a_job(reported_time).await?;
             }
 
-            let needs_place = matches!(stage, Stage::Queued { needs_place: true } | Stage::Locked);
+            let needs_place = matches!(stage, QueueStage::Queued { needs_place: true } | QueueStage::Locked);
             let mut waiting = Waiting::new(since, self.options.lock.clone().filter(|_| !needs_place));
             waiting.scheduled = reported_time;
             if shown.waiting.is_none() {
@@ -296,7 +296,9 @@ impl Lead<'_> {
 
     /// The leader of another program's job would never release the lock.
     async fn refuse_lock_of_a_job(&self, reported_time: Option<PlannedInstant>) -> Result<(), Over> {
-        let (Some(lock), None) = (&self.options.lock, self.options.slots) else { return Ok(()) };
+        let Some(lock) = self.options.lock.as_ref().filter(|_| self.options.slots.is_none()) else {
+            return Ok(());
+        };
         let store = self.context.client.inspect_unchecked();
         if store.is_schedule(lock.as_str()).await != Ok(true) {
             return Ok(());

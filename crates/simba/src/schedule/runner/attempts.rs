@@ -17,7 +17,7 @@ use crate::{
     job_status::{Facts, SHORTEST_HANG, between, later},
     schedule::{
         operator::cancel,
-        queue::Stage,
+        queue::QueueStage,
         stored::history_writer::{Change, OpenRun},
         takeover::count_times,
         tick::{StopReason, Tick},
@@ -119,7 +119,7 @@ impl Lead<'_> {
     fn tick(&self, run: &Run, turn: &Turn<'_>, missed: u32, retry: u32) -> Tick {
         let mut tick = Tick::new(self.term.clone(), run.scheduled);
         tick.missed = missed;
-        tick.by_hand = run.manual;
+        tick.manual = run.manual;
         tick.retry = retry;
         tick.time_limit = self.options.timeout.map(|limit| self.shared.clock.now().saturating_add(limit));
         tick.lock = turn.lock().cloned();
@@ -265,7 +265,7 @@ impl Lead<'_> {
         let what = format!("retry {} of {} in {}", done + 1, retries.limit, Roughly(retries.delay));
         self.notice(Some(run.scheduled), &what);
         self.record(run.clone());
-        self.plan.member.set(Stage::AwaitsRetry, due);
+        self.plan.member.set(QueueStage::AwaitsRetry, due);
         self.sleep(retries.delay).await?;
 
         let next_run = self.plan.when.next_after(due);

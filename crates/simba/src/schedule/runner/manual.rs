@@ -16,7 +16,7 @@ use super::{
 };
 use crate::{
     election::Flow,
-    schedule::stored::{backfill::Stage, trigger_register::TakenRequest},
+    schedule::stored::{backfill::BackfillState, trigger_register::TakenRequest},
 };
 
 impl Lead<'_> {
@@ -112,7 +112,7 @@ impl Lead<'_> {
         // A request that cannot be read now is left for the next poll.
         let Ok(Some(request)) = backfills.next().await else { return Ok(()) };
 
-        let taken = Stage::Taken(self.term.token());
+        let taken = BackfillState::Taken(self.term.token());
         let stage = self.retried(|| backfills.change_waiting(request, taken)).await?;
         if stage != Some(taken) {
             return Ok(());
@@ -124,7 +124,7 @@ impl Lead<'_> {
         let run = self.run(admission, run).await?;
 
         if run.is_over {
-            self.retried(|| backfills.set(request, Stage::Ended(run.end.to_number()))).await?;
+            self.retried(|| backfills.set(request, BackfillState::Ended(run.end.to_number()))).await?;
         }
         self.step_down_after(&run)
     }

@@ -36,8 +36,8 @@ use self::admission::{Admission, Purpose};
 use super::{
     handover::NextRun,
     plan::{Context, Plan},
-    progress::Progress,
-    queue::Stage,
+    progress::ProgressReporter,
+    queue::QueueStage,
     stored::history_writer::Journal,
 };
 use crate::{
@@ -79,7 +79,7 @@ struct Lead<'a> {
     journal: &'a Arc<Journal>,
     shared: &'a Arc<Shared>,
     term: &'a Term,
-    progress: Progress,
+    progress: ProgressReporter,
     began_at: PlannedInstant,
     next_run: Arc<NextRun>,
 }
@@ -93,7 +93,7 @@ pub(super) async fn lead(context: &Arc<Context>, plan: &Plan, term: &Term) -> Fl
         journal: &context.journal,
         shared: term.shared(),
         term,
-        progress: Progress::new(plan.options.progress_timeout),
+        progress: ProgressReporter::new(plan.options.progress_timeout),
         began_at: term.shared().clock.wall(),
         next_run: NextRun::of(context, term),
     };
@@ -107,7 +107,7 @@ pub(super) async fn lead(context: &Arc<Context>, plan: &Plan, term: &Term) -> Fl
 
 impl Drop for Lead<'_> {
     fn drop(&mut self) {
-        self.plan.member.set(Stage::Standby, PlannedInstant::MAX);
+        self.plan.member.set(QueueStage::Standby, PlannedInstant::MAX);
     }
 }
 
@@ -145,7 +145,7 @@ impl Lead<'_> {
 
     async fn run_by_calendar(&self) -> Endless {
         // Until it has read the ledger, this schedule may have missed any time.
-        self.plan.member.set(Stage::Idle, PlannedInstant::default());
+        self.plan.member.set(QueueStage::Idle, PlannedInstant::default());
         let (mut agenda, initial_delay) = self.take_over().await?;
         if let Some(delay) = initial_delay {
             self.sleep_and_serve(Some(&mut agenda), delay).await?;
@@ -319,7 +319,7 @@ impl Lead<'_> {
 
     /// Waits until a scheduled time, the next reading of the wall clock, or the end of a manual run.
     async fn idle_until(&self, agenda: &mut Agenda<When>, until: PlannedInstant) -> Result<(), Over> {
-        self.plan.member.set(Stage::Idle, until);
+        self.plan.member.set(QueueStage::Idle, until);
         self.wait_or_serve(Some(agenda), self.time_until(until), Some(until)).await
     }
 

@@ -24,7 +24,7 @@ const KEPT: usize = 20;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
-pub(crate) enum Stage {
+pub(crate) enum BackfillState {
     /// The sender was still there at this time, in seconds since 1970.
     Waiting(u64),
     /// The term with this token runs it, or is about to.
@@ -42,7 +42,7 @@ pub(crate) struct Backfill {
     pub(crate) scheduled: PlannedInstant,
 }
 
-type List = Vec<(Backfill, Stage)>;
+type List = Vec<(Backfill, BackfillState)>;
 
 /// The requests for one schedule.
 #[derive(Clone, Debug)]
@@ -62,7 +62,7 @@ impl Backfills {
         Ok(open.map(|(request, _)| request).min_by_key(|request| request.scheduled))
     }
 
-    pub(crate) async fn stage(&self, request: Backfill) -> Result<Option<Stage>, Error> {
+    pub(crate) async fn stage(&self, request: Backfill) -> Result<Option<BackfillState>, Error> {
         Ok(stage_in(&self.read().await?, request))
     }
 
@@ -71,13 +71,13 @@ impl Backfills {
     pub(crate) async fn change_waiting(
         &self,
         request: Backfill,
-        next: Stage,
-    ) -> Result<Option<Stage>, Error> {
-        self.change(request, next, |stage| matches!(stage, Some(Stage::Waiting(_)))).await
+        next: BackfillState,
+    ) -> Result<Option<BackfillState>, Error> {
+        self.change(request, next, |stage| matches!(stage, Some(BackfillState::Waiting(_)))).await
     }
 
     /// Adds a request, or records its end.
-    pub(crate) async fn set(&self, request: Backfill, next: Stage) -> Result<(), Error> {
+    pub(crate) async fn set(&self, request: Backfill, next: BackfillState) -> Result<(), Error> {
         // A write whose reply was lost may be repeated, and must not revive a request that has been taken
         // since.
         let before = self.stage(request).await?;
@@ -87,9 +87,9 @@ impl Backfills {
     async fn change(
         &self,
         request: Backfill,
-        next: Stage,
-        applies: impl Fn(Option<Stage>) -> bool,
-    ) -> Result<Option<Stage>, Error> {
+        next: BackfillState,
+        applies: impl Fn(Option<BackfillState>) -> bool,
+    ) -> Result<Option<BackfillState>, Error> {
         let change = |found: Option<&Record>| {
             let mut list = parse(found);
             if !applies(stage_in(&list, request)) {
@@ -100,7 +100,7 @@ impl Backfills {
             list.insert(0, (request, next));
 
             // The newest request that was taken may still be running.
-            let running = list.iter().copied().find(|(_, stage)| matches!(stage, Stage::Taken(_)));
+            let running = list.iter().copied().find(|(_, stage)| matches!(stage, BackfillState::Taken(_)));
             let (mut kept, closed): (List, List) =
                 list.into_iter().partition(|entry| self.is_open(entry.1) || Some(*entry) == running);
             kept.extend(closed.into_iter().take(KEPT));
@@ -117,9 +117,9 @@ impl Backfills {
         Ok(parse(record.as_ref()))
     }
 
-    fn is_open(&self, stage: Stage) -> bool {
+    fn is_open(&self, stage: BackfillState) -> bool {
         let now = self.client.shared().clock.unix_millis() / 1_000;
-        matches!(stage, Stage::Waiting(asked_at) if now.saturating_sub(asked_at) <= EXPIRY_SECONDS)
+        matches!(stage, BackfillState::Waiting(asked_at) if now.saturating_sub(asked_at) <= EXPIRY_SECONDS)
     }
 }
 
@@ -128,6 +128,6 @@ fn parse(record: Option<&Record>) -> List {
     record.and_then(|record| serde_json::from_str(&record.text).ok()).unwrap_or_default()
 }
 
-fn stage_in(list: &List, request: Backfill) -> Option<Stage> {
+fn stage_in(list: &List, request: Backfill) -> Option<BackfillState> {
     list.iter().find(|(known, _)| *known == request).map(|(_, stage)| *stage)
 }

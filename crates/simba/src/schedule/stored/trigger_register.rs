@@ -51,7 +51,7 @@ pub(crate) const RENEWAL_SECONDS: u64 = EXPIRY_SECONDS / 4;
 
 /// How far a request has got.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Progress {
+pub(crate) enum RequestState {
     Waiting,
     /// The leader runs it, or is about to.
     Taken,
@@ -67,7 +67,7 @@ pub(crate) enum Progress {
 pub(crate) struct Request {
     /// Seconds since 1970. Later requests have higher ones.
     pub(crate) asked_at: u64,
-    pub(crate) progress: Progress,
+    pub(crate) progress: RequestState,
 }
 
 impl Request {
@@ -75,10 +75,13 @@ impl Request {
         let asked_at = register.as_millis() >> BITS;
         let code = register.as_millis() & ((1 << BITS) - 1);
         let progress = match code {
-            0 => Progress::Waiting,
-            1 => Progress::Taken,
-            2 => Progress::Withdrawn,
-            _ => code.checked_sub(4).and_then(RunEnd::from_number).map_or(Progress::Lost, Progress::Ended),
+            0 => RequestState::Waiting,
+            1 => RequestState::Taken,
+            2 => RequestState::Withdrawn,
+            _ => code
+                .checked_sub(4)
+                .and_then(RunEnd::from_number)
+                .map_or(RequestState::Lost, RequestState::Ended),
         };
         Self { asked_at, progress }
     }
@@ -86,11 +89,11 @@ impl Request {
     /// Each progress has a higher number than those before it.
     fn number(self) -> Option<PlannedInstant> {
         let code = match self.progress {
-            Progress::Waiting => 0,
-            Progress::Taken => 1,
-            Progress::Withdrawn => 2,
-            Progress::Lost => 3,
-            Progress::Ended(end) => 4 + end.to_number(),
+            RequestState::Waiting => 0,
+            RequestState::Taken => 1,
+            RequestState::Withdrawn => 2,
+            RequestState::Lost => 3,
+            RequestState::Ended(end) => 4 + end.to_number(),
         };
         PlannedInstant::from_millis(self.asked_at << BITS | code)
     }
@@ -98,16 +101,16 @@ impl Request {
     /// A request at this time that follows another one.
     pub(crate) fn after(last: Option<Self>, now: u64) -> Self {
         let asked_at = last.map_or(now, |last| now.max(last.asked_at + 1));
-        Self { asked_at, progress: Progress::Waiting }
+        Self { asked_at, progress: RequestState::Waiting }
     }
 
     /// Whether the leader has something to do.
     pub(crate) fn is_open(self, now: u64) -> bool {
         match self.progress {
-            Progress::Waiting => now.saturating_sub(self.asked_at) <= EXPIRY_SECONDS,
+            RequestState::Waiting => now.saturating_sub(self.asked_at) <= EXPIRY_SECONDS,
             // By a term that is over: the present one would know.
-            Progress::Taken => true,
-            Progress::Withdrawn | Progress::Lost | Progress::Ended(_) => false,
+            RequestState::Taken => true,
+            RequestState::Withdrawn | RequestState::Lost | RequestState::Ended(_) => false,
         }
     }
 }
@@ -231,13 +234,13 @@ impl Requests {
         let limit = register.client.timing().renew();
         let taken = register.change(limit, |last| {
             let last = last.filter(|last| last.is_open(now))?;
-            was_taken = last.progress == Progress::Taken;
-            let progress = if was_taken { Progress::Lost } else { Progress::Taken };
+            was_taken = last.progress == RequestState::Taken;
+            let progress = if was_taken { RequestState::Lost } else { RequestState::Taken };
             Some(Request { progress, ..last })
         });
 
         let taken = taken.await.ok()??;
-        let is_ours = taken.progress == Progress::Taken && !was_taken;
+        let is_ours = taken.progress == RequestState::Taken && !was_taken;
         is_ours.then_some(TakenRequest { asked_at: taken.asked_at })
     }
 
@@ -248,7 +251,7 @@ impl Requests {
         let limit = register.client.timing().lease() * 2;
         let ended = |last: Option<Request>| {
             let last = last.filter(|last| last.asked_at == request.asked_at)?;
-            Some(Request { progress: Progress::Ended(end), ..last })
+            Some(Request { progress: RequestState::Ended(end), ..last })
         };
         drop(register.change(limit, ended).await);
     }
@@ -265,11 +268,11 @@ mod tests {
         let first = Request::after(None, now);
         let steps = [
             first,
-            at(now, Progress::Taken),
-            at(now, Progress::Lost),
-            at(now, Progress::Ended(RunEnd::of_code(0))),
-            at(now, Progress::Ended(RunEnd::of_code(255))),
-            at(now, Progress::Ended(RunEnd::of_result(true))),
+            at(now, RequestState::Taken),
+            at(now, RequestState::Lost),
+            at(now, RequestState::Ended(RunEnd::of_code(0))),
+            at(now, RequestState::Ended(RunEnd::of_code(255))),
+            at(now, RequestState::Ended(RunEnd::of_result(true))),
             Request::after(Some(first), now),
         ];
         let numbers = steps.map(|step| step.number().expect("a number"));
