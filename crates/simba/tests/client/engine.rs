@@ -167,7 +167,7 @@ async fn a_watch_begins_with_a_refusal_and_is_started_again() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_store_that_renews_but_has_no_time_for_a_watch_gets_a_long_pause() {
+async fn a_watch_that_times_out_gets_a_short_pause_while_other_calls_are_quick() {
     for renews in [true, false] {
         let lab: Lab = Lab::new();
         let holder: Simba = lab.node("a");
@@ -181,7 +181,7 @@ async fn a_store_that_renews_but_has_no_time_for_a_watch_gets_a_long_pause() {
             lab.run_for(simba.timing().renew() * 2).await;
         }
         let pause: Duration = pause_after_stall(&lab, &simba).await;
-        assert_eq!(pause >= simba.timing().renew(), renews, "{pause:?}");
+        assert_eq!(pause, millis(100), "renews: {renews}");
     }
 }
 
@@ -233,7 +233,8 @@ async fn a_missed_release_is_found_when_the_watch_restarts() {
         let next = snapshot.election("job").and_then(|view| view.next_at);
         next.map(|at| at.saturating_since(snapshot.at))
     };
-    lab.run_for(secs(1)).await;
+    // A waiter polls only in the first 10 s for which it knows a term.
+    lab.run_for(secs(11)).await;
     lab.run_until("a next try that is far away", || next_try().is_some_and(|wait| wait > secs(1))).await;
 
     let watches = lab.store.watches.load(Ordering::SeqCst);
