@@ -357,10 +357,21 @@ fn skipped_times_do_not_run(_: &Evidence, job: &JobEvidence) -> Verdict {
         let blocker = job
             .scheduled()
             .find(blocks)
-            .filter(|earlier| !any_within(&job.changes, earlier.start, run.start));
+            .filter(|earlier| !any_within(&job.changes, earlier.start, run.start))
+            .filter(|earlier| !has_run_waiting_behind(job, earlier));
         ensure!(blocker.is_none(), "unasked: {run:?} was missed behind {blocker:?}");
     }
     Ok(())
+}
+
+/// A restart keeps its own time. So a time that passed while it waited for its lock is still due afterwards,
+/// and later times collapse into that one.
+fn has_run_waiting_behind(job: &JobEvidence, attempt: &Attempt) -> bool {
+    let is_restart =
+        job.scheduled().any(|first| first.scheduled == attempt.scheduled && first.token < attempt.token);
+    let has_time_passed = job.times.iter().any(|&time| attempt.scheduled < time && time <= attempt.start);
+
+    job.settings.lock.is_some() && is_restart && has_time_passed
 }
 
 fn cancelled_runs_stay_cancelled(evidence: &Evidence, job: &JobEvidence) -> Verdict {
