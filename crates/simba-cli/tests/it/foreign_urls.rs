@@ -15,7 +15,7 @@ fn store(stage: &Stage, url: &str, variables: &[(&str, &str)]) -> String {
 }
 
 #[test]
-fn one_cluster_has_many_urls() {
+fn one_store_of_etcd_has_many_urls() {
     let server = Etcd::start();
     let stage = Stage::new();
     let at = format!("127.0.0.1:{}", server.port());
