@@ -26,6 +26,7 @@ mod escapes;
 mod every;
 #[cfg(feature = "server-tests")]
 mod first_steps;
+#[cfg(feature = "server-tests")]
 mod foreign_urls;
 mod guard;
 mod guard_lead;
