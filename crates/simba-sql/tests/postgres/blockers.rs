@@ -17,7 +17,11 @@ use crate::{
 };
 
 fn shared() -> Database {
-    let database = Database::made_of(&format!("{}; {}", schema::sql(), paused::TABLES));
+    with_application(Database::new())
+}
+
+fn with_application(database: Database) -> Database {
+    assert_eq!(database.sql(&format!("{}; {}", schema::sql(), paused::TABLES)), "");
     for user in ["app", "other"] {
         let role = format!("{user}_{}", database.name);
         database.sql(&format!("create role {role} login; {}", grants("public", &role)));
@@ -127,7 +131,7 @@ fn a_forced_release_terminates_a_transaction_that_checked_an_expired_lease() {
 /// differ in both halves.
 #[test]
 fn the_next_owner_terminates_a_transaction_that_was_admitted_with_a_lower_token() {
-    let shared = shared();
+    let shared = with_application(Database::alone());
     let old = token((1 << 40) + 9);
     let new = token((2 << 40) + 3);
     let owner = shared.node("app");
@@ -155,11 +159,11 @@ fn the_next_owner_terminates_a_transaction_that_was_admitted_with_a_lower_token(
 
 #[test]
 fn a_blocker_in_another_database_is_reported_but_never_terminated() {
-    let own = shared();
+    let own = with_application(Database::alone());
     let superuser = node(&own.url());
     assert_eq!(superuser.take("job", PLENTY), Ok(1));
 
-    let other = shared();
+    let other = with_application(Database::on(own.server.clone()));
     let mut paused = other.connect();
     let mut next = other.connect();
     assert_eq!(paused.admit("eu", token(3)), Some(Written::Accepted));
@@ -246,7 +250,7 @@ fn a_view_with_an_odd_name_can_be_fenced() {
 
 #[test]
 fn a_long_transaction_of_a_healthy_owner_is_never_terminated() {
-    paused::a_healthy_owner_is_left_alone(&shared());
+    paused::a_healthy_owner_is_left_alone(&with_application(Database::alone()));
 }
 
 #[test]

@@ -31,18 +31,26 @@ use simba_services::Postgres;
 use simba_sql::postgres::{PostgresBackend, PostgresConfig, tokio_postgres};
 use simba_tck::rig::{Node, wait};
 
-/// A new database on a server that the tests share.
+/// A new database, by default on a server that the tests share.
 struct Database {
-    server: &'static Postgres,
+    server: Arc<Postgres>,
     name: String,
 }
 
 impl Database {
     fn new() -> Self {
-        static SHARED: LazyLock<Postgres> =
-            LazyLock::new(|| Postgres::start_with(&["fsync=off", "max_connections=400"]));
+        static SHARED: LazyLock<Arc<Postgres>> = LazyLock::new(start_server);
+        Self::on(Arc::clone(&SHARED))
+    }
+
+    /// One with a server of its own, for tests that judge a report of blockers. Those reports cover the whole
+    /// server, so they would include the transactions of other tests.
+    fn alone() -> Self {
+        Self::on(start_server())
+    }
+
+    fn on(server: Arc<Postgres>) -> Self {
         static MADE: AtomicU32 = AtomicU32::new(0);
-        let server = &*SHARED;
         let name = format!("test{}", MADE.fetch_add(1, Ordering::Relaxed));
         server.create_database(&name);
         Self { server, name }
@@ -62,6 +70,10 @@ impl Database {
     fn sql(&self, sql: &str) -> String {
         self.server.sql(&self.name, sql)
     }
+}
+
+fn start_server() -> Arc<Postgres> {
+    Arc::new(Postgres::start_with(&["fsync=off", "max_connections=400"]))
 }
 
 fn as_user(database: &Database, user: &str) -> String {

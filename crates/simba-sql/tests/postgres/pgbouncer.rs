@@ -12,7 +12,7 @@ use crate::{Database, node, store};
 fn behind_a_pooler_a_watch_says_that_it_hears_nothing() {
     let database = Database::new();
     for start in [PgBouncer::start, PgBouncer::start_dropping_options] {
-        let pooler: PgBouncer = start(database.server);
+        let pooler: PgBouncer = start(&database.server);
         let node = node(&pooler.url(&database.name));
         let (request, requests) = std::sync::mpsc::channel();
         let sink = simba_backend::HintSink::new(drop).with_polling(move || request.send(()).unwrap());
@@ -32,7 +32,7 @@ fn behind_a_pooler_a_watch_says_that_it_hears_nothing() {
 #[test]
 fn a_pooler_in_session_mode_passes_releases_on() {
     let database: Database = Database::new();
-    let pooler: PgBouncer = PgBouncer::start_in_session_mode(database.server);
+    let pooler: PgBouncer = PgBouncer::start_in_session_mode(&database.server);
     let node: Node = node(&pooler.url(&database.name));
     let examined: String = format!("{:?}", wait(node.store.examine(PLENTY)));
     assert!(examined.contains("notified of releases immediately"), "{examined}");
@@ -47,7 +47,7 @@ fn a_pooler_in_session_mode_passes_releases_on() {
 #[test]
 fn options_of_the_url_that_a_pooler_refuses_are_not_left_out() {
     let database = Database::new();
-    let pooler = PgBouncer::start(database.server);
+    let pooler = PgBouncer::start(&database.server);
     let url = format!("{}?broadcast=off&options=-csearch_path%3Dops", pooler.url(&database.name));
     let failure = Node::open(store(&url)).expect_err("the options are refused");
     assert_eq!(failure.kind, FailureKind::Unsuitable, "{failure}");
@@ -57,7 +57,7 @@ fn options_of_the_url_that_a_pooler_refuses_are_not_left_out() {
 #[test]
 fn a_pooler_that_is_restarted_ends_no_term() {
     let database = Database::new();
-    let pooler = PgBouncer::start(database.server);
+    let pooler = PgBouncer::start(&database.server);
     let node = node(&format!("{}?broadcast=off", pooler.url(&database.name)));
     assert_eq!(node.take("a", PLENTY), Ok(1));
     let cut = "select count(pg_terminate_backend(pid)) from pg_stat_activity \
@@ -103,7 +103,7 @@ fn other_isolation_is_refused_behind_a_pooler() {
 fn a_search_path_that_pgbouncer_drops_is_refused() {
     let database = Database::new();
     assert_eq!(database.server.sql(&database.name, "create schema ops"), "");
-    let pooler = PgBouncer::start_dropping_options(database.server);
+    let pooler = PgBouncer::start_dropping_options(&database.server);
     let url = format!("{}?options=-csearch_path%3Dops", pooler.url(&database.name));
     let refused = Node::open(store(&url)).map(drop).unwrap_err();
     assert_eq!(refused.kind, FailureKind::Unsuitable, "{refused}");

@@ -10,7 +10,7 @@ use crate::{Database, as_user, config, node, store};
 
 #[test]
 fn the_printed_grants_are_enough_and_not_too_much() {
-    let database = Database::new();
+    let database = Database::alone();
     let owner = store(&database.url());
     assert_eq!(wait(owner.check_schema(PLENTY)), Ok(SchemaState::Missing));
     wait(owner.apply_schema(PLENTY)).expect("tables");

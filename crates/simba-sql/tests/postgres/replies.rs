@@ -53,10 +53,10 @@ fn the_grant_behind_a_lost_refusal_makes_no_second_owner() {
 #[test]
 fn statements_overlap_only_on_a_direct_connection_and_not_behind_pgbouncer() {
     let database = Database::new();
-    let pooler = PgBouncer::start_in_session_mode(database.server);
+    let pooler = PgBouncer::start_in_session_mode(&database.server);
     assert_eq!(most_in_flight(&database, pooler.port(), true), 1);
 
-    let pooler = PgBouncer::start_dropping_options(database.server);
+    let pooler = PgBouncer::start_dropping_options(&database.server);
     assert_eq!(most_in_flight(&Database::new(), pooler.port(), false), 1);
 
     assert!(most_in_flight(&Database::new(), database.server.port(), true) > 1);
