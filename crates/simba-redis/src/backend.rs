@@ -182,6 +182,8 @@ impl Backend for RedisBackend {
         profile.acquires_behind_releases = self.0.config.broadcast;
         // An ACL may forbid subscriptions.
         profile.has_unqueued_waiters = true;
+        // `VERIFIED` in keep_alive.lua.
+        profile.verifies_leases_above = Some(1_000);
         profile
     }
 
@@ -486,7 +488,7 @@ impl Backend for RedisBackend {
             "# A user with exactly the permissions that Simba needs. An existing user keeps its passwords.\n\
              # For a new user, replace the placeholder after the > sign. The hashes keep the placeholder from becoming a password.\n\
              ACL SETUSER simba on #{UNSET} >PASSWORD !{UNSET} resetkeys ~{prefix}* resetchannels &{prefix}* -@all \
-             +eval +evalsha +time +hset +hsetnx +hget +hmget +hexists +hkeys +hlen +hdel +hincrby \
+             +eval +evalsha +time +hset +hsetnx +hget +hmget +hexists +hkeys +hscan +hlen +hdel +hincrby \
              +zadd +zrangebylex +zrem +unlink +pexpire +publish +subscribe +unsubscribe +ping +role +select \
              +cluster|slots +cluster|keyslot +info +config|get\n",
             prefix = self.0.config.prefix

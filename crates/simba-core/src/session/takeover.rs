@@ -26,7 +26,8 @@
 //! # Verification
 //! A `TRUNCATE` or a manual edit may remove a lease without raising the version. So once per lease duration a
 //! keep-alive names no version, and gets the list. With more than [`VERIFIED_PER_LEASE`] terms the interval
-//! grows in proportion, so that the mean cost of a renewal stays bounded.
+//! grows in proportion, so that the mean cost of a renewal stays bounded. A store may instead
+//! [verify many leases itself](simba_backend::Profile::verifies_leases_above).
 //!
 //! # Limits
 //! A verification that fails is not repeated before the next one is due. A list that is too slow for its
@@ -58,13 +59,14 @@ impl Engine {
     pub(crate) fn version_to_name(&mut self) -> Option<Version> {
         let now = self.now;
         let terms = self.elections.term_count();
+        let store_verifies = self.profile.verifies_leases_above.is_some_and(|most| terms > most);
         let live = self.live_mut()?;
 
         let durations = u32::try_from(terms.div_ceil(VERIFIED_PER_LEASE)).unwrap_or(u32::MAX);
         let due = live.verified_at.saturating_add(live.granted.saturating_mul(durations));
 
         // The keep-alive that is nearest to that time.
-        let verifies = terms > 0 && now.saturating_add(live.period / 2) >= due;
+        let verifies = terms > 0 && !store_verifies && now.saturating_add(live.period / 2) >= due;
         if verifies || terms == 0 {
             live.verified_at = now;
         }

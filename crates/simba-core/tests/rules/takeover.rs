@@ -1,7 +1,7 @@
 //! The store's list against our own view.
 
 use crate::rig::*;
-use simba_backend::{Owned, Version, VersionStep};
+use simba_backend::{Owned, Profile, Version, VersionStep};
 use simba_core::{Mark, Notice, RevokeReason, Term};
 
 fn renew(rig: &mut Rig, owned: Owned) {
@@ -220,4 +220,23 @@ fn a_verification_that_fails_or_meets_a_new_term_is_not_repeated_at_once() {
         rig.advance(5_000);
         assert_eq!(rig.take(), [Event::KeepAlive(Some(2))]);
     }
+}
+
+#[test]
+fn the_engine_verifies_only_while_the_store_does_not() {
+    let mut profile = Profile::default();
+    profile.verifies_leases_above = Some(1);
+    let mut rig = Rig::on(&profile, false);
+
+    rig.start("first");
+    rig.win(1);
+    let second = rig.start("second");
+    rig.win(1);
+    rig.advance_renewing(60_000);
+    assert!(!rig.take().contains(&Event::KeepAlive(None)));
+
+    let _ticket = rig.stop(second);
+    rig.released(rig.release());
+    rig.advance_renewing(5_000);
+    assert!(rig.take().contains(&Event::KeepAlive(None)));
 }

@@ -5,7 +5,8 @@ redis.call('HSETNX', P .. 'terms', '', now)
 -- good.
 redis.call('HSET', key, 'life', string.rep('0', 65))
 redis.call('HSET', key, 'life', string.format('%.0f%016.0f0', now + ARGV[2], ARGV[2]), 'ren', now,
-  'seen', redis.call('HGET', P .. 'terms', ''), 'node', ARGV[3], 'host', ARGV[4], 'pid', ARGV[5], 'client', ARGV[6])
+  'seen', string.format('%s %.0f 0', redis.call('HGET', P .. 'terms', ''), now),
+  'node', ARGV[3], 'host', ARGV[4], 'pid', ARGV[5], 'client', ARGV[6])
 redis.call('PEXPIRE', key, math.floor(ARGV[2] / 1000) + 60000)
 sweep(false)
 return 1

@@ -3,8 +3,9 @@
 --
 --   <prefix>s:<session>  hash   life: expiry and lease time in microseconds, 16 digits each, then how many
 --                               leases the session ever won; ren: time of the last renewal; seen: the stamp
---                               with which it has compared its leases; node, host, pid, client; for each of
---                               its leases a field `=<name> <token>` with the time of the acquire
+--                               with which it has compared its leases, then the time and the cursor of their
+--                               last verification; node, host, pid, client; for each of its leases a field
+--                               `=<name> <token>` with the time of the acquire
 --   <prefix>terms        hash   the last term of each name: `<session> <token>`. Only forget.lua deletes it,
 --                               so no token repeats. The field with the empty name is a stamp: a new one
 --                               means that records were lost. The field `=store`, which is no name, is the

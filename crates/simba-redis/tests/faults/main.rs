@@ -15,3 +15,4 @@ mod servers;
 mod stage;
 mod thorough;
 mod urls;
+mod verification;
