@@ -1,6 +1,6 @@
 //! Hides passwords in URLs, wherever a user has written them.
 
-use std::{borrow::Cow, ops::Range};
+use std::{borrow::Cow, cmp::Reverse, env, ops::Range, sync::LazyLock};
 
 /// Stands for a password.
 const HIDDEN: &str = "***";
@@ -71,38 +71,77 @@ fn in_parameters(url: &str) -> impl Iterator<Item = Range<usize>> {
         let is_secret = signs.iter().any(|sign| letters.contains(sign));
 
         let start = at + 1;
-        is_secret.then(|| start..start + value_length(&url[start..], before.contains('?')))
+        is_secret.then(|| start..value_end(url, start))
     })
 }
 
-/// A value may hold a separator, so it ends only where the next parameter begins.
-fn value_length(rest: &str, is_in_query: bool) -> usize {
-    let separators: &[char] = match is_in_query {
-        true => &['&'],
-        false if rest.trim_start().starts_with(QUOTES) => &[],
-        false => &['&', ';', ' '],
+/// A value may hold an unescaped `&`. Only a store that accepts the URL shows that a parameter follows.
+fn value_end(url: &str, start: usize) -> usize {
+    let has_value = |at: &usize| {
+        let parameter = url[at + 1..].split('&').next().unwrap_or_default();
+        parameter.split_once('=').is_some_and(|(_, value)| !value.is_empty())
     };
-    let precedes_parameter = |at: &usize| {
-        let next = &rest[at + 1..];
-        let after_name = next.trim_start_matches(|c: char| c.is_ascii_alphabetic() || "_-".contains(c));
-        after_name.starts_with('=') && after_name != next
-    };
+    let next = url[start..].match_indices('&').map(|(at, _)| start + at).find(has_value);
 
-    rest.match_indices(separators).map(|(at, _)| at).find(precedes_parameter).unwrap_or(rest.len())
+    next.filter(|_| simba::destination(url, None).is_some()).unwrap_or(url.len())
 }
 
 /// Hides the passwords of all URLs in a text.
 #[must_use]
 pub(crate) fn hide_in_text(text: &str) -> Cow<'_, str> {
-    if !text.contains("://") {
-        return text.into();
+    static GIVEN: LazyLock<GivenUrls> = LazyLock::new(|| {
+        let values = env::args_os().chain(env::vars_os().map(|(_, value)| value));
+        GivenUrls::among(values.map(|value| value.to_string_lossy().into_owned()))
+    });
+
+    if text.contains("://") { GIVEN.hide_in(text).into() } else { text.into() }
+}
+
+/// The URLs among the arguments and the environment variables, longest first. A message may quote one, and
+/// only the original shows where it ends.
+pub(crate) struct GivenUrls(Vec<String>);
+
+impl GivenUrls {
+    pub(crate) fn among(values: impl IntoIterator<Item = String>) -> Self {
+        let url_in = |value: String| {
+            let (before, _) = value.split_once("://")?;
+            let prefix = before.trim_end_matches(is_in_scheme);
+
+            let is_shell_command = prefix.trim_start().contains(' ');
+            (!is_shell_command).then(|| value[prefix.len()..].to_owned())
+        };
+
+        let mut urls: Vec<String> = values.into_iter().filter_map(url_in).collect();
+        urls.sort_by_key(|url| Reverse(url.len()));
+        Self(urls)
     }
 
-    let of_scheme = |c: char| c.is_ascii_alphanumeric() || matches!(c, '+' | '-' | '.');
+    /// Hides the passwords of these URLs, and then those of any other.
+    pub(crate) fn hide_in(&self, text: &str) -> String {
+        let mut text = text.to_owned();
+        for url in &self.0 {
+            let quoted = format!("{url:?}");
+            let escaped = &quoted[1..quoted.len() - 1];
+
+            for spelling in [escaped, url] {
+                if text.contains(spelling) {
+                    text = text.replace(spelling, &hide_in_url(spelling));
+                }
+            }
+        }
+        hide_in_found_urls(&text)
+    }
+}
+
+const fn is_in_scheme(c: char) -> bool {
+    c.is_ascii_alphanumeric() || matches!(c, '+' | '-' | '.')
+}
+
+fn hide_in_found_urls(text: &str) -> String {
     let mut shown = String::new();
     let mut rest = text;
     while let Some((before, _)) = rest.split_once("://") {
-        let (before, from_url) = rest.split_at(before.trim_end_matches(of_scheme).len());
+        let (before, from_url) = rest.split_at(before.trim_end_matches(is_in_scheme).len());
         let quote = before.chars().next_back().filter(|c| QUOTES.contains(c));
         let (url, after) = from_url.split_at(url_length(from_url, quote));
 
@@ -110,7 +149,7 @@ pub(crate) fn hide_in_text(text: &str) -> Cow<'_, str> {
         shown += &hide_in_url(url);
         rest = after;
     }
-    (shown + rest).into()
+    shown + rest
 }
 
 /// A URL in quotes ends at the closing quote, and any other at a space. A password may hold both, so a URL
@@ -142,6 +181,7 @@ mod tests {
             ("postgres://app:s3:cr@et@db/app", "postgres://app:***@db/app"),
             ("postgres://app:s3/cr et?@db/app", "postgres://app:***@db/app"),
             ("postgres://app@db/app", "postgres://app@db/app"),
+            #[cfg(feature = "postgres")]
             (
                 "postgres://app@db/app?password=s3cret&sslmode=require",
                 "postgres://app@db/app?password=***&sslmode=require",
@@ -153,18 +193,15 @@ mod tests {
             ("rediss://s3cret@host", "rediss://***@host"),
             ("redis:/app:s3cret@host", "redis:***@host"),
             ("app:s3cret@host", "app:***@host"),
-            ("host=db user=app password=s3cret port=1", "host=db user=app password=*** port=1"),
-            ("redis://h?pwd=s3cret&x=1", "redis://h?pwd=***&x=1"),
+            ("host=db user=app password=s3cret port=1", "host=db user=app password=***"),
+            ("redis://h?pwd=s3cret&x=1", "redis://h?pwd=***"),
             ("mysql://h/x?auth=s3cret", "mysql://h/x?auth=***"),
             ("mysql:app:s3cret", "mysql:app:***"),
             ("postgres://app:s3cret", "postgres://app:***"),
             ("redis://h:6379/1", "redis://h:6379/1"),
             ("redis://h:6379:", "redis://h:6379:"),
             ("redis+cluster://a:1,b:2", "redis+cluster://a:1,b:2"),
-            (
-                "postgres://db/app?password=s3\u{a0}&sslmode=require",
-                "postgres://db/app?password=***&sslmode=require",
-            ),
+            ("postgres://db/app?password=s3\u{a0}&sslmode=require", "postgres://db/app?password=***"),
             ("postgres://db/app?password=s3 c;r?e&t", "postgres://db/app?password=***"),
             ("postgres://db/app?p%61ssword=s3cret", "postgres://db/app?p%61ssword=***"),
             ("postgres://db:1/app?password=s3@cret", "postgres://db:***"),

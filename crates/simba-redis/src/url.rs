@@ -167,7 +167,7 @@ fn read_tls(url: &mut StoreUrl<'_>, tls: bool, insecure: bool) -> Result<Option<
     Ok(tls.then(|| Tls::new(files, check, parameters)))
 }
 
-fn set(config: &mut RedisConfig, name: &str, value: &str) -> Result<(), UrlError> {
+fn set(config: &mut RedisConfig, url: &StoreUrl<'_>, name: &str, value: &str) -> Result<(), UrlError> {
     match (name, value) {
         ("prefix", _) => {
             let prefix = KIND.prefix(value)?;
@@ -183,7 +183,7 @@ fn set(config: &mut RedisConfig, name: &str, value: &str) -> Result<(), UrlError
         ("tokens", _) => return Err(KIND.refuse("tokens must be counter or clock")),
         ("broadcast", _) => config.broadcast = KIND.switch(name, value)?,
         ("protocol", _) => {}
-        _ => return Err(KIND.unknown(name, KNOWN)),
+        _ => return Err(url.unknown(name, KNOWN)),
     }
     Ok(())
 }
@@ -250,8 +250,8 @@ impl RedisConfig {
             broadcast: true,
         };
 
-        for (name, value) in url.parameters {
-            set(&mut config, &name, &value)?;
+        for (name, value) in &url.parameters {
+            set(&mut config, &url, name, value)?;
         }
         Ok(config)
     }

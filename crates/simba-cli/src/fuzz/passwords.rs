@@ -4,18 +4,25 @@ use fastrand::Rng;
 
 use super::{any_char, for_each_seed};
 use crate::{
-    secret::{hide_in_text, hide_in_url},
+    secret::{GivenUrls, hide_in_text, hide_in_url},
     settings::Settings,
 };
 
-/// Each password begins and ends with this. No parameter's name has a digit.
-const CANARY: &str = "tiger4711";
+/// Each password begins and ends with this.
+const CANARY: &str = "tiger";
 
-const URLS: [&str; 13] = [
+/// Parts of a password that look like its end.
+const FALSE_ENDS: [&str; 10] =
+    ["&", "&tiger=", "&tiger&", ";tiger=", " tiger=", "' ", "\" ", "@h' ", "@h\" ", "'\n"];
+
+const URLS: [&str; 16] = [
     "postgres://app:{}@db:5432/app?sslmode=require",
     "postgres://app@db:5432/app?password={}&sslmode=require",
     "postgresql+asyncpg://app:{}@db/app",
+    "postgresql+asyncpg://app@db/app?password={}",
     "mysql://app:{}@db/app",
+    "mysql://app@db/app?password={}",
+    "etcd://a?pwd={}",
     "redis://:{}@cache/1",
     "rediss://cache?db=1&pass={}",
     "etcd://app:{}@a,b/staging",
@@ -31,9 +38,8 @@ fn url_with_password(rng: &mut Rng) -> String {
     let url = rng.choice(URLS).unwrap();
     let mut middle: String = (0..rng.u8(..4)).map(|_| any_char(rng)).collect();
 
-    // What follows these is another parameter, and no part of the password.
-    if url.contains("={}") {
-        middle.retain(|c| !"&=".contains(c));
+    for _ in 0..rng.u8(..3) {
+        middle += rng.choice(FALSE_ENDS).unwrap();
     }
     url.replace("{}", &format!("{CANARY}{middle}{CANARY}"))
 }
@@ -47,11 +53,21 @@ fn redaction_leaves_no_part_of_a_password() {
     for_each_seed(url_with_password, |url| {
         assert_hidden(&hide_in_url(url));
 
-        // Within a sentence, nothing tells a quote and a space in a password from the end of the URL.
+        let quoted =
+            [format!("cannot use {url:?}: it is no name"), format!("unexpected argument '{url}' found")];
+        if !url.contains("://") {
+            return;
+        }
+
+        for argument in [url.to_owned(), format!("--url={url}")] {
+            let given = GivenUrls::among([argument]);
+            quoted.iter().for_each(|text| assert_hidden(&given.hide_in(text)));
+        }
+
+        // In the text of another program, nothing tells a quote and a space from the end of the URL.
         let is_ambiguous = url.contains(['\'', '"']) && url.contains([' ', '\n']);
-        if url.contains("://") && !is_ambiguous {
-            assert_hidden(&hide_in_text(&format!("cannot use {url:?}: it is no name")));
-            assert_hidden(&hide_in_text(&format!("unexpected argument '{url}' found")));
+        if !is_ambiguous {
+            quoted.iter().for_each(|text| assert_hidden(&hide_in_text(text)));
         }
     });
 }

@@ -103,7 +103,7 @@ struct Given<'a> {
 }
 
 impl Given<'_> {
-    fn check(&self) -> Result<(), UrlError> {
+    fn check(&self, url: &StoreUrl<'_>) -> Result<(), UrlError> {
         for (name, variable, honoured, instead) in LIMITED {
             if self.either(name, variable).is_some_and(|value| !honoured.contains(&&*value)) {
                 let source = if self.get(name).is_some() { name } else { variable };
@@ -114,7 +114,7 @@ impl Given<'_> {
 
         let known = [&FOR_DRIVER[..], &USED, &IGNORED, &LIMITED.map(|(name, ..)| name)].concat();
         match self.parameters.keys().find(|name| !known.contains(&name.as_str())) {
-            Some(name) => Err(KIND.unknown(name, &[&FOR_DRIVER[..], &USED].concat().join(", "))),
+            Some(name) => Err(url.unknown(name, &[&FOR_DRIVER[..], &USED].concat().join(", "))),
             None => Ok(()),
         }
     }
@@ -189,9 +189,9 @@ fn parse(text: &str, variable: &dyn Fn(&str) -> Option<String>) -> Result<Postgr
     // A plus sign in a password is not a space.
     let password = StoreUrl::read(KIND, &text.replace('+', "%2B"))?.take_parameter("password");
     given.parameters.extend(password.filter(|one| !one.is_empty()).map(|one| ("password".to_owned(), one)));
-    given.check()?;
+    given.check(&url)?;
 
-    let (mut server, hosts) = place(&url, &given)?;
+    let (mut server, hosts) = server_and_hosts(&url, &given)?;
     let (tls, encrypts_if_refused) = tls(&given, &hosts, &mut server)?;
     let sends_host_name = given.either("sslsni", "PGSSLSNI").is_none_or(|value| value.starts_with('1'));
 
@@ -234,7 +234,7 @@ fn outside_password(url: &StoreUrl<'_>, given: &Given<'_>) -> Option<&'static st
 }
 
 /// The hosts, the database and the login, and what the driver parses by itself.
-fn place(url: &StoreUrl<'_>, given: &Given<'_>) -> Result<(Config, Vec<Address>), UrlError> {
+fn server_and_hosts(url: &StoreUrl<'_>, given: &Given<'_>) -> Result<(Config, Vec<Address>), UrlError> {
     let (authority, path) = url.place.split_once('/').unwrap_or((url.place, ""));
     let (login, written) = authority.rsplit_once('@').unwrap_or(("", authority));
     let user = given.get("user").or(url.user.as_deref());
@@ -319,7 +319,7 @@ fn split_port(host: &str) -> (&str, Option<&str>) {
     }
 }
 
-/// A host of a parameter, as it would stand before the path.
+/// Encodes a host from a parameter for the authority of a URL.
 fn escape(host: &str) -> String {
     if host.contains(':') && !host.starts_with(['/', '[']) {
         return format!("[{host}]");
@@ -327,7 +327,7 @@ fn escape(host: &str) -> String {
     byte_serialize(host.as_bytes()).collect()
 }
 
-/// The directory of the server's socket on Debian and Red Hat, or else that of the original program.
+/// The directory of the server's socket on Debian and Red Hat, or else PostgreSQL's own default.
 fn usual_directory() -> &'static str {
     let packaged = "/var/run/postgresql";
     if Path::new(packaged).is_dir() { packaged } else { "/tmp" }

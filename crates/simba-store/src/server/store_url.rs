@@ -178,6 +178,7 @@ pub struct StoreUrl<'a> {
     /// The password, unless it is empty.
     pub password: Option<String>,
     hosts: &'a str,
+    query: &'a str,
     /// The part after the first slash, not decoded.
     pub path: &'a str,
     /// The names and values behind the question mark, in their order.
@@ -236,7 +237,37 @@ impl<'a> StoreUrl<'a> {
         let (user, password) = who.split_once(':').unwrap_or((who, ""));
         let text = |raw: &str| (!raw.is_empty()).then(|| decode(raw));
         let parameters = form_urlencoded::parse(query.as_bytes()).into_owned().collect();
-        Ok(Self { kind, scheme, place, user: text(user), password: text(password), hosts, path, parameters })
+        Ok(Self {
+            kind,
+            scheme,
+            place,
+            user: text(user),
+            password: text(password),
+            hosts,
+            query,
+            path,
+            parameters,
+        })
+    }
+
+    /// Like [`StoreKind::unknown`], but shows no name that may be the rest of a password.
+    #[must_use]
+    pub fn unknown(&self, parameter: &str, known: &str) -> UrlError {
+        let names = form_urlencoded::parse(self.query.as_bytes()).map(|(name, _)| name);
+        let mut earlier = names.take_while(|name| name != parameter);
+
+        let is_password = |name: &str| {
+            let name = name.to_ascii_lowercase();
+            ["pass", "passwd", "password", "pwd"].iter().any(|end| name.ends_with(end))
+        };
+        if !earlier.any(|name| is_password(&name)) {
+            return self.kind.unknown(parameter, known);
+        }
+
+        self.kind.refuse(format!(
+            "a parameter after the password is not known: remove it, or percent-encode an & in the password as %26; \
+             the supported parameters are {known}"
+        ))
     }
 
     /// The user and the password, for servers that need both.

@@ -150,12 +150,26 @@ pub fn plain_url(url: &str) -> String {
 
     let is_shown = |parameter: &&str| {
         let name: &str = parameter.split('=').next().unwrap_or_default();
-        let is_login: bool =
-            name == "user" || ["ssl", "pass", "secret"].iter().any(|part| name.contains(part));
+        let is_login: bool = name == "user" || name.contains("ssl");
         !name.is_empty() && !is_login && !FREE.contains(&name)
     };
-    let query: String = query.split('&').filter(is_shown).collect::<Vec<_>>().join("&");
+    let query: String = certain_parameters(&url, query).filter(is_shown).collect::<Vec<_>>().join("&");
     format!("{scheme}:{slashes}{place}{}{query}", if query.is_empty() { "" } else { "?" })
+}
+
+/// The parameters before a password, and those after it that cannot be its rest behind an unescaped `&`.
+fn certain_parameters<'a>(url: &str, query: &'a str) -> impl Iterator<Item = &'a str> {
+    let mut follows_password = false;
+
+    query.split('&').filter(move |parameter| {
+        let (name, value) = parameter.split_once('=').unwrap_or((parameter, ""));
+        let is_password =
+            ["pass", "pwd", "secret"].iter().any(|part| name.to_ascii_lowercase().contains(part));
+        follows_password |= is_password;
+
+        // PostgreSQL accepts any name without a value.
+        !follows_password || (!is_password && !value.is_empty() && crate::destination(url, None).is_some())
+    })
 }
 
 /// Returns one spelling of a URL, which may keep the login. The control socket's name depends on it, so it
