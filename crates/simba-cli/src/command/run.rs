@@ -12,7 +12,7 @@ use crate::{
     args::{RunArgs, Wait},
     client::Patience,
     duration::show,
-    exit::{BUSY, Exit, INTERNAL, LOST},
+    exit::{BUSY, Exit, INTERNAL, LOST, UNAVAILABLE},
     keeper::{Keeper, Outcome, Plan, handle_signals, loss, warn_of_mixed_slots},
     log,
     runtime::block_on,
@@ -38,8 +38,10 @@ async fn connect_and_run(
     if wait_limit(args).is_none() {
         check_drain()?;
     }
+
     // A host that cannot run the command would refuse the lease to one that can.
     plan.program().check()?;
+
     let patience = wait_limit(args).map_or(Patience::AtMost(settings.connect_timeout), Patience::Waiting);
     let mut signals = handle_signals(&plan)?;
     let keeper = Keeper::connect(settings, plan, patience, &mut signals).await?;
@@ -60,11 +62,12 @@ async fn decide_and_run(
         taken = acquire(keeper, args) => taken?,
         exit = keeper.locked_out() => return Err(exit),
     };
+
     let begun = keeper.client.now();
     if let Some(file) = file {
         file.starts(&args.name, term.token())?;
     }
-    let mut was_held_on = false;
+    let mut outlasted_command = false;
     warn_of_mixed_slots(&keeper.client, &term);
 
     let running = async {
@@ -78,11 +81,12 @@ async fn decide_and_run(
             && !matches!(outcome, Outcome::NotStarted(_))
         {
             let left = least.saturating_sub(keeper.client.now().saturating_since(begun));
-            was_held_on = !left.is_zero();
+            outlasted_command = !left.is_zero();
             hold(&term, left, args.command.progress_timeout, signals).await;
         }
         outcome
     };
+
     // A run is one term. The election must not take a lost lease again, not even while the command is ending.
     let lost = async {
         term.revoked().await;
@@ -115,7 +119,7 @@ async fn decide_and_run(
         run.lost = Some(reason);
         run.lasted = false;
         // A loss during --hold-at-least does not fail the command that had finished before.
-        run.ran_unprotected = !was_held_on;
+        run.ran_unprotected = !outlasted_command;
     }
     Ok(run)
 }
@@ -146,7 +150,7 @@ async fn acquire(keeper: &Keeper, args: &RunArgs) -> Result<(Term, Holding), Exi
     }
 
     let election = if wait_limit(args).is_some() { election.start()? } else { election.start_once()? };
-    let term = explained(keeper, args, take(args, keeper, election.terms(), events)).await?;
+    let term = warn_of_schedule(keeper, args, take(args, keeper, election.terms(), events)).await?;
     Ok((term, Holding::Lease(election)))
 }
 
@@ -179,7 +183,7 @@ async fn take_slot(args: &RunArgs, waited: Duration, semaphore: &Semaphore) -> R
 }
 
 /// Waits for the lease, and warns if a schedule holds it, because a schedule keeps its lease between runs.
-async fn explained(
+async fn warn_of_schedule(
     keeper: &Keeper,
     args: &RunArgs,
     take: impl Future<Output = Result<Term, Exit>>,
@@ -269,7 +273,8 @@ async fn take(args: &RunArgs, keeper: &Keeper, mut terms: Terms, mut events: Eve
 
     let until = timeout.deadline();
     let mut is_observing = false;
-    let mut holder = Held::default();
+    let mut last_refusal: Option<Held> = None;
+    let mut is_extended = false;
     // While the store does not answer, its failure is the reason for the wait.
     let mut down: Option<Failure> = None;
     let mut reported = false;
@@ -290,23 +295,25 @@ async fn take(args: &RunArgs, keeper: &Keeper, mut terms: Terms, mut events: Eve
             event = events.next() => match event {
                 Some(Event::Drained { left }) if wait.is_none() => return Err(while_drained(left)),
                 Some(Event::Refused { held, .. }) => {
-                    (holder, down) = (held, None);
+                    let holder = &*last_refusal.insert(held);
+                    down = None;
+
                     // If every run gave up sooner, a crashed owner would keep its lease for ever.
-                    if let Some(left) = keeper.client.expiry().awaits(&holder) {
+                    if let Some(left) = keeper.client.expiry().awaits(holder) {
                         let confirmed = tokio::time::sleep(left + keeper.client.timing().lease()).deadline();
                         timeout.as_mut().reset(until.max(confirmed));
                         if !std::mem::replace(&mut is_observing, true) {
-                            log::info(unconfirmed(name, &holder, left));
+                            log::info(unconfirmed(name, holder, left));
                         }
                         continue;
                     }
 
                     timeout.as_mut().reset(until);
                     if wait.is_none() {
-                        return Err(refused(args, &busy(name, &holder)));
+                        return Err(refused(args, &busy(name, holder)));
                     }
                     if !std::mem::replace(&mut reported, true) {
-                        report_wait(args, &busy(name, &holder));
+                        report_wait(args, &busy(name, holder));
                     }
                 }
                 Some(Event::AttemptFailed { failure, .. }) if wait.is_none() => return Err(Exit::from(&failure)),
@@ -319,15 +326,31 @@ async fn take(args: &RunArgs, keeper: &Keeper, mut terms: Terms, mut events: Eve
                 Some(_) | None => {}
             },
             () = &mut timeout => {
-                let Exit { code, message } = match (drained(), down) {
-                    (Some(left), _) => while_drained(left),
-                    (None, Some(failure)) => Exit::from(&failure),
-                    (None, None) => Exit::new(BUSY, busy(name, &holder)),
+                let Exit { code, message } = match (drained(), &down, &last_refusal) {
+                    (Some(left), ..) => while_drained(left),
+                    (None, Some(failure), _) => Exit::from(failure),
+                    (None, None, Some(holder)) => Exit::new(BUSY, busy(name, holder)),
+                    (None, None, None) if is_extended => no_reply(name),
+                    // A wait may be shorter than the round trip to a healthy store.
+                    (None, None, None) => {
+                        is_extended = true;
+                        timeout.set(tokio::time::sleep(ONE_ATTEMPT));
+                        continue;
+                    }
                 };
                 return Err(Exit::new(code, format!("timed out after {}: {message}", show(limit))));
             }
         }
     }
+}
+
+/// Nobody is known to hold the lease, so `--busy-ok` must not turn this into a success.
+fn no_reply(name: &LeaseName) -> Exit {
+    let name = name.as_str();
+    let text = format!(
+        "the store has neither granted nor refused {name:?}; run `simba doctor`, or use a longer --wait"
+    );
+    Exit::new(UNAVAILABLE, text)
 }
 
 /// Says once that the run waits for a slot whose owner looks dead.
@@ -412,6 +435,7 @@ fn report(
     if let Some(Err(exit)) = file.map(|file| file.write(&result)) {
         log::warn(exit.message);
     }
+
     let run = match run {
         Ok(run) => run,
         Err(exit) if exit.code == BUSY => {
@@ -425,6 +449,7 @@ fn report(
         }
         Err(exit) => return Err(exit),
     };
+
     let name = args.name.as_str();
     if let (Outcome::Exited(code), Some(reason)) = (&run.outcome, run.lost)
         && run.ran_unprotected

@@ -1,4 +1,4 @@
-//! The verbs on a lease that the transaction of a former owner blocks.
+//! The verbs on a lease that the transaction of a former owner, or a slow statement, blocks.
 
 use simba::{
     FencingToken,
@@ -10,6 +10,7 @@ use simba::{
 use simba_services::Postgres;
 
 use super::Console;
+use crate::stage::LONG_LEASE;
 
 #[test]
 fn on_postgres_who_and_doctor_name_a_blocking_transaction_and_force_release_terminates_it() {
@@ -34,4 +35,19 @@ fn on_postgres_who_and_doctor_name_a_blocking_transaction_and_force_release_term
     console.expect(&["force-release", "job", "--token", "1", "--yes"], 0, "job is free");
     assert!(runtime.block_on(paused.commit()).is_err());
     console.expect(&["who", "job"], 1, "job: free");
+}
+
+#[test]
+fn on_postgres_a_wait_without_a_reply_fails_and_blames_no_other_process() {
+    let server = Postgres::start();
+    let mut console = Console::at(server.url("postgres"));
+    console.expect(&["schema", "apply", "--yes"], 0, "created");
+
+    let stall_acquires = "
+        create function stall() returns trigger language plpgsql as 'begin perform pg_sleep(600); return new; end';
+        create trigger stall before insert on simba_lease for each row execute function stall()";
+    assert_eq!(server.sql("postgres", stall_acquires), "");
+
+    let ran = console.run(&["run", "job", LONG_LEASE, "--renew=4s", "--wait=1s", "--busy-ok", "--", "true"]);
+    assert!(ran.code == Some(69) && !ran.err.contains("another process"), "{ran:?}");
 }
