@@ -19,7 +19,8 @@ pytestmark = pytest.mark.filterwarnings("error::RuntimeWarning")
 NESTED = {
     "lock": lambda client, **wait: (client.lock("a"), client.lock("a", **wait)),
     "key": lambda client, **wait: (client.lock("a", key=1), client.lock("a", key="1", **wait)),
-    "keys": lambda client, **wait: (client.lock("a", key=2), client.lock_all("a", [1, 2], **wait)),
+    "first key": lambda client, **wait: (client.lock("a", key=1), client.lock_all("a", [1, 2], **wait)),
+    "later key": lambda client, **wait: (client.lock("a", key=2), client.lock_all("a", [1, 2], **wait)),
     "semaphore": lambda client, **wait: (client.semaphore("a", 1), client.semaphore("a", 1, **wait)),
 }
 
@@ -28,7 +29,10 @@ NESTED = {
 def test_a_nested_lock_raises(nodes, kind):
     client = nodes.client()
     outer, inner = NESTED[kind](client)
-    limited = NESTED[kind](client, wait=0.02)[1]
+
+    # A short wait that ends before the store's reply raises `StoreDown`. A single try awaits it.
+    needs_reply = kind in ("later key", "semaphore")
+    limited = NESTED[kind](client, wait=0 if needs_reply else 0.02)[1]
 
     @contextmanager
     def wrapped():
@@ -239,7 +243,7 @@ def test_a_lock_that_another_task_enters_warns(nodes):
             await stack.enter_async_context(client.lock("direct"))
             with pytest.warns(RuntimeWarning, match="cannot cancel your block"):
                 await asyncio.gather(stack.enter_async_context(client.lock("gathered")))
-        lock = client.lock("by-hand")
+        lock = client.lock("manual")
         with pytest.raises(RuntimeWarning, match="cannot cancel your block"):
             await asyncio.gather(lock.__aenter__())
         await asyncio.gather(lock.acquire(wait=PATIENCE))

@@ -7,7 +7,9 @@ use std::{
 
 use rustix::process::Signal;
 
-use crate::stage::{LONG_LEASE, OFTEN, Running, SHORT_LEASE, Stage, like, side_by_side, until};
+use crate::stage::{
+    LONG_LEASE, OFTEN, PATIENT_CALLS, Running, SHORT_LEASE, Stage, like, side_by_side, until,
+};
 
 /// A job that runs until the test creates the file `go`.
 const SLOW: &str = "[jobs.slow]\nevery = '200ms'\ncommand = 'touch began; until [ -e go ]; do sleep 0.05; done; echo old >>slow'\n";
@@ -210,7 +212,7 @@ fn a_lock_with_and_without_slots_is_a_warning() {
     let holder = stage.spawn(&["run", "ledger", LONG_LEASE, "--", "sleep", "600"]);
     stage.until_held("ledger");
     write(&stage, &format!("{SLOW}lock = 'ledger'\nslots = 2"));
-    let cron = start(&stage, &[]);
+    let cron = stage.spawn(&["cron", "jobs.toml", LONG_LEASE, PATIENT_CALLS]);
     cron.until_it_says(WARNING);
 
     holder.end();

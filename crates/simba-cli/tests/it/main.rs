@@ -24,7 +24,6 @@ mod demo;
 mod deploy;
 mod escapes;
 mod every;
-#[cfg(feature = "server-tests")]
 mod first_steps;
 #[cfg(feature = "server-tests")]
 mod foreign_urls;

@@ -30,6 +30,9 @@ pub(crate) const SHORT_LEASE: &str = "--lease=6s";
 /// with it.
 pub(crate) const OFTEN: &str = "--renew=1s";
 
+/// For a test that needs the reply to a call which `simba` does not repeat.
+pub(crate) const PATIENT_CALLS: &str = "--renew=30s";
+
 /// The boot-time clock in nanoseconds, which also measures deadlines.
 pub(crate) fn now_ns() -> u64 {
     let time = clock_gettime(ClockId::Boottime);
