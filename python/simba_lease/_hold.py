@@ -102,6 +102,9 @@ class Hold:
     is_in_test_transaction = False
     transaction: Any = None
     """The `Transaction` that the lock names."""
+    _slots = 1
+    _suspicion: _native.Suspicion | None = None
+    """Set while it waits."""
 
     def __init__(
         self, locks: Locks, siblings: list[Hold], leases: list[Lease], frame: FrameType, is_block: bool
@@ -172,6 +175,7 @@ class Hold:
     def begin(self, value: object) -> None:
         self.value = value
         self.is_active = True
+        self._suspicion = None
         self.locks.were_used = True
 
         self.siblings.append(self)
@@ -193,6 +197,7 @@ class Hold:
     def end(self) -> list[_native.Operation[object]]:
         """Returns the releases of the leases that no transaction keeps. It may be called again."""
         self.is_active = False
+        self._suspicion = None
         if self in self.siblings:
             self.siblings.remove(self)
 
@@ -211,6 +216,9 @@ class Hold:
             release = grant.leave(self)
             if release:
                 releases.append(release)
+
+        if len(releases) < len(self.grants):
+            self._tell_a_waiter()
         return releases
 
     def forget(self) -> None:
@@ -275,28 +283,40 @@ class Hold:
             return True
         return any(hold.is_own() for lease in self.leases for hold in _held.get(lease, [])[:])
 
-    def check_wait(self, slots: int, is_blocking: bool, is_limited: bool) -> tuple[_native.Held, str] | None:
-        """Raises if a wait without a limit cannot end. Returns a holder to report if the wait lasts."""
-        if is_limited:
-            return self._check_transactions(slots)
-        return (
-            self._check_blocks(slots, is_blocking)
-            or self._check_jobs(slots)
-            or self._check_transactions(slots)
-        )
+    def begin_wait(self, slots: int, is_blocking: bool, is_limited: bool) -> _native.Suspicion:
+        """Raises if a wait without a limit cannot end. Returns the holder to report if the wait lasts."""
+        self._slots = slots
+        self._suspicion = suspicion = _native.Suspicion()
+
+        suspect = None if is_limited else self._check_blocks(slots, is_blocking) or self._check_jobs(slots)
+        suspect = suspect or self.find_kept()
+        if suspect:
+            suspicion.set(*suspect)
+        return suspicion
+
+    def _tell_a_waiter(self) -> None:
+        """A transaction keeps its leases from now on. A block that waits already may belong to that."""
+        leases = set(self.leases)
+
+        for waiter in self.locks.holds.copy():
+            suspicion = waiter._suspicion
+            if suspicion and not leases.isdisjoint(waiter.leases) and (suspect := waiter.find_kept()):
+                suspicion.set(*suspect)
+                return
 
     def _occupied(self, lease: Lease) -> int:
         jobs = sum(job.lease == lease for job in self.locks.jobs.copy().values())
         return jobs + len(_held.get(lease, ())) + len(self.locks.kept.get(lease, ()))
 
-    def _check_transactions(self, slots: int) -> tuple[_native.Held, str] | None:
+    def find_kept(self) -> tuple[_native.Held, str] | None:
+        """Returns a lease in its way that a transaction of this process keeps, and advice."""
         for lease in self.leases:
             grants = [grant for grant in self.locks.kept.get(lease, ()) if grant not in self.grants]
             if self.transaction:
                 holds = _held.get(lease, [])[:]
                 grants += [hold.grants[-1] for hold in holds if hold.transaction is self.transaction]
 
-            if grants and self._occupied(lease) >= slots:
+            if grants and self._occupied(lease) >= self._slots:
                 return grants[0].held, (
                     f"{lease[0]!r} is kept for an open transaction of this process; commit that sooner, or, "
                     "if it is the caller's own, pass transaction= and run its blocks one after the other"

@@ -212,7 +212,7 @@ class Lock(Generic[TermT]):
         self, hold: Hold, missing: list[Lease], limit: float | None, is_blocking: bool
     ) -> _native.Operation[_native.Held]:
         watch_begins()
-        suspect = hold.check_wait(self._slots or 1, is_blocking, is_limited=limit is not None)
+        suspicion = hold.begin_wait(self._slots or 1, is_blocking, is_limited=limit is not None)
         if is_blocking:
             warn_if_loop_runs()
 
@@ -220,7 +220,7 @@ class Lock(Generic[TermT]):
         if len(missing) < len(self._leases):
             native = _native.Lock(missing[0][0], [cast(bytes, key) for _, key in missing], None)
 
-        return native.acquire(hold.locks.client, limit, suspect, self._options.hold_at_most)
+        return native.acquire(hold.locks.client, limit, suspicion, self._options.hold_at_most)
 
     def _acquire(self, frame: FrameType, limit: float | None, is_block: bool) -> TermT:
         session = self._session()
@@ -386,9 +386,14 @@ def _positive(name: str, duration: Duration) -> float:
 
 
 def _abandon(hold: Hold, error: BaseException) -> None:
+    kept = hold.find_kept() if isinstance(error, Busy) else None
     hold.drop()
+
     if isinstance(error, Busy) and hold.is_nested():
         error.args = (f"{error}; this thread or task has acquired it already, and a lock is not reentrant",)
+    elif kept:
+        _, advice = kept
+        error.args = (f"{error}; {advice}",)
 
 
 _RELEASED_EARLY = "this lock is released before its transaction commits, so its next owner may read old data"

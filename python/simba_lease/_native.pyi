@@ -140,10 +140,14 @@ class Lock:
         self,
         client: Client,
         wait: _Duration | None,
-        suspect: tuple[Held, str] | None,
+        suspicion: Suspicion,
         hold_at_most: _Duration | None = None,
     ) -> Operation[Held]: ...
     def holders(self, client: Client) -> Operation[list[tuple[str, str, int, int | None, str | None]]]: ...
+
+@final
+class Suspicion:
+    def set(self, holder: Held, text: str) -> None: ...
 
 @final
 class Held:

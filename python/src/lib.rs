@@ -15,6 +15,7 @@ mod operation;
 mod password;
 mod seconds;
 mod shutdown;
+mod suspicion;
 mod term;
 mod testing;
 mod work;
@@ -31,6 +32,7 @@ mod _native {
         operation::{Notifier, Operation},
         password::{PasswordRequest, PasswordRequests},
         shutdown::close_after,
+        suspicion::Suspicion,
         term::{Term, partition_of},
         testing::{MemoryStore, lose, new_term, raise_test_tokens},
         work::{Call, Schedule, Worker},

@@ -1,7 +1,6 @@
 //! Locks and semaphores.
 
 use std::{
-    future::pending,
     sync::{
         Arc, Mutex,
         atomic::{AtomicBool, Ordering},
@@ -21,12 +20,9 @@ use crate::{
     local::Local,
     operation::{Operation, lock},
     seconds::Seconds,
+    suspicion::{Suspect, Suspicion},
     term::Term,
 };
-
-/// How long a wait without a limit is behind a holder in its own process before the log suspects a deadlock.
-/// Most blocks are over by then.
-const DEADLOCK_WARNING_AFTER: Duration = Duration::from_secs(3);
 
 /// How long a commit waits at least for the store's confirmation, however short the renew interval is.
 const SHORTEST_CONFIRMATION: Duration = Duration::from_secs(1);
@@ -52,13 +48,12 @@ impl Lock {
         wait.0.as_secs_f64()
     }
 
-    /// Logs the text of `suspect` if that holder still has its lock after some time.
-    #[pyo3(signature = (client, wait, suspect, hold_at_most = None))]
+    #[pyo3(signature = (client, wait, suspicion, hold_at_most = None))]
     fn acquire(
         &self,
         client: &Client,
         wait: Option<Seconds>,
-        suspect: Option<(PyRef<'_, Held>, String)>,
+        suspicion: &Suspicion,
         hold_at_most: Option<Seconds>,
     ) -> PyResult<Operation> {
         let wait = wait.map(|wait| wait.0);
@@ -67,19 +62,12 @@ impl Lock {
             lock = lock.hold_at_most(limit.0);
         }
 
-        let warning = suspect.and_then(|(held, text)| held.warn_if_still_held(text));
-        let warning = async {
-            if let Some(warning) = warning {
-                warning.await;
-            }
-            pending().await
-        };
-
+        let warning = suspicion.warn_if_it_lasts();
         Ok(Operation::new(async move {
             let acquired = tokio::select! {
                 biased;
                 acquired = lock.acquire(wait) => acquired,
-                never = warning => never,
+                never = warning => match never {},
             };
             match acquired {
                 Ok(guard) => Ok(Held::new(guard)),
@@ -187,21 +175,12 @@ impl Held {
         }
     }
 
-    fn warn_if_still_held(&self, text: String) -> Option<impl Future<Output = ()> + use<>> {
-        let term = self.term.get().ok()?.clone();
-        let is_reported = Arc::clone(&self.is_reported);
-        let is_limited = Arc::clone(&self.is_limited);
-
-        Some(async move {
-            let has_ended = term.sleep(DEADLOCK_WARNING_AFTER).await.is_err();
-            if has_ended && !is_limited.load(Ordering::Relaxed) {
-                return;
-            }
-
-            let was_reported = is_reported.swap(true, Ordering::Relaxed);
-            if !was_reported {
-                tracing::warn!("{text}");
-            }
+    pub(crate) fn suspect(&self, text: String) -> Option<Suspect> {
+        Some(Suspect {
+            term: self.term.get().ok()?.clone(),
+            is_reported: Arc::clone(&self.is_reported),
+            is_limited: Arc::clone(&self.is_limited),
+            text,
         })
     }
 }

@@ -126,7 +126,7 @@ def test_a_transaction_reuses_its_keys_on_any_thread(bank, db):
 def test_another_transaction_waits_even_on_the_same_thread(bank, db):
     bank.deposit(db)
 
-    with Session(bank.engine) as other, pytest.raises(simba.Busy):
+    with Session(bank.engine) as other, pytest.raises(simba.Busy, match="kept for an open transaction"):
         bank.deposit(other, wait=0.05)
     with pytest.raises(simba.Busy):
         elsewhere(bank.lock(wait=0.05).acquire)
@@ -162,7 +162,8 @@ def test_a_commit_without_the_lease_raises_and_rolls_back(bank, db, cause):
 )
 def test_only_a_fence_outlasts_the_default_idle_timeout(bank, db, case):
     # The default, without a session that a busy machine could lose.
-    bank.client._session().locks.lease = 0.05 if case != "fence after the block" else 3
+    locks = bank.client._session().locks
+    locks.lease = PATIENCE if case == "fence after the block" else 0.05
     keys = ["a", "b"] if case == "other key" else ["a"]
     limit = 0.05 if case == "own limit" else None
 
@@ -175,6 +176,11 @@ def test_only_a_fence_outlasts_the_default_idle_timeout(bank, db, case):
 
     if case == "fence after the block":
         bank.accounts.fence(db, "a", terms["a"])
+
+        # The timeout must not pass before that fence.
+        (grant,) = locks.kept_grants()
+        grant.idle_timeout = 0.05
+        grant.restart_idle_timeout()
     assert terms["a"].wait(PATIENCE)
 
     with suppress(simba.Lost):
@@ -262,6 +268,25 @@ def test_a_limited_wait_behind_a_transaction_of_this_process_is_logged(bank, db,
         until(lambda: "pass transaction=" in caplog.text)
         db.commit()
         waiting.result()
+
+
+def test_concurrent_blocks_of_an_unnamed_transaction_do_not_wait_in_silence(bank, caplog):
+    async def deposit(db):
+        async with bank.lock() as term:
+            # The other block begins its wait before the transaction keeps the lock.
+            await asyncio.sleep(0)
+            bank.add(db, term)
+
+    async def main(db):
+        both = asyncio.gather(deposit(db), deposit(db))
+        await asyncio.to_thread(until, lambda: "pass transaction=" in caplog.text)
+        db.commit()
+        await both
+
+    with Session(bank.engine) as db:
+        asyncio.run(main(db))
+        db.commit()
+    assert bank.balance() == 2
 
 
 def test_the_term_of_a_test_can_be_kept(bank, db):
