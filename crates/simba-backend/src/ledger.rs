@@ -1,7 +1,7 @@
 //! Claims: which planned instant of a schedule ran last.
 
 use crate::FencingToken;
-use core::fmt;
+use core::{fmt, time::Duration};
 
 /// A scheduled time of a schedule, in milliseconds since the Unix epoch, up to the end of the year 9999.
 ///
@@ -42,6 +42,12 @@ impl PlannedInstant {
     #[must_use]
     pub const fn as_i64(self) -> i64 {
         self.0.cast_signed()
+    }
+
+    /// The time since `earlier`, or zero if that is later.
+    #[must_use]
+    pub const fn saturating_since(self, earlier: Self) -> Duration {
+        Duration::from_millis(self.0.saturating_sub(earlier.0))
     }
 }
 

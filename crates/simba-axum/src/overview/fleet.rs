@@ -9,7 +9,7 @@ use std::{
 use simba::{HeldRecord, LeaseName, LeaseRecord, PlannedInstant, group::GroupRecord};
 
 use super::{
-    jobs::{JobState, between},
+    jobs::JobState,
     show,
     troubles::{Trouble, troubles},
 };
@@ -131,7 +131,7 @@ impl Fleet {
     }
 
     pub(crate) fn since(&self, time: PlannedInstant) -> Duration {
-        between(time, self.now)
+        self.now.saturating_since(time)
     }
 
     /// The age of this snapshot.
@@ -230,7 +230,7 @@ fn nodes(scan: &Scan) -> Vec<NodeState> {
             hosts: listed(|held| held.owner.host.as_str()),
             versions: listed(|held| &held.owner.version),
             next: processes.iter().map(|session| &session.held).min_by_key(|held| held.remaining)?.clone(),
-            drained_for: scan.drained_until(&label).map(|until| between(scan.now, until)),
+            drained_for: scan.drained_until(&label).map(|until| until.saturating_since(scan.now)),
             label,
         })
     };

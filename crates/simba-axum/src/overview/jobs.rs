@@ -63,7 +63,7 @@ impl JobState {
         let status = job.status(now);
         let last = last_run(job).zip(result_in_words(job)).map(|(last, result)| LastRunState {
             result,
-            ago: between(last.started.unwrap_or(last.scheduled), now),
+            ago: now.saturating_since(last.started.unwrap_or(last.scheduled)),
             time: time(job, last.scheduled),
         });
         Self {
@@ -71,7 +71,9 @@ impl JobState {
             leader: job.leader.clone(),
             pattern: job.pattern.as_deref().map_or_else(|| "unknown schedule".to_owned(), pattern),
             last,
-            next: status.next.map(|next| NextRun { in_time: between(now, next), time: time(job, next) }),
+            next: status
+                .next
+                .map(|next| NextRun { in_time: next.saturating_since(now), time: time(job, next) }),
             status,
             detail: detail(job, &status, now),
             record: job.clone(),
@@ -92,7 +94,7 @@ fn detail(job: &ScheduleRecord, status: &Status, now: PlannedInstant) -> String 
     if let Some(pause) = job.pause.as_ref().filter(|_| status.state == State::Paused) {
         parts.extend(pause.reason.clone());
         parts.extend(pause.by.as_ref().map(|by| format!("by {by}")));
-        parts.extend(pause.until.map(|until| format!("ends in {}", show(between(now, until)))));
+        parts.extend(pause.until.map(|until| format!("ends in {}", show(until.saturating_since(now)))));
     } else if status.failures > 1 {
         parts.push(format!("{} failures in a row", status.failures));
     }
@@ -102,7 +104,7 @@ fn detail(job: &ScheduleRecord, status: &Status, now: PlannedInstant) -> String 
     }
 
     if let Some(waiting) = job.history.waiting() {
-        parts.push(format!("{waiting} for {}", show(between(waiting.since, now))));
+        parts.push(format!("{waiting} for {}", show(now.saturating_since(waiting.since))));
     } else if status.is_hung {
         parts.push("the run seems to hang".to_owned());
     } else if !status.is_running && status.next.is_some_and(|next| next < now) && status.overdue.is_zero() {
@@ -137,10 +139,6 @@ pub(super) fn warnings(job: &ScheduleRecord) -> impl Iterator<Item = String> {
 
 fn time(job: &ScheduleRecord, at: PlannedInstant) -> String {
     readable(&job.when.as_ref().map_or_else(|| instant(at), |when| local(when, at)))
-}
-
-pub(super) fn between(from: PlannedInstant, to: PlannedInstant) -> Duration {
-    Duration::from_millis(to.as_millis().saturating_sub(from.as_millis()))
 }
 
 /// `2026-12-24T02:30:00+01:00` as `2026-12-24 02:30 +01:00`.

@@ -74,10 +74,6 @@ fn now() -> PlannedInstant {
     PlannedInstant::from_millis(BootClock.unix_millis()).unwrap_or_default()
 }
 
-fn between(from: PlannedInstant, to: PlannedInstant) -> Duration {
-    Duration::from_millis(to.as_millis().saturating_sub(from.as_millis()))
-}
-
 /// The environment variables that identify a run, for its command and its hooks.
 fn variables(name: &str, scheduled: PlannedInstant, missed: u32, is_manual: bool) -> Variables {
     vec![

@@ -320,7 +320,7 @@ pub(crate) fn earlier(time: PlannedInstant, by: Duration) -> PlannedInstant {
 }
 
 pub(crate) fn between(from: PlannedInstant, to: PlannedInstant) -> Duration {
-    Duration::from_millis(to.as_millis().saturating_sub(from.as_millis()))
+    to.saturating_since(from)
 }
 
 #[cfg(test)]

@@ -15,7 +15,7 @@ use simba::{
 use super::hook::{Call, Hook, run_variables};
 use crate::{
     duration::show,
-    job::{Job, between, now},
+    job::{Job, now},
     mail::{Mail, Recipients},
     output,
     secret::hide_in_text,
@@ -115,14 +115,15 @@ impl Alert {
         let why = format!(
             "The run has lasted {}, and no other run starts before it ends.\n\
              Stop it with `simba cancel {}`, or set max_run to limit all runs.",
-            show(between(run.started.unwrap_or(run.scheduled), now())),
+            show(now().saturating_since(run.started.unwrap_or(run.scheduled))),
             job.name
         );
         Self::of_run("hung", job, run, "seems to hang", &why, output)
     }
 
     fn recovered(job: &Job, run: &Run, since: PlannedInstant, output: &str) -> Self {
-        let why = format!("A run has succeeded, {} after the last alert.", show(between(since, now())));
+        let why =
+            format!("A run has succeeded, {} after the last alert.", show(now().saturating_since(since)));
         Self::of_run("recovered", job, run, "recovered", &why, output)
     }
 
