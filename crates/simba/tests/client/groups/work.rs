@@ -18,7 +18,7 @@ async fn work_that_ends_is_run_again_later_and_a_failure_ends_no_membership() {
         match count {
             1 => Ok(()),
             2 => Err("the queue is gone"),
-            3 => panic!("of a sudden"),
+            3 => panic!("a bug in the work"),
             _ => std::future::pending().await,
         }
     };
@@ -37,9 +37,9 @@ async fn work_that_ends_is_run_again_later_and_a_failure_ends_no_membership() {
     soon("closed", simba.close()).await;
 }
 
-/// The others leave its part to this member, so there is no stop for a partition alone.
+/// No other member would take the partition, so `OnError::Stop` must not abandon it.
 #[tokio::test(start_paused = true)]
-async fn a_partition_whose_work_fails_is_nobodys_only_for_a_while() {
+async fn a_partition_whose_work_fails_runs_again_even_with_on_error_stop() {
     let lab = Lab::new();
     let simba = lab.builder("a").timing(timing()).build().unwrap();
     let runs = Arc::new(AtomicU32::new(0));
@@ -57,8 +57,7 @@ async fn a_partition_whose_work_fails_is_nobodys_only_for_a_while() {
 
 // Guarantee: A partition that is blocked is reported: by an unrelated lease, or by an earlier run that has
 // not returned.
-/// Nobody else gets it, and this member does not run it twice: that is told, and it is over when the earlier
-/// run is.
+/// No other member gets the partition, and this one starts no second run until the first has returned.
 #[tokio::test(start_paused = true)]
 async fn a_partition_whose_last_run_hangs_is_reported() {
     let lab = Lab::new();
