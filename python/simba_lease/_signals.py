@@ -13,7 +13,7 @@ from ._process import Session, logger, this_process
 from ._wait import wait
 
 # `timeout` signals a process once by itself, and once more with its group.
-_TOGETHER = 0.5
+_DUPLICATE_SIGNAL_SECONDS = 0.5
 
 
 def install(client: object, lease: float) -> None:
@@ -21,10 +21,11 @@ def install(client: object, lease: float) -> None:
         # Test clients run an application's startup code on a thread.
         logger.warning("shutdown_on_signal() has no effect outside the main thread")
         return
+
     for number in signal.SIGTERM, signal.SIGINT:
         handler = signal.getsignal(number)
         if isinstance(handler, _Handler) and handler.pid == os.getpid():
-            handler.leases[client] = lease
+            handler.lease_durations[client] = lease
         # `None` is a handler in C, which could not be called afterwards.
         elif handler not in (signal.SIG_IGN, None):
             signal.signal(number, _Handler(number, client, lease))
@@ -40,21 +41,23 @@ class _Handler:
         previous = signal.getsignal(number)
         self.previous: object = previous.previous if isinstance(previous, _Handler) else previous
         self.pid = os.getpid()
-        self.leases = {client: lease}
-        self.signalled = 0.0
+        self.lease_durations = {client: lease}
+        self.signalled_at = 0.0
 
     def __call__(self, number: int, frame: FrameType | None) -> None:
-        is_handled = time.monotonic() - self.signalled < _TOGETHER
+        is_handled = time.monotonic() - self.signalled_at < _DUPLICATE_SIGNAL_SECONDS
+
         # A forked child has not asked for this handler.
-        for client, lease in self.leases.items() if self.pid == os.getpid() else ():
+        for client, lease in self.lease_durations.items() if self.pid == os.getpid() else ():
             session = this_process().sessions.get(client)
             if session and not session.is_signalled and not session.native.is_closed:
                 session.is_signalled = is_handled = True
-                self.signalled = time.monotonic()
+                self.signalled_at = time.monotonic()
                 session.begin_shutdown()
                 if not callable(self.previous):
                     # `threading` takes locks that the interrupted code may hold.
-                    _thread.start_new_thread(_close_last, (session, self.signalled + lease))
+                    _thread.start_new_thread(_close_after_locks, (session, self.signalled_at + lease))
+
         if callable(self.previous):
             self.previous(number, frame)
         elif not is_handled:
@@ -62,7 +65,7 @@ class _Handler:
             signal.raise_signal(number)
 
 
-def _close_last(session: Session, latest: float) -> None:
+def _close_after_locks(session: Session, latest: float) -> None:
     wait(session.begin_shutdown())
 
     locks = session.locks

@@ -1,11 +1,11 @@
 //! Which store this is.
 //!
-//! Two processes may use two stores where people believe in one: a file on each host, another schema in the
+//! Two processes may use two stores that are meant to be one: a file on each host, another schema in the
 //! search path, a server that lost its disk, two clusters in one URL. Then both own the same lease, and no
 //! other call of the contract can show it. So each store has an identity, which is made with it.
 //!
 //! The writer of an identity chooses it, so it recognises its own after a lost reply. A crash after the write
-//! leaves a store with an identity whose birth nobody has reported.
+//! leaves a store with an identity whose creation nobody has reported.
 
 use alloc::{format, string::String};
 use core::{fmt, str::FromStr};
@@ -170,7 +170,8 @@ impl IdentityState {
     /// ```
     /// use simba_backend::{IdentityState, StoreId};
     ///
-    /// let (mine, other) = (StoreId::new(1), StoreId::new(2));
+    /// let mine = StoreId::new(1);
+    /// let other = StoreId::new(2);
     /// assert_eq!(IdentityState::of(Some(mine), Some(mine), true), IdentityState::Born(mine));
     /// assert_eq!(IdentityState::of(Some(other), Some(mine), true), IdentityState::Known(other));
     /// ```

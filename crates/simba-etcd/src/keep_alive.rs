@@ -156,11 +156,13 @@ async fn missed(
         [get(&layout.holder(name)), get(&layout.owned(lease, name)), get(&layout.record(name))]
     };
     let found = client.txn(sample.iter().flat_map(each).collect()).await?.responses;
+
     let gone = sample.iter().enumerate().filter(|(n, Grant { token, .. })| {
         let revision = Era::transaction(*token);
-        let read = |at| read_at(&found, n * 3 + at).first();
-        let is_ours = |at| read(at).is_some_and(|key| key.mod_revision == revision);
-        read(0).is_none_or(|holder| holder.create_revision != revision) && (is_ours(1) || is_ours(2))
+        let [holder, owned, record] = [0, 1, 2].map(|at| read_at(&found, n * 3 + at).first());
+
+        let is_unreleased = [owned, record].into_iter().flatten().any(|key| key.mod_revision == revision);
+        is_unreleased && holder.is_none_or(|holder| holder.create_revision != revision)
     });
     Ok(gone.map(|(n, Grant { name, token })| give_back(layout, lease, n, name, *token)).collect())
 }

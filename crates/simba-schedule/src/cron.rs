@@ -36,7 +36,7 @@ pub(crate) struct Cron {
     zone_name: Box<str>,
     /// Its hour is `*` or a step of it.
     each_hour: bool,
-    /// A day must fit both day fields, and both select some.
+    /// A day must fit both day fields, and each of them excludes some days.
     combines_days: bool,
 }
 
@@ -47,8 +47,9 @@ impl Cron {
         let fields = Fields::parse(pattern).map_err(wrong)?;
         let parsed = fields.cron().map_err(wrong)?;
 
-        let found =
-            ZONES.get(zone).map_err(|_| ScheduleError::Zone { zone: zone.into(), near: near(zone) })?;
+        let found = ZONES
+            .get(zone)
+            .map_err(|_| ScheduleError::Zone { zone: zone.into(), near: similar_zone(zone) })?;
         // All nodes write the name of a zone in the same way.
         let zone_name = found.iana_name().unwrap_or(zone).into();
 
@@ -61,16 +62,15 @@ impl Cron {
         };
 
         // Only a search finds an impossible date.
-        let epoch = PlannedInstant::from_millis(1_767_225_600_000).unwrap_or(PlannedInstant::MAX);
-        if cron.next_after(epoch).is_none() {
+        let start_of_2026 = PlannedInstant::from_millis(1_767_225_600_000).unwrap_or(PlannedInstant::MAX);
+        if cron.next_after(start_of_2026).is_none() {
             return Err(ScheduleError::NeverDue { pattern: pattern.into() });
         }
         Ok(cron)
     }
 }
 
-/// A time zone with a similar name.
-fn near(given: &str) -> Option<Box<str>> {
+fn similar_zone(given: &str) -> Option<Box<str>> {
     nearest(given, 2, ZONES.available().map(|zone| zone.as_str().to_owned())).map(Into::into)
 }
 
@@ -93,15 +93,16 @@ impl Cron {
     }
 
     pub(crate) fn next_after(&self, instant: PlannedInstant) -> Option<PlannedInstant> {
-        let from = self.at(instant)?;
+        let from = self.in_zone(instant)?;
         if self.each_hour {
             return planned(self.pattern.find_next_occurrence(&from, false).ok()?.0.timestamp());
         }
+
         let mut wall = Wall(from.0.datetime());
         loop {
             wall = self.pattern.find_next_occurrence(&wall, false).ok()?;
             // After it was set back, the clock repeats times that have already run.
-            let at = self.place(wall.0)?;
+            let at = self.instant_of(wall.0)?;
             if at > from.0.timestamp() {
                 return planned(at);
             }
@@ -109,7 +110,7 @@ impl Cron {
     }
 
     pub(crate) fn last_until(&self, instant: PlannedInstant) -> Option<PlannedInstant> {
-        let from = self.at(instant)?;
+        let from = self.in_zone(instant)?;
         if self.each_hour {
             return planned(self.pattern.find_previous_occurrence(&from, true).ok()?.0.timestamp());
         }
@@ -126,7 +127,7 @@ impl Cron {
         let mut inclusive = true;
         loop {
             wall = self.pattern.find_previous_occurrence(&wall, inclusive).ok()?;
-            let at = self.place(wall.0)?;
+            let at = self.instant_of(wall.0)?;
             if at <= from.0.timestamp() {
                 return planned(at);
             }
@@ -134,8 +135,8 @@ impl Cron {
         }
     }
 
-    /// The instant at which a local time runs, for patterns that run once.
-    fn place(&self, wall: DateTime) -> Option<Timestamp> {
+    /// The instant at which a local time runs, if the pattern names its hours.
+    fn instant_of(&self, wall: DateTime) -> Option<Timestamp> {
         match self.zone.to_ambiguous_zoned_datetime(wall).offset() {
             AmbiguousOffset::Unambiguous { offset } | AmbiguousOffset::Fold { before: offset, .. } => {
                 offset.to_timestamp(wall).ok()
@@ -149,7 +150,7 @@ impl Cron {
     }
 
     /// The instant in the time zone, in whole seconds as patterns need it.
-    fn at(&self, instant: PlannedInstant) -> Option<Zoned> {
+    fn in_zone(&self, instant: PlannedInstant) -> Option<Zoned> {
         let seconds = i64::try_from(instant.as_millis() / 1_000).ok()?;
         Some(Zoned(Timestamp::from_second(seconds).ok()?.to_zoned_datetime(self.zone.clone())))
     }

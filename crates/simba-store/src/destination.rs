@@ -6,7 +6,7 @@
 
 use std::{collections::BTreeSet, fmt::Display, fs};
 
-/// The leases to which a URL leads, and what a client brings along when it logs in there.
+/// The leases to which a URL leads, and the credentials that a login there uses.
 ///
 /// It involves no request. So two names of one server, or a server and its pooler, count as different stores.
 #[derive(Clone, Debug)]

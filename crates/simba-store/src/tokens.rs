@@ -1,4 +1,4 @@
-//! Tokens above those that a store gives by itself.
+//! Raises fencing tokens, also on stores that derive them from a counter which nobody can set.
 
 use simba_backend::{Effect, Failure, FailureKind, FencingToken};
 
@@ -24,13 +24,13 @@ fn no_higher(token: FencingToken) -> Failure {
 pub struct Era(u16);
 
 impl Era {
-    /// Far more transactions than a store ever makes, and so few that scripts can still count eight eras
-    /// exactly.
+    /// Far more transactions than a store ever makes. Eight eras still fit below 2^53, up to which the
+    /// numbers of Lua and JavaScript are exact.
     const LENGTH: i64 = 1 << 50;
     /// The last era whose tokens fit into 63 bits.
     const LAST: u16 = 8_190;
 
-    /// Returns the era with this number; the last one if there is none.
+    /// Returns the era with this number; the last one if the number is too large.
     #[must_use]
     pub fn new(number: usize) -> Self {
         Self(u16::try_from(number).unwrap_or(Self::LAST).min(Self::LAST))

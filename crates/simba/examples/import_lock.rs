@@ -13,12 +13,14 @@ pub(crate) async fn run(url: &str, files: u32) -> Result<u64, Box<dyn std::error
     let simba = Simba::connect(url).await?;
     let held = simba.lock("import")?.acquire().wait(Duration::from_secs(30)).await?;
     let token = held.token();
+
     for file in 1..=files {
         // Do not start a file that may outlast the lock.
         held.ensure_valid(Duration::from_secs(1))?;
         println!("file {file} with token {token}");
         tokio::time::sleep(Duration::from_millis(500)).await;
     }
+
     held.release().await?;
     simba.close().await;
     Ok(token.get())

@@ -3,7 +3,7 @@
 use std::{env, process::Command};
 
 use crate::{
-    install::conda_programs,
+    install::{conda_programs, is_missing},
     steps::{Report, cargo},
 };
 
@@ -22,7 +22,7 @@ pub(crate) fn check(report: &mut Report) {
 
 fn book() -> Result<Command, String> {
     let mut command = script("book.py", &[]);
-    if ["mdbook", "mdbook-mermaid"].iter().any(|tool| Command::new(tool).arg("--version").output().is_err()) {
+    if ["mdbook", "mdbook-mermaid"].into_iter().any(is_missing) {
         let programs = conda_programs("mdbook", &["mdbook=0.5", "mdbook-mermaid=0.17"])
             .map_err(|why| format!("no mdBook ({why}); run: cargo install mdbook mdbook-mermaid"))?;
         command.env("PATH", format!("{}:{}", programs.display(), env::var("PATH").unwrap_or_default()));

@@ -84,8 +84,7 @@ pub(crate) fn install(tier: Tier) -> Skips {
     skips
 }
 
-#[cfg(unix)]
-fn is_missing(program: &str) -> bool {
+pub(crate) fn is_missing(program: &str) -> bool {
     Command::new(program).arg("--version").output().is_err()
 }
 

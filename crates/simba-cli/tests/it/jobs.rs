@@ -14,7 +14,7 @@ fn a_job_can_be_triggered_manually_and_its_result_is_shown() {
     let stage = Stage::new();
     assert_eq!(stage.run(&["health"]).code, Some(1), "nothing runs here");
 
-    let line = format!("echo by hand: $SIMBA_BY_HAND >> {}; exit 3", stage.path("log").display());
+    let line = format!("echo manual: $SIMBA_BY_HAND >> {}; exit 3", stage.path("log").display());
     let args =
         ["every", "job", "--cron", "0 3 1 1 *", LONG_LEASE, OFTEN, "--log-format", "json", "-c", &line];
     let host = stage.spawn(&args);
@@ -24,7 +24,7 @@ fn a_job_can_be_triggered_manually_and_its_result_is_shown() {
         Some(3),
         "the command's own code"
     );
-    assert_eq!(stage.read("log"), "by hand: 1\n");
+    assert_eq!(stage.read("log"), "manual: 1\n");
 
     let job = job(&stage);
     assert_eq!(job["pattern"], "0 3 1 1 * in UTC", "{job}");

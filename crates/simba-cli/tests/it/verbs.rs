@@ -475,13 +475,13 @@ fn lead_hands_over_on_a_clean_stop() {
         u32::try_from(json["owner"]["pid"].as_u64().expect("a pid")).expect("a pid")
     };
     let [one, other] = leaders;
-    let (leader, heir) = if one.pid() == held { (one, other) } else { (other, one) };
-    heir.until_it_says("Refused");
+    let (leader, standby) = if one.pid() == held { (one, other) } else { (other, one) };
+    standby.until_it_says("Refused");
 
     leader.signal(Signal::TERM);
     until("the next leader", || (tokens() == 2).then_some(()));
     assert_eq!(leader.wait().code, Some(143), "the command's own end by the signal");
-    assert_eq!(heir.end().code, Some(143));
+    assert_eq!(standby.end().code, Some(143));
     assert_eq!(stage.read("log"), "1\n2\n");
     assert_eq!(stage.run(&["who", "job"]).code, Some(1), "released");
 }

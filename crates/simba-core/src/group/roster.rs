@@ -34,8 +34,8 @@ pub struct Roster<M> {
     patience: Duration,
     members: BTreeSet<M>,
     owners: Vec<Option<M>>,
-    /// The last owner of each. A member that stops gives up one after the other, so the latest look shows
-    /// only a part.
+    /// The last owner of each partition. A member that stops releases them one by one, so the latest look
+    /// shows only some of them.
     last: Vec<Option<M>>,
     target: Vec<Option<M>>,
     /// Since when each partition has been free.
@@ -98,13 +98,13 @@ impl<M: Copy + Ord> Roster<M> {
         }
 
         // A member that has just come may have been here before. The others keep its partitions for it.
-        let came = Some(me).filter(|me| members.contains(me) && !self.members.contains(me));
+        let newcomer = Some(me).filter(|me| members.contains(me) && !self.members.contains(me));
         let mut wished = Vec::with_capacity(seen.len());
         for (index, owner) in seen.iter().enumerate() {
             let since = &mut self.vacant[index];
             *since = if owner.is_some() { None } else { since.or(Some(now)) };
             let waits = since.is_some_and(|since| now.saturating_since(since) < self.patience);
-            // It contends for its own, so another member gets those at the latest when this one stops.
+            // Only the claims of other members expire. This one knows that it still competes for its own.
             let wish = self.target[index].filter(|wish| owner.is_none() && (*wish == me || waits));
             wished.push(wish);
         }
@@ -113,7 +113,7 @@ impl<M: Copy + Ord> Roster<M> {
         let is_open = |owner: &Option<M>| owner.is_none_or(|owner| !waiting.contains(&owner));
         let open: Vec<usize> = (0..seen.len()).filter(|index| is_open(&seen[*index])).collect();
         let of_the_open = |all: &[Option<M>]| open.iter().map(|index| all[*index]).collect::<Vec<_>>();
-        let shared = assign_after(&expected, &of_the_open(&seen), &of_the_open(&wished), came);
+        let shared = assign_after(&expected, &of_the_open(&seen), &of_the_open(&wished), newcomer);
 
         self.target = seen;
         for (index, owner) in open.iter().zip(shared) {
@@ -142,9 +142,11 @@ impl<M: Copy + Ord> Roster<M> {
     /// use core::time::Duration;
     /// use simba_core::{Instant, group::Roster};
     ///
-    /// let (mut roster, age) = (Roster::new(Duration::ZERO, Duration::ZERO), Duration::from_secs(15));
+    /// let mut roster = Roster::new(Duration::ZERO, Duration::ZERO);
+    /// let age = Duration::from_secs(15);
     /// let at = |seconds: u64| Instant::from_nanos(seconds * 1_000_000_000);
-    /// let (both, own) = (["a", "b"].into(), [0].into());
+    /// let both = ["a", "b"].into();
+    /// let own = [0].into();
     /// roster.look(at(1), "a", &both, &[Some("a"), None]);
     /// assert!(!roster.rests(at(2), "a", &both, &own, age), "one is on its way");
     /// roster.look(at(3), "a", &both, &[Some("a"), Some("b")]);
@@ -162,8 +164,8 @@ impl<M: Copy + Ord> Roster<M> {
         owned: &BTreeSet<u32>,
         age: Duration,
     ) -> bool {
-        let young = self.looked.is_some_and(|looked| now.saturating_since(looked) < age);
-        young
+        let is_recent = self.looked.is_some_and(|looked| now.saturating_since(looked) < age);
+        is_recent
             && self.members == *members
             && self.owners == self.target
             && (0..).zip(&self.target).all(|(index, owner)| match owner {
@@ -176,16 +178,18 @@ impl<M: Copy + Ord> Roster<M> {
     /// are away too long.
     fn remember(&mut self, now: Instant, members: &BTreeSet<M>, owners: &[Option<M>]) {
         for gone in self.members.difference(members) {
-            let nobodys = |index: &usize| owners.get(*index).is_none_or(Option::is_none);
+            let is_free = |index: &usize| owners.get(*index).is_none_or(Option::is_none);
             let of = |all: &[Option<M>], index: usize| all.get(index) == Some(&Some(*gone));
             let had = (0..self.last.len()).filter(|index| of(&self.last, *index) && of(&self.target, *index));
-            let had: Vec<usize> = had.filter(nobodys).collect();
+            let had: Vec<usize> = had.filter(is_free).collect();
+
             // Only once: if it dies again before it has them back, the others take them.
             for index in &had {
                 self.last[*index] = None;
             }
             self.away.insert(*gone, (now, had));
         }
+
         let grace = self.grace;
         self.away.retain(|_, (since, _)| now.saturating_since(*since) < grace);
     }
@@ -243,7 +247,8 @@ impl Roster<Identity> {
     /// processes with one label while another one is alive: it would return with a new identity.
     pub fn meet(&mut self, me: Option<SessionId>, names: &BTreeMap<SessionId, Identity>) {
         let members: BTreeSet<Identity> = names.values().copied().collect();
-        // Two that counted as one part here. This member's memory goes with its own session.
+
+        // If two sessions shared an identity, the first to be renamed inherits it, so our own goes first.
         for session in me.iter().chain(names.keys()) {
             if let (Some(was), Some(is)) = (self.names.get(session).copied(), names.get(session))
                 && !members.contains(&was)
@@ -251,6 +256,7 @@ impl Roster<Identity> {
                 self.rename(was, *is);
             }
         }
+
         let waits = |absent: &Identity| {
             members.contains(absent)
                 || absent.process.is_none() && members.iter().all(|member| member.label != absent.label)

@@ -19,7 +19,7 @@ use simba_backend::{Claim, PlannedInstant};
 use super::calendar::Calendar;
 
 /// The milliseconds of the instant that a manual run claims.
-pub(crate) const BY_HAND: u64 = 400;
+pub(crate) const MANUAL_OFFSET: u64 = 400;
 
 /// How a run ended.
 ///
@@ -128,9 +128,9 @@ impl LastRun {
         if finished {
             return None;
         }
-        let by_hand = within >= BY_HAND;
+        let by_hand = within >= MANUAL_OFFSET;
         let at = PlannedInstant::from_millis(planned.as_millis() - within)?;
-        let distance = within - if by_hand { BY_HAND } else { 0 };
+        let distance = within - if by_hand { MANUAL_OFFSET } else { 0 };
         match distance.checked_sub(1).map(RunEnd::from_number) {
             None => Some(Self { at, by_hand, is_over: false, end: None }),
             Some(Some(end)) => Some(Self { at, by_hand, is_over: true, end: Some(end) }),
@@ -144,7 +144,7 @@ impl LastRun {
         let within = start.as_millis() % 1_000;
         let mark = PlannedInstant::from_millis(start.as_millis() + 1 + end.to_number())?;
         let is_free = calendar.next_after(start).is_none_or(|next| next > mark);
-        (is_free && matches!(within, 0 | BY_HAND)).then_some(mark)
+        (is_free && matches!(within, 0 | MANUAL_OFFSET)).then_some(mark)
     }
 }
 

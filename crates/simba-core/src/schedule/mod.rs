@@ -55,7 +55,7 @@ pub use self::{
     pause::Pause,
     retry::Retries,
 };
-use self::{last_run::BY_HAND, pause::KnownPause};
+use self::{last_run::MANUAL_OFFSET, pause::KnownPause};
 
 /// The quick runs with which a new leader catches up within this time belong to the handover, so they make
 /// no other time missed.
@@ -514,7 +514,7 @@ impl<C: Calendar> Agenda<C> {
         let second = now.max(base).as_millis() / 1_000 * 1_000;
         // In the middle of this second or the next, where the end of the run can be recorded too.
         let middle = [second, second + 1_000].into_iter().filter_map(|second| {
-            let at = PlannedInstant::from_millis(second + BY_HAND)?;
+            let at = PlannedInstant::from_millis(second + MANUAL_OFFSET)?;
             let end = PlannedInstant::from_millis(second + 999)?;
             (is_free(at) && is_free(end)).then_some(at)
         });
@@ -600,10 +600,10 @@ impl<C: Calendar> Agenda<C> {
     #[must_use]
     pub fn cut_off(&self, last: Claim) -> Option<PlannedInstant> {
         let foreign = !last.finished && last.token < self.token;
-        let by_hand =
+        let is_manual =
             LastRun::read(last, Some(&self.calendar)).is_some_and(|run| run.by_hand && !run.is_over);
         let kept = matches!(self.policy.repeat, Repeat::Unfinished) || self.is_beginning(last.planned);
-        (foreign && (by_hand || !kept)).then_some(last.planned)
+        (foreign && (is_manual || !kept)).then_some(last.planned)
     }
 
     /// Whether an unfinished scheduled time may be claimed again.

@@ -125,21 +125,21 @@ fn a_run_that_was_cut_off_is_known_to_the_next_term() {
     assert_eq!(cut_off(Repeat::Unfinished, left), None, "it runs again");
     let mark = PlannedInstant::from_millis(61_001).expect("an instant");
     assert_eq!(cut_off(Repeat::Never, Claim { planned: mark, ..left }), None, "nothing was to run");
-    let by_hand = PlannedInstant::from_millis(61_400).expect("an instant");
+    let manual = PlannedInstant::from_millis(61_400).expect("an instant");
     for repeat in [Repeat::Never, Repeat::Unfinished] {
-        assert_eq!(cut_off(repeat, Claim { planned: by_hand, ..left }), Some(by_hand));
+        assert_eq!(cut_off(repeat, Claim { planned: manual, ..left }), Some(manual));
     }
 }
 
 /// Also if it takes longer than the time to the next one, and that is close.
 #[test]
-fn a_run_by_hand_uses_up_no_planned_instant() {
+fn a_manual_run_uses_up_no_scheduled_time() {
     let at = |millis| PlannedInstant::from_millis(millis).expect("an instant");
     for missed in [Missed::Once, Missed::Skip] {
         let mut agenda = waiting(missed);
-        let by_hand = agenda.by_hand(at(119_100)).expect("nothing is due");
-        assert_eq!(by_hand, at(119_400));
-        assert_eq!(agenda.claimed(by_hand, Claimed::Granted, true), Verdict::Run);
+        let manual = agenda.by_hand(at(119_100)).expect("nothing is due");
+        assert_eq!(manual, at(119_400));
+        assert_eq!(agenda.claimed(manual, Claimed::Granted, true), Verdict::Run);
         agenda.starts_by_hand();
         // It has taken half a minute.
         assert_eq!(agenda.step(at(149_000)), Step::Claim { planned: minute(2), missed: 0 }, "{missed:?}");

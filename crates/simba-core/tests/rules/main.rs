@@ -1,4 +1,4 @@
-//! One test for each promised sentence: set up, act, check.
+//! The rules of the engine. Each test drives one engine, advances its time, and answers its calls.
 
 mod adoption;
 mod batches;

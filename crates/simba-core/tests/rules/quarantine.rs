@@ -24,6 +24,7 @@ fn has_attempted(rig: &mut Rig) -> bool {
 
 // Guarantee: A node that finds its store emptied or replaced adopts no term for the longest lease duration
 // that it has used, or has seen on a name that it has not won since.
+/// Each wait is a lease duration plus the margin for clock drift.
 #[test]
 fn no_term_begins_until_those_of_the_former_store_have_expired() {
     for (found, seen_ms, wait_ms) in
@@ -38,7 +39,7 @@ fn no_term_begins_until_those_of_the_former_store_have_expired() {
         reopen_on(&mut rig, found);
         rig.start("job");
         let Some(Notice::AttemptFailed { failure, .. }) = rig.notices.last() else {
-            panic!("nobody is told")
+            panic!("the wait is not reported")
         };
         assert!(failure.message.contains("emptied or replaced"), "{failure}");
 

@@ -1,4 +1,4 @@
-//! The statements of schedules: which instant was claimed last, and by which term.
+//! The statements of schedules: which scheduled time was claimed last, and by which term.
 
 use rusqlite::{Connection, OptionalExtension, Transaction, params};
 use simba_backend::{Claim, Claimed, Grant, LeaseName, PlannedInstant, Repeat, SessionId};
@@ -17,7 +17,9 @@ impl Statements {
         let now = self.clock.now();
         let key = self.names.key(&grant.name);
         let token = grant.token.as_i64();
+
         if self.live(tx, id, now)?.is_none() {
+            // That check deletes an expired session, which frees its leases.
             return Ok(Applied { value: Claimed::NotOwner, freed: true });
         }
 

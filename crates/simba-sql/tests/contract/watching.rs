@@ -153,16 +153,16 @@ fn waits_for(node: &Node, lease: &str) {
 fn a_call_wakes_only_the_called_client() {
     let rig: Rig = Rig::new();
     let holder = rig.node(FOREVER);
-    let heir = rig.node(FOREVER);
-    let called = Watch::start(heir.store.clone());
+    let next_waiter = rig.node(FOREVER);
+    let called = Watch::start(next_waiter.store.clone());
     let other = Watch::start(rig.store());
     holder.acquire(&["x", "y"]).unwrap();
-    waits_for(&heir, "x");
-    // One transaction calls the heir of x, and tells everybody of y.
+    waits_for(&next_waiter, "x");
+    // One transaction notifies the next waiter for x, and tells everybody of y.
     holder.close();
     assert!(called.hears(&Hint::Freed(name("x")), PLENTY));
     assert_eq!(other.hints.recv_timeout(PLENTY), Ok(Hint::Freed(name("y"))));
-    heir.release("z", heir.take("z"));
+    next_waiter.release("z", next_waiter.take("z"));
     assert_eq!(other.hints.recv_timeout(PLENTY), Ok(Hint::Freed(name("z"))));
 }
 
@@ -171,10 +171,10 @@ fn a_call_wakes_only_the_called_client() {
 fn a_client_without_a_bell_is_called_through_the_table() {
     let rig: Rig = Rig::new();
     let holder = rig.node(FOREVER);
-    let heir = rig.node(FOREVER);
+    let next_waiter = rig.node(FOREVER);
     let token: u64 = holder.take("x");
-    waits_for(&heir, "x");
-    let called: Watch = Watch::start(heir.store.clone());
+    waits_for(&next_waiter, "x");
+    let called: Watch = Watch::start(next_waiter.store.clone());
     holder.release("x", token);
     assert_eq!(called.hints.recv_timeout(PLENTY), Ok(Hint::Freed(name("x"))));
 }

@@ -30,28 +30,28 @@ fn refuse_options(listener: &TcpListener, server: u16, code: &str) {
         for (mut from, mut to) in [(&client, &server), (&server, &client)]
             .map(|(from, to)| (from.try_clone().expect("a socket"), to.try_clone().expect("a socket")))
         {
-            // One end has closed.
+            // An error means that one end has closed.
             std::thread::spawn(move || std::io::copy(&mut from, &mut to).ok());
         }
     }
 }
 
-/// A port of this host where nobody answers, although the system accepts connections.
-fn frozen() -> (TcpListener, u16) {
+/// Unserved, it acts like a frozen server: the kernel accepts connections, and nobody replies.
+fn listen() -> (TcpListener, u16) {
     let listener = TcpListener::bind("127.0.0.1:0").expect("a port");
     let port = listener.local_addr().expect("an address").port();
     (listener, port)
 }
 
-/// Amazon's RDS Proxy, PgBouncer, pgcat and others have a code each. Of two poolers in a URL, one may be
-/// frozen.
+/// Amazon's RDS Proxy, PgBouncer, pgcat and others each use another error code. Of two poolers in a URL, one
+/// may be frozen.
 #[test]
-fn poolers_that_refuse_options_in_their_own_words_are_asked_without_them() {
+fn a_login_is_repeated_without_options_whatever_code_refuses_them() {
     let database = Database::new();
     let server = database.server.port();
-    let (_frozen, other) = frozen();
+    let (_frozen, other) = listen();
     for code in ["0A000", "08P01", "58000", "XX000", "42601"] {
-        let (listener, port) = frozen();
+        let (listener, port) = listen();
         std::thread::spawn(move || refuse_options(&listener, server, code));
         for hosts in [format!("127.0.0.1:{port}"), format!("127.0.0.1:{other},127.0.0.1:{port}")] {
             let url = database.url().replace(&format!("127.0.0.1:{server}"), &hosts) + "?connect_timeout=1";

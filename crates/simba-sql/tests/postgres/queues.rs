@@ -111,7 +111,7 @@ fn a_waiter_that_joins_during_the_release_of_a_key_tries_again() {
 }
 
 /// The first one to notice ends the session. That one stands behind those who came before.
-fn heirs_come_in_order(database: &Database) {
+fn assert_waiters_are_served_in_order(database: &Database) {
     let [dead, newcomer]: [Node; 2] = [(); 2].map(|()| node(&database.url()));
     let names: [LeaseName; 2] = [name("job"), name("other")];
     let won: Vec<Outcome> = outcomes(wait(dead.store.acquire(dead.session, &names, PLENTY)));
@@ -129,7 +129,7 @@ fn heirs_come_in_order(database: &Database) {
 
 #[test]
 fn the_leases_of_a_dead_owner_go_to_those_who_wait() {
-    heirs_come_in_order(&Database::new());
+    assert_waiters_are_served_in_order(&Database::new());
 }
 
 /// Otherwise each process that was killed would cost its successor the time of a turn.
@@ -327,7 +327,10 @@ mod thorough {
         let bent = schema::sql()
             .replace("select q.session <> p_session and simba_lasts", "select false and simba_lasts");
         assert_ne!(bent, schema::sql());
-        assert!(std::panic::catch_unwind(|| heirs_come_in_order(&Database::made_of(&bent))).is_err());
+        assert!(
+            std::panic::catch_unwind(|| assert_waiters_are_served_in_order(&Database::made_of(&bent)))
+                .is_err()
+        );
     }
 
     #[test]

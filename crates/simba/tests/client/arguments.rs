@@ -1,4 +1,4 @@
-//! Terms, ticks and partitions that tests make for functions of their own.
+//! The terms, ticks and partitions of `simba::testing`, which users pass to their functions in unit tests.
 
 use crate::support::*;
 use simba::clock::{BootClock, Clock};
@@ -13,10 +13,11 @@ async fn a_test_term_behaves_like_a_real_one() {
     let term = testing::term();
     assert!(term.is_valid() && term.token() > older.token());
     assert_eq!((term.name().as_str(), term.end_reason()), ("test", None));
+
     let done = term.spawn(async { 7 }).unwrap();
     assert_eq!(soon("done", done).await.unwrap(), Some(7));
     let endless = term.spawn(std::future::pending::<()>()).unwrap();
-    let told = tokio::spawn({
+    let revoked = tokio::spawn({
         let term = term.clone();
         async move { term.revoked().await }
     });
@@ -24,7 +25,7 @@ async fn a_test_term_behaves_like_a_real_one() {
     testing::lose(&term);
     assert!(!term.is_valid() && term.remaining().is_zero() && older.is_valid());
     assert_eq!(soon("dropped", endless).await.unwrap(), None);
-    assert_eq!(soon("told", told).await.unwrap(), RevokeReason::DeadlinePassed);
+    assert_eq!(soon("revoked", revoked).await.unwrap(), RevokeReason::DeadlinePassed);
     testing::lose(&term);
 }
 
@@ -35,12 +36,13 @@ fn a_thread_that_sleeps_on_a_term_wakes_up_at_its_end() {
     let before = BootClock.now();
     term.sleep_blocking(millis(5)).unwrap();
     assert!(BootClock.now().saturating_since(before) >= millis(5));
-    let (tell, told) = mpsc::channel();
+
+    let (sender, results) = mpsc::channel();
     let sleeper = term.clone();
-    thread::spawn(move || tell.send(sleeper.sleep_blocking(secs(3_600))));
+    thread::spawn(move || sender.send(sleeper.sleep_blocking(secs(3_600))));
     thread::sleep(millis(5));
     testing::lose(&term);
-    let error = told.recv_timeout(LONG).unwrap().unwrap_err();
+    let error = results.recv_timeout(LONG).unwrap().unwrap_err();
     assert_eq!(error.reason, Some(RevokeReason::DeadlinePassed));
     assert_eq!(term.sleep_blocking(Duration::ZERO), Err(error));
 }
@@ -51,16 +53,17 @@ async fn a_test_term_sleeps_with_and_without_a_runtime() {
     let begun = tokio::time::Instant::now();
     tokio::time::timeout(HOUR, term.sleep(secs(60))).await.unwrap().unwrap();
     assert_eq!(begun.elapsed(), secs(60));
-    let (tell, told) = mpsc::channel();
+
+    let (sender, results) = mpsc::channel();
     let sleeper = term.clone();
     thread::spawn(move || {
         for time in [millis(5), HOUR] {
-            tell.send(simba::blocking::wait(sleeper.sleep(time)).unwrap().is_ok()).unwrap();
+            sender.send(simba::blocking::wait(sleeper.sleep(time)).unwrap().is_ok()).unwrap();
         }
     });
-    assert_eq!(told.recv_timeout(LONG), Ok(true));
+    assert_eq!(results.recv_timeout(LONG), Ok(true));
     testing::lose(&term);
-    assert_eq!(told.recv_timeout(LONG), Ok(false));
+    assert_eq!(results.recv_timeout(LONG), Ok(false));
 }
 
 #[test]
@@ -69,6 +72,7 @@ fn ticks_and_partitions_are_as_asked_for() {
     let tick = testing::tick_at(planned);
     assert_eq!((tick.planned(), tick.missed(), tick.is_by_hand()), (planned, 0, false));
     assert!(testing::tick().planned() > planned && tick.term().is_valid());
+
     let partition = testing::partition(3, 4);
     assert_eq!((partition.index(), partition.of()), (3, 4));
 }

@@ -243,8 +243,8 @@ async fn a_name_in_use_stops_what_was_started() {
     .await;
     lab.run_until("their leases are free", || lab.holder("clean-up").is_none()).await;
     drop(used);
-    let manual: [Job<()>; 1] = [Job::scheduled("by hand", &[("every", "5m")], |_, ()| async {})];
+    let manual: [Job<()>; 1] = [Job::scheduled("two words", &[("every", "5m")], |_, ()| async {})];
     let error = simba.register((), manual, &JobSettings::new()).unwrap_err();
-    assert!(error.to_string().contains("\"by hand\""), "a name that cannot be: {error}");
+    assert!(error.to_string().contains("\"two words\""), "a name that cannot be: {error}");
     soon("closed", simba.close()).await;
 }

@@ -18,6 +18,7 @@ async fn every_node_names_the_leader_and_many_callers_cost_one_call() {
 
     let here = leader(&first).await.unwrap();
     assert_eq!((here.token, here.is_this_client), (term.token(), true));
+
     let listed = || lab.store.listed.load(std::sync::atomic::Ordering::SeqCst);
     let before = listed();
     let callers = (0..50).map(|_| {
@@ -36,7 +37,11 @@ async fn every_node_names_the_leader_and_many_callers_cost_one_call() {
     let there = leader(&standby).await.unwrap();
     assert!(there.is_this_client && there.token > term.token(), "{there:?}");
     lab.run_for(secs(1)).await;
-    assert_eq!(leader(&first).await.unwrap().owner.node.as_str(), "b", "a finished election still tells");
+    assert_eq!(
+        leader(&first).await.unwrap().owner.node.as_str(),
+        "b",
+        "a finished election still names the leader"
+    );
 }
 
 #[tokio::test(start_paused = true)]
@@ -78,6 +83,7 @@ async fn the_address_is_that_of_the_term_with_the_same_token() {
         lab.run_for(secs(1)).await;
         leader(&follower).await.map(|leader| (leader.token, leader.address.map(|text| text.to_string())))
     };
+
     let first = advertising("a");
     let token = led(&first).await.token();
     assert_eq!(leader(&first).await.unwrap().address.as_deref(), Some("http://a:80"));

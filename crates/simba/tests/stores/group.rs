@@ -14,7 +14,7 @@ const PARTITIONS: u32 = 12;
 /// The node that is killed. Its lease is short, so a stall may expire it before its work has stopped.
 const DOOMED: &str = "c";
 
-/// Who runs each partition, and what must not have been.
+/// Who runs each partition, and the violations so far.
 #[derive(Clone, Default)]
 struct Board(Arc<Mutex<Runs>>);
 
@@ -42,8 +42,9 @@ impl Board {
                 runs.faults.push(format!("{index}: the token of {node} is not above the last one"));
             }
         }
+
         partition.term().revoked().await;
-        // Some time to save where it was.
+        // Stands for saving a checkpoint.
         tokio::time::sleep(millis(20)).await;
         self.0.lock().unwrap().now.retain(|at, (_, term)| (*at, term.token().get()) != (index, token));
     }
@@ -71,20 +72,25 @@ fn join(place: &Place, board: &Board, label: &str) -> (Process, GroupTask) {
 
 pub(crate) fn partitions_are_shared_evenly_and_taken_over(place: &Place) {
     let board = Board::default();
-    let a = join(place, &board, "a");
+    let (a, _a_task) = join(place, &board, "a");
     until("alone", || board.is_even(&["a"]));
-    let b = join(place, &board, "b");
-    let c = join(place, &board, DOOMED);
+
+    let (b, b_task) = join(place, &board, "b");
+    let (c, c_task) = join(place, &board, DOOMED);
     until("shared by three", || board.is_even(&["a", "b", DOOMED]));
-    wait(b.1.stop());
+
+    wait(b_task.stop());
     until("shared by two", || board.is_even(&["a", DOOMED]));
-    // One dies without a word; what it had is free with its session.
-    drop(c.1);
-    c.0.kill();
+
+    // After a crash, its partitions become free when its session expires.
+    drop(c_task);
+    c.kill();
     until("all with one", || board.is_even(&["a"]));
+
     let faults = std::mem::take(&mut board.0.lock().unwrap().faults);
     assert!(faults.is_empty(), "{faults:#?}");
-    for (node, _) in [a, b] {
+
+    for node in [a, b] {
         wait(node.close());
     }
     assert!(board.0.lock().unwrap().now.is_empty(), "a close ends the work");
