@@ -22,6 +22,7 @@ __all__ = [
     "Schedule",
     "Settings",
     "Statements",
+    "Suspicion",
     "Term",
     "Worker",
     "close_after",
@@ -147,6 +148,7 @@ class Lock:
 
 @final
 class Suspicion:
+    def __new__(cls) -> Self: ...
     def set(self, holder: Held, text: str) -> None: ...
 
 @final
