@@ -8,6 +8,9 @@
 //! retries soon, or waits at the turnstile. Otherwise each handover of a contended lock would make all its
 //! waiters try, however slow the server has become.
 //!
+//! Each release changes the version of a session, or deletes it. So a node that waits for many leases first
+//! reads a checksum of the sessions, and reads the leases only if that has changed.
+//!
 //! A failed poll ends the watch. The engine then spreads the return of the nodes.
 
 use std::{
@@ -32,6 +35,9 @@ const LIMIT: Duration = Duration::from_secs(5);
 
 /// The most names in a read.
 const PART: usize = 1_000;
+
+/// Up to this many leases cost about as much as the checksum of the sessions.
+const FEW: usize = 100;
 
 /// By default a candidate repeats its attempt within the limit of a call. After so many limits without one it
 /// has stopped waiting.
@@ -89,13 +95,24 @@ impl Watches {
         let mut awaited = Awaited::default();
         let mut pause = INTERVAL;
         let mut latency = Latency::assuming(INTERVAL / 2);
+        // From before the last read of all polled leases.
+        let mut last_checksum = None;
 
         loop {
             if awaited.0.is_empty() {
                 awaited.update(changes.recv().await);
+                last_checksum = None;
             }
             sleep(pause).await;
-            awaited.update(std::iter::from_fn(|| changes.try_recv().ok()));
+            let has_new = awaited.update(std::iter::from_fn(|| changes.try_recv().ok()));
+
+            let begun = Deadline::after(LIMIT);
+            let checksum = if awaited.0.len() > FEW { sessions_checksum(pool).await? } else { None };
+            if checksum.is_some() && checksum == last_checksum && !has_new {
+                pause = pause_after(LIMIT.saturating_sub(begun.left()), latency).max(INTERVAL);
+                continue;
+            }
+            last_checksum = checksum;
 
             pause = Duration::ZERO;
             for part in awaited.polled().chunks(PART) {
@@ -126,15 +143,22 @@ fn pause_after(took: Duration, latency: Latency) -> Duration {
 struct Awaited(HashMap<LeaseName, (Refusal, bool)>);
 
 impl Awaited {
-    fn update(&mut self, changes: impl IntoIterator<Item = Change>) {
+    /// Returns whether a lease is polled now that was not before.
+    fn update(&mut self, changes: impl IntoIterator<Item = Change>) -> bool {
+        let mut has_new = false;
         for (name, refusal) in changes {
             let before = self.0.remove(&name);
             if let Some(refusal) = refusal {
+                let was_polled = matches!(before, Some((_, true)));
                 let is_same_term = before.is_none_or(|(before, _)| before.token == refusal.token);
+                has_new |= is_same_term && !was_polled;
                 self.0.insert(name, (refusal, is_same_term));
             }
         }
-        self.0.retain(|_, (refusal, _)| !refusal.until.left().is_zero());
+
+        let now = Deadline::after(Duration::ZERO);
+        self.0.retain(|_, (refusal, _)| refusal.until.0 > now.0);
+        has_new
     }
 
     fn freed(&mut self, name: &LeaseName) {
@@ -146,6 +170,12 @@ impl Awaited {
     fn polled(&self) -> Vec<LeaseName> {
         self.0.iter().filter(|(_, (_, is_polled))| *is_polled).map(|(name, _)| name.clone()).collect()
     }
+}
+
+async fn sessions_checksum(pool: &ConnectionPool) -> Result<Option<String>, Failure> {
+    let sql = "select concat(coalesce(sum(crc32(concat(hex(id), version))), 0)) from simba_session";
+    let rows = again_if_cut(LIMIT, |limit| MysqlConnector::query(pool, sql.to_owned(), limit)).await?;
+    Ok(rows.into_iter().flatten().next())
 }
 
 /// Returns the leases that have an owner. A candidate knows when that owner expires, and then retries by

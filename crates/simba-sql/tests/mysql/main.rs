@@ -13,6 +13,7 @@ mod privileges;
 mod race;
 mod throttle;
 mod turnstile;
+mod watch;
 
 use std::{
     any::Any,
@@ -113,6 +114,8 @@ macro_rules! on {
 }
 
 on! { on_mariadb, MariaDb,
+    watch:
+        many_awaited_leases_are_read_only_after_a_change;
     blockers:
         the_next_owner_terminates_a_transaction_that_checked_an_expired_lease
         a_forced_release_terminates_a_transaction_that_checked_an_expired_lease
