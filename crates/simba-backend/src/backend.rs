@@ -1,11 +1,11 @@
 //! The calls that a backend implements.
 
 use crate::{
-    AcquireReport, Acquired, Capabilities, Claim, Claimed, Effect, Examination, Failure, FailureKind,
+    AcquireReport, Acquired, Capabilities, Claim, Claimed, Claims, Effect, Examination, Failure, FailureKind,
     FencingToken, Forced, ForgetQuery, Forgotten, Grant, GuardedClaim, HintSink, Identity, IfRecords,
     InspectQuery, Inspection, KeepAlive, LeaseName, LeaseQuery, Listing, MissingAdditions, MissingObjects,
-    Opened, Owner, PlannedInstant, Profile, RecordPage, RecordQuery, RecordVersion, RecordWrite,
-    ReleaseReport, Released, Repeat, Schema, SchemaState, SessionId, StoreId, Turnstile, Version,
+    Opened, Owner, PlannedInstant, Profile, RecordKind, RecordPage, RecordQuery, RecordVersion, RecordWrite,
+    ReleaseReport, Released, Repeat, Schema, SchemaState, SessionId, StoreId, Turnstile, Version, batch,
     record::unsupported,
 };
 use alloc::sync::Arc;
@@ -344,6 +344,36 @@ pub trait Backend: fmt::Debug + Send + Sync + 'static {
     ) -> impl Future<Output = Result<IfRecords<RecordPage>, Failure>> + Send {
         let _unused = (query, limit);
         core::future::ready(Ok(unsupported()))
+    }
+
+    /// Returns the last claims of those `names` that have one (C20). Simba passes one name, or up to the
+    /// store's [`read_batch`](Profile::read_batch). The default reads one after another.
+    ///
+    /// # Errors
+    /// A [`Failure`], also if only one of the claims is unreadable.
+    fn claims_of(
+        &self,
+        names: &[LeaseName],
+        limit: Duration,
+    ) -> impl Future<Output = Result<Claims, Failure>> + Send {
+        batch::claims_one_by_one(names, move |name| self.last_claim(name, limit))
+    }
+
+    /// Like [`claims_of`](Self::claims_of), for the records of one kind. They may come in any order.
+    ///
+    /// # Errors
+    /// A [`Failure`], also if only one of the records is unreadable.
+    fn records_of(
+        &self,
+        kind: RecordKind,
+        names: &[LeaseName],
+        limit: Duration,
+    ) -> impl Future<Output = Result<IfRecords<RecordPage>, Failure>> + Send {
+        batch::records_one_by_one(
+            kind,
+            names,
+            move |query| async move { self.read_records(&query, limit).await },
+        )
     }
 
     /// Replaces a record, and returns its new version. Returns `None` and changes nothing if the record has

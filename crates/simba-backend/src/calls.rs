@@ -42,6 +42,10 @@ macro_rules! with_calls {
             finish(grant: &$a $crate::Grant, planned: $crate::PlannedInstant) -> bool;
             last_claim(name: &$a $crate::LeaseName) -> Option<$crate::Claim>;
             read_records(query: &$a $crate::RecordQuery) -> $crate::IfRecords<$crate::RecordPage> = Ok($crate::record::unsupported());
+            claims_of(names: &$a [$crate::LeaseName]) -> $crate::Claims
+                = $crate::batch::claims_one_by_one(names, |name| self.last_claim(name, limit)).await;
+            records_of(kind: $crate::RecordKind, names: &$a [$crate::LeaseName]) -> $crate::IfRecords<$crate::RecordPage>
+                = $crate::batch::records_one_by_one(kind, names, |query| async move { self.read_records(&query, limit).await }).await;
             write_record(write: &$a $crate::RecordWrite) -> $crate::IfRecords<Option<$crate::RecordVersion>>
                 = Ok($crate::record::unsupported());
             claim_unless(session: $crate::SessionId, claim: &$a $crate::GuardedClaim) -> $crate::IfRecords<Option<$crate::Claimed>>

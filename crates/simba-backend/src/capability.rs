@@ -1,7 +1,7 @@
 //! What a store can do beyond the contract's core. The conformance suite tests the capabilities that a
 //! backend claims, and lists the cases that it leaves out.
 
-use core::time::Duration;
+use core::{num::NonZeroUsize, time::Duration};
 
 use crate::{Backend, Expiry};
 
@@ -74,6 +74,9 @@ pub struct Profile {
     /// If a session has more leases than this, its keep-alives verify them in parts, because the whole list
     /// would block the server. The client then asks for the list only after a change.
     pub verifies_leases_above: Option<usize>,
+    /// The most names in one call of [`Backend::claims_of`] or [`Backend::records_of`], if that costs far
+    /// less than a call for each. With `None`, each schedule polls by itself.
+    pub read_batch: Option<NonZeroUsize>,
 }
 
 impl Profile {
@@ -96,6 +99,12 @@ impl Profile {
             store.raises_tokens(),
         );
         Self { keyed_locks: true, ..collected }
+    }
+
+    /// Sets [`read_batch`](Self::read_batch).
+    #[must_use]
+    pub const fn batching_reads(self, names: usize) -> Self {
+        Self { read_batch: NonZeroUsize::new(names), ..self }
     }
 
     /// Sets [`pipelines`](Self::pipelines).

@@ -67,6 +67,8 @@
 //! * **C19 records.** A store may keep [records](Record), which survive as tokens do. A write replaces
 //!   exactly the version that it names, in one atomic step, and a read sees every write that has returned.
 //!   The store decides a [guarded claim](GuardedClaim) and compares the record's version in one atomic step.
+//! * **C20 batched reads.** A read of many claims or records returns for each name what a single read would
+//!   have returned at some instant during the call. The instants may differ.
 //!
 //! If several servers keep the sessions, the rules in [`renewal`] turn their answers into a promise that
 //! keeps clause C1.
@@ -79,6 +81,7 @@ extern crate alloc;
 extern crate std;
 
 mod backend;
+mod batch;
 mod calls;
 mod capability;
 #[cfg(feature = "serde")]
@@ -107,6 +110,7 @@ mod turnstile;
 mod url;
 
 pub use backend::{Backend, Blockers};
+pub use batch::Claims;
 pub use capability::{Capabilities, Profile};
 pub use doctor::{Examination, Finding, Level, Survives, TokenPromise};
 pub use duration::{Exactly, Roughly};

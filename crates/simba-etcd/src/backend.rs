@@ -12,10 +12,11 @@ use std::{
 };
 
 use simba_backend::{
-    Acquired, Backend, Capabilities, Claim, Claimed, Effect, Exactly, Examination, Failure, FailureKind,
-    FencingToken, Forced, Grant, GuardedClaim, HintSink, Identity, IfRecords, InspectQuery, Inspection,
-    KeepAlive, LeaseName, Opened, Owner, PlannedInstant, Profile, RecordPage, RecordQuery, RecordVersion,
-    RecordWrite, ReleaseReport, Released, Repeat, Schema, SessionId, StoreId, Version,
+    Acquired, Backend, Capabilities, Claim, Claimed, Claims, Effect, Exactly, Examination, Failure,
+    FailureKind, FencingToken, Forced, Grant, GuardedClaim, HintSink, Identity, IfRecords, InspectQuery,
+    Inspection, KeepAlive, LeaseName, Opened, Owner, PlannedInstant, Profile, RecordKind, RecordPage,
+    RecordQuery, RecordVersion, RecordWrite, ReleaseReport, Released, Repeat, Schema, SessionId, StoreId,
+    Version,
 };
 use simba_store::{
     Connector, Deadline, NameGuard, NameOrder, Pool, Retries, Retry, Stays, again_if_cut, queue::Places,
@@ -36,6 +37,9 @@ use crate::{
     rpc::Client,
     session, versioned, watch,
 };
+
+/// The most names in one read: the operations that etcd allows in a transaction by default.
+const READ_BATCH: usize = 128;
 
 /// Leases on etcd. Clones share the connections, which belong to the runtime of the first call.
 #[derive(Clone)]
@@ -182,7 +186,7 @@ impl Backend for EtcdBackend {
     }
 
     fn profile(&self) -> Profile {
-        let mut profile = Profile::with_keyed_locks(self).pipelining(true);
+        let mut profile = Profile::with_keyed_locks(self).batching_reads(READ_BATCH).pipelining(true);
         profile.has_unqueued_waiters = !self.config().broadcast;
         profile
     }
@@ -377,6 +381,23 @@ impl Backend for EtcdBackend {
         again_if_cut(limit, |limit| call(pool, limit, |client| versioned::read(context, client, query)))
             .await
             .map(Ok)
+    }
+
+    async fn claims_of(&self, names: &[LeaseName], limit: Duration) -> Result<Claims, Failure> {
+        let Inner { context, pool, .. } = &*self.0;
+        again_if_cut(limit, |limit| call(pool, limit, |client| ledger::claims_of(context, client, names)))
+            .await
+    }
+
+    async fn records_of(
+        &self,
+        kind: RecordKind,
+        names: &[LeaseName],
+        limit: Duration,
+    ) -> Result<IfRecords<RecordPage>, Failure> {
+        let Inner { context, pool, .. } = &*self.0;
+        let read = |limit| call(pool, limit, |client| versioned::read_named(context, client, kind, names));
+        again_if_cut(limit, read).await.map(Ok)
     }
 
     async fn write_record(

@@ -1,6 +1,8 @@
 //! The fire ledger: the transaction of a claim compares the last claim.
 
-use simba_backend::{Claim, Claimed, Grant, LeaseName, PlannedInstant, RecordKind, RecordVersion, Repeat};
+use simba_backend::{
+    Claim, Claimed, Claims, Grant, LeaseName, PlannedInstant, RecordKind, RecordVersion, Repeat,
+};
 use simba_store::{Era, read_claim, write_claim};
 
 use crate::{
@@ -109,4 +111,20 @@ pub(crate) async fn last_claim(
     name: &LeaseName,
 ) -> Result<Option<Claim>, Fault> {
     Ok(client.get(&context.layout.claim(name)).await?.map(|last| read_claim(&last.value)).transpose()?)
+}
+
+pub(crate) async fn claims_of(
+    context: &Context,
+    mut client: Client,
+    names: &[LeaseName],
+) -> Result<Claims, Fault> {
+    let response = client.txn(names.iter().map(|name| get(&context.layout.claim(name))).collect()).await?;
+
+    let mut claims = Claims::new();
+    for (index, name) in names.iter().enumerate() {
+        if let Some(last) = read_at(&response.responses, index).first() {
+            claims.insert(name.clone(), read_claim(&last.value)?);
+        }
+    }
+    Ok(claims)
 }

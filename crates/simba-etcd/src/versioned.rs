@@ -1,12 +1,14 @@
 //! The contract's records (C19). The version of a record is the revision that wrote its key.
 
-use simba_backend::{InspectQuery, Record, RecordPage, RecordQuery, RecordVersion, RecordWrite};
+use simba_backend::{
+    InspectQuery, LeaseName, Record, RecordKind, RecordPage, RecordQuery, RecordVersion, RecordWrite,
+};
 
 use crate::{
     context::Context,
     failure::Fault,
     records::name,
-    rpc::{Client, KeyValue, RangeRequest, behind, get_range, put, read_at, when, written_at},
+    rpc::{Client, KeyValue, RangeRequest, behind, get, get_range, put, read_at, when, written_at},
 };
 
 pub(crate) async fn read(
@@ -27,12 +29,26 @@ pub(crate) async fn read(
     let page = RangeRequest { key, range_end, limit: i64::from(*limit).max(1), ..RangeRequest::default() };
     let response = client.txn(vec![get_range(page)]).await?;
 
-    let record = |kv: &KeyValue| {
-        let version = RecordVersion(kv.mod_revision.cast_unsigned());
-        let record = Record::unpack(name(kv, &all)?, version, &String::from_utf8_lossy(&kv.value));
-        record.ok_or(Fault::Unreadable("a record has an unknown format"))
-    };
-    read_at(&response.responses, 0).iter().map(record).collect()
+    read_at(&response.responses, 0).iter().map(|kv| record(kv, &all)).collect()
+}
+
+pub(crate) async fn read_named(
+    context: &Context,
+    mut client: Client,
+    kind: RecordKind,
+    names: &[LeaseName],
+) -> Result<RecordPage, Fault> {
+    let all = context.layout.versioned(kind, "");
+    let response = client.txn(names.iter().map(|name| get(&format!("{all}{name}"))).collect()).await?;
+
+    let found = (0..names.len()).flat_map(|index| read_at(&response.responses, index));
+    found.map(|kv| record(kv, &all)).collect()
+}
+
+fn record(kv: &KeyValue, prefix: &str) -> Result<Record, Fault> {
+    let version = RecordVersion(kv.mod_revision.cast_unsigned());
+    let record = Record::unpack(name(kv, prefix)?, version, &String::from_utf8_lossy(&kv.value));
+    record.ok_or(Fault::Unreadable("a record has an unknown format"))
 }
 
 pub(crate) async fn write(

@@ -100,7 +100,8 @@ impl Backend for MemoryBackend {
     }
 
     fn profile(&self) -> Profile {
-        Profile::with_keyed_locks(self)
+        // A read costs so little that the default batches will do.
+        Profile::with_keyed_locks(self).batching_reads(1_000)
     }
 
     async fn open(&self, lease: Duration, owner: &Owner, _limit: Duration) -> Result<Opened, Failure> {

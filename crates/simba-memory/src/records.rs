@@ -4,6 +4,8 @@ use std::collections::BTreeMap;
 
 use simba_backend::{LeaseName, Record, RecordKind, RecordQuery, RecordVersion, RecordWrite};
 
+use crate::store::in_range;
+
 /// Records as a plain value.
 #[derive(Clone, Debug, Default)]
 pub struct Records(BTreeMap<RecordKind, BTreeMap<LeaseName, Record>>);
@@ -18,11 +20,8 @@ impl Records {
     /// A page of records.
     #[must_use]
     pub fn read(&self, RecordQuery { kind, names, .. }: &RecordQuery) -> Vec<Record> {
-        let is_wanted = |record: &&Record| {
-            record.name.as_str().starts_with(&names.prefix) && Some(&record.name) > names.after.as_ref()
-        };
-        let all = self.0.get(kind).into_iter().flat_map(BTreeMap::values);
-        all.filter(is_wanted).take(names.limit.max(1) as usize).cloned().collect()
+        let matching = self.0.get(kind).into_iter().flat_map(|records| in_range(records, names));
+        matching.take(names.limit.max(1) as usize).map(|(_, record)| record.clone()).collect()
     }
 
     /// Replaces a record, unless it has another version.

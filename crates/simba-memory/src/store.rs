@@ -19,6 +19,19 @@ use simba_backend::{
 
 use crate::{queue::Queues, records::Records};
 
+/// The entries that have the query's prefix and follow its previous page.
+pub(crate) fn in_range<'a, T>(
+    all: &'a BTreeMap<LeaseName, T>,
+    query: &InspectQuery,
+) -> impl Iterator<Item = (&'a LeaseName, &'a T)> {
+    let prefix = query.prefix.as_str();
+    let after = query.after.as_ref().map(LeaseName::as_str).filter(|after| *after >= prefix);
+    let from = after.map_or(Bound::Included(prefix), Bound::Excluded);
+
+    all.range::<str, _>((from, Bound::Unbounded))
+        .take_while(move |(name, _)| name.as_str().starts_with(prefix))
+}
+
 /// Sessions and leases, without a place or a clock of their own.
 ///
 /// ```
@@ -367,15 +380,8 @@ impl Store {
     /// A page of leases for operators.
     #[must_use]
     pub fn inspect(&self, now: u64, query: &InspectQuery) -> Inspection {
-        let from = match &query.after {
-            Some(name) => Bound::Excluded(name.as_str()),
-            None => Bound::Unbounded,
-        };
-        let mut matching = self
-            .leases
-            .range::<str, _>((from, Bound::Unbounded))
-            .filter(|(name, _)| name.as_str().starts_with(&query.prefix))
-            .filter(|(name, _)| !name.is_keyed() || !query.prefix.is_empty());
+        let mut matching =
+            in_range(&self.leases, query).filter(|(name, _)| !name.is_keyed() || !query.prefix.is_empty());
         let limit = query.limit.max(1) as usize;
         let leases =
             matching.by_ref().take(limit).map(|(name, lease)| self.record(now, name, lease)).collect();

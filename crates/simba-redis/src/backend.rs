@@ -11,11 +11,11 @@ use std::{
 
 use redis::{Cmd, FromRedisValue, RedisWrite, Value};
 use simba_backend::{
-    AcquireReport, Acquired, Backend, Capabilities, Claim, Claimed, Examination, Failure, FencingToken,
-    Forced, ForgetQuery, Forgotten, Grant, GuardedClaim, HintSink, Identity, IdentityState, IfRecords,
-    InspectQuery, Inspection, KeepAlive, LeaseName, Opened, Owner, PlannedInstant, Profile, RecordPage,
-    RecordQuery, RecordVersion, RecordWrite, ReleaseReport, Released, Repeat, Schema, SessionId, StoreId,
-    Version,
+    AcquireReport, Acquired, Backend, Capabilities, Claim, Claimed, Claims, Examination, Failure,
+    FencingToken, Forced, ForgetQuery, Forgotten, Grant, GuardedClaim, HintSink, Identity, IdentityState,
+    IfRecords, InspectQuery, Inspection, KeepAlive, LeaseName, Opened, Owner, PlannedInstant, Profile,
+    RecordKind, RecordPage, RecordQuery, RecordVersion, RecordWrite, ReleaseReport, Released, Repeat, Schema,
+    SessionId, StoreId, Version,
 };
 use simba_store::{
     Deadline, Link, Need, Pool, Stays, again_if_cut, lease_micros, new_session_id, next_token,
@@ -31,6 +31,9 @@ use crate::{
     script::{Script, Scripts},
     watch::{self, NotifyChannel},
 };
+
+/// The most names in one read. The server serves nobody else for about a millisecond.
+const READ_BATCH: usize = 500;
 
 /// Leases on Redis. Clones share the connections, which belong to the Tokio runtime of the first call.
 #[derive(Clone)]
@@ -178,7 +181,7 @@ impl Backend for RedisBackend {
     }
 
     fn profile(&self) -> Profile {
-        let mut profile = Profile::with_keyed_locks(self).pipelining(true);
+        let mut profile = Profile::with_keyed_locks(self).batching_reads(READ_BATCH).pipelining(true);
         profile.acquires_behind_releases = self.0.config.broadcast;
         // An ACL may forbid subscriptions.
         profile.has_unqueued_waiters = true;
@@ -435,6 +438,29 @@ impl Backend for RedisBackend {
             .arg(prefix)
             .arg(after.as_ref().map_or("", LeaseName::as_str))
             .arg(wanted.max(&1));
+        let answer: Vec<Vec<String>> = self.repeatable(script, &call, limit).await?;
+        self.parsed(answer.iter().map(|record| replies::record(record)).collect()).map(Ok)
+    }
+
+    async fn claims_of(&self, names: &[LeaseName], limit: Duration) -> Result<Claims, Failure> {
+        let script = &self.0.scripts.claims_of;
+        let mut call = self.call(script);
+        call.arg(names.iter().map(LeaseName::as_str).collect::<Vec<_>>());
+
+        let answer: Vec<Vec<String>> = self.repeatable(script, &call, limit).await?;
+        self.parsed(answer.iter().map(|claim| replies::named_claim(claim)).collect())
+    }
+
+    async fn records_of(
+        &self,
+        kind: RecordKind,
+        names: &[LeaseName],
+        limit: Duration,
+    ) -> Result<IfRecords<RecordPage>, Failure> {
+        let script = &self.0.scripts.records_of;
+        let mut call = self.call(script);
+        call.arg(kind.as_str()).arg(names.iter().map(LeaseName::as_str).collect::<Vec<_>>());
+
         let answer: Vec<Vec<String>> = self.repeatable(script, &call, limit).await?;
         self.parsed(answer.iter().map(|record| replies::record(record)).collect()).map(Ok)
     }

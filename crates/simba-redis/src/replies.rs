@@ -150,6 +150,11 @@ pub(crate) fn record(reply: &[String]) -> Parsed<Record> {
     record.ok_or("a record has an unknown format")
 }
 
+pub(crate) fn named_claim(reply: &[String]) -> Parsed<(LeaseName, Claim)> {
+    let (lease, fields) = reply.split_first().ok_or("a claim has no name")?;
+    Ok((name(lease)?, claim(fields)?))
+}
+
 pub(crate) fn claim(record: &[String]) -> Parsed<Claim> {
     let [at, tok, done] = record else { return Err("a claim has an unexpected number of fields") };
     let millis = at.parse().ok().and_then(PlannedInstant::from_millis);

@@ -33,6 +33,8 @@ pub(crate) struct Scripts {
     pub(crate) write_record: Script,
     pub(crate) finish: Script,
     pub(crate) last_claim: Script,
+    pub(crate) claims_of: Script,
+    pub(crate) records_of: Script,
     pub(crate) inspect: Script,
     pub(crate) identify: Script,
 }
@@ -68,6 +70,8 @@ impl Scripts {
             write_record: make(&[record, include_str!("scripts/write_record.lua")].concat()),
             finish: make(include_str!("scripts/finish.lua")),
             last_claim: make(include_str!("scripts/last_claim.lua")),
+            claims_of: make(include_str!("scripts/claims_of.lua")),
+            records_of: make(include_str!("scripts/records_of.lua")),
             inspect: keyed(include_str!("scripts/inspect.lua")),
             identify: make(include_str!("scripts/identify.lua")),
         }

@@ -2,6 +2,10 @@
 
 use simba_backend::{InspectQuery, LeaseName, Namespace};
 
+/// The most names in one read. That takes a few milliseconds, for which a keep-alive may have to wait. From
+/// 1,000 on, `MariaDB` turns the list into a temporary table.
+pub(crate) const READ_BATCH: usize = 500;
+
 /// The names of one namespace: `namespace/name`, or the name alone without one. Their characters need no
 /// escape in SQL or JSON.
 #[derive(Clone, Debug)]

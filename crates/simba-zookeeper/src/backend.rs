@@ -9,10 +9,10 @@ use std::{
 
 use parking_lot::{Mutex, MutexGuard};
 use simba_backend::{
-    Acquired, Backend, Capabilities, Claim, Claimed, Effect, Examination, Failure, FailureKind, FencingToken,
-    Forced, Grant, GuardedClaim, HintSink, Identity, IfRecords, InspectQuery, Inspection, KeepAlive,
-    LeaseName, Opened, Owner, PlannedInstant, Profile, RecordPage, RecordQuery, RecordVersion, RecordWrite,
-    ReleaseReport, Released, Repeat, Schema, SessionId, StoreId, Version,
+    Acquired, Backend, Capabilities, Claim, Claimed, Claims, Effect, Examination, Failure, FailureKind,
+    FencingToken, Forced, Grant, GuardedClaim, HintSink, Identity, IfRecords, InspectQuery, Inspection,
+    KeepAlive, LeaseName, Opened, Owner, PlannedInstant, Profile, RecordKind, RecordPage, RecordQuery,
+    RecordVersion, RecordWrite, ReleaseReport, Released, Repeat, Schema, SessionId, StoreId, Version,
 };
 use simba_store::{Deadline, Era, again_if_cut, queue::Places};
 
@@ -20,6 +20,9 @@ use crate::{
     admin, config::ZooKeeperConfig, doctor, free_leases::FreeLeases, identity, layout::server_id, ledger,
     session::Session, shared::SharedConnection, tick::LastTick, versioned, watch,
 };
+
+/// The most names in one read. Each is a request, and a server throttles its clients at 1,000 open ones.
+const READ_BATCH: usize = 250;
 
 /// Leases on ZooKeeper. Clones share the connections, which belong to the runtime of the first call.
 #[derive(Clone)]
@@ -108,7 +111,7 @@ impl Backend for ZooKeeperBackend {
     }
 
     fn profile(&self) -> Profile {
-        let mut profile = Profile::with_keyed_locks(self).pipelining(true);
+        let mut profile = Profile::with_keyed_locks(self).batching_reads(READ_BATCH).pipelining(true);
         profile.batches_key_releases = true;
         profile.has_unqueued_waiters = !self.config().broadcast;
         profile
@@ -274,6 +277,19 @@ impl Backend for ZooKeeperBackend {
         limit: Duration,
     ) -> Result<IfRecords<RecordPage>, Failure> {
         self.0.shared.call_with_retry(limit, |call| versioned::read(call, query)).await.map(Ok)
+    }
+
+    async fn claims_of(&self, names: &[LeaseName], limit: Duration) -> Result<Claims, Failure> {
+        self.0.shared.call_with_retry(limit, |call| ledger::claims_of(call, names)).await
+    }
+
+    async fn records_of(
+        &self,
+        kind: RecordKind,
+        names: &[LeaseName],
+        limit: Duration,
+    ) -> Result<IfRecords<RecordPage>, Failure> {
+        self.0.shared.call_with_retry(limit, |call| versioned::read_named(call, kind, names)).await.map(Ok)
     }
 
     async fn write_record(

@@ -1,7 +1,8 @@
 //! The fire ledger: the transaction of a claim checks the version of the last claim.
 
 use simba_backend::{
-    Claim, Claimed, Effect, Failure, Grant, LeaseName, PlannedInstant, RecordKind, RecordVersion, Repeat,
+    Claim, Claimed, Claims, Effect, Failure, Grant, LeaseName, PlannedInstant, RecordKind, RecordVersion,
+    Repeat,
 };
 use simba_store::{Deadline, read_claim, write_claim};
 
@@ -119,4 +120,12 @@ pub(crate) async fn finish(call: Call<'_>, grant: &Grant, planned: PlannedInstan
 
 pub(crate) async fn last_claim(call: Call<'_>, name: &LeaseName) -> Result<Option<Claim>, Fault> {
     Ok(last(&call.shared.layout, &call.connection, name, call.deadline).await?.map(|(claim, _)| claim))
+}
+
+pub(crate) async fn claims_of(call: Call<'_>, names: &[LeaseName]) -> Result<Claims, Fault> {
+    let reads: Vec<_> = names.iter().map(|name| Read::Data(call.shared.layout.fire(name))).collect();
+    let nodes = call.connection.read(&reads, Effect::None, call.deadline).await?;
+
+    let found = names.iter().zip(nodes).filter(|(_, node)| node.stat.is_some());
+    found.map(|(name, node)| Ok((name.clone(), read_claim(&node.data).map_err(Fault::Unreadable)?))).collect()
 }

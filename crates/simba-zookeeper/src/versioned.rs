@@ -1,6 +1,8 @@
 //! The contract's records (C19). The version of a record is that of its node plus one.
 
-use simba_backend::{Effect, LeaseName, Record, RecordPage, RecordQuery, RecordVersion, RecordWrite};
+use simba_backend::{
+    Effect, LeaseName, Record, RecordKind, RecordPage, RecordQuery, RecordVersion, RecordWrite,
+};
 use zookeeper_client::Error;
 
 use crate::{
@@ -24,12 +26,11 @@ pub(crate) fn check(node: String, version: RecordVersion) -> Vec<Op> {
 }
 
 pub(crate) async fn read(call: Call<'_>, query: &RecordQuery) -> Result<RecordPage, Fault> {
-    let Call { shared, connection, deadline } = call;
     let RecordQuery { kind, names: wanted, .. } = query;
 
     let mut names: Vec<LeaseName> = query.only().cloned().into_iter().collect();
     if names.is_empty() {
-        let nodes = connection.children(&shared.layout.fires(), deadline).await?;
+        let nodes = call.connection.children(&call.shared.layout.fires(), call.deadline).await?;
         let name = |node: &String| LeaseName::new(node.strip_prefix(kind.as_str())?.strip_prefix('@')?).ok();
         names.extend(nodes.iter().filter_map(name));
         names.retain(|name| name.as_str().starts_with(&wanted.prefix) && Some(name) > wanted.after.as_ref());
@@ -37,9 +38,19 @@ pub(crate) async fn read(call: Call<'_>, query: &RecordQuery) -> Result<RecordPa
         names.truncate(wanted.limit.max(1) as usize);
     }
 
-    let reads: Vec<_> = names.iter().map(|name| Read::Data(shared.layout.versioned(*kind, name))).collect();
+    read_named(call, *kind, &names).await
+}
+
+pub(crate) async fn read_named(
+    call: Call<'_>,
+    kind: RecordKind,
+    names: &[LeaseName],
+) -> Result<RecordPage, Fault> {
+    let Call { shared, connection, deadline } = call;
+
+    let reads: Vec<_> = names.iter().map(|name| Read::Data(shared.layout.versioned(kind, name))).collect();
     let mut records = RecordPage::new();
-    for (name, node) in names.into_iter().zip(connection.read(&reads, Effect::None, deadline).await?) {
+    for (name, node) in names.iter().cloned().zip(connection.read(&reads, Effect::None, deadline).await?) {
         let Some(stat) = node.stat else { continue };
         let version = RecordVersion(u64::from(stat.version.cast_unsigned()) + 1);
         let record = Record::unpack(name, version, &String::from_utf8_lossy(&node.data));

@@ -80,6 +80,8 @@ const FAULTS: &[(&str, Fault)] = &[
     ("C19_a_guarded_claim_needs_the_version_and_the_lease", Fault::IgnoresTheGuard),
     ("C19_no_claim_follows_a_write_that_has_returned", Fault::IgnoresTheGuard),
     ("C19_a_record_survives_a_restart", Fault::ForgetsOverARestart),
+    ("C20_a_batch_has_the_claims_of_its_names", Fault::ForgetsClaims),
+    ("C20_a_batch_has_the_records_of_its_kind_and_names", Fault::CutsRecords),
 ];
 
 fn store(fault: Fault) -> Box<dyn simba_tck::backend::Store> {

@@ -3,10 +3,11 @@
 use std::{fmt, sync::Arc, time::Duration};
 
 use simba_backend::{
-    AcquireReport, Acquired, Backend, Capabilities, Claim, Claimed, Examination, Failure, FencingToken,
-    Finding, Forced, Grant, GuardedClaim, HintSink, Identity, IfRecords, InspectQuery, Inspection, KeepAlive,
-    LeaseName, Opened, Owner, PlannedInstant, Profile, RecordPage, RecordQuery, RecordVersion, RecordWrite,
-    ReleaseReport, Released, Repeat, Schema, SchemaState, SessionId, StoreId, Turnstile, Version,
+    AcquireReport, Acquired, Backend, Capabilities, Claim, Claimed, Claims, Examination, Failure,
+    FencingToken, Finding, Forced, Grant, GuardedClaim, HintSink, Identity, IfRecords, InspectQuery,
+    Inspection, KeepAlive, LeaseName, Opened, Owner, PlannedInstant, Profile, RecordKind, RecordPage,
+    RecordQuery, RecordVersion, RecordWrite, ReleaseReport, Released, Repeat, Schema, SchemaState, SessionId,
+    StoreId, Turnstile, Version,
 };
 use simba_store::{
     Connector, Deadline, Stays, Tls, again_if_cut, lease_micros, new_session_id, next_token, unreadable,
@@ -30,7 +31,7 @@ use crate::{
     inventory::describe,
     keyed::KeyedLocks,
     lock_wait::explained,
-    names::StoredNames,
+    names::{READ_BATCH, StoredNames},
     parts,
     server::Parsed,
 };
@@ -97,6 +98,11 @@ impl MysqlBackend {
         again_if_cut(limit, |limit| self.call(limit, text.clone())).await
     }
 
+    /// For calls that read the ledger or the records.
+    async fn read(&self, limit: Duration, text: &str) -> Result<ResultSets, Failure> {
+        again_if_cut(limit, |limit| no_wait::run(&self.0.pool, text, Access::Read, limit)).await
+    }
+
     /// For calls that write a schedule's row in the ledger.
     async fn write_ledger(
         &self,
@@ -113,6 +119,11 @@ impl MysqlBackend {
         parsed.map_err(|what| unreadable(self.config().shown(), what))
     }
 
+    fn key_list(&self, names: &[LeaseName]) -> String {
+        let keys: Vec<String> = names.iter().map(|name| self.key(name)).collect();
+        format!("'{}'", keys.join("', '"))
+    }
+
     fn key(&self, name: &LeaseName) -> String {
         self.0.names.key(name)
     }
@@ -124,7 +135,7 @@ impl Backend for MysqlBackend {
     }
 
     fn profile(&self) -> Profile {
-        let mut profile = Profile::with_keyed_locks(self);
+        let mut profile = Profile::with_keyed_locks(self).batching_reads(READ_BATCH);
         profile.polls_awaited = self.config().broadcast;
         profile.blocks_releases = true;
         profile.has_unqueued_waiters = true;
@@ -324,8 +335,7 @@ impl Backend for MysqlBackend {
     async fn last_claim(&self, name: &LeaseName, limit: Duration) -> Result<Option<Claim>, Failure> {
         let key = self.key(name);
         let text = format!("select planned_ms, token, finished from simba_fire where name = '{key}'");
-        let results =
-            again_if_cut(limit, |limit| no_wait::run(&self.0.pool, &text, Access::Read, limit)).await?;
+        let results = self.read(limit, &text).await?;
         self.parsed(replies::last_claim(&results))
     }
 
@@ -336,10 +346,31 @@ impl Backend for MysqlBackend {
     ) -> Result<IfRecords<RecordPage>, Failure> {
         let read = |limit| async move {
             let Some(text) = records::read_text(query, &self.0.names) else { return Ok(RecordPage::new()) };
-            let results =
-                again_if_cut(limit, |limit| no_wait::run(&self.0.pool, &text, Access::Read, limit)).await?;
+            let results = self.read(limit, &text).await?;
             self.parsed(records::page(&results, &self.0.names))
         };
+        self.0.records.with_records(&self.0.pool, false, limit, read).await
+    }
+
+    async fn claims_of(&self, names: &[LeaseName], limit: Duration) -> Result<Claims, Failure> {
+        let keys = self.key_list(names);
+        let text = format!("select planned_ms, token, finished, name from simba_fire where name in ({keys})");
+        self.parsed(replies::named_claims(&self.read(limit, &text).await?, &self.0.names))
+    }
+
+    async fn records_of(
+        &self,
+        kind: RecordKind,
+        names: &[LeaseName],
+        limit: Duration,
+    ) -> Result<IfRecords<RecordPage>, Failure> {
+        let keys = self.key_list(names);
+        let text = &format!(
+            "select name, version, content from simba_record where kind = '{kind}' and name in ({keys})"
+        );
+
+        let read =
+            |limit| async move { self.parsed(records::page(&self.read(limit, text).await?, &self.0.names)) };
         self.0.records.with_records(&self.0.pool, false, limit, read).await
     }
 

@@ -4,7 +4,7 @@ use std::{collections::HashSet, sync::Arc, time::Duration};
 
 use mysql_async::{FromValueError, Row, prelude::FromValue};
 use simba_backend::{
-    Acquired, Claim, Claimed, FencingToken, Grant, Held, KeepAlive, Outcome, Owned, Owner, Released,
+    Acquired, Claim, Claimed, Claims, FencingToken, Grant, Held, KeepAlive, Outcome, Owned, Owner, Released,
     VersionStep,
 };
 
@@ -144,4 +144,13 @@ pub(crate) fn claim(row: &Row, from: usize) -> Parsed<Claim> {
 
 pub(crate) fn last_claim(results: &ResultSets) -> Parsed<Option<Claim>> {
     rows(results, 0)?.first().map(|row| claim(row, 0)).transpose()
+}
+
+/// Claims, each followed by its key.
+pub(crate) fn named_claims(results: &ResultSets, names: &StoredNames) -> Parsed<Claims> {
+    let named = |row| {
+        let name = names.name(&column::<String>(row, 3)?).ok_or("a claim has an invalid name")?;
+        Ok((name, claim(row, 0)?))
+    };
+    rows(results, 0)?.iter().map(named).collect()
 }

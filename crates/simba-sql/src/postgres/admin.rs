@@ -31,28 +31,28 @@ with begun as materialized (
 )";
 
 /// Selects a page of leases. Parameters: the length of the namespace's prefix, the first possible key, the
-/// end, and how many rows. The server cannot see into a `case`. Otherwise it expects that few names match,
-/// and reads and sorts all of them for each page. The rows behind the end are no part of the page. They
-/// count, so that the server does not look for more.
+/// end, and how many rows.
+///
+/// A server that expects few matches reads and sorts all of them for each page. So a `case` hides the test of
+/// the namespace from its estimate. A subquery hides the limit, which makes it choose the plan that returns
+/// the first rows soonest.
 pub(crate) const INSPECT: &str = "\
 select l.name, l.token, s.id::text, n.instant - l.changed_us, n.instant - s.renewed_us, \
     least(s.expires_us - n.instant, s.lease_us), s.node, s.host, s.pid, s.client \
 from (select simba_now() as instant) n cross join simba_lease l \
 left join simba_session s on s.id = l.session and s.expires_us > n.instant \
-where l.name >= $2::text collate \"C\" \
-    and case when l.name >= $3::text collate \"C\" then true else strpos(substr(l.name, $1::int + 1), '/') = 0 end \
-order by l.name limit $4";
+where l.name >= $2::text collate \"C\" and l.name < $3::text collate \"C\" \
+    and case when strpos(substr(l.name, $1::int + 1), '/') = 0 then true end \
+order by l.name limit (select $4)";
 
 pub(crate) fn inspection(rows: &[Row], query: &InspectQuery, names: &StoredNames) -> Parsed<Inspection> {
     let wanted = usize::try_from(query.limit.max(1)).unwrap_or(usize::MAX);
-    let end = names.end(query);
-    let inside = rows.partition_point(|row| column::<&str>(row, 0).is_ok_and(|key| key < end.as_str()));
     let mut leases = Vec::new();
-    for row in rows.iter().take(inside.min(wanted)) {
+    for row in rows.iter().take(wanted) {
         let Some(name) = names.name(column(row, 0)?) else { continue };
         leases.push(LeaseRecord { name, token: token(column(row, 1)?)?, held: held(row)? });
     }
-    Ok(Inspection { leases, more: inside > wanted })
+    Ok(Inspection { leases, more: rows.len() > wanted })
 }
 
 fn held(row: &Row) -> Parsed<Option<HeldRecord>> {

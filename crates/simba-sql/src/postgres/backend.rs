@@ -7,10 +7,11 @@ use std::{fmt, sync::Arc, time::Duration};
 
 use parking_lot::Mutex;
 use simba_backend::{
-    AcquireReport, Acquired, Backend, Capabilities, Claim, Claimed, Examination, Failure, FencingToken,
-    Finding, Forced, Grant, GuardedClaim, HintSink, Identity, IfRecords, InspectQuery, Inspection, KeepAlive,
-    LeaseName, Opened, Owner, PlannedInstant, Profile, RecordPage, RecordQuery, RecordVersion, RecordWrite,
-    ReleaseReport, Released, Repeat, Schema, SchemaState, SessionId, StoreId, Version,
+    AcquireReport, Acquired, Backend, Capabilities, Claim, Claimed, Claims, Examination, Failure,
+    FencingToken, Finding, Forced, Grant, GuardedClaim, HintSink, Identity, IfRecords, InspectQuery,
+    Inspection, KeepAlive, LeaseName, Opened, Owner, PlannedInstant, Profile, RecordKind, RecordPage,
+    RecordQuery, RecordVersion, RecordWrite, ReleaseReport, Released, Repeat, Schema, SchemaState, SessionId,
+    StoreId, Version,
 };
 use simba_store::{
     Deadline, LastUse, Stays, again_if_cut, lease_micros, new_session_id, next_token, unreadable,
@@ -37,7 +38,7 @@ use crate::{
     blockers::{self, Searches},
     keyed::KeyedLocks,
     lock_wait::explained,
-    names::StoredNames,
+    names::{READ_BATCH, StoredNames},
     parts,
     server::Parsed,
 };
@@ -185,7 +186,8 @@ impl Backend for PostgresBackend {
     }
 
     fn profile(&self) -> Profile {
-        let mut profile = Profile::with_keyed_locks(self).pipelining(self.config().broadcast);
+        let mut profile =
+            Profile::with_keyed_locks(self).batching_reads(READ_BATCH).pipelining(self.config().broadcast);
         profile.blocks_releases = true;
         profile.acquires_behind_releases = self.config().broadcast;
         // Other nodes may be behind a pooler, even if this one is not.
@@ -534,6 +536,32 @@ impl Backend for PostgresBackend {
         let read = |limit| async move {
             let rows = again_if_cut(limit, |limit| self.query(limit, records::READ, params)).await?;
             self.parsed(records::page(&rows, names))
+        };
+        self.0.records.with_records(&self.0.pool, false, limit, read).await
+    }
+
+    async fn claims_of(&self, names: &[LeaseName], limit: Duration) -> Result<Claims, Failure> {
+        let keys: Vec<String> = names.iter().map(|name| self.0.names.key(name)).collect();
+        let params: &[Param<'_>] = &[(&keys, Type::TEXT_ARRAY)];
+
+        let sql = "select f.* from unnest($1::text[]) wanted, \
+            lateral (select planned_ms, token, finished, name from simba_fire where name = wanted offset 0) f";
+        let rows = again_if_cut(limit, |limit| self.query(limit, sql, params)).await?;
+        self.parsed(replies::named_claims(&rows, &self.0.names))
+    }
+
+    async fn records_of(
+        &self,
+        kind: RecordKind,
+        names: &[LeaseName],
+        limit: Duration,
+    ) -> Result<IfRecords<RecordPage>, Failure> {
+        let keys: Vec<String> = names.iter().map(|name| self.0.names.key(name)).collect();
+        let params: &[Param<'_>] = &[(&kind.as_str(), Type::TEXT), (&keys, Type::TEXT_ARRAY)];
+
+        let read = |limit| async move {
+            let rows = again_if_cut(limit, |limit| self.query(limit, records::READ_NAMED, params)).await?;
+            self.parsed(records::page(&rows, &self.0.names))
         };
         self.0.records.with_records(&self.0.pool, false, limit, read).await
     }

@@ -7,11 +7,18 @@ use super::replies::{self, column};
 use crate::{names::StoredNames, server::Parsed};
 
 /// Parameters: the kind, the first possible key, the end, the length of the namespace's prefix, and how many
-/// rows.
+/// rows. [`INSPECT`](super::admin::INSPECT) explains the `case` and the limit.
 pub(crate) const READ: &str = "\
 select name, version, content from simba_record \
-where kind = $1 and name >= $2::text collate \"C\" and name < $3::text collate \"C\" and strpos(substr(name, $4::int + 1), '/') = 0 \
-order by name limit $5";
+where kind = $1 and name >= $2::text collate \"C\" and name < $3::text collate \"C\" \
+    and case when strpos(substr(name, $4::int + 1), '/') = 0 then true end \
+order by name limit (select $5)";
+
+/// Parameters: the kind and the keys. With `= any`, a server without statistics reads all records of the
+/// kind.
+pub(crate) const READ_NAMED: &str = "\
+select r.* from unnest($2::text[]) wanted, \
+lateral (select name, version, content from simba_record where kind = $1 and name = wanted offset 0) r";
 
 /// Parameters: the kind, the key, the version to replace, the longest wait for a lock, and the content.
 /// Returns a row if it has written.

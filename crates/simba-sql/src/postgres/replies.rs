@@ -3,7 +3,7 @@
 use std::{sync::Arc, time::Duration};
 
 use simba_backend::{
-    Acquired, Claim, Claimed, FencingToken, Grant, Held, KeepAlive, Outcome, Owned, Owner, Released,
+    Acquired, Claim, Claimed, Claims, FencingToken, Grant, Held, KeepAlive, Outcome, Owned, Owner, Released,
 };
 use tokio_postgres::{
     Row,
@@ -188,6 +188,12 @@ pub(crate) fn claim(row: &Row) -> Parsed<Claim> {
         token: token(column(row, 1)?)?,
         finished: column(row, 2)?,
     })
+}
+
+/// Claims, each followed by its key.
+pub(crate) fn named_claims(rows: &[Row], names: &StoredNames) -> Parsed<Claims> {
+    let named = |row| Ok((names.name(column(row, 3)?).ok_or("a claim has an invalid name")?, claim(row)?));
+    rows.iter().map(named).collect()
 }
 
 /// A single token.

@@ -4,10 +4,11 @@ use std::{fmt, sync::Arc, time::Duration};
 
 use rusqlite::{Connection, Transaction};
 use simba_backend::{
-    Acquired, Backend, Capabilities, Claim, Claimed, Exactly, Examination, Failure, FencingToken, Forced,
-    Grant, GuardedClaim, HintSink, Identity, IfRecords, InspectQuery, Inspection, KeepAlive, LeaseName,
-    Opened, Outcome, Owner, PlannedInstant, Profile, RecordPage, RecordQuery, RecordVersion, RecordWrite,
-    ReleaseReport, Released, Repeat, Schema, SchemaState, SessionId, StoreId, Version,
+    Acquired, Backend, Capabilities, Claim, Claimed, Claims, Exactly, Examination, Failure, FencingToken,
+    Forced, Grant, GuardedClaim, HintSink, Identity, IfRecords, InspectQuery, Inspection, KeepAlive,
+    LeaseName, Opened, Outcome, Owner, PlannedInstant, Profile, RecordKind, RecordPage, RecordQuery,
+    RecordVersion, RecordWrite, ReleaseReport, Released, Repeat, Schema, SchemaState, SessionId, StoreId,
+    Version,
 };
 use simba_store::{new_session_id, next_token};
 
@@ -31,7 +32,7 @@ use super::{
     watch,
     worker::Worker,
 };
-use crate::names::StoredNames;
+use crate::names::{READ_BATCH, StoredNames};
 
 /// Leases in an `SQLite` file. Clones share the connections.
 #[derive(Clone)]
@@ -139,7 +140,7 @@ impl Backend for SqliteBackend {
     }
 
     fn profile(&self) -> Profile {
-        Profile::with_keyed_locks(self)
+        Profile::with_keyed_locks(self).batching_reads(READ_BATCH)
     }
 
     async fn open(&self, lease: Duration, owner: &Owner, limit: Duration) -> Result<Opened, Failure> {
@@ -321,6 +322,21 @@ impl Backend for SqliteBackend {
     ) -> Result<IfRecords<RecordPage>, Failure> {
         let query = query.clone();
         self.read(limit, move |statements, conn| statements.read_records(conn, &query)).await.map(Ok)
+    }
+
+    async fn claims_of(&self, names: &[LeaseName], limit: Duration) -> Result<Claims, Failure> {
+        let names = names.to_vec();
+        self.read(limit, move |statements, conn| statements.claims_of(conn, &names)).await
+    }
+
+    async fn records_of(
+        &self,
+        kind: RecordKind,
+        names: &[LeaseName],
+        limit: Duration,
+    ) -> Result<IfRecords<RecordPage>, Failure> {
+        let names = names.to_vec();
+        self.read(limit, move |statements, conn| statements.records_of(conn, kind, &names)).await.map(Ok)
     }
 
     async fn write_record(

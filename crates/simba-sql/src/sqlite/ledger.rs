@@ -1,7 +1,7 @@
 //! The statements of schedules: which scheduled time was claimed last, and by which term.
 
 use rusqlite::{Connection, OptionalExtension, Transaction, params};
-use simba_backend::{Claim, Claimed, Grant, LeaseName, PlannedInstant, Repeat, SessionId};
+use simba_backend::{Claim, Claimed, Claims, Grant, LeaseName, PlannedInstant, Repeat, SessionId};
 
 use super::statements::{Applied, Sql, Statements, bad_column, read_token};
 
@@ -55,6 +55,14 @@ impl Statements {
             )?
             .execute(params![self.names.key(&grant.name), planned.as_i64(), grant.token.as_i64()])?;
         Ok(Applied { value: found > 0, freed: false })
+    }
+
+    pub(crate) fn claims_of(&self, conn: &Connection, names: &[LeaseName]) -> Sql<Claims> {
+        let mut claims = Claims::new();
+        for name in names {
+            claims.extend(self.last_claim(conn, name)?.map(|claim| (name.clone(), claim)));
+        }
+        Ok(claims)
     }
 
     pub(crate) fn last_claim(&self, conn: &Connection, name: &LeaseName) -> Sql<Option<Claim>> {

@@ -41,6 +41,20 @@ impl Statements {
         conn.prepare_cached(sql)?.query_map(params, record)?.collect()
     }
 
+    pub(crate) fn records_of(
+        &self,
+        conn: &Connection,
+        kind: RecordKind,
+        names: &[LeaseName],
+    ) -> Sql<RecordPage> {
+        let mut records = RecordPage::new();
+        for name in names {
+            let page = self.read_records(conn, &RecordQuery::one(kind, name))?;
+            records.extend(page.into_iter().filter(|record| record.name == *name));
+        }
+        Ok(records)
+    }
+
     fn record_version(&self, conn: &Connection, kind: RecordKind, name: &LeaseName) -> Sql<RecordVersion> {
         if !has_table(conn, TABLE)? {
             return Ok(RecordVersion::NONE);

@@ -2,7 +2,7 @@
 
 use std::sync::{Arc, Mutex, PoisonError};
 
-use simba_backend::InspectQuery;
+use simba_backend::{InspectQuery, RecordKind, RecordQuery};
 use simba_services::Postgres;
 use simba_sql::postgres::{
     schema,
@@ -177,22 +177,40 @@ fn a_page_of_leases_does_not_read_the_others() {
     let sql = |sql: &str| server.sql("postgres", sql);
     assert_eq!(sql(schema::sql()), "");
 
-    for (stem, statistics) in [("a", "without statistics"), ("b", "with old ones")] {
+    for table in ["simba_lease", "simba_record"] {
+        assert_eq!(sql(&format!("alter table {table} set (autovacuum_enabled = off)")), "");
+    }
+
+    let store = store(&server.url("postgres"));
+    let reads_at_most = |most: usize, statement: &str| {
+        let log = server.process().log();
+        let (_, plan) = log.rsplit_once(statement).expect("a plan");
+        assert!((1..=most).contains(&rows(plan)), "{} rows, not {most}:\n{plan}", rows(plan));
+    };
+
+    // First without statistics, then with old ones.
+    for stem in ["a", "b"] {
         let fill = format!(
-            "insert into simba_lease select '{stem}-' || n, 1, null, 1 from generate_series(1, 50000) n"
+            "insert into simba_lease select '{stem}-' || n, 1, null, 1 from generate_series(1, 50000) n; \
+             insert into simba_record select 'pause', '{stem}-' || n, 1, '0 ' from generate_series(1, 50000) n"
         );
         assert_eq!(sql(&fill), "");
 
         // One in the middle, and one behind which there are other names.
-        for (prefix, after) in [(String::new(), Some(format!("{stem}-5"))), (format!("{stem}-4321"), None)] {
+        for (prefix, after, most) in
+            [(String::new(), Some(format!("{stem}-5")), 1_001), (format!("{stem}-4321"), None, 11)]
+        {
             let query = InspectQuery { prefix, after: after.map(|after| name(&after)), limit: 1_000 };
-            wait(store(&server.url("postgres")).inspect(&query, PLENTY)).expect("a page");
+            wait(store.inspect(&query, PLENTY)).expect("a page");
+            reads_at_most(most, "select l.name, l.token");
 
-            let log = server.process().log();
-            let (_, plan) = log.rsplit_once("select l.name, l.token").expect("a plan");
-            let worst = rows(plan);
-            assert!((1..=2_000).contains(&worst), "{statistics}: {worst} rows for a page of 1,000:\n{plan}");
+            wait(store.read_records(&RecordQuery::page(RecordKind::PAUSE, query), PLENTY)).unwrap().unwrap();
+            reads_at_most(most, "select name, version");
         }
+
+        let names: Vec<_> = (1..=100).map(|number| name(&format!("{stem}-{number}"))).collect();
+        wait(store.records_of(RecordKind::PAUSE, &names, PLENTY)).unwrap().unwrap();
+        reads_at_most(names.len(), "select r.* from");
         assert_eq!(sql("analyze"), "");
     }
 }

@@ -2,9 +2,9 @@
 
 use std::sync::Arc;
 
-use simba_backend::{Claim, Claimed, FencingToken, Forced, Grant, PlannedInstant, Repeat};
+use simba_backend::{Claim, Claimed, Claims, FencingToken, Forced, Grant, PlannedInstant, Repeat};
 
-use super::{Case, LEASE, LIMIT, Node, Shared, case, name, reopens};
+use super::{Case, LEASE, LIMIT, Node, Shared, case, full_batches, name, reopens};
 use crate::{Verdict, ensure};
 
 pub(crate) fn cases() -> Vec<Case> {
@@ -18,6 +18,7 @@ pub(crate) fn cases() -> Vec<Case> {
         case!("C14", a_claim_outlives_its_term),
         case!("C14", a_claim_survives_a_restart, where reopens),
         case!("C14", of_two_owners_that_race_one_claims),
+        case!("C20", a_batch_has_the_claims_of_its_names),
     ]
 }
 
@@ -249,5 +250,26 @@ async fn of_two_owners_that_race_one_claims(store: Shared) -> Verdict {
         let granted = [late, next].iter().filter(|claimed| **claimed == Claimed::Granted).count();
         ensure!(granted == 1, "round {round}: the first term was told {late:?}, the next one {next:?}");
     }
+    Ok(())
+}
+
+async fn a_batch_has_the_claims_of_its_names(store: Shared) -> Verdict {
+    let a = Node::lasting(&store, "a").await?;
+
+    let mut expected = Claims::new();
+    for (text, planned) in [("job", night(1)), ("Job", night(2)), ("job.t:", night(3)), ("jobs", night(4))] {
+        let token = a.win(text).await?;
+        a.claim_of(text, token, planned, Repeat::Never).await?;
+        let finished = text == "job" && a.finish(token, planned).await?;
+        a.release(text, token).await?;
+        expected.insert(name(text), Claim { planned, token, finished });
+    }
+    expected.remove("jobs");
+
+    let mut found = Claims::new();
+    for batch in full_batches(&*a.store, &["job.t:", "jo", "Job", "job"]) {
+        found.extend(a.store.claims_of(&batch, LIMIT).await.map_err(|e| format!("claims_of: {e}"))?);
+    }
+    ensure!(found == expected, "{expected:?} were claimed, and {found:?} are read");
     Ok(())
 }

@@ -260,6 +260,15 @@ pub(crate) fn name(text: &str) -> LeaseName {
     LeaseName::stored(text).unwrap_or_else(|error| panic!("{error}"))
 }
 
+/// These names behind unused ones, in batches of the largest size that the store accepts.
+fn full_batches(store: &dyn DynBackend, texts: &[&str]) -> Vec<Vec<LeaseName>> {
+    let size = store.profile().read_batch.map_or(1, usize::from);
+    let unused = (texts.len()..size).map(|number| name(&format!("{number:0128}")));
+
+    let names: Vec<_> = unused.chain(texts.iter().map(|text| name(text))).collect();
+    names.chunks(size).map(<[_]>::to_vec).collect()
+}
+
 /// A session of its own connection.
 #[derive(Clone)]
 pub(crate) struct Node {

@@ -7,7 +7,7 @@ use simba_backend::{
     Record, RecordKind, RecordQuery, RecordVersion, RecordWrite, Repeat,
 };
 
-use super::{Case, LIMIT, Node, Shared, Store, case, name, reopens};
+use super::{Case, LIMIT, Node, Shared, Store, case, full_batches, name, reopens};
 use crate::{Verdict, ensure, runtime};
 
 pub(crate) fn cases() -> Vec<Case> {
@@ -19,6 +19,7 @@ pub(crate) fn cases() -> Vec<Case> {
         case!("C19", a_guarded_claim_needs_the_version_and_the_lease, where keeps_records),
         case!("C19", no_claim_follows_a_write_that_has_returned, where keeps_records),
         case!("C19", a_record_survives_a_restart, where |store| keeps_records(store) && reopens(store)),
+        case!("C20", a_batch_has_the_records_of_its_kind_and_names, where keeps_records),
     ]
 }
 
@@ -263,5 +264,24 @@ async fn a_record_survives_a_restart(store: Shared) -> Verdict {
     ensure!(store.reopen(), "the store can be started again");
     let found = read(&*node(&store, "b").await?.store, NOTE, "job").await?;
     ensure!(written.is_some() && found == written, "{written:?} was written, and {found:?} is read");
+    Ok(())
+}
+
+async fn a_batch_has_the_records_of_its_kind_and_names(store: Shared) -> Verdict {
+    let a = node(&store, "a").await?.store;
+    write(&*a, (NOTE, "jobs"), None, (None, "another name")).await?;
+    write(&*a, (RecordKind::new("notes"), "jo"), None, (None, "another kind")).await?;
+
+    let mut expected = Vec::new();
+    for (lease, text) in [("Job", ""), ("job", &*"x".repeat(Record::MAX_SIZE)), ("job.1", "'\u{e9}")] {
+        expected.extend(write(&*a, (NOTE, lease), None, (FencingToken::new(7), text)).await?);
+    }
+
+    let mut found = Vec::new();
+    for batch in full_batches(&*a, &["job.1", "jo", "Job", "job"]) {
+        found.extend(reply("records_of", a.records_of(NOTE, &batch, LIMIT).await)?);
+    }
+    found.sort_by(|one, other| one.name.cmp(&other.name));
+    ensure!(found == expected, "{expected:?} were written, and {found:?} are read");
     Ok(())
 }
