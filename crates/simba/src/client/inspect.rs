@@ -447,6 +447,15 @@ impl Inspector {
         }
     }
 
+    /// The most names that the store reads in one call.
+    pub(crate) fn read_batch(&self) -> usize {
+        let batch = match &self.access {
+            Access::Client(client) => client.shared().store.read_batch,
+            Access::Store(store, _) => store.profile().read_batch,
+        };
+        batch.map_or(1, usize::from)
+    }
+
     /// Does not check the store: a claim is read only for a name that a listing has just shown.
     pub(crate) async fn last_claim(&self, name: LeaseName) -> Result<Option<Claim>, Error> {
         self.call(async move |store, limit| store.last_claim(&name, limit).await).await

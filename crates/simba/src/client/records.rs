@@ -9,7 +9,7 @@ use super::inspect::Inspector;
 use crate::error::Error;
 
 /// The number of records in a page.
-const PAGE: u32 = 100;
+pub(crate) const RECORD_PAGE: u32 = 100;
 /// How often an update starts again because another writer came first.
 const ROUNDS: u32 = 100;
 
@@ -37,9 +37,9 @@ impl Inspector {
         let mut all: Vec<Record> = Vec::new();
         loop {
             let after = all.last().map(|record| record.name.clone());
-            let names = InspectQuery { prefix: prefix.to_owned(), after, limit: PAGE };
+            let names = InspectQuery { prefix: prefix.to_owned(), after, limit: RECORD_PAGE };
             let page = self.record_page(RecordQuery::page(kind, names)).await?;
-            let is_last = page.len() < PAGE as usize;
+            let is_last = page.len() < RECORD_PAGE as usize;
             all.extend(page);
             if is_last {
                 return Ok(all);

@@ -6,8 +6,9 @@
 //! first, and its time limit starts when it goes out.
 
 use simba_backend::{
-    Claim, Claimed, DynBackend, Effect, Failure, FailureKind, Grant, GuardedClaim, IfRecords, LeaseName,
-    PlannedInstant, RecordPage, RecordQuery, RecordVersion, RecordWrite, Repeat, SessionId,
+    Claim, Claimed, Claims, DynBackend, Effect, Failure, FailureKind, Grant, GuardedClaim, IfRecords,
+    LeaseName, PlannedInstant, RecordKind, RecordPage, RecordQuery, RecordVersion, RecordWrite, Repeat,
+    SessionId,
 };
 use simba_core::call_queue::{End, Kind};
 use std::{any::Any, future::Future, sync::Arc, time::Duration};
@@ -153,6 +154,25 @@ impl Shared {
         let reply = self
             .call_as(Kind::ReadRecords, limit, async move |store, _| store.read_records(&query, limit).await);
         Ok(reply.await.ok_or(Error::Closed)??)
+    }
+
+    pub(crate) async fn claims_of(&self, names: Vec<LeaseName>) -> Result<Claims, Failure> {
+        let limit = self.timing.renew();
+        let reply =
+            self.call_as(Kind::ReadClaim, limit, async move |store, _| store.claims_of(&names, limit).await);
+        or_closed(reply.await)
+    }
+
+    pub(crate) async fn records_of(
+        &self,
+        kind: RecordKind,
+        names: Vec<LeaseName>,
+    ) -> Result<RecordPage, Error> {
+        let limit = self.timing.renew();
+        let reply = self.call_as(Kind::ReadRecords, limit, async move |store, _| {
+            store.records_of(kind, &names, limit).await
+        });
+        Ok(or_closed(reply.await)??)
     }
 
     pub(crate) async fn write_record(

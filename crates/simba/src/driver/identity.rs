@@ -11,7 +11,7 @@
 use simba_backend::{
     DynBackend, Effect, Expiry, Failure, FailureKind, Identity, IdentityState, Profile, StoreId,
 };
-use std::{sync::Mutex, time::Duration};
+use std::{num::NonZeroUsize, sync::Mutex, time::Duration};
 
 use super::{events::Event, timeout::bounded};
 use crate::wait::lock;
@@ -22,6 +22,7 @@ pub(crate) struct KnownStore {
     pub(crate) wanted: Option<StoreId>,
     pub(crate) keeps_keyed_locks: bool,
     pub(crate) expiry: Expiry,
+    pub(crate) read_batch: Option<NonZeroUsize>,
     memory: Mutex<Memory>,
     /// Held during a question, so that attempts side by side ask once.
     asking: tokio::sync::Mutex<()>,
@@ -39,9 +40,9 @@ struct Memory {
 
 impl KnownStore {
     pub(super) fn new(wanted: Option<StoreId>, backend: &dyn DynBackend) -> Self {
-        let Profile { keyed_locks: keeps_keyed_locks, expiry, .. } = backend.profile();
+        let Profile { keyed_locks: keeps_keyed_locks, expiry, read_batch, .. } = backend.profile();
         let asking = tokio::sync::Mutex::default();
-        Self { wanted, keeps_keyed_locks, expiry, memory: Mutex::default(), asking }
+        Self { wanted, keeps_keyed_locks, expiry, read_batch, memory: Mutex::default(), asking }
     }
 
     /// The identity that the store reported last.

@@ -143,7 +143,8 @@ impl Contender {
         if let Some(holder) = self.holder.get()
             && let FailedAttempt::Refused(held) = attempt()
         {
-            holder.send_replace(held);
+            // Most refusals are no news, and must not wake a task for each schedule.
+            holder.send_if_modified(|known| std::mem::replace(known, held).token != known.token);
         }
     }
 

@@ -3,18 +3,23 @@
 //!
 //! It runs on the engine's runtime, because a schedule that blocks has none, and its thread may be busy for
 //! hours. No run depends on it.
+//!
+//! It makes a round in each renew interval until nothing is left to do. Then the [poller](super::poller)
+//! takes over.
 
-use std::{sync::Arc, time::Duration};
+use std::{future::pending, sync::Arc, time::Duration};
 
-use simba_backend::{FencingToken, Held, LeaseName, PlannedInstant};
+use simba_backend::{FencingToken, Held, LeaseName, PlannedInstant, RecordKind, RecordVersion};
 use simba_core::schedule::Calendar;
 use simba_schedule::When;
 use tokio_util::sync::CancellationToken;
 
 use super::{
     plan::{Context, Plan},
+    poller::{Poller, rounds_per_poll},
     stored::{
         definition,
+        history::HISTORY,
         history_writer::{Change, Journal},
         last_seen::Memory,
         patterns::{self, Compared},
@@ -29,12 +34,6 @@ use crate::{
 
 /// How often this node asks for the pattern of one leader. An older version announces none.
 const MOST_COMPARISONS: u32 = 10;
-
-/// Only views and metrics need a leader to poll the pause, and a standby the leader's definition. A client
-/// polls about this many schedules in a renew interval.
-const POLLS_PER_RENEWAL: usize = 20;
-/// It polls each at least once in this many renew intervals.
-const RAREST_POLL: usize = 12;
 
 /// A standby reads the ledger this long after a scheduled time. By then a healthy leader has claimed it.
 const CLAIM_TIME: Duration = Duration::from_millis(500);
@@ -53,6 +52,8 @@ pub(super) struct Companion {
     ending: CancellationToken,
     /// The leader's token and pattern when this standby last read the history.
     last_read: Option<(FencingToken, Option<String>)>,
+    /// The version of that history, unless it has another definition.
+    agreed_history: Option<RecordVersion>,
     /// The own term whose pattern is announced.
     announced: Option<FencingToken>,
     /// The leader that this node stands by for.
@@ -80,6 +81,34 @@ enum LeaderPattern {
     Other,
 }
 
+/// A schedule has nothing to do until one of these values changes in the store.
+#[derive(Default)]
+struct Idle {
+    register: Option<(LeaseName, Option<PlannedInstant>)>,
+    pause: Option<RecordVersion>,
+    history: Option<RecordVersion>,
+}
+
+impl Idle {
+    async fn ended(&self, poller: Poller<'_>, name: &LeaseName) {
+        let register = async {
+            let Some((lease, number)) = &self.register else { return pending().await };
+            poller.claim_changed(lease, *number).await;
+        };
+        let record = |kind, version| async move {
+            let Some(version) = version else { return pending().await };
+            poller.record_changed(kind, name, version).await;
+        };
+
+        tokio::select! {
+            biased;
+            () = register => {}
+            () = record(RecordKind::PAUSE, self.pause) => {}
+            () = record(HISTORY, self.history) => {}
+        }
+    }
+}
+
 impl Companion {
     /// Starts the companion of a schedule, and reports a pattern that may surprise.
     pub(super) fn start(context: &Arc<Context>, contender: &Arc<Contender>, plan: &Plan) {
@@ -98,6 +127,7 @@ impl Companion {
             definition_hash: plan.extras.definition_hash.clone(),
             ending: plan.ending.clone(),
             last_read: None,
+            agreed_history: None,
             announced: None,
             leader: None,
             sign: None,
@@ -123,32 +153,81 @@ impl Companion {
     async fn accompany(&mut self, contender: &Contender) {
         let shared = &contender.shared;
         let mut holder = contender.holder();
+        let mut was_idle = false;
 
         for round in 0_usize.. {
             let changed = contender.changed();
             let leadership = contender.leadership();
             let held = holder.borrow().clone();
-            let rounds_per_poll = Memory::count(shared).div_ceil(POLLS_PER_RENEWAL).min(RAREST_POLL);
-            let is_poll_due = round.is_multiple_of(rounds_per_poll);
+            let is_poll_due = was_idle || round.is_multiple_of(rounds_per_poll(Memory::count(shared)));
 
-            // A failed call is repeated in the next round. An outage is reported by the session.
-            if let Some(term) = leadership.term() {
-                drop(self.leads(term.token()).await);
-                self.context.metrics.refresh_as_leader(term.token(), is_poll_due).await;
-            } else {
-                drop(self.read_history(&held, is_poll_due).await);
-                drop(self.compare_patterns(&held, &leadership).await);
-                let store = self.context.client.inspect_unchecked();
-                self.context.metrics.refresh_as_standby(&store, &contender.name).await;
-            }
+            // A failed call is repeated in the next round. An outage is reported by the session. The rounds
+            // are boxed, so that an idle schedule takes little memory.
+            let idle = match leadership.term() {
+                Some(term) => Box::pin(self.round_as_leader(term.token(), is_poll_due)).await,
+                None => Box::pin(self.round_as_standby(&held, &leadership, is_poll_due)).await,
+            };
 
+            let idle = idle.zip(Poller::of(shared));
+            was_idle = idle.is_some();
+            let next_round = async {
+                match &idle {
+                    Some((idle, poller)) => idle.ended(*poller, &contender.name).await,
+                    None => shared.rest(shared.timing.renew()).await,
+                }
+            };
+
+            let follows_holder = was_idle || self.definition_hash.is_some();
             tokio::select! {
                 biased;
                 () = changed => {}
-                _ = holder.wait_for(|now| now.token != held.token), if self.definition_hash.is_some() => {}
-                () = shared.rest(shared.timing.renew()) => {}
+                _ = holder.wait_for(|now| now.token != held.token), if follows_holder => {}
+                () = next_round => {}
             }
         }
+    }
+
+    /// Returns `None` if something is left for the next round.
+    async fn round_as_leader(&mut self, term: FencingToken, is_poll_due: bool) -> Option<Idle> {
+        let has_request = self.leads(term).await;
+        let Context { metrics, journal, requests, .. } = &*self.context;
+        metrics.refresh_as_leader(term, is_poll_due).await;
+
+        let is_announced = self.lease.is_none() || self.announced == Some(term);
+        if has_request != Ok(false) || !is_announced || !journal.is_saved_by(term) {
+            return None;
+        }
+
+        Some(Idle {
+            register: requests.idle_register().map(|(lease, number)| (lease.clone(), number)),
+            pause: Some(metrics.pause_version()?),
+            history: metrics.awaits_former_leader().then(|| journal.version()),
+        })
+    }
+
+    /// Returns `None` if something is left for the next round.
+    async fn round_as_standby(
+        &mut self,
+        holder: &Held,
+        leadership: &Leadership,
+        is_poll_due: bool,
+    ) -> Option<Idle> {
+        let read = self.read_history(holder, is_poll_due).await;
+        drop(self.compare_patterns(holder, leadership).await);
+        let store = self.context.client.inspect_unchecked();
+        self.context.metrics.refresh_as_standby(&store, &self.contender.name).await;
+
+        let is_compared = match self.leader.filter(|leader| Some(leader.token) == holder.token)?.pattern {
+            LeaderPattern::Unknown { comparisons } => comparisons >= MOST_COMPARISONS,
+            LeaderPattern::Same => true,
+            LeaderPattern::Other => false,
+        };
+        if read.is_err() || !is_compared || self.context.metrics.has_led_last() {
+            return None;
+        }
+
+        let history = self.definition_hash.is_some().then_some(self.agreed_history?);
+        Some(Idle { history, ..Idle::default() })
     }
 
     /// Records that this standby has the job, and shows whether its definition differs from the leader's.
@@ -176,6 +255,7 @@ impl Companion {
 
         let theirs = plan.and_then(|plan| plan.definition);
         let differs = theirs.as_ref().zip(self.definition_hash.as_ref()).is_some_and(|(a, b)| a != b);
+        self.agreed_history = (!differs).then(|| self.context.journal.version());
         self.definition_sign.take_if(|sign| !differs || !sign.is_valid());
         if differs && self.definition_sign.is_none() {
             self.definition_sign = definition::show(&self.context.client, &self.contender.name).await?;
@@ -183,7 +263,8 @@ impl Companion {
         Ok(())
     }
 
-    async fn leads(&mut self, token: FencingToken) -> Result<(), LockError> {
+    /// Returns whether a manual run is requested.
+    async fn leads(&mut self, token: FencingToken) -> Result<bool, LockError> {
         self.leader = None;
         self.definition_sign = None;
         // The store may have got its table for records.
@@ -269,7 +350,17 @@ async fn follow_ledger(contender: &Contender, when: &When, journal: &Journal) {
         let next = when.next_after(shared.clock.wall()).unwrap_or(PlannedInstant::MAX);
         if !contender.leadership().is_leader() && is_behind() {
             // A failed call is repeated. An outage is reported by the session.
-            memory.saw_claim(shared.last_claim(contender.name.clone()).await.ok().flatten());
+            let read = shared.last_claim(contender.name.clone()).await.ok();
+            memory.saw_claim(read.flatten());
+
+            // The ledger of a paused job stays behind.
+            if let Some((last, poller)) = read.zip(Poller::of(shared)).filter(|_| is_behind()) {
+                tokio::select! {
+                    biased;
+                    () = poller.claim_changed(&contender.name, last.map(|claim| claim.planned)) => continue,
+                    () = shared.rest(between(shared.clock.wall(), next)) => continue,
+                }
+            }
         }
 
         let longest = if is_behind() { shared.timing.renew() } else { WALL_CLOCK_CHECK };

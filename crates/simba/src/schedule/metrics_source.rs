@@ -8,7 +8,7 @@ use std::{
     time::Duration,
 };
 
-use simba_backend::{FencingToken, LeaseName, PlannedInstant, RecordKind};
+use simba_backend::{FencingToken, LeaseName, PlannedInstant, RecordKind, RecordVersion};
 use simba_core::schedule::{Pause, RunOutcome};
 use simba_schedule::When;
 
@@ -24,6 +24,8 @@ pub(super) struct MetricsSource {
     when: Mutex<When>,
     journal: Arc<Journal>,
     pause: Mutex<Option<Pause>>,
+    /// `None` if the leader's last read has failed.
+    pause_version: Mutex<Option<RecordVersion>>,
     /// This node's latest term, until another node has led.
     last_term: Mutex<Option<FencingToken>>,
 }
@@ -34,6 +36,7 @@ impl MetricsSource {
             when: Mutex::new(when.clone()),
             journal: Arc::clone(journal),
             pause: Mutex::default(),
+            pause_version: Mutex::default(),
             last_term: Mutex::default(),
         })
     }
@@ -49,16 +52,30 @@ impl MetricsSource {
             return;
         }
 
-        if let Ok(record) = self.journal.read(RecordKind::PAUSE).await {
+        let read = self.journal.read(RecordKind::PAUSE).await.ok();
+        *lock(&self.pause_version) = read.as_ref().map(|record| RecordVersion::of(record.as_ref()));
+        if let Some(record) = read {
             *lock(&self.pause) = history::pause(record.as_ref());
         }
 
-        // The former leader may still record how that run really ended.
-        let history = self.journal.history();
-        if history.runs.first().is_some_and(|run| run.outcome == RunOutcome::Interrupted) {
+        if self.awaits_former_leader() {
             // After a failure the next poll tries again.
             drop(self.journal.reload().await);
         }
+    }
+
+    pub(super) fn pause_version(&self) -> Option<RecordVersion> {
+        *lock(&self.pause_version)
+    }
+
+    /// Whether the former leader may still record how its last run really ended.
+    pub(super) fn awaits_former_leader(&self) -> bool {
+        self.journal.history().runs.first().is_some_and(|run| run.outcome == RunOutcome::Interrupted)
+    }
+
+    /// Whether no other node is known to have led since this one.
+    pub(super) fn has_led_last(&self) -> bool {
+        lock(&self.last_term).is_some()
     }
 
     /// Stops reporting once another node has led.
@@ -85,7 +102,7 @@ impl Reports for MetricsSource {
         let led_for = leads.then_some(Duration::ZERO);
         let facts = Facts { when: Some(&when), history: &history, pause: pause.as_ref(), led_for };
 
-        let is_current = leads || lock(&self.last_term).is_some();
+        let is_current = leads || self.has_led_last();
         Reported { status: is_current.then(|| facts.status(now)), last_success: history.last_success }
     }
 }

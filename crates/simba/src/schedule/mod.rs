@@ -62,6 +62,7 @@ mod local;
 mod metrics_source;
 mod operator;
 mod plan;
+mod poller;
 mod progress;
 mod queue;
 mod runner;

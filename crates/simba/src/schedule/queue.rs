@@ -51,6 +51,12 @@ pub(super) enum QueueStage {
     Running,
 }
 
+impl QueueStage {
+    const fn is_waiting(self) -> bool {
+        matches!(self, Self::Queued { .. } | Self::Locked)
+    }
+}
+
 /// The schedules of one client.
 #[derive(Default)]
 pub(super) struct Queue(Mutex<Table>);
@@ -59,6 +65,8 @@ pub(super) struct Queue(Mutex<Table>);
 struct Table {
     limit: Option<NonZeroU32>,
     entries: BTreeMap<u64, Entry>,
+    /// Whether the last [`advance`](Self::advance) has left a run waiting.
+    has_waiting: bool,
 }
 
 struct Entry {
@@ -161,6 +169,8 @@ impl Table {
                 _ => reserved.extend(lock),
             }
         }
+
+        self.has_waiting = self.entries.values().any(|entry| entry.stage.is_waiting());
     }
 }
 
@@ -220,10 +230,8 @@ impl Member {
         table.entries.insert(self.id, Entry { job: Arc::clone(&self.job), stage, time });
 
         // A run may have got here just as the limit was lifted.
-        let is_waiting = |stage| matches!(stage, QueueStage::Queued { .. } | QueueStage::Locked);
-        let affects_others =
-            table.restricts(&self.job) && table.entries.values().any(|entry| is_waiting(entry.stage));
-        if is_waiting(stage) || affects_others {
+        let affects_others = table.restricts(&self.job) && table.has_waiting;
+        if stage.is_waiting() || affects_others {
             table.advance();
         }
     }
@@ -236,7 +244,7 @@ impl Member {
     /// Enters [`QueueStage::Queued`] or [`QueueStage::Locked`], and waits until the queue moves the run on.
     pub(super) async fn pass(&self, stage: QueueStage, time: PlannedInstant) {
         self.set(stage, time);
-        while matches!(self.stage(), QueueStage::Queued { .. } | QueueStage::Locked) {
+        while self.stage().is_waiting() {
             self.job.advanced.notified().await;
         }
     }

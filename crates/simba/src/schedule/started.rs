@@ -88,7 +88,8 @@ impl Started {
         self.context.metrics.set_when(&plan.when);
         self.apply_progress_timeout(&term, plan.options.progress_timeout);
 
-        runner::lead(&self.context, &plan, &term).await
+        // Boxed, or each wrapper of the work would reserve room for a copy.
+        Box::pin(runner::lead(&self.context, &plan, &term)).await
     }
 
     fn apply_progress_timeout(&self, term: &Term, timeout: Option<Duration>) {

@@ -1,10 +1,10 @@
 //! A store that runs the hooks of a test before acquires and keep-alives.
 
 use simba::backend::{
-    Acquired, Backend, Capabilities, Claim, Claimed, DynBackend, Examination, Failure, Forced, Grant,
+    Acquired, Backend, Capabilities, Claim, Claimed, Claims, DynBackend, Examination, Failure, Forced, Grant,
     GuardedClaim, HintSink, Identity, IfRecords, InspectQuery, Inspection, KeepAlive, Opened, Owner,
-    PlannedInstant, RecordPage, RecordQuery, RecordVersion, RecordWrite, Released, Repeat, Schema,
-    SchemaState, SessionId, StoreId, Version,
+    PlannedInstant, Profile, RecordKind, RecordPage, RecordQuery, RecordVersion, RecordWrite, Released,
+    Repeat, Schema, SchemaState, SessionId, StoreId, Version,
 };
 use simba::{FencingToken, LeaseName};
 use std::fmt;
@@ -55,6 +55,12 @@ impl fmt::Debug for Observed {
 impl Backend for Observed {
     fn capabilities(&self) -> Capabilities {
         self.store.capabilities()
+    }
+    fn profile(&self) -> Profile {
+        let mut profile = Profile::with_keyed_locks(self);
+        profile.keyed_locks = false;
+        profile.read_batch = self.store.profile().read_batch;
+        profile
     }
     async fn open(&self, lease: Duration, owner: &Owner, limit: Duration) -> Result<Opened, Failure> {
         self.store.open(lease, owner, limit).await
@@ -131,6 +137,19 @@ impl Backend for Observed {
         limit: Duration,
     ) -> Result<IfRecords<RecordPage>, Failure> {
         self.store.read_records(query, limit).await
+    }
+
+    async fn claims_of(&self, names: &[LeaseName], limit: Duration) -> Result<Claims, Failure> {
+        self.store.claims_of(names, limit).await
+    }
+
+    async fn records_of(
+        &self,
+        kind: RecordKind,
+        names: &[LeaseName],
+        limit: Duration,
+    ) -> Result<IfRecords<RecordPage>, Failure> {
+        self.store.records_of(kind, names, limit).await
     }
 
     async fn write_record(

@@ -2,10 +2,10 @@
 
 use super::millis;
 use simba::backend::{
-    Acquired, Backend, Capabilities, Claim, Claimed, Effect, Failure, FailureKind, FencingToken, Grant,
-    GuardedClaim, HintSink, IfRecords, InspectQuery, Inspection, KeepAlive, LeaseName, Opened, Owner,
-    PlannedInstant, RecordPage, RecordQuery, RecordVersion, RecordWrite, Released, Repeat, SessionId,
-    Version,
+    Acquired, Backend, Capabilities, Claim, Claimed, Claims, Effect, Failure, FailureKind, FencingToken,
+    Grant, GuardedClaim, HintSink, IfRecords, InspectQuery, Inspection, KeepAlive, LeaseName, Opened, Owner,
+    PlannedInstant, Profile, RecordKind, RecordPage, RecordQuery, RecordVersion, RecordWrite, Released,
+    Repeat, SessionId, Version,
 };
 use simba::memory::MemoryBackend;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
@@ -155,6 +155,12 @@ impl Backend for FaultStore {
     fn capabilities(&self) -> Capabilities {
         self.inner.capabilities()
     }
+    fn profile(&self) -> Profile {
+        let mut profile = Profile::with_keyed_locks(self);
+        profile.keyed_locks = false;
+        profile.read_batch = self.inner.profile().read_batch;
+        profile
+    }
     async fn open(&self, lease: Duration, owner: &Owner, limit: Duration) -> Result<Opened, Failure> {
         let lease = lease.min(millis(self.longest.load(Ordering::SeqCst)));
         self.through(self.inner.open(lease, owner, limit)).await
@@ -246,6 +252,19 @@ impl Backend for FaultStore {
         limit: Duration,
     ) -> Result<IfRecords<RecordPage>, Failure> {
         self.through(self.inner.read_records(query, limit)).await
+    }
+
+    async fn claims_of(&self, names: &[LeaseName], limit: Duration) -> Result<Claims, Failure> {
+        self.through(self.inner.claims_of(names, limit)).await
+    }
+
+    async fn records_of(
+        &self,
+        kind: RecordKind,
+        names: &[LeaseName],
+        limit: Duration,
+    ) -> Result<IfRecords<RecordPage>, Failure> {
+        self.through(self.inner.records_of(kind, names, limit)).await
     }
 
     async fn write_record(

@@ -4,11 +4,11 @@ use std::{fmt, future::pending, sync::Arc, time::Duration};
 
 use simba::{Builder, Simba};
 use simba_backend::{
-    AcquireReport, Acquired, Admission, Backend, BoxFuture, Capabilities, Claim, Claimed, Effect,
+    AcquireReport, Acquired, Admission, Backend, BoxFuture, Capabilities, Claim, Claimed, Claims, Effect,
     Examination, Expiry, Failure, FailureKind, FencingToken, Forced, Grant, GuardedClaim, Hint, HintSink,
     IfRecords, InspectQuery, Inspection, KeepAlive, LeaseName, Opened, Outcome, Owner, PlannedInstant,
-    Profile, RecordPage, RecordQuery, RecordVersion, RecordWrite, Released, Repeat, SessionId, Turnstile,
-    Version,
+    Profile, RecordKind, RecordPage, RecordQuery, RecordVersion, RecordWrite, Released, Repeat, SessionId,
+    Turnstile, Version,
 };
 use tokio::{
     sync::{Mutex, mpsc, oneshot},
@@ -414,6 +414,27 @@ impl Backend for Link {
     async fn read_records(&self, query: &RecordQuery, _: Duration) -> Reply<IfRecords<RecordPage>> {
         let query = query.clone();
         self.plain("read", move |store, _| Ok(store.records().read(&query))).await
+    }
+
+    async fn claims_of(&self, names: &[LeaseName], _: Duration) -> Reply<Claims> {
+        let names = names.to_vec();
+        self.plain("last claim", move |store, _| {
+            names.iter().filter_map(|name| Some((name.clone(), store.last_claim(name)?))).collect()
+        })
+        .await
+    }
+
+    async fn records_of(
+        &self,
+        kind: RecordKind,
+        names: &[LeaseName],
+        _: Duration,
+    ) -> Reply<IfRecords<RecordPage>> {
+        let names = names.to_vec();
+        self.plain("read", move |store, _| {
+            Ok(names.iter().filter_map(|name| store.records().get(kind, name).cloned()).collect())
+        })
+        .await
     }
 
     async fn write_record(

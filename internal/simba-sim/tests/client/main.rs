@@ -4,6 +4,7 @@
 
 mod account;
 #[cfg(unix)]
+mod idle_jobs;
 mod jobs;
 mod link;
 mod load;

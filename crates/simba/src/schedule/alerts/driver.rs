@@ -2,13 +2,16 @@
 
 use std::{
     collections::BTreeMap,
-    sync::{Arc, Mutex, OnceLock},
+    sync::{
+        Arc, Mutex, OnceLock,
+        atomic::{AtomicBool, Ordering},
+    },
     time::Duration,
 };
 
-use simba_backend::{FencingToken, LeaseName, Owner, PlannedInstant, RecordKind};
+use simba_backend::{FencingToken, LeaseName, Owner, PlannedInstant, Record, RecordKind};
 use simba_core::{
-    SessionStatus, Timing,
+    Instant, SessionStatus, Timing,
     schedule::{Calendar, LastRun, Run, RunEnd, RunOutcome},
     semaphore::slot_of,
 };
@@ -96,6 +99,10 @@ pub struct Alerts {
     jobs: Mutex<BTreeMap<LeaseName, Arc<WatchedJob>>>,
     outage: Mutex<Outage>,
     calls: Semaphore,
+    /// Whether a job may be unreadable. It saves a look at each job in every second.
+    has_failed_reads: AtomicBool,
+    /// When the last sweep ended. Held during a sweep.
+    swept_at: tokio::sync::Mutex<Option<Instant>>,
 }
 
 impl Alerts {
@@ -108,6 +115,8 @@ impl Alerts {
             client: OnceLock::new(),
             jobs: Mutex::default(),
             calls: Semaphore::new(CONCURRENT_CALLS),
+            has_failed_reads: AtomicBool::new(false),
+            swept_at: tokio::sync::Mutex::default(),
         }
     }
 
@@ -164,8 +173,15 @@ impl Alerts {
     /// How long the caller may wait for an outcome before it calls [`check`](Self::check).
     pub fn time_until_check(&self, job: &WatchedJob) -> Duration {
         let term = self.term(job);
+        let now = self.clock.now();
+
+        // The ledger can only put a check off, and takes a search of the calendar.
+        if lock(&job.state).time_until_check(term, Duration::ZERO, now) >= CHECK_INTERVAL {
+            return CHECK_INTERVAL;
+        }
+
         let safe_for = self.safe_until(job).map_or(Duration::ZERO, |until| between(self.wall(), until));
-        lock(&job.state).time_until_check(term, safe_for, self.clock.now()).min(CHECK_INTERVAL)
+        lock(&job.state).time_until_check(term, safe_for, now).min(CHECK_INTERVAL)
     }
 
     fn term(&self, job: &WatchedJob) -> Option<FencingToken> {
@@ -184,8 +200,16 @@ impl Alerts {
     /// Reads the job's state if that is due, and sends what is owed. `deliver` returns whether an alert has
     /// reached somebody.
     pub async fn check(&self, job: &WatchedJob, deliver: impl AsyncFnMut(&JobAlert) -> bool) {
+        if !self.time_until_check(job).is_zero() {
+            return;
+        }
+        if lock(&job.state).is_quiet() {
+            self.sweep().await;
+        }
+
         if self.time_until_check(job).is_zero() {
-            self.read_and_send(job, Occasion::Timer, deliver).await;
+            // Boxed, so that the jobs that wait for a sweep take little memory.
+            Box::pin(self.read_and_send(job, Occasion::Timer, deliver)).await;
         }
     }
 
@@ -300,8 +324,7 @@ impl Alerts {
         let mut result = None;
         if let Some(store) = self.store() {
             let update = store.update_record(ALERT, &job.name, None, |found| {
-                let stored =
-                    found.and_then(|found| serde_json::from_str(&found.text).ok()).unwrap_or_default();
+                let stored = AlertRecord::parse(found);
                 let record = changed.insert(changed_from(Some(&stored)));
                 serde_json::to_string(record).ok().filter(|_| *record != stored)
             });
@@ -324,6 +347,7 @@ impl Alerts {
         let mut state = lock(&job.state);
         let since = state.unreadable.as_ref().map_or(self.clock.now(), |(since, _)| *since);
         state.unreadable = read.as_ref().err().map(|error| (since, error.to_string()));
+        self.has_failed_reads.fetch_or(read.is_err(), Ordering::SeqCst);
         drop(state);
 
         read.ok()?.map(|found| self.with_unsaved_runs(found))
@@ -345,6 +369,72 @@ impl Alerts {
         let mut leases = self.store()?.leases(name).await.ok()?;
         leases.retain(|lease| is_meant(lease.name.as_str()));
         Some(leases.into_iter().filter_map(|lease| Some(lease.held?.owner)).collect())
+    }
+}
+
+/// A check costs eight calls, and nearly always finds nothing. A sweep finds that for a whole batch of jobs
+/// with four. It sends nothing: a job with any news keeps its own check.
+impl Alerts {
+    /// Covers the quiet jobs whose checks are due soon, unless a recent sweep has.
+    async fn sweep(&self) {
+        let mut swept_at = self.swept_at.lock().await;
+        if swept_at.is_some_and(|at| self.clock.now().saturating_since(at) < CHECK_INTERVAL / 2) {
+            return;
+        }
+        let Some(store) = self.store().filter(|store| store.record_batch() > 1) else { return };
+
+        let mut jobs: Vec<_> = lock(&self.jobs).values().cloned().collect();
+        jobs.retain(|job| self.time_until_check(job) < CHECK_INTERVAL && lock(&job.state).is_quiet());
+
+        for batch in jobs.chunks(store.record_batch()) {
+            // The checks of the jobs report the failure.
+            let Ok(()) = Box::pin(self.sweep_batch(&store, batch)).await else { break };
+        }
+        *swept_at = Some(self.clock.now());
+    }
+
+    async fn sweep_batch(&self, store: &Inspector, jobs: &[Arc<WatchedJob>]) -> Result<(), Error> {
+        let moment = self.moment(Occasion::Timer);
+        let terms: BTreeMap<_, _> =
+            jobs.iter().filter_map(|job| Some((job.name.clone(), self.leader(job)?))).collect();
+
+        let idle = store.idle_schedules(&terms).await?;
+        let names: Vec<_> = idle.iter().map(|found| found.name.clone()).collect();
+        let records = store.records_of(ALERT, &names).await?;
+
+        for found in idle {
+            let Some(job) = jobs.iter().find(|job| job.name == found.name) else { continue };
+            let found = self.with_unsaved_runs(found);
+            let view = View::of_store(&found, self.timing.renew(), moment.wall);
+
+            let mut record = AlertRecord::parse(records.get(&job.name));
+            if !record.has_begun() {
+                let started = lock(&job.state).started;
+                let begin = |stored: Option<&Record>| {
+                    record = AlertRecord::parse(stored);
+                    let is_new = !record.has_begun();
+                    record.begin(&view, started);
+                    serde_json::to_string(&record).ok().filter(|_| is_new)
+                };
+                store.update_record(ALERT, &job.name, None, begin).await?;
+            }
+
+            // A term that has begun since the read needs its own check.
+            let own_term = self.term(job).filter(|own| *own == terms[&job.name]);
+            let mut state = lock(&job.state);
+            if state.has_no_news(&record, &view, moment) {
+                state.set_record(record, true);
+                state.checked(Some(&found), own_term, moment);
+            }
+        }
+        Ok(())
+    }
+
+    /// This node's term, or else the one that has refused its last attempt.
+    fn leader(&self, job: &WatchedJob) -> Option<FencingToken> {
+        let started = Started::find(self.client()?.shared(), &job.name)?;
+        let holder = started.context.contender.get()?.holder().borrow().token;
+        self.term(job).or(holder)
     }
 }
 
@@ -375,9 +465,15 @@ impl Alerts {
     }
 
     fn unreadable_jobs(&self) -> Vec<(LeaseName, String)> {
+        let has_failed_reads = self.has_failed_reads.swap(false, Ordering::SeqCst);
+        if !has_failed_reads {
+            return Vec::new();
+        }
+
         let now = self.clock.now();
         let unreadable = |job: &Arc<WatchedJob>| {
             let (since, why) = lock(&job.state).unreadable.clone()?;
+            self.has_failed_reads.store(true, Ordering::SeqCst);
             (now.saturating_since(since) >= UNREADABLE_AFTER).then(|| (job.name.clone(), why))
         };
         lock(&self.jobs).values().filter_map(unreadable).collect()

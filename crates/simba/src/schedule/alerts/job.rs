@@ -17,8 +17,7 @@ use crate::{
 /// How often the state is read while a run is owed.
 pub(super) const CHECK_INTERVAL: Duration = Duration::from_secs(20);
 
-/// The longest time between two reads. They find the alerts that other nodes could not deliver, and cost
-/// seven calls for each job.
+/// The longest time between two reads. They find the alerts that other nodes could not deliver.
 const IDLE_INTERVAL: Duration = Duration::from_secs(300);
 
 /// The time until a second read, if the first has failed or has found trouble.
@@ -61,7 +60,7 @@ pub(super) struct JobState {
     pub(super) resend: Resend,
     /// Since when reads of the job have failed although the session works, and why.
     pub(super) unreadable: Option<(Instant, String)>,
-    started: PlannedInstant,
+    pub(super) started: PlannedInstant,
     last_action: Action,
     checked_at: Instant,
     /// How long after that the job may need an alert.
@@ -163,6 +162,23 @@ impl JobState {
         self.checked_at = moment.now;
         self.term = term;
         self.check_delay = job.map_or(CHECK_INTERVAL, |job| time_until_overdue(job, moment.wall));
+    }
+
+    /// Whether this node knows of nothing that it must send, save or look at again.
+    pub(super) fn is_quiet(&self) -> bool {
+        self.last_action == Action::Rest
+            && !self.is_unsaved
+            && !self.check_delay.is_zero()
+            && self.unreadable.is_none()
+            && self.record.undelivered.is_empty()
+    }
+
+    /// Whether a check would neither send nor write anything.
+    pub(super) fn has_no_news(&self, stored: &AlertRecord, view: &View<'_>, moment: Moment) -> bool {
+        let mut record = stored.clone();
+        let action = self.decide(&mut record, Some(view), moment);
+
+        self.is_quiet() && action == Action::Rest && record == *stored && !stored.is_behind(&self.record)
     }
 
     /// Asks for a check as soon as possible.

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
-use simba_backend::PlannedInstant;
+use simba_backend::{PlannedInstant, Record};
 use simba_core::schedule::{Calendar, Run, RunOutcome};
 
 use crate::{
@@ -185,6 +185,15 @@ pub(super) struct AlertRecord {
 }
 
 impl AlertRecord {
+    /// A record that cannot be read starts again.
+    pub(super) fn parse(record: Option<&Record>) -> Self {
+        record.and_then(|record| serde_json::from_str(&record.text).ok()).unwrap_or_default()
+    }
+
+    pub(super) const fn has_begun(&self) -> bool {
+        self.position.is_some()
+    }
+
     pub(super) fn is_behind(&self, other: &Self) -> bool {
         (self.position, self.since) < (other.position, other.since)
     }
@@ -192,7 +201,7 @@ impl AlertRecord {
     /// Gives a position to a new record, or to one of an older version. Trouble that was over before this
     /// node `started` is no news then.
     pub(super) fn begin(&mut self, view: &View<'_>, started: PlannedInstant) {
-        if self.position.is_some() {
+        if self.has_begun() {
             return;
         }
 

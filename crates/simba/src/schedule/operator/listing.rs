@@ -1,8 +1,13 @@
 //! All schedules of a store, as people look at them.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    time::Duration,
+};
 
-use simba_backend::{FencingToken, HeldRecord, LeaseName, LeaseRecord, PlannedInstant, Record, RecordKind};
+use simba_backend::{
+    Claim, FencingToken, HeldRecord, LeaseName, LeaseRecord, PlannedInstant, Record, RecordKind,
+};
 use simba_core::schedule::{Calendar, History, LastRun, Pause, Run, RunOutcome};
 use simba_schedule::When;
 
@@ -70,7 +75,9 @@ impl ScheduleRecord {
     /// Returns what the records mean at this time. Every view of Simba, and its metrics, show this.
     #[must_use]
     pub fn status(&self, now: PlannedInstant) -> Status {
-        let led_for = self.leader.as_ref().map(|leader| leader.held_for);
+        // A term that is only assumed may have any age.
+        let led_for =
+            self.token.map(|_| self.leader.as_ref().map_or(Duration::MAX, |leader| leader.held_for));
         Facts { when: self.when.as_ref(), history: &self.history, pause: self.pause.as_ref(), led_for }
             .status(now)
     }
@@ -94,10 +101,16 @@ impl ScheduleRecord {
     }
 }
 
+/// Many schedules have the same cron expression, which takes longer to parse than their records.
+type ParsedPatterns = BTreeMap<Box<str>, Option<When>>;
+
 /// The leases and records of one schedule.
 #[derive(Default)]
 struct Found<'a> {
     lease: Option<&'a LeaseRecord>,
+    /// The leader's token, if the lease was not read.
+    assumed_term: Option<FencingToken>,
+    claim: Option<Claim>,
     patterns: Vec<(&'a LeaseRecord, String)>,
     other_definitions: Vec<HeldRecord>,
     history: Option<&'a Record>,
@@ -156,9 +169,14 @@ impl Inspector {
             found.entry(record.name.as_str()).and_modify(|found| found.warnings = Some(record));
         }
 
-        let mut all: Vec<ScheduleRecord> = Vec::new();
-        for (name, found) in found {
-            all.extend(self.describe(LeaseName::new(name)?, &found).await?);
+        let names = found.keys().map(|name| LeaseName::new(name)).collect::<Result<Vec<_>, _>>()?;
+        let claims = self.claims_of(&names).await?;
+
+        let mut parsed = ParsedPatterns::new();
+        let mut all: Vec<ScheduleRecord> = Vec::with_capacity(names.len());
+        for (name, mut found) in names.into_iter().zip(found.into_values()) {
+            found.claim = claims.get(&name).copied();
+            all.extend(self.describe(name, &found, &mut parsed).await?);
         }
 
         let markers = if prefix.is_empty() { leases } else { self.leases(placement::PREFIX).await? };
@@ -190,26 +208,64 @@ impl Inspector {
             marks = self.leases(&definition::prefix(&name)).await?;
         }
 
+        let claim = self.last_claim(name.clone()).await?;
         let found = Found {
             other_definitions: marks.into_iter().filter_map(|mark| mark.held).collect(),
             lease: lease.as_ref(),
+            assumed_term: None,
+            claim,
             patterns: patterns.collect(),
             history: history.as_ref(),
             pause: pause.as_ref(),
             warnings: warnings.as_ref(),
         };
-        self.describe(name, &found).await
+        self.describe(name, &found, &mut ParsedPatterns::new()).await
     }
 
-    async fn describe(&self, name: LeaseName, found: &Found<'_>) -> Result<Option<ScheduleRecord>, Error> {
-        let claim = self.last_claim(name.clone()).await?;
+    /// Reads many schedules in batches, but no leases: it assumes that these terms lead them. It returns only
+    /// those whose runs and lateness are the same if that term is over. They have no `leader` or `warnings`.
+    pub(crate) async fn idle_schedules(
+        &self,
+        terms: &BTreeMap<LeaseName, FencingToken>,
+    ) -> Result<Vec<ScheduleRecord>, Error> {
+        let names: Vec<LeaseName> = terms.keys().cloned().collect();
+        let histories = self.records_of(HISTORY, &names).await?;
+        let pauses = self.records_of(RecordKind::PAUSE, &names).await?;
+        let claims = self.claims_of(&names).await?;
+
+        let mut parsed = ParsedPatterns::new();
+        let mut all = Vec::new();
+        for (name, term) in terms {
+            let found = Found {
+                assumed_term: Some(*term),
+                claim: claims.get(name).copied(),
+                history: histories.get(name),
+                pause: pauses.get(name),
+                ..Found::default()
+            };
+            all.extend(self.describe(name.clone(), &found, &mut parsed).await?);
+        }
+
+        // After a plan or a claim of another term, the pattern is unknown.
+        all.retain(|job| job.when.is_some() && !job.is_running() && job.history.waiting().is_none());
+        Ok(all)
+    }
+
+    async fn describe(
+        &self,
+        name: LeaseName,
+        found: &Found<'_>,
+        parsed: &mut ParsedPatterns,
+    ) -> Result<Option<ScheduleRecord>, Error> {
+        let claim = found.claim;
         let mut history = history::parse(found.history);
         if claim.is_none() && found.patterns.is_empty() && history.plan.is_none() {
             return Ok(None);
         }
 
         let leader = found.lease.and_then(|record| record.held.clone());
-        let token = found.lease.filter(|_| leader.is_some()).map(|record| record.token);
+        let token =
+            found.lease.filter(|_| leader.is_some()).map(|record| record.token).or(found.assumed_term);
         let mut in_force: Option<(LedBy, &str)> = None;
         let mut others: Vec<OtherPattern> = Vec::new();
         // The plan has the whole pattern. It counts unless an older version has led since.
@@ -260,7 +316,9 @@ impl Inspector {
                 && announced.is_none_or(|(_, text)| text != &*other.pattern)
         });
 
-        let when: Option<When> = pattern.as_ref().and_then(|pattern| pattern.parse().ok());
+        let when = pattern
+            .clone()
+            .and_then(|pattern| parsed.entry(pattern).or_insert_with_key(|text| text.parse().ok()).clone());
         let last = claim.and_then(|claim| LastRun::read(claim, when.as_ref()));
         // A term with a higher token than the lease has begun since the listing.
         let lasts =

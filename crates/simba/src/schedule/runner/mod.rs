@@ -98,9 +98,10 @@ pub(super) async fn lead(context: &Arc<Context>, plan: &Plan, term: &Term) -> Fl
         next_run: NextRun::of(context, term),
     };
 
+    // The loops and their runs are boxed, so that an idle schedule takes little memory.
     let Err(Over(flow)) = match plan.when.delay() {
-        Some(delay) => lead.progress.between_runs(term, lead.run_with_delay(delay)).await,
-        None => lead.progress.between_runs(term, lead.run_by_calendar()).await,
+        Some(delay) => lead.progress.between_runs(term, Box::pin(lead.run_with_delay(delay))).await,
+        None => lead.progress.between_runs(term, Box::pin(lead.run_by_calendar())).await,
     };
     flow
 }
@@ -167,7 +168,7 @@ impl Lead<'_> {
             match self.step(&mut agenda) {
                 Step::Begin(mark) => self.begin(&mut agenda, mark).await?,
                 Step::Claim { planned, missed } => {
-                    self.run_scheduled(&mut agenda, planned, missed).await?;
+                    Box::pin(self.run_scheduled(&mut agenda, planned, missed)).await?;
                     check_ledger_at =
                         Some(self.shared.clock.now().saturating_add(self.shared.timing.lease()));
 

@@ -12,7 +12,8 @@ use std::{
 };
 
 use simba_backend::{
-    FailureKind, FencingToken, LeaseName, NodeLabel, PlannedInstant, Record, RecordKind, RecordWrite,
+    FailureKind, FencingToken, LeaseName, NodeLabel, PlannedInstant, Record, RecordKind, RecordVersion,
+    RecordWrite,
 };
 use simba_core::{
     Instant,
@@ -175,6 +176,17 @@ impl Journal {
                 change.apply(history);
             }
         }
+    }
+
+    /// The version of the record as it was last read or written.
+    pub(crate) fn version(&self) -> RecordVersion {
+        RecordVersion::of(lock(&self.state).stored.as_ref())
+    }
+
+    /// Whether this term has written its plan, and all changes since.
+    pub(crate) fn is_saved_by(&self, term: FencingToken) -> bool {
+        let state = lock(&self.state);
+        state.token == Some(term) && state.pending.is_empty()
     }
 
     /// The move that the next leader would read.

@@ -197,12 +197,18 @@ impl Requests {
         self.asked.notified().await;
     }
 
-    /// Wakes the schedule if there is a request.
-    pub(crate) async fn poll(&self) -> Result<(), Error> {
-        if self.is_any_open().await? {
+    /// Wakes the schedule if there is a request. Returns whether there is one.
+    pub(crate) async fn poll(&self) -> Result<bool, Error> {
+        let is_any_open = self.is_any_open().await?;
+        if is_any_open {
             self.asked.notify_one();
         }
-        Ok(())
+        Ok(is_any_open)
+    }
+
+    /// The register's lease, and its number when a poll last found no request.
+    pub(crate) fn idle_register(&self) -> Option<(&LeaseName, Option<PlannedInstant>)> {
+        Some((&self.register.as_ref()?.lease, lock(&self.without_backfills).and_then(Request::number)))
     }
 
     pub(crate) async fn is_any_open(&self) -> Result<bool, Error> {

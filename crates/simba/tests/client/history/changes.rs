@@ -146,7 +146,7 @@ async fn a_store_that_goes_back_makes_no_survivor_repeat_a_run() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn an_idle_schedule_among_many_costs_about_one_call_per_renew_interval() {
+async fn idle_schedules_cost_a_node_about_three_calls_per_renew_interval() {
     let lab = Lab::new();
     for node in ["a", "b", "c"].map(|node| lab.node(node)) {
         for number in 0..200 {
@@ -161,5 +161,5 @@ async fn an_idle_schedule_among_many_costs_about_one_call_per_renew_interval() {
     let before = lab.store.calls.load(Ordering::SeqCst);
     lab.run_for(secs(50)).await;
     let calls = lab.store.calls.load(Ordering::SeqCst) - before;
-    assert!((2_000..2_600).contains(&calls), "{calls} calls in ten renew intervals");
+    assert!((60..100).contains(&calls), "{calls} calls in ten renew intervals");
 }

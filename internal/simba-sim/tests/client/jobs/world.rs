@@ -81,6 +81,7 @@ pub(super) fn simulate(seed: u64, traces: bool) -> Report {
         delay: rng.pick(&[(1, 1), (2, 8), (30, 60)]),
         has_token_gaps: rng.chance(500),
         has_only_jobs: true,
+        profile: simba::backend::Profile::default().batching_reads([0, 2, 2, 100][(seed % 4) as usize]),
         ..Setup::default()
     };
 

@@ -94,7 +94,7 @@ pub(super) struct Fleet {
 /// Runs a story, and fails at a violation.
 pub(super) fn simulate(wakes: Wakes, seed: u64, story: impl AsyncFnOnce(&Fleet)) {
     let mut setup = Setup { wakes, delay: (1, 3), ..Setup::default() };
-    setup.profile.pipelines = true;
+    setup.profile = setup.profile.pipelining(true).batching_reads(100);
 
     eprintln!("seed {seed} with {wakes:?}");
     let report = Site::run(setup, Rng::new(seed), false, async |site| {
