@@ -58,13 +58,19 @@ pub(crate) fn columns<const N: usize>(rows: impl Iterator<Item = [String; N]>, r
     let rows: Vec<_> = rows.collect();
     let width = |column: usize| rows.iter().map(|row| row[column].chars().count()).max().unwrap_or_default();
     let widths: [usize; N] = std::array::from_fn(width);
+
+    let mut lines = Vec::with_capacity(rows.len());
     for row in &rows {
         let cell = |(column, text): (usize, &String)| {
             let width = widths[column];
             if right.contains(&column) { format!("{text:>width$}") } else { format!("{text:width$}") }
         };
         let cells: Vec<String> = row.iter().enumerate().map(cell).collect();
-        line(cells.join("  ").trim_end());
+        lines.push(cells.join("  ").trim_end().to_owned());
+    }
+
+    if !lines.is_empty() {
+        line(lines.join("\n"));
     }
 }
 

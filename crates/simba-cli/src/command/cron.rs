@@ -152,6 +152,7 @@ async fn stand_by(
     let mut reload_note = "";
     let mut logged_status = String::new();
     loop {
+        let mut may_log = false;
         tokio::select! {
             biased;
             advanced = roster.advance() => advanced?,
@@ -168,17 +169,17 @@ async fn stand_by(
                     }
                 }
             }
-            () = tokio::time::sleep(STATUS_INTERVAL) => {
-                let current = status(roster);
-                if current != logged_status {
-                    logged_status.clone_from(&current);
-                    roster.log_outlook(current);
-                }
-            }
+            () = tokio::time::sleep(STATUS_INTERVAL) => may_log = true,
+        }
+
+        let current = status(roster);
+        if may_log && current != logged_status {
+            logged_status.clone_from(&current);
+            roster.log_outlook(current.clone());
         }
 
         let drain_note = if simba::control::drained().is_some() { "drained; " } else { "" };
-        sd_notify::status(&format!("{drain_note}{}{reload_note}", status(roster)));
+        sd_notify::status(&format!("{drain_note}{current}{reload_note}"));
     }
 }
 

@@ -14,6 +14,7 @@ use serde::Serialize;
 use simba::{
     LeaseName, Timing, TomlEntry,
     jobs::{SCHEDULED, Scheduled, fault_of, is_said_anew, text::nearest},
+    schedule::When,
 };
 
 use super::{Job, ownership::trusted};
@@ -171,7 +172,13 @@ pub(crate) fn load(
 
     let path = path::absolute(path).map_err(unread)?;
     let directory = path.parent().unwrap_or(&path);
-    let mut reader = Reader { settings: settings.clone(), flags, directory, faults: BTreeSet::new() };
+    let mut reader = Reader {
+        settings: settings.clone(),
+        flags,
+        directory,
+        faults: BTreeSet::new(),
+        calendars: BTreeMap::new(),
+    };
 
     // The jobs are checked against the timing, so it comes first.
     let process = reader.process_keys(&entries);
@@ -201,6 +208,8 @@ struct Reader<'a> {
     directory: &'a Path,
     /// By the length of the origin first, which sorts them by line. An error in the defaults appears once.
     faults: BTreeSet<(usize, String)>,
+    /// By cron expression and time zone. Jobs share them, because each takes 5 kB.
+    calendars: BTreeMap<(String, Option<String>), When>,
 }
 
 impl Reader<'_> {
@@ -317,6 +326,12 @@ impl Reader<'_> {
         parse(table.text(key)?).map_err(|why| self.fault(table.values[key].1, why)).ok()
     }
 
+    fn shared_calendar(&mut self, table: &Table<'_>, when: When) -> When {
+        let Some(cron) = table.text("cron") else { return when };
+        let key = (cron.to_owned(), table.text("tz").map(str::to_owned));
+        self.calendars.entry(key).or_insert(when).clone()
+    }
+
     fn job(&mut self, entry: &TomlEntry, defaults: &Table<'_>, all: &[TomlEntry]) -> Option<Job> {
         let name = LeaseName::new(&entry.key).map_err(|why| self.fault(&entry.origin, why));
         let before = self.faults.len();
@@ -369,7 +384,7 @@ impl Reader<'_> {
         Some(Job {
             name: name.ok()?,
             enabled: scheduled.enabled,
-            when: scheduled.when,
+            when: self.shared_calendar(&table, scheduled.when),
             options,
             plan: plan.into(),
             success_codes,

@@ -27,8 +27,9 @@ use crate::{
 /// How long a stop waits for the schedule to record a run whose retries were cancelled. That takes two calls.
 const LAST_REPORT_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// An attempt that is due, with the definition under which it was claimed.
-type Due = Handoff<(Tick, Arc<Job>)>;
+/// An attempt that is due, with the definition under which it was claimed. The box keeps each job's empty
+/// queue small.
+type Due<J = Arc<Job>> = Handoff<(Box<Tick>, J)>;
 
 /// Changes a started job.
 #[derive(Clone)]
@@ -307,12 +308,9 @@ fn capture(job: &Job) -> Capture {
 
 /// Hands a run to the main task. A run that does not start must not count as run: the next term repeats or
 /// reports it. A failure in a valid term would count, so this waits for the end of the term.
-async fn hand_off<J>(
-    tick: Tick,
-    (to, job): (mpsc::UnboundedSender<Handoff<(Tick, J)>>, J),
-) -> Result<(), String> {
+async fn hand_off<J>(tick: Tick, (to, job): (mpsc::UnboundedSender<Due<J>>, J)) -> Result<(), String> {
     let term = tick.term().clone();
-    match keeper::try_hand_off((tick, job), to).await {
+    match keeper::try_hand_off((Box::new(tick), job), to).await {
         Some(result) => result,
         None => {
             term.revoked().await;

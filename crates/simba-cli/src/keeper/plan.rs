@@ -111,7 +111,11 @@ impl Plan {
     }
 
     pub(crate) fn program(&self) -> Program {
-        Program::new(self.command.first().cloned().unwrap_or_default(), self.launch.clone())
+        Program::new(self.program_name(), self.launch.clone())
+    }
+
+    pub(crate) fn program_name(&self) -> OsString {
+        self.command.first().cloned().unwrap_or_default()
     }
 
     /// A command that starts with less time than this before the deadline gets its stop signal at once.

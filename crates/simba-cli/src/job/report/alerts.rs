@@ -25,7 +25,7 @@ struct Sender<'a> {
 }
 
 /// Runs until the election has stopped, and all reports are handled.
-pub(super) async fn serve(reporter: &Reporter, mut reports: mpsc::Receiver<Report>) {
+pub(super) async fn serve(reporter: &Reporter, mut reports: mpsc::Receiver<Box<Report>>) {
     let mut sender = Sender { reporter, undelivered: Vec::new() };
     loop {
         let watched = reporter.watched().filter(|_| reporter.job().has_alerts());
@@ -35,7 +35,7 @@ pub(super) async fn serve(reporter: &Reporter, mut reports: mpsc::Receiver<Repor
         tokio::select! {
             biased;
             report = reporter.next(&mut reports) => match report {
-                Some(report) => Box::pin(sender.on_report(report)).await,
+                Some(report) => Box::pin(sender.on_report(*report)).await,
                 None => return,
             },
             () = sleep(wait) => Box::pin(sender.on_timer()).await,

@@ -88,7 +88,7 @@ fn cannot_run(why: String) -> String {
 
 /// The programs that a command certainly needs. In a shell string, the search stops at the first command that
 /// is not a plain call.
-fn programs(command: &[OsString]) -> Vec<OsString> {
+pub(super) fn programs(command: &[OsString]) -> Vec<OsString> {
     let mut programs = Vec::from_iter(command.first().cloned());
     let line = match command {
         [shell, option, line] if option == "-c" && shell.to_string_lossy().ends_with("sh") => {

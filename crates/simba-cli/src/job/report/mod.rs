@@ -10,6 +10,7 @@ mod message;
 mod outage;
 mod outbox;
 mod reporter;
+mod requirements;
 
 pub(crate) use outage::Outages;
 pub(super) use outbox::{Outbox, Queues};

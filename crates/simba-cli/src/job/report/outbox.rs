@@ -39,16 +39,17 @@ struct Unreported {
 }
 
 pub(crate) struct Outbox {
-    hooks: mpsc::Sender<(Arc<Job>, Call)>,
-    reports: mpsc::Sender<Report>,
+    hooks: mpsc::Sender<(Arc<Job>, Box<Call>)>,
+    reports: mpsc::Sender<Box<Report>>,
     running: Mutex<Option<Arc<Mutex<Output>>>>,
     unreported: Mutex<Option<Unreported>>,
 }
 
-/// There are two queues, so that a slow `on_success` delays no alert, and a slow store no hook.
+/// There are two queues, so that a slow `on_success` delays no alert, and a slow store no hook. Their
+/// items are boxed, because an empty queue has room for 32.
 pub(crate) struct Queues {
-    pub(super) hooks: mpsc::Receiver<(Arc<Job>, Call)>,
-    pub(super) reports: mpsc::Receiver<Report>,
+    pub(super) hooks: mpsc::Receiver<(Arc<Job>, Box<Call>)>,
+    pub(super) reports: mpsc::Receiver<Box<Report>>,
 }
 
 impl Outbox {
@@ -126,13 +127,13 @@ impl Outbox {
     fn queue_hook(&self, job: &Arc<Job>, hook: Hook, run: &Run, tail: &str) {
         let Some(call) = Call::hook(job, hook, run_variables(job.name.as_str(), run), tail) else { return };
         self.hooks
-            .try_send((Arc::clone(job), call))
+            .try_send((Arc::clone(job), Box::new(call)))
             .unwrap_or_else(|_| warn_of_backlog(&hook.to_string(), job));
     }
 
     fn queue(&self, report: Report) {
         self.reports
-            .try_send(report)
+            .try_send(Box::new(report))
             .unwrap_or_else(|full| warn_of_backlog("a mail or alert", &full.into_inner().job));
     }
 }

@@ -15,6 +15,7 @@ use super::{
     hook::{Call, Hook},
     outage::Outages,
     outbox::Outbox,
+    requirements,
 };
 use crate::{job::Job, keeper::Node};
 
@@ -84,9 +85,10 @@ impl Reporter {
         self.changed.notify_one();
     }
 
-    pub(super) async fn run_hooks(&self, mut calls: mpsc::Receiver<(Arc<Job>, Call)>) {
+    pub(super) async fn run_hooks(&self, mut calls: mpsc::Receiver<(Arc<Job>, Box<Call>)>) {
         while let Some((job, call)) = self.next(&mut calls).await {
-            self.call(&job, &call).await;
+            // Boxed, so that an idle job takes little memory.
+            Box::pin(self.call(&job, &call)).await;
         }
     }
 
@@ -123,9 +125,10 @@ impl Reporter {
         // The first write removes those of this node's previous process.
         let mut published = None;
         let mut published_at = self.node.client.now();
+        let mut is_routine = false;
 
         loop {
-            let warnings = self.warnings().await;
+            let warnings = self.warnings(is_routine).await;
             let age = self.node.client.now().saturating_since(published_at);
             let is_expiring = !warnings.is_empty() && age > Warning::LIFETIME / 3;
 
@@ -133,25 +136,17 @@ impl Reporter {
                 published = self.publish(&warnings).await.then_some(warnings);
                 published_at = self.node.client.now();
             }
-            tokio::time::timeout(RECHECK_INTERVAL, self.changed.notified()).await.ok();
+            is_routine = tokio::time::timeout(RECHECK_INTERVAL, self.changed.notified()).await.is_err();
         }
     }
 
-    async fn warnings(&self) -> Vec<String> {
-        let job = self.job();
+    async fn warnings(&self, is_routine: bool) -> Vec<String> {
         let mut failures = self.failures.borrow().clone();
+        let unmet = requirements::check(self.job(), is_routine).await;
+        failures.extend(unmet.hooks);
 
-        let check = move || {
-            failures.extend(Hook::ALL.into_iter().filter_map(|hook| Some((hook, hook.check(&job).err()?))));
-            let command =
-                job.plan.program().check().err().map(|exit| format!("cannot run: {}", exit.message));
-            command.into_iter().chain(failures.iter().map(|(hook, why)| format!("{hook} {why}"))).collect()
-        };
-
-        // A directory server or a network file system may block, and the guards need this thread.
-        static CHECKS: Semaphore = Semaphore::const_new(1);
-        let _turn = CHECKS.acquire().await;
-        tokio::task::spawn_blocking(check).await.unwrap_or_default()
+        let command = unmet.command.map(|why| format!("cannot run: {why}"));
+        command.into_iter().chain(failures.iter().map(|(hook, why)| format!("{hook} {why}"))).collect()
     }
 
     /// Returns false if another attempt may succeed.
@@ -160,7 +155,8 @@ impl Reporter {
         let Some(store) = self.outages.alerts.store() else { return false };
 
         let result =
-            store.set_schedule_warnings(self.election.name(), self.node.client.node(), warnings).await;
+            Box::pin(store.set_schedule_warnings(self.election.name(), self.node.client.node(), warnings))
+                .await;
         !matches!(result, Err(Error::Store(_)))
     }
 }
