@@ -155,6 +155,13 @@ fn main() -> ExitCode {
         "publish" if rest == ["--rehearse"] => dist::rehearse_publication(&mut report),
         "publish" => dist::publish(&mut report, &rest),
         "mutants" => report.check("mutants", || mutants::run(&root, &rest)),
+        "bench" if rest.first().is_some_and(|part| part == "idle") => {
+            report.run("build", cargo(&["build", "--release", "--quiet", "-p", "simba-cli"]));
+
+            let mut command = Command::new("internal/simba-bench/idle_jobs.py");
+            command.arg("target/release/simba").args(&rest[1..]);
+            report.run("idle jobs", command);
+        }
         "bench" => {
             for program in ["engine", "stores"] {
                 let mut command = cargo(&[
