@@ -14,7 +14,7 @@ pub(crate) fn many_awaited_leases_are_read_only_after_a_change<B: Brand>() {
     watcher.waits_for(&Hint::Missed, "at first");
 
     let names: Vec<_> = (0..150).map(|number| name(&number.to_string())).collect();
-    let attempt = || wait(waiter.store.acquire(waiter.session, &names, PLENTY)).unwrap();
+    let attempt = || wait(waiter.store.acquire_or_queue(waiter.session, &names, &[], PLENTY)).unwrap();
     wait(owner.store.acquire(owner.session, &names, PLENTY)).unwrap();
 
     let checksums_since_a_read = "select count(*) > 1 from mysql.general_log where argument like '%crc' '32(%' \
