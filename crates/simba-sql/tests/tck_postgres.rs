@@ -242,16 +242,32 @@ const QUEUE_MISTAKES: &[Mistake] = &[
 
 const KEY_MISTAKES: &[Mistake] = &[
     (
+        "one key is released without the token",
+        &[("and l.token = p_tokens[1]", "")],
+        "C18_a_key_has_one_owner_and_rising_tokens",
+    ),
+    (
+        "one key ignores the raise of its family",
+        &[("token = (select f.token from", "token = (select 1 from")],
+        "C18_a_raise_covers_all_keys_of_a_family",
+    ),
+    (
         "a key is released without the token",
-        &[(
-            "l.token = g.token and l.session is not distinct from p_session and strpos",
-            "l.session is not distinct from p_session and strpos",
-        )],
+        &[
+            ("if cardinality(p_names) = 1", "if false"),
+            (
+                "l.token = g.token and l.session is not distinct from p_session and strpos",
+                "l.session is not distinct from p_session and strpos",
+            ),
+        ],
         "C18_a_key_has_one_owner_and_rising_tokens",
     ),
     (
         "a key ignores the raise of its family",
-        &[("nextval('simba_keyed_token') + base", "nextval('simba_keyed_token') + 1")],
+        &[
+            (":= cardinality(p_names) = 1", ":= false"),
+            ("nextval('simba_keyed_token') + base", "nextval('simba_keyed_token') + 1"),
+        ],
         "C18_a_raise_covers_all_keys_of_a_family",
     ),
     (

@@ -110,6 +110,17 @@ impl MarkedClient {
         self.query(Form::OneRow, sql, params).await
     }
 
+    /// The same for [`Form::Function`].
+    pub(crate) async fn query_function(
+        &self,
+        Either(without, with): Either,
+        params: &[Param<'_>],
+    ) -> Result<Vec<Row>, Error> {
+        let sql = if self.has_queues { with } else { without };
+
+        self.query(Form::Function, sql, params).await
+    }
+
     async fn query(&self, form: Form, sql: &str, params: &[Param<'_>]) -> Result<Vec<Row>, Error> {
         let qualified = self.schema.as_ref().map(|schema| schema.qualify(sql));
         self.exchange.query(form, &self.marked(qualified.as_deref().unwrap_or(sql)), params).await

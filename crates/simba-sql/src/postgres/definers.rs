@@ -56,14 +56,7 @@ pub(crate) async fn upgrade(pool: &ConnectionPool, deadline: Deadline) -> Result
         return Ok(());
     }
 
-    // A replaced function keeps its owner and its grants, but loses its search path.
-    let replace = |Object { name, sql, .. }: &Object| {
-        format!(
-            "{sql} do $path$ begin \
-             execute format('alter function {name} set search_path = %I, pg_temp', current_schema()); end $path$;"
-        )
-    };
-    let statements: String = functions.iter().map(replace).collect();
+    let statements: String = functions.iter().map(schema::replace).collect();
     let sql = schema::change(pool.connector().config().schema(), "true", &statements);
 
     match call(pool, false, deadline.left(), |client| async move { client.batch_execute(&sql).await }).await {

@@ -41,6 +41,8 @@ pub(crate) enum Form {
     WithReply,
     /// A `select` of one row, without `from`. The server plans it in half the time.
     OneRow,
+    /// `select * from` one function, which is planned almost as fast. An empty result becomes a row of nulls.
+    Function,
 }
 
 impl Form {
@@ -51,6 +53,10 @@ impl Form {
                 "{sql} select *, {number}::int8 from (select) one left join (select *, true from reply) r on true"
             ),
             Self::OneRow => format!("{sql}, true, {number}::int8"),
+            Self::Function => {
+                let open = sql.replacen(" from ", &format!(", {number}::int8 from rows from ("), 1);
+                format!("{open}, cast(true as boolean))")
+            }
         }
     }
 }

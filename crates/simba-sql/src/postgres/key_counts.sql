@@ -21,21 +21,24 @@ create table if not exists simba_key_count (
 create or replace function simba_key_add(p_session uuid, p_changes bigint) returns bigint language plpgsql
 set enable_seqscan = off set enable_sort = off set jit = off as $$
 declare
-    place tid;
     total bigint;
 begin
-    select c.ctid, c.changes into place, total from simba_key_count c where c.session = p_session order by c.block desc limit 1;
-    total := coalesce(total, 0) + p_changes;
+    if p_changes = 0 then
+        return coalesce((select c.changes from simba_key_count c where c.session = p_session order by c.block desc limit 1), 0);
+    end if;
 
-    if p_changes > 0 and place is null then
+    update simba_key_count set block = (changes + p_changes) / 32, changes = changes + p_changes
+    where ctid = (select c.ctid from simba_key_count c where c.session = p_session order by c.block desc limit 1)
+    returning changes into total;
+
+    if not found then
+        total := p_changes;
         -- Each new row removes those of sessions that are over.
         delete from simba_key_count where ctid = any(array(
             select c.ctid from simba_key_count c
             where (select s.id from simba_session s where s.id = c.session) is null for update skip locked
         ));
         insert into simba_key_count values (p_session, total / 32, total);
-    elsif p_changes > 0 then
-        update simba_key_count set block = total / 32, changes = total where ctid = place;
     end if;
     return total;
 end $$;
@@ -85,6 +88,9 @@ set enable_seqscan = off set jit = off set plan_cache_mode = force_generic_plan 
 declare
     begun text := simba_begin(p_limit_ms);
     own simba_session := simba_live(p_session, p_tell);
+    is_simple boolean := cardinality(p_names) = 1;
+    created tid;
+    drawn bigint;
     taken text[];
     queued text[] := '{}';
     won record;
@@ -93,6 +99,33 @@ declare
     instant bigint;
 begin
     if own.id is null then
+        return;
+    end if;
+
+    -- The fast path: one key of a known family, which has no row and no queue.
+    if is_simple and p_queues then
+        perform from simba_queue q where q.name = p_names[1] limit 1;
+        is_simple := not found;
+    end if;
+    if is_simple then
+        instant := simba_now();
+        insert into simba_lease (name, token, session, changed_us)
+        select p_names[1], 1, p_session, instant from simba_lease f
+        where f.name = split_part(p_names[1], '=', 1) and not exists (select from simba_lease l where l.name = p_names[1])
+        on conflict do nothing returning ctid into created;
+    end if;
+    if created is not null then
+        -- As in `simba_key_create`, both parts of the token are read after the insert.
+        update simba_lease set changed_us = instant + 1,
+            token = (select f.token from simba_lease f where f.name = split_part(p_names[1], '=', 1)) + nextval('simba_keyed_token')
+        where ctid = created returning token into drawn;
+        key_count := simba_key_add(p_session, 1);
+
+        if own.expires_us <= simba_now() then
+            raise exception 'the session ran out while this call waited' using errcode = 'SB002';
+        end if;
+        answer := array[own.version + key_count - 1, own.version + key_count, drawn, 0];
+        return next;
         return;
     end if;
 
@@ -172,6 +205,14 @@ begin
         raise exception 'permission denied for table simba_lease' using errcode = '42501';
     end if;
 
+    if cardinality(p_names) = 1 and strpos(p_names[1], '=') > 0 then
+        delete from simba_lease where ctid = (
+            select l.ctid from simba_lease l
+            where l.name = p_names[1] and l.token = p_tokens[1] and l.session is not distinct from p_session for update skip locked
+        );
+        return case when found then p_names else '{}' end;
+    end if;
+
     with gone as (
         delete from simba_lease where ctid = any(array(
             select f.ctid from unnest(p_names, p_tokens) as g (name, token), lateral (
@@ -194,6 +235,8 @@ declare
     begun text := simba_begin(p_limit_ms);
     ends_us bigint;
     freed text[] := '{}';
+    hurried text;
+    may_have_waiters boolean := true;
 begin
     select s.version, s.version, 0, s.expires_us into before, after, busy, ends_us from simba_session s where s.id = p_session for update;
     if ends_us > simba_now() then
@@ -201,9 +244,16 @@ begin
     end if;
 
     if cardinality(freed) > 0 then
-        perform simba_hurry();
+        hurried := simba_hurry();
         if p_queues then
-            perform simba_call(freed);
+            -- The first steps of `simba_call`, which are all that one key without a queue needs.
+            if cardinality(freed) = 1 and pg_try_advisory_xact_lock_shared(782140265, hashtext(freed[1]) & 63) then
+                perform from simba_queue q where q.name = freed[1] limit 1;
+                may_have_waiters := found;
+            end if;
+            if may_have_waiters then
+                perform simba_call(freed);
+            end if;
         elsif p_tell then
             perform simba_tell(freed);
         end if;
@@ -269,4 +319,4 @@ begin
     end loop;
 end $$;
 
-insert into simba_meta (key, value) values ('key_counts', '1') on conflict (key) do nothing;
+insert into simba_meta (key, value) values ('key_counts', '1'), ('key_functions', '2') on conflict (key) do nothing;

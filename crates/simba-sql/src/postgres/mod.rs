@@ -53,6 +53,7 @@ mod failure;
 pub mod fence;
 mod identity;
 mod key_counts;
+mod key_functions;
 mod locks;
 mod login;
 mod neighbours;

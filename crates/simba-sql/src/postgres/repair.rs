@@ -9,7 +9,7 @@ use super::{
     connection::{ConnectionPool, call, call_server},
     definers,
     error::Error,
-    neighbours,
+    key_functions, neighbours,
     publications::change_and_warn,
     schema, sequence,
     tables::{MOVE_AWAY, inventory, is_bound, version},
@@ -118,5 +118,6 @@ pub(crate) async fn apply(pool: &ConnectionPool, deadline: Deadline) -> Result<(
     }
 
     definers::upgrade(pool, deadline).await?;
+    key_functions::upgrade(pool, deadline).await?;
     crate::additions::apply(pool, additions::ALL, deadline).await
 }

@@ -2,7 +2,10 @@
 
 use simba_backend::Schema;
 
-use crate::{inventory::objects, postgres_schema::SchemaName};
+use crate::{
+    inventory::{Object, objects},
+    postgres_schema::SchemaName,
+};
 
 /// The version of the tables and functions that this crate uses.
 pub const VERSION: u32 = 3;
@@ -163,6 +166,19 @@ pub(crate) fn change(named: Option<&SchemaName>, condition: &str, statements: &s
         place(named),
         create.unwrap_or_default(),
         bind_functions(named)
+    )
+}
+
+/// Statements for [`change`] that replace a function. It keeps its owner and its grants, but loses its search
+/// path, which one that runs with its owner's privileges must have.
+pub(crate) fn replace(Object { name, sql, .. }: &Object) -> String {
+    if !sql.contains("security definer") {
+        return (*sql).to_owned();
+    }
+
+    format!(
+        "{sql} do $path$ begin \
+         execute format('alter function {name} set search_path = %I, pg_temp', current_schema()); end $path$;"
     )
 }
 

@@ -201,3 +201,21 @@ fn the_counts_of_former_sessions_are_deleted() {
 
     assert_eq!(database.sql("select count(*) from simba_key_count").trim(), "1");
 }
+
+#[test]
+fn applying_the_schema_gives_a_running_node_the_path_for_one_key() {
+    let older = schema::sql().replace("cardinality(p_names) = 1", "false");
+    let database = Database::made_of(&format!("{older}delete from simba_meta where key = 'key_functions';"));
+    let mut owner = Follower::new(node(&database.url()));
+    let held = owner.take("~order=a");
+
+    wait(crate::store(&database.url()).apply_schema(PLENTY)).unwrap();
+    let paths = "select proconfig from pg_proc where proname = 'simba_key_delete'";
+    assert_eq!(database.sql(paths), r#"{"search_path=public, pg_temp"}"#);
+
+    // Only the path for batches needs these.
+    assert_eq!(database.sql("drop function simba_key_create, simba_call"), "");
+    owner.release(std::slice::from_ref(&held));
+    assert!(owner.take("~order=a").token > held.token);
+    assert_eq!(owner.renew(), None);
+}

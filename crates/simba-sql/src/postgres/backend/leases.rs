@@ -5,7 +5,7 @@ use std::{sync::Arc, time::Duration};
 
 use simba_backend::{Acquired, Failure, Grant, LeaseName, SessionId};
 use simba_store::Deadline;
-use tokio_postgres::types::Type;
+use tokio_postgres::{Row, types::Type};
 
 use super::{PostgresBackend, lock_wait};
 use crate::parts::ReleasedPart;
@@ -162,11 +162,28 @@ impl PostgresBackend {
         let counts = &self.0.key_counts;
         counts.choose(&self.0.pool, session, self.config().create, limit).await?;
 
-        let statements = if counts.is_apart(session) { ACQUIRE_AND_COUNT } else { ACQUIRE };
-        let rows = self.query_either(deadline.left(), statements, params).await?;
+        let rows = if counts.is_apart(session) {
+            self.call_key_function(deadline.left(), ACQUIRE_AND_COUNT, params).await?
+        } else {
+            self.query_either(deadline.left(), ACQUIRE, params).await?
+        };
         counts.update(session, &rows);
 
         self.parsed(replies::acquired_keys(&rows))
+    }
+
+    /// Returns no row if the session is over.
+    async fn call_key_function(
+        &self,
+        limit: Duration,
+        statements: Either,
+        params: &[Param<'_>],
+    ) -> Result<Vec<Row>, Failure> {
+        let call = |client: Arc<MarkedClient>| async move { client.query_function(statements, params).await };
+        let mut rows = connection::call(&self.0.pool, false, limit, call).await?;
+
+        rows.retain(|row| !matches!(row.try_get("key_count"), Ok(None::<i64>)));
+        Ok(rows)
     }
 
     /// Returns whether the caller must discard the connection's plans. The functions of older databases need
@@ -229,7 +246,6 @@ impl PostgresBackend {
         ];
         let is_counted = has_keys && self.0.key_counts.is_apart(session);
         let statements = match (grants, has_keys) {
-            ([_], _) if is_counted => RELEASE_ONE_AND_COUNT,
             _ if is_counted => RELEASE_AND_COUNT,
             ([_], _) => release!("simba_keyed_delete($2)"),
             (_, true) => release!(unowned!(), ", simba_keyed_delete($2)"),
@@ -237,7 +253,10 @@ impl PostgresBackend {
         };
 
         let offset = self.0.key_counts.offset(session);
-        let rows = self.query_either(limit, statements, params).await?;
+        let rows = match grants {
+            [_] if is_counted => self.call_key_function(limit, RELEASE_ONE_AND_COUNT, params).await?,
+            _ => self.query_either(limit, statements, params).await?,
+        };
 
         let (mut released, busy) = self.parsed(replies::released(&rows))?;
         if is_counted {
