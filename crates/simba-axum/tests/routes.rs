@@ -425,3 +425,37 @@ async fn a_job_that_fails_on_another_node_comes_first_and_is_an_event() -> Teste
     assert!(get(&app, "/?job=import").await.text.contains("<pre>disk full\n\tat &lt;write&gt;</pre>"));
     Ok(())
 }
+
+#[tokio::test(start_paused = true)]
+async fn the_pages_and_the_filter_reach_every_job() -> Tested {
+    let cluster = Cluster::new();
+    let a = node(&cluster, "web-1")?;
+    let names: Vec<_> = (0..120).map(|number| format!("tenant-{number:03}")).collect();
+    for name in &names {
+        let schedule = a.schedule(name, When::every(Duration::from_secs(86_400))?)?;
+        let job = schedule.run((), |_, ()| async { Ok::<(), String>(()) })?;
+        until(&cluster, "it leads", || job.leadership().is_leader()).await;
+    }
+    let app = simba_axum::router(&a);
+
+    for (query, expected) in [
+        ("", 0..50),
+        ("page=2", 50..100),
+        ("page=3", 100..120),
+        ("page=99", 100..120),
+        ("page=-1", 0..50),
+        ("filter=TENANT-11+web%2D1", 110..120),
+        ("filter=tenant-0&page=3", 50..100),
+        ("filter=web-2", 0..0),
+    ] {
+        let page = get(&app, &format!("/?{query}")).await.text;
+        let rows: Vec<_> = page.split("id=\"job-").skip(1).filter_map(|row| row.split('"').next()).collect();
+        assert_eq!(rows, names[expected], "{query}");
+    }
+
+    assert!(get(&app, "/?filter=tenant").await.text.contains("?filter=tenant&amp;page=2#jobs"));
+    assert!(!get(&app, "/?filter=%22%3E%3Cmarquee%3E").await.text.contains("<marquee>"));
+    let json = get(&app, "/api/v1/jobs").await.text;
+    assert!(names.iter().all(|name| json.contains(name)));
+    Ok(())
+}

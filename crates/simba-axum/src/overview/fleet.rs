@@ -20,7 +20,7 @@ use crate::{
 };
 
 /// The most leases in a view.
-const MOST_LEASES: usize = 2_000;
+pub(crate) const MOST_LEASES: usize = 2_000;
 
 /// The most free leases, of which only the names are shown.
 const MOST_FREE: usize = 200;
@@ -119,6 +119,16 @@ impl Fleet {
 
     pub(crate) fn job(&self, name: &str) -> Option<&JobState> {
         self.jobs.binary_search_by(|job| job.name.as_str().cmp(name)).ok().map(|at| &self.jobs[at])
+    }
+
+    /// The held leases that are neither elections nor jobs. Thousands of jobs leave no room for them in
+    /// `leases`.
+    pub(crate) fn locks(&self) -> Vec<&LeaseRecord> {
+        let is_lock = |name: &str| !self.terms.contains_key(name) && self.job(name).is_none();
+
+        let mut locks = self.scan.plain_leases();
+        locks.retain(|record| record.held.is_some() && is_lock(record.name.as_str()));
+        locks
     }
 
     /// The elections and their terms, including those that have lost their leader.

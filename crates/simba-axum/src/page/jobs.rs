@@ -1,5 +1,7 @@
 //! The schedules: a table of all, and the detail view of one.
 
+use std::collections::BTreeSet;
+
 use simba::{
     backend::Roughly,
     schedule::{History, Run, State},
@@ -14,6 +16,9 @@ use crate::{
 /// Shown instead of `ok` until the first run.
 const NOT_RUN: &str = "not_run_yet";
 
+/// A row with all its runs has about 2 kB, and the script fetches the page every two seconds.
+const JOBS_PER_PAGE: usize = 50;
+
 impl Page<'_> {
     pub(super) fn jobs(&self, html: &mut Html, fleet: &Fleet) {
         if fleet.jobs.is_empty() {
@@ -21,17 +26,31 @@ impl Page<'_> {
         }
 
         html.section("jobs", "Jobs", fleet.jobs.len());
-        let mut jobs: Vec<_> = fleet.jobs.iter().collect();
-        jobs.sort_by_key(|job| (!job.status.state.is_problem(), job.status.state != State::Paused));
+        let mut jobs = self.selection.matching(&fleet.jobs);
         self.state_filter(html, &jobs);
+
+        jobs.retain(|job| self.selection.state.is_empty() || self.selection.state == badge(job));
+        if jobs.is_empty() {
+            html.raw("<p class='none'>No job matches the filter.</p></section>");
+            return;
+        }
+
+        let troubled: BTreeSet<_> = fleet.troubles.iter().map(|trouble| trouble.name.as_str()).collect();
+        jobs.sort_by_cached_key(|job| {
+            let state = job.status.state;
+            (!state.is_problem(), !troubled.contains(job.name.as_str()), state != State::Paused)
+        });
+
+        let pages = jobs.len().div_ceil(JOBS_PER_PAGE);
+        let page = self.selection.page.clamp(1, pages);
 
         let heads = ["Name", "State", "Last 20 runs", "Last run", "Next run", "Leader", "Actions"];
         match self.has_actions {
-            true => html.table("jobs acts filtered", &heads),
-            false => html.table("jobs filtered", &heads[..heads.len() - 1]),
+            true => html.table("jobs acts", &heads),
+            false => html.table("jobs", &heads[..heads.len() - 1]),
         };
 
-        for job in jobs.into_iter().filter(|job| self.state.is_none_or(|state| state == badge(job))) {
+        for job in jobs.into_iter().skip((page - 1) * JOBS_PER_PAGE).take(JOBS_PER_PAGE) {
             html.row(format_args!("job-{}", job.name)).link("job", &job.name);
             html.element("<small>", &job.pattern, "</small>");
             state(html.cell("state"), job);
@@ -43,21 +62,41 @@ impl Page<'_> {
                 buttons(html.cell("buttons"), job);
             }
         }
-        html.raw("</table></section>");
+        html.raw("</table>");
+
+        if pages > 1 {
+            self.page_links(html, page, pages);
+        }
+        html.raw("</section>");
+    }
+
+    fn page_links(&self, html: &mut Html, page: usize, pages: usize) {
+        html.raw("<nav class='pages' aria-label='Pages of jobs'>");
+        html.element("<span>", format_args!("Page {page} of {pages}"), "</span>");
+
+        for (label, target) in [("First", 1), ("Previous", page - 1), ("Next", page + 1), ("Last", pages)] {
+            html.raw("<a");
+            if target != page && (1..=pages).contains(&target) {
+                html.attribute("href", self.selection.link(&self.selection.state, target));
+            }
+            html.element(">", label, "</a>");
+        }
+        html.raw("</nav>");
     }
 
     /// A link for each state that a job has. They work without the script, and in a runbook.
     fn state_filter(&self, html: &mut Html, jobs: &[&JobState]) {
-        html.raw("<nav class='states' aria-label='Filter by state'><a class='badge all' href='?#jobs'");
-        html.attribute("aria-current", self.state.is_none()).element(">all ", jobs.len(), "</a>");
+        html.raw("<nav class='states' aria-label='Filter by state'><a class='badge all'");
+        html.attribute("href", self.selection.link("", 1));
+        html.attribute("aria-current", self.selection.state.is_empty()).element(">all ", jobs.len(), "</a>");
         for state in State::ALL.iter().map(|state| state.as_str()).chain([NOT_RUN]) {
             let count = jobs.iter().filter(|job| badge(job) == state).count();
-            let is_chosen = self.state == Some(state);
+            let is_chosen = self.selection.state == state;
             if count > 0 || is_chosen {
                 html.raw("<a")
                     .attribute("class", format_args!("{state} badge"))
                     .attribute("aria-current", is_chosen);
-                html.attribute("href", format_args!("?state={state}#jobs"));
+                html.attribute("href", self.selection.link(state, 1));
                 html.element(">", state.replace('_', " "), " ").element("", count, "</a>");
             }
         }

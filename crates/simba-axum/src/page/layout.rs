@@ -2,7 +2,7 @@
 
 use simba::{LeaseName, Role, Snapshot};
 
-use super::{Html, nodes::Nodes};
+use super::{Html, nodes::Nodes, selection::Selection};
 use crate::{
     App,
     overview::{Fleet, Overview, Subject, Trouble, show},
@@ -18,6 +18,9 @@ const MOST_NAMES: usize = 200;
 
 /// Further problems are folded, so that they do not push the jobs off the screen.
 const OPEN_TROUBLES: usize = 5;
+
+/// The problems of further jobs appear only in the list of jobs, which has pages.
+const MOST_TROUBLES: usize = 100;
 
 /// The view to render. The query selects it, so that links stay relative and no route collides with those of
 /// the application.
@@ -35,8 +38,7 @@ pub(super) struct Page<'a> {
     pub(super) node: Option<Snapshot>,
     /// Whether this reader may run, pause and resume jobs.
     pub(super) has_actions: bool,
-    /// The state by which the list of jobs is filtered.
-    pub(super) state: Option<&'a str>,
+    pub(super) selection: Selection,
     /// The prefix of relative links.
     directory: String,
 }
@@ -44,7 +46,7 @@ pub(super) struct Page<'a> {
 impl<'a> Page<'a> {
     pub(super) fn new(app: &'a App, overview: &'a Overview, directory: String, has_actions: bool) -> Self {
         let node = app.node.as_ref().map(|simba| simba.snapshot());
-        Self { app, overview, node, has_actions, state: None, directory }
+        Self { app, overview, node, has_actions, selection: Selection::default(), directory }
     }
 
     pub(super) const fn nodes(&self) -> Nodes<'a> {
@@ -104,10 +106,13 @@ impl<'a> Page<'a> {
             _ => drop(html.text(&self.app.place)),
         }
 
-        html.raw("</p>").raw(match view {
-            View::Overview => "<input id='filter' type='search' placeholder='Filter by name or node  ( / )' aria-label='Filter' class='scripted'>",
-            View::Job(_) | View::Lease(_) => "<a href='?'>\u{2190} Overview</a>",
-        });
+        html.raw("</p>");
+        if view == View::Overview {
+            html.raw("<input id='filter' type='search' placeholder='Filter by name or node  ( / )' aria-label='Filter' class='scripted'");
+            html.attribute("value", &self.selection.filter).raw(">");
+        } else {
+            html.raw("<a href='?'>\u{2190} Overview</a>");
+        }
         self.freshness(html);
         html.raw("</header>");
 
@@ -163,6 +168,16 @@ impl<'a> Page<'a> {
         for (at, Trouble { name, text, subject }) in troubles.iter().enumerate() {
             if at == OPEN_TROUBLES {
                 html.element("<li><details><summary>and ", troubles.len() - at, " more</summary><ul>");
+            }
+
+            // Those of jobs come last.
+            if at >= MOST_TROUBLES && *subject == Subject::Job {
+                html.element(
+                    "<li>and ",
+                    troubles.len() - at,
+                    " more in <a href='?#jobs'>the list of jobs</a></li>",
+                );
+                break;
             }
 
             let target = match subject {

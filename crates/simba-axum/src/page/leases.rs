@@ -7,7 +7,7 @@ use simba::{HeldRecord, LeaseName, LeaseRecord};
 use super::{Html, layout::Page, nodes::time_left, timeline::Axis};
 use crate::{
     journal::Level,
-    overview::{Fleet, show},
+    overview::{Fleet, MOST_LEASES, show},
 };
 
 impl Page<'_> {
@@ -56,13 +56,10 @@ impl Page<'_> {
 
     /// The held leases that have no other place on the page.
     pub(super) fn locks(&self, html: &mut Html, fleet: &Fleet) {
-        let is_lock = |record: &&LeaseRecord| {
-            !fleet.terms.contains_key(record.name.as_str()) && fleet.job(record.name.as_str()).is_none()
-        };
-        let locks = || fleet.leases.iter().filter(is_lock);
+        let locks = fleet.locks();
 
         html.section("leases", "Locks", "and other leases held for less than a minute");
-        if locks().next().is_none() && fleet.sets.is_empty() {
+        if locks.is_empty() && fleet.sets.is_empty() {
             html.raw("<p class='none'>No locks are held.</p>");
         } else {
             html.raw("<div class='scroll' tabindex='0'>")
@@ -74,12 +71,12 @@ impl Page<'_> {
                     .cell("count")
                     .text(&set.counts);
             }
-            self.lock_rows(html, locks());
+            self.lock_rows(html, locks.iter().copied().take(MOST_LEASES));
             html.raw("</table></div>");
         }
 
-        if fleet.held > fleet.leases.len() {
-            html.element("<p class='none'>and ", fleet.held - fleet.leases.len(), " more in ");
+        if locks.len() > MOST_LEASES {
+            html.element("<p class='none'>and ", locks.len() - MOST_LEASES, " more in ");
             self.link(html, "api/v1/leases", "the JSON API").raw(".</p>");
         }
 

@@ -8,6 +8,7 @@ mod jobs;
 mod layout;
 mod leases;
 mod nodes;
+mod selection;
 mod timeline;
 
 use std::{fmt::Write, time::Duration};
@@ -22,6 +23,7 @@ use axum::{
 use self::{
     html::Html,
     layout::{Page, View},
+    selection::Selection,
 };
 use crate::{App, Operator, overview::Overview, url_name};
 
@@ -57,8 +59,7 @@ pub(crate) async fn page(
     };
 
     let mut page = Page::new(&app, &overview, directory(uri.path()), operator.is_some());
-    page.state =
-        query.split('&').find_map(|pair| pair.strip_prefix("state=")).filter(|state| !state.is_empty());
+    page.selection = Selection::parse(query);
     let content = page.render(view);
     if query.split('&').any(|pair| pair == CONTENT_ALONE) {
         return ([(header::CONTENT_TYPE, "text/html; charset=utf-8")], content).into_response();

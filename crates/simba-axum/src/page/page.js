@@ -5,7 +5,7 @@
   const content = document.getElementById("content");
   const cutOff = document.getElementById("cut-off");
   // Absolute URLs, because a browser refuses to fetch a relative one from a bookmark that contains a password.
-  const url = location.origin + location.pathname + (location.search ? location.search + "&" : "?") + "content";
+  const url = () => location.origin + location.pathname + (location.search ? location.search + "&" : "?") + "content";
   // A proxy may have given the page another path than the server knows.
   const directory = location.pathname.replace(/\/?$/, "/");
   const link = (within) => within.querySelectorAll("a[data-route]").forEach((a) => a.setAttribute("href", directory + a.dataset.route));
@@ -55,12 +55,23 @@
     }
   }
 
+  // The page has only some of the jobs, so the server filters those.
+  function search(text) {
+    filter(document);
+    const query = new URLSearchParams(location.search);
+    query.delete("page");
+    if (text) query.set("filter", text); else query.delete("filter");
+    history.replaceState(null, "", "?" + query);
+    refresh();
+  }
+
   async function refresh() {
     if (asking) return;
+    const asked = url();
     asking = new AbortController();
     const limit = setTimeout(() => asking.abort(), PATIENCE);
     try {
-      const answer = await fetch(url, { cache: "no-store", signal: asking.signal });
+      const answer = await fetch(asked, { cache: "no-store", signal: asking.signal });
       if (!answer.ok) throw new Error("the server responded with status " + answer.status);
       const next = new DOMParser().parseFromString(await answer.text(), "text/html").getElementById("content");
       if (!next) throw new Error("the response is not from Simba");
@@ -75,6 +86,7 @@
       clearTimeout(limit);
       asking = null;
       show();
+      if (asked !== url()) refresh();
     }
   }
 
@@ -128,7 +140,7 @@
     refresh();
   });
 
-  document.addEventListener("input", (event) => { if (event.target.id === "filter") filter(document); });
+  document.addEventListener("input", (event) => { if (event.target.id === "filter") search(event.target.value); });
   document.addEventListener("keydown", (event) => {
     const field = document.getElementById("filter");
     if (!field || dialog.open) return;
@@ -137,12 +149,13 @@
       field.focus();
     } else if (event.key === "Escape" && document.activeElement === field) {
       field.value = "";
-      filter(document);
+      search("");
       field.blur();
     }
   });
   document.addEventListener("visibilitychange", () => { show(); if (!document.hidden) refresh(); });
   link(document);
+  filter(document);
   setInterval(refresh, PERIOD);
   setInterval(show, 500);
   show();

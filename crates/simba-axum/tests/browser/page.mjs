@@ -137,6 +137,36 @@ async function fleet() {
   }
 }
 
+// More jobs than one page has.
+async function manyJobs() {
+  env.SIMBA_URL = `sqlite:${join(directory, "tenants.db")}`;
+  const jobs = Array.from({ length: 120 }, (_, n) => `[jobs.tenant-${100 + n}]\ncron = "0 3 1 1 *"\ncommand = "false"\n`);
+  writeFileSync(join(directory, "jobs.toml"), jobs.join(""));
+  writeFileSync(join(directory, "password"), "open-sesame\n");
+  assert.equal(await start("schema", "apply", "--yes").ended, 0);
+  start("cron", "jobs.toml");
+  const url = await address(start("serve", "--listen", "0", "--password-file", "password"));
+  const page = await open(url.replace("//", "//ada:open-sesame@"));
+  const rows = page.locator("#jobs tbody tr");
+  await page.getByText("not run yet 120").waitFor();
+
+  start("trigger", "tenant-218");
+  await rows.first().filter({ hasText: "tenant-218" }).waitFor();
+  await page.getByRole("link", { name: "Last", exact: true }).click();
+  await page.locator("#job-tenant-219").waitFor();
+  assert.equal(await rows.count(), 20);
+  await picture(page, "many-jobs");
+
+  // The filter finds a job of another page, and outlives a reload.
+  await page.locator("#filter").pressSequentially("tenant-177");
+  await until("one row", async () => await rows.count() === 1);
+  await page.reload();
+  assert.match(await rows.innerText(), /tenant-177/);
+  await page.locator("#filter").press("Escape");
+  await page.getByText("Page 1 of 3").waitFor();
+  assert.deepEqual(page.faults, []);
+}
+
 try {
   const longest = "n".repeat(128);
   const leader = start("lead", "payroll", "--node", "web-1", "--listen", "0", "--", "sleep", "1000");
@@ -221,6 +251,8 @@ try {
   await Promise.all(browser.contexts().map((context) => context.close()));
   await stop();
   await fleet();
+  await stop();
+  await manyJobs();
   console.log("the page is sound");
 } finally {
   await browser.close();

@@ -183,6 +183,7 @@ const TABLE: &[Allowed] = &[
             "percent-encoding",
             "parking_lot",
             "axum",
+            "form_urlencoded",
             "futures-core",
             "getrandom",
             "jiff",
