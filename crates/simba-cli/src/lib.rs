@@ -85,6 +85,10 @@ pub fn main_with_version(version: &'static str) -> ExitCode {
 fn run(version: &'static str) -> ExitCode {
     signals::unblock();
     panics::report_in_one_line();
+    if let Some(result) = guard::run_if_internal() {
+        return result.unwrap_or_else(|error| usage(&error));
+    }
+
     let cli = match parse::parse(args_os().collect(), version) {
         Ok(cli) => cli,
         Err(error) => return usage(&error),
@@ -202,7 +206,5 @@ fn dispatch(cli: Cli) -> Result<ExitCode, Exit> {
             USAGE,
             "cannot run the demo: this build has no SQLite; rebuild it with --features sqlite",
         )),
-        Command::Guard(args) => Ok(guard::guard(&args)),
-        Command::Exec(args) => Ok(guard::exec(&args)),
     }
 }

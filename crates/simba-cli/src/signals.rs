@@ -44,8 +44,7 @@ pub(crate) fn die_if_interrupted(code: ExitCode) {
     }
 }
 
-/// Whether a signal was ignored at the start. TERM never counts, since service managers end services by it;
-/// neither does a signal that this process handles by now.
+/// Whether a signal was ignored at the start. TERM never counts, since service managers end services by it.
 pub(crate) fn stays_ignored(signal: Signal) -> bool {
     signal != Signal::TERM && platform::is_ignored(signal)
 }

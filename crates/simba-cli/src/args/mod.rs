@@ -223,12 +223,6 @@ pub(crate) enum Command {
     /// A node of the demo and of the tests.
     #[command(name = "__node", hide = true)]
     Node(NodeArgs),
-    /// The process that terminates a command before its lease expires.
-    #[command(name = "__guard", hide = true)]
-    Guard(crate::guard::GuardArgs),
-    /// Becomes the command.
-    #[command(name = "__exec", hide = true)]
-    Exec(crate::guard::ExecArgs),
 }
 
 /// The command to run, and how to terminate it.

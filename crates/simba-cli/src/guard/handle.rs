@@ -81,6 +81,9 @@ fn guards() -> parking_lot::MutexGuard<'static, BTreeSet<u32>> {
     GUARDS.lock()
 }
 
+/// The least time between two searches for orphans. Each lists all guards, and each guard's exit prompts one.
+const REAP_INTERVAL: Duration = Duration::from_millis(50);
+
 /// Reaps the orphans that this process inherits. Must run on the main thread, which starts the guards and
 /// reaps them elsewhere.
 pub(crate) async fn reap_orphans() {
@@ -88,6 +91,7 @@ pub(crate) async fn reap_orphans() {
     let Ok(mut ended) = signal(SignalKind::child()) else { return };
     loop {
         take_statuses(&guards());
+        tokio::time::sleep(REAP_INTERVAL).await;
         ended.recv().await;
     }
 }

@@ -49,6 +49,7 @@
 //! * Nothing undoes the requests that a command has sent to other machines.
 
 mod children;
+mod entry;
 mod exec;
 mod handle;
 mod launch;
@@ -58,11 +59,10 @@ mod stdin;
 mod wire;
 
 pub(crate) use children::Children;
-pub(crate) use exec::{ExecArgs, exec};
+pub(crate) use entry::run_if_internal;
 pub(crate) use handle::{CommandSpec, GuardHandle, KillTiming, Pipes, reap_orphans};
 pub(crate) use launch::{Launch, raise_file_limit};
 pub(crate) use notice::flags_as_keys;
-pub(crate) use process::{GuardArgs, guard};
 pub(crate) use stdin::Stdin;
 pub(crate) use wire::{Ended, Report, signal_from_name};
 

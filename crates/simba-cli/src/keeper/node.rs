@@ -2,7 +2,8 @@
 
 use std::{rc::Rc, time::Duration};
 
-use simba::Simba;
+use simba::{Event, Events, Simba};
+use tokio::sync::watch;
 
 use super::lockout::Lockout;
 use crate::{
@@ -29,6 +30,7 @@ pub(crate) struct Node {
     pub(crate) connected_in: Duration,
     pub(crate) settings: Settings,
     lockout: Lockout,
+    renewals: watch::Sender<()>,
 }
 
 impl Node {
@@ -76,13 +78,30 @@ impl Node {
         };
 
         let lockout = Lockout::follow(client.events(), &settings);
-        Ok(Rc::new(Self { client, connected_in, settings, lockout }))
+        let renewals = watch::Sender::new(());
+        tokio::spawn(announce_renewals(client.events(), renewals.clone()));
+
+        Ok(Rc::new(Self { client, connected_in, settings, lockout, renewals }))
+    }
+
+    /// Changes whenever the deadline may have moved. If each run read the client's events itself, every start
+    /// and end of a run would wake all the others.
+    pub(super) fn renewals(&self) -> watch::Receiver<()> {
+        self.renewals.subscribe()
     }
 
     /// Waits until this process should exit, because the store refuses its login. To be heeded only while
     /// no command runs.
     pub(crate) async fn locked_out(&self) -> Exit {
         self.lockout.begins().await
+    }
+}
+
+async fn announce_renewals(mut events: Events, renewals: watch::Sender<()>) {
+    while let Some(event) = events.next().await {
+        if matches!(event, Event::Renewed { .. } | Event::Lagged(_)) {
+            renewals.send_replace(());
+        }
     }
 }
 

@@ -5,7 +5,7 @@ use std::{
     time::Duration,
 };
 
-use simba::{Event, LeaseName, RevokeReason, Term};
+use simba::{LeaseName, RevokeReason, Term};
 use tokio::{sync::Semaphore, time::Sleep};
 
 use super::{Capture, Keeper, Plan, Variables};
@@ -163,7 +163,7 @@ pub(super) async fn supervise(
     let mut start_permit = STARTS.acquire().await.ok();
 
     // The subscription comes first, or a renewal in between would never reach the guard.
-    let mut events = node.client.events();
+    let mut renewals = node.renewals();
     let Some(deadline) = term.deadline() else { return Outcome::Lost.into() };
 
     let socket = match TermSocket::open(plan.has_progress_timeout) {
@@ -229,10 +229,8 @@ pub(super) async fn supervise(
                 run.guard.output_closed();
             }
             () = socket.answer(term, is_stopping) => {}
-            Some(event) = events.next() => {
-                if matches!(event, Event::Renewed { .. } | Event::Lagged(_))
-                    && let Some(later) = term.deadline()
-                {
+            Ok(()) = renewals.changed() => {
+                if let Some(later) = term.deadline() {
                     // A guard that hangs at its start must not hold up the others.
                     drop(start_permit.take());
                     run.on_renewed(later.as_nanos());

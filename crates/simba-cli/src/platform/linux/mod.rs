@@ -10,6 +10,7 @@ use std::{
         unix::{net::SocketAddr, process::parent_id},
     },
     path::PathBuf,
+    sync::LazyLock,
 };
 
 use rustix::{
@@ -42,10 +43,13 @@ pub(crate) fn abstract_address(name: &[u8]) -> io::Result<SocketAddr> {
 }
 
 pub(crate) fn is_ignored(signal: Signal) -> bool {
-    let status = fs::read("/proc/self/status").unwrap_or_default();
-    let status = String::from_utf8_lossy(&status);
-    let mask = status.lines().find_map(|line| line.strip_prefix("SigIgn:")).unwrap_or_default();
-    u64::from_str_radix(mask.trim(), 16).is_ok_and(|mask| mask >> (signal.as_raw() - 1) & 1 == 1)
+    static IGNORED: LazyLock<u64> = LazyLock::new(|| {
+        let status = fs::read("/proc/self/status").unwrap_or_default();
+        let status = String::from_utf8_lossy(&status);
+        let mask = status.lines().find_map(|line| line.strip_prefix("SigIgn:")).unwrap_or_default();
+        u64::from_str_radix(mask.trim(), 16).unwrap_or_default()
+    });
+    *IGNORED >> (signal.as_raw() - 1) & 1 == 1
 }
 
 pub(crate) fn is_from_terminal(signal: &Origin) -> bool {
