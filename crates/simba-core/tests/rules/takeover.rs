@@ -179,7 +179,13 @@ fn hears_of_a_release_after_versions_went_back(mut rig: Rig, term: &Term) -> boo
 
 #[test]
 fn a_version_that_went_back_is_not_known_any_more() {
-    let (rig, _, term) = Rig::leading(false);
+    // A verification would find the loss too, but later.
+    let mut profile = Profile::default();
+    profile.verifies_leases_above = Some(0);
+
+    let mut rig = Rig::on(&profile, false);
+    rig.start("job");
+    let term = rig.win(1);
     assert!(hears_of_a_release_after_versions_went_back(rig, &term));
 }
 
