@@ -33,10 +33,13 @@ begin
     elseif p_content is null then
         call simba_claim(p_session, p_name, p_token, p_planned_ms, p_again);
     else
+        -- MariaDB copies each statement into the binary log, with the values of parameters but not of user variables.
+        set @simba_content = p_content;
         start transaction;
-        insert into simba_record (kind, name, version, content) values (p_kind, p_name, p_version + 1, p_content)
-        on duplicate key update version = p_version + 1, content = p_content;
+        insert into simba_record (kind, name, version, content) values (p_kind, p_name, p_version + 1, @simba_content)
+        on duplicate key update version = p_version + 1, content = @simba_content;
         commit;
+        set @simba_content = null;
         select 1;
     end if;
     do release_lock(v_lock);
