@@ -323,8 +323,7 @@ fn simulator(args: Vec<String>) -> std::process::Command {
 
 /// Runs the simulations of the real client that have this word in their names.
 ///
-/// The build of the other tests is too slow for thousands of jobs. It is not optimized, and it has the
-/// feature `metrics`, whose feed rests in proportion to the time that it works: none, on a virtual clock.
+/// The build of the other tests is not optimized, and too slow for thousands of jobs.
 fn client_simulation(word: &str) -> Command {
     cargo(&["test", "--quiet", "--profile=sim", "-p", "simba-sim", "--test=client", word])
 }

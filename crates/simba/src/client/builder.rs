@@ -52,6 +52,7 @@ pub struct Builder {
     seed: Option<u64>,
     clock: ClientClock,
     ambient: bool,
+    feeds_recorder: bool,
     executor: Option<Arc<dyn Executor>>,
     hooks: Vec<Hook>,
     store_id: Option<StoreId>,
@@ -75,6 +76,7 @@ impl Simba {
             seed: None,
             clock: ClientClock::Boot,
             ambient: false,
+            feeds_recorder: true,
             executor: None,
             hooks: Vec::new(),
             store_id: None,
@@ -273,6 +275,14 @@ impl Builder {
         self
     }
 
+    /// Passes nothing to the recorder of the `metrics` crate. Simulations use it, so that a seed gives the
+    /// same events with and without that feature.
+    #[doc(hidden)]
+    pub const fn without_recorder(mut self) -> Self {
+        self.feeds_recorder = false;
+        self
+    }
+
     /// Starts the client. It connects in the background.
     ///
     /// # Errors
@@ -307,7 +317,7 @@ impl Builder {
 
         let observers = Observer::all(&shared, self.hooks);
         #[cfg(feature = "metrics")]
-        let feed = crate::metrics::Feed::new(&shared).run();
+        let feed = self.feeds_recorder.then(|| crate::metrics::Feed::new(&shared).run());
         if self.drainable.unwrap_or_else(|| control::is_wanted(&shared)) {
             control::start(&shared, self.location);
         }
@@ -317,14 +327,18 @@ impl Builder {
                 runtime.spawn(observer.run(|| {}));
             }
             #[cfg(feature = "metrics")]
-            runtime.spawn(feed);
+            if let Some(feed) = feed {
+                runtime.spawn(feed);
+            }
             runtime.spawn(driver.run());
         } else {
             for observer in observers {
                 runtime::spawn("simba-events", move || observer.run_alone())?;
             }
             #[cfg(feature = "metrics")]
-            runtime::spawn("simba-metrics", move || crate::blocking::block_on(feed))?;
+            if let Some(feed) = feed {
+                runtime::spawn("simba-metrics", move || crate::blocking::block_on(feed))?;
+            }
             runtime::spawn_with_own("simba", driver.run())?;
         }
 

@@ -54,7 +54,7 @@ impl Site {
         state.nodes.push(Node::default());
         let link = Link { site: self.clone(), setup, node, connection: Arc::default(), wire: Arc::default() };
         let builder = Simba::builder(link).node(format!("n{node}")).seed(state.rng.next()).drainable(false);
-        (node, builder.clock(Arc::new(self.time)).ambient_runtime())
+        (node, builder.clock(Arc::new(self.time)).ambient_runtime().without_recorder())
     }
 }
 
