@@ -559,9 +559,11 @@ impl History {
             return self.summarize_backfill(run);
         }
 
-        let is_latest = self.runs[..at]
-            .iter()
-            .all(|later| matches!(later.outcome, RunOutcome::Running | RunOutcome::Paused));
+        let later = || self.runs[..at].iter().map(|later| later.outcome);
+        let is_latest = later().all(|later| matches!(later, RunOutcome::Running | RunOutcome::Paused));
+        // A failure may be recorded after the times that were missed since, which make up for nothing.
+        let is_last_result = later().all(|later| later == RunOutcome::Running || later.is_skipped());
+
         if run.outcome == RunOutcome::Succeeded && is_latest {
             self.served = None;
             self.last_success = Some(run.ended());
@@ -570,9 +572,10 @@ impl History {
         } else if run.outcome == RunOutcome::Succeeded {
             self.served = self.served.map(|served| served.max(run.ended()));
             self.last_success = self.last_success.max(Some(run.ended()));
-        } else if is_latest && (run.has_failed() || run.outcome == RunOutcome::Missed) {
+        } else if is_last_result && (run.has_failed() || run.outcome == RunOutcome::Missed) {
             self.failures = self.failures.saturating_add(u32::from(run.outcome.is_failure()));
-            self.failing_since = self.failing_since.or((!run.manual).then_some(run.scheduled));
+            let owed = (!run.manual).then_some(run.scheduled);
+            self.failing_since = self.failing_since.into_iter().chain(owed).min();
         }
     }
 

@@ -62,8 +62,20 @@ impl Runs {
         Some(RunGuard(self))
     }
 
-    pub(super) fn is_at_work(&self) -> bool {
+    pub(crate) fn is_at_work(&self) -> bool {
         lock(&self.state).is_at_work
+    }
+
+    /// Waits until no run is in progress.
+    pub(crate) async fn idle(&self) {
+        loop {
+            // Subscribe before the check, so that no change is missed.
+            let changed = self.changed.notified();
+            if !self.is_at_work() {
+                return;
+            }
+            changed.await;
+        }
     }
 
     /// From now on no run begins.

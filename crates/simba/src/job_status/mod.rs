@@ -223,15 +223,28 @@ impl Facts<'_> {
             }
         };
 
-        // Times that passed during a successful run are not owed, unless one of them waits to be caught up.
+        // Times that passed during a successful run are not owed, unless one of them is still to be caught up.
         let failed = failing_since.filter(|failed| Some(*failed) >= settled);
         let waiting = self
             .history
             .waiting_time()
+            .or_else(|| {
+                self.passed_during_last_run(when).filter(|time| Some(*time) > installed.max(self.since()))
+            })
             .filter(|time| Some(*time) > resumed)
             .map(|time| time.max(settled.unwrap_or(time)));
         let owed = expected.into_iter().chain(failed).chain(waiting).min()?;
         later(owed, self.spread(owed)).max(resumed)
+    }
+
+    /// The last time that passed during the latest run, which has succeeded. The leader has neither started it
+    /// nor recorded it as missed.
+    fn passed_during_last_run(self, when: &When) -> Option<PlannedInstant> {
+        let is_decision = |run: &&Run| !run.manual || (run.outcome == RunOutcome::Succeeded && !run.backfill);
+        let run = self.history.runs.iter().find(is_decision)?;
+
+        let is_scheduled_success = run.outcome == RunOutcome::Succeeded && !run.manual;
+        when.last_until(end(run)).filter(|time| is_scheduled_success && *time > run.scheduled)
     }
 
     /// A run that catches up on yesterday does not serve a later time that was due before it started.

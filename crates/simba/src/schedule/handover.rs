@@ -7,13 +7,17 @@
 use std::sync::{Arc, Mutex};
 
 use simba_backend::PlannedInstant;
-use simba_core::{FailureStreak, RevokeReason, schedule::Moved};
+use simba_core::{FailureStreak, schedule::Moved};
 
 use super::{
     plan::Context,
     stored::history_writer::{Change, Journal},
 };
-use crate::{election::Term, job_status::between, wait::lock};
+use crate::{
+    election::{Runs, Term},
+    job_status::between,
+    wait::lock,
+};
 
 /// The next run of one term, whichever definitions of the schedule lead in it.
 pub(super) struct NextRun {
@@ -29,7 +33,7 @@ impl NextRun {
         }
 
         let next_run = Arc::new(Self { term: term.clone(), time: Mutex::default() });
-        let handover = Arc::clone(&next_run).pass_on(Arc::clone(&context.journal));
+        let handover = Arc::clone(&next_run).pass_on(Arc::clone(&context.journal), Arc::clone(&context.runs));
 
         // The runner may be dropped with its term, so a task of its own keeps the lease for the write.
         let work = term.enter();
@@ -48,17 +52,30 @@ impl NextRun {
         *lock(&self.time) = time;
     }
 
-    async fn pass_on(self: Arc<Self>, journal: Arc<Journal>) {
-        let reason = self.term.revoked().await;
-        let is_graceful = matches!(reason, RevokeReason::Stopped | RevokeReason::SteppedDown);
+    async fn pass_on(self: Arc<Self>, journal: Arc<Journal>, runs: Arc<Runs>) {
+        if self.term.revoked().await.is_loss() {
+            return;
+        }
 
+        // The work may never return, so the first record does not wait for it.
+        let was_at_work = runs.is_at_work();
+        self.record(&journal).await;
+
+        // The work keeps the lease until it returns, and the next run may become due meanwhile.
+        if was_at_work {
+            runs.idle().await;
+            self.record(&journal).await;
+        }
+    }
+
+    async fn record(&self, journal: &Arc<Journal>) {
         // A run that is further ahead needs no write, because a standby takes over in time.
         let shared = self.term.shared();
         let now = shared.clock.wall();
         let is_near =
             |time: &PlannedInstant| between(now, *time) < FailureStreak::cooldown(shared.timing.renew());
 
-        if is_graceful && let Some(time) = self.get().filter(is_near) {
+        if let Some(time) = self.get().filter(is_near) {
             journal.change(Change::HandsOver(self.term.token(), Moved::new(now, time)));
             // The journal reports a failure.
             drop(journal.saved().await);

@@ -135,9 +135,11 @@ impl Takeover<'_> {
             latest.into_iter().for_each(|latest| agenda.keep_due(latest.max(waiting).min(self.now)));
         }
 
-        if matches!(self.predecessor, Predecessor::Definition(_)) {
+        if let Predecessor::Definition(next_run) = self.predecessor {
+            // The same expression has decided about the times before its next run, and may have reported them.
+            let undecided = next_run.filter(|_| former.is_none()).max(agenda.first_unclaimed());
             let is_new = |time: &PlannedInstant| {
-                *time > earlier(self.began_at, REPLACEMENT_TIME) && Some(*time) >= agenda.first_unclaimed()
+                *time > earlier(self.began_at, REPLACEMENT_TIME) && Some(*time) >= undecided
             };
             if let Some(time) = self.when.last_until(self.now).filter(is_new) {
                 agenda.keep_due(time);

@@ -557,5 +557,10 @@ impl Alerts {
 /// # Errors
 /// As for [`Inspector::update_record`].
 pub async fn forget(store: &Inspector, name: &LeaseName) -> Result<(), Error> {
-    store.update_record(ALERT, name, None, |record| record.map(|_| String::new())).await.map(drop)
+    // A node may still be reporting the last run, and would take it for news beside an empty record.
+    let mut healthy = AlertRecord::default();
+    healthy.since = store.wall_clock();
+
+    let text = serde_json::to_string(&healthy).ok();
+    store.update_record(ALERT, name, None, |record| record.and(text.clone())).await.map(drop)
 }

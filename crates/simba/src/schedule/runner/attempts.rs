@@ -75,15 +75,16 @@ impl Lead<'_> {
         let missed = missed + turn.collapsed;
 
         let mut retry = 0;
-        let end = loop {
+        let (end, returned_at) = loop {
             let tick = self.tick(&first_attempt, &turn, missed, retry);
             let end = self.attempt(&mut entry, &first_attempt, &tick).await;
+            let returned_at = self.now();
             // Other jobs may run during the delay.
             drop(turn);
 
             match self.wait_for_retry(&mut entry.run, &first_attempt, retry).await? {
                 Some(next_turn) => turn = next_turn,
-                None => break end,
+                None => break (end, returned_at),
             }
             retry += 1;
 
@@ -113,7 +114,7 @@ impl Lead<'_> {
         if is_over {
             self.report(&run);
         }
-        Ok(EndedRun { _guard: guard, is_over, end, failures })
+        Ok(EndedRun { _guard: guard, is_over, end, returned_at, failures })
     }
 
     fn tick(&self, run: &Run, turn: &Turn<'_>, missed: u32, retry: u32) -> Tick {

@@ -119,7 +119,11 @@ impl Lead<'_> {
             last = Some(Claim { token: self.term.token(), finished: false, ..seen });
         }
 
-        if let Some(last) = last.as_mut().filter(|last| last.planned == seen.planned && seen.finished) {
+        let lacks_finish =
+            |last: &&mut Claim| last.planned == seen.planned && seen.finished && !last.finished;
+        if let Some(last) = last.as_mut().filter(lacks_finish) {
+            // The run may have failed, which only the history can still say.
+            drop(self.journal.saved().await);
             self.finish_claim(last).await?;
         }
         Ok(last)
@@ -212,17 +216,32 @@ impl Lead<'_> {
         planned: PlannedInstant,
         end: RunEnd,
     ) -> Result<(), Over> {
-        // A finished claim without a result counts as a success, so a failure is recorded first.
-        if end.is_success() {
-            self.finish(planned).await?;
-            self.record_end(planned, end).await;
-        } else {
-            self.record_end(planned, end).await;
-            self.finish(planned).await?;
+        match LastRun::mark(&self.plan.when, planned, end).filter(|_| !end.is_success()) {
+            Some(mark) => self.finish_failed(planned, mark).await?,
+            None => {
+                self.finish(planned).await?;
+                self.record_end(planned, end).await;
+            }
         }
 
         agenda.finished(planned);
         Ok(())
+    }
+
+    /// A finished claim without a result counts as a success. So a failed run is finished by the `mark` of its
+    /// result, or else after the history has that.
+    async fn finish_failed(&self, planned: PlannedInstant, mark: PlannedInstant) -> Result<(), Over> {
+        self.remember(planned, true);
+
+        let claimed = self.retried(|| self.shared.claim(self.grant(), mark, Repeat::Never)).await?;
+        if claimed == Claimed::Granted {
+            self.remember(mark, false);
+            return Ok(());
+        }
+
+        // The journal reports a failure.
+        drop(self.journal.saved().await);
+        self.finish(planned).await
     }
 
     /// Marks the run as finished. The next term reports a run without this mark as cut off, or does it again.

@@ -67,6 +67,8 @@ struct EndedRun<'a> {
     /// False if the run was interrupted, so that a later term must restart or report it.
     is_over: bool,
     end: RunEnd,
+    /// When the work returned for the last time.
+    returned_at: PlannedInstant,
     /// The number of failures in a row, if the node steps down for them.
     failures: Option<u32>,
 }
@@ -274,7 +276,10 @@ impl Lead<'_> {
 
         let run = self.run(admission, self.new_run(planned)).await?;
         if run.is_over {
+            // A retry may have waited until the next scheduled time, and has left its turn to that run.
+            self.keep_due(agenda, run.returned_at);
             self.finish_run(agenda, planned, run.end).await?;
+
             // A handover or a manual run may follow at once, and must know which run it delays.
             self.step(agenda);
         }

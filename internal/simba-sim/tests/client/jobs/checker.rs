@@ -21,6 +21,9 @@ const LAG: u64 = 3_000;
 /// How soon an alert follows its trouble while everything works. A new process waits for its first check.
 const PROMPT_ALERT: u64 = 120_000;
 
+/// How long an alert may still be on its way when its job is retired.
+const LONGEST_DELIVERY: u64 = 10_000 + LAG;
+
 type Verdict = Result<(), String>;
 
 macro_rules! ensure {
@@ -89,7 +92,15 @@ impl JobEvidence {
 
     fn covers(&self, entry: &Entry, outcome: &str, time: u64) -> bool {
         let times = self.times.iter().filter(|other| (entry.scheduled..=time).contains(other));
-        entry.outcome == outcome && entry.scheduled <= time && times.count() <= entry.count
+        let is_counted = times.count() <= entry.count || self.covers_by_new_expression(entry, time);
+        entry.outcome == outcome && entry.scheduled <= time && is_counted
+    }
+
+    /// The entry of a new expression may begin before the reload, and does not count the old one's times.
+    fn covers_by_new_expression(&self, entry: &Entry, time: u64) -> bool {
+        let Some(next) = self.times.iter().find(|next| **next > time) else { return false };
+        let mut counted = (0..entry.count as u64).map(|index| entry.scheduled + index * (next - time));
+        any_within(&self.new_expressions, entry.scheduled, time) && counted.any(|other| other == time)
     }
 
     fn is_cancelled(&self, time: u64) -> bool {
@@ -102,19 +113,26 @@ impl JobEvidence {
         self.scheduled().find(|next| next.scheduled == attempt.scheduled && next.start > attempt.start)
     }
 
-    /// Whether a run of an earlier time was in progress, with the delays of its retries.
+    /// The end of the run of an earlier time that was in progress.
+    fn busy_until(&self, time: u64) -> Option<u64> {
+        let earlier = self.scheduled().filter(|run| run.scheduled < time && run.start <= time + LAG);
+        earlier.map(|run| run.end).rfind(|end| time <= end.saturating_add(LAG))
+    }
+
     fn is_busy(&self, time: u64) -> bool {
-        self.scheduled().filter(|run| run.scheduled < time && run.start <= time + LAG).any(|run| {
-            let may_retry = run.outcome == Outcome::Failed && run.retry < self.settings.retries;
-            let is_next = !self.times.iter().any(|other| run.end < *other && *other < time);
-            time <= run.end.saturating_add(LAG) || (may_retry && is_next && self.next_attempt(run).is_none())
-        })
+        self.busy_until(time).is_some()
     }
 
     /// A new expression applies only after the run in progress, so it may not have had a leader at this time.
     fn may_lack_expression(&self, time: u64) -> bool {
         let last_run = self.attempts.iter().rfind(|run| run.start <= time);
         last_run.is_some_and(|run| any_within(&self.new_expressions, run.start, run.end.min(time)))
+    }
+
+    /// Whether the only available node has stepped down for a run without progress, and has not returned yet.
+    fn is_unled_after_stall(&self, time: u64) -> bool {
+        let Some(&stall) = self.stalls.iter().rfind(|stall| **stall < time) else { return false };
+        self.views_between(stall + LAG, time).all(|view| view.state == "no_leader")
     }
 
     /// When the spell of trouble at this time began at the earliest.
@@ -153,9 +171,10 @@ fn every_time_is_accounted_for(evidence: &Evidence, job: &JobEvidence) -> Verdic
         let served_at = job.attempts.iter().find(|run| run.serves(time)).map_or(u64::MAX, |run| run.end);
 
         // Without a record of the attempt, only the time shows that the job is overdue.
+        let due = job.busy_until(time).map_or(time, |end| end.max(time));
         let shown_from = match attempt {
             Some(attempt) if !touches(&evidence.faults, attempt.start, attempt.end) => attempt.end,
-            _ => time + GRACE + job.settings.jitter + job.settings.initial_delay,
+            _ => due.saturating_add(GRACE + job.settings.jitter + job.settings.initial_delay),
         };
         let Some(view) =
             job.views_between(shown_from.saturating_add(LAG), served_at).find(|view| view.state == "ok")
@@ -167,15 +186,13 @@ fn every_time_is_accounted_for(evidence: &Evidence, job: &JobEvidence) -> Verdic
             let stands_for_it = entry.outcome == "cancelled" && entry.scheduled >= time;
             job.covers(entry, "paused", time) || job.covers(entry, "missed", time) || stands_for_it
         });
-        // The policy decides after that run. It may catch up after a jitter or a failover.
-        let is_undecided = job.is_busy(time) && job.scheduled().any(|run| run.scheduled >= time);
         let is_unrecorded = touches(&evidence.faults, time, view.at)
             && (touches(&job.off, time, view.at) || any_within(&job.changes, time, view.at));
 
         ensure!(
             job.is_cancelled(time)
                 || is_unrecorded
-                || (attempt.is_none() && (is_skipped || is_undecided || job.may_lack_expression(time))),
+                || (attempt.is_none() && (is_skipped || job.may_lack_expression(time))),
             "accounted: the job is ok at {}, but nothing has served {time}",
             view.at
         );
@@ -251,7 +268,9 @@ fn alerts_have_a_reason(evidence: &Evidence, job: &JobEvidence) -> Verdict {
         let previous = job.alerts[..index].last().map_or("recovered", |previous| &previous.kind);
         let is_repeated = previous == alert.kind
             && (previous == "recovered" || (previous == "failing" && !job.settings.reminds));
-        ensure!(!is_repeated, "delivered: {alert:?} repeats the last alert");
+        let follows_retired_job =
+            job.alerts[..index].last().unwrap_or(alert).at <= job.retired_at + LONGEST_DELIVERY;
+        ensure!(!is_repeated || follows_retired_job, "delivered: {alert:?} repeats the last alert");
 
         let mut attempts = job.attempts.iter().filter(|attempt| attempt.start <= alert.at);
         let has_failed = attempts.any(|attempt| attempt.outcome != Outcome::Succeeded)
@@ -277,8 +296,10 @@ fn due_runs_happen(evidence: &Evidence, job: &JobEvidence) -> Verdict {
         let cooldown = time - 4 * evidence.renew..time + LAG;
         let may_rest =
             job.attempts.iter().any(|run| run.outcome != Outcome::Succeeded && cooldown.contains(&run.end));
-        let is_unled =
-            may_rest || job.settings.initial_delay > 0 || touches(&evidence.unattended, time, time);
+        let is_unled = may_rest
+            || job.is_unled_after_stall(time)
+            || job.settings.initial_delay > 0
+            || touches(&evidence.unattended, time, time);
         ensure!(
             is_unled
                 || job.may_lack_expression(time)

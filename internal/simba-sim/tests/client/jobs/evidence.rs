@@ -42,6 +42,8 @@ pub(crate) struct JobEvidence {
     pub(crate) changes: Vec<u64>,
     /// When a reload changed its expression.
     pub(crate) new_expressions: Vec<u64>,
+    /// The ends of the attempts that exceeded its progress timeout.
+    pub(crate) stalls: Vec<u64>,
     pub(crate) triggers: usize,
     /// It owes nothing from before this time.
     pub(crate) retired_at: u64,

@@ -3,7 +3,7 @@
 use std::sync::{Arc, Mutex};
 
 use simba::{
-    Election, PlannedInstant, Simba, Timing,
+    Election, Interrupt, PlannedInstant, Simba, Timing,
     schedule::{
         Missed, PauseOptions, Schedule, State, Tick,
         alerts::{Advice, Alerts, Condition, JobAlert, Rules},
@@ -265,5 +265,75 @@ fn a_manual_run_can_be_cancelled_before_the_history_has_it() {
         operator.trigger("payroll").unwrap().start(ms(20_000)).await.unwrap();
         operator.inspect().cancel_run("payroll", "operator", ms(20_000)).await.unwrap();
         assert_eq!(runs.0.lock().unwrap()[0].stop_reason(), Some(simba::schedule::StopReason::Cancelled));
+    });
+}
+
+#[test]
+fn a_failure_that_cannot_be_recorded_never_counts_as_a_success() {
+    run(async |site| {
+        let _job = Runs::default().start(job(&node(site), "every 3600s at 10s"), 2, |_| true);
+        until(site, 5).await;
+        site.state().nodes[0].failing_call = Some(("write", u64::MAX));
+
+        // The first call after the run is lost.
+        until(site, 11).await;
+        site.state().nodes[0].cut_until = 12_100;
+
+        until(site, 40).await;
+        assert_eq!(state(site, &node(site)).await, State::Failing);
+    });
+}
+
+#[test]
+fn a_job_that_cannot_catch_up_after_a_long_run_is_overdue() {
+    run(async |site| {
+        let timing = Timing::builder().lease(ms(120_000)).renew(ms(5_000)).build().unwrap();
+        let simba = site.add_node().1.timing(timing).build().unwrap();
+        let _job = Runs::default().start(job(&simba, "every 200s at 10s"), 210, |_| false);
+        until(site, 20).await;
+        site.state().nodes[0].failing_call = Some(("claim", u64::MAX));
+
+        until(site, 290).await;
+        assert_eq!(state(site, &simba).await, State::Overdue);
+    });
+}
+
+#[test]
+fn a_retry_that_gives_way_to_the_next_run_does_not_make_it_missed() {
+    run(async |site| {
+        let runs = Runs::default();
+        let schedule = job(&node(site), "every 60s at 10s").missed(Missed::Skip).retries(1);
+        let _job = runs.start(schedule.lock("db").unwrap(), 1, |tick| tick.planned_instant() == at(10));
+
+        until(site, 15).await;
+        let held = node(site).lock("db").unwrap().acquire().await.unwrap();
+        until(site, 80).await;
+        drop(held);
+
+        until(site, 100).await;
+        assert_eq!(runs.seconds(), [10, 70]);
+    });
+}
+
+#[test]
+fn a_step_down_passes_on_a_time_that_comes_while_a_manual_run_finishes() {
+    run(async |site| {
+        let runs = Runs::default();
+        let start = |simba: &Simba| {
+            let schedule = job(simba, "every 3600s at 25s").missed(Missed::Skip);
+            runs.start(schedule.interrupt(Interrupt::Graceful), 30, |_| false)
+        };
+        let timing = Timing::builder().lease(ms(120_000)).renew(ms(5_000)).build().unwrap();
+        let leader = start(&site.add_node().1.timing(timing).build().unwrap());
+        until(site, 1).await;
+        let standby = node(site);
+        let _job = start(&standby);
+        standby.trigger("payroll").unwrap().start(ms(20_000)).await.unwrap();
+
+        until(site, 12).await;
+        drop(leader.step_down(ms(100_000)));
+
+        until(site, 80).await;
+        assert_eq!(runs.seconds()[1..], [25]);
     });
 }

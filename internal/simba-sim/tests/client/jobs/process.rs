@@ -169,6 +169,7 @@ struct Running<'a> {
     job: usize,
     attempt: usize,
     outcome: Outcome,
+    progress_timeout: Option<std::time::Duration>,
 }
 
 impl Drop for Running<'_> {
@@ -183,6 +184,11 @@ impl Drop for Running<'_> {
         attempt.end = self.scene.now();
         attempt.outcome = if is_timed_out { Outcome::Failed } else { self.outcome };
         self.scene.note("end of a run", format_args!("{} {attempt:?}", job.name));
+
+        // After a progress timeout the node stays away for a while.
+        if self.progress_timeout.is_some_and(|limit| ms(attempt.end - attempt.start) >= limit) {
+            job.stalls.push(attempt.end);
+        }
     }
 }
 
@@ -210,6 +216,7 @@ impl Place {
         }
 
         let mut running = self.record_start(index, &tick);
+        running.progress_timeout = job.options.progress_timeout;
         let (duration, fails) = self.draw_run(&job, &tick);
         let stopped = async {
             tick.term().revoked().await;
@@ -267,7 +274,14 @@ impl Place {
 
         let attempts = &mut self.scene.shared().evidence.jobs[job].attempts;
         attempts.push(attempt);
-        Running { scene: &self.scene, tick, job, attempt: attempts.len() - 1, outcome: Outcome::Stopped }
+        Running {
+            scene: &self.scene,
+            tick,
+            job,
+            attempt: attempts.len() - 1,
+            outcome: Outcome::Stopped,
+            progress_timeout: None,
+        }
     }
 
     async fn report_job(
