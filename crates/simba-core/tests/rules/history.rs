@@ -171,3 +171,14 @@ fn the_last_failure_and_the_last_success_stay() {
         assert_eq!(history.runs[History::KEPT..], [run(120, 1, rare)]);
     }
 }
+
+#[test]
+fn a_failure_counts_although_later_missed_times_were_recorded_first() {
+    let mut history = History::default();
+    history.record(Run::new(at(60), token(1), RunOutcome::Running));
+    history.record(Run::new(at(120), token(2), RunOutcome::Missed));
+
+    history.record(Run::new(at(60), token(1), RunOutcome::Failed));
+    assert_eq!(history.failures, 1);
+    assert_eq!(history.failing_since, Some(at(60)));
+}

@@ -56,8 +56,8 @@ fn lost_time(job: &ScheduleRecord, rules: Rules, now: PlannedInstant) -> Option<
 
     if let Some(missed) = missed_times(job, now) {
         // Times that were missed under an earlier expression cannot be counted with this one.
-        let installed = job.history.plan.as_ref().and_then(|plan| plan.installed);
-        let count = if Some(missed.scheduled) > installed { missed.missed } else { 1 };
+        let in_use_since = job.history.plan.as_ref().and_then(|plan| plan.installed.max(Some(plan.since)));
+        let count = if Some(missed.scheduled) > in_use_since { missed.missed } else { 1 };
 
         let times = successors(Some(missed.scheduled), |time| when.next_after(*time));
         let (_, at) = (0..count).zip(times).last()?;

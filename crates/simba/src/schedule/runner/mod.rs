@@ -228,7 +228,7 @@ impl Lead<'_> {
         mut missed: u32,
     ) -> Result<(), Over> {
         let first_missed = agenda.first_unclaimed();
-        let jitter = self.jitter_of(planned);
+        let jitter = self.jitter_of(planned, agenda.first_owed());
         if !jitter.is_zero() {
             self.sleep_and_serve(Some(agenda), jitter).await?;
         }
@@ -307,15 +307,18 @@ impl Lead<'_> {
     }
 
     /// The random delay of a run. It ends before the next scheduled time, which would be missed otherwise.
-    fn jitter_of(&self, planned: PlannedInstant) -> Duration {
+    /// If it stands for a time that is `owed`, the wait of that time counts.
+    fn jitter_of(&self, planned: PlannedInstant, owed: Option<PlannedInstant>) -> Duration {
         let now = self.now();
         let jitter = self.options.jitter.unwrap_or_default();
 
-        let longest = match jitter.checked_sub(between(planned, now)) {
+        let due = owed.map_or(planned, |owed| owed.min(planned));
+        let longest = match jitter.checked_sub(between(due, now)) {
             // A leader that takes over within the jitter keeps to its end, or the run would be overdue.
             Some(left) => left,
             // Runs that catch up must stay in order.
             None if self.plan.member.is_restricted() => Duration::ZERO,
+            None if owed.is_some() => Duration::ZERO,
             None => jitter,
         };
 

@@ -132,7 +132,7 @@ impl JobEvidence {
     /// Whether the only available node has stepped down for a run without progress, and has not returned yet.
     fn is_unled_after_stall(&self, time: u64) -> bool {
         let Some(&stall) = self.stalls.iter().rfind(|stall| **stall < time) else { return false };
-        self.views_between(stall + LAG, time).all(|view| view.state == "no_leader")
+        self.views_between(stall + LAG, time).all(|view| matches!(view.state, "no_leader" | "paused"))
     }
 
     /// When the spell of trouble at this time began at the earliest.

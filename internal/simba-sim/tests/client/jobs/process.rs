@@ -34,6 +34,8 @@ pub(super) struct Shared {
     pub(super) evidence: Evidence,
     /// The times that operators have passed to `trigger --at`.
     pub(super) backfills: Vec<u64>,
+    /// When each dead node crashed.
+    crashes: BTreeMap<usize, u64>,
     /// Until when the mailer of each host fails.
     pub(super) broken_mailers: BTreeMap<u32, u64>,
     /// Until when each host lacks the jobs' programs.
@@ -145,6 +147,7 @@ impl Process {
 
     pub(super) fn crash(self) {
         self.place.scene.site.state().nodes[self.node()].is_dead = true;
+        self.place.scene.shared().crashes.insert(self.node(), self.place.scene.now());
         drop(self.simba.close());
     }
 
@@ -166,6 +169,7 @@ impl Process {
 struct Running<'a> {
     scene: &'a Scene,
     tick: &'a Tick,
+    node: usize,
     job: usize,
     attempt: usize,
     outcome: Outcome,
@@ -177,11 +181,13 @@ impl Drop for Running<'_> {
         let is_timed_out =
             self.tick.stop_reason() == Some(StopReason::TimedOut) && self.tick.term().is_valid();
         let mut shared = self.scene.shared();
+        // Work dies with its process, even if the simulation drops it later.
+        let end = shared.crashes.get(&self.node).copied().unwrap_or(self.scene.now());
         // The evidence is gone once the world is over.
         let Some(job) = shared.evidence.jobs.get_mut(self.job) else { return };
 
         let attempt = &mut job.attempts[self.attempt];
-        attempt.end = self.scene.now();
+        attempt.end = end;
         attempt.outcome = if is_timed_out { Outcome::Failed } else { self.outcome };
         self.scene.note("end of a run", format_args!("{} {attempt:?}", job.name));
 
@@ -277,6 +283,7 @@ impl Place {
         Running {
             scene: &self.scene,
             tick,
+            node: self.node,
             job,
             attempt: attempts.len() - 1,
             outcome: Outcome::Stopped,
