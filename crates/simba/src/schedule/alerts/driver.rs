@@ -101,7 +101,7 @@ pub struct Alerts {
     calls: Semaphore,
     /// Whether a job may be unreadable. It saves a look at each job in every second.
     has_failed_reads: AtomicBool,
-    /// When the last sweep ended. Held during a sweep.
+    /// When the last sweep began. Held during a sweep.
     swept_at: tokio::sync::Mutex<Option<Instant>>,
 }
 
@@ -377,11 +377,13 @@ impl Alerts {
 impl Alerts {
     /// Covers the quiet jobs whose checks are due soon, unless a recent sweep has.
     async fn sweep(&self) {
+        let due_at = self.clock.now();
         let mut swept_at = self.swept_at.lock().await;
-        if swept_at.is_some_and(|at| self.clock.now().saturating_since(at) < CHECK_INTERVAL / 2) {
+        if swept_at.is_some_and(|at| due_at.saturating_since(at) < CHECK_INTERVAL / 2) {
             return;
         }
         let Some(store) = self.store().filter(|store| store.record_batch() > 1) else { return };
+        *swept_at = Some(self.clock.now());
 
         let mut jobs: Vec<_> = lock(&self.jobs).values().cloned().collect();
         jobs.retain(|job| self.time_until_check(job) < CHECK_INTERVAL && lock(&job.state).is_quiet());
@@ -390,7 +392,6 @@ impl Alerts {
             // The checks of the jobs report the failure.
             let Ok(()) = Box::pin(self.sweep_batch(&store, batch)).await else { break };
         }
-        *swept_at = Some(self.clock.now());
     }
 
     async fn sweep_batch(&self, store: &Inspector, jobs: &[Arc<WatchedJob>]) -> Result<(), Error> {
