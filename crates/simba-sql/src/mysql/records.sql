@@ -33,7 +33,8 @@ begin
     elseif p_content is null then
         call simba_claim(p_session, p_name, p_token, p_planned_ms, p_again);
     else
-        -- MariaDB copies each statement into the binary log, with the values of parameters but not of user variables.
+        -- MariaDB's binary log has each statement with the values of its parameters, but not with those
+        -- of user variables.
         set @simba_content = p_content;
         start transaction;
         insert into simba_record (kind, name, version, content) values (p_kind, p_name, p_version + 1, @simba_content)

@@ -223,7 +223,7 @@ impl Facts<'_> {
             }
         };
 
-        // Times that passed during a successful run are not owed, unless one of them is still to be caught up.
+        // Times that passed during a successful run are not owed, unless one is still to be caught up.
         let failed = failing_since.filter(|failed| Some(*failed) >= settled);
         let waiting = self
             .history
@@ -237,8 +237,8 @@ impl Facts<'_> {
         later(owed, self.spread(owed)).max(resumed)
     }
 
-    /// The last time that passed during the latest run, which has succeeded. The leader has neither started it
-    /// nor recorded it as missed.
+    /// The last time that passed during the latest run, which has succeeded. The leader has neither started
+    /// it nor recorded it as missed.
     fn passed_during_last_run(self, when: &When) -> Option<PlannedInstant> {
         let is_decision = |run: &&Run| !run.manual || (run.outcome == RunOutcome::Succeeded && !run.backfill);
         let run = self.history.runs.iter().find(is_decision)?;

@@ -136,7 +136,7 @@ impl Takeover<'_> {
         }
 
         if let Predecessor::Definition(next_run) = self.predecessor {
-            // The same expression has decided about the times before its next run, and may have reported them.
+            // The same expression has decided about the times before its next run, and reported missed ones.
             let undecided = next_run.filter(|_| former.is_none()).max(agenda.first_unclaimed());
             let is_new = |time: &PlannedInstant| {
                 *time > earlier(self.began_at, REPLACEMENT_TIME) && Some(*time) >= undecided

@@ -228,8 +228,8 @@ impl Lead<'_> {
         Ok(())
     }
 
-    /// A finished claim without a result counts as a success. So a failed run is finished by the `mark` of its
-    /// result, or else after the history has that.
+    /// A finished claim without a result counts as a success. So a failed run is finished by the `mark` of
+    /// its result, or else after the history has that.
     async fn finish_failed(&self, planned: PlannedInstant, mark: PlannedInstant) -> Result<(), Over> {
         self.remember(planned, true);
 
