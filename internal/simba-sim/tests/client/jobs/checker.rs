@@ -300,8 +300,12 @@ fn due_runs_happen(evidence: &Evidence, job: &JobEvidence) -> Verdict {
             || job.is_unled_after_stall(time)
             || job.settings.initial_delay > 0
             || touches(&evidence.unattended, time, time);
+        // A new process may win the free lease before a standby does, and follows its policy.
+        let is_in_restart = any_within(&evidence.departures, time - evidence.renew, time - LAG)
+            && any_within(&evidence.starts, time, time + evidence.renew);
         ensure!(
             is_unled
+                || is_in_restart
                 || job.may_lack_expression(time)
                 || job.is_busy(time)
                 || touches(&evidence.faults, time, view.at)

@@ -20,6 +20,9 @@ pub(crate) struct Evidence {
     pub(crate) unattended: Vec<Range<u64>>,
     /// When a node reported that it cannot reach or read the store.
     pub(crate) store_alerts: Vec<u64>,
+    /// When a node was told to give up its leases, and when a process started.
+    pub(crate) departures: Vec<u64>,
+    pub(crate) starts: Vec<u64>,
     pub(crate) crashes: Vec<u64>,
     /// From then on everything works, and nobody interferes.
     pub(crate) calm_from: u64,

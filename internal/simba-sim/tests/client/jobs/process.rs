@@ -85,6 +85,7 @@ impl Process {
         let (node, builder) = scene.site.add_node();
         let simba = builder.node(format!("host-{host}")).timing(scene.timing).build().unwrap();
         let place = Place { scene: scene.clone(), host, node };
+        scene.shared().evidence.starts.push(scene.now());
         scene.note("start", format_args!("n{node} on host {host}"));
 
         let alerts = Arc::new(Alerts::new(Arc::new(scene.site.time), scene.timing));

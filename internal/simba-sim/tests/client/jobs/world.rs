@@ -395,6 +395,7 @@ impl World {
 
     fn leave(&mut self, host: usize, time: u64) {
         let now = self.scene.now();
+        self.scene.shared().evidence.departures.push(now);
         let host = &mut self.hosts[host];
         host.away_until = host.away_until.max(now + time);
 
