@@ -159,21 +159,25 @@ def resident_megabytes(process: Process) -> float:
     return pages * os.sysconf("SC_PAGESIZE") / 1e6
 
 
-def start_node(site: Site, simba: Path, name: str, status: str) -> Process:
+def start_node(site: Site, simba: Path, name: str) -> Process:
     node = site.spawn(name, [simba, "cron", "jobs.toml", "--config=/dev/null", f"--node={name}"])
     # A graceful stop would hand each job over.
     site.cleanup.callback(node.kill)
-    site.wait_for(name, lambda: status in site.log(name) or node.poll() is not None)
+    site.wait_for(name, lambda: "jobs from jobs.toml" in site.log(name) or node.poll() is not None)
     assert node.poll() is None, site.log(name)
     return node
 
 
+def jobs_of_first_node(site: Site, simba: Path) -> int:
+    return site.output(simba, "jobs", "--config=/dev/null").count("first-node")
+
+
 def listing_seconds(site: Site, simba: Path, jobs: int) -> float:
     before = resource.getrusage(resource.RUSAGE_CHILDREN)
-    table = site.output(simba, "jobs", "--config=/dev/null")
+    led = jobs_of_first_node(site, simba)
     after = resource.getrusage(resource.RUSAGE_CHILDREN)
 
-    assert table.count("first-node") == jobs, "the first node does not lead all jobs"
+    assert led == jobs, "the first node does not lead all jobs"
     return after.ru_utime + after.ru_stime - before.ru_utime - before.ru_stime
 
 
@@ -187,8 +191,9 @@ def measure(site: Site, store: str, simba: Path, jobs: int, seconds: int) -> lis
     text += "".join(f'[jobs.tenant-{n}]\ncron = "{n % 60} {hour} * * *"\n' for n in range(jobs))
     (site.home / "jobs.toml").write_text(text)
 
-    nodes = [start_node(site, simba, "first-node", f"leading {jobs} of")]
-    nodes += [start_node(site, simba, f"standby-{n}", "standing by") for n in (1, 2)]
+    nodes = [start_node(site, simba, "first-node")]
+    site.wait_for("first-node", lambda: jobs_of_first_node(site, simba) == jobs)
+    nodes += [start_node(site, simba, f"standby-{n}") for n in (1, 2)]
     time.sleep(SETTLING_SECONDS + jobs / 200)
 
     def counters() -> list[float]:
