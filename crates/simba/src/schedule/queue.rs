@@ -67,6 +67,9 @@ struct Table {
     entries: BTreeMap<u64, Entry>,
     /// Whether the last [`advance`](Self::advance) has left a run waiting.
     has_waiting: bool,
+    /// The names that jobs and their locks have ever had. Without them, each start would search all jobs.
+    job_names: BTreeSet<LeaseName>,
+    lock_names: BTreeSet<LeaseName>,
 }
 
 struct Entry {
@@ -118,6 +121,24 @@ impl Queue {
 impl Table {
     fn restricts(&self, job: &Job) -> bool {
         self.limit.is_some() || job.options.lock.is_some()
+    }
+
+    /// Refuses a new job whose lock is a job, or whose name is a lock.
+    fn check_names(&mut self, name: &LeaseName, options: &ScheduleOptions) -> Result<(), ScheduleError> {
+        options.check_lock([name.as_str()])?;
+        self.job_names.insert(name.clone());
+        self.lock_names.extend(options.lock.clone());
+
+        let may_lock_job = options.lock.as_ref().is_some_and(|lock| self.job_names.contains(lock));
+        if !may_lock_job && !self.lock_names.contains(name) {
+            return Ok(());
+        }
+
+        for Entry { job, .. } in self.entries.values().filter(|entry| !entry.job.ending.is_cancelled()) {
+            options.check_lock([job.name.as_str()])?;
+            job.options.check_lock([name.as_str()])?;
+        }
+        Ok(())
     }
 
     /// Moves each run on that may proceed, and wakes it.
@@ -192,11 +213,7 @@ impl Member {
         ending: CancellationToken,
     ) -> Result<Self, ScheduleError> {
         let mut table = lock(&queue.0);
-        options.check_lock([name.as_str()])?;
-        for Entry { job, .. } in table.entries.values().filter(|entry| !entry.job.ending.is_cancelled()) {
-            options.check_lock([job.name.as_str()])?;
-            job.options.check_lock([name.as_str()])?;
-        }
+        table.check_names(&name, options)?;
 
         let job = Arc::new(Job {
             name,
