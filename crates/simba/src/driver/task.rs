@@ -36,7 +36,7 @@ use super::{
     store_calls,
     terms::TermTable,
     waits::Waits,
-    wake,
+    wake::{self, Precision},
 };
 use crate::{clock::ClientClock, counters::Counters, user_code::caught_sync, wait::lock};
 
@@ -341,16 +341,17 @@ impl Driver {
         let sleeper = self.sleepers.first_key_value().map(|(at, _)| *at);
         let others = [sleeper, self.hold_limit, self.batches.next_wakeup()];
         let at = others.into_iter().chain([engine]).flatten().min();
+        let precision = if at == sleeper { Precision::Milliseconds } else { Precision::Microseconds };
 
         self.due = wake::latest(&self.shared.clock, self.due, at);
-        self.wait_until(at).await;
+        self.wait_until(at, precision).await;
     }
 
-    async fn wait_until(&mut self, at: Option<Instant>) {
+    async fn wait_until(&mut self, at: Option<Instant>, precision: Precision) {
         tokio::select! {
             biased;
             input = self.queue.recv() => self.backlog.extend(input),
-            () = wake::until(&self.shared.clock, at) => {}
+            () = wake::until(&self.shared.clock, at, precision) => {}
             Some(()) = async { sleep_until(self.wait_limit?).await; Some(()) } => {}
         }
     }
@@ -364,7 +365,7 @@ impl Driver {
         while (lock(&self.shared.engine).calls_in_flight() > 0 || self.shared.has_unfinished_tasks())
             && self.shared.clock.now() < until
         {
-            self.wait_until(Some(until)).await;
+            self.wait_until(Some(until), Precision::Milliseconds).await;
             self.turn();
             self.make_calls();
         }
