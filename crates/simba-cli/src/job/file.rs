@@ -25,7 +25,7 @@ use crate::{
     guard::{Children, Launch, signal_from_name},
     keeper::{Plan, check_timing},
     log,
-    settings::{Settings, read_text},
+    settings::{Settings, read_jobs_file},
 };
 
 /// The keys beside those of the library's schedules.
@@ -166,7 +166,7 @@ pub(crate) fn load(
     let shown = path.display().to_string();
     let unread = |error| Exit::new(USAGE, format!("cannot use {shown}: {error}"));
     // In a multi-line command, the shell would take a carriage return for part of a word.
-    let text = trusted(path).and_then(|path| read_text(&path)).map_err(unread)?.replace("\r\n", "\n");
+    let text = trusted(path).and_then(|path| read_jobs_file(&path)).map_err(unread)?.replace("\r\n", "\n");
     let entries = TomlEntry::parse(&text, &shown)
         .map_err(|why| Exit::new(USAGE, format!("{why}; if this is a crontab, convert it with --import")))?;
 

@@ -31,8 +31,8 @@ use crate::{
 use environment::foreign_value;
 pub(crate) use keys::{PAGE_PASSWORD, PARENT_STORE, PASSWORD_COMMAND};
 use local_file::{LocalFile, PasswordCommand};
-pub(crate) use paths::read_text;
 use paths::{SettingsFile, whole_path, whole_url};
+pub(crate) use paths::{read_jobs_file, read_text};
 use sources::{FOR_ALL_USERS, SourcedText, Sources};
 
 /// A setting for people, without passwords.

@@ -37,10 +37,16 @@ impl SettingsFile {
 
 /// The most bytes of a settings file, and of a file with a URL.
 const LARGEST_FILE: u64 = 1_024 * 1_024;
+/// Room for ten thousand jobs with long commands.
+const LARGEST_JOBS_FILE: u64 = 16 * 1_024 * 1_024;
 
 /// Reads a file of settings. Another one, such as a log or `/dev/zero`, could fill the memory.
 pub(crate) fn read_text(path: &Path) -> io::Result<String> {
     read_opened(File::open(path)?)
+}
+
+pub(crate) fn read_jobs_file(path: &Path) -> io::Result<String> {
+    read_up_to(File::open(path)?, LARGEST_JOBS_FILE)
 }
 
 /// Also returns whether only this user and root can have written the file. It asks the opened file, which
@@ -53,12 +59,16 @@ pub(super) fn read_trusted(path: &Path) -> io::Result<(String, bool)> {
 }
 
 pub(super) fn read_opened(file: File) -> io::Result<String> {
+    read_up_to(file, LARGEST_FILE)
+}
+
+fn read_up_to(file: File, most_bytes: u64) -> io::Result<String> {
     let mut text = Vec::new();
-    file.take(LARGEST_FILE + 1).read_to_end(&mut text)?;
-    if text.len() as u64 > LARGEST_FILE {
+    file.take(most_bytes + 1).read_to_end(&mut text)?;
+    if text.len() as u64 > most_bytes {
         return Err(io::Error::new(
             io::ErrorKind::FileTooLarge,
-            "it is larger than 1 MiB; is it the right file?",
+            format!("it is larger than {} MiB; is it the right file?", most_bytes >> 20),
         ));
     }
     String::from_utf8(text).map_err(|_| io::Error::new(io::ErrorKind::InvalidData, "it is not valid UTF-8"))

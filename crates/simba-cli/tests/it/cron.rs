@@ -345,6 +345,18 @@ fn as_root_another_user_can_check_a_file_without_reading_the_password() {
 }
 
 #[test]
+fn a_jobs_file_may_be_larger_than_a_settings_file() {
+    let stage = Stage::new();
+    let check = |mebibytes: usize| {
+        write(&stage, &format!("#{}\n{QUICK}", "x".repeat(mebibytes << 20)));
+        stage.run(&["cron", "jobs.toml", "--check"])
+    };
+
+    assert_eq!(check(2).code, Some(0));
+    assert!(check(16).err.contains("larger than 16 MiB"));
+}
+
+#[test]
 fn a_stop_moves_idle_jobs_at_once_and_lets_running_ones_finish() {
     side_by_side([("--grace=10m", "old\n"), ("--grace=100ms", "")], |(grace, written)| {
         let stage = Stage::new();
