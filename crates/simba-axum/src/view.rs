@@ -88,6 +88,15 @@ pub fn pattern(pattern: &str) -> String {
     pattern.parse::<When>().map_or_else(|_| pattern.to_owned(), |when| format!("{when:#}"))
 }
 
+/// Formats a job's schedule like [`pattern`], without parsing it again.
+#[must_use]
+pub fn pattern_of(job: &ScheduleRecord) -> Option<String> {
+    match &job.when {
+        Some(when) => Some(format!("{when:#}")),
+        None => job.pattern.as_deref().map(pattern),
+    }
+}
+
 /// A lease.
 #[derive(Clone, Debug, Serialize)]
 #[non_exhaustive]
@@ -470,7 +479,7 @@ impl Job {
 
         Self {
             name: job.name.to_string(),
-            pattern: job.pattern.as_deref().map(pattern),
+            pattern: pattern_of(job),
             last,
             warnings: job.warnings.clone(),
             candidates: job.candidates.iter().map(Candidate::from).collect(),

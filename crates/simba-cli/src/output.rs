@@ -9,7 +9,7 @@ use std::{
 
 use serde::Serialize;
 
-pub(crate) use simba_axum::view::{instant, local, pattern};
+pub(crate) use simba_axum::view::{instant, local, pattern, pattern_of};
 
 use crate::exit::{Exit, OUTPUT};
 

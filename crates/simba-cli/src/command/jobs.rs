@@ -74,7 +74,7 @@ fn row(job: &ScheduleRecord, now: PlannedInstant) -> [String; 8] {
     [
         job.name.to_string(),
         status.state.to_string(),
-        job.pattern.as_deref().map_or_else(|| "unknown".to_owned(), output::pattern),
+        output::pattern_of(job).unwrap_or_else(|| "unknown".to_owned()),
         last_run(job).map_or_else(none, |last| time(last.scheduled)),
         result_in_words(job).unwrap_or_else(none),
         status.next.map_or_else(none, time),

@@ -133,11 +133,12 @@ impl Companion {
             sign: None,
             definition_sign: None,
         };
-        contender.shared.spawn(companion.run(plan.when.clone(), plan.replaced.clone()));
+        contender.shared.spawn(Box::new(companion).run(plan.when.clone(), plan.replaced.clone()));
     }
 
-    /// Runs until the schedule is over, or has another definition.
-    async fn run(mut self, when: When, replaced: CancellationToken) {
+    /// Runs until the schedule is over, or has another definition. Without the box, the future would have
+    /// two copies of the companion.
+    async fn run(mut self: Box<Self>, when: When, replaced: CancellationToken) {
         let contender = Arc::clone(&self.contender);
         let journal = Arc::clone(&self.context.journal);
 
@@ -350,7 +351,7 @@ async fn follow_ledger(contender: &Contender, when: &When, journal: &Journal) {
         let next = when.next_after(shared.clock.wall()).unwrap_or(PlannedInstant::MAX);
         if !contender.leadership().is_leader() && is_behind() {
             // A failed call is repeated. An outage is reported by the session.
-            let read = shared.last_claim(contender.name.clone()).await.ok();
+            let read = Box::pin(shared.last_claim(contender.name.clone())).await.ok();
             memory.saw_claim(read.flatten());
 
             // The ledger of a paused job stays behind.

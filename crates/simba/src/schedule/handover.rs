@@ -33,12 +33,14 @@ impl NextRun {
         }
 
         let next_run = Arc::new(Self { term: term.clone(), time: Mutex::default() });
-        let handover = Arc::clone(&next_run).pass_on(Arc::clone(&context.journal), Arc::clone(&context.runs));
+        let handover = Arc::clone(&next_run);
+        let journal = Arc::clone(&context.journal);
+        let runs = Arc::clone(&context.runs);
 
         // The runner may be dropped with its term, so a task of its own keeps the lease for the write.
         let work = term.enter();
         term.shared().spawn(async move {
-            handover.await;
+            handover.pass_on(&journal, &runs).await;
             drop(work);
         });
         Arc::clone(current.insert(next_run))
@@ -52,19 +54,19 @@ impl NextRun {
         *lock(&self.time) = time;
     }
 
-    async fn pass_on(self: Arc<Self>, journal: Arc<Journal>, runs: Arc<Runs>) {
+    async fn pass_on(&self, journal: &Arc<Journal>, runs: &Runs) {
         if self.term.revoked().await.is_loss() {
             return;
         }
 
         // The work may never return, so the first record does not wait for it.
         let was_at_work = runs.is_at_work();
-        self.record(&journal).await;
+        self.record(journal).await;
 
         // The work keeps the lease until it returns, and the next run may become due meanwhile.
         if was_at_work {
             runs.idle().await;
-            self.record(&journal).await;
+            self.record(journal).await;
         }
     }
 

@@ -244,7 +244,14 @@ impl Member {
 
     pub(super) fn set(&self, stage: QueueStage, time: PlannedInstant) {
         let mut table = lock(&self.queue.0);
-        table.entries.insert(self.id, Entry { job: Arc::clone(&self.job), stage, time });
+        let former = table.entries.insert(self.id, Entry { job: Arc::clone(&self.job), stage, time });
+
+        // Each idle schedule says so whenever it reads the wall clock, and an advance visits all of them.
+        if stage == QueueStage::Idle
+            && former.is_some_and(|former| former.stage == stage && former.time == time)
+        {
+            return;
+        }
 
         // A run may have got here just as the limit was lifted.
         let affects_others = table.restricts(&self.job) && table.has_waiting;

@@ -348,6 +348,7 @@ impl Journal {
             state.stored = Some(write.written(version));
             state.is_current = true;
             state.pending.retain(|(number, _)| *number > count);
+            state.pending.shrink_to_fit();
         }
         Ok(())
     }
