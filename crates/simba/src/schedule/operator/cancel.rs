@@ -139,7 +139,13 @@ impl Inspector {
         let deadline = shared.clock.now().saturating_add(limit);
         while shared.clock.now() < deadline {
             shared.rest(OPERATOR_POLL).await;
-            match last_attempt().await? {
+            let attempt = match last_attempt().await {
+                // The request is stored, so the wait continues through an outage.
+                Err(Error::Store(_)) if shared.clock.now() < deadline => continue,
+                read => read?,
+            };
+
+            match attempt {
                 Some(run) if run.outcome == RunOutcome::Cancelled => return Ok(run),
                 Some(run) if run.outcome != RunOutcome::Running => {
                     // The ledger shows a cancelled run as failed until the history has it.
