@@ -3,11 +3,20 @@
 //! The runner keeps the time of its next run here. If that time has come, the run only waits: for its lock,
 //! its jitter or a manual run. When the term ends gracefully, the time goes into the history before the lease
 //! is released. After a crash nothing does, and the next leader follows its policy for missed runs.
+//!
+//! If that policy could drop the run, a failed write is repeated for as long as the engine keeps the lease.
+//! Otherwise a pooler that restarts during a deploy would be enough to lose it.
 
-use std::sync::{Arc, Mutex};
+use std::sync::{
+    Arc, Mutex,
+    atomic::{AtomicBool, Ordering},
+};
 
 use simba_backend::PlannedInstant;
-use simba_core::{FailureStreak, schedule::Moved};
+use simba_core::{
+    FailureStreak, Instant,
+    schedule::{Missed, Moved},
+};
 
 use super::{
     plan::Context,
@@ -23,16 +32,21 @@ use crate::{
 pub(super) struct NextRun {
     term: Term,
     time: Mutex<Option<PlannedInstant>>,
+    /// Whether the next leader would run that time even without a record.
+    catches_up: AtomicBool,
 }
 
 impl NextRun {
-    pub(super) fn of(context: &Context, term: &Term) -> Arc<Self> {
+    pub(super) fn of(context: &Context, term: &Term, missed: Missed) -> Arc<Self> {
+        let catches_up = matches!(missed, Missed::Once | Missed::UpTo(_));
         let mut current = lock(&context.next_run);
         if let Some(next_run) = current.as_ref().filter(|next_run| next_run.term.id() == term.id()) {
+            next_run.catches_up.store(catches_up, Ordering::Relaxed);
             return Arc::clone(next_run);
         }
 
-        let next_run = Arc::new(Self { term: term.clone(), time: Mutex::default() });
+        let next_run =
+            Arc::new(Self { term: term.clone(), time: Mutex::default(), catches_up: catches_up.into() });
         let handover = Arc::clone(&next_run);
         let journal = Arc::clone(&context.journal);
         let runs = Arc::clone(&context.runs);
@@ -60,27 +74,36 @@ impl NextRun {
         }
 
         // The work may never return, so the first record does not wait for it.
+        let deadline = lock(&self.term.shared().engine).session().deadline;
         let was_at_work = runs.is_at_work();
-        self.record(journal).await;
+        self.record(journal, deadline).await;
 
         // The work keeps the lease until it returns, and the next run may become due meanwhile.
         if was_at_work {
             runs.idle().await;
-            self.record(journal).await;
+            self.record(journal, deadline).await;
         }
     }
 
-    async fn record(&self, journal: &Arc<Journal>) {
+    async fn record(&self, journal: &Arc<Journal>, deadline: Option<Instant>) {
         // A run that is further ahead needs no write, because a standby takes over in time.
         let shared = self.term.shared();
-        let now = shared.clock.wall();
+        let renew = shared.timing.renew();
         let is_near =
-            |time: &PlannedInstant| between(now, *time) < FailureStreak::cooldown(shared.timing.renew());
+            |time: &PlannedInstant| between(shared.clock.wall(), *time) < FailureStreak::cooldown(renew);
 
-        if let Some(time) = self.get().filter(is_near) {
-            journal.change(Change::HandsOver(self.term.token(), Moved::new(now, time)));
+        while let Some(time) = self.get().filter(is_near) {
+            journal.change(Change::HandsOver(self.term.token(), Moved::new(shared.clock.wall(), time)));
             // The journal reports a failure.
             drop(journal.saved().await);
+            if !journal.awaits_store() || self.catches_up.load(Ordering::Relaxed) {
+                return;
+            }
+
+            shared.rest(renew / 10).await;
+            if Some(shared.clock.now()) >= deadline {
+                return;
+            }
         }
     }
 }

@@ -162,6 +162,12 @@ impl Link {
             return Err(Failure::new(FailureKind::Denied, Effect::None, "permission denied"));
         }
 
+        let breaks_until = self.site.state().nodes[self.node].writes_break_until;
+        if what == "write" && self.site.time.elapsed() < breaks_until {
+            self.travel().await;
+            return Err(broken(Effect::None));
+        }
+
         let mut running = Running(Some(&self.site));
         let is_serial = self.setup.is_all_serial || (self.setup.is_serial && leases > 0);
         let _connection = if is_serial { Some(self.connection.lock().await) } else { None };

@@ -100,6 +100,8 @@ pub(crate) enum Notification {
 /// One process, as the network sees it.
 #[derive(Debug, Default)]
 pub(crate) struct Node {
+    /// Until then its writes of records fail, as if their connection broke.
+    pub(crate) writes_break_until: u64,
     /// It is silent for ever, and the store does not notice.
     pub(crate) is_dead: bool,
     /// When it crashed or began to close.

@@ -28,8 +28,8 @@ use crate::{
     client::{Inspector, Simba},
     clock::Clock,
     error::Error,
-    job_status::{between, earlier, later},
-    schedule::{ScheduleRecord, started::Started, stored::history_writer::Journal},
+    job_status::{GRACE, between, earlier, later},
+    schedule::{ScheduleRecord, started::Started, stored::history_writer::Journal, takeover::count_times},
     wait::lock,
 };
 
@@ -217,8 +217,12 @@ impl Alerts {
     pub async fn on_outcome(&self, job: &WatchedJob, run: &Run, deliver: impl AsyncFnMut(&JobAlert) -> bool) {
         let Some(client) = self.client() else { return };
         if run.outcome == RunOutcome::Missed {
-            // A hung run blocks these times. After other missed times, the job may be about to catch up.
+            // A hung run blocks these times.
             if run.error.is_some() {
+                self.read_and_send(job, Occasion::Outcome, deliver).await;
+            } else if self.leaves_overdue(client, job, run) {
+                // The next run may succeed before the next check. The journal reports a failed write.
+                drop(Journal::of(client.shared(), &job.name).saved().await);
                 self.read_and_send(job, Occasion::Outcome, deliver).await;
             }
             return;
@@ -232,6 +236,17 @@ impl Alerts {
         let history = Journal::of(client.shared(), &job.name).history();
         let view = View::of_outcome(&history.runs, run, self.wall());
         self.send_owed(job, Some(&view), Occasion::Outcome, deliver).await;
+    }
+
+    /// Whether these missed times are late enough for an alert, and no later one is about to make up for them.
+    fn leaves_overdue(&self, client: &Simba, job: &WatchedJob, missed: &Run) -> bool {
+        let Some(started) = Started::find(client.shared(), &job.name) else { return false };
+        let now = self.wall();
+
+        let last_claimed = started.context.journal.memory.claim().map(|claim| claim.planned);
+        between(missed.scheduled, now) > GRACE
+            && last_claimed < Some(missed.scheduled)
+            && count_times(&started.plan().when, missed.scheduled, now) <= missed.missed
     }
 
     async fn read_and_send(
@@ -314,7 +329,7 @@ impl Alerts {
         let _updating = job.updating.lock().await;
         let _turn = self.calls.acquire().await;
         let mut changed_from = |stored: Option<&AlertRecord>| {
-            let state = lock(&job.state);
+            let mut state = lock(&job.state);
             let mut record = state.current(stored);
             change(&state, &mut record);
             record

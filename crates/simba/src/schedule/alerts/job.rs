@@ -6,7 +6,7 @@ use simba_backend::{FencingToken, PlannedInstant};
 use simba_core::{Instant, schedule::Calendar};
 
 use super::{
-    record::{AlertRecord, Change, Rules, View},
+    record::{AlertRecord, Change, Condition, Rules, View},
     resend::Resend,
 };
 use crate::{
@@ -57,6 +57,8 @@ pub(super) struct JobState {
     pub(super) record: AlertRecord,
     /// Whether the store may lack that change.
     is_unsaved: bool,
+    /// Whether the record could not be read just now. Another node may have delivered its alerts since.
+    is_stale: bool,
     pub(super) resend: Resend,
     /// Since when reads of the job have failed although the session works, and why.
     pub(super) unreadable: Option<(Instant, String)>,
@@ -75,6 +77,7 @@ impl JobState {
             rules: Rules::default(),
             record: AlertRecord::default(),
             is_unsaved: false,
+            is_stale: false,
             resend: Resend::default(),
             unreadable: None,
             started,
@@ -86,9 +89,14 @@ impl JobState {
     }
 
     /// The stored record, unless it is unreadable or lacks a change of this node.
-    pub(super) fn current(&self, stored: Option<&AlertRecord>) -> AlertRecord {
+    pub(super) fn current(&mut self, stored: Option<&AlertRecord>) -> AlertRecord {
+        self.is_stale = stored.is_none() && !self.is_unsaved;
+
+        // A node that could not see this node's recovery may have reported the trouble again.
+        let is_reopened =
+            |stored: &AlertRecord| self.record.is_known_healthy() && self.record.since < stored.since;
         stored
-            .filter(|stored| !self.is_unsaved || self.record.is_behind(stored))
+            .filter(|stored| !self.is_unsaved || self.record.is_behind(stored) || is_reopened(stored))
             .unwrap_or(&self.record)
             .clone()
     }
@@ -104,13 +112,16 @@ impl JobState {
         }
 
         let mut action = view.map_or(Action::Rest, |view| self.advance(record, view, moment));
-        let may_resend = moment.occasion == Occasion::Timer && self.resend.is_due(moment.now);
+        let may_resend =
+            moment.occasion == Occasion::Timer && self.resend.is_due(moment.now) && !self.is_stale;
         if action == Action::Rest && may_resend && !record.undelivered.is_empty() {
             action = Action::Send;
         }
 
         if action == Action::Send {
             record.sender = Some((moment.process, moment.wall));
+            // An alert that a failed summary has left goes out by itself, and needs its recovery.
+            record.is_summarized &= matches!(moment.occasion, Occasion::Summary(_));
         }
         action
     }
@@ -226,6 +237,12 @@ pub(super) struct Moment {
 pub(super) fn finish_sending(record: &mut AlertRecord, sent: &[Change], is_delivered: bool, process: u64) {
     record.sender.take_if(|(sender, _)| *sender == process);
     record.undelivered.retain(|change| !is_delivered || !change.is_among(sent));
+
+    // The job has caught up while its summary was on the way.
+    if record.is_summarized && record.undelivered.iter().all(|change| change.condition == Condition::Healthy)
+    {
+        record.undelivered.clear();
+    }
 }
 
 /// A check this long after a scheduled time finds the job overdue, unless it has run.

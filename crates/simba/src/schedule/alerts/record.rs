@@ -194,6 +194,11 @@ impl AlertRecord {
         self.position.is_some()
     }
 
+    /// People who have not heard of the last recovery still wait for one.
+    pub(super) fn is_known_healthy(&self) -> bool {
+        self.condition == Condition::Healthy && self.undelivered.is_empty()
+    }
+
     pub(super) fn is_behind(&self, other: &Self) -> bool {
         (self.position, self.since) < (other.position, other.since)
     }
@@ -279,8 +284,12 @@ impl AlertRecord {
         let is_trouble = change.condition != Condition::Healthy;
         let needs_alert = is_trouble || !self.is_summarized;
 
-        self.is_summarized =
-            is_trouble && is_summary && (self.is_summarized || self.condition == Condition::Healthy);
+        self.is_summarized = if is_trouble {
+            is_summary && (self.is_summarized || self.is_known_healthy())
+        } else {
+            self.is_summarized && !self.undelivered.is_empty()
+        };
+
         self.is_lost = change.run.as_ref().is_some_and(|run| run.has_failed() || run.outcome.is_skipped());
         self.condition = change.condition;
         self.since = now;
@@ -290,7 +299,7 @@ impl AlertRecord {
         if is_trouble {
             self.undelivered.clear();
         }
-        if needs_alert {
+        if needs_alert || self.is_summarized {
             self.undelivered.push(change);
         }
         needs_alert

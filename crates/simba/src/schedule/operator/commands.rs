@@ -10,7 +10,10 @@ use crate::{
     client::{Inspector, READS_PAUSES, or_none},
     error::Error,
     job_status::later,
-    schedule::stored::history::{self, HISTORY},
+    schedule::{
+        stored::history::{self, HISTORY},
+        takeover::count_times,
+    },
 };
 
 /// The options of [`Inspector::pause_schedule`].
@@ -52,7 +55,7 @@ pub struct Paused {
     pub kept_longer: bool,
     /// Whether a run that was claimed earlier is still in progress.
     pub running: bool,
-    /// The scheduled time of a run that was due, and waited for its turn. The pause discards that run.
+    /// The scheduled time of a run that was due, and had not started. The pause discards that run.
     pub discarded: Option<PlannedInstant>,
     /// Processes that would ignore the pause if they lead the schedule: all of an older version that hold any
     /// lease, and a leader that has not used the store's records. An older process that holds no lease is
@@ -230,7 +233,7 @@ impl Inspector {
     }
 }
 
-/// The scheduled time that waits for its turn, its jitter or the end of a manual run.
+/// The scheduled time that waits for its turn, its jitter, the end of another run, or a leader.
 fn waiting_time(job: &ScheduleRecord, now: PlannedInstant) -> Option<PlannedInstant> {
     if job.pause.as_ref().is_some_and(|pause| pause.is_active(now)) {
         return None;
@@ -241,6 +244,21 @@ fn waiting_time(job: &ScheduleRecord, now: PlannedInstant) -> Option<PlannedInst
         manual_run.and_then(|run| run.started).or(job.history.waiting().map(|waiting| waiting.since));
     let blocked = busy_since.and_then(|since| job.when.as_ref()?.next_after(since));
 
-    let times = [job.history.waiting_time(), blocked, job.status(now).next];
+    let times = [job.history.waiting_time(), blocked, job.status(now).next, undecided_time(job, now)];
     times.into_iter().flatten().find(|time| *time <= now)
+}
+
+/// The latest scheduled time, unless a leader has claimed or skipped it.
+fn undecided_time(job: &ScheduleRecord, now: PlannedInstant) -> Option<PlannedInstant> {
+    let when = job.when.as_ref()?;
+    let plan = job.history.plan.as_ref()?;
+    let time = when.last_until(now)?;
+
+    let resumed = job.pause.as_ref().and_then(Pause::end);
+    let settled = [job.last.map(|last| last.at), Some(plan.since), plan.installed, resumed];
+    let is_settled = settled.into_iter().flatten().any(|until| time <= until);
+
+    let last_skipped = job.history.runs.iter().find(|run| run.outcome.is_skipped());
+    let is_skipped = last_skipped.is_some_and(|run| count_times(when, run.scheduled, time) <= run.missed);
+    (!is_settled && !is_skipped).then_some(time)
 }

@@ -322,13 +322,13 @@ impl Lead<'_> {
         let mut run = Run::new(first, self.term.token(), outcome);
         run.missed = count;
         run.error = reason;
+        self.record(run.clone());
 
         if outcome == RunOutcome::Missed && Some(first) > history.blocked {
             self.report(&run);
         } else if outcome == RunOutcome::Paused && known.is_none() {
             self.notice(Some(first), "skipped by a pause, as are all later runs until the pause ends");
         }
-        self.record(run);
     }
 
     /// Passes a final outcome to the user's callback.

@@ -97,7 +97,7 @@ pub(super) async fn lead(context: &Arc<Context>, plan: &Plan, term: &Term) -> Fl
         term,
         progress: ProgressReporter::new(plan.options.progress_timeout),
         began_at: term.shared().clock.wall(),
-        next_run: NextRun::of(context, term),
+        next_run: NextRun::of(context, term, plan.options.missed),
     };
 
     // The loops and their runs are boxed, so that an idle schedule takes little memory.

@@ -190,6 +190,13 @@ impl Journal {
         state.token == Some(term) && state.pending.is_empty()
     }
 
+    /// Whether changes are not written yet, and another attempt may succeed without an operator's help.
+    pub(crate) fn awaits_store(&self) -> bool {
+        let state = lock(&self.state);
+        let may_succeed = matches!(state.failure, None | Some(Error::Store(_))) && state.backoff.is_none();
+        may_succeed && !state.pending.is_empty()
+    }
+
     /// The move that the next leader would read.
     pub(crate) fn stored_move(&self) -> Option<Moved> {
         history::parse(lock(&self.state).stored.as_ref()).moved()

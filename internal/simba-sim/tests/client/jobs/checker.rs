@@ -37,11 +37,14 @@ macro_rules! ensure {
 
 /// Returns the first violation of each rule in each job.
 pub(crate) fn violations(evidence: &Evidence) -> Vec<String> {
-    let rules: [fn(&Evidence, &JobEvidence) -> Verdict; 12] = [
+    let rules: [fn(&Evidence, &JobEvidence) -> Verdict; 15] = [
         every_time_is_accounted_for,
         failures_are_delivered,
         shown_trouble_is_delivered,
+        missed_times_are_delivered,
+        recoveries_are_delivered,
         alerts_have_a_reason,
+        pauses_name_what_they_discard,
         due_runs_happen,
         retries_happen,
         the_job_comes_to_rest,
@@ -259,6 +262,79 @@ fn shown_trouble_is_delivered(evidence: &Evidence, job: &JobEvidence) -> Verdict
     Ok(())
 }
 
+/// A leader that finds an overdue time missed says so before the next run can hide it.
+fn missed_times_are_delivered(evidence: &Evidence, job: &JobEvidence) -> Verdict {
+    for views in job.views.windows(2) {
+        let [before, view] = views else { continue };
+        let Some(missed) = view.history.first().filter(|entry| entry.outcome == "missed") else { continue };
+
+        let overdue_from = missed.scheduled + GRACE + job.settings.jitter + job.settings.initial_delay;
+        let is_found_late =
+            before.state == "no_leader" && view.state == "overdue" && overdue_from < before.at;
+        let runs_at_once = job.attempts.iter().any(|run| any_within(&[run.start], before.at, view.at));
+        let is_disturbed =
+            [&evidence.faults, &job.off].iter().any(|spans| touches(spans, missed.scheduled, view.at));
+
+        ensure!(
+            !is_found_late || runs_at_once || is_disturbed || job.is_reported(evidence, view.at),
+            "delivered: no alert, although {missed:?} is overdue at {}",
+            view.at
+        );
+    }
+    Ok(())
+}
+
+/// Otherwise an incident stays open for a job that works.
+fn recoveries_are_delivered(evidence: &Evidence, job: &JobEvidence) -> Verdict {
+    let Some(last) = job.alerts.iter().rfind(|alert| alert.kind != "store_up") else { return Ok(()) };
+    let is_settled =
+        job.views_between(evidence.calm_from + 3 * GRACE, u64::MAX).all(|view| view.state == "ok");
+    let has_succeeded = job.scheduled().any(|run| {
+        run.outcome == Outcome::Succeeded
+            && any_within(&[run.start], evidence.calm_from + LAG, evidence.calm_from + 3 * GRACE)
+    });
+
+    // Only its process knew of an alert that the store could not record.
+    let has_process_ended = any_within(&evidence.departures, last.at, u64::MAX);
+    let is_forgotten =
+        has_process_ended && touches(&evidence.store_faults, last.at - LONGEST_DELIVERY, last.at);
+
+    ensure!(
+        last.kind == "recovered"
+            || is_forgotten
+            || !is_settled
+            || !has_succeeded
+            || last.at <= job.retired_at + LONGEST_DELIVERY,
+        "delivered: no recovery follows {last:?}"
+    );
+    Ok(())
+}
+
+fn pauses_name_what_they_discard(evidence: &Evidence, job: &JobEvidence) -> Verdict {
+    for &(at, discarded) in job.pauses.iter().filter(|(at, _)| *at > job.retired_at) {
+        if let Some(time) = discarded {
+            let run = job.scheduled().find(|run| run.scheduled == time);
+            ensure!(run.is_none(), "advice: the pause at {at} says that it discards {run:?}");
+            continue;
+        }
+
+        let Some(&time) = job.times.iter().rfind(|time| **time < at) else { continue };
+        let is_discarded = job.entries().any(|entry| entry.outcome == "paused" && entry.scheduled == time);
+        let was_known = job
+            .views_between(0, u64::MAX)
+            .any(|view| view.history.iter().any(|entry| job.covers(entry, "missed", time)));
+        let was_off = job.off.iter().any(|off| off.start < at && time <= off.end + LAG);
+        let is_unrecorded =
+            touches(&evidence.store_faults, 0, at) && job.views_between(0, time).next().is_none();
+
+        ensure!(
+            !is_discarded || was_known || was_off || is_unrecorded || any_within(&job.new_expressions, 0, at),
+            "accounted: the pause at {at} discards {time} without a word"
+        );
+    }
+    Ok(())
+}
+
 fn alerts_have_a_reason(evidence: &Evidence, job: &JobEvidence) -> Verdict {
     for (index, alert) in job.alerts.iter().enumerate() {
         if touches(&evidence.faults, 0, alert.at) || touches(&evidence.mailer_faults, 0, alert.at) {
@@ -303,12 +379,16 @@ fn due_runs_happen(evidence: &Evidence, job: &JobEvidence) -> Verdict {
         // A new process may win the free lease before a standby does, and follows its policy.
         let is_in_restart = any_within(&evidence.departures, time - evidence.renew, time - LAG)
             && any_within(&evidence.starts, time, time + evidence.renew);
+
+        // A run that already waits survives a brief outage.
+        let mut faults = evidence.faults.clone();
+        faults.retain(|fault| fault.start < time + LAG || !evidence.brief_outages.contains(&fault.start));
         ensure!(
             is_unled
                 || is_in_restart
                 || job.may_lack_expression(time)
                 || job.is_busy(time)
-                || touches(&evidence.faults, time, view.at)
+                || touches(&faults, time, view.at)
                 || touches(&job.off, time - 2 * evidence.renew, view.at),
             "planned: {time} was due under a leader, and is shown as missed at {}",
             view.at

@@ -12,6 +12,8 @@ pub(crate) struct Evidence {
     pub(crate) jobs: Vec<JobEvidence>,
     /// When a crash or a fault of the store could have consequences.
     pub(crate) faults: Vec<Range<u64>>,
+    /// When those faults began that last less than a renew interval, and end no term.
+    pub(crate) brief_outages: Vec<u64>,
     /// When the store could not record or show what happened.
     pub(crate) store_faults: Vec<Range<u64>>,
     /// When a mailer did not work.
@@ -41,6 +43,8 @@ pub(crate) struct JobEvidence {
     pub(crate) alerts: Vec<Alert>,
     /// When it was paused or disabled.
     pub(crate) off: Vec<Range<u64>>,
+    /// When it was paused, and the time that the command named as discarded.
+    pub(crate) pauses: Vec<(u64, Option<u64>)>,
     /// When a reload changed it, or a node was told to stop at once.
     pub(crate) changes: Vec<u64>,
     /// When a reload changed its expression.

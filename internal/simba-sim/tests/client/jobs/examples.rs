@@ -337,3 +337,78 @@ fn a_step_down_passes_on_a_time_that_comes_while_a_manual_run_finishes() {
         assert_eq!(runs.seconds()[1..], [25]);
     });
 }
+
+#[test]
+fn a_stop_during_a_brief_outage_passes_the_waiting_run_on() {
+    run(async |site| {
+        let runs = Runs::default();
+        let start = |simba: &Simba| {
+            let schedule = job(simba, "every 3600s at 10s").missed(Missed::Skip);
+            runs.start(schedule.lock("db").unwrap(), 1, |_| false)
+        };
+        let first = node(site);
+        let _stopped = start(&first);
+        let held = node(site).lock("db").unwrap().acquire().await.unwrap();
+
+        until(site, 101).await;
+        let _standby = start(&node(site));
+        site.state().nodes[0].writes_break_until = 103_000;
+        first.close().await;
+        drop(held);
+
+        until(site, 150).await;
+        assert_eq!(runs.seconds(), [10]);
+    });
+}
+
+#[test]
+fn a_pause_names_the_run_that_waits_for_a_leader() {
+    run(async |site| {
+        let simba = node(site);
+        let stopped = Runs::default().start(job(&simba, "every 3600s at 60s"), 1, |_| false);
+        until(site, 5).await;
+        stopped.stop().await;
+
+        until(site, 100).await;
+        for expected in [Some(at(60)), None] {
+            let paused = simba.inspect().pause_schedule("payroll", PauseOptions::default()).await.unwrap();
+            assert_eq!(paused.discarded, expected);
+        }
+    });
+}
+
+#[test]
+fn a_cancellation_waits_through_a_brief_outage() {
+    run(async |site| {
+        let _job = Runs::default().start(job(&node(site), "every 3600s at 10s"), 600, |_| false);
+        let store = node(site).inspect();
+        until(site, 11).await;
+
+        let outage = async {
+            until(site, 12).await;
+            site.state().nodes[1].failing_call = Some(("read", 14_000));
+        };
+        tokio::join!(store.cancel_run("payroll", "operator", ms(20_000)), outage).0.unwrap();
+    });
+}
+
+#[test]
+fn an_outage_does_not_bring_back_an_alert_that_another_node_has_delivered() {
+    run(async |site| {
+        let broken = node(site);
+        let working = node(site);
+        let _job = Runs::default().start(job(&working, "every 3600s at 10s"), 1, |_| true);
+
+        let take_over = async {
+            until(site, 30).await;
+            let sent = alerts(site, &working, Rules::default(), 45, true).await;
+            site.state().nodes[0].cut_until = u64::MAX;
+            sent
+        };
+        let (failed, delivered) =
+            tokio::join!(alerts(site, &broken, Rules::default(), 400, false), take_over);
+
+        assert_eq!(conditions(&delivered), [Condition::Failing]);
+        assert_eq!(conditions(&failed), [Condition::Failing]);
+    });
+}

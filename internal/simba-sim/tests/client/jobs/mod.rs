@@ -15,7 +15,7 @@ use crate::{rng::Rng, run_worlds};
 const EVENTS: &str = "trigger, backfill, cancelled run, pause, drain, end of a drain, step-down, stop, hard stop, reload, \
     new expression, disable, retirement, held lock, max_running, crash, power cut, outage, partition, failing call, \
     lossy network, missing program, eviction, forced release, retry, failed mail, failing, overdue, hung, recovered, \
-    unreachable, unreadable, store_up";
+    unreachable, unreadable, store_up, brief outage";
 
 #[test]
 fn no_run_vanishes_in_silence() {

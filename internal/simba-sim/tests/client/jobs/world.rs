@@ -302,7 +302,12 @@ impl World {
 
         let store = self.operator.inspect();
         let name = self.jobs[job].name.clone();
-        drop(store.pause_schedule(name.as_str(), PauseOptions::default().duration(ms(time))).await);
+        let paused = store.pause_schedule(name.as_str(), PauseOptions::default().duration(ms(time))).await;
+        if let Ok(paused) = paused {
+            let discarded = paused.discarded.map(PlannedInstant::as_millis);
+            self.scene.shared().evidence.jobs[job].pauses.push((now, discarded));
+        }
+
         if self.rng.chance(300) {
             self.tasks.spawn_local(async move {
                 sleep(ms(time / 2)).await;
@@ -377,6 +382,10 @@ impl World {
 
     async fn operate_host(&mut self, event: &str, host: usize, job: usize, time: u64) {
         let Some(process) = &self.hosts[host].process else { return };
+        if matches!(event, "drain" | "stop") && time.is_multiple_of(4) {
+            self.cut_briefly(process.node(), time % (RENEW / 2));
+        }
+
         match event {
             "max_running" => {
                 return process.simba.set_max_running(NonZeroU32::new(self.rng.pick(&[0, 1, 1, 2])));
@@ -436,6 +445,29 @@ impl World {
         if event == "power cut" {
             self.crash(host, time).await;
         }
+    }
+
+    /// A pooler restarts during a deploy.
+    fn cut_briefly(&self, node: usize, time: u64) {
+        let now = self.scene.now();
+        self.scene.note("brief outage", format_args!("n{node}, for {time}"));
+
+        let mut state = self.scene.site.state();
+        let until = state.now + time;
+        let node = &mut state.nodes[node];
+        // The release may still get through, on another connection.
+        if time.is_multiple_of(3) {
+            node.cut_until = node.cut_until.max(until);
+        } else {
+            node.writes_break_until = until;
+        }
+        drop(state);
+
+        let span = now..now + time + self.lease + 5 * RENEW;
+        let evidence = &mut self.scene.shared().evidence;
+        evidence.brief_outages.push(now);
+        evidence.faults.push(span.clone());
+        evidence.store_faults.push(span);
     }
 
     fn break_store(&mut self, event: &str, nodes: &[usize], time: u64) {
