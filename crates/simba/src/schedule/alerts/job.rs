@@ -92,11 +92,8 @@ impl JobState {
     pub(super) fn current(&mut self, stored: Option<&AlertRecord>) -> AlertRecord {
         self.is_stale = stored.is_none() && !self.is_unsaved;
 
-        // A node that could not see this node's recovery may have reported the trouble again.
-        let is_reopened =
-            |stored: &AlertRecord| self.record.is_known_healthy() && self.record.since < stored.since;
         stored
-            .filter(|stored| !self.is_unsaved || self.record.is_behind(stored) || is_reopened(stored))
+            .filter(|stored| !self.is_unsaved || self.record.is_behind(stored))
             .unwrap_or(&self.record)
             .clone()
     }

@@ -286,18 +286,21 @@ fn missed_times_are_delivered(evidence: &Evidence, job: &JobEvidence) -> Verdict
 
 /// Otherwise an incident stays open for a job that works.
 fn recoveries_are_delivered(evidence: &Evidence, job: &JobEvidence) -> Verdict {
-    let Some(last) = job.alerts.iter().rfind(|alert| alert.kind != "store_up") else { return Ok(()) };
-    let is_settled =
-        job.views_between(evidence.calm_from + 3 * GRACE, u64::MAX).all(|view| view.state == "ok");
+    let own_alerts = job.alerts.iter().filter(|alert| alert.kind != "store_up");
+    let Some(last) = own_alerts.clone().next_back() else { return Ok(()) };
+
+    // By then each node has checked the job.
+    let is_checked = job.views.last().is_some_and(|view| view.at > evidence.calm_from + 5 * GRACE);
+    let is_settled = is_checked
+        && job.views_between(evidence.calm_from + 3 * GRACE, u64::MAX).all(|view| view.state == "ok");
     let has_succeeded = job.scheduled().any(|run| {
         run.outcome == Outcome::Succeeded
             && any_within(&[run.start], evidence.calm_from + LAG, evidence.calm_from + 3 * GRACE)
     });
 
-    // Only its process knew of an alert that the store could not record.
-    let has_process_ended = any_within(&evidence.departures, last.at, u64::MAX);
-    let is_forgotten =
-        has_process_ended && touches(&evidence.store_faults, last.at - LONGEST_DELIVERY, last.at);
+    // The other nodes do not know of such an alert.
+    let mut last_two = own_alerts.rev().take(2);
+    let is_forgotten = last_two.any(|alert| job.unrecorded_alerts.contains(&alert.at));
 
     ensure!(
         last.kind == "recovered"

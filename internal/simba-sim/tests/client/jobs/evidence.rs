@@ -41,6 +41,8 @@ pub(crate) struct JobEvidence {
     pub(crate) attempts: Vec<Attempt>,
     pub(crate) views: Vec<View>,
     pub(crate) alerts: Vec<Alert>,
+    /// When a node delivered one that the store may not have recorded.
+    pub(crate) unrecorded_alerts: Vec<u64>,
     /// When it was paused or disabled.
     pub(crate) off: Vec<Range<u64>>,
     /// When it was paused, and the time that the command named as discarded.

@@ -209,6 +209,13 @@ impl Place {
         self.scene.site.state().nodes[self.node].is_dead
     }
 
+    fn has_store_fault(&self) -> bool {
+        let state = self.scene.site.state();
+        let node = &state.nodes[self.node];
+        let until = node.failing_call.map_or(0, |(_, until)| until).max(node.cut_until);
+        state.now < until || state.fault_rate > 0
+    }
+
     fn check_program(&self) -> Result<(), &'static str> {
         let is_missing = self.scene.shared().missing_programs.get(&self.host) > Some(&self.scene.now());
         if is_missing { Err("no such program") } else { Ok(()) }
@@ -300,6 +307,8 @@ impl Place {
         mut outcomes: mpsc::UnboundedReceiver<Run>,
     ) {
         let deliver = async |alert: &JobAlert| {
+            let was_struck =
+                self.has_store_fault() || alert.store_error.is_some() || alerts.store().is_none();
             let is_delivered = self.mail().await;
             if is_delivered {
                 let kind = match alert.change.condition {
@@ -309,6 +318,12 @@ impl Place {
                     Condition::Hung => "hung",
                 };
                 self.record_alert(election.name(), kind, &alert.advice);
+
+                if was_struck || self.has_store_fault() {
+                    let jobs = &mut self.scene.shared().evidence.jobs;
+                    let job = jobs.iter_mut().find(|job| job.name == election.name().as_str()).unwrap();
+                    job.unrecorded_alerts.push(self.scene.now());
+                }
             }
             is_delivered
         };
