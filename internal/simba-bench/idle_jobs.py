@@ -28,6 +28,8 @@ Process = subprocess.Popen[bytes]
 
 # The first check of the alerts, 20 s after the start, writes a record for each job.
 SETTLING_SECONDS = 45
+# The first start takes up to 60 statements per job, which is minutes on MariaDB.
+JOBS_SETTLED_PER_SECOND = 60
 
 HEAD = """\
 | store | program | jobs | statements a second | CPU of the nodes | CPU of the server \
@@ -194,7 +196,7 @@ def measure(site: Site, store: str, simba: Path, jobs: int, seconds: int) -> lis
     nodes = [start_node(site, simba, "first-node")]
     site.wait_for("first-node", lambda: jobs_of_first_node(site, simba) == jobs)
     nodes += [start_node(site, simba, f"standby-{n}") for n in (1, 2)]
-    time.sleep(SETTLING_SECONDS + jobs / 200)
+    time.sleep(SETTLING_SECONDS + jobs / JOBS_SETTLED_PER_SECOND)
 
     def counters() -> list[float]:
         return [server.statements(), cpu_seconds(nodes), cpu_seconds([server.process])]
