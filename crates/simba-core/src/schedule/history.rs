@@ -327,8 +327,8 @@ impl fmt::Display for Waiting {
 pub struct History {
     /// The settings of the last leader that has recorded them. Older versions of Simba record none.
     pub plan: Option<RecordedPlan>,
-    /// The last [`KEPT`](Self::KEPT) entries, newest first. The last failure and the last success follow if
-    /// they are older.
+    /// The last [`KEPT`](Self::KEPT) entries, newest first. The last failure, the last success and the
+    /// latest entries before a backfill follow if they are older.
     pub runs: Vec<Run>,
     /// The end of the last successful run.
     #[cfg_attr(feature = "serde", serde(rename = "last_success_ms"))]
@@ -548,7 +548,13 @@ impl History {
     fn trim(&mut self) {
         let failure = self.runs.iter().position(Run::has_failed);
         let success = self.runs.iter().position(|run| run.outcome == RunOutcome::Succeeded);
-        for at in (Self::KEPT..self.runs.len()).rev().filter(|at| ![failure, success].contains(&Some(*at))) {
+
+        // Without their entries, the ledger would make these count again after a long backfill.
+        let claimed = self.runs.iter().position(|run| !run.backfill && !run.outcome.is_skipped());
+        let scheduled = self.runs.iter().position(|run| !run.manual);
+
+        let kept = [failure, success, claimed, scheduled];
+        for at in (Self::KEPT..self.runs.len()).rev().filter(|at| !kept.contains(&Some(*at))) {
             self.runs.remove(at);
         }
     }

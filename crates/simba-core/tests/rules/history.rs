@@ -159,6 +159,25 @@ fn a_late_report_of_an_old_interruption_keeps_its_place() {
 }
 
 #[test]
+fn a_long_backfill_does_not_turn_a_cancelled_run_into_a_failure() {
+    let mut history = History::default();
+    history.record(run(6_000, 1, RunOutcome::Cancelled));
+    for minute in 1..30 {
+        let mut backfill = run(minute * 60, 1, RunOutcome::Succeeded);
+        backfill.manual = true;
+        backfill.backfill = true;
+        backfill.started = Some(at(7_000 + minute));
+        history.record(backfill);
+    }
+
+    // The ledger knows only the exit code.
+    history.settle(Some(run(6_000, 1, RunOutcome::Failed)), |_| true);
+
+    assert_eq!(history.failures, 0);
+    assert_eq!(history.runs[History::KEPT..], [run(6_000, 1, RunOutcome::Cancelled)]);
+}
+
+#[test]
 fn the_last_failure_and_the_last_success_stay() {
     for (rare, usual) in
         [(RunOutcome::Failed, RunOutcome::Succeeded), (RunOutcome::Succeeded, RunOutcome::Failed)]
