@@ -121,11 +121,23 @@ async fn wait(run: &TriggeredRun, signals: &mut Signals) -> Result<(&'static str
 
 fn exit(error: TriggerError) -> Exit {
     match error {
-        TriggerError::NotStarted(_) | TriggerError::Lock(_) => Exit::new(BUSY, error.to_string()),
+        TriggerError::NotStarted(_) => Exit::new(BUSY, error.to_string()),
+        // A script that repeats the command after 75 would run the job twice.
+        TriggerError::Lock(_) => Exit::new(UNAVAILABLE, error.to_string()),
         TriggerError::Lost { .. } => Exit::new(LOST, error.to_string()),
         TriggerError::LeaderTooOld { .. } => Exit::new(UNAVAILABLE, error.to_string()),
         TriggerError::NotPast { .. } => Exit::new(USAGE, error.to_string()),
         TriggerError::Simba(error) => error.into(),
         error => Exit::bug(error),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_request_that_may_still_run_does_not_exit_as_if_nothing_ran() {
+        assert_eq!(exit(TriggerError::Lock(Error::Closed.into())).code, UNAVAILABLE);
     }
 }

@@ -1,8 +1,11 @@
 //! Executes the requests of the control socket on a client: drain, resume, step-down and health.
 
 use simba_backend::{FencingToken, InspectQuery, LeaseName};
-use simba_core::{Role, SessionStatus};
-use std::{sync::Arc, time::Duration};
+use simba_core::{Instant, Role, SessionStatus};
+use std::{
+    sync::{Arc, Mutex},
+    time::Duration,
+};
 use tokio::{
     task::JoinHandle,
     time::{sleep, timeout},
@@ -37,6 +40,8 @@ const MOST_LEASES: usize = 400;
 pub(super) struct RequestHandler {
     pub(super) client: Arc<Shared>,
     pub(super) location: Option<Location>,
+    /// The session's deadline when a release last failed. The next renewal moves it, and repeats the release.
+    unconfirmed_until: Arc<Mutex<Option<Instant>>>,
 }
 
 /// A handover under way. It continues if this is dropped.
@@ -60,6 +65,10 @@ impl Handover {
 type Kept = (LeaseName, String);
 
 impl RequestHandler {
+    pub(super) fn new(client: &Arc<Shared>, location: Option<Location>) -> Self {
+        Self { client: Arc::clone(client), location, unconfirmed_until: Arc::default() }
+    }
+
     pub(super) async fn act(&self, request: Request) -> Reply {
         let mut events = self.client.events.subscribe();
         let reply = match request {
@@ -76,11 +85,23 @@ impl RequestHandler {
         };
 
         match reply {
-            Reply::HandedOver { name, .. } if release_failed(&mut events).await => {
+            Reply::HandedOver { name, .. } if self.is_unconfirmed(&mut events).await => {
                 Reply::Unconfirmed { name }
             }
             reply => reply,
         }
+    }
+
+    /// Whether a release has failed, during this request or an earlier one.
+    async fn is_unconfirmed(&self, events: &mut Events) -> bool {
+        let has_failed = release_failed(events).await;
+        let deadline = lock(&self.client.engine).session().deadline;
+
+        let mut until = lock(&self.unconfirmed_until);
+        if has_failed {
+            *until = deadline;
+        }
+        has_failed || (deadline.is_some() && *until == deadline)
     }
 
     /// Joins a drain that began while the socket was missing.
@@ -301,7 +322,7 @@ impl RequestHandler {
 
 /// Drains one client of this process as `simba drain` does, without a socket. The simulator uses it.
 pub async fn drain_client(client: &Simba, duration: Duration) {
-    RequestHandler { client: Arc::clone(client.shared()), location: None }.catch_up(duration).await;
+    RequestHandler::new(client.shared(), None).catch_up(duration).await;
 }
 
 /// Ends the drain of one client of this process.
@@ -396,7 +417,7 @@ mod tests {
     #[tokio::test]
     async fn a_drained_client_takes_a_lock_only_beside_another_one() {
         let simba = Simba::connect("memory:").await.unwrap();
-        let asked = RequestHandler { client: Arc::clone(simba.shared()), location: None };
+        let asked = RequestHandler::new(simba.shared(), None);
         let limit = Duration::from_secs(60);
         let lock = |name| simba.lock(name).unwrap();
 

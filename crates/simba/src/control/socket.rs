@@ -81,7 +81,7 @@ pub(crate) fn is_wanted(shared: &Shared) -> bool {
 
 /// Serves the control socket on a thread of its own. From now on, a drain of this host applies to the client.
 pub(crate) fn start(shared: &Arc<Shared>, location: Option<Location>) {
-    let handler = RequestHandler { client: Arc::clone(shared), location };
+    let handler = RequestHandler::new(shared, location);
     let mut control = ControlSocket { handler, path: None, is_reported: false };
     let listener = control.open();
     // Read the mark after creating the socket, so that a later drain finds the socket.

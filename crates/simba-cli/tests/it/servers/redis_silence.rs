@@ -78,9 +78,11 @@ fn an_unconfirmed_release_is_not_reported_as_done() {
         stage.until_there("begun");
         fs::remove_file(stage.path("begun")).expect("a file");
         let asked = ran(&stage, &server, verb);
+        let repeated = (verb[0] == "drain").then(|| ran(&stage, &server, verb));
         server.process().thaw();
         leader.end();
         let told = asked.err.contains("did not confirm the release");
         assert_eq!((asked.code, told), (Some(75), true), "{asked:?}");
+        assert!(repeated.as_ref().is_none_or(|again| again.code == Some(75)), "{repeated:?}");
     }
 }
