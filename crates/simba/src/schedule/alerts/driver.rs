@@ -238,7 +238,7 @@ impl Alerts {
         self.send_owed(job, Some(&view), Occasion::Outcome, deliver).await;
     }
 
-    /// Whether these missed times are late enough for an alert, and no later one is about to make up for them.
+    /// Whether these missed times are late enough for an alert, and no later run is about to catch up.
     fn leaves_overdue(&self, client: &Simba, job: &WatchedJob, missed: &Run) -> bool {
         let Some(started) = Started::find(client.shared(), &job.name) else { return false };
         let now = self.wall();
