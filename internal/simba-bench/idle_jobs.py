@@ -28,7 +28,7 @@ Process = subprocess.Popen[bytes]
 
 # The first check of the alerts, 20 s after the start, writes a record for each job.
 SETTLING_SECONDS = 45
-# The first start takes up to 60 statements per job, which is minutes on MariaDB.
+# The first start takes up to 90 statements per job, which is minutes on MariaDB.
 JOBS_SETTLED_PER_SECOND = 60
 
 HEAD = """\
