@@ -26,10 +26,10 @@ from typing import Any
 
 Process = subprocess.Popen[bytes]
 
-# The first check of the alerts, 20 s after the start, writes a record for each job.
-SETTLING_SECONDS = 45
+# Longer than the 20 s until the first check of the alerts, which writes a record for each job.
+QUIET_SECONDS = 30
 # The first start takes up to 90 statements per job, which is minutes on MariaDB.
-JOBS_SETTLED_PER_SECOND = 60
+LONGEST_START_SECONDS_PER_JOB = 0.06
 
 HEAD = """\
 | store | program | jobs | statements a second | CPU of the nodes | CPU of the server \
@@ -183,6 +183,18 @@ def listing_seconds(site: Site, simba: Path, jobs: int) -> float:
     return after.ru_utime + after.ru_stime - before.ru_utime - before.ru_stime
 
 
+def wait_for_rest(statements: Callable[[], int], jobs: int) -> None:
+    """Until a period has fewer statements than jobs, or any start is over: a program may never rest."""
+    time.sleep(QUIET_SECONDS)
+
+    deadline = time.monotonic() + jobs * LONGEST_START_SECONDS_PER_JOB
+    while time.monotonic() < deadline:
+        before = statements()
+        time.sleep(QUIET_SECONDS)
+        if statements() - before < jobs:
+            return
+
+
 def measure(site: Site, store: str, simba: Path, jobs: int, seconds: int) -> list[str]:
     server = STORES[store](site)
     site.env["SIMBA_URL"] = server.url
@@ -196,7 +208,7 @@ def measure(site: Site, store: str, simba: Path, jobs: int, seconds: int) -> lis
     nodes = [start_node(site, simba, "first-node")]
     site.wait_for("first-node", lambda: jobs_of_first_node(site, simba) == jobs)
     nodes += [start_node(site, simba, f"standby-{n}") for n in (1, 2)]
-    time.sleep(SETTLING_SECONDS + jobs / JOBS_SETTLED_PER_SECOND)
+    wait_for_rest(server.statements, jobs)
 
     def counters() -> list[float]:
         return [server.statements(), cpu_seconds(nodes), cpu_seconds([server.process])]
