@@ -301,9 +301,10 @@ impl Alerts {
         occasion: Occasion,
     ) -> Option<(Vec<Change>, Option<String>)> {
         let mut action = Action::Rest;
-        let store_error = self
-            .update(job, |state, record| action = state.decide(record, view, self.moment(occasion)))
-            .await;
+        let decide = |state: &JobState, record: &mut AlertRecord, is_fresh| {
+            action = state.decide(record, is_fresh, view, self.moment(occasion));
+        };
+        let store_error = self.update(job, decide).await;
         if action == Action::AwaitSummary {
             lock(&self.outage).want_summary(self.clock.now());
         }
@@ -315,23 +316,23 @@ impl Alerts {
 
     async fn sent(&self, job: &WatchedJob, changes: &[Change], is_delivered: bool) {
         let Moment { process, now, .. } = self.moment(Occasion::Outcome);
-        self.update(job, |_, record| finish_sending(record, changes, is_delivered, process)).await;
+        self.update(job, |_, record, _| finish_sending(record, changes, is_delivered, process)).await;
         lock(&job.state).resend.attempted(is_delivered, now);
     }
 
-    /// Changes the alert record with compare-and-set, or else only this node's copy. Returns the store's
-    /// error.
+    /// Changes the alert record with compare-and-set, or else only this node's copy. `change` is told whether
+    /// the store was read. Returns the store's error.
     async fn update(
         &self,
         job: &WatchedJob,
-        mut change: impl FnMut(&JobState, &mut AlertRecord),
+        mut change: impl FnMut(&JobState, &mut AlertRecord, bool),
     ) -> Option<String> {
         let _updating = job.updating.lock().await;
         let _turn = self.calls.acquire().await;
         let mut changed_from = |stored: Option<&AlertRecord>| {
-            let mut state = lock(&job.state);
+            let state = lock(&job.state);
             let mut record = state.current(stored);
-            change(&state, &mut record);
+            change(&state, &mut record, stored.is_some());
             record
         };
 

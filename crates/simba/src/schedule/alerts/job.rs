@@ -57,8 +57,6 @@ pub(super) struct JobState {
     pub(super) record: AlertRecord,
     /// Whether the store may lack that change.
     is_unsaved: bool,
-    /// Whether the record could not be read just now. Another node may have delivered its alerts since.
-    is_stale: bool,
     pub(super) resend: Resend,
     /// Since when reads of the job have failed although the session works, and why.
     pub(super) unreadable: Option<(Instant, String)>,
@@ -77,7 +75,6 @@ impl JobState {
             rules: Rules::default(),
             record: AlertRecord::default(),
             is_unsaved: false,
-            is_stale: false,
             resend: Resend::default(),
             unreadable: None,
             started,
@@ -89,9 +86,7 @@ impl JobState {
     }
 
     /// The stored record, unless it is unreadable or lacks a change of this node.
-    pub(super) fn current(&mut self, stored: Option<&AlertRecord>) -> AlertRecord {
-        self.is_stale = stored.is_none() && !self.is_unsaved;
-
+    pub(super) fn current(&self, stored: Option<&AlertRecord>) -> AlertRecord {
         stored
             .filter(|stored| !self.is_unsaved || self.record.is_behind(stored))
             .unwrap_or(&self.record)
@@ -99,7 +94,15 @@ impl JobState {
     }
 
     /// Advances the record to the next alert that is owed. Without a view it only repeats undelivered ones.
-    pub(super) fn decide(&self, record: &mut AlertRecord, view: Option<&View<'_>>, moment: Moment) -> Action {
+    ///
+    /// `is_fresh` says whether the stored record was read just now.
+    pub(super) fn decide(
+        &self,
+        record: &mut AlertRecord,
+        is_fresh: bool,
+        view: Option<&View<'_>>,
+        moment: Moment,
+    ) -> Action {
         let is_sent_elsewhere = record.sender.is_some_and(|(sender, since)| {
             sender != moment.process
                 && between(since, moment.wall).max(between(moment.wall, since)) < SENDING_TIME
@@ -109,8 +112,10 @@ impl JobState {
         }
 
         let mut action = view.map_or(Action::Rest, |view| self.advance(record, view, moment));
-        let may_resend =
-            moment.occasion == Occasion::Timer && self.resend.is_due(moment.now) && !self.is_stale;
+
+        // Another node may have delivered the alerts of an old copy, unless the store has never had them.
+        let is_stale = !is_fresh && !self.is_unsaved;
+        let may_resend = moment.occasion == Occasion::Timer && self.resend.is_due(moment.now) && !is_stale;
         if action == Action::Rest && may_resend && !record.undelivered.is_empty() {
             action = Action::Send;
         }
@@ -184,7 +189,7 @@ impl JobState {
     /// Whether a check would neither send nor write anything.
     pub(super) fn has_no_news(&self, stored: &AlertRecord, view: &View<'_>, moment: Moment) -> bool {
         let mut record = stored.clone();
-        let action = self.decide(&mut record, Some(view), moment);
+        let action = self.decide(&mut record, true, Some(view), moment);
 
         self.is_quiet() && action == Action::Rest && record == *stored && !stored.is_behind(&self.record)
     }

@@ -323,9 +323,7 @@ fn pauses_name_what_they_discard(evidence: &Evidence, job: &JobEvidence) -> Verd
 
         let Some(&time) = job.times.iter().rfind(|time| **time < at) else { continue };
         let is_discarded = job.entries().any(|entry| entry.outcome == "paused" && entry.scheduled == time);
-        let was_known = job
-            .views_between(0, u64::MAX)
-            .any(|view| view.history.iter().any(|entry| job.covers(entry, "missed", time)));
+        let was_known = job.entries().any(|entry| job.covers(entry, "missed", time));
         let was_off = job.off.iter().any(|off| off.start < at && time <= off.end + LAG);
         let is_unrecorded =
             touches(&evidence.store_faults, 0, at) && job.views_between(0, time).next().is_none();
