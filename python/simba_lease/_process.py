@@ -22,6 +22,7 @@ from . import _native
 from ._hold import Locks
 from ._loops import OwnLoops, SharedLoop
 from ._wait import wait
+from ._workers import Workers
 from .errors import Closed
 
 if TYPE_CHECKING:
@@ -102,6 +103,14 @@ class _Process:
         self.sessions: WeakKeyDictionary[object, Session] = WeakKeyDictionary()
         self.log: _native.Log | None = None
         self.shared_loop = SharedLoop()
+        self._workers: Workers | None = None
+
+    def workers(self) -> Workers:
+        """The first call starts their thread, which a program that only locks does not need."""
+        with self.lock:
+            if self._workers is None:
+                self._workers = Workers()
+            return self._workers
 
     def session(self, client: object, connect: Callable[[], Session], has_connect_timeout: bool) -> Session:
         if session := self.sessions.get(client):

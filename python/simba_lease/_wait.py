@@ -52,7 +52,7 @@ class _Pipes:
             if (notifier := self._take_private(is_brief)) is None:
                 return self._wait_shared(operation)
             while (ready := operation.poll(notifier)) is None:
-                _read(notifier)
+                read_woken(notifier)
             return ready[0]
         finally:
             operation.cancel()
@@ -83,7 +83,7 @@ class _Pipes:
             while (ready := operation.poll(self.shared)) is None:
                 if self.reader.setdefault(None, thread) == thread:
                     while gate.locked():
-                        for woken in _read(self.shared):
+                        for woken in read_woken(self.shared):
                             _open(self.gates.get(woken))
                     del self.reader[None]
                 gate.acquire()
@@ -104,7 +104,7 @@ def _open(gate: threading.Lock | None) -> None:
             gate.release()
 
 
-def _read(notifier: Notifier) -> list[int]:
+def read_woken(notifier: Notifier) -> list[int]:
     poll = select.poll()
     poll.register(notifier.fileno(), select.POLLIN)
     # A signal interrupts no `poll` if it arrives just before it, or on another thread. Its handler then

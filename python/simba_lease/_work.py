@@ -25,6 +25,7 @@ from ._run_term import REPLACED, TIMED_OUT, RunTerm
 from ._term import Duration, Partition, Term, Tick
 from ._threads import Threads
 from ._wait import wait, wait_async, warn_if_loop_runs
+from ._workers import Served
 from .errors import Closed, Lost
 
 Work: TypeAlias = Callable[[Any], object]
@@ -232,17 +233,11 @@ class Worker:
         self._client = runner.client
         self._native = runner.native
         self._ended = threading.Event()
-        threading.Thread(target=self._dispatch, args=[runner], name="simba-dispatch", daemon=True).start()
 
-    def _dispatch(self, runner: Runner) -> None:
-        try:
-            # Under gevent this is a greenlet, which a forked child inherits.
-            with suppress(Closed):
-                while call := wait(self._native.next()):
-                    _Call(runner, call).start_thread(None)
-        finally:
-            self._native.abandon()
-            self._ended.set()
+        def start(call: _native.Call) -> None:
+            _Call(runner, call).start_thread(None)
+
+        this_process().workers().add(Served(runner.native, start, self._ended))
 
     def wait(self) -> None:
         """Waits until it has stopped: by `stop`, with the client, or when a leader's work has returned."""

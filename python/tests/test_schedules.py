@@ -217,3 +217,39 @@ def test_a_run_stops_when_it_is_cancelled_or_loses_its_lock(work, reason):
         # The next run begins only when this one has returned. Without its lock, the node also steps down.
         has_kept_lease = ticks.get(timeout=PATIENCE).token == first.token
         assert not first.term.is_valid and has_kept_lease == (reason == "cancelled")
+
+
+def test_idle_schedules_need_no_threads():
+    ran = queue.Queue()
+    names = [f"tenant-{number}" for number in range(100)]
+
+    with simba.Client("memory:") as client:
+        before = set(threading.enumerate())
+        for name in names:
+            client.schedule(name, cron=YEARLY)(print)
+        assert len(set(threading.enumerate()) - before) <= 1
+
+        # A call that blocks keeps no other from starting.
+        everybody = threading.Barrier(len(names))
+
+        def job(tick):
+            everybody.wait(PATIENCE)
+            ran.put(tick.term.name)
+            tick.term.sleep(3600)
+
+        for name in names:
+            client.schedule(name, every=1, replace=True)(job)
+        assert {ran.get(timeout=PATIENCE) for _ in names} == set(names)
+
+
+def test_a_run_without_a_thread_fails_and_the_next_one_starts(client, monkeypatch):
+    def refuse(*_):
+        raise RuntimeError("can't start new thread")
+
+    client.schedule("job", cron=YEARLY)(lambda tick: None)
+    with monkeypatch.context() as patch, pytest.raises(simba.RunFailed):
+        patch.setattr("_thread.start_new_thread", refuse)
+        client.trigger("job", wait=True, timeout=PATIENCE)
+
+    client.trigger("job", wait=True, timeout=PATIENCE)
+    until(lambda: "cannot start a thread" in str(client.history("job")))

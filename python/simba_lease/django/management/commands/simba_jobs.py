@@ -1,10 +1,10 @@
-import threading
 from contextlib import suppress
 
 from django.core.management.base import BaseCommand, CommandError
 from django.db import connections
 from django.utils.module_loading import autodiscover_modules
 
+from ...._process import this_process
 from ..._client import client
 
 
@@ -15,8 +15,7 @@ class Command(BaseCommand):
         # Before the imports, which may start elections.
         client.shutdown_on_signal()
         autodiscover_modules("jobs")
-        # Each election and group has such a thread.
-        if not client._schedules and all(thread.name != "simba-dispatch" for thread in threading.enumerate()):
+        if not client._schedules and this_process().workers().is_empty:
             raise CommandError(
                 "there is nothing to run; use simba_lease.django.client in the jobs.py of an installed app"
             )
