@@ -87,10 +87,17 @@ impl JobState {
 
     /// The stored record, unless it is unreadable or lacks a change of this node.
     pub(super) fn current(&self, stored: Option<&AlertRecord>) -> AlertRecord {
-        stored
-            .filter(|stored| !self.is_unsaved || self.record.is_behind(stored))
-            .unwrap_or(&self.record)
-            .clone()
+        let Some(stored) = stored else { return self.record.clone() };
+        if !self.is_unsaved || self.record.is_behind(stored) {
+            return stored.clone();
+        }
+
+        // Another node may have sent an alert for what this one has only summarized. That needs its recovery.
+        let awaits_recovery = stored.condition != Condition::Healthy && !stored.is_summarized;
+
+        let mut record = self.record.clone();
+        record.is_summarized &= !awaits_recovery;
+        record
     }
 
     /// Advances the record to the next alert that is owed. Without a view it only repeats undelivered ones.

@@ -23,6 +23,11 @@ fn no_run_vanishes_in_silence() {
 }
 
 #[test]
+fn a_summary_that_is_recorded_late_hides_no_recovery() {
+    assert_eq!(world::simulate(2522, false).violation, None);
+}
+
+#[test]
 fn thorough_more_worlds_lose_no_run() {
     run_worlds("jobs", 100..10_000, EVENTS, world::simulate);
 }
