@@ -268,6 +268,12 @@ fn missed_times_are_delivered(evidence: &Evidence, job: &JobEvidence) -> Verdict
         let [before, view] = views else { continue };
         let Some(missed) = view.history.first().filter(|entry| entry.outcome == "missed") else { continue };
 
+        // What an earlier leader has recorded is left to the periodic check, which has its own rule.
+        let is_same = |entry: &Entry| (entry.scheduled, entry.count) == (missed.scheduled, missed.count);
+        if before.history.first().is_some_and(is_same) {
+            continue;
+        }
+
         let overdue_from = missed.scheduled + GRACE + job.settings.jitter + job.settings.initial_delay;
         let is_found_late =
             before.state == "no_leader" && view.state == "overdue" && overdue_from < before.at;

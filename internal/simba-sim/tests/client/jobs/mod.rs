@@ -24,7 +24,9 @@ fn no_run_vanishes_in_silence() {
 
 #[test]
 fn a_summary_that_is_recorded_late_hides_no_recovery() {
-    assert_eq!(world::simulate(2522, false).violation, None);
+    for seed in [2522, 3239, 3898] {
+        assert_eq!(world::simulate(seed, false).violation, None, "seed {seed}");
+    }
 }
 
 #[test]
