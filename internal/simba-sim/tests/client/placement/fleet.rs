@@ -195,7 +195,8 @@ impl Fleet {
 
         lease.last_run = Some(time);
         lease.is_running = true;
-        lease.had_outage = false;
+        // A run that passes from stop to stop may begin after the next time, which `missed` then skips.
+        lease.had_outage &= state.now > time + kind.period();
         lease.runs += 1;
     }
 
