@@ -331,7 +331,7 @@ impl Alerts {
         let _turn = self.calls.acquire().await;
         let mut changed_from = |stored: Option<&AlertRecord>| {
             let state = lock(&job.state);
-            let mut record = state.current(stored);
+            let mut record = state.current(stored, self.wall());
             change(&state, &mut record, stored.is_some());
             record
         };

@@ -195,7 +195,7 @@ impl AlertRecord {
     }
 
     /// People who have not heard of the last recovery still wait for one.
-    fn is_known_healthy(&self) -> bool {
+    pub(super) fn is_known_healthy(&self) -> bool {
         self.condition == Condition::Healthy && self.undelivered.is_empty()
     }
 

@@ -23,8 +23,8 @@ fn no_run_vanishes_in_silence() {
 }
 
 #[test]
-fn a_summary_that_is_recorded_late_hides_no_recovery() {
-    for seed in [2522, 3239, 3898] {
+fn a_record_that_is_written_late_hides_no_recovery() {
+    for seed in [2522, 3239, 3898, 7358, 8667] {
         assert_eq!(world::simulate(seed, false).violation, None, "seed {seed}");
     }
 }
