@@ -35,7 +35,7 @@ pub(crate) fn client(config: &Config, tls: &ClientConfig) -> Result<Client, BoxE
     let server = server.enable_http1();
     let Some(url) = &config.proxy_url else { return over(server.wrap_connector(tcp), config) };
 
-    let proxy = Matcher::builder().all(url.to_string()).build().intercept(&config.cluster_url);
+    let proxy = Matcher::builder().all(url.to_string()).build_lossy().intercept(&config.cluster_url);
     let proxy = proxy.ok_or("the proxy's URL must begin with http, https or socks5")?;
 
     if matches!(url.scheme_str(), Some("socks5" | "socks5h")) {
