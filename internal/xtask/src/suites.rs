@@ -9,8 +9,11 @@ use serde_json::Value;
 
 use crate::steps::cargo;
 
-/// No test program takes as long, in seconds.
+/// No test program takes as long, in seconds, without its thorough tests.
 pub(crate) const ENDED_AFTER: &str = "1800";
+
+/// The same with them. On two slow cores, the thorough tests of the stores alone take almost half an hour.
+pub(crate) const THOROUGH_ENDED_AFTER: &str = "5400";
 
 /// One test program.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -27,11 +30,9 @@ pub(crate) struct Program {
 impl Program {
     /// The program as a command that runs where cargo would run it, and ends in time: one that hangs must not
     /// keep the others from running.
-    pub(crate) fn command(&self, niceness: u8) -> Command {
+    pub(crate) fn command(&self, niceness: u8, seconds: &str) -> Command {
         let mut command = Command::new("nice");
-        command
-            .args(["-n", &niceness.to_string(), "timeout", "--kill-after=10", ENDED_AFTER])
-            .arg(&self.path);
+        command.args(["-n", &niceness.to_string(), "timeout", "--kill-after=10", seconds]).arg(&self.path);
         command.current_dir(&self.directory).env("CARGO_MANIFEST_DIR", &self.directory).stdin(Stdio::null());
         command
     }
@@ -58,7 +59,7 @@ impl Program {
 
     /// The names of its tests.
     pub(crate) fn tests(&self) -> Result<Vec<String>, String> {
-        match self.command(0).arg("--list").output() {
+        match self.command(0, ENDED_AFTER).arg("--list").output() {
             Ok(output) if output.status.success() => {
                 let list = String::from_utf8_lossy(&output.stdout);
                 Ok(list.lines().filter_map(|line| line.strip_suffix(": test")).map(str::to_owned).collect())

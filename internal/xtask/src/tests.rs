@@ -13,7 +13,7 @@ use crate::{
     install::Skips,
     rustdoc,
     steps::{Counted, Report, cargo, clock, say},
-    suites::{self, ENDED_AFTER, Program},
+    suites::{self, ENDED_AFTER, Program, THOROUGH_ENDED_AFTER},
     tiers::{self, THOROUGH, Tier},
 };
 
@@ -140,7 +140,8 @@ fn job(
     } else {
         (Lane::Alone, 0)
     };
-    let mut command = program.command(niceness);
+    let seconds = if matches!(tier, Tier::Thorough) { THOROUGH_ENDED_AFTER } else { ENDED_AFTER };
+    let mut command = program.command(niceness, seconds);
     if is_standard {
         // The harness tells times only with its unstable options, which this variable allows at run time.
         command.args(["-Z", "unstable-options", "--report-time"]).env("RUSTC_BOOTSTRAP", "1");
@@ -164,7 +165,7 @@ fn run_one(Job { name, mut command, .. }: Job) -> Outcome {
 
     let (ok, text) = match text {
         Ok((status, text)) if status.code() == Some(124) => {
-            (false, format!("{text}\nended after {ENDED_AFTER} s"))
+            (false, format!("{text}\nended after {} s", took.as_secs()))
         }
         Ok((status, text)) => (status.success(), text),
         Err(error) => (false, format!("cannot run it: {error}")),
