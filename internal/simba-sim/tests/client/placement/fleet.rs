@@ -195,8 +195,7 @@ impl Fleet {
 
         lease.last_run = Some(time);
         lease.is_running = true;
-        // A run that passes from stop to stop may begin after the next time, which `missed` then skips.
-        lease.had_outage &= state.now > time + kind.period();
+        lease.had_outage = false;
         lease.runs += 1;
     }
 
