@@ -87,22 +87,11 @@ impl JobState {
 
     /// The stored record, unless it is unreadable or lacks a change of this node.
     pub(super) fn current(&self, stored: Option<&AlertRecord>, now: PlannedInstant) -> AlertRecord {
-        let Some(stored) = stored else { return self.record.clone() };
-        if !self.is_unsaved || self.record.is_behind(stored) {
-            return stored.clone();
+        match stored {
+            Some(stored) if self.is_unsaved => self.record.merged_with(stored, now),
+            Some(stored) => stored.clone(),
+            None => self.record.clone(),
         }
-
-        // Another node may have sent an alert meanwhile, which needs its recovery. One from a clock that is
-        // ahead would still be later than that recovery, and repeat it.
-        let awaits_recovery = stored.condition != Condition::Healthy && !stored.is_summarized;
-        let is_later = self.record.since < stored.since && stored.since <= now;
-        if awaits_recovery && is_later && self.record.is_known_healthy() {
-            return stored.clone();
-        }
-
-        let mut record = self.record.clone();
-        record.is_summarized &= !awaits_recovery;
-        record
     }
 
     /// Advances the record to the next alert that is owed. Without a view it only repeats undelivered ones.

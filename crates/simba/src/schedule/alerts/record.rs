@@ -195,12 +195,26 @@ impl AlertRecord {
     }
 
     /// People who have not heard of the last recovery still wait for one.
-    pub(super) fn is_known_healthy(&self) -> bool {
+    fn is_known_healthy(&self) -> bool {
         self.condition == Condition::Healthy && self.undelivered.is_empty()
     }
 
     pub(super) fn is_behind(&self, other: &Self) -> bool {
         (self.position, self.since) < (other.position, other.since)
+    }
+
+    /// Reconciles this record, which the store may lack, with the stored one. The one that is further ahead
+    /// wins, but an alert that another node has sent meanwhile still gets its recovery.
+    pub(super) fn merged_with(&self, stored: &Self, now: PlannedInstant) -> Self {
+        let awaits_recovery = stored.condition != Condition::Healthy && !stored.is_summarized;
+
+        // An alert from a clock that is ahead would still be later than its recovery, and repeat that.
+        let is_later = self.since < stored.since && stored.since <= now;
+        if self.is_behind(stored) || (awaits_recovery && is_later && self.is_known_healthy()) {
+            return stored.clone();
+        }
+
+        Self { is_summarized: self.is_summarized && !awaits_recovery, ..self.clone() }
     }
 
     /// Gives a position to a new record, or to one of an older version. Trouble that was over before this
@@ -303,5 +317,39 @@ impl AlertRecord {
             self.undelivered.push(change);
         }
         needs_alert
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const NOW: PlannedInstant = PlannedInstant::from_millis(100).unwrap();
+
+    fn record(condition: Condition, run_started_ms: u64, since_ms: u64) -> AlertRecord {
+        AlertRecord {
+            condition,
+            since: PlannedInstant::from_millis(since_ms).unwrap(),
+            position: Some(Position { token: 1, started_ms: run_started_ms, stage: 1 }),
+            ..AlertRecord::default()
+        }
+    }
+
+    #[test]
+    fn an_unsaved_summary_hides_no_recovery() {
+        let summary = AlertRecord { is_summarized: true, ..record(Condition::Overdue, 20, 60) };
+
+        assert!(!summary.merged_with(&record(Condition::Failing, 10, 50), NOW).is_summarized);
+        assert!(summary.merged_with(&record(Condition::Healthy, 10, 50), NOW).is_summarized);
+    }
+
+    #[test]
+    fn an_unsaved_recovery_yields_only_to_an_alert_that_was_sent_since() {
+        let recovery = record(Condition::Healthy, 20, 60);
+        let merged = |sent_ms| recovery.merged_with(&record(Condition::Failing, 10, sent_ms), NOW).condition;
+
+        assert_eq!(merged(50), Condition::Healthy);
+        assert_eq!(merged(70), Condition::Failing);
+        assert_eq!(merged(110), Condition::Healthy, "the sender's clock is ahead");
     }
 }
