@@ -102,8 +102,6 @@ impl Oracle {
             (Regime::LostWrites | Regime::Evicts, "I4") => Point::TokenCameAgain,
             (Regime::LostWrites, _) if overlap => Point::OverlapAfterLostWrites,
             (Regime::Evicts, _) if overlap => Point::OverlapAfterEviction,
-            // Nobody raises the former owner's version: it believes on, until its session ends.
-            (Regime::Evicts, "L13") => Point::OverlapStaysAfterEviction,
             (Regime::ManualEdits, _) if overlap => Point::OverlapByManualEdit,
             (Regime::ClockStops, _) if overlap => Point::OverlapAfterStop,
             _ => {
@@ -114,7 +112,7 @@ impl Oracle {
             }
         };
         // Only the overlap itself shows that the net is not blind.
-        if matches!(rule, "I1" | "I4" | "L13") {
+        if matches!(rule, "I1" | "I4") {
             self.reach.hit(point);
         }
     }

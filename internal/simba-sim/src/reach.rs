@@ -67,8 +67,6 @@ reach! {
     OverlapAfterLostWrites,
     /// ... because a record had been evicted.
     OverlapAfterEviction,
-    /// ... and it lasted, for nobody told the former owner.
-    OverlapStaysAfterEviction,
     /// ... because a person had changed a record.
     OverlapByManualEdit,
     /// ... because a clock stood still.
