@@ -6,6 +6,8 @@
 //! | repeat | no scheduled time starts twice |
 //! | interruption | no step-down ends a run, or the wait for its retry |
 //! | loss | each run follows the one before, unless a leader was stopped or lost in between |
+//!
+//! Stops can delay a run until the next time falls into it. `Missed::Skip` then skips that one time.
 
 use std::{
     collections::BTreeMap,
@@ -76,6 +78,8 @@ struct Lease {
     is_running: bool,
     /// Whether a leader was stopped or lost since the last run began.
     had_outage: bool,
+    /// The scheduled time that fell into the last run, because an outage had delayed that.
+    overrun: Option<u64>,
     runs: usize,
 }
 
@@ -188,11 +192,14 @@ impl Fleet {
             if time < last + kind.period() {
                 state.violate(format!("repeat: {name} runs {time} after {last}"));
             }
-            if time > last + kind.gap() && !lease.had_outage && last >= state.calm_at {
+            let latest = lease.overrun.unwrap_or(last) + kind.gap();
+            if time > latest && !lease.had_outage && last >= state.calm_at {
                 state.violate(format!("loss: {name} ({kind:?}) runs {time} after {last}"));
             }
         }
 
+        let run = state.now..=state.now + kind.run_time();
+        lease.overrun = Some(time + kind.period()).filter(|next| lease.had_outage && run.contains(next));
         lease.last_run = Some(time);
         lease.is_running = true;
         lease.had_outage = false;

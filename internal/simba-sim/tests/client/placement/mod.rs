@@ -9,7 +9,7 @@ use std::sync::{
 
 use simba::{
     PlannedInstant,
-    schedule::{Schedule, When},
+    schedule::{RunOutcome, Schedule, When},
 };
 use tokio::time::sleep;
 
@@ -86,6 +86,33 @@ fn thorough_two_hundred_jobs_stay_even_through_a_rolling_restart_and_a_crash() {
 #[test]
 fn thorough_two_thousand_jobs_stay_even_on_ten_nodes() {
     restart_and_crash(2_000, 10);
+}
+
+/// Each stop begins the initial delay again, until the run for 102 s lasts from 161 to 163 s.
+#[test]
+fn a_time_during_a_run_that_stops_have_delayed_is_recorded_as_missed() {
+    simulate(Wakes::Queues, 1, async |fleet| {
+        fleet.start_jobs("a", 7, |job| job);
+        pass(85_000).await;
+
+        for (old, new) in [("a", "b"), ("b", "c"), ("c", "d"), ("d", "e")] {
+            fleet.start_jobs(new, 7, |job| job);
+            pass(14_000).await;
+            fleet.stop(old).await;
+        }
+        pass(90_000).await;
+
+        let job = fleet.client("e").inspect().schedule("job-6").await.unwrap().unwrap();
+        let runs = job.history.runs.iter().rev();
+        let runs: Vec<_> = runs.map(|run| (run.scheduled.as_millis() - WALL, run.outcome)).collect();
+        let expected = [
+            (42_000, RunOutcome::Succeeded),
+            (102_000, RunOutcome::Succeeded),
+            (162_000, RunOutcome::Missed),
+            (222_000, RunOutcome::Succeeded),
+        ];
+        assert_eq!(runs, expected);
+    });
 }
 
 #[test]
