@@ -130,6 +130,10 @@ fn tip(args: &[OsString], error: &clap::Error) -> Option<&'static str> {
             "--interval" | "--schedule" if verb == "every" => {
                 Some("to set the schedule: --every 1h, or --cron '0 3 * * *'")
             }
+            "--at" if verb == "every" => {
+                Some("to run at a time of day: --cron '0 3 * * *'; to shift an interval: --offset 15m")
+            }
+            "--delay" if verb == "every" => Some("to wait after each run: --after 5m"),
             "--timezone" | "--time-zone" if verb == "every" => {
                 Some("to set the time zone: --tz Europe/Berlin")
             }
@@ -225,6 +229,8 @@ mod tests {
             ("every job --cron 0 3 * * * -- true", "in quotes"),
             ("every --cron=*/5 README.md src job -c true", "in quotes"),
             ("every job --cron @daily true", "put -- before the command"),
+            ("every job --every 1d --at 3h -- true", "--offset 15m"),
+            ("every job --delay 1m -- true", "--after 5m"),
             ("cron @daily -- true", "simba every NAME"),
             ("logs job", "simba history NAME"),
             ("list", "simba status"),

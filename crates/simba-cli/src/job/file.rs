@@ -466,6 +466,12 @@ fn key_of(entry: &TomlEntry, parent: &TomlEntry) -> Result<&'static str, String>
             _ if PROCESS_KEYS.contains(&given) => {
                 Some("; it applies to the whole process, so move it above the first table".to_owned())
             }
+            _ if matches!(given, "host" | "hosts" | "nodes") => {
+                Some("; set enabled = false on the hosts that must not run the job".to_owned())
+            }
+            _ if matches!(given, "env_file" | "environment_file") => {
+                Some("; let the command load the file: set -a && . FILE && exec COMMAND".to_owned())
+            }
             _ => suggestion(meant, known().map(|(name, _)| name)),
         };
         format!("{given:?} is not a job setting{}", advice.unwrap_or_default())

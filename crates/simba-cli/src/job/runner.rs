@@ -177,7 +177,7 @@ impl Runner {
 
     async fn run(&self, job: &Arc<Job>, tick: &Tick, signals: &mut Signals) -> Outcome {
         let name = job.name.as_str();
-        let cause = if tick.is_by_hand() { "triggered manually at" } else { "scheduled for" };
+        let cause = if tick.is_by_hand() { "triggered manually for" } else { "scheduled for" };
         let run = format!("{name:?} {cause} {}", output::instant(tick.planned_instant()));
         let missed = match tick.missed() {
             0 => String::new(),

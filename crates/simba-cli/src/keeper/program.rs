@@ -8,7 +8,7 @@ use std::{
     ffi::{OsStr, OsString},
     fs::File,
     io::Read,
-    os::unix::ffi::OsStrExt,
+    os::unix::{ffi::OsStrExt, fs::MetadataExt},
     path::{Path, PathBuf},
 };
 
@@ -66,8 +66,13 @@ fn find(name: &OsStr, search: &Search, check: impl Fn(&Path) -> Result<(), Exit>
 
     // Without a PATH the C library looks in its own places.
     let Some(directories) = &search.path else { return Ok(()) };
-    let advice: &str =
-        if name.as_bytes().contains(&b' ') { "; to run a shell command, use -c instead of --" } else { "" };
+    let advice = if search.directory.join(name).is_file() {
+        "; to run the file in the working directory, put ./ before its name"
+    } else if name.as_bytes().contains(&b' ') {
+        "; to run a shell command, use -c instead of --"
+    } else {
+        ""
+    };
 
     let mut missing = Err(Exit::new(MISSING, format!("cannot find the program {name:?} in PATH{advice}")));
     for path in
@@ -90,7 +95,13 @@ fn in_directory(directory: &Path, name: &OsStr) -> PathBuf {
 
 fn executable(path: &Path) -> Result<(), Exit> {
     let found = if path.is_dir() { Err(Errno::ISDIR) } else { access(path, Access::EXEC_OK) };
-    found.map_err(|error| refused(error, format!("the program {path:?}")))
+    found.map_err(|error| {
+        let mut exit = refused(error, format!("the program {path:?}"));
+        if path.metadata().is_ok_and(|file| file.is_file() && file.mode() & 0o111 == 0) {
+            exit.message.push_str("; make it executable with chmod +x");
+        }
+        exit
+    })
 }
 
 fn startable(path: &Path, search: &Search) -> Result<(), Exit> {

@@ -47,7 +47,24 @@ fn a_mistake_in_a_file_gets_its_remedy() {
     let check = stage.run(&["cron", "jobs.toml", "--check"]);
     assert!(check.err.contains("first && second"), "{check:?}");
 
+    for (key, remedy) in [("hosts = ['a']", "enabled = false"), ("env_file = 'a'", "set -a")] {
+        write(&stage, &format!("[jobs.upload]\nevery = '1h'\ncommand = 'true'\n{key}"));
+        let check = stage.run(&["cron", "jobs.toml", "--check"]);
+        assert!(check.err.contains(remedy), "{check:?}");
+    }
+
     fs::rename(stage.path("jobs.toml"), stage.path("simba.toml")).unwrap();
     let status = stage.run(&["status"]);
     assert!(status.code == Some(64) && status.err.contains("simba cron jobs.toml"), "{status:?}");
+}
+
+#[test]
+fn a_script_that_cannot_start_gets_its_remedy() {
+    let stage = Stage::new();
+    fs::write(stage.path("charge"), "#!/bin/sh\n").unwrap();
+
+    for (program, code, remedy) in [("charge", 127, "put ./ before"), ("./charge", 126, "chmod +x")] {
+        let run = stage.run(&["run", "job", LONG_LEASE, PATIENT_CALLS, "--", program]);
+        assert!(run.code == Some(code) && run.err.contains(remedy), "{run:?}");
+    }
 }

@@ -69,7 +69,7 @@ fn usual(url: &str, variable: impl Fn(&str) -> Option<String>) -> Result<String,
         Some(Servers::Etcd) => Ok(format!("etcd://{compact}")),
         Some(Servers::ZooKeeper) => Ok(format!("zk://{compact}")),
         Some(Servers::Unknown) => Err(refuse(
-            "the store URL has hosts but no scheme; write zk:// before them for ZooKeeper, or etcd:// for etcd",
+            "the store URL has hosts but no scheme; write postgres://, mysql://, redis://, etcd:// or zk:// before them",
         )),
     }
 }
