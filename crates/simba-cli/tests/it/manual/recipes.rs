@@ -64,5 +64,5 @@ fn a_one_off_job_works_only_in_its_year() {
 
     assert_eq!(run_for(&stage, "2020-03-15T09:00:00Z"), Some(0));
     assert_eq!(run_for(&stage, "2021-03-15T09:00:00Z"), Some(0));
-    assert_eq!(service.end().out, "2020-03-15T09:00:00Z\n");
+    assert_eq!(service.end().out, "2020-03-15T09:00:00Z\nskipped: not 2020\n");
 }
