@@ -56,6 +56,11 @@ fn package(name: &str) -> &'static str {
     PROGRAMS.iter().find(|(program, _)| *program == name).map_or("its package", |(_, package)| package)
 }
 
+/// The packages of all programs.
+pub fn packages() -> impl Iterator<Item = &'static str> {
+    PROGRAMS.into_iter().map(|(_, package)| package)
+}
+
 /// The packages whose programs are not here.
 #[must_use]
 pub fn missing() -> Vec<&'static str> {

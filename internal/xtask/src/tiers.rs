@@ -132,7 +132,7 @@ impl Tier {
         }
 
         let parts = PARTS.iter().filter(|part| self.covers(part.name));
-        let proxy = matches!(self, Self::Thorough).then_some("haproxy");
+        let proxy = matches!(self, Self::Ci | Self::Thorough).then_some("haproxy");
         parts.flat_map(|part| part.packages).copied().chain(proxy).collect()
     }
 
@@ -189,6 +189,15 @@ mod tests {
         assert_eq!(tiers("simba-lease", "stores", "on_mariadb::a"), ["mysql"]);
         assert_eq!(tiers("simba-python", "pytest", "on_redis"), ["python"]);
         assert_eq!(tiers("simba-lease", "stores", "thorough::on_redis::a"), [""; 0]);
+    }
+
+    /// The tests of `simba-services` require them all, and a developer's machine has them already.
+    #[cfg(unix)]
+    #[test]
+    fn ci_installs_every_package() {
+        for package in simba_services::packages() {
+            assert!(Tier::Ci.packages().contains(&package), "{package}");
+        }
     }
 
     #[test]
