@@ -154,7 +154,12 @@ fn main() -> ExitCode {
         "set-version" => version::set(&mut report, &rest),
         "publish" if rest == ["--rehearse"] => dist::rehearse_publication(&mut report),
         "publish" => dist::publish(&mut report, &rest),
-        "mutants" => report.check("mutants", || mutants::run(&root, &rest)),
+        "mutants" => {
+            for reason in install::install(Tier::Thorough).reasons {
+                eprintln!("xtask: cannot run {reason}");
+            }
+            report.check("mutants", || mutants::run(&root, &rest));
+        }
         "bench" if rest.first().is_some_and(|part| part == "idle") => {
             report.run("build", cargo(&["build", "--release", "--quiet", "-p", "simba-cli"]));
 
