@@ -7,6 +7,7 @@
 //! [`MemoryBackend`] adds a mutex and a clock, for tests and examples.
 
 mod backend;
+mod listing;
 mod queue;
 mod records;
 mod store;

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use simba_backend::{LeaseName, Record, RecordKind, RecordQuery, RecordVersion, RecordWrite};
 
-use crate::store::in_range;
+use crate::listing::in_range;
 
 /// Records as a plain value.
 #[derive(Clone, Debug, Default)]

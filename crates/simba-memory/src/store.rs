@@ -6,7 +6,6 @@
 
 use std::{
     collections::{BTreeMap, BTreeSet},
-    ops::Bound,
     sync::Arc,
     time::Duration,
 };
@@ -17,20 +16,7 @@ use simba_backend::{
     RecordVersion, ReleaseReport, Released, Repeat, SessionId, Turn, Version, VersionStep,
 };
 
-use crate::{queue::Queues, records::Records};
-
-/// The entries that have the query's prefix and follow its previous page.
-pub(crate) fn in_range<'a, T>(
-    all: &'a BTreeMap<LeaseName, T>,
-    query: &InspectQuery,
-) -> impl Iterator<Item = (&'a LeaseName, &'a T)> {
-    let prefix = query.prefix.as_str();
-    let after = query.after.as_ref().map(LeaseName::as_str).filter(|after| *after >= prefix);
-    let from = after.map_or(Bound::Included(prefix), Bound::Excluded);
-
-    all.range::<str, _>((from, Bound::Unbounded))
-        .take_while(move |(name, _)| name.as_str().starts_with(prefix))
-}
+use crate::{listing::in_range, queue::Queues, records::Records};
 
 /// Sessions and leases, without a place or a clock of their own.
 ///

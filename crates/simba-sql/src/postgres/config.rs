@@ -9,8 +9,8 @@ use tokio_postgres::config::{Config, SslMode};
 use tokio_postgres_rustls::MakeRustlsConnect;
 
 use super::{
+    login_options::setting,
     passfile::{self, Login},
-    role::setting,
 };
 use crate::postgres_schema::SchemaName;
 

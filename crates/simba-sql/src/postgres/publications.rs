@@ -5,9 +5,9 @@
 
 use super::{
     calls::MarkedClient,
+    catalog::{first_column, inventory},
     error::Error,
     schema,
-    tables::{first_column, inventory},
 };
 use crate::inventory::objects;
 

@@ -6,13 +6,14 @@ use simba_store::Deadline;
 use super::{
     additions,
     calls::MarkedClient,
+    catalog::inventory,
     connection::{ConnectionPool, call, call_server},
     definers,
     error::Error,
     key_functions, neighbours,
     publications::change_and_warn,
     schema, sequence,
-    tables::{MOVE_AWAY, inventory, is_bound, version},
+    tables::{MOVE_AWAY, is_bound, version},
 };
 use crate::{
     inventory::{Inventory, Object, describe},

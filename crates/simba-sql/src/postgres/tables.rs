@@ -4,13 +4,16 @@ use simba_backend::{Effect, Failure, FailureKind};
 use tokio_postgres::error::SqlState;
 
 use super::{
-    calls::MarkedClient, config::PostgresConfig, error::Error, failure::before, login::Logins,
-    publications::change_and_warn, schema,
+    calls::MarkedClient,
+    catalog::{first_column, inventory},
+    config::PostgresConfig,
+    error::Error,
+    failure::before,
+    login::Logins,
+    publications::change_and_warn,
+    schema,
 };
-use crate::{
-    inventory::{Inventory, describe, is_relevant},
-    server::not_made,
-};
+use crate::{inventory::describe, server::not_made};
 
 pub(crate) const MOVE_AWAY: &str = "give Simba a schema of its own (schema=simba in the URL; the manual's page on PostgreSQL explains the move)";
 
@@ -92,42 +95,10 @@ pub(crate) async fn why_missing(client: &MarkedClient) -> Result<String, Error> 
     })
 }
 
-pub(crate) async fn inventory(client: &MarkedClient) -> Result<Inventory, Error> {
-    // A search path may find the functions in another schema than the tables.
-    let sql = format!(
-        "select name::text from (select relname as name, relnamespace as place from pg_class \
-            union all select proname, pronamespace from pg_proc \
-            union all select tgname, relnamespace from pg_trigger join pg_class c on c.oid = tgrelid where relname = 'simba_lease' \
-         ) objects where place = (select {}) and {} \
-         union select proname::text from pg_proc \
-         where proname like 'simba%' and pronamespace = (select pronamespace from pg_proc where oid = to_regproc('simba_version'))",
-        schema::place(client.schema.as_ref()),
-        is_relevant()
-    );
-    let names = first_column(client, &sql).await?.into_iter().collect();
-    let mut found = Inventory { names, ..Inventory::default() };
-
-    if found.has("simba_meta") {
-        let rows = match client.query_typed("select key, value from simba_meta", &[]).await {
-            // Named leases work without this privilege.
-            Err(error) if error.code() == Some(&SqlState::INSUFFICIENT_PRIVILEGE) => Vec::new(),
-            rows => rows?,
-        };
-        for row in rows {
-            found.meta.insert(row.try_get(0)?, row.try_get(1)?);
-        }
-    }
-    Ok(found)
-}
-
 /// Whether the functions use the tables that this client's statements use.
 pub(crate) async fn is_bound(client: &MarkedClient) -> Result<bool, Error> {
     let Some(named) = &client.schema else { return Ok(true) };
     Ok(first_column(client, &schema::unbound_functions(Some(named))).await?.is_empty())
-}
-
-pub(crate) async fn first_column(client: &MarkedClient, sql: &str) -> Result<Vec<String>, Error> {
-    client.query_typed(sql, &[]).await?.iter().map(|row| Ok(row.try_get(0)?)).collect()
 }
 
 /// The version of the functions, or `None` if there are none.

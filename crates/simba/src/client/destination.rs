@@ -51,12 +51,12 @@ fn ask_store(url: &str, options: &StoreOptions) -> Result<Option<Destination>, E
         Some("redis") => Some(configured!(simba_redis::RedisConfig, url, options).destination()),
         #[cfg(feature = "etcd")]
         Some("etcd") => {
-            let url = &super::servers::with_placeholder(url, options);
+            let url = &options.with_placeholder_password(url);
             Some(configured!(simba_etcd::EtcdConfig, url, options).destination())
         }
         #[cfg(feature = "zookeeper")]
         Some("zookeeper") => {
-            let url = &super::servers::with_placeholder(url, options);
+            let url = &options.with_placeholder_password(url);
             Some(configured!(simba_zookeeper::ZooKeeperConfig, url, options).destination())
         }
         #[cfg(feature = "kubernetes")]

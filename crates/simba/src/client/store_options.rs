@@ -146,6 +146,18 @@ impl StoreOptions {
         self.renewed_url = Some(Arc::new(AssertUnwindSafe(Box::new(read))));
         self
     }
+
+    /// Gives the URL's user a placeholder for a password that comes from elsewhere. The URLs of etcd and
+    /// ZooKeeper have no user without a password.
+    #[cfg(any(feature = "etcd", feature = "zookeeper"))]
+    pub(super) fn with_placeholder_password(&self, url: &str) -> String {
+        match url.split_once('@') {
+            Some((login, rest)) if self.password_source.is_set() && login.matches(':').count() == 1 => {
+                format!("{login}:-@{rest}")
+            }
+            _ => url.to_owned(),
+        }
+    }
 }
 
 /// The configuration that a URL holds, with the options that this kind of store has.

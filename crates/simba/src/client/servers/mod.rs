@@ -50,18 +50,6 @@ pub(super) fn open<S: ServerStore>(
     Ok(ReloadingStore::wrap(OpenStore::at(url, options, None, into_dyn)?, options))
 }
 
-/// The URLs of etcd and ZooKeeper have no user without a password.
-#[cfg(any(feature = "etcd", feature = "zookeeper"))]
-pub(super) fn with_placeholder(url: &str, options: &StoreOptions) -> String {
-    match url
-        .split_once('@')
-        .filter(|(login, _)| options.password_source.is_set() && login.matches(':').count() == 1)
-    {
-        Some((login, rest)) => format!("{login}:-@{rest}"),
-        None => url.to_owned(),
-    }
-}
-
 #[cfg(feature = "postgres")]
 impl ServerStore for simba_sql::postgres::PostgresBackend {
     fn at(url: &str, options: &StoreOptions, before: Option<&Self>) -> Result<Self, Error> {
@@ -96,7 +84,7 @@ impl ServerStore for simba_etcd::EtcdBackend {
     fn at(url: &str, options: &StoreOptions, before: Option<&Self>) -> Result<Self, Error> {
         use simba_etcd::EtcdConfig;
 
-        let url: &str = &with_placeholder(url, options);
+        let url: &str = &options.with_placeholder_password(url);
         let config = EtcdConfig::from_url(url).map_err(|error| Error::Url(error.to_string().into()))?;
         if let (Some(there), Some(here)) = (config.namespace_set(), &options.namespace)
             && there != here
@@ -117,7 +105,7 @@ impl ServerStore for simba_etcd::EtcdBackend {
 #[cfg(feature = "zookeeper")]
 impl ServerStore for simba_zookeeper::ZooKeeperBackend {
     fn at(url: &str, options: &StoreOptions, before: Option<&Self>) -> Result<Self, Error> {
-        let url: &str = &with_placeholder(url, options);
+        let url: &str = &options.with_placeholder_password(url);
         let config = configured!(simba_zookeeper::ZooKeeperConfig, url, options, create, password_source);
         Ok(match before {
             Some(before) => before.renewed(config),
