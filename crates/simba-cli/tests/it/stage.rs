@@ -377,8 +377,12 @@ pub(crate) fn until<T>(what: &str, mut look: impl FnMut() -> Option<T>) -> T {
         if let Some(found) = look() {
             return found;
         }
-        assert!(now_ns() - start < PATIENCE * 1_000_000_000, "{what} did not come within {PATIENCE} s");
-        thread::sleep(Duration::from_millis(5));
+
+        let waited = Duration::from_nanos(now_ns() - start);
+        assert!(waited.as_secs() < PATIENCE, "{what} did not come within {PATIENCE} s");
+
+        // Many conditions read all of `/proc` or start a process, and other tests need the core.
+        thread::sleep((waited / 10).clamp(Duration::from_millis(5), Duration::from_millis(50)));
     }
 }
 
