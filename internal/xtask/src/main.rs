@@ -2,10 +2,13 @@
 
 #![cfg_attr(windows, expect(dead_code, unused_imports, reason = "the test servers need Unix"))]
 
+mod background;
 mod book;
+mod built;
 mod dist;
 mod git;
 mod install;
+mod lanes;
 mod mutants;
 mod package;
 mod platforms;
@@ -14,6 +17,7 @@ mod rustdoc;
 #[cfg(unix)]
 mod services;
 mod size;
+mod standalone;
 mod steps;
 mod suites;
 mod tests;
@@ -23,12 +27,12 @@ mod version;
 
 use std::{
     collections::BTreeSet,
-    env, mem,
+    env,
     path::{Path, PathBuf},
     process::{Command, ExitCode},
-    thread,
 };
 
+use built::Built;
 use steps::{Report, cargo};
 use tiers::{FULL_BUILD, PARTS, THOROUGH, Tier};
 
@@ -36,7 +40,8 @@ const HELP: &str = "cargo xtask COMMAND
 
   test       check formatting and lints, and run the tests that need no server, and conformance on Redis and PostgreSQL
   test NAME  run the tests of sqlite, postgres, mysql, redis, etcd, zookeeper, kubernetes, bucket or python
-  ci         run what .ci/run runs: `test`, then every store, Python, the documentation, the test apparatus, `portable` and `cross`
+  ci         run what .ci/run runs: `test`, then every store, Python, the documentation, the test apparatus, `crates`, `portable` and `cross`
+  crates     type-check each published crate by itself; --features checks each feature by itself
   portable   run the SQLite and supervision tests with the code for macOS, on Linux
   cross      lint for macOS and Windows, and lint the GitHub workflows
   host       run what `test` runs on macOS and Windows: the tests that need neither Linux nor a server
@@ -80,7 +85,7 @@ fn main() -> ExitCode {
     let mut args = env::args().skip(1);
     let command = args.next().unwrap_or_default();
     let rest: Vec<String> = args.collect();
-    let mut report = Report::default();
+    let mut report = Report::new();
 
     match command.as_str() {
         #[cfg(unix)]
@@ -89,7 +94,7 @@ fn main() -> ExitCode {
         "test" if rest.is_empty() && !cfg!(target_os = "linux") => platforms::test_host(&mut report),
         "host" => platforms::test_host(&mut report),
         "cross" => platforms::check(&mut report),
-        "portable" => portable(&mut report, &root),
+        "portable" => tests(&mut report, &root, Tier::Portable),
         "test" if rest.is_empty() => {
             first(&mut report, &root);
             let names: Vec<&str> = PARTS.iter().map(|part| part.name).collect();
@@ -97,8 +102,9 @@ fn main() -> ExitCode {
                 "the tests of each store, and Python: `cargo xtask test NAME`, with {}",
                 names.join(", ")
             ));
-            report
-                .leave_out("all of these, the documentation and the test apparatus: `cargo xtask ci`".into());
+            report.leave_out(
+                "all of these, more simulated worlds, the documentation and the test apparatus: `cargo xtask ci`".into(),
+            );
             report.leave_out(
                 "topologies, native clients, old versions, chaos and mutants: `cargo xtask all`".into(),
             );
@@ -109,17 +115,11 @@ fn main() -> ExitCode {
                 eprintln!("xtask: no such store among {rest:?}\n\n{HELP}");
                 return ExitCode::from(64);
             };
-            parts
-                .into_iter()
-                .for_each(|part| tests(&mut report, &root, Tier::Part(part), &mut BTreeSet::new()));
+            parts.into_iter().for_each(|part| tests(&mut report, &root, Tier::Part(part)));
         }
-        "ci" => {
-            let mut done = first(&mut report, &root);
-            tests(&mut report, &root, Tier::Ci, &mut done);
-            book::check(&mut report);
-            portable(&mut report, &root);
-            platforms::check(&mut report);
-        }
+        "ci" => ci(&mut report, &root),
+        "crates" if rest.is_empty() => standalone::check_crates(&mut report),
+        "crates" if rest == ["--features"] => standalone::check_features(&mut report),
         "thorough" => thorough(&mut report, &root),
         "all" => everything(&mut report, &root),
         "tidy" => report.check("tidy", tidy::run),
@@ -213,14 +213,33 @@ fn main() -> ExitCode {
 /// What every change needs, from cheap to dear. A step that fails does not keep the others from running.
 /// Returns the tests that ran.
 fn first(report: &mut Report, root: &Path) -> BTreeSet<String> {
-    let mut done = BTreeSet::new();
     checks(report);
-    tests(report, root, Tier::First, &mut done);
+
+    let mut done = BTreeSet::new();
+    Built::new(report, root, Tier::First).test(report, &mut done);
     done
 }
 
-fn portable(report: &mut Report, root: &Path) {
-    tests(report, root, Tier::Portable, &mut BTreeSet::new());
+/// Runs the README's command, then everything else that is not thorough. Steps that only compile or lint run
+/// in the background.
+fn ci(report: &mut Report, root: &Path) {
+    let ((), (mut done, stores)) = background::steps_beside(report, standalone::check_crates, |report| {
+        let done = first(report, root);
+        (done, Built::new(report, root, Tier::Ci))
+    });
+
+    let lints_and_portable = |report: &mut Report| {
+        stores.lint_python(report);
+        book::check(report);
+        platforms::check(report);
+
+        // It writes the largest files, so it comes last, after the tests with short deadlines.
+        Built::new(report, root, Tier::Portable)
+    };
+    let (portable, ()) =
+        background::steps_beside(report, lints_and_portable, |report| stores.test(report, &mut done));
+
+    portable.test(report, &mut BTreeSet::new());
 }
 
 fn thorough(report: &mut Report, root: &Path) {
@@ -229,7 +248,7 @@ fn thorough(report: &mut Report, root: &Path) {
     let mut old = Command::new("internal/simba-promises/old.sh");
     old.arg("command");
     report.run("the old commands", old);
-    tests(report, root, Tier::Thorough, &mut BTreeSet::new());
+    tests(report, root, Tier::Thorough);
     report.run("large simulations", client_simulation(THOROUGH));
 }
 
@@ -239,7 +258,8 @@ fn everything(report: &mut Report, root: &Path) {
     book::check(report);
     dist::rehearse(report);
     dist::rehearse_publication(report);
-    portable(report, root);
+    tests(report, root, Tier::Portable);
+    standalone::check_features(report);
     platforms::check(report);
     report.check("mutants", || mutants::run(root, &[]));
     loom(report);
@@ -276,30 +296,11 @@ fn checks(report: &mut Report) {
     report.check("tidy", tidy::run);
 }
 
-/// Builds the tests with the lints, and runs those of the tier that are not `done`.
-fn tests(report: &mut Report, root: &Path, tier: Tier, done: &mut BTreeSet<String>) {
-    // The installation waits for the network and the disk, the build for the processor.
-    let installation = thread::spawn(move || install::install(tier));
-    let mut programs = Vec::new();
-    report.check("lints and build", || {
-        match suites::build(root, &tier.build(), |cargo| tier.compile(cargo)) {
-            Ok(built) => {
-                programs = built;
-                Vec::new()
-            }
-            Err(fault) => vec![fault],
-        }
-    });
-    let mut skips = installation.join().expect("the installation does not panic");
-    // Somebody who asks for one store must not get a pass without it.
-    if env::var_os("CI").is_some() || matches!(tier, Tier::Part(_)) {
-        report.check("nothing skipped", || mem::take(&mut skips.reasons));
-    }
-    if tier.covers("python") && !skips.words.contains(&"simba-python:") && !programs.is_empty() {
-        python::install_and_lint(report, &tier.build());
-    }
-    tests::run(report, &programs, tier, &skips, done);
-    skips.reasons.into_iter().for_each(|reason| report.leave_out(reason));
+/// Builds a tier with the lints, and runs its tests.
+fn tests(report: &mut Report, root: &Path, tier: Tier) {
+    let built = Built::new(report, root, tier);
+    built.lint_python(report);
+    built.test(report, &mut BTreeSet::new());
 }
 
 /// Builds the fault test as a part of the test suite, so that both share one build, and runs it.

@@ -2,6 +2,7 @@
 //! with the newest versions of all libraries that their manifests allow.
 
 use std::{
+    collections::BTreeMap,
     fs::{self, OpenOptions},
     io::Write,
     path::{Path, PathBuf},
@@ -42,13 +43,20 @@ pub(crate) fn run(report: &mut Report, root: &Path) {
     }
 }
 
-/// Lays out the programs, and the packed crates beside them.
-fn unpack(place: &Path) -> Result<(), String> {
+/// The workspace without the packages that are not published.
+pub(crate) fn published() -> Result<Metadata, String> {
     let output = cargo(&["metadata", "--format-version", "1", "--no-deps"]).output();
     let output = output.map_err(|error| format!("cargo metadata cannot be run: {error}"))?;
-    let Metadata { mut packages, target_directory } = serde_json::from_slice(&output.stdout)
+    let mut metadata: Metadata = serde_json::from_slice(&output.stdout)
         .map_err(|error| format!("cargo metadata cannot be read: {error}"))?;
-    packages.retain(|package| package.publish.is_none());
+
+    metadata.packages.retain(|package| package.publish.is_none());
+    Ok(metadata)
+}
+
+/// Lays out the programs, and the packed crates beside them.
+fn unpack(place: &Path) -> Result<(), String> {
+    let Metadata { packages, target_directory } = published()?;
 
     let mut pack = cargo(&["package", "--quiet", "--no-verify", "--allow-dirty"]);
     finish(pack.args(packages.iter().flat_map(|package| ["-p", &package.name])))?;
@@ -80,15 +88,16 @@ fn add_operator(place: &Path) -> std::io::Result<()> {
 
 /// What `cargo metadata` says of the workspace.
 #[derive(Deserialize)]
-struct Metadata {
-    packages: Vec<Package>,
+pub(crate) struct Metadata {
+    pub(crate) packages: Vec<Package>,
     target_directory: PathBuf,
 }
 
 #[derive(Deserialize)]
-struct Package {
-    name: String,
+pub(crate) struct Package {
+    pub(crate) name: String,
     version: String,
+    pub(crate) features: BTreeMap<String, Vec<String>>,
     /// The registries that may have it; without a list any.
     publish: Option<Vec<String>>,
 }

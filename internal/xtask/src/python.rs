@@ -21,12 +21,15 @@ pub(crate) fn install_tools() -> Result<(), String> {
     }
 }
 
-/// Installs the wheels of a finished `cargo test --no-run` with these arguments, and checks the Python code.
-pub(crate) fn install_and_lint(report: &mut Report, build: &[&str]) {
+/// Installs the wheels of a finished `cargo test --no-run` with these arguments.
+pub(crate) fn install_wheels(report: &mut Report, build: &[&str]) {
     let mut wheels = Command::new(INSTALL);
     suites::lint(wheels.arg("wheels").args(build));
     report.run("Python wheels", wheels);
+}
 
+/// Checks the Python code, and its stubs against the installed wheels.
+pub(crate) fn lint(report: &mut Report) {
     let mut lints = Command::new("sh");
     lints.arg("-ec").arg(
         "PATH=$PWD/target/python/bin:$PATH

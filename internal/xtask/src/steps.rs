@@ -40,15 +40,19 @@ pub(crate) fn builder(program: impl AsRef<std::ffi::OsStr>) -> Command {
 }
 
 /// What was run, and what came of it.
-#[derive(Default)]
 pub(crate) struct Report {
+    begun: Instant,
+    is_background: bool,
     steps: Vec<Step>,
     left_out: Vec<String>,
 }
 
 struct Step {
-    name: &'static str,
+    name: String,
     ok: bool,
+    is_background: bool,
+    /// Since the command began.
+    started_after: Duration,
     took: Duration,
     counted: Counted,
 }
@@ -94,8 +98,22 @@ pub(crate) fn clock() -> Instant {
 }
 
 impl Report {
+    pub(crate) fn new() -> Self {
+        Self { begun: clock(), is_background: false, steps: Vec::new(), left_out: Vec::new() }
+    }
+
+    /// An empty report for steps that run beside those of this one.
+    pub(crate) fn for_background(&self) -> Self {
+        Self { begun: self.begun, is_background: true, ..Self::new() }
+    }
+
+    pub(crate) fn append(&mut self, other: Self) {
+        self.steps.extend(other.steps);
+        self.left_out.extend(other.left_out);
+    }
+
     /// Runs a command, showing what it prints.
-    pub(crate) fn run(&mut self, name: &'static str, mut command: Command) {
+    pub(crate) fn run(&mut self, name: &str, mut command: Command) {
         say!("\n==== {name}");
         let start = clock();
         let counted = Arc::new(Mutex::new(Counted::default()));
@@ -127,11 +145,11 @@ impl Report {
         };
 
         let counted = *counted.lock().unwrap_or_else(std::sync::PoisonError::into_inner);
-        self.steps.push(Step { name, ok, took: start.elapsed(), counted });
+        self.add(name, ok, start, counted);
     }
 
     /// Runs a command, or reports why there is none.
-    pub(crate) fn try_run(&mut self, name: &'static str, command: Result<Command, String>) {
+    pub(crate) fn try_run(&mut self, name: &str, command: Result<Command, String>) {
         match command {
             Ok(command) => self.run(name, command),
             Err(why) => self.check(name, || vec![why]),
@@ -139,18 +157,27 @@ impl Report {
     }
 
     /// Runs a check of this program.
-    pub(crate) fn check(&mut self, name: &'static str, check: impl FnOnce() -> Vec<String>) {
+    pub(crate) fn check(&mut self, name: &str, check: impl FnOnce() -> Vec<String>) {
         say!("\n==== {name}");
         let start = clock();
         let faults = check();
         faults.iter().for_each(|fault| say!("{fault}"));
-        let ok = faults.is_empty();
-        self.steps.push(Step { name, ok, took: start.elapsed(), counted: Counted::default() });
+        self.add(name, faults.is_empty(), start, Counted::default());
     }
 
-    /// Takes a step in that has run.
-    pub(crate) fn add(&mut self, name: &'static str, ok: bool, took: Duration, counted: Counted) {
-        self.steps.push(Step { name, ok, took, counted });
+    /// Records a step that has just finished. It prints the time at once, for a log that is cut off later.
+    pub(crate) fn add(&mut self, name: &str, ok: bool, start: Instant, counted: Counted) {
+        let took = start.elapsed();
+        say!("---- {name}: {} after {:.1}s", if ok { "ok" } else { "FAILED" }, took.as_secs_f64());
+
+        self.steps.push(Step {
+            name: name.to_owned(),
+            ok,
+            is_background: self.is_background,
+            started_after: start.duration_since(self.begun),
+            took,
+            counted,
+        });
     }
 
     /// Names what is not run, and why.
@@ -159,16 +186,24 @@ impl Report {
     }
 
     /// Prints the summary. A step counts as one, besides the tests that it ran.
-    pub(crate) fn close(self) -> ExitCode {
+    pub(crate) fn close(mut self) -> ExitCode {
         say!("\n==== summary");
         let mut passed = 0;
         let mut failed = 0;
 
-        for Step { name, ok, took, counted } in &self.steps {
+        self.steps.sort_by_key(|step| step.started_after);
+        say!("{:6}  {:28} {:>6} {:>8}", "", "step", "start", "took");
+        for Step { name, ok, is_background, started_after, took, counted } in &self.steps {
             let word = if *ok { "ok" } else { "FAILED" };
             let tests = counted.ran();
             let tests = if tests == 0 { String::new() } else { format!("  {tests} tests") };
-            say!("{word:6}  {name:14} {:6.1}s{tests}", took.as_secs_f64());
+            let place = if *is_background { "  in the background" } else { "" };
+            say!(
+                "{word:6}  {name:28} {:5}s {:7.1}s{tests}{place}",
+                started_after.as_secs(),
+                took.as_secs_f64()
+            );
+
             if counted.ignored > 0 {
                 say!("        {} tests of it are marked as ignored, which none may be", counted.ignored);
             }
@@ -177,6 +212,7 @@ impl Report {
             failed += counted.failed + u64::from(!whole);
         }
 
+        say!("{:6}  {:28} {:6} {:7.1}s", "", "total", "", self.begun.elapsed().as_secs_f64());
         for what in &self.left_out {
             say!("not run: {what}");
         }

@@ -28,11 +28,16 @@ pub(crate) struct Program {
 }
 
 impl Program {
+    #[cfg(test)]
+    pub(crate) fn named(package: &str, target: &str) -> Self {
+        Self { package: package.into(), target: target.into(), path: "".into(), directory: "".into() }
+    }
+
     /// The program as a command that runs where cargo would run it, and ends in time: one that hangs must not
     /// keep the others from running.
-    pub(crate) fn command(&self, niceness: u8, seconds: &str) -> Command {
-        let mut command = Command::new("nice");
-        command.args(["-n", &niceness.to_string(), "timeout", "--kill-after=10", seconds]).arg(&self.path);
+    pub(crate) fn command(&self, seconds: &str) -> Command {
+        let mut command = Command::new("timeout");
+        command.args(["--kill-after=10", seconds]).arg(&self.path);
         command.current_dir(&self.directory).env("CARGO_MANIFEST_DIR", &self.directory).stdin(Stdio::null());
         command
     }
@@ -59,7 +64,7 @@ impl Program {
 
     /// The names of its tests.
     pub(crate) fn tests(&self) -> Result<Vec<String>, String> {
-        match self.command(0, ENDED_AFTER).arg("--list").output() {
+        match self.command(ENDED_AFTER).arg("--list").output() {
             Ok(output) if output.status.success() => {
                 let list = String::from_utf8_lossy(&output.stdout);
                 Ok(list.lines().filter_map(|line| line.strip_suffix(": test")).map(str::to_owned).collect())
@@ -79,9 +84,11 @@ impl Program {
     }
 }
 
-/// Lets clippy be the compiler of our own crates, so that one build serves the lints and the tests.
+/// Lets clippy be the compiler of our own crates, so that one build serves the lints and the tests. The
+/// script also decides when to compile incrementally.
 pub(crate) fn lint(command: &mut Command) {
-    command.env("RUSTC_WORKSPACE_WRAPPER", "clippy-driver").env("CLIPPY_ARGS", "-Dwarnings");
+    let compiler = concat!(env!("CARGO_MANIFEST_DIR"), "/lint-rustc");
+    command.env("RUSTC_WORKSPACE_WRAPPER", compiler).env("CLIPPY_ARGS", "-Dwarnings");
     lean(command);
 }
 

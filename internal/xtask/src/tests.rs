@@ -1,8 +1,8 @@
-//! Runs the tests of a tier, at most one per core in real time: leases expire, so a test that waits for a
-//! core fails without a bug.
+//! Runs the tests of a tier, each in its [lane](crate::lanes).
 
 use std::{
-    collections::BTreeSet,
+    cmp::Reverse,
+    collections::{BTreeMap, BTreeSet},
     process::{Command, Stdio},
     sync::{Mutex, PoisonError},
     thread,
@@ -10,7 +10,9 @@ use std::{
 };
 
 use crate::{
+    background,
     install::Skips,
+    lanes::Lane,
     rustdoc,
     steps::{Counted, Report, cargo, clock, say},
     suites::{self, ENDED_AFTER, Program, THOROUGH_ENDED_AFTER},
@@ -20,26 +22,14 @@ use crate::{
 /// How many of the slowest tests are named.
 const NAMED: usize = 20;
 
-/// The packages whose tests read no real clock.
-const VIRTUAL_TIME: &[&str] = &["simba-core", "simba-sim"];
+/// The programs that take minutes. They start first, so that the short ones fill the gap at the end.
+const LONGEST: &[&str] = &["simba-cli:it", "simba-lease:stores", "simba-python:pytest"];
 
 /// A program that runs tests, with its arguments.
 struct Job {
     name: String,
     command: Command,
     lane: Lane,
-}
-
-/// When a job runs.
-#[derive(Clone, Copy, PartialEq, Eq)]
-enum Lane {
-    /// With one test per core, and no other program in real time.
-    Alone,
-    /// It has too few tests to keep all cores busy, so it runs them one by one, beside other such programs.
-    Shared,
-    /// It runs in virtual time, where no stall matters. So it gets the lowest priority, and uses the time in
-    /// which the others wait.
-    Background,
 }
 
 /// What came of one program.
@@ -58,23 +48,18 @@ pub(crate) fn run(
     done: &mut BTreeSet<String>,
 ) {
     let mut jobs = Vec::new();
-    report.check("list of tests", || {
-        let add = |program| job(program, tier, skips, done).map(|job| jobs.extend(job)).err();
-        programs.iter().filter_map(add).collect()
-    });
     if matches!(tier, Tier::Ci | Tier::Thorough) {
         jobs.push(examples(&tier.build()));
     }
-
-    say!("\n==== tests");
-    let start = clock();
-    let [alone, shared, background] = [Lane::Alone, Lane::Shared, Lane::Background]
-        .map(|lane| jobs.extract_if(.., |job| job.lane == lane).collect());
-    let outcomes: Vec<Outcome> = thread::scope(|scope| {
-        let background = scope.spawn(|| run_all(background, 1));
-        let real_time = [run_all(shared, cores()), run_all(alone, 1)].into_iter().flatten();
-        real_time.chain(background.join().expect("a worker does not panic")).collect()
+    report.check(&format!("{}: list", tier.name()), || {
+        let add = |program| jobs_of(program, tier, skips, done).map(|more| jobs.extend(more)).err();
+        programs.iter().filter_map(add).collect()
     });
+
+    let name = format!("{}: tests", tier.name());
+    say!("\n==== {name}");
+    let start = clock();
+    let outcomes = run_lanes(jobs);
 
     let mut counted = Counted::default();
     outcomes.iter().for_each(|outcome| counted.add(outcome.counted));
@@ -86,7 +71,18 @@ pub(crate) fn run(
     for (took, name) in slow.iter().take(NAMED) {
         say!("{:6.1}s  {name}", took.as_secs_f64());
     }
-    report.add("tests", ok, start.elapsed(), counted);
+    report.add(&name, ok, start, counted);
+}
+
+fn run_lanes(mut jobs: Vec<Job>) -> Vec<Outcome> {
+    let [alone, simulations] =
+        [Lane::Alone, Lane::Background].map(|lane| jobs.extract_if(.., |job| job.lane == lane).collect());
+    jobs.sort_by_key(|job| (job.lane, Reverse(LONGEST.contains(&job.name.as_str()))));
+
+    let (mut outcomes, real_time) =
+        background::beside(|| run_all(simulations, 1), || [run_all(alone, 1), run_all(jobs, 2)]);
+    outcomes.extend(real_time.into_iter().flatten());
+    outcomes
 }
 
 fn run_all(jobs: Vec<Job>, at_once: usize) -> Vec<Outcome> {
@@ -110,13 +106,13 @@ fn cores() -> usize {
     thread::available_parallelism().map_or(1, usize::from)
 }
 
-/// The job that runs the selected tests of a program, if there are any.
-fn job(
+/// The jobs that run the selected tests of a program: one for each lane that has any.
+fn jobs_of(
     program: &Program,
     tier: Tier,
     skips: &Skips,
     done: &mut BTreeSet<String>,
-) -> Result<Option<Job>, String> {
+) -> Result<Vec<Job>, String> {
     let is_standard = program.has_standard_harness();
     // A conformance suite starts its server before it lists anything, so it is selected as a whole.
     let mut tests = if is_standard { program.tests()? } else { vec![String::new()] };
@@ -128,32 +124,38 @@ fn job(
             "{test} needs a server, and would fail a plain `cargo test`: put it behind the feature server-tests"
         ));
     }
+
     tests.retain(|test| {
         tier.runs(program, test)
             && !skips.words.iter().any(|word| program.needs(test, word))
             && done.insert(program.path_of(test))
     });
-    let (lane, niceness) = if VIRTUAL_TIME.contains(&program.package.as_str()) {
-        (Lane::Background, 19)
-    } else if is_standard && tests.len() < 2 * cores() {
-        (Lane::Shared, 0)
-    } else {
-        (Lane::Alone, 0)
-    };
-    let seconds = if matches!(tier, Tier::Thorough) { THOROUGH_ENDED_AFTER } else { ENDED_AFTER };
-    let mut command = program.command(niceness, seconds);
-    if is_standard {
-        // The harness tells times only with its unstable options, which this variable allows at run time.
-        command.args(["-Z", "unstable-options", "--report-time"]).env("RUSTC_BOOTSTRAP", "1");
-        command.args((lane == Lane::Shared).then_some("--test-threads=1")).arg("--exact").args(&tests);
-    } else {
-        let thorough = (!matches!(tier, Tier::Thorough)).then_some(&THOROUGH);
-        command.args(skips.words.iter().chain(thorough).flat_map(|word| ["--skip", word]));
+
+    let mut lanes: BTreeMap<Lane, Vec<String>> = BTreeMap::new();
+    for test in tests {
+        lanes.entry(Lane::of(program, &test, tier)).or_default().push(test);
     }
-    Ok((!tests.is_empty()).then(|| Job { name: program.name(), command, lane }))
+
+    let job = |(lane, tests): (Lane, Vec<String>)| {
+        // The background gets no processor time for as long as the others need it.
+        let is_long = matches!(tier, Tier::Thorough) || lane == Lane::Background;
+        let mut command = program.command(if is_long { THOROUGH_ENDED_AFTER } else { ENDED_AFTER });
+
+        if is_standard {
+            // The harness tells times only with its unstable options, which this variable allows at run time.
+            command.args(["-Z", "unstable-options", "--report-time"]).env("RUSTC_BOOTSTRAP", "1");
+            command.arg(format!("--test-threads={}", lane.tests_per_core() * cores()));
+            command.arg("--exact").args(tests);
+        } else {
+            let thorough = (!matches!(tier, Tier::Thorough)).then_some(&THOROUGH);
+            command.args(skips.words.iter().chain(thorough).flat_map(|word| ["--skip", word]));
+        }
+        Job { name: program.name(), command, lane }
+    };
+    Ok(lanes.into_iter().map(job).collect())
 }
 
-fn run_one(Job { name, mut command, .. }: Job) -> Outcome {
+fn run_one(Job { name, mut command, lane }: Job) -> Outcome {
     let start = clock();
     let text = tempfile::tempfile().and_then(|file| {
         let out = file.try_clone()?;
@@ -174,11 +176,14 @@ fn run_one(Job { name, mut command, .. }: Job) -> Outcome {
     text.lines().for_each(|line| counted.take(line));
 
     let word = if ok { "ok    " } else { "FAILED" };
-    say!("{word}  {name:28} {:6.1}s  {} tests", took.as_secs_f64(), counted.ran());
+    let mut said = format!("{word}  {name:30} {:6.1}s {:4} tests  {lane}", took.as_secs_f64(), counted.ran());
     if !ok {
         let told = text.lines().filter(|line| !(line.starts_with("test ") && line.contains(" ... ok")));
-        told.for_each(|line| say!("{line}"));
+        said.extend(told.flat_map(|line| ["\n", line]));
     }
+    // In one piece, because other programs finish meanwhile.
+    say!("{said}");
+
     let slow = text.lines().filter_map(timed).map(|(took, test)| (took, format!("{name} {test}"))).collect();
     Outcome { ok, counted, slow }
 }

@@ -50,6 +50,9 @@ pub(crate) const PARTS: &[Part] = &[
 /// Tests that only the last tier runs have this word in their path.
 pub(crate) const THOROUGH: &str = "thorough";
 
+/// Simulations with this word in their path take too long for the first tier. CI runs them.
+const MORE_WORLDS: &str = "more_worlds";
+
 /// The arguments of `cargo test` that build every store.
 pub(crate) const FULL_BUILD: &[&str] = &["--workspace", "--all-features", "--exclude=simba-sqlx"];
 
@@ -62,6 +65,10 @@ const FIRST_BUILD: &str = "--workspace --no-default-features
     --exclude=simba-tck --exclude=simba-proxy --exclude=simba-services
     --lib --test=rules --test=worlds --test=exhaustive --test=simulation --test=client --test=log --test=routes --test=tls
     --test=it --test=tck --test=tck_postgres";
+
+/// The arguments that build the portable variants. xtask's features let most dependencies stay as they are.
+const PORTABLE_BUILD: &str = "--package=simba-cli --package=simba-sql --package=xtask --no-default-features
+    --features=simba-cli/sqlite --test=it --test=tck --test=contract";
 
 /// How the paths of the tests begin that run with the portable variants too.
 const PORTABLE: &[&str] = &[
@@ -96,15 +103,21 @@ impl Part {
 }
 
 impl Tier {
-    pub(crate) fn build(self) -> Vec<&'static str> {
-        let first = FIRST_BUILD.split_whitespace();
+    /// Distinguishes its steps in a report.
+    pub(crate) const fn name(self) -> &'static str {
         match self {
-            Self::First => first.collect(),
-            // The same features, so that no dependency is compiled again.
-            Self::Portable => first
-                .take_while(|word| *word != "--lib")
-                .chain(["--test=it", "--test=tck", "--test=contract"])
-                .collect(),
+            Self::First => "first tier",
+            Self::Part(part) => part.name,
+            Self::Ci => "all stores",
+            Self::Thorough => "thorough",
+            Self::Portable => "portable",
+        }
+    }
+
+    pub(crate) fn build(self) -> Vec<&'static str> {
+        match self {
+            Self::First => FIRST_BUILD.split_whitespace().collect(),
+            Self::Portable => PORTABLE_BUILD.split_whitespace().collect(),
             Self::Part(_) | Self::Ci | Self::Thorough => FULL_BUILD.to_vec(),
         }
     }
@@ -114,6 +127,10 @@ impl Tier {
         suites::lint(cargo);
         if matches!(self, Self::Portable) {
             cargo.env("RUSTC_WORKSPACE_WRAPPER", concat!(env!("CARGO_MANIFEST_DIR"), "/portable-rustc"));
+
+            // It shares the compiled dependencies, but must not replace `target/debug/simba`, which other
+            // tests may be running.
+            cargo.env("CARGO_BUILD_BUILD_DIR", "target").env("CARGO_TARGET_DIR", "target/portable");
         }
     }
 
@@ -144,6 +161,7 @@ impl Tier {
             Self::Thorough => true,
             _ if test.contains(THOROUGH) => false,
             Self::Ci => true,
+            _ if path.contains(MORE_WORLDS) => false,
             Self::Portable => {
                 PORTABLE.iter().any(|start| path.starts_with(start)) && !needs_server(program, test)
             }
@@ -166,13 +184,9 @@ pub(crate) fn needs_server(program: &Program, test: &str) -> bool {
 mod tests {
     use super::*;
 
-    fn program(package: &str, target: &str) -> Program {
-        Program { package: package.into(), target: target.into(), path: "".into(), directory: "".into() }
-    }
-
     /// The first tier, if it has this test, and its part.
     fn tiers(package: &str, target: &str, test: &str) -> Vec<&'static str> {
-        let program = program(package, target);
+        let program = Program::named(package, target);
         let parts = PARTS.iter().map(|part| (part.name, Tier::Part(part)));
         let all = [("first", Tier::First)].into_iter().chain(parts);
         all.filter(|(_, tier)| tier.runs(&program, test)).map(|(name, _)| name).collect()
@@ -191,6 +205,16 @@ mod tests {
         assert_eq!(tiers("simba-lease", "stores", "thorough::on_redis::a"), [""; 0]);
     }
 
+    #[test]
+    fn more_worlds_run_in_ci_and_in_the_last_tier() {
+        let simulation = Program::named("simba-sim", "client");
+        let test = "jobs::more_worlds::a";
+
+        assert_eq!(tiers("simba-sim", "client", test), [""; 0]);
+        assert!(Tier::Ci.runs(&simulation, test));
+        assert!(Tier::Thorough.runs(&simulation, test));
+    }
+
     /// The tests of `simba-services` require them all, and a developer's machine has them already.
     #[cfg(unix)]
     #[test]
@@ -202,7 +226,7 @@ mod tests {
 
     #[test]
     fn the_last_tier_leaves_out_only_the_large_simulations() {
-        let runs = |package: &str, test: &str| Tier::Thorough.runs(&program(package, "client"), test);
+        let runs = |package: &str, test: &str| Tier::Thorough.runs(&Program::named(package, "client"), test);
         assert!(!runs("simba-sim", "placement::thorough_a"));
         assert!(runs("simba-sim", "placement::a"));
         assert!(runs("simba-lease", "thorough_a"));

@@ -267,7 +267,7 @@ fn run_one(trial: &Trial, programs: &[Program], mutant: u32) -> Result<(Option<i
         if trial.is_simulation() { program.target == SIMULATION } else { program.name() == trial.suite }
     };
     let program = programs.iter().find(named).ok_or(format!("there is no test program {}", trial.suite))?;
-    let mut command = program.command(0, ENDED_AFTER);
+    let mut command = program.command(ENDED_AFTER);
     if trial.is_simulation() {
         command.arg("catch").args(trial.test.split_whitespace());
     } else {

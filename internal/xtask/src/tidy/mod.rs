@@ -7,6 +7,7 @@ mod limits;
 mod links;
 mod release;
 mod shell;
+mod test_files;
 mod text;
 
 use std::fs;
@@ -38,6 +39,7 @@ pub(crate) fn run() -> Vec<String> {
     faults.extend(guarantees::check(&sources));
     faults.extend(limits::check(&sources));
     faults.extend(links::check(&sources));
+    faults.extend(test_files::check(&sources));
     let words = guarantees::words(&sources);
     faults.extend(crate::mutants::check(std::path::Path::new("."), |test| words.contains(test)));
     faults
