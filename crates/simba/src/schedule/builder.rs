@@ -17,7 +17,7 @@ use super::{
     plan::{Context, Extras, Plan},
     queue::Member,
     started::Started,
-    stored::{definition, history_writer::Journal, last_seen::Memory, trigger_register::Requests},
+    stored::{definition, journal::Journal, last_seen::LastSeen, trigger_register::Requests},
     tick::Tick,
     work::{Check, OnOutcome, Work},
 };
@@ -427,8 +427,8 @@ impl Schedule {
         let shared = client.shared();
         let replaced = CancellationToken::new();
         let ending = replaced.child_token();
-        let memory = Memory::of(shared, &name);
-        let member = Member::join(shared.extension(), name, &when, &options, memory, ending.clone())
+        let last_seen = LastSeen::of(shared, &name);
+        let member = Member::join(shared.extension(), name, &when, &options, last_seen, ending.clone())
             .map_err(Error::Schedule)?;
         Ok(Plan { when, started_at: shared.clock.wall(), options, extras, work, member, replaced, ending })
     }

@@ -20,8 +20,8 @@ use super::{
     stored::{
         definition,
         history::HISTORY,
-        history_writer::{Change, Journal},
-        last_seen::Memory,
+        journal::{Change, Journal},
+        last_seen::LastSeen,
         patterns::{self, Compared},
     },
 };
@@ -160,7 +160,7 @@ impl Companion {
             let changed = contender.changed();
             let leadership = contender.leadership();
             let held = holder.borrow().clone();
-            let is_poll_due = was_idle || round.is_multiple_of(rounds_per_poll(Memory::count(shared)));
+            let is_poll_due = was_idle || round.is_multiple_of(rounds_per_poll(LastSeen::count(shared)));
 
             // A failed call is repeated in the next round. An outage is reported by the session. The rounds
             // are boxed, so that an idle schedule takes little memory.
@@ -342,8 +342,8 @@ impl Companion {
 /// the next leader, and must not repeat the run.
 async fn follow_ledger(contender: &Contender, when: &When, journal: &Journal) {
     let shared = &contender.shared;
-    let memory = &journal.memory;
-    let is_behind = || when.last_until(shared.clock.wall()) > memory.claim().map(|claim| claim.planned);
+    let last_seen = &journal.last_seen;
+    let is_behind = || when.last_until(shared.clock.wall()) > last_seen.claim().map(|claim| claim.planned);
 
     loop {
         shared.rest(CLAIM_TIME).await;
@@ -352,7 +352,7 @@ async fn follow_ledger(contender: &Contender, when: &When, journal: &Journal) {
         if !contender.leadership().is_leader() && is_behind() {
             // A failed call is repeated. An outage is reported by the session.
             let read = Box::pin(shared.last_claim(contender.name.clone())).await.ok();
-            memory.saw_claim(read.flatten());
+            last_seen.saw_claim(read.flatten());
 
             // The ledger of a paused job stays behind.
             if let Some((last, poller)) = read.zip(Poller::of(shared)).filter(|_| is_behind()) {

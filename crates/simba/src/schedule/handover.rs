@@ -18,10 +18,7 @@ use simba_core::{
     schedule::{Missed, Moved},
 };
 
-use super::{
-    plan::Context,
-    stored::history_writer::{Change, Journal},
-};
+use super::stored::journal::{Change, Journal};
 use crate::{
     election::{Runs, Term},
     job_status::between,
@@ -37,9 +34,16 @@ pub(super) struct NextRun {
 }
 
 impl NextRun {
-    pub(super) fn of(context: &Context, term: &Term, missed: Missed) -> Arc<Self> {
+    /// Returns that of this term. `latest` is that of the schedule's latest term so far.
+    pub(super) fn of(
+        latest: &Mutex<Option<Arc<Self>>>,
+        journal: &Arc<Journal>,
+        runs: &Arc<Runs>,
+        term: &Term,
+        missed: Missed,
+    ) -> Arc<Self> {
         let catches_up = matches!(missed, Missed::Once | Missed::UpTo(_));
-        let mut current = lock(&context.next_run);
+        let mut current = lock(latest);
         if let Some(next_run) = current.as_ref().filter(|next_run| next_run.term.id() == term.id()) {
             next_run.catches_up.store(catches_up, Ordering::Relaxed);
             return Arc::clone(next_run);
@@ -48,8 +52,8 @@ impl NextRun {
         let next_run =
             Arc::new(Self { term: term.clone(), time: Mutex::default(), catches_up: catches_up.into() });
         let handover = Arc::clone(&next_run);
-        let journal = Arc::clone(&context.journal);
-        let runs = Arc::clone(&context.runs);
+        let journal = Arc::clone(journal);
+        let runs = Arc::clone(runs);
 
         // The runner may be dropped with its term, so a task of its own keeps the lease for the write.
         let work = term.enter();

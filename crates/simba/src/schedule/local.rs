@@ -4,7 +4,7 @@ use std::num::NonZeroU32;
 
 use simba_backend::LeaseName;
 
-use super::{queue::Queue, started::Started, stored::history_writer::Journal};
+use super::{queue::Queue, started::Started, stored::journal::Journal};
 use crate::client::Simba;
 
 impl Simba {

@@ -12,7 +12,7 @@ use simba_backend::{FencingToken, LeaseName, PlannedInstant, RecordKind, RecordV
 use simba_core::schedule::{Pause, RunOutcome};
 use simba_schedule::When;
 
-use super::stored::{history, history_writer::Journal};
+use super::stored::{history, journal::Journal};
 use crate::{
     client::Inspector,
     job_status::{Facts, Reported, Reports},

@@ -18,7 +18,7 @@ use super::{
     handover::NextRun,
     metrics_source::MetricsSource,
     queue::Member,
-    stored::{history_writer::Journal, trigger_register::Requests},
+    stored::{journal::Journal, trigger_register::Requests},
     work::{Check, OnOutcome, Work},
 };
 use crate::{

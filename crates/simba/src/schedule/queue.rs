@@ -29,7 +29,7 @@ use simba_schedule::{ScheduleError, ScheduleOptions, When};
 use tokio::sync::Notify;
 use tokio_util::sync::CancellationToken;
 
-use super::stored::last_seen::Memory;
+use super::stored::last_seen::LastSeen;
 use crate::{job_status::between, wait::lock};
 
 /// How far a schedule is from running.
@@ -84,7 +84,7 @@ struct Job {
     name: LeaseName,
     when: When,
     options: ScheduleOptions,
-    memory: Arc<Memory>,
+    last_seen: Arc<LastSeen>,
     ending: CancellationToken,
     advanced: Notify,
 }
@@ -93,7 +93,7 @@ impl Job {
     /// Whether its next leader may run a time before `time`, by the last claim that this node has seen.
     fn may_owe_before(&self, time: PlannedInstant, now: PlannedInstant) -> bool {
         let Some(latest) = self.when.last_until(now) else { return false };
-        let Some(claim) = self.memory.claim() else { return true };
+        let Some(claim) = self.last_seen.claim() else { return true };
 
         let is_scheduled = self.when.last_until(claim.planned) == Some(claim.planned);
         if self.options.at_least_once && !claim.finished && is_scheduled {
@@ -209,7 +209,7 @@ impl Member {
         name: LeaseName,
         when: &When,
         options: &ScheduleOptions,
-        memory: Arc<Memory>,
+        last_seen: Arc<LastSeen>,
         ending: CancellationToken,
     ) -> Result<Self, ScheduleError> {
         let mut table = lock(&queue.0);
@@ -219,7 +219,7 @@ impl Member {
             name,
             when: when.clone(),
             options: options.clone(),
-            memory,
+            last_seen,
             ending,
             advanced: Notify::new(),
         });

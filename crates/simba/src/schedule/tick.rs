@@ -13,7 +13,7 @@ use tokio_util::sync::CancellationToken;
 
 use super::stored::{
     history,
-    history_writer::{Change, Journal},
+    journal::{Change, Journal},
 };
 use crate::{election::Term, wait::lock};
 

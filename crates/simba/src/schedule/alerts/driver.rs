@@ -29,7 +29,7 @@ use crate::{
     clock::Clock,
     error::Error,
     job_status::{GRACE, between, earlier, later},
-    schedule::{ScheduleRecord, started::Started, stored::history_writer::Journal, takeover::count_times},
+    schedule::{ScheduleRecord, started::Started, stored::journal::Journal, takeover::count_times},
     wait::lock,
 };
 
@@ -192,7 +192,7 @@ impl Alerts {
     fn safe_until(&self, job: &WatchedJob) -> Option<PlannedInstant> {
         let started = Started::find(self.client()?.shared(), &job.name)?;
         let when = &started.plan().when;
-        let last = LastRun::read(started.context.journal.memory.claim()?, Some(when))?;
+        let last = LastRun::read(started.context.journal.last_seen.claim()?, Some(when))?;
 
         later(when.next_after(last.at)?, JUST_OVERDUE).filter(|_| last.end == Some(RunEnd::Succeeded))
     }
@@ -243,7 +243,7 @@ impl Alerts {
         let Some(started) = Started::find(client.shared(), &job.name) else { return false };
         let now = self.wall();
 
-        let last_claimed = started.context.journal.memory.claim().map(|claim| claim.planned);
+        let last_claimed = started.context.journal.last_seen.claim().map(|claim| claim.planned);
         between(missed.scheduled, now) > GRACE
             && last_claimed < Some(missed.scheduled)
             && count_times(&started.plan().when, missed.scheduled, now) <= missed.missed

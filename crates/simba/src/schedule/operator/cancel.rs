@@ -14,7 +14,7 @@ use crate::{
     client::{Inspector, READS_CANCELS, or_none},
     driver::Shared,
     error::Error,
-    schedule::stored::{history, history_writer::Journal},
+    schedule::stored::{history, journal::Journal},
 };
 
 const CANCEL: RecordKind = RecordKind::new("cancel");

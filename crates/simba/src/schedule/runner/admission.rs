@@ -14,7 +14,7 @@ use crate::{
     election::{Flow, RunGuard, Term},
     job_status::between,
     lock::{LockError, LockTerm},
-    schedule::{queue::QueueStage, stored::history_writer::Change},
+    schedule::{queue::QueueStage, stored::journal::Change},
     wait::lock,
 };
 

@@ -18,7 +18,7 @@ use crate::{
     schedule::{
         operator::cancel,
         queue::QueueStage,
-        stored::history_writer::{Change, OpenRun},
+        stored::journal::{Change, OpenRun},
         takeover::count_times,
         tick::{StopReason, Tick},
     },

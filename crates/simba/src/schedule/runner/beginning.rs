@@ -14,7 +14,7 @@ use crate::{
     driver::Event,
     job_status::later,
     schedule::{
-        stored::history_writer::Change,
+        stored::journal::Change,
         takeover::{Predecessor, Start, Takeover},
     },
     wait::lock,
@@ -108,7 +108,7 @@ impl Lead<'_> {
     }
 
     fn takeover<'a>(&'a self, history: &'a History) -> Takeover<'a> {
-        let is_replacement = *lock(&self.journal.memory.last_term) == Some(self.term.token());
+        let is_replacement = *lock(&self.journal.last_seen.last_term) == Some(self.term.token());
         Takeover {
             history,
             predecessor: if is_replacement {
@@ -145,7 +145,7 @@ impl Lead<'_> {
     /// plan are reported already.
     fn report_interrupted(&self, history: &History, restarts: impl Fn(&Run) -> bool) {
         let token = self.term.token();
-        let own = lock(&self.journal.memory.last_term).replace(token);
+        let own = lock(&self.journal.last_seen.last_term).replace(token);
         let unreported = own.max(history.plan.as_ref().map(|plan| plan.token))..Some(token);
 
         for run in history.runs.iter().rev().filter(|run| run.outcome == RunOutcome::Interrupted) {

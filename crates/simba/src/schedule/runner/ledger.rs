@@ -94,12 +94,12 @@ impl Lead<'_> {
     /// Returns the last claim. If the store has lost a later one that this node has seen, writes that again,
     /// so that no node repeats its run.
     pub(super) async fn restore_ledger(&self) -> Result<Option<Claim>, Over> {
-        let memory = &self.journal.memory;
+        let last_seen = &self.journal.last_seen;
         // A claim from a clock that was far ahead would hold up every run.
-        let seen = memory.claim().filter(|seen| between(self.now(), seen.planned) <= TOLERATED_SKEW);
+        let seen = last_seen.claim().filter(|seen| between(self.now(), seen.planned) <= TOLERATED_SKEW);
 
         let mut last = self.last_claim().await?;
-        memory.saw_claim(last);
+        last_seen.saw_claim(last);
         let Some(seen) = seen else { return Ok(last) };
 
         if last.is_none_or(|last| last.planned < seen.planned && last.token <= self.term.token()) {
@@ -130,7 +130,7 @@ impl Lead<'_> {
     }
 
     fn remember(&self, planned: PlannedInstant, finished: bool) {
-        self.journal.memory.saw_claim(Some(Claim { planned, token: self.term.token(), finished }));
+        self.journal.last_seen.saw_claim(Some(Claim { planned, token: self.term.token(), finished }));
     }
 
     async fn last_claim(&self) -> Result<Option<Claim>, Over> {

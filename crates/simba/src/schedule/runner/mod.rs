@@ -38,7 +38,7 @@ use super::{
     plan::{Context, Plan},
     progress::ProgressReporter,
     queue::QueueStage,
-    stored::history_writer::Journal,
+    stored::journal::Journal,
 };
 use crate::{
     driver::{Event, Shared},
@@ -97,7 +97,7 @@ pub(super) async fn lead(context: &Arc<Context>, plan: &Plan, term: &Term) -> Fl
         term,
         progress: ProgressReporter::new(plan.options.progress_timeout),
         began_at: term.shared().clock.wall(),
-        next_run: NextRun::of(context, term, plan.options.missed),
+        next_run: NextRun::of(&context.next_run, &context.journal, &context.runs, term, plan.options.missed),
     };
 
     // The loops and their runs are boxed, so that an idle schedule takes little memory.
@@ -337,7 +337,7 @@ impl Lead<'_> {
     fn cannot_run(&self, planned: Option<PlannedInstant>, why: &str) -> Over {
         // Otherwise nobody would report a job that no node can start.
         if let Some(planned) = planned {
-            let last_reported = lock(&self.journal.memory.unfit_for).replace(planned);
+            let last_reported = lock(&self.journal.last_seen.unfit_for).replace(planned);
             if last_reported != Some(planned) {
                 let mut run = Run::new(planned, self.term.token(), RunOutcome::Failed);
                 run.node = Some(self.shared.node.clone());

@@ -14,7 +14,7 @@ use crate::{
     election::Flow,
     job_status::{between, later},
     placement::begin_move,
-    schedule::stored::history_writer::Change,
+    schedule::stored::journal::Change,
     wait::lock,
 };
 

@@ -20,7 +20,7 @@ use crate::{
 };
 
 #[derive(Debug, Default)]
-pub(crate) struct Memory {
+pub(crate) struct LastSeen {
     claim: Mutex<Option<Claim>>,
     versions: Mutex<BTreeMap<RecordKind, RecordVersion>>,
     /// This node's latest term. It has reported the interrupted runs of all earlier ones.
@@ -29,17 +29,17 @@ pub(crate) struct Memory {
     pub(crate) unfit_for: Mutex<Option<PlannedInstant>>,
 }
 
-/// The memories of one client.
-type Memories = Mutex<BTreeMap<LeaseName, Arc<Memory>>>;
+/// What one client has seen.
+type BySchedule = Mutex<BTreeMap<LeaseName, Arc<LastSeen>>>;
 
-impl Memory {
+impl LastSeen {
     pub(crate) fn of(shared: &Shared, name: &LeaseName) -> Arc<Self> {
-        Arc::clone(lock(&shared.extension::<Memories>()).entry(name.clone()).or_default())
+        Arc::clone(lock(&shared.extension::<BySchedule>()).entry(name.clone()).or_default())
     }
 
     /// The number of schedules that a client has started.
     pub(crate) fn count(shared: &Shared) -> usize {
-        lock(&shared.extension::<Memories>()).len()
+        lock(&shared.extension::<BySchedule>()).len()
     }
 
     /// The latest claim that this client has made or read.

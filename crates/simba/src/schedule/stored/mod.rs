@@ -5,7 +5,7 @@
 pub(super) mod backfill;
 pub(super) mod definition;
 pub(super) mod history;
-pub(super) mod history_writer;
+pub(super) mod journal;
 pub(super) mod last_seen;
 pub(super) mod patterns;
 pub(super) mod trigger_register;

@@ -23,7 +23,7 @@ use tokio::sync::watch;
 
 use super::{
     history::{self, HISTORY},
-    last_seen::Memory,
+    last_seen::LastSeen,
 };
 use crate::{
     client::or_none,
@@ -98,7 +98,7 @@ type Journals = Mutex<BTreeMap<LeaseName, Weak<Journal>>>;
 pub(crate) struct Journal {
     shared: Arc<Shared>,
     name: LeaseName,
-    pub(crate) memory: Arc<Memory>,
+    pub(crate) last_seen: Arc<LastSeen>,
     state: Mutex<State>,
     is_writing: watch::Sender<bool>,
 }
@@ -156,7 +156,7 @@ impl Journal {
         let journal = Arc::new(Self {
             shared: Arc::clone(shared),
             name: name.clone(),
-            memory: Memory::of(shared, name),
+            last_seen: LastSeen::of(shared, name),
             state: Mutex::default(),
             is_writing: watch::Sender::new(false),
         });
@@ -204,7 +204,7 @@ impl Journal {
 
     /// Reads one of the schedule's records.
     pub(crate) async fn read(&self, kind: RecordKind) -> Result<Option<Record>, Error> {
-        self.memory.read(&self.shared, kind, &self.name).await
+        self.last_seen.read(&self.shared, kind, &self.name).await
     }
 
     /// Like [`history`](Self::history), with what other nodes have written.
@@ -350,7 +350,7 @@ impl Journal {
 
         let written = self.shared.write_record(write.clone()).await??;
         if let Some(version) = written {
-            self.memory.saw_version(HISTORY, version);
+            self.last_seen.saw_version(HISTORY, version);
             let mut state = lock(&self.state);
             state.stored = Some(write.written(version));
             state.is_current = true;
