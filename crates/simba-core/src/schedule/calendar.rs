@@ -1,5 +1,7 @@
 //! The source of scheduled times. The engine knows neither cron expressions nor time zones.
 
+use core::iter::successors;
+
 use simba_backend::PlannedInstant;
 
 /// The scheduled times of a schedule. All nodes must get the same results.
@@ -9,4 +11,96 @@ pub trait Calendar {
 
     /// The last scheduled time at or before this one, if there is one.
     fn last_until(&self, instant: PlannedInstant) -> Option<PlannedInstant>;
+}
+
+/// Scheduled times that follow each other.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Span {
+    /// The first of them.
+    pub first: PlannedInstant,
+    /// The last of them.
+    pub last: PlannedInstant,
+    /// How many there are, up to [`COUNTED`](Self::COUNTED).
+    pub count: u32,
+}
+
+impl Span {
+    /// Scheduled times are counted up to this number.
+    pub const COUNTED: u32 = 1_000;
+
+    /// Only this time.
+    #[must_use]
+    pub const fn single(time: PlannedInstant) -> Self {
+        Self { first: time, last: time, count: 1 }
+    }
+
+    /// These times and one more.
+    #[must_use]
+    pub fn extended_to(self, last: PlannedInstant) -> Self {
+        Self { first: self.first, last, count: Self::COUNTED.min(self.count + 1) }
+    }
+
+    /// The scheduled time `first`, and those after it up to `until`. `None` if `first` is later.
+    pub fn of(calendar: &impl Calendar, first: PlannedInstant, until: PlannedInstant) -> Option<Self> {
+        let numbered = (1..=Self::COUNTED).zip(times_from(calendar, first));
+        let (count, _) = numbered.take_while(|(_, time)| *time <= until).last()?;
+        let last = calendar.last_until(until).map_or(first, |last| last.max(first));
+
+        Some(Self { first, last, count })
+    }
+
+    /// The scheduled time `first`, and those after it that are earlier than `end`.
+    pub fn before(calendar: &impl Calendar, first: PlannedInstant, end: PlannedInstant) -> Option<Self> {
+        Self::of(calendar, first, just_before(end)?)
+    }
+}
+
+pub(super) fn just_before(time: PlannedInstant) -> Option<PlannedInstant> {
+    PlannedInstant::from_millis(time.as_millis().checked_sub(1)?)
+}
+
+pub(super) fn contains(calendar: &impl Calendar, time: PlannedInstant) -> bool {
+    calendar.last_until(time) == Some(time)
+}
+
+pub(super) fn previous(calendar: &impl Calendar, time: PlannedInstant) -> Option<PlannedInstant> {
+    calendar.last_until(just_before(time)?)
+}
+
+pub(super) fn times_from(
+    calendar: &impl Calendar,
+    first: PlannedInstant,
+) -> impl Iterator<Item = PlannedInstant> {
+    successors(Some(first), |time| calendar.next_after(*time))
+}
+
+pub(super) fn times_back_from(
+    calendar: &impl Calendar,
+    last: PlannedInstant,
+) -> impl Iterator<Item = PlannedInstant> {
+    successors(Some(last), |time| previous(calendar, *time))
+}
+
+pub(super) fn halfway(one: PlannedInstant, other: PlannedInstant) -> PlannedInstant {
+    PlannedInstant::from_millis(one.as_millis().midpoint(other.as_millis())).unwrap_or(one)
+}
+
+/// What a time of one calendar has become when a job moved to another: the only time of that calendar which
+/// is nearer to it than to its neighbours. A job that has become more frequent has none.
+pub(super) fn counterpart(
+    time: PlannedInstant,
+    from: &impl Calendar,
+    to: &impl Calendar,
+) -> Option<PlannedInstant> {
+    if !contains(from, time) {
+        return None;
+    }
+
+    let earliest = halfway(previous(from, time)?, time);
+    let latest = just_before(halfway(time, from.next_after(time)?))?;
+    let candidate = to.last_until(latest)?;
+
+    let is_only_one = candidate >= earliest && previous(to, candidate).is_none_or(|other| other < earliest);
+    is_only_one.then_some(candidate)
 }

@@ -10,201 +10,10 @@ use core::{fmt, time::Duration};
 use simba_backend::{FencingToken, LeaseName, NodeLabel, PlannedInstant};
 
 use super::{
-    calendar::Calendar,
-    last_run::{LastRun, RunEnd},
+    calendar::{Calendar, contains, times_from},
     moved::Moved,
+    run::{Run, RunOutcome},
 };
-
-/// How a run ended.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
-#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize), serde(rename_all = "snake_case"))]
-#[non_exhaustive]
-pub enum RunOutcome {
-    /// It is in progress.
-    Running,
-    /// It succeeded.
-    Succeeded,
-    /// It returned an error, panicked, or exited with a code other than 0.
-    Failed,
-    /// It was terminated because it took too long.
-    TimedOut,
-    /// Its term ended first, or its end was not recorded.
-    Interrupted,
-    /// Nothing ran for these scheduled times.
-    Missed,
-    /// It was interrupted, and has reached the limit on restarts.
-    Abandoned,
-    /// A pause skipped these scheduled times.
-    // Programs may cast an outcome to its number, so `Ended` keeps its own. Serde needs it last.
-    Paused = 8,
-    /// An operator cancelled it. That is not a failure.
-    Cancelled = 9,
-    /// It is over, and its result is unknown.
-    #[cfg_attr(feature = "serde", serde(other))]
-    Ended = 7,
-}
-
-impl RunOutcome {
-    /// The outcome's name in JSON.
-    #[must_use]
-    pub const fn as_str(self) -> &'static str {
-        match self {
-            Self::Running => "running",
-            Self::Succeeded => "succeeded",
-            Self::Failed => "failed",
-            Self::TimedOut => "timed_out",
-            Self::Interrupted => "interrupted",
-            Self::Missed => "missed",
-            Self::Abandoned => "abandoned",
-            Self::Paused => "paused",
-            Self::Cancelled => "cancelled",
-            Self::Ended => "ended",
-        }
-    }
-
-    /// Whether the entry stands for scheduled times that did not run: they were missed, or a pause skipped
-    /// them.
-    #[must_use]
-    pub const fn is_skipped(self) -> bool {
-        matches!(self, Self::Missed | Self::Paused)
-    }
-
-    /// Whether the run failed, timed out, was interrupted or was abandoned.
-    #[must_use]
-    pub const fn is_failure(self) -> bool {
-        matches!(self, Self::Failed | Self::TimedOut | Self::Interrupted | Self::Abandoned)
-    }
-}
-
-/// An entry of a [`History`]. Its times are by the leader's clock.
-#[derive(Clone, Debug, PartialEq, Eq)]
-#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
-#[non_exhaustive]
-pub struct Run {
-    /// The scheduled time. For a schedule with a fixed delay it is about the start. So it is for a manual
-    /// run, unless that was triggered for a past time.
-    #[cfg_attr(feature = "serde", serde(rename = "scheduled_ms"))]
-    pub scheduled: PlannedInstant,
-    /// The start, if it was recorded.
-    #[cfg_attr(feature = "serde", serde(rename = "started_ms"))]
-    pub started: Option<PlannedInstant>,
-    /// The duration, if the end was recorded.
-    #[cfg_attr(feature = "serde", serde(rename = "duration_ms", default, with = "crate::data::millis"))]
-    pub duration: Option<Duration>,
-    /// The node that ran it, if that was recorded.
-    pub node: Option<NodeLabel>,
-    /// The token of the term.
-    pub token: FencingToken,
-    /// Whether it was triggered manually.
-    pub manual: bool,
-    /// Whether it was triggered manually for a past time. Its success counts only for that time.
-    #[cfg_attr(feature = "serde", serde(default, skip_serializing_if = "core::ops::Not::not"))]
-    pub backfill: bool,
-    /// 1 for the first attempt at this scheduled time, 2 for the first retry or restart, and so on.
-    pub attempt: u32,
-    /// How many of these attempts were retries. They do not count as restarts.
-    #[cfg_attr(feature = "serde", serde(default))]
-    retries: u32,
-    /// Whether this attempt failed and a retry followed it.
-    #[cfg_attr(feature = "serde", serde(default, skip_serializing_if = "core::ops::Not::not"))]
-    pub retried: bool,
-    /// How it ended.
-    pub outcome: RunOutcome,
-    /// The exit code of a command that failed.
-    #[cfg_attr(feature = "serde", serde(skip_serializing_if = "Option::is_none"))]
-    pub exit_code: Option<u8>,
-    /// The beginning of the error text, or of the reason for a pause.
-    #[cfg_attr(feature = "serde", serde(skip_serializing_if = "Option::is_none"))]
-    pub error: Option<String>,
-    /// The end of a command's standard error, if the schedule stores it.
-    #[cfg_attr(feature = "serde", serde(skip_serializing_if = "Option::is_none"))]
-    pub stderr: Option<String>,
-    /// How many scheduled times were [skipped](RunOutcome::is_skipped) from this one on, up to 1,000.
-    pub missed: u32,
-    /// What else an operator should know about the run, whatever its outcome.
-    #[cfg_attr(feature = "serde", serde(skip_serializing_if = "Option::is_none"))]
-    pub note: Option<String>,
-}
-
-impl Run {
-    /// The first attempt at a scheduled time, without details.
-    #[must_use]
-    pub const fn new(scheduled: PlannedInstant, token: FencingToken, outcome: RunOutcome) -> Self {
-        Self {
-            scheduled,
-            started: None,
-            duration: None,
-            node: None,
-            token,
-            manual: false,
-            backfill: false,
-            attempt: 1,
-            retries: 0,
-            retried: false,
-            outcome,
-            exit_code: None,
-            error: None,
-            stderr: None,
-            missed: 0,
-            note: None,
-        }
-    }
-
-    /// What the last claim, made with `token`, says about its run.
-    #[must_use]
-    pub const fn of_claim(last: LastRun, token: FencingToken) -> Self {
-        let (outcome, exit_code) = match last.end {
-            Some(RunEnd::Succeeded) => (RunOutcome::Succeeded, None),
-            Some(RunEnd::Failed { code }) => (RunOutcome::Failed, code),
-            None if last.is_over => (RunOutcome::Ended, None),
-            None => (RunOutcome::Running, None),
-        };
-        let mut run = Self::new(last.at, token, outcome);
-        run.manual = last.by_hand;
-        run.exit_code = exit_code;
-        run
-    }
-
-    /// Whether it is a [failure](RunOutcome::is_failure) that no retry followed.
-    #[must_use]
-    pub const fn has_failed(&self) -> bool {
-        self.outcome.is_failure() && !self.retried
-    }
-
-    /// Whether the attempt has failed, and its leader waits to retry. The run is still in progress.
-    #[must_use]
-    pub fn awaits_retry(&self) -> bool {
-        self.outcome == RunOutcome::Running && self.error.is_some()
-    }
-
-    /// Whether it belongs to a later term. The token alone does not say that, because a store may lose
-    /// tokens.
-    fn follows(&self, other: &Self) -> bool {
-        self.token > other.token && self.ended() >= other.scheduled
-    }
-
-    /// Whether both entries describe one run.
-    fn is(&self, other: &Self) -> bool {
-        if self.outcome.is_skipped() || other.outcome.is_skipped() {
-            // Several leaders may report the same times.
-            return self.outcome == other.outcome && self.scheduled == other.scheduled;
-        }
-        let is_same_time = match (self.started, other.started) {
-            (Some(one), Some(other_start)) => one == other_start && self.scheduled == other.scheduled,
-            // A claim has only the second of a manual run.
-            _ if self.manual => self.scheduled.as_millis() / 1_000 == other.scheduled.as_millis() / 1_000,
-            _ => self.scheduled == other.scheduled,
-        };
-        is_same_time && (self.token, self.manual) == (other.token, other.manual)
-    }
-
-    /// The end, or else the latest time that is known.
-    fn ended(&self) -> PlannedInstant {
-        let start = self.started.unwrap_or(self.scheduled);
-        let millis = self.duration.and_then(|duration| u64::try_from(duration.as_millis()).ok());
-        PlannedInstant::from_millis(start.as_millis().saturating_add(millis.unwrap_or(0))).unwrap_or(start)
-    }
-}
 
 /// The settings with which the last leader ran a schedule.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -248,6 +57,16 @@ pub struct RecordedPlan {
         serde(rename = "first_run_ms", default, skip_serializing_if = "Option::is_none")
     )]
     pub first_run: Option<PlannedInstant>,
+    /// The token of the last claim, if that leader or an earlier one has found its run interrupted, and has
+    /// given it up.
+    #[cfg_attr(feature = "serde", serde(default, skip_serializing_if = "Option::is_none"))]
+    pub gave_up: Option<FencingToken>,
+    /// When an operator switched the job off on that leader's node.
+    #[cfg_attr(
+        feature = "serde",
+        serde(rename = "switched_off_ms", default, skip_serializing_if = "Option::is_none")
+    )]
+    switched_off: Option<PlannedInstant>,
 }
 
 impl RecordedPlan {
@@ -268,6 +87,8 @@ impl RecordedPlan {
             moved: None,
             handed_over: None,
             first_run: None,
+            gave_up: None,
+            switched_off: None,
         }
     }
 }
@@ -288,21 +109,28 @@ pub struct Waiting {
         serde(rename = "scheduled_ms", default, skip_serializing_if = "Option::is_none")
     )]
     pub scheduled: Option<PlannedInstant>,
+    /// A job with the same lock that goes first, because its run waits for a retry. Nobody holds the lock
+    /// meanwhile.
+    #[cfg_attr(feature = "serde", serde(default, skip_serializing_if = "Option::is_none"))]
+    pub behind: Option<LeaseName>,
 }
 
 impl Waiting {
     /// A wait that began at this time.
     #[must_use]
     pub const fn new(since: PlannedInstant, lock: Option<LeaseName>) -> Self {
-        Self { since, lock, scheduled: None }
+        Self { since, lock, scheduled: None, behind: None }
     }
 }
 
 impl fmt::Display for Waiting {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match &self.lock {
-            Some(lock) => write!(f, "waiting for the lock \"{lock}\""),
-            None => f.write_str("waiting for other jobs of its node (max_running)"),
+        match (&self.lock, &self.behind) {
+            (Some(lock), Some(job)) => {
+                write!(f, "waiting for the lock \"{lock}\", behind the retry of \"{job}\"")
+            }
+            (Some(lock), None) => write!(f, "waiting for the lock \"{lock}\""),
+            (None, _) => f.write_str("waiting for other jobs of its node (max_running)"),
         }
     }
 }
@@ -356,6 +184,9 @@ pub struct History {
     /// The nodes on which an operator has switched the job off, newest first, and when each got it back.
     #[cfg_attr(feature = "serde", serde(skip_serializing_if = "Vec::is_empty"))]
     switched_off: Vec<(NodeLabel, Option<PlannedInstant>)>,
+    /// The [repaired](Self::repairs) times that have no entry any more, oldest first.
+    #[cfg_attr(feature = "serde", serde(rename = "repaired_ms", skip_serializing_if = "Vec::is_empty"))]
+    repaired: Vec<PlannedInstant>,
 }
 
 impl History {
@@ -364,6 +195,9 @@ impl History {
 
     /// The number of nodes that are remembered as switched off. Their labels must leave room for the runs.
     const SWITCHES: usize = 32;
+
+    /// The number of repaired times that are remembered besides the entries. They take a fifth of a record.
+    const REPAIRS: usize = 250;
 
     /// The history of a schedule that is retired after the term with this token.
     #[must_use]
@@ -389,6 +223,12 @@ impl History {
         if self.other_pattern.as_ref().is_none_or(|(known, _)| known != pattern) {
             self.other_pattern = Some((pattern.into(), Some(started)));
         }
+    }
+
+    /// The expression that hosts last had beside or before that of the plan.
+    #[must_use]
+    pub fn other_pattern(&self) -> Option<&str> {
+        self.other_pattern.as_ref().map(|(pattern, _)| pattern.as_str())
     }
 
     /// When the expression of a new leader was installed, if its node has had it since `started`. `None` is
@@ -447,9 +287,11 @@ impl History {
         self.plan.as_ref()?.handed_over.or(self.moved())
     }
 
-    /// Records that the term with this token has ended gracefully.
+    /// Records that the term with this token has ended gracefully. If it was too short to record its plan, it
+    /// can still pass on a time that has arrived.
     pub fn hand_over(&mut self, token: FencingToken, handover: Moved) {
-        if let Some(plan) = self.plan.as_mut().filter(|plan| plan.token == token) {
+        let Some(plan) = &mut self.plan else { return };
+        if plan.token == token || (plan.token < token && handover.waiting_run().is_some()) {
             plan.handed_over = Some(handover);
         }
     }
@@ -474,6 +316,18 @@ impl History {
         self.switched_off.truncate(Self::SWITCHES);
     }
 
+    /// Records that the job is switched off on a node from now on, unless it is already.
+    pub fn switch_off_at(&mut self, node: &NodeLabel, now: PlannedInstant) {
+        if self.is_switched_off(node) {
+            return;
+        }
+
+        self.switch_off(node, None);
+        if let Some(plan) = self.plan.as_mut().filter(|plan| plan.node.as_ref() == Some(node)) {
+            plan.switched_off = Some(now);
+        }
+    }
+
     /// Whether the job is switched off on this node.
     #[must_use]
     pub fn is_switched_off(&self, node: &NodeLabel) -> bool {
@@ -493,12 +347,98 @@ impl History {
         until(node).min(until(last_leader.unwrap_or(node)))
     }
 
+    /// Whether this node had the job before it was switched off on the last leader's, so that it was never
+    /// off on both. `enabled` is when the node got the job. Either the clocks or the order of the writes may
+    /// show that, since clocks differ, and writes can be late.
+    #[must_use]
+    pub fn has_moved_to(&self, node: &NodeLabel, enabled: PlannedInstant) -> bool {
+        let Some(plan) = &self.plan else { return false };
+        let Some(switched_off) = plan.switched_off else { return false };
+
+        let age = |node| self.switched_off.iter().position(|(known, _)| Some(known) == node);
+        let was_written_earlier = !self.is_switched_off(node) && age(Some(node)) > age(plan.node.as_ref());
+        enabled < switched_off || was_written_earlier
+    }
+
+    /// The latest scheduled time that has run or was skipped, if it is a time of this calendar.
+    #[must_use]
+    pub fn last_settled_of(&self, calendar: &impl Calendar) -> Option<PlannedInstant> {
+        let last = self.runs.iter().filter(|run| !run.manual).map(Run::last_time).max()?;
+        contains(calendar, last).then_some(last)
+    }
+
     /// The latest scheduled time that has run, if it is a time of this calendar.
+    #[deprecated(
+        since = "0.1.5",
+        note = "use `last_settled_of`, which also counts the times that were skipped"
+    )]
     #[must_use]
     pub fn last_run_of(&self, calendar: &impl Calendar) -> Option<PlannedInstant> {
         let scheduled = self.runs.iter().filter(|run| !run.manual && !run.outcome.is_skipped());
         let last = scheduled.map(|run| run.scheduled).max()?;
-        calendar.last_until(last).filter(|time| *time == last)
+        contains(calendar, last).then_some(last)
+    }
+
+    /// Adds where the skipped times end that an older version has only counted. `calendar` is the plan's, and
+    /// cannot count the times of earlier expressions.
+    pub fn count_skipped(&mut self, calendar: &impl Calendar) {
+        let Some(plan) = &self.plan else { return };
+
+        for run in &mut self.runs {
+            if run.missed > 1
+                && run.until.is_none()
+                && Some(run.scheduled) > plan.installed.max(Some(plan.since))
+            {
+                run.until = times_from(calendar, run.scheduled).take(run.missed as usize).last();
+            }
+        }
+    }
+
+    /// The past times for which a manual run has succeeded, or that an operator has marked as done.
+    pub fn repairs(&self) -> impl Iterator<Item = PlannedInstant> {
+        let entries = self.runs.iter().filter(|run| run.is_repair()).map(|run| run.scheduled);
+        entries.chain(self.repaired.iter().copied())
+    }
+
+    /// The scheduled times that are known to have succeeded, including the [repairs](Self::repairs).
+    pub fn successes(&self) -> impl Iterator<Item = PlannedInstant> {
+        let entries = self.runs.iter().filter(|run| run.outcome == RunOutcome::Succeeded && !run.manual);
+        entries.map(|run| run.scheduled).chain(self.repairs())
+    }
+
+    /// Remembers a repaired time without an entry, for as long as the entries reach back to it.
+    pub fn add_repair(&mut self, time: PlannedInstant) {
+        if let Err(at) = self.repaired.binary_search(&time) {
+            self.repaired.insert(at, time);
+        }
+
+        let excess = self.repaired.len().saturating_sub(Self::REPAIRS);
+        self.repaired.drain(..excess);
+    }
+
+    /// The times up to this one may have been repaired, although the history does not say so.
+    pub(super) fn forgotten_until(&self) -> Option<PlannedInstant> {
+        if self.repaired.len() < Self::REPAIRS { None } else { self.repaired.first().copied() }
+    }
+
+    /// The last manual run that has succeeded for the present, and so for all past times.
+    #[must_use]
+    pub fn last_trigger(&self) -> Option<&Run> {
+        self.runs.iter().find(|run| run.manual && !run.backfill && run.outcome == RunOutcome::Succeeded)
+    }
+
+    /// The entries of scheduled times, newest first. An old failure is left out once the job has recovered,
+    /// because the success of its time may have been dropped.
+    pub(super) fn scheduled_runs(&self) -> impl DoubleEndedIterator<Item = &Run> {
+        let latest = self.runs.iter().position(|run| !run.manual);
+        let is_reliable = move |at: usize, run: &Run| {
+            at < Self::KEPT
+                || Some(at) == latest
+                || self.failing_since.is_some_and(|since| since <= run.scheduled)
+        };
+
+        let runs = self.runs.iter().enumerate().filter(move |(at, run)| !run.manual && is_reliable(*at, run));
+        runs.map(|(_, run)| run)
     }
 
     /// Adds a run, or replaces what is known about it. Numbers its attempt.
@@ -539,7 +479,10 @@ impl History {
             run.retries = before.retries.saturating_add(u32::from(before.token == run.token));
         }
         // A node that has lost the store may report a run long after its successors have reported theirs.
-        let at = self.runs.iter().take_while(|known| known.follows(&run)).count();
+        // And an operator may mark a time as done during another run, which is still the latest one.
+        let is_later =
+            |known: &&Run| known.follows(&run) || (run.is_repair() && known.outcome == RunOutcome::Running);
+        let at = self.runs.iter().take_while(is_later).count();
         self.summarize(&run, at);
         self.runs.insert(at, run);
         self.trim();
@@ -555,13 +498,19 @@ impl History {
 
         let kept = [failure, success, claimed, scheduled];
         for at in (Self::KEPT..self.runs.len()).rev().filter(|at| !kept.contains(&Some(*at))) {
-            self.runs.remove(at);
+            let dropped = self.runs.remove(at);
+            if dropped.is_repair() {
+                self.add_repair(dropped.scheduled);
+            }
         }
+
+        let oldest = self.scheduled_runs().map(|run| run.scheduled).min();
+        self.repaired.retain(|time| Some(*time) >= oldest);
     }
 
     /// Counts the outcome of the entry at this index.
     fn summarize(&mut self, run: &Run, at: usize) {
-        if run.outcome == RunOutcome::Succeeded && run.backfill {
+        if run.is_repair() {
             return self.summarize_backfill(run);
         }
 
@@ -569,6 +518,10 @@ impl History {
         let is_latest = later().all(|later| matches!(later, RunOutcome::Running | RunOutcome::Paused));
         // A failure may be recorded after the times that were missed since, which make up for nothing.
         let is_last_result = later().all(|later| later == RunOutcome::Running || later.is_skipped());
+
+        // An operator may have marked a time as done before any leader found the earlier ones missed.
+        let is_missed =
+            run.outcome == RunOutcome::Missed && self.repairs().all(|time| time < run.last_time());
 
         if run.outcome == RunOutcome::Succeeded && is_latest {
             self.served = None;
@@ -578,7 +531,7 @@ impl History {
         } else if run.outcome == RunOutcome::Succeeded {
             self.served = self.served.map(|served| served.max(run.ended()));
             self.last_success = self.last_success.max(Some(run.ended()));
-        } else if is_last_result && (run.has_failed() || run.outcome == RunOutcome::Missed) {
+        } else if is_last_result && (run.has_failed() || is_missed) {
             self.failures = self.failures.saturating_add(u32::from(run.outcome.is_failure()));
             let owed = (!run.manual).then_some(run.scheduled);
             self.failing_since = self.failing_since.into_iter().chain(owed).min();
@@ -629,7 +582,8 @@ impl History {
         }
     }
 
-    /// Whether a claim's run is too old to be added.
+    /// Whether a claim's run is too old to be added, or was never to start: a leader claims a repaired time
+    /// only to pass it.
     fn is_ahead_of(&self, claimed: &Run) -> bool {
         let is_later = |run: &Run| {
             !run.outcome.is_skipped() && (run.token, run.scheduled) > (claimed.token, claimed.scheduled)
@@ -637,7 +591,8 @@ impl History {
         let is_known = self.runs.iter().any(|run| run.is(claimed));
         let is_superseded = self.retired.is_some_and(|token| claimed.token <= token)
             || self.plan.as_ref().is_some_and(|plan| claimed.token < plan.token);
-        !is_known && (is_superseded || self.runs.iter().any(is_later))
+        let is_repaired = !claimed.manual && self.repairs().any(|time| time == claimed.scheduled);
+        !is_known && (is_superseded || is_repaired || self.runs.iter().any(is_later))
     }
 
     /// How often a run for this scheduled time has started.

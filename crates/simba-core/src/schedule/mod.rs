@@ -18,8 +18,8 @@
 //! The store keeps one record for each schedule: the last planned instant that was **claimed**, and the term
 //! that claimed it. Each run starts with a claim. The store grants it only to the current owner of the lease,
 //! and only for a later instant than the last. So only one of all nodes that ever believe to lead gets an
-//! instant. A new leader reads the record and continues there. Everything planned since then was missed, and
-//! [`Missed`] says what follows.
+//! instant. A new leader reads the record and continues there. The [`Account`] says which times since then
+//! are settled, and which are owed. The others were missed, and [`Missed`] says what follows.
 //!
 //! The first leader claims the current instant, and runs nothing: the schedule begins there. Otherwise, if
 //! that leader died before the first run, its successor would take everything before the beginning for
@@ -36,26 +36,33 @@
 //! leader whose clock is years ahead leaves a record that lies years ahead ([`Step::Ahead`]). Instants that
 //! such a clock only passed over are planned again.
 
+mod account;
 mod calendar;
 mod history;
 mod last_run;
 mod moved;
 mod pause;
 mod retry;
+mod run;
 
 use core::{num::NonZeroU32, time::Duration};
 
 use simba_backend::{Claim, Claimed, FencingToken, PlannedInstant, RecordVersion, Repeat};
 
 pub use self::{
-    calendar::Calendar,
-    history::{History, RecordedPlan, Run, RunOutcome, Waiting},
+    account::{Account, OwedTime},
+    calendar::{Calendar, Span},
+    history::{History, RecordedPlan, Waiting},
     last_run::{LastRun, RunEnd},
     moved::Moved,
     pause::Pause,
     retry::Retries,
+    run::{Run, RunOutcome},
 };
-use self::{last_run::MANUAL_OFFSET, pause::KnownPause};
+use self::{
+    calendar::{contains, halfway, just_before, previous},
+    last_run::MANUAL_OFFSET,
+};
 
 /// The quick runs with which a new leader catches up within this time belong to the handover, so they make
 /// no other time missed.
@@ -149,37 +156,20 @@ pub enum Step {
 /// ```
 #[derive(Clone, Debug)]
 pub struct Agenda<C> {
-    calendar: C,
+    account: Account<C>,
     policy: Policy,
     token: FencingToken,
-    /// The last claim. Everything up to here has run or was missed.
-    base: Option<PlannedInstant>,
-    /// The instants since the last claim that the schedule skips. They count only while they lie behind the
-    /// clock.
-    passed: Option<Passed>,
-    /// An instant that another term has claimed but not finished, if it must run again.
-    unfinished: Option<PlannedInstant>,
+    /// Whether the last claim is that of an earlier term.
+    is_inherited: bool,
     /// The instant that the caller waits for. It counts as missed only if the wait ends too
     /// [late](Self::LATE).
     awaited: Option<PlannedInstant>,
-    /// An instant that stays due however late it gets, because its run waits for its turn.
-    kept: Option<PlannedInstant>,
     counted: Option<Counted>,
     superseded: Option<Claim>,
-    pause: KnownPause,
-    /// No time up to this one is due.
-    installed: Option<PlannedInstant>,
     /// The move whose delay this term has yet to make up for.
     moved: Option<Moved>,
     /// When that move ended. Later times follow the policy.
     taken_over: PlannedInstant,
-}
-
-#[derive(Clone, Copy, Debug)]
-struct Passed {
-    last: PlannedInstant,
-    /// How many, up to [`Agenda::COUNTED`].
-    count: u32,
 }
 
 /// The number of instants from one to another, both included. It saves [`Missed::UpTo`] from counting them
@@ -204,7 +194,7 @@ pub enum Verdict {
 
 impl<C: Calendar> Agenda<C> {
     /// Missed scheduled times are counted up to this number.
-    pub const COUNTED: u32 = 1_000;
+    pub const COUNTED: u32 = Span::COUNTED;
 
     /// How late a wait may end on a busy machine. If it ends later, the clock was set or the process was
     /// paused, and the scheduled time counts as missed.
@@ -213,18 +203,13 @@ impl<C: Calendar> Agenda<C> {
     /// Creates the agenda of a term that finds this record.
     pub fn new(calendar: C, policy: Policy, token: FencingToken, last: Option<Claim>) -> Self {
         let mut agenda = Self {
-            calendar,
+            account: Account::new(calendar, None),
             policy,
             token,
-            base: None,
-            passed: None,
-            unfinished: None,
+            is_inherited: false,
             awaited: None,
-            kept: None,
             counted: None,
             superseded: None,
-            pause: KnownPause::default(),
-            installed: None,
             moved: None,
             taken_over: PlannedInstant::default(),
         };
@@ -234,55 +219,55 @@ impl<C: Calendar> Agenda<C> {
         agenda
     }
 
+    /// Which times are settled, and which are owed.
+    #[must_use]
+    pub const fn account(&self) -> &Account<C> {
+        &self.account
+    }
+
+    /// The same, to enter what the records say, and since when the leader attends.
+    pub const fn account_mut(&mut self) -> &mut Account<C> {
+        &mut self.account
+    }
+
     /// Takes the time at which the calendar [was installed](History::installed). No time up to then is due or
     /// missed. `None` is long ago.
     pub const fn set_installed(&mut self, installed: Option<PlannedInstant>) {
-        self.installed = installed;
+        self.account.installed = installed;
     }
 
     /// Moves the installation back over the times that are due under the `former` expression too: the change
     /// does not affect them. Returns the new time of the installation.
     pub fn inherit(&mut self, former: &Self) -> Option<PlannedInstant> {
         let first = former.first_unclaimed().unwrap_or(PlannedInstant::MAX);
-        let is_shared =
-            |time: &PlannedInstant| *time >= first && former.calendar.last_until(*time) == Some(*time);
+        let is_shared = |time: &PlannedInstant| *time >= first && contains(&former.account.calendar, *time);
         for _ in 0..Self::COUNTED {
             let Some(time) = self.skipped_by_installation().filter(is_shared) else { break };
-            self.installed = PlannedInstant::from_millis(time.as_millis().saturating_sub(1));
+            self.account.installed = just_before(time);
         }
-        self.installed
+        self.account.installed
     }
 
     /// Moves the installation so that a job whose time has moved runs once, and returns it. The `former`
     /// expression ran last for `last_run`. A time nearer to that run is the same run, and is skipped. A time
     /// nearer to the former expression's next run takes its place, even if it was before the installation.
     pub fn follow_move(&mut self, former: &C, last_run: PlannedInstant) -> Option<PlannedInstant> {
-        let just_before = |millis: u64| PlannedInstant::from_millis(millis.saturating_sub(1));
-        let Some(next_run) = former.next_after(last_run) else { return self.installed };
+        let Some(next_run) = former.next_after(last_run) else { return self.account.installed };
 
         // No run is lost if this calendar has another time by then.
-        let is_last_chance = |time: &PlannedInstant| self.calendar.next_after(*time) > Some(next_run);
+        let is_last_chance = |time: &PlannedInstant| self.account.calendar.next_after(*time) > Some(next_run);
         if let Some(time) = self.skipped_by_installation().filter(is_last_chance) {
-            self.installed = just_before(time.as_millis());
+            self.account.installed = just_before(time);
         }
 
-        let halfway = last_run.as_millis().midpoint(next_run.as_millis());
-        self.installed = self.installed.max(just_before(halfway));
-        self.installed
+        self.account.installed = self.account.installed.max(just_before(halfway(last_run, next_run)));
+        self.account.installed
     }
 
     /// Keeps a scheduled time from counting as missed because its run had to wait. Times that have passed
     /// since collapse into one run, unless the policy is [`Missed::UpTo`].
     pub const fn keep_due(&mut self, planned: PlannedInstant) {
-        if !matches!(self.kept, Some(later) if later.as_millis() > planned.as_millis()) {
-            self.kept = Some(planned);
-        }
-    }
-
-    /// The time that is [kept due](Self::keep_due), unless it has been claimed or skipped since.
-    fn still_kept(&self) -> Option<PlannedInstant> {
-        let settled = self.base.max(self.pause.skips_until).max(self.passed.map(|passed| passed.last));
-        self.kept.filter(|kept| Some(*kept) > settled)
+        self.account.owe(planned);
     }
 
     /// A time that runs whatever the policy, because only a wait or a handover has made it late.
@@ -291,8 +276,8 @@ impl<C: Calendar> Agenda<C> {
         let delayed = self
             .moved
             .map(|moved| moved.next_run)
-            .filter(|time| *time <= self.taken_over && Some(*time) > self.base);
-        self.still_kept().or(delayed)
+            .filter(|time| *time <= self.taken_over && Some(*time) > self.account.claimed);
+        self.account.owed().or(delayed)
     }
 
     /// Continues after a move: every time that has passed until `now` runs, one after the other.
@@ -304,7 +289,7 @@ impl<C: Calendar> Agenda<C> {
     /// The time from which a successor would continue, right after a run.
     #[must_use]
     pub fn next_run(&self, now: PlannedInstant) -> Option<PlannedInstant> {
-        if self.moved.is_some() { self.first_unclaimed() } else { self.calendar.next_after(now) }
+        if self.moved.is_some() { self.first_unclaimed() } else { self.account.calendar.next_after(now) }
     }
 
     /// The instant that marks the beginning of a schedule. It lies within a second, which tells it from
@@ -315,56 +300,60 @@ impl<C: Calendar> Agenda<C> {
         PlannedInstant::from_millis(odd).unwrap_or(now)
     }
 
-    /// Whether a claim only marks the beginning, and its leader died before it could finish it. Nothing was
-    /// to run.
-    fn is_beginning(&self, planned: PlannedInstant) -> bool {
-        !planned.as_millis().is_multiple_of(1_000) && self.calendar.last_until(planned) != Some(planned)
-    }
-
     fn found(&mut self, last: Claim) {
-        self.base = Some(last.planned);
-        if last.token.get() > self.token.get() {
+        self.account.read_claim(last);
+        self.is_inherited = last.token < self.token;
+        if last.token > self.token {
             self.superseded = Some(last);
         }
-        let foreign = !last.finished && last.token.get() < self.token.get();
-        let repeats = matches!(self.policy.repeat, Repeat::Unfinished);
-        self.unfinished = if foreign && repeats { Some(last.planned) } else { None };
     }
 
-    /// Returns what to do at this wall-clock time.
+    /// The instant that another term has claimed but not finished, if it must run again.
+    fn restart(&self) -> Option<PlannedInstant> {
+        let restarts = self.is_inherited && self.policy.repeat == Repeat::Unfinished;
+        if restarts { self.account.unfinished } else { None }
+    }
+
+    /// Records that the wait for a scheduled time has ended, on time or because something else is to do. The
+    /// next [step](Self::step) does that too. If the wait has ended too [late](Self::LATE), nobody has attended
+    /// to the schedule.
+    pub fn end_wait(&mut self, now: PlannedInstant) {
+        let Some(awaited) = self.awaited.take().filter(|awaited| *awaited <= now) else { return };
+
+        if now.saturating_since(awaited) <= Self::LATE {
+            self.account.owe(awaited);
+        } else if self.account.attended_since.is_some() {
+            self.account.attended_since = Some(now);
+        }
+    }
+
+    /// Returns what to do at this wall-clock time. A time that [has succeeded](Account::has_succeeded) is
+    /// claimed like any other, so that all versions pass it, but its work must not run.
     pub fn step(&mut self, now: PlannedInstant) -> Step {
         if let Some(claim) = self.superseded {
             return Step::Superseded(claim);
         }
-        let Some(claimed) = self.base else { return Step::Begin(Self::beginning(now)) };
 
-        self.passed = self.passed.filter(|passed| passed.last <= now);
-        self.kept = self.kept.filter(|kept| *kept <= now);
-        // A clock that was ahead must neither prolong the pause nor postpone the installation.
-        self.installed = self.installed.map(|installed| installed.min(now));
-        self.pause.skips_until = self.pause.skips_until.map(|until| until.min(now));
-        if self.pause.is_active {
-            self.awaited = self.calendar.next_after(claimed.max(now));
+        self.end_wait(now);
+        self.account.advance(now);
+        let Some(base) = self.account.settled_until() else { return Step::Begin(Self::beginning(now)) };
+
+        if self.is_paused() {
+            self.awaited = self.account.calendar.next_after(base.max(now));
             return self.awaited.map_or(Step::Never, Step::Wait);
         }
-
-        let claimed = self.due_after(claimed);
-        let (base, passed) =
-            self.passed.map_or((claimed, 0), |passed| (passed.last.max(claimed), passed.count));
-        if let Some(planned) = self.unfinished
-            && !self.is_beginning(planned)
-        {
+        if let Some(planned) = self.restart() {
             return Step::Claim { planned, missed: 0 };
         }
 
         // A run that waited under another expression runs for its own time, unless a later one is due.
-        if let Some(planned) = self.still_kept()
-            && self.calendar.last_until(now).is_none_or(|last| last < planned || last <= base)
+        if let Some(planned) = self.account.owed()
+            && self.account.calendar.last_until(now).is_none_or(|last| last < planned || last <= base)
         {
             return Step::Claim { planned, missed: 0 };
         }
 
-        let next = self.calendar.next_after(base);
+        let next = self.account.calendar.next_after(base);
         // The mark of a beginning may lie a millisecond ahead, although no clock is wrong.
         if base.as_millis() > now.as_millis() + 1 {
             self.awaited = next;
@@ -376,7 +365,7 @@ impl<C: Calendar> Agenda<C> {
         let is_after_move = first > now || (first > self.taken_over && !is_catching_up);
         self.moved.take_if(|moved| is_after_move || (first >= moved.next_run && !moved.owes(first, now)));
         if self.moved.is_some_and(|moved| moved.owes(first, now)) {
-            return Step::Claim { planned: first, missed: passed };
+            return Step::Claim { planned: first, missed: self.skipped() };
         }
         if first > now {
             self.awaited = Some(first);
@@ -385,34 +374,35 @@ impl<C: Calendar> Agenda<C> {
 
         // Whatever the calendar returns, due instants lie after the base.
         let cutoff = self.moved.and_then(|moved| moved.cutoff(first, now));
-        let last = self.calendar.last_until(cutoff.unwrap_or(now)).map_or(first, |last| last.max(first));
-        let late = Duration::from_millis(now.as_millis() - first.as_millis());
-        let is_kept = self.still_kept().is_some_and(|kept| kept <= last);
-        let awaited = self.awaited == Some(first) && late <= Self::LATE && !is_kept;
-        if awaited && (first == last || self.policy.missed == Missed::Skip) {
-            return Step::Claim { planned: first, missed: passed };
-        }
-
-        let chosen = match self.policy.missed {
-            Missed::Once => Some(last),
-            Missed::Skip | Missed::YoungerThan(_) if is_kept => Some(last),
-            Missed::Skip => None,
-            Missed::UpTo(most) => Some(self.back(first, last, most)),
-            Missed::YoungerThan(age) => {
-                let late = Duration::from_millis(now.as_millis() - last.as_millis());
-                (late <= age).then_some(last)
-            }
+        let last =
+            self.account.calendar.last_until(cutoff.unwrap_or(now)).map_or(first, |last| last.max(first));
+        let Some(planned) = self.choose(first, last, now) else {
+            self.account.given_up = Some(last);
+            return self.step(now);
         };
-        match chosen {
-            Some(planned) => {
-                let missed = passed + self.between(first, planned);
-                Step::Claim { planned, missed: missed.min(Self::COUNTED) }
-            }
-            None => {
-                let count = passed + self.between(first, last) + 1;
-                self.passed = Some(Passed { last, count: count.min(Self::COUNTED) });
-                self.step(now)
-            }
+
+        let missed = Span::before(&self.account.calendar, self.first_unclaimed().unwrap_or(first), planned);
+        Step::Claim { planned, missed: missed.map_or(0, |missed| missed.count) }
+    }
+
+    /// Applies the policy to the due times from `first` to `last`, and returns the one that is claimed next.
+    fn choose(
+        &mut self,
+        first: PlannedInstant,
+        last: PlannedInstant,
+        now: PlannedInstant,
+    ) -> Option<PlannedInstant> {
+        let owed = self.account.owed().filter(|owed| *owed <= last);
+        // The leader's own waits make no time older.
+        let age = self.account.attended_since.unwrap_or(now).saturating_since(last);
+
+        match self.policy.missed {
+            Missed::UpTo(most) => Some(self.back(first, last, most)),
+            _ if self.account.has_succeeded(last) => owed.or(Some(last)),
+            _ if owed.is_some() => Some(last),
+            Missed::Once => Some(last),
+            Missed::Skip => None,
+            Missed::YoungerThan(limit) => (age <= limit).then_some(last),
         }
     }
 
@@ -426,26 +416,26 @@ impl<C: Calendar> Agenda<C> {
         asked_at: PlannedInstant,
         now: PlannedInstant,
     ) {
-        self.pause.read(version, pause, (asked_at, now));
-        self.passed = self.passed.filter(|passed| Some(passed.last) > self.pause.skips_until);
+        self.account.pause.read(version, pause, (asked_at, now));
     }
 
     /// The version of the pause on which each claim of a scheduled run must depend.
     #[must_use]
     pub const fn pause_version(&self) -> RecordVersion {
-        self.pause.version
+        self.account.pause.version
     }
 
     /// Whether the schedule was paused at the last read.
     #[must_use]
     pub const fn is_paused(&self) -> bool {
-        self.pause.is_active
+        self.account.pause.is_active
     }
 
-    /// Whether a scheduled time that a step has returned is still due after a read of the pause.
+    /// Whether a scheduled time that a step has returned is still due after a read of the records.
     #[must_use]
     pub fn is_still_due(&self, planned: PlannedInstant) -> bool {
-        !self.is_paused() && (self.restarts(planned) || Some(planned) > self.pause.skips_until)
+        let is_skipped = !self.restarts(planned) && self.account.is_paused_at(planned);
+        !self.is_paused() && !is_skipped && !self.account.has_succeeded(planned)
     }
 
     /// Whether the record shows that this term has been granted the scheduled time. Ask when the store
@@ -459,42 +449,38 @@ impl<C: Calendar> Agenda<C> {
     /// Whether a run of this scheduled time would restart one that was interrupted.
     #[must_use]
     pub fn restarts(&self, planned: PlannedInstant) -> bool {
-        self.unfinished == Some(planned)
-    }
-
-    /// The latest of a claim, the installation and the end of the last pause.
-    fn due_after(&self, claimed: PlannedInstant) -> PlannedInstant {
-        self.pause.skips_until.max(self.installed).map_or(claimed, |until| until.max(claimed))
+        self.restart() == Some(planned)
     }
 
     /// The first scheduled time since the last claim that a pause has skipped, and how many there are, up to
     /// [`COUNTED`](Self::COUNTED).
     #[must_use]
     pub fn skipped_by_pause(&self) -> Option<(PlannedInstant, u32)> {
-        let first = self.calendar.next_after(self.base.max(self.installed)?)?;
-        let last = self.calendar.last_until(self.pause.skips_until?).filter(|last| *last >= first)?;
-        Some((first, (self.between(first, last) + 1).min(Self::COUNTED)))
+        self.account.paused().map(|paused| (paused.first, paused.count))
     }
 
     /// The latest scheduled time since the last claim that does not run because the calendar was installed
     /// after it.
     #[must_use]
     pub fn skipped_by_installation(&self) -> Option<PlannedInstant> {
-        self.calendar.last_until(self.installed?).filter(|time| Some(*time) > self.base)
+        self.account
+            .calendar
+            .last_until(self.account.installed?)
+            .filter(|time| Some(*time) > self.account.claimed)
     }
 
     /// The first scheduled time after the last claim and the last pause. If a step counts missed scheduled
     /// times, they begin here.
     #[must_use]
     pub fn first_unclaimed(&self) -> Option<PlannedInstant> {
-        self.calendar.next_after(self.due_after(self.base?))
+        self.account.first_unclaimed()
     }
 
     /// How many scheduled times the schedule has decided to skip since the last claim, up to
     /// [`COUNTED`](Self::COUNTED).
     #[must_use]
     pub fn skipped(&self) -> u32 {
-        self.passed.map_or(0, |passed| passed.count)
+        self.account.missed().map_or(0, |missed| missed.count)
     }
 
     /// Returns a scheduled time to claim for a manual run. `None` if the claim would replace that of a run
@@ -503,13 +489,12 @@ impl<C: Calendar> Agenda<C> {
     /// The run may take longer than the time to the next scheduled time. That is due afterwards, or counts as
     /// missed if it is [late](Self::LATE) by then.
     pub fn by_hand(&self, now: PlannedInstant) -> Option<PlannedInstant> {
-        if self.unfinished.is_some_and(|planned| !self.is_beginning(planned)) || self.still_kept().is_some() {
+        if self.restart().is_some() || self.account.owed().is_some() {
             return None;
         }
 
-        let claimed = self.due_after(self.base?);
-        let base = self.passed.map_or(claimed, |passed| passed.last.max(claimed));
-        let next = self.calendar.next_after(base);
+        let base = self.account.settled_until()?;
+        let next = self.account.calendar.next_after(base);
         let is_free = |at: PlannedInstant| at > base && next.is_none_or(|next| next > at);
         let second = now.max(base).as_millis() / 1_000 * 1_000;
         // In the middle of this second or the next, where the end of the run can be recorded too.
@@ -534,7 +519,7 @@ impl<C: Calendar> Agenda<C> {
         let known = self.counted.take().and_then(|counted| self.count_on(counted, first, last, most));
         let mut counted = known.unwrap_or_else(|| self.count_back(first, last, most));
         while counted.count > most
-            && let Some(next) = self.calendar.next_after(counted.from)
+            && let Some(next) = self.account.calendar.next_after(counted.from)
         {
             counted = Counted { from: next, count: counted.count - 1, ..counted };
         }
@@ -545,8 +530,7 @@ impl<C: Calendar> Agenda<C> {
     fn count_back(&self, first: PlannedInstant, last: PlannedInstant, most: u32) -> Counted {
         let mut counted = Counted { from: last, last, count: 1 };
         while counted.count < most {
-            let before = counted.from.as_millis().checked_sub(1).and_then(PlannedInstant::from_millis);
-            match before.and_then(|before| self.calendar.last_until(before)) {
+            match previous(&self.account.calendar, counted.from) {
                 Some(earlier) if earlier >= first => {
                     counted = Counted { from: earlier, count: counted.count + 1, ..counted };
                 }
@@ -567,32 +551,18 @@ impl<C: Calendar> Agenda<C> {
     ) -> Option<Counted> {
         let mut now = if before.from == first {
             before
-        } else if self.calendar.next_after(before.from) == Some(first) {
+        } else if self.account.calendar.next_after(before.from) == Some(first) {
             Counted { from: first, count: before.count - 1, ..before }
         } else {
             return None;
         };
         let mut due = 0;
         while now.last < last && due < most {
-            now.last = self.calendar.next_after(now.last)?;
+            now.last = self.account.calendar.next_after(now.last)?;
             due += 1;
         }
         now.count = now.count.checked_add(due)?;
         (now.last == last).then_some(now)
-    }
-
-    /// The number of instants from `first` on, before `planned`.
-    fn between(&self, first: PlannedInstant, planned: PlannedInstant) -> u32 {
-        let mut at = first;
-        let mut count = 0;
-        while at < planned && count < Self::COUNTED {
-            count += 1;
-            match self.calendar.next_after(at) {
-                Some(next) => at = next,
-                None => break,
-            }
-        }
-        count
     }
 
     /// The scheduled time that an earlier term has claimed but not finished, if nobody will run it again. Its
@@ -601,8 +571,8 @@ impl<C: Calendar> Agenda<C> {
     pub fn cut_off(&self, last: Claim) -> Option<PlannedInstant> {
         let foreign = !last.finished && last.token < self.token;
         let is_manual =
-            LastRun::read(last, Some(&self.calendar)).is_some_and(|run| run.by_hand && !run.is_over);
-        let kept = matches!(self.policy.repeat, Repeat::Unfinished) || self.is_beginning(last.planned);
+            LastRun::read(last, Some(&self.account.calendar)).is_some_and(|run| run.by_hand && !run.is_over);
+        let kept = matches!(self.policy.repeat, Repeat::Unfinished) || self.account.is_mark(last.planned);
         (foreign && (is_manual || !kept)).then_some(last.planned)
     }
 
@@ -620,9 +590,8 @@ impl<C: Calendar> Agenda<C> {
         self.awaited = None;
         match claimed {
             Claimed::Granted => {
-                self.base = Some(planned);
-                self.passed = None;
-                self.unfinished = None;
+                self.found(Claim { planned, token: self.token, finished: false });
+                self.account.given_up = None;
                 if valid { Verdict::Run } else { Verdict::Over }
             }
             Claimed::Refused(last) => {
@@ -636,10 +605,10 @@ impl<C: Calendar> Agenda<C> {
 
     /// Records the end of a run.
     pub const fn finished(&mut self, planned: PlannedInstant) {
-        if let Some(unfinished) = self.unfinished
+        if let Some(unfinished) = self.account.unfinished
             && unfinished.as_millis() == planned.as_millis()
         {
-            self.unfinished = None;
+            self.account.unfinished = None;
         }
     }
 }

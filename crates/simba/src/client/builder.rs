@@ -351,6 +351,8 @@ impl Builder {
 pub(crate) const READS_PAUSES: &str = "+records";
 /// The same for a build that ignores cancellations, and requests to run a past time.
 pub(crate) const READS_CANCELS: &str = ".cancel";
+/// The same for a build that would still run a time that has succeeded manually, or was marked as done.
+pub(crate) const READS_REPAIRS: &str = ".repair";
 
 /// This process, as the store and other nodes see it.
 pub(crate) fn process(node: NodeLabel) -> Owner {
@@ -358,7 +360,7 @@ pub(crate) fn process(node: NodeLabel) -> Owner {
         node,
         host: host_name(),
         pid: std::process::id(),
-        version: [env!("CARGO_PKG_VERSION"), READS_PAUSES, READS_CANCELS].concat(),
+        version: [env!("CARGO_PKG_VERSION"), READS_PAUSES, READS_CANCELS, READS_REPAIRS].concat(),
     }
 }
 

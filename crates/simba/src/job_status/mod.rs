@@ -7,8 +7,8 @@
 
 use std::{fmt, time::Duration};
 
-use simba_backend::PlannedInstant;
-use simba_core::schedule::{Calendar, History, Pause, Run, RunOutcome};
+use simba_backend::{Claim, PlannedInstant};
+use simba_core::schedule::{Account, Calendar, History, Pause, Run, RunOutcome};
 use simba_schedule::When;
 
 use crate::clock::millis;
@@ -135,6 +135,7 @@ pub(crate) trait Reports: Send + Sync {
 pub(crate) struct Facts<'a> {
     pub(crate) when: Option<&'a When>,
     pub(crate) history: &'a History,
+    pub(crate) last_claim: Option<Claim>,
     pub(crate) pause: Option<&'a Pause>,
     /// How long the current term has lasted. `None` without a leader.
     pub(crate) led_for: Option<Duration>,
@@ -145,7 +146,9 @@ impl Facts<'_> {
         let History { runs, failures, last_success, .. } = self.history;
         let is_paused = self.pause.is_some_and(|pause| pause.is_active(now));
         let running = runs.iter().find(|run| run.outcome == RunOutcome::Running);
-        let overdue = self.due().filter(|_| !is_paused).map_or(Duration::ZERO, |due| between(due, now));
+        let account = self.account(now);
+        let due = if is_paused { None } else { account.as_ref().and_then(|account| self.due(account)) };
+        let overdue = due.map_or(Duration::ZERO, |due| between(due, now));
         let is_moving = self.history.moved().is_some_and(|moved| moved.is_recent(now));
 
         let state = match running {
@@ -168,10 +171,15 @@ impl Facts<'_> {
             is_hung: running.is_some_and(|run| !run.awaits_retry() && now >= self.hangs_at(run)),
             failures: *failures,
             overdue,
-            next: self.next(now),
+            next: account.and_then(|account| self.next(&account, now)),
             last_success: *last_success,
             last_failure: runs.iter().find(|run| run.has_failed()).map(end),
         }
+    }
+
+    /// `None` if the expression is unknown.
+    pub(crate) fn account(self, now: PlannedInstant) -> Option<Account<When>> {
+        Some(Account::of_records(self.when?.clone(), self.last_claim, self.history, self.pause, now))
     }
 
     /// The time from which a run in progress [counts as hung](Status::is_hung).
@@ -196,7 +204,7 @@ impl Facts<'_> {
     }
 
     /// The time from which the schedule is overdue, unless a run succeeds.
-    fn due(self) -> Option<PlannedInstant> {
+    fn due(self, account: &Account<When>) -> Option<PlannedInstant> {
         let History { plan, runs, failing_since, .. } = self.history;
         let when = self.when?;
         // An older leader records only its last run, and perhaps not the result. Unknown runs count as
@@ -225,26 +233,14 @@ impl Facts<'_> {
 
         // Times that passed during a successful run are not owed, unless one is still to be caught up.
         let failed = failing_since.filter(|failed| Some(*failed) >= settled);
-        let waiting = self
-            .history
-            .waiting_time()
-            .or_else(|| {
-                self.passed_during_last_run(when).filter(|time| Some(*time) > installed.max(self.since()))
-            })
-            .filter(|time| Some(*time) > resumed)
-            .map(|time| time.max(settled.unwrap_or(time)));
+        let triggered = self.history.last_trigger().map(end);
+        let overtaken = account.first_open().filter(|time| Some(*time) <= settled && Some(*time) > triggered);
+        let waiting = account.owed().or(overtaken).map(|time| time.max(settled.unwrap_or(time)));
         let owed = expected.into_iter().chain(failed).chain(waiting).min()?;
-        later(owed, self.spread(owed)).max(resumed)
-    }
 
-    /// The last time that passed during the latest run, which has succeeded. The leader has neither started
-    /// it nor recorded it as missed.
-    fn passed_during_last_run(self, when: &When) -> Option<PlannedInstant> {
-        let is_decision = |run: &&Run| !run.manual || (run.outcome == RunOutcome::Succeeded && !run.backfill);
-        let run = self.history.runs.iter().find(is_decision)?;
-
-        let is_scheduled_success = run.outcome == RunOutcome::Succeeded && !run.manual;
-        when.last_until(end(run)).filter(|time| is_scheduled_success && *time > run.scheduled)
+        // No random delay is to come for a time that was given up.
+        let spread = if Some(owed) <= account.given_up() { Duration::ZERO } else { self.spread(owed) };
+        later(owed, spread).max(resumed)
     }
 
     /// A run that catches up on yesterday does not serve a later time that was due before it started.
@@ -257,7 +253,7 @@ impl Facts<'_> {
         Some(self.history.runs.iter().find(is_its_run).filter(was_behind).map_or(served, |run| run.scheduled))
     }
 
-    fn next(self, now: PlannedInstant) -> Option<PlannedInstant> {
+    fn next(self, account: &Account<When>, now: PlannedInstant) -> Option<PlannedInstant> {
         let when = self.when?;
         let led_for = self.led_for?;
         let resumed = match self.pause {
@@ -283,9 +279,8 @@ impl Facts<'_> {
         }
 
         let done = last.map(|run| run.scheduled).max(self.since()).max(resumed);
-        let waiting = when
-            .last_until(now)
-            .filter(|time| Some(*time) > done && between(*time, now) < self.spread(*time));
+        let waiting = account.due(now).and(when.last_until(now));
+        let waiting = waiting.filter(|time| Some(*time) > done && between(*time, now) < self.spread(*time));
         waiting.or_else(|| when.next_after(done.map_or(now, |done| done.max(now))))
     }
 

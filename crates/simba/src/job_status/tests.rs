@@ -144,8 +144,14 @@ impl Job {
 
     fn status(&self, now: u64) -> Status {
         let led_for = self.elected.map(|elected| secs(now - elected));
-        Facts { when: Some(&self.when), history: &self.history, pause: self.pause.as_ref(), led_for }
-            .status(at(now))
+        Facts {
+            when: Some(&self.when),
+            history: &self.history,
+            last_claim: None,
+            pause: self.pause.as_ref(),
+            led_for,
+        }
+        .status(at(now))
     }
 }
 

@@ -53,12 +53,15 @@ impl MetricsSource {
         }
 
         let read = self.journal.read(RecordKind::PAUSE).await.ok();
-        *lock(&self.pause_version) = read.as_ref().map(|record| RecordVersion::of(record.as_ref()));
+        let version = read.as_ref().map(|record| RecordVersion::of(record.as_ref()));
+        let known_version = std::mem::replace(&mut *lock(&self.pause_version), version);
         if let Some(record) = read {
             *lock(&self.pause) = history::pause(record.as_ref());
         }
 
-        if self.awaits_former_leader() {
+        // Whoever marks a time as done rewrites the pause.
+        let may_be_marked = version != known_version && version > Some(RecordVersion::NONE);
+        if may_be_marked || self.awaits_former_leader() {
             // After a failure the next poll tries again.
             drop(self.journal.reload().await);
         }
@@ -100,7 +103,9 @@ impl Reports for MetricsSource {
         let history = self.journal.history();
         let pause = lock(&self.pause).clone();
         let led_for = leads.then_some(Duration::ZERO);
-        let facts = Facts { when: Some(&when), history: &history, pause: pause.as_ref(), led_for };
+        let last_claim = self.journal.last_seen.claim();
+        let facts =
+            Facts { when: Some(&when), history: &history, last_claim, pause: pause.as_ref(), led_for };
 
         let is_current = leads || self.has_led_last();
         Reported { status: is_current.then(|| facts.status(now)), last_success: history.last_success }

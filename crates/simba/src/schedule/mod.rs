@@ -40,6 +40,7 @@
 //! | A run takes longer than the time to the next scheduled time. | Two runs never overlap. The scheduled times in between are missed. |
 //! | No node leads at the scheduled time. | The scheduled time is missed. |
 //! | You change the expression. | A past time does not run if it is nearer to the former expression's last run than to its next. |
+//! | You change an option. | No time runs again that has succeeded, or was recorded as missed or interrupted for good. |
 //! | The schedule's [lock](Schedule::lock) is held. | The run waits, and is claimed afterwards. |
 //! | You stop the schedule, step down or close the client while a run waits. | The next leader runs it, whatever [`Missed`] says. |
 //! | A run reaches its [time limit](Schedule::timeout), or is [cancelled](crate::Inspector::cancel_run). | Simba [stops](Tick::stopped) the work, and keeps the lease. |
@@ -79,10 +80,13 @@ pub use operator::{
     cancel::CancelError,
     commands::{PauseOptions, Paused},
     listing::{OtherPattern, ScheduleRecord},
+    mark_done::{MarkDoneError, MarkedDone},
+    preview::{DefinitionChange, Preview},
     trigger::{NotStarted, Trigger, TriggerError, TriggeredRun},
 };
 pub use simba_core::schedule::{
-    Calendar, History, LastRun, Missed, Moved, Pause, RecordedPlan, Run, RunEnd, RunOutcome, Waiting,
+    Calendar, History, LastRun, Missed, Moved, OwedTime, Pause, RecordedPlan, Run, RunEnd, RunOutcome,
+    Waiting,
 };
 pub use simba_schedule::{ScheduleError, ScheduleOptions, When};
 pub use stored::{patterns::is_note, warnings::Warning};

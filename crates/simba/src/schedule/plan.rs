@@ -53,10 +53,14 @@ pub(super) struct Plan {
     pub(super) ending: CancellationToken,
 }
 
+pub(super) const fn policy(options: &ScheduleOptions) -> Policy {
+    let repeat = if options.at_least_once { Repeat::Unfinished } else { Repeat::Never };
+    Policy { missed: options.missed, repeat }
+}
+
 impl Plan {
     pub(super) const fn policy(&self) -> Policy {
-        let repeat = if self.options.at_least_once { Repeat::Unfinished } else { Repeat::Never };
-        Policy { missed: self.options.missed, repeat }
+        policy(&self.options)
     }
 
     pub(super) fn preference(&self) -> Option<Preference> {

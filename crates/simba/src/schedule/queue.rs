@@ -39,7 +39,8 @@ pub(super) enum QueueStage {
     Standby,
     /// It asks for no run before its time.
     Idle,
-    /// Its run sleeps before a retry. It needs no place, but an upload must not overtake its dump.
+    /// Its run sleeps before a retry. It needs no place and no slot. But under a lock without slots, an upload
+    /// must not overtake its dump.
     AwaitsRetry,
     /// Its run waits for other runs of this client: for a place, or else for those of its lock.
     Queued { needs_place: bool },
@@ -67,6 +68,8 @@ struct Table {
     entries: BTreeMap<u64, Entry>,
     /// Whether the last [`advance`](Self::advance) has left a run waiting.
     has_waiting: bool,
+    /// How many runs have waited noticeably since no run was waiting.
+    long_waits: usize,
     /// The names that jobs and their locks have ever had. Without them, each start would search all jobs.
     job_names: BTreeSet<LeaseName>,
     lock_names: BTreeSet<LeaseName>,
@@ -184,6 +187,7 @@ impl Table {
                 free_places = free_places.saturating_sub(1);
             }
             match lock {
+                Some(_) if next == QueueStage::AwaitsRetry && job.options.slots.is_some() => {}
                 Some(lock) if matches!(next, QueueStage::Running | QueueStage::AwaitsRetry) => {
                     *holders.entry(lock).or_default() += 1
                 }
@@ -192,6 +196,9 @@ impl Table {
         }
 
         self.has_waiting = self.entries.values().any(|entry| entry.stage.is_waiting());
+        if !self.has_waiting {
+            self.long_waits = 0;
+        }
     }
 }
 
@@ -271,6 +278,26 @@ impl Member {
         while self.stage().is_waiting() {
             self.job.advanced.notified().await;
         }
+    }
+
+    /// The job that keeps this one's lock for its retry.
+    pub(super) fn retry_ahead(&self) -> Option<LeaseName> {
+        if self.job.options.lock.is_none() || self.job.options.slots.is_some() {
+            return None;
+        }
+
+        let table = lock(&self.queue.0);
+        let keeps_lock = |entry: &&Entry| {
+            entry.stage == QueueStage::AwaitsRetry && entry.job.options.lock == self.job.options.lock
+        };
+        table.entries.values().find(keeps_lock).map(|entry| entry.job.name.clone())
+    }
+
+    /// Counts a noticeable wait, and returns its number among those since no run was waiting.
+    pub(super) fn count_wait(&self) -> usize {
+        let mut table = lock(&self.queue.0);
+        table.long_waits = if table.has_waiting { table.long_waits + 1 } else { 1 };
+        table.long_waits
     }
 
     /// Whether a run before `time` is in line for the same lock, or about to be.

@@ -2,9 +2,9 @@
 
 use std::time::Duration;
 
-use simba_backend::{Claim, FencingToken, NodeLabel, PlannedInstant, RecordVersion, Repeat};
+use simba_backend::{Claim, FencingToken, NodeLabel, PlannedInstant, RecordVersion};
 use simba_core::schedule::{
-    Agenda, Calendar, History, Missed, Moved, Pause, Policy, RecordedPlan, Run, RunOutcome,
+    Account, Agenda, Calendar, History, Moved, Pause, Policy, RecordedPlan, Run, RunOutcome, Span,
 };
 use simba_schedule::When;
 
@@ -36,7 +36,9 @@ pub(super) struct Takeover<'a> {
     pub(super) when: &'a When,
     pub(super) policy: Policy,
     pub(super) initial_delay: Option<Duration>,
-    pub(super) node: &'a NodeLabel,
+    pub(super) spread: Option<Duration>,
+    /// `None` in a preview that knows of no node.
+    pub(super) node: Option<&'a NodeLabel>,
     pub(super) token: FencingToken,
     /// Since when this node has had the schedule, and this definition of it.
     pub(super) candidate_since: PlannedInstant,
@@ -52,6 +54,8 @@ pub(super) struct Takeover<'a> {
 pub(super) struct Start {
     pub(super) agenda: Agenda<When>,
     pub(super) installed: Option<PlannedInstant>,
+    /// The token of the last claim, if its run was interrupted and never restarts.
+    pub(super) gave_up: Option<FencingToken>,
     pub(super) initial_delay: Option<Duration>,
     /// Entries for the times that do not run.
     pub(super) skipped: Vec<Run>,
@@ -62,31 +66,49 @@ impl Takeover<'_> {
     pub(super) fn by_calendar(&self, last: Option<Claim>, pause: &PauseRead) -> Start {
         let is_new_leader = matches!(self.predecessor, Predecessor::EarlierTerm) && self.moved().is_none();
         let mut start = Start {
-            agenda: Agenda::new(self.when.clone(), self.policy, self.token, last),
+            agenda: self.agenda(self.when, last),
             installed: None,
-            initial_delay: self.initial_delay.filter(|_| is_new_leader),
+            gave_up: None,
+            initial_delay: if is_new_leader { self.initial_delay } else { None },
             skipped: Vec::new(),
             notices: Vec::new(),
         };
 
-        let missed =
-            self.former_agenda(last, pause, &mut start.skipped).filter(|former| former.skipped() > 0);
-        self.install(&mut start, missed.as_ref());
+        if let Some(last) = last {
+            let was_interrupted = Account::new(self.when.clone(), Some(last)).unfinished().is_some();
+            if was_interrupted && last.token < self.token && !start.agenda.restarts(last.planned) {
+                start.gave_up = Some(last.token);
+            }
+        }
+
+        let former = self.former_agenda(last, pause, &mut start.skipped);
+        let behind = former.filter(|former| former.account().due(self.now).is_some());
+        self.install(&mut start, behind.as_ref());
         self.skip_while_off(&mut start);
-        self.inherit_runs(&mut start.agenda);
+        self.enter_owed_runs(&mut start.agenda);
 
         // If a time of this expression is due, it stands for those of the old one.
-        let next = start.agenda.first_owed().or(start.agenda.first_unclaimed());
-        if next.is_none_or(|next| next > self.now)
-            && let Some(former) = missed
+        if start.agenda.first_owed().or(start.agenda.account().due(self.now)).is_none()
+            && let Some(former) = behind
             && let Some(first) = former.first_unclaimed()
+            && let Some(missed) = Span::of(former.account().calendar(), first, self.now)
         {
-            start.skipped.push(self.skipped(RunOutcome::Missed, first, former.skipped()));
+            start.skipped.push(Run::skipped(missed, self.token, RunOutcome::Missed));
             start
                 .notices
                 .push((first, "missed, and not caught up because the schedule has changed since".into()));
         }
         start
+    }
+
+    /// The agenda of this term under an expression, with what the history has settled.
+    fn agenda(&self, when: &When, last: Option<Claim>) -> Agenda<When> {
+        let mut agenda = Agenda::new(when.clone(), self.policy, self.token, last);
+        if let Some(last) = last {
+            agenda.account_mut().read_interruption(last, self.history);
+        }
+        settle_by_history(agenda.account_mut(), self.history, self.now);
+        agenda
     }
 
     /// The time until the first run of a schedule with a fixed delay, unless the delay starts again.
@@ -102,7 +124,11 @@ impl Takeover<'_> {
     }
 
     pub(super) fn switched_off_until(&self) -> Option<PlannedInstant> {
-        self.history.switched_off_until(self.node).min(Some(self.defined_at))
+        let node = self.node?;
+        if self.history.has_moved_to(node, self.defined_at) {
+            return None;
+        }
+        self.history.switched_off_until(node).min(Some(self.defined_at))
     }
 
     /// The last leader's plan, if it has another expression.
@@ -126,26 +152,24 @@ impl Takeover<'_> {
         self.handover()?.waiting_run().filter(|time| Some(*time) > self.switched_off_until())
     }
 
-    /// Keeps the run that waited due, and the times that only the handover has made late.
-    fn inherit_runs(&self, agenda: &mut Agenda<When>) {
-        let former = self.former_plan().and_then(|plan| plan.pattern.parse::<When>().ok());
+    /// Enters the run that waited, and the times that only the handover or this takeover has made late.
+    fn enter_owed_runs(&self, agenda: &mut Agenda<When>) {
         if let Some((waiting, handover)) = self.waiting_run().zip(self.handover()) {
             // Later times have collapsed into it. A fixed delay has none, and nothing that could be claimed.
-            let latest = former.as_ref().unwrap_or(self.when).last_until(handover.at);
-            latest.into_iter().for_each(|latest| agenda.keep_due(latest.max(waiting).min(self.now)));
+            let former = self.former_plan().and_then(|plan| plan.pattern.parse::<When>().ok());
+            if let Some(latest) = former.as_ref().unwrap_or(self.when).last_until(handover.at) {
+                agenda.account_mut().owe(waiting.min(self.now));
+                agenda.account_mut().owe(latest.min(self.now));
+            }
         }
 
-        if let Predecessor::Definition(next_run) = self.predecessor {
-            // The same expression has decided about the times before its next run, and reported missed ones.
-            let undecided = next_run.filter(|_| former.is_none()).max(agenda.first_unclaimed());
-            let is_new = |time: &PlannedInstant| {
-                *time > earlier(self.began_at, REPLACEMENT_TIME) && Some(*time) >= undecided
-            };
-            if let Some(time) = self.when.last_until(self.now).filter(is_new) {
-                agenda.keep_due(time);
-            }
-            return;
+        if matches!(self.predecessor, Predecessor::Definition(_)) {
+            return agenda.account_mut().attend(earlier(self.began_at, REPLACEMENT_TIME), self.now);
         }
+
+        // A leader that has crashed may only have waited for its random delay.
+        let spread = self.history.plan.as_ref().and_then(|plan| plan.spread).max(self.spread);
+        agenda.account_mut().attend(earlier(self.began_at, spread.unwrap_or_default()), self.now);
 
         // Without a standby, nobody led in between, and the policy for missed runs applies.
         let is_prompt = |handover: &Moved| {
@@ -157,21 +181,21 @@ impl Takeover<'_> {
         }
     }
 
-    /// Finds since when this expression counts. `missed` is the agenda of the former expression, if that has
-    /// missed a time.
-    fn install(&self, start: &mut Start, missed: Option<&Agenda<When>>) {
+    /// Finds since when this expression counts. `behind` is the agenda of the former expression, if a time
+    /// of that is due.
+    fn install(&self, start: &mut Start, behind: Option<&Agenda<When>>) {
         let pattern = self.when.to_string();
-        start.set_installed(self.history.installed(&pattern, self.defined_at, missed.is_some()));
+        start.set_installed(self.history.installed(&pattern, self.defined_at, behind.is_some()));
         let Some(former_plan) = self.former_plan() else { return };
 
         if let Ok(former) = former_plan.pattern.parse::<When>()
-            && let Some(last_run) = self.history.last_run_of(&former)
+            && let Some(last_run) = self.history.last_settled_of(&former)
         {
             // Only past times are skipped.
             let installed = start.agenda.follow_move(&former, last_run).min(Some(self.began_at));
             start.set_installed(installed);
         }
-        if let Some(former) = missed {
+        if let Some(former) = behind {
             start.installed = start.agenda.inherit(former);
         }
 
@@ -191,24 +215,24 @@ impl Takeover<'_> {
             return;
         };
 
-        if let Some(skipped) = self.times_while_off(&start.agenda, self.when) {
+        if let Some(skipped) = self.times_while_off(&start.agenda) {
             start.notices.push((skipped.scheduled, "not caught up, because the job was switched off".into()));
             start.skipped.push(skipped);
         }
         start.set_installed(Some(until));
     }
 
-    fn times_while_off(&self, agenda: &Agenda<When>, when: &When) -> Option<Run> {
+    fn times_while_off(&self, agenda: &Agenda<When>) -> Option<Run> {
         let until = self.switched_off_until()?;
-        let first = agenda.first_unclaimed().filter(|first| *first <= until)?;
+        let times = Span::of(agenda.account().calendar(), agenda.account().first_open()?, until)?;
 
-        let mut skipped = self.skipped(RunOutcome::Paused, first, count_times(when, first, until));
+        let mut skipped = Run::skipped(times, self.token, RunOutcome::Paused);
         skipped.error = Some("the job was switched off".to_owned());
         Some(skipped)
     }
 
-    /// The agenda of an earlier leader's expression, which has skipped the times that it missed. Those that
-    /// an operator has skipped are added to `entries`.
+    /// The agenda of an earlier leader's expression. The times that an operator has skipped under it are
+    /// added to `entries`.
     fn former_agenda(
         &self,
         last: Option<Claim>,
@@ -216,29 +240,19 @@ impl Takeover<'_> {
         entries: &mut Vec<Run>,
     ) -> Option<Agenda<When>> {
         let plan = self.former_plan()?;
-        let when: When = plan.pattern.parse().ok()?;
-        let policy = Policy { missed: Missed::Skip, repeat: Repeat::Never };
-        let mut agenda = Agenda::new(when.clone(), policy, self.token, last);
+        let mut agenda = self.agenda(&plan.pattern.parse().ok()?, last);
 
         agenda.set_installed(plan.installed);
-        entries.extend(self.times_while_off(&agenda, &when));
+        entries.extend(self.times_while_off(&agenda));
         agenda.set_installed(plan.installed.max(self.switched_off_until()));
 
         agenda.read_pause(read.version, read.pause.as_ref(), read.asked_at, self.now);
-        if let Some((first, count)) = agenda.skipped_by_pause() {
-            let mut paused = self.skipped(RunOutcome::Paused, first, count);
+        if let Some(times) = agenda.account().paused() {
+            let mut paused = Run::skipped(times, self.token, RunOutcome::Paused);
             paused.error = read.pause.as_ref().and_then(|pause| pause.reason.clone());
             entries.push(paused);
         }
-
-        agenda.step(self.now);
         Some(agenda)
-    }
-
-    const fn skipped(&self, outcome: RunOutcome, first: PlannedInstant, count: u32) -> Run {
-        let mut run = Run::new(first, self.token, outcome);
-        run.missed = count;
-        run
     }
 }
 
@@ -249,9 +263,22 @@ impl Start {
     }
 }
 
-/// The number of scheduled times from `first` to `until`, as far as the history counts.
-pub(super) fn count_times(when: &When, first: PlannedInstant, until: PlannedInstant) -> u32 {
-    let times = std::iter::successors(Some(first), |time| when.next_after(*time));
-    let numbered = (1..=Agenda::<When>::COUNTED).zip(times.take_while(|time| *time <= until));
-    numbered.last().map_or(0, |(count, _)| count)
+/// Settles what the history shows. A repair also counts for its time under the other expression that the job
+/// has had.
+pub(super) fn settle_by_history(account: &mut Account<When>, history: &History, now: PlannedInstant) {
+    account.read_history(history, now);
+
+    let Some(plan) = &history.plan else { return };
+    if history.repairs().next().is_none() {
+        return;
+    }
+
+    let (other, changed) = if plan.pattern == account.calendar().to_string() {
+        (history.other_pattern(), plan.since)
+    } else {
+        (Some(plan.pattern.as_str()), now)
+    };
+    if let Some(other) = other.and_then(|pattern| pattern.parse().ok()) {
+        account.read_move(history, &other, changed);
+    }
 }

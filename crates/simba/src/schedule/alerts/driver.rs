@@ -29,7 +29,11 @@ use crate::{
     clock::Clock,
     error::Error,
     job_status::{GRACE, between, earlier, later},
-    schedule::{ScheduleRecord, started::Started, stored::journal::Journal, takeover::count_times},
+    schedule::{
+        ScheduleRecord,
+        started::Started,
+        stored::{journal::Journal, last_seen::LastSeen},
+    },
     wait::lock,
 };
 
@@ -200,6 +204,12 @@ impl Alerts {
     /// Reads the job's state if that is due, and sends what is owed. `deliver` returns whether an alert has
     /// reached somebody.
     pub async fn check(&self, job: &WatchedJob, deliver: impl AsyncFnMut(&JobAlert) -> bool) {
+        // Whoever marks a time as done rewrites the pause, which the leader polls.
+        if let Some(client) = self.client() {
+            let version = LastSeen::of(client.shared(), &job.name).version(RecordKind::PAUSE);
+            lock(&job.state).saw_pause(version);
+        }
+
         if !self.time_until_check(job).is_zero() {
             return;
         }
@@ -246,7 +256,7 @@ impl Alerts {
         let last_claimed = started.context.journal.last_seen.claim().map(|claim| claim.planned);
         between(missed.scheduled, now) > GRACE
             && last_claimed < Some(missed.scheduled)
-            && count_times(&started.plan().when, missed.scheduled, now) <= missed.missed
+            && started.plan().when.last_until(now) <= Some(missed.last_time())
     }
 
     async fn read_and_send(

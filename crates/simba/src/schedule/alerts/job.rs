@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use simba_backend::{FencingToken, PlannedInstant};
+use simba_backend::{FencingToken, PlannedInstant, RecordVersion};
 use simba_core::{Instant, schedule::Calendar};
 
 use super::{
@@ -67,6 +67,7 @@ pub(super) struct JobState {
     check_delay: Duration,
     /// This node's term at that time.
     term: Option<FencingToken>,
+    pause_version: RecordVersion,
 }
 
 impl JobState {
@@ -82,6 +83,7 @@ impl JobState {
             checked_at: now,
             check_delay: CHECK_INTERVAL,
             term: None,
+            pause_version: RecordVersion::NONE,
         }
     }
 
@@ -193,6 +195,14 @@ impl JobState {
         let action = self.decide(&mut record, true, Some(view), moment);
 
         self.is_quiet() && action == Action::Rest && record == *stored && !stored.is_behind(&self.record)
+    }
+
+    /// An operator's action may have ended the job's trouble.
+    pub(super) fn saw_pause(&mut self, version: RecordVersion) {
+        let known = std::mem::replace(&mut self.pause_version, version);
+        if version != known && self.record.condition != Condition::Healthy {
+            self.hurry();
+        }
     }
 
     /// Asks for a check as soon as possible.

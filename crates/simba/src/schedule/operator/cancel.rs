@@ -25,7 +25,7 @@ const LEADER_POLL: Duration = Duration::from_secs(5);
 /// How often the operator reads the history: prompt for a person, and few calls for the store.
 const OPERATOR_POLL: Duration = Duration::from_millis(500);
 /// How far the history may lag behind a run, since the leader writes it in the background.
-const HISTORY_LAG: Duration = Duration::from_secs(1);
+pub(super) const HISTORY_LAG: Duration = Duration::from_secs(1);
 
 /// Names a run by one of its attempts.
 #[derive(Serialize, Deserialize)]

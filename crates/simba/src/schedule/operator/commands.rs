@@ -3,17 +3,14 @@
 use std::time::Duration;
 
 use simba_backend::{FencingToken, LeaseName, Owner, PlannedInstant, RecordKind};
-use simba_core::schedule::{Calendar, History, Pause, RunOutcome};
+use simba_core::schedule::{History, Pause};
 
 use super::listing::ScheduleRecord;
 use crate::{
     client::{Inspector, READS_PAUSES, or_none},
     error::Error,
     job_status::later,
-    schedule::{
-        stored::history::{self, HISTORY},
-        takeover::count_times,
-    },
+    schedule::stored::history::{self, HISTORY},
 };
 
 /// The options of [`Inspector::pause_schedule`].
@@ -140,16 +137,13 @@ impl Inspector {
         })
         .await?;
 
-        let holders = self.leases("").await?.into_iter().filter_map(|lease| lease.held);
-        let mut ignored_by: Vec<Owner> = Vec::new();
+        let mut ignored_by = self.processes_without(READS_PAUSES).await?;
         let schedule = self.existing(name).await?;
-        let unrecorded = schedule.leader.clone().filter(|_| !schedule.is_recorded_by_leader());
-        for held in
-            unrecorded.into_iter().chain(holders.filter(|held| !held.owner.version.contains(READS_PAUSES)))
+        if let Some(leader) = &schedule.leader
+            && !schedule.is_recorded_by_leader()
         {
-            if !ignored_by.contains(&held.owner) {
-                ignored_by.push((*held.owner).clone());
-            }
+            ignored_by.retain(|owner| *owner != *leader.owner);
+            ignored_by.insert(0, (*leader.owner).clone());
         }
 
         // The leader may have noticed the pause already, or have claimed the run just before it.
@@ -227,6 +221,17 @@ impl Inspector {
         Ok(())
     }
 
+    /// The holders of any lease whose version lacks this mark of a feature.
+    pub(super) async fn processes_without(&self, feature: &str) -> Result<Vec<Owner>, Error> {
+        let mut owners: Vec<Owner> = Vec::new();
+        for held in self.leases("").await?.into_iter().filter_map(|lease| lease.held) {
+            if !held.owner.version.contains(feature) && !owners.contains(&held.owner) {
+                owners.push((*held.owner).clone());
+            }
+        }
+        Ok(owners)
+    }
+
     pub(crate) async fn existing(&self, name: &str) -> Result<ScheduleRecord, Error> {
         let lease = LeaseName::new(name)?;
         self.schedule(name).await?.ok_or(Error::NoSchedule(lease))
@@ -239,26 +244,6 @@ fn waiting_time(job: &ScheduleRecord, now: PlannedInstant) -> Option<PlannedInst
         return None;
     }
 
-    let manual_run = job.history.runs.iter().find(|run| run.manual && run.outcome == RunOutcome::Running);
-    let busy_since =
-        manual_run.and_then(|run| run.started).or(job.history.waiting().map(|waiting| waiting.since));
-    let blocked = busy_since.and_then(|since| job.when.as_ref()?.next_after(since));
-
-    let times = [job.history.waiting_time(), blocked, job.status(now).next, undecided_time(job, now)];
-    times.into_iter().flatten().find(|time| *time <= now)
-}
-
-/// The latest scheduled time, unless a leader has claimed or skipped it.
-fn undecided_time(job: &ScheduleRecord, now: PlannedInstant) -> Option<PlannedInstant> {
-    let when = job.when.as_ref()?;
-    let plan = job.history.plan.as_ref()?;
-    let time = when.last_until(now)?;
-
-    let resumed = job.pause.as_ref().and_then(Pause::end);
-    let settled = [job.last.map(|last| last.at), Some(plan.since), plan.installed, resumed];
-    let is_settled = settled.into_iter().flatten().any(|until| time <= until);
-
-    let last_skipped = job.history.runs.iter().find(|run| run.outcome.is_skipped());
-    let is_skipped = last_skipped.is_some_and(|run| count_times(when, run.scheduled, time) <= run.missed);
-    (!is_settled && !is_skipped).then_some(time)
+    // A fixed delay has no scheduled times.
+    job.account(now)?.due(now).or(job.status(now).next.filter(|time| *time <= now))
 }

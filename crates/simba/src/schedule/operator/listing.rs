@@ -8,7 +8,7 @@ use std::{
 use simba_backend::{
     Claim, FencingToken, HeldRecord, LeaseName, LeaseRecord, PlannedInstant, Record, RecordKind,
 };
-use simba_core::schedule::{Calendar, History, LastRun, Pause, Run, RunOutcome};
+use simba_core::schedule::{Account, Calendar, History, LastRun, OwedTime, Pause, Run, RunOutcome};
 use simba_schedule::When;
 
 use crate::{
@@ -22,6 +22,7 @@ use crate::{
         patterns::{self, LedBy},
         warnings::{self, WARNINGS, Warning},
     },
+    schedule::takeover::settle_by_history,
 };
 
 /// How many held leases are asked whether they are schedules of an older version, which announces no pattern.
@@ -58,7 +59,8 @@ pub struct ScheduleRecord {
     /// The processes that have a priority for it, or balance it. Only [`Inspector::schedules`] reads them.
     pub candidates: Vec<Candidate>,
     /// The token of the leader.
-    token: Option<FencingToken>,
+    pub(super) token: Option<FencingToken>,
+    pub(super) last_claim: Option<Claim>,
 }
 
 /// The schedule of a standby, where it differs from the leader's.
@@ -75,11 +77,39 @@ impl ScheduleRecord {
     /// Returns what the records mean at this time. Every view of Simba, and its metrics, show this.
     #[must_use]
     pub fn status(&self, now: PlannedInstant) -> Status {
-        // A term that is only assumed may have any age.
-        let led_for =
-            self.token.map(|_| self.leader.as_ref().map_or(Duration::MAX, |leader| leader.held_for));
-        Facts { when: self.when.as_ref(), history: &self.history, pause: self.pause.as_ref(), led_for }
-            .status(now)
+        self.facts().status(now)
+    }
+
+    /// Returns the scheduled times up to `now` that lack a success, oldest first, as far as the history knows
+    /// them. A later run that has succeeded does not count for them, but a [trigger](crate::Simba::trigger)
+    /// for the present does.
+    #[must_use]
+    pub fn owed(&self, now: PlannedInstant) -> Vec<OwedTime> {
+        let account = self.account(now);
+        account.map(|account| account.without_success(&self.history, true, now)).unwrap_or_default()
+    }
+
+    /// See [`Account::last_lost`].
+    pub(crate) fn last_lost(&self, restarts: bool, now: PlannedInstant) -> Option<OwedTime> {
+        self.account(now)?.last_lost(&self.history, restarts)
+    }
+
+    /// `None` if the expression is unknown.
+    pub(crate) fn account(&self, now: PlannedInstant) -> Option<Account<When>> {
+        let mut account = self.facts().account(now)?;
+        settle_by_history(&mut account, &self.history, now);
+        Some(account)
+    }
+
+    fn facts(&self) -> Facts<'_> {
+        Facts {
+            when: self.when.as_ref(),
+            history: &self.history,
+            last_claim: self.last_claim,
+            pause: self.pause.as_ref(),
+            // A term that is only assumed may have any age.
+            led_for: self.token.map(|_| self.leader.as_ref().map_or(Duration::MAX, |leader| leader.held_for)),
+        }
     }
 
     /// Whether the last run is still in progress.
@@ -343,6 +373,7 @@ impl Inspector {
             warnings: warnings::current(found.warnings, self.wall_clock()),
             candidates: Vec::new(),
             token,
+            last_claim: claim,
         }))
     }
 }

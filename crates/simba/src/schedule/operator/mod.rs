@@ -3,4 +3,6 @@
 pub(super) mod cancel;
 pub(super) mod commands;
 pub(super) mod listing;
+pub(super) mod mark_done;
+pub(super) mod preview;
 pub(super) mod trigger;

@@ -19,12 +19,15 @@ use crate::{
 };
 
 /// A shorter wait is not recorded. A free lock takes less, so it costs no write to the history.
-const NOTICEABLE_WAIT: Duration = Duration::from_secs(1);
+pub(super) const NOTICEABLE_WAIT: Duration = Duration::from_secs(1);
 /// How long a run keeps its place while it asks for its lock. Even a distant store grants a free lock sooner.
 const PLACE_KEPT: Duration = Duration::from_secs(2);
 /// How long after its schedule's start a late run waits for the program to start its other schedules, which
 /// takes no call to the store.
 const STARTUP: Duration = Duration::from_millis(500);
+/// When thousands of tenants wait at once, only this many are logged.
+const LOGGED_WAITS: usize = 20;
+const FURTHER_WAITS: &str = "further runs that wait now are not logged, but `simba jobs` shows them";
 
 /// What waits, which decides what cancels the wait.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -266,7 +269,7 @@ impl Lead<'_> {
         let mut shown = ShownWait { lead: self, waiting: None };
         self.sleep(NOTICEABLE_WAIT).await?;
 
-        while self.is_wanted(purpose).await? {
+        while self.is_wanted(purpose, reported_time).await? {
             let stage = self.plan.member.stage();
             if matches!(stage, QueueStage::Locking { .. }) {
                 self.refuse_lock_of_a_job(reported_time).await?;
@@ -275,8 +278,13 @@ impl Lead<'_> {
             let needs_place = matches!(stage, QueueStage::Queued { needs_place: true } | QueueStage::Locked);
             let mut waiting = Waiting::new(since, self.options.lock.clone().filter(|_| !needs_place));
             waiting.scheduled = reported_time;
+            waiting.behind = self.plan.member.retry_ahead();
             if shown.waiting.is_none() {
-                self.notice(reported_time, &waiting.to_string());
+                match self.plan.member.count_wait() {
+                    ..LOGGED_WAITS => self.notice(reported_time, &waiting.to_string()),
+                    LOGGED_WAITS => self.notice(reported_time, &format!("{waiting}; {FURTHER_WAITS}")),
+                    _ => {}
+                }
             }
             shown.set(Some(waiting));
 
@@ -285,8 +293,10 @@ impl Lead<'_> {
         Ok(())
     }
 
-    async fn is_wanted(&self, purpose: Purpose) -> Result<bool, Over> {
+    async fn is_wanted(&self, purpose: Purpose, time: Option<PlannedInstant>) -> Result<bool, Over> {
         Ok(match purpose {
+            // An operator has marked it as done.
+            Purpose::Scheduled if self.journal.history().repairs().any(|done| Some(done) == time) => false,
             // After a failed read the wait continues.
             Purpose::Manual => self.context.requests.is_any_open().await.unwrap_or(true),
             Purpose::Retry { is_manual: true } => true,

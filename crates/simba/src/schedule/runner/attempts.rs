@@ -3,7 +3,7 @@
 use std::{future::pending, sync::Arc, time::Duration};
 
 use simba_backend::{PlannedInstant, Roughly};
-use simba_core::schedule::{Calendar, Run, RunEnd, RunOutcome};
+use simba_core::schedule::{Calendar, Run, RunEnd, RunOutcome, Span};
 
 use super::{
     EndedRun, Lead, Over,
@@ -19,7 +19,6 @@ use crate::{
         operator::cancel,
         queue::QueueStage,
         stored::journal::{Change, OpenRun},
-        takeover::count_times,
         tick::{StopReason, Tick},
     },
     wait::lock,
@@ -192,7 +191,8 @@ impl Lead<'_> {
         self.sleep(SHORTEST_HANG).await?;
 
         let history = self.journal.history();
-        let facts = Facts { when: Some(when), history: &history, pause: None, led_for: None };
+        let facts =
+            Facts { when: Some(when), history: &history, last_claim: None, pause: None, led_for: None };
         let report_at = facts.hangs_at(run).max(first_blocked);
         while self.now() < report_at {
             self.sleep(self.time_until(report_at)).await?;
@@ -206,8 +206,8 @@ impl Lead<'_> {
         self.notice(Some(first_blocked), &why);
         self.journal.change(Change::Blocks(first_blocked));
 
-        let mut blocked = Run::new(first_blocked, run.token, RunOutcome::Missed);
-        blocked.missed = count_times(when, first_blocked, self.now());
+        let times = Span::of(when, first_blocked, self.now()).unwrap_or(Span::single(first_blocked));
+        let mut blocked = Run::skipped(times, run.token, RunOutcome::Missed);
         blocked.node.clone_from(&run.node);
         blocked.error = Some(why);
         self.report(&blocked);
@@ -298,35 +298,40 @@ impl Lead<'_> {
         self.journal.change(Change::Run(run));
     }
 
-    pub(super) fn record_missed(&self, first: Option<PlannedInstant>, count: u32) {
-        if let Some(first) = first.filter(|_| count > 0) {
-            self.record_skipped(RunOutcome::Missed, first, count, None);
+    pub(super) fn record_missed(&self, times: Option<Span>) {
+        if let Some(times) = times {
+            self.record_skipped(Run::skipped(times, self.term.token(), RunOutcome::Missed));
         }
+    }
+
+    pub(super) fn record_paused(&self, times: Span, reason: Option<String>) {
+        let mut run = Run::skipped(times, self.term.token(), RunOutcome::Paused);
+        run.error = reason;
+        self.record_skipped(run);
     }
 
     /// Records and reports scheduled times that did not run, unless this leader or an earlier one has done
     /// that.
-    pub(super) fn record_skipped(
-        &self,
-        outcome: RunOutcome,
-        first: PlannedInstant,
-        count: u32,
-        reason: Option<String>,
-    ) {
+    pub(super) fn record_skipped(&self, run: Run) {
         let history = self.journal.history();
-        let known = history.runs.iter().find(|run| run.outcome == outcome && run.scheduled == first);
-        if known.is_some_and(|known| known.missed >= count) {
+        let first = run.scheduled;
+        let known =
+            history.runs.iter().find(|known| known.outcome == run.outcome && known.scheduled == first);
+
+        // The count has a limit. Beyond it, the record of a pause still says which times it has skipped.
+        let covers = |known: &Run| {
+            known.missed >= run.missed
+                && (known.last_time() >= run.last_time() || run.outcome == RunOutcome::Paused)
+        };
+        let is_repaired = run.missed == 1 && history.successes().any(|time| time == first);
+        if known.is_some_and(covers) || is_repaired {
             return;
         }
-
-        let mut run = Run::new(first, self.term.token(), outcome);
-        run.missed = count;
-        run.error = reason;
         self.record(run.clone());
 
-        if outcome == RunOutcome::Missed && Some(first) > history.blocked {
+        if run.outcome == RunOutcome::Missed && Some(first) > history.blocked {
             self.report(&run);
-        } else if outcome == RunOutcome::Paused && known.is_none() {
+        } else if run.outcome == RunOutcome::Paused && known.is_none() {
             self.notice(Some(first), "skipped by a pause, as are all later runs until the pause ends");
         }
     }

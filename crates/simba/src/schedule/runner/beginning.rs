@@ -23,9 +23,15 @@ use crate::{
 impl Lead<'_> {
     /// Reports what did not run, and returns this term's agenda and its initial delay.
     pub(super) async fn take_over(&self) -> Result<(Agenda<When>, Option<Duration>), Over> {
+        // The term may end during these reads.
+        if !self.is_replacement() {
+            self.next_run.set(self.plan.when.next_after(self.began_at));
+        }
+
+        // Whoever marks a time as done writes the history, and then the pause. So this order misses neither.
         let mut last = self.restore_ledger().await?;
-        let mut history = self.read_history(last).await?;
         let pause = self.read_pause().await?;
+        let mut history = self.read_history(last).await?;
 
         // A retired schedule returns as a new one, without a run to restart.
         if let Some(last) = last.as_mut().filter(|last| Some(last.token) <= history.retired) {
@@ -39,7 +45,7 @@ impl Lead<'_> {
             self.finish_if_cancelled(last, &mut history).await?;
         }
 
-        let Start { mut agenda, installed, initial_delay, skipped, notices } =
+        let Start { mut agenda, installed, gave_up, initial_delay, skipped, notices } =
             self.takeover(&history).by_calendar(last, &pause);
         if let Some(planned) = last.and_then(|last| agenda.cut_off(last)) {
             self.publish(Event::RunCutOff { name: self.term.name().clone(), planned });
@@ -48,11 +54,14 @@ impl Lead<'_> {
 
         // The plan replaces the record of the last handover, so this term must pass that run on from now.
         self.next_run.set(agenda.first_owed().or(self.plan.when.next_after(self.now())));
-        self.record_plan(claimed, installed, None);
+        let mut plan = self.recorded_plan(installed);
+        plan.gave_up = gave_up;
+        self.journal.change(Change::Leads(self.term.clone(), Box::new(plan), claimed));
+
         notices.iter().for_each(|(time, what)| self.notice(Some(*time), what));
         for run in skipped {
             match run.outcome {
-                RunOutcome::Missed => self.record_missed(Some(run.scheduled), run.missed),
+                RunOutcome::Missed => self.record_skipped(run),
                 _ => self.record(run),
             }
         }
@@ -102,16 +111,21 @@ impl Lead<'_> {
         self.report_interrupted(&history, |_| false);
 
         let rest = takeover.rest_of_delay();
-        let first_run = rest.and_then(|rest| later(self.now(), rest));
-        self.record_plan(None, takeover.switched_off_until(), first_run);
+        let mut plan = self.recorded_plan(takeover.switched_off_until());
+        plan.first_run = rest.and_then(|rest| later(self.now(), rest));
+        self.journal.change(Change::Leads(self.term.clone(), Box::new(plan), None));
         Ok(rest)
     }
 
+    /// Whether another definition has led in this term.
+    fn is_replacement(&self) -> bool {
+        *lock(&self.journal.last_seen.last_term) == Some(self.term.token())
+    }
+
     fn takeover<'a>(&'a self, history: &'a History) -> Takeover<'a> {
-        let is_replacement = *lock(&self.journal.last_seen.last_term) == Some(self.term.token());
         Takeover {
             history,
-            predecessor: if is_replacement {
+            predecessor: if self.is_replacement() {
                 Predecessor::Definition(self.next_run.get())
             } else {
                 Predecessor::EarlierTerm
@@ -119,7 +133,8 @@ impl Lead<'_> {
             when: &self.plan.when,
             policy: self.plan.policy(),
             initial_delay: self.options.initial_delay,
-            node: &self.shared.node,
+            spread: self.options.jitter,
+            node: Some(&self.shared.node),
             token: self.term.token(),
             candidate_since: self.context.started_at,
             defined_at: self.plan.started_at,
@@ -155,24 +170,17 @@ impl Lead<'_> {
         }
     }
 
-    /// Starts this term's part of the history. `claimed` is the run of the last claim.
-    fn record_plan(
-        &self,
-        claimed: Option<Run>,
-        installed: Option<PlannedInstant>,
-        first_run: Option<PlannedInstant>,
-    ) {
+    /// The plan with which this term's part of the history starts.
+    fn recorded_plan(&self, installed: Option<PlannedInstant>) -> RecordedPlan {
         let mut plan = RecordedPlan::new(self.plan.when.to_string(), self.now(), self.term.token());
         // A clock that was ahead must not prevent later leaders from catching up.
         plan.installed = installed.min(Some(self.now()));
         plan.spread = self.options.jitter.filter(|jitter| !jitter.is_zero());
         plan.initial_delay = self.options.initial_delay;
-        plan.first_run = first_run;
         plan.timeout = self.options.timeout.or(self.plan.extras.recorded_timeout);
         plan.max_restarts = self.options.max_restarts;
         plan.node = Some(self.shared.node.clone());
         plan.definition.clone_from(&self.plan.extras.definition_hash);
-
-        self.journal.change(Change::Leads(self.term.clone(), Box::new(plan), claimed));
+        plan
     }
 }

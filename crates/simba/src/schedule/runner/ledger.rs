@@ -8,7 +8,7 @@ use simba_backend::{
 };
 use simba_core::{
     FailureStreak,
-    schedule::{Agenda, LastRun, Pause, Run, RunEnd, RunOutcome, Verdict},
+    schedule::{Agenda, LastRun, Pause, Run, RunEnd, Span, Verdict},
 };
 use simba_schedule::When;
 
@@ -17,7 +17,11 @@ use crate::{
     client::or_none,
     election::Flow,
     job_status::between,
-    schedule::{operator::cancel, stored::history, takeover::PauseRead},
+    schedule::{
+        operator::cancel,
+        stored::{history, journal::Change},
+        takeover::{PauseRead, settle_by_history},
+    },
 };
 
 impl Lead<'_> {
@@ -43,7 +47,15 @@ impl Lead<'_> {
     }
 
     pub(super) async fn learn_pause(&self, agenda: &mut Agenda<When>) -> Result<(), Over> {
-        self.apply_pause(agenda, self.read_pause().await?);
+        let read = self.read_pause().await?;
+
+        // Whoever marks a time as done rewrites the pause, so that the store refuses the next claim.
+        if read.version != agenda.pause_version() {
+            let history = self.retried(|| self.journal.reload()).await?;
+            settle_by_history(agenda.account_mut(), &history, self.now());
+        }
+
+        self.apply_pause(agenda, read);
         Ok(())
     }
 
@@ -58,13 +70,16 @@ impl Lead<'_> {
 
         // A run may have waited since an earlier expression, whose times the agenda does not count.
         let reason = pause.and_then(|pause| pause.reason);
-        if let Some(time) = waiting.filter(|_| waiting < next && agenda.first_owed().is_none()) {
-            self.record_skipped(RunOutcome::Paused, time, 1, reason.clone());
+        if let Some(time) = waiting
+            && waiting < next
+            && agenda.first_owed().is_none()
+        {
+            self.record_paused(Span::single(time), reason.clone());
         }
         if agenda.first_unclaimed() != next
-            && let Some((first, count)) = agenda.skipped_by_pause()
+            && let Some(times) = agenda.account().paused()
         {
-            self.record_skipped(RunOutcome::Paused, first, count, reason);
+            self.record_paused(times, reason);
         }
     }
 
@@ -87,6 +102,29 @@ impl Lead<'_> {
         if is_granted {
             self.finish(mark).await?;
             agenda.finished(mark);
+        }
+        Ok(())
+    }
+
+    /// Claims a time that has succeeded already, and runs nothing. The ledger then settles it for older
+    /// versions too.
+    pub(super) async fn pass_repaired(
+        &self,
+        agenda: &mut Agenda<When>,
+        planned: PlannedInstant,
+        missed: Option<Span>,
+    ) -> Result<(), Over> {
+        // Without that record, the views would take the claim for a run. The journal reports a failure.
+        if !self.journal.history().successes().any(|time| time == planned) {
+            self.journal.change(Change::Repairs(planned));
+            drop(self.journal.saved().await);
+        }
+
+        let is_granted = self.claim(agenda, planned).await?;
+        if is_granted {
+            self.notice(Some(planned), "not run, because that time has succeeded already");
+            self.record_missed(missed);
+            self.finish_run(agenda, planned, RunEnd::Succeeded).await?;
         }
         Ok(())
     }
@@ -148,15 +186,12 @@ impl Lead<'_> {
         self.judge(agenda, planned, claimed).await
     }
 
-    /// The same for a scheduled run, which a pause prevents. Times before a pause no longer count as
-    /// `missed`.
+    /// The same for a scheduled run, which a pause or a repair prevents.
     pub(super) async fn claim_unless_paused(
         &self,
         agenda: &mut Agenda<When>,
         planned: PlannedInstant,
-        missed: &mut u32,
     ) -> Result<bool, Over> {
-        let first = agenda.first_unclaimed();
         while agenda.is_still_due(planned) {
             let claim = GuardedClaim::new(self.grant(), planned, agenda.repeat(), agenda.pause_version());
             let reply = self.retried_claim(|| self.shared.claim_unless_paused(claim.clone())).await?;
@@ -170,9 +205,6 @@ impl Lead<'_> {
             }
 
             self.learn_pause(agenda).await?;
-            if agenda.first_unclaimed() != first {
-                *missed = 0;
-            }
 
             // Only a store that contradicts itself returns the same version again.
             if agenda.pause_version() == claim.version {

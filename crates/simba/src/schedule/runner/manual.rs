@@ -16,8 +16,18 @@ use super::{
 };
 use crate::{
     election::Flow,
-    schedule::stored::{backfill::BackfillState, trigger_register::TakenRequest},
+    schedule::{
+        stored::{backfill::BackfillState, trigger_register::TakenRequest},
+        takeover::settle_by_history,
+    },
 };
+
+/// What ends a sleep.
+enum Wake {
+    Time,
+    Request,
+    Move,
+}
 
 impl Lead<'_> {
     /// Waits for this long, and runs what is triggered meanwhile.
@@ -42,29 +52,30 @@ impl Lead<'_> {
     /// schedule is idle, and may move.
     pub(super) async fn wait_or_serve(
         &self,
-        agenda: Option<&mut Agenda<When>>,
+        mut agenda: Option<&mut Agenda<When>>,
         time: Duration,
         next_run: Option<PlannedInstant>,
     ) -> Result<(), Over> {
         self.still_leads()?;
-        tokio::select! {
+        let wake = tokio::select! {
             biased;
-            () = self.plan.replaced.cancelled() => Err(Over(Flow::Again)),
-            // Boxed, so that an idle schedule takes little memory.
-            () = self.context.requests.asked() => Box::pin(self.serve(agenda)).await,
-            slept = self.sleep(time) => slept,
-            () = self.move_wanted(next_run) => Box::pin(self.move_if_due(agenda, next_run)).await,
-        }
-    }
+            () = self.plan.replaced.cancelled() => return Err(Over(Flow::Again)),
+            () = self.context.requests.asked() => Wake::Request,
+            slept = self.sleep(time) => slept.map(|()| Wake::Time)?,
+            () = self.move_wanted(next_run) => Wake::Move,
+        };
 
-    async fn serve(&self, mut agenda: Option<&mut Agenda<When>>) -> Result<(), Over> {
-        let asked_at = self.now();
-        self.run_requested(agenda.as_deref_mut()).await?;
-
-        if let Some(agenda) = agenda {
-            self.keep_due(agenda, asked_at);
+        // From here on, any delay is of this leader's own making.
+        if let Some(agenda) = agenda.as_deref_mut() {
+            agenda.end_wait(self.now());
         }
-        Ok(())
+
+        // Boxed, so that an idle schedule takes little memory.
+        match wake {
+            Wake::Time => Ok(()),
+            Wake::Request => Box::pin(self.run_requested(agenda)).await,
+            Wake::Move => Box::pin(self.move_if_due(next_run)).await,
+        }
     }
 
     async fn run_requested(&self, agenda: Option<&mut Agenda<When>>) -> Result<(), Over> {
@@ -74,7 +85,7 @@ impl Lead<'_> {
         let admission = self.admit(turn, None).await?;
         match self.context.requests.take().await {
             Some(request) => self.run_now(agenda, request, admission).await,
-            None => self.run_past_time(admission).await,
+            None => self.run_past_time(agenda, admission).await,
         }
     }
 
@@ -90,7 +101,6 @@ impl Lead<'_> {
             if !is_granted {
                 return Ok(());
             }
-            agenda.starts_by_hand();
         }
 
         let mut run = self.new_run(claimed.unwrap_or_else(|| self.now()));
@@ -107,7 +117,11 @@ impl Lead<'_> {
         self.step_down_after(&run)
     }
 
-    async fn run_past_time(&self, admission: Admission<'_>) -> Result<(), Over> {
+    async fn run_past_time(
+        &self,
+        agenda: Option<&mut Agenda<When>>,
+        admission: Admission<'_>,
+    ) -> Result<(), Over> {
         let backfills = &self.context.requests.backfills;
         // A request that cannot be read now is left for the next poll.
         let Ok(Some(request)) = backfills.next().await else { return Ok(()) };
@@ -123,7 +137,14 @@ impl Lead<'_> {
         run.backfill = true;
         let run = self.run(admission, run).await?;
 
+        if let Some(agenda) = agenda {
+            settle_by_history(agenda.account_mut(), &self.journal.history(), self.now());
+        }
         if run.is_over {
+            // Only the history tells the next leader of the repair, so the operator learns of it after that.
+            if run.end.is_success() {
+                self.retried(|| self.journal.saved()).await?;
+            }
             self.retried(|| backfills.set(request, BackfillState::Ended(run.end.to_number()))).await?;
         }
         self.step_down_after(&run)

@@ -27,12 +27,12 @@ mod supervisor;
 use simba_backend::{Claim, PlannedInstant, Roughly};
 use simba_core::{
     FailureStreak,
-    schedule::{Agenda, Calendar, Run, RunEnd, RunOutcome, Step},
+    schedule::{Agenda, Calendar, Run, RunEnd, RunOutcome, Span, Step},
 };
 use simba_schedule::{ScheduleOptions, When};
 use std::{sync::Arc, time::Duration};
 
-use self::admission::{Admission, Purpose};
+use self::admission::{Admission, NOTICEABLE_WAIT, Purpose};
 use super::{
     handover::NextRun,
     plan::{Context, Plan},
@@ -118,8 +118,8 @@ impl Lead<'_> {
     async fn run_with_delay(&self, delay: Duration) -> Endless {
         let mut rest_of_delay = self.take_over_delay().await?;
 
-        // The first run that the current pause has skipped, and their number.
-        let mut skipped = None;
+        // The runs that the current pause has skipped.
+        let mut skipped: Option<Span> = None;
         let mut wait = self.options.initial_delay.unwrap_or(delay);
         loop {
             let jitter = self.random_delay(self.options.jitter.unwrap_or_default());
@@ -130,9 +130,8 @@ impl Lead<'_> {
 
             // This read takes the place of the claim.
             if let Some(pause) = self.active_pause().await? {
-                let (first, count) = skipped.get_or_insert((self.now(), 0));
-                *count = Agenda::<When>::COUNTED.min(*count + 1);
-                self.record_skipped(RunOutcome::Paused, *first, *count, pause.reason);
+                let times = skipped.map_or(Span::single(self.now()), |times| times.extended_to(self.now()));
+                self.record_paused(*skipped.insert(times), pause.reason);
                 wait = delay.max(self.short_wait());
                 continue;
             }
@@ -151,6 +150,9 @@ impl Lead<'_> {
         self.plan.member.set(QueueStage::Idle, PlannedInstant::default());
         let (mut agenda, initial_delay) = self.take_over().await?;
         if let Some(delay) = initial_delay {
+            // A handover during the delay must know which run it delays. The delay awaits no scheduled time.
+            self.step(&mut agenda);
+            agenda.end_wait(self.now());
             self.sleep_and_serve(Some(&mut agenda), delay).await?;
         }
 
@@ -176,7 +178,7 @@ impl Lead<'_> {
 
                     // A schedule that is always late never waits.
                     let next_run = self.next_run.get();
-                    Box::pin(self.move_if_due(Some(&mut agenda), next_run)).await?;
+                    Box::pin(self.move_if_due(next_run)).await?;
                     self.wait_or_serve(Some(&mut agenda), Duration::ZERO, None).await?;
                 }
                 Step::Wait(until) => self.idle_until(&mut agenda, until).await?,
@@ -196,10 +198,10 @@ impl Lead<'_> {
 
     /// Returns what to do now, records the times that are missed, and notes the next run for a handover.
     fn step(&self, agenda: &mut Agenda<When>) -> Step {
-        let skipped_before = agenda.skipped();
+        let given_up_before = agenda.account().given_up();
         let step = agenda.step(self.now());
-        if agenda.skipped() != skipped_before {
-            self.record_missed(agenda.first_unclaimed(), agenda.skipped());
+        if agenda.account().given_up() > given_up_before {
+            self.record_missed(agenda.account().missed());
         }
 
         self.next_run.set(match step {
@@ -213,48 +215,52 @@ impl Lead<'_> {
         step
     }
 
-    /// After a wait, neither the run that waited is missed, nor a time that has passed `since` it began.
-    fn keep_due(&self, agenda: &mut Agenda<When>, since: PlannedInstant) {
-        let waited = self.next_run.get().filter(|time| *time <= self.now());
-        let passed = self.plan.when.last_until(self.now()).filter(|time| *time > since);
-        waited.max(passed).into_iter().for_each(|time| agenda.keep_due(time));
-    }
-
     /// Waits for the turn of a scheduled time, claims it and runs it. `missed` times before it do not run.
     async fn run_scheduled(
         &self,
         agenda: &mut Agenda<When>,
         mut planned: PlannedInstant,
-        mut missed: u32,
+        missed: u32,
     ) -> Result<(), Over> {
-        let first_missed = agenda.first_unclaimed();
+        let first_missed = if missed > 0 { agenda.first_unclaimed() } else { None };
+        let missed_times = first_missed.and_then(|first| Span::before(&self.plan.when, first, planned));
+        if agenda.account().has_succeeded(planned) {
+            return self.pass_repaired(agenda, planned, missed_times).await;
+        }
+
         let jitter = self.jitter_of(planned, agenda.first_owed());
+        let planned_start = self.shared.clock.now().saturating_add(jitter);
         if !jitter.is_zero() {
             self.sleep_and_serve(Some(agenda), jitter).await?;
         }
-
-        let queued_at = self.now();
         let Some(mut turn) = self.wait_for_turn(planned, Purpose::Scheduled).await? else {
             return self.learn_pause(agenda).await;
         };
-        if turn.was_queued() || agenda.first_owed() > Some(planned) {
-            self.keep_due(agenda, queued_at);
-            if let Step::Claim { planned: latest, missed: passed } = agenda.step(self.now()) {
-                planned = latest;
-                turn.collapsed = passed.saturating_sub(missed);
-            }
+
+        // The times that have passed during a wait collapse into this run.
+        let was_delayed = self.shared.clock.now().saturating_since(planned_start) >= NOTICEABLE_WAIT;
+        if (turn.was_queued() || was_delayed)
+            && let Step::Claim { planned: latest, missed: passed } = agenda.step(self.now())
+        {
+            planned = latest;
+            turn.collapsed = passed.saturating_sub(missed);
         }
 
         let mut admission = self.admit(turn, Some(planned)).await?;
         admission.is_restart = agenda.restarts(planned);
-        let is_granted = self.claim_unless_paused(agenda, planned, &mut missed).await?;
+        let is_granted = self.claim_unless_paused(agenda, planned).await?;
         if !is_granted {
             return Ok(());
         }
 
+        agenda.account_mut().advance(self.now());
         self.next_run.set(agenda.first_owed());
-        self.record_missed(first_missed, missed);
-        admission.missed = missed;
+
+        // The times before a pause do not count as missed.
+        if !first_missed.is_some_and(|first| agenda.account().is_paused_at(first)) {
+            self.record_missed(missed_times);
+            admission.missed = missed;
+        }
         self.run_claimed(agenda, planned, admission).await
     }
 
@@ -276,8 +282,8 @@ impl Lead<'_> {
 
         let run = self.run(admission, self.new_run(planned)).await?;
         if run.is_over {
-            // A retry may have waited until the next scheduled time, and has left its turn to that run.
-            self.keep_due(agenda, run.returned_at);
+            // Only the times that passed while the work ran are missed, not those during the wait for a retry.
+            agenda.account_mut().attend(run.returned_at, self.now());
             self.finish_run(agenda, planned, run.end).await?;
 
             // A handover or a manual run may follow at once, and must know which run it delays.

@@ -6,8 +6,7 @@
 use std::{future::pending, iter::successors, time::Duration};
 
 use simba_backend::PlannedInstant;
-use simba_core::schedule::{Agenda, Calendar, Moved, RunEnd};
-use simba_schedule::When;
+use simba_core::schedule::{Calendar, Moved, RunEnd};
 
 use super::{EndedRun, Lead, Over};
 use crate::{
@@ -35,11 +34,7 @@ impl Lead<'_> {
     }
 
     /// Ends the term if a move is due.
-    pub(super) async fn move_if_due(
-        &self,
-        agenda: Option<&mut Agenda<When>>,
-        next_run: Option<PlannedInstant>,
-    ) -> Result<(), Over> {
+    pub(super) async fn move_if_due(&self, next_run: Option<PlannedInstant>) -> Result<(), Over> {
         let Some(next_run) = next_run.filter(|_| self.plan.preference().is_some()) else { return Ok(()) };
         let Some(contender) = self.context.contender.get() else { return Ok(()) };
         if contender.command(|engine, now, id| engine.is_move_due(now, id)) != Some(true) {
@@ -59,9 +54,6 @@ impl Lead<'_> {
 
         // This term continues in the place of its successor.
         self.journal.change(Change::Moves(token, None));
-        if let Some(agenda) = agenda {
-            self.keep_due(agenda, moved.at);
-        }
         Ok(())
     }
 
@@ -69,7 +61,7 @@ impl Lead<'_> {
     pub(super) async fn idle_for(&self, time: Duration) -> Result<(), Over> {
         let until = self.shared.clock.now().saturating_add(time);
         self.next_run.set(later(self.now(), time));
-        self.move_if_due(None, self.next_run.get()).await?;
+        self.move_if_due(self.next_run.get()).await?;
 
         loop {
             self.plan.member.step_aside();

@@ -2,6 +2,7 @@
 
 use simba_backend::{PlannedInstant, Record, RecordKind};
 use simba_core::schedule::{History, Pause, Run};
+use simba_schedule::When;
 
 pub(crate) const HISTORY: RecordKind = RecordKind::new("history");
 
@@ -10,9 +11,18 @@ const LONGEST_TEXT: usize = 500;
 /// The longest end of a command's standard error, in bytes.
 const LONGEST_OUTPUT: usize = 2_000;
 
-/// A history that cannot be read starts again.
+/// A history that cannot be read starts again. One that an older version has written is completed.
 pub(crate) fn parse(record: Option<&Record>) -> History {
-    record.and_then(|record| serde_json::from_str(&record.text).ok()).unwrap_or_default()
+    let mut history: History =
+        record.and_then(|record| serde_json::from_str(&record.text).ok()).unwrap_or_default();
+
+    let lacks_end = |run: &Run| run.missed > 1 && run.last_time() == run.scheduled;
+    if history.runs.iter().any(lacks_end)
+        && let Some(when) = history.plan.as_ref().and_then(|plan| plan.pattern.parse::<When>().ok())
+    {
+        history.count_skipped(&when);
+    }
+    history
 }
 
 /// Removes the texts of the oldest runs until the history fits into a record. The last failure keeps its

@@ -56,8 +56,12 @@ pub(crate) enum Change {
     HandsOver(FencingToken, Moved),
     /// A hung run blocks the times from this one on, and that has been reported.
     Blocks(PlannedInstant),
-    /// The job is switched off on this node, or was until this time.
-    SwitchedOff(NodeLabel, Option<PlannedInstant>),
+    /// The job is switched off on this node from this time on.
+    SwitchesOff(NodeLabel, PlannedInstant),
+    /// This node has had the job again since this time.
+    SwitchesOn(NodeLabel, PlannedInstant),
+    /// This time needs no run, because its counterpart under another expression was repaired.
+    Repairs(PlannedInstant),
 }
 
 impl Change {
@@ -76,14 +80,16 @@ impl Change {
             Self::Moves(token, moved) => history.set_moved(*token, *moved),
             Self::HandsOver(token, handover) => history.hand_over(*token, *handover),
             Self::Blocks(first) => history.blocked = Some(*first),
-            Self::SwitchedOff(node, until) => history.switch_off(node, *until),
+            Self::SwitchesOff(node, since) => history.switch_off_at(node, *since),
+            Self::SwitchesOn(node, since) => history.switch_off(node, Some(*since)),
+            Self::Repairs(time) => history.add_repair(*time),
         }
     }
 
     /// Whether an earlier change need not be written any more.
     fn supersedes(&self, earlier: &Self) -> bool {
         match (self, earlier) {
-            (Self::Run(_), _) => false,
+            (Self::Run(_) | Self::Repairs(_), _) => false,
             (Self::Leads(..), Self::StandsBy(..)) => true,
             _ => discriminant(self) == discriminant(earlier),
         }
@@ -223,13 +229,13 @@ impl Journal {
     }
 
     pub(crate) fn switch_off(self: &Arc<Self>) {
-        self.change(Change::SwitchedOff(self.shared.node.clone(), None));
+        self.change(Change::SwitchesOff(self.shared.node.clone(), self.shared.clock.wall()));
     }
 
     /// Records since when this node has had the job again, if the last read says that it was switched off.
     pub(crate) fn switch_on(self: &Arc<Self>, since: PlannedInstant) {
         if self.history().is_switched_off(&self.shared.node) {
-            self.change(Change::SwitchedOff(self.shared.node.clone(), Some(since)));
+            self.change(Change::SwitchesOn(self.shared.node.clone(), since));
         }
     }
 

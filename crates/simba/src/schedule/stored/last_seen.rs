@@ -52,6 +52,11 @@ impl LastSeen {
         *known = known.iter().copied().chain(claim).max_by_key(|claim| (claim.planned, claim.finished));
     }
 
+    /// The latest version of a record that this client has read or written.
+    pub(crate) fn version(&self, kind: RecordKind) -> RecordVersion {
+        lock(&self.versions).get(&kind).copied().unwrap_or(RecordVersion::NONE)
+    }
+
     pub(crate) fn saw_version(&self, kind: RecordKind, version: RecordVersion) {
         lock(&self.versions).entry(kind).and_modify(|known| *known = version.max(*known)).or_insert(version);
     }

@@ -1,0 +1,148 @@
+//! Recording that a scheduled time was done outside Simba.
+//!
+//! The operator writes the entry of a successful run for a past time into the history. That needs no leader,
+//! and no version can take it for a request to run. Then the operator rewrites the pause record unchanged.
+//! Each claim depends on that record's version, so the leader reads the history again before its next run.
+
+use std::time::Duration;
+
+use simba_backend::{FencingToken, LeaseName, Owner, PlannedInstant, Record, RecordKind};
+use simba_core::schedule::{Run, RunOutcome};
+
+use super::{cancel::HISTORY_LAG, listing::ScheduleRecord};
+use crate::{
+    client::{Inspector, READS_REPAIRS},
+    error::Error,
+    schedule::stored::history::{self, HISTORY},
+};
+
+/// The result of [`Inspector::mark_done`].
+#[derive(Clone, Debug)]
+#[non_exhaustive]
+pub struct MarkedDone {
+    /// Whether the time was among those that [lacked a success](ScheduleRecord::owed). If not, it may be
+    /// mistyped.
+    pub was_owed: bool,
+    /// Processes of an older version, which could still run that time if they lead the schedule. One that
+    /// holds no lease is invisible; the services of the `simba` command always hold one.
+    pub ignored_by: Vec<Owner>,
+}
+
+impl Inspector {
+    /// Records that the work of a past scheduled time was done outside Simba, and runs nothing. It counts
+    /// like a successful [run for that time](crate::schedule::Trigger::at): no leader starts it any more.
+    /// The history shows `reason`, and names the operator as `by`. The schedule needs no leader. An inspector
+    /// without a client needs the caller's tokio runtime.
+    ///
+    /// # Errors
+    /// See [`MarkDoneError`]. After an [`Error::Store`] the time may be marked, and may still run: repeat the
+    /// call.
+    ///
+    /// # Cancel safety
+    /// If you drop the future, the same applies. You can safely repeat the call.
+    pub async fn mark_done(
+        &self,
+        name: &str,
+        scheduled: PlannedInstant,
+        reason: &str,
+        by: &str,
+    ) -> Result<MarkedDone, MarkDoneError> {
+        // Before the records, so that a term that begins during the read is not taken for over.
+        let last_token = self.who(name).await?.map_or(FencingToken::FIRST, |lease| lease.token);
+        let before = self.existing(name).await?;
+        let schedule = before.name.clone();
+        let now = self.wall_clock();
+
+        if scheduled > now {
+            return Err(MarkDoneError::NotPast(schedule));
+        }
+        if let Some(held) = before.leader.as_ref().filter(|held| !held.owner.version.contains(READS_REPAIRS))
+        {
+            return Err(MarkDoneError::LeaderTooOld { schedule, leader: Box::new((*held.owner).clone()) });
+        }
+        if runs_of(&before, scheduled).any(|run| run.outcome == RunOutcome::Running) {
+            return Err(MarkDoneError::Running(schedule));
+        }
+
+        let mut entry = Run::new(scheduled, before.token.unwrap_or(last_token), RunOutcome::Succeeded);
+        entry.manual = true;
+        entry.backfill = true;
+        entry.started = Some(now);
+        entry.duration = Some(Duration::ZERO);
+        entry.note = Some(history::head(&format!("marked as done by {by}: {reason}")));
+
+        self.update_record(HISTORY, &schedule, None, |found| {
+            // The next leader would count an interruption only after the repair, and leave the job failing.
+            let mut history = history::parse(found);
+            let last_run =
+                before.last.zip(before.last_claim).map(|(last, claim)| Run::of_claim(last, claim.token));
+            history.settle(last_run, |term| Some(term) == before.token || term > last_token);
+
+            history.record(entry.clone());
+            Some(history::to_text(&mut history))
+        })
+        .await?;
+
+        let unchanged =
+            |found: Option<&Record>| Some(found.map_or_else(String::new, |pause| pause.text.clone()));
+        self.update_record(RecordKind::PAUSE, &schedule, None, unchanged).await?;
+
+        // A leader that has claimed the time since may have started it, or may only have passed it.
+        let mut after = self.existing(name).await?;
+        if after.last_claim != before.last_claim && after.last.is_some_and(|last| last.at == scheduled) {
+            let (client, is_temporary) = self.client()?;
+            client.shared().rest(HISTORY_LAG).await;
+            if is_temporary {
+                client.close().await;
+            }
+            after = self.existing(name).await?;
+        }
+        let last_start =
+            |job| runs_of(job, scheduled).filter(|run| run.node.is_some()).map(|run| run.started).max();
+        if last_start(&after) > last_start(&before) {
+            return Err(MarkDoneError::StartedMeanwhile(schedule));
+        }
+
+        Ok(MarkedDone {
+            was_owed: before.owed(now).iter().any(|time| time.scheduled == scheduled),
+            ignored_by: self.processes_without(READS_REPAIRS).await?,
+        })
+    }
+}
+
+/// The entries of this time that stand for a run.
+fn runs_of(job: &ScheduleRecord, scheduled: PlannedInstant) -> impl Iterator<Item = &Run> {
+    job.history.runs.iter().filter(move |run| run.scheduled == scheduled && !run.outcome.is_skipped())
+}
+
+/// Why a time was not marked as done, or ran all the same.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[non_exhaustive]
+pub enum MarkDoneError {
+    /// The time is in the future. Nothing was recorded.
+    #[error("cannot mark a future time of \"{0}\" as done; to skip future runs, pause the job")]
+    NotPast(LeaseName),
+    /// The run for that time is in progress. Nothing was recorded.
+    #[error(
+        "cannot mark that time of \"{0}\" as done, because its run is in progress; wait for its result, or cancel it first"
+    )]
+    Running(LeaseName),
+    /// The time is marked, but its run had started a moment earlier.
+    #[error(
+        "that time of \"{0}\" is marked as done, but its run had started a moment earlier; check the job's history, and cancel \
+         the run if it must stop"
+    )]
+    StartedMeanwhile(LeaseName),
+    /// The leader could still run that time. Nothing was recorded.
+    #[error("cannot mark a time of \"{schedule}\" as done: its leader {leader} runs simba {}, which could still run that time; \
+             upgrade it first", .leader.version)]
+    LeaderTooOld {
+        /// The schedule.
+        schedule: LeaseName,
+        /// Its leader.
+        leader: Box<Owner>,
+    },
+    /// The store or the client failed, or there is no such schedule.
+    #[error(transparent)]
+    Simba(#[from] Error),
+}

@@ -1,0 +1,187 @@
+//! What a definition of a schedule would do if all nodes had it now. It is the leader's own
+//! [takeover](crate::schedule::takeover) and agenda, applied to the records without a write.
+
+use std::time::Duration;
+
+use simba_backend::{Claimed, FencingToken, PlannedInstant, RecordVersion};
+use simba_core::schedule::{Agenda, Calendar, Run, RunOutcome, Span, Step};
+use simba_schedule::{ScheduleOptions, When};
+
+use super::listing::ScheduleRecord;
+use crate::{
+    job_status::later,
+    schedule::{
+        plan::policy,
+        stored::definition,
+        takeover::{PauseRead, Predecessor, Takeover},
+    },
+};
+
+/// How a definition compares with the one that has led last.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum DefinitionChange {
+    /// The store has no such schedule.
+    New,
+    /// The expression or the [definition](crate::schedule::Schedule::definition) differs.
+    Changed,
+    /// Neither differs.
+    Unchanged,
+}
+
+/// What a definition would do; see [`Preview::of`].
+#[derive(Clone, Debug)]
+#[non_exhaustive]
+pub struct Preview {
+    /// How it compares with the last leader's.
+    pub change: DefinitionChange,
+    /// The past times that would run, in this order, as soon as their lock and their delays allow. The list
+    /// assumes that no further time passes meanwhile, and has at most 1,000 entries.
+    pub runs: Vec<PlannedInstant>,
+    /// The past times that would not run: [missed](RunOutcome::Missed) ones, and
+    /// [those that you have asked to skip](RunOutcome::Paused) with a pause, a switch or a new expression.
+    pub skipped: Vec<Run>,
+    /// Why a time would not run, as the leader would log it.
+    pub notices: Vec<(PlannedInstant, String)>,
+    /// The time of a run that waits for its retry, which the change would cancel.
+    pub cancelled_retry: Option<PlannedInstant>,
+    /// The first run in the future. `None` during a pause that has no end.
+    pub next: Option<PlannedInstant>,
+}
+
+impl Preview {
+    /// Returns what would happen if all nodes had this definition `now`. `job` is what the store has under its
+    /// name. `definition` is as for [`Schedule::definition`](crate::schedule::Schedule::definition).
+    #[must_use]
+    pub fn of(
+        job: Option<&ScheduleRecord>,
+        when: &When,
+        options: &ScheduleOptions,
+        definition: Option<&[u8]>,
+        now: PlannedInstant,
+    ) -> Self {
+        let first_delay = when.delay().map(|delay| options.initial_delay.unwrap_or(delay));
+        let mut preview = Self {
+            change: DefinitionChange::New,
+            runs: Vec::new(),
+            skipped: Vec::new(),
+            notices: Vec::new(),
+            cancelled_retry: None,
+            next: first_delay.map_or_else(|| when.next_after(now), |delay| later(now, delay)),
+        };
+        let Some(job) = job else { return preview };
+
+        let plan = job.history.plan.as_ref();
+        let is_same = job.pattern.as_deref() == Some(&when.to_string())
+            && plan.and_then(|plan| plan.definition.clone()) == definition.map(definition::hash);
+        preview.change = if is_same { DefinitionChange::Unchanged } else { DefinitionChange::Changed };
+        if !is_same {
+            preview.cancelled_retry =
+                job.history.runs.iter().find(|run| run.awaits_retry()).map(|run| run.scheduled);
+        }
+
+        // All nodes get the job, so the last leader's node stands for them.
+        let node = plan.and_then(|plan| plan.node.as_ref());
+        let next_token = job.last_claim.and_then(|claim| FencingToken::new(claim.token.get() + 1));
+        let takeover = Takeover {
+            history: &job.history,
+            predecessor: predecessor(job, now),
+            when,
+            policy: policy(options),
+            initial_delay: options.initial_delay,
+            spread: options.jitter,
+            node,
+            token: job.token.or(next_token).unwrap_or(FencingToken::FIRST),
+            candidate_since: now,
+            defined_at: now,
+            handover_time: Duration::ZERO,
+            began_at: now,
+            now,
+        };
+
+        if when.delay().is_some() {
+            preview.next = takeover.rest_of_delay().map_or(preview.next, |rest| later(now, rest));
+        } else {
+            preview.follow(job, &takeover, options);
+        }
+
+        if let Some(pause) = job.pause.as_ref().filter(|pause| pause.is_active(now)) {
+            preview.next = pause.end().and_then(|end| when.next_after(end).or(preview.next.max(Some(end))));
+        }
+        preview
+    }
+
+    /// Turns it into the preview of a job that all nodes switch off: what would have run is skipped.
+    pub fn disable(&mut self) {
+        let skipped = |time| Run::skipped(Span::single(time), FencingToken::FIRST, RunOutcome::Paused);
+        self.skipped.extend(self.runs.drain(..).map(skipped));
+        self.next = None;
+    }
+
+    /// Takes the steps of a leader whose runs take no time.
+    fn follow(&mut self, job: &ScheduleRecord, takeover: &Takeover<'_>, options: &ScheduleOptions) {
+        let Takeover { when, token, now, .. } = *takeover;
+        let pause = PauseRead { version: RecordVersion::NONE, pause: job.pause.clone(), asked_at: now };
+        let start = takeover.by_calendar(job.last_claim, &pause);
+        let mut agenda = start.agenda;
+        self.skipped = start.skipped;
+        self.notices = start.notices;
+
+        // The history has no entry for a time that counts as done under a new expression.
+        if let Some(time) = agenda.skipped_by_installation()
+            && self.notices.iter().any(|(noticed, _)| *noticed == time)
+            && self.skipped.iter().all(|run| run.scheduled != time)
+        {
+            self.skipped.push(Run::skipped(Span::single(time), token, RunOutcome::Paused));
+        }
+
+        agenda.read_pause(pause.version, pause.pause.as_ref(), now, now);
+        if is_running_scheduled(job) {
+            agenda.account_mut().attend(now, now);
+        }
+
+        while self.runs.len() < Agenda::<When>::COUNTED as usize
+            && let Step::Claim { planned, missed } = agenda.step(now)
+        {
+            if let Some(first) = agenda.first_unclaimed()
+                && let Some(times) = Span::before(when, first, planned)
+                && missed > 0
+            {
+                self.skipped.push(Run::skipped(times, token, RunOutcome::Missed));
+            }
+
+            let is_abandoned = agenda.restarts(planned)
+                && options.max_restarts.is_some_and(|limit| !job.history.may_restart(planned, limit));
+            if !is_abandoned && !agenda.account().has_succeeded(planned) {
+                self.runs.push(planned);
+            }
+            agenda.claimed(planned, Claimed::Granted, true);
+            agenda.finished(planned);
+        }
+        self.skipped
+            .extend(agenda.account().missed().map(|times| Run::skipped(times, token, RunOutcome::Missed)));
+
+        // Only news.
+        let is_recorded = |run: &Run| {
+            let mut entries = job.history.runs.iter().filter(|known| known.outcome == run.outcome);
+            entries.any(|known| known.scheduled == run.scheduled && known.missed >= run.missed)
+        };
+        self.skipped.retain(|run| !is_recorded(run));
+    }
+}
+
+/// A leader replaces its definition within its term.
+fn predecessor(job: &ScheduleRecord, now: PlannedInstant) -> Predecessor {
+    if job.token.is_none() {
+        return Predecessor::EarlierTerm;
+    }
+
+    // The times that pass during a scheduled run are left to the policy.
+    let due =
+        if is_running_scheduled(job) { None } else { job.account(now).and_then(|account| account.due(now)) };
+    Predecessor::Definition(due.or(job.status(now).next))
+}
+
+fn is_running_scheduled(job: &ScheduleRecord) -> bool {
+    job.history.runs.iter().any(|run| run.outcome == RunOutcome::Running && !run.manual)
+}
