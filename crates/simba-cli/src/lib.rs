@@ -153,10 +153,12 @@ fn dispatch(cli: Cli) -> Result<ExitCode, Exit> {
         Command::Cron(args) if args.check => {
             command::cron::check(&Settings::load_for_check(&global)?, &args, format)
         }
+        Command::Cron(args) if args.plan => command::cron_plan::plan(&settings()?, &args, format),
         Command::Cron(args) => command::cron::cron(settings()?, &args),
         Command::Jobs(args) => command::jobs::jobs(&settings()?, &args, format),
         Command::Trigger(args) => command::trigger::trigger(&settings()?, &args, format),
         Command::History(args) => command::history::history(&settings()?, &args, format),
+        Command::MarkDone(args) => command::manage::mark_done(&settings()?, &args, format),
         Command::Cancel(args) => command::manage::cancel(&settings()?, &args, format),
         Command::Pause(args) => command::manage::pause(&settings()?, &args, format),
         Command::Resume(args) => command::manage::resume(&settings()?, &args, format),

@@ -18,7 +18,7 @@ use simba::{
 pub(crate) use self::{
     global::Global,
     operations::*,
-    schedules::{CancelArgs, CronArgs, PauseArgs, PlacementArgs, ScheduleArgs},
+    schedules::{CancelArgs, CronArgs, HistoryArgs, MarkDoneArgs, PauseArgs, PlacementArgs, ScheduleArgs},
 };
 use crate::{address::Address, duration, exit::BUSY, mail};
 
@@ -79,7 +79,13 @@ pub(crate) enum Command {
     /// --timeout, and with 69 if the leader is too old.
     Cancel(CancelArgs),
     /// List the last 20 runs of a schedule, newest first.
-    History(ScheduleArgs),
+    History(HistoryArgs),
+    /// Record that a scheduled time was done outside Simba.
+    ///
+    /// It counts like a successful `simba trigger --at`, but runs nothing and needs no leader. Simba never
+    /// starts that time afterwards. Exits with 64 for a future time, with 75 if its run is in progress, and
+    /// with 69 if the leader is too old.
+    MarkDone(MarkDoneArgs),
     /// Pause a schedule on all hosts.
     ///
     /// Once this command returns, no host claims another scheduled run. A run in progress continues, and

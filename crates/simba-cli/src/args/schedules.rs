@@ -1,9 +1,9 @@
-//! The arguments of `cron`, `history`, `cancel`, `pause`, `resume` and `retire`.
+//! The arguments of `cron`, `history`, `cancel`, `mark-done`, `pause`, `resume` and `retire`.
 
 use std::{path::PathBuf, time::Duration};
 
 use clap::Args;
-use simba::LeaseName;
+use simba::{LeaseName, PlannedInstant};
 
 use super::ListenArgs;
 use crate::duration;
@@ -15,6 +15,10 @@ pub(crate) struct CronArgs {
     /// Validate the file, print each job's next run, and exit. Does not contact the store.
     #[arg(long)]
     pub(crate) check: bool,
+    /// Print what would run or be skipped if all hosts loaded the file now, and exit. Reads the store, and
+    /// changes nothing.
+    #[arg(long, conflicts_with_all = ["check", "import", "test_alert"])]
+    pub(crate) plan: bool,
     /// Print a jobs file for the crontab in FILE, and exit. Use - for standard input.
     #[arg(long, conflicts_with = "check")]
     pub(crate) import: bool,
@@ -65,6 +69,27 @@ pub(crate) struct PlacementArgs {
 pub(crate) struct ScheduleArgs {
     /// Name of the schedule.
     pub(crate) name: LeaseName,
+}
+
+#[derive(Debug, Args)]
+pub(crate) struct HistoryArgs {
+    /// Name of the schedule.
+    pub(crate) name: LeaseName,
+    /// List the scheduled times that still lack a success instead, oldest first.
+    #[arg(long)]
+    pub(crate) owed: bool,
+}
+
+#[derive(Debug, Args)]
+pub(crate) struct MarkDoneArgs {
+    /// Name of the schedule.
+    pub(crate) name: LeaseName,
+    /// The scheduled time, as `simba history NAME --owed` prints it.
+    #[arg(long, value_name = "TIME", value_parser = simba::jobs::text::time)]
+    pub(crate) at: PlannedInstant,
+    /// How the work was done, shown in `simba history`.
+    #[arg(long, value_name = "TEXT")]
+    pub(crate) reason: String,
 }
 
 #[derive(Debug, Args)]

@@ -10,7 +10,7 @@ const COMMON: [(&str, &str); 5] = [
     ("run", "wait busy-ok hold-at-least slots max-run shell url lease"),
     ("lead", "on-exit priority advertise listen shell url lease"),
     ("every", "every cron tz after next retries max-run lock mail-to shell url"),
-    ("cron", "check import system test-alert listen url"),
+    ("cron", "check plan import system test-alert listen url"),
     ("join", "partitions grace listen shell url lease"),
 ];
 

@@ -1,18 +1,19 @@
-//! `simba history NAME`: lists the last runs of a schedule.
+//! `simba history NAME`: lists the last runs of a schedule, or the times that lack a success.
 
 use std::process::ExitCode;
 
 use serde::Serialize;
 use simba::{
-    PlannedInstant,
-    schedule::{Run, RunOutcome},
+    Error, PlannedInstant,
+    schedule::{OwedTime, Run, RunOutcome},
 };
 
 use super::manage::with_schedule;
 use crate::{
-    args::ScheduleArgs,
+    args::HistoryArgs,
     duration::show,
-    exit::Exit,
+    exit::{Exit, UNAVAILABLE},
+    job::now,
     log,
     output::{self, Format},
     screen::printable,
@@ -63,7 +64,11 @@ impl<'a> RunJson<'a> {
     }
 }
 
-pub(crate) fn history(settings: &Settings, args: &ScheduleArgs, format: Format) -> Result<ExitCode, Exit> {
+pub(crate) fn history(settings: &Settings, args: &HistoryArgs, format: Format) -> Result<ExitCode, Exit> {
+    if args.owed {
+        return owed(settings, args, format);
+    }
+
     let name = args.name.as_str();
     let history = with_schedule(settings, &args.name, async |store| {
         for warning in store.schedule(name).await?.into_iter().flat_map(|job| job.warnings) {
@@ -110,6 +115,59 @@ pub(crate) fn history(settings: &Settings, args: &ScheduleArgs, format: Format) 
     Ok(ExitCode::SUCCESS)
 }
 
+fn owed(settings: &Settings, args: &HistoryArgs, format: Format) -> Result<ExitCode, Exit> {
+    let name = args.name.as_str();
+    let job = with_schedule(settings, &args.name, async |store| {
+        // Fails if the store keeps no history, where an empty list would mislead.
+        store.history(name).await?;
+        store.schedule(name).await?.ok_or_else(|| Error::NoSchedule(args.name.clone()))
+    })?;
+    let Some(when) = &job.when else {
+        let text = format!(
+            "cannot tell which times {name:?} owes: its leader runs an older version of simba, which records no schedule"
+        );
+        return Err(Exit::new(UNAVAILABLE, text));
+    };
+
+    let times = job.owed(now());
+    let state = |time: &OwedTime| time.outcome.map_or("due", RunOutcome::as_str);
+    if format == Format::Json {
+        let describe = |time: &OwedTime| {
+            serde_json::json!({
+                "scheduled": output::instant(time.scheduled),
+                "scheduled_ms": time.scheduled.as_millis(),
+                "outcome": state(time),
+                "final": time.is_final,
+            })
+        };
+        output::json(
+            &serde_json::json!({ "v": 1, "name": name, "owed": Vec::from_iter(times.iter().map(describe)) }),
+        );
+        return Ok(ExitCode::SUCCESS);
+    }
+    if times.is_empty() {
+        log::info(format!("no scheduled time in the history of {name:?} lacks a success"));
+        return Ok(ExitCode::SUCCESS);
+    }
+
+    let row = |time: &OwedTime| {
+        let next = match time.outcome {
+            _ if time.is_final => "will not run by itself",
+            Some(RunOutcome::Running) => "in progress",
+            _ => "may still run by itself",
+        };
+        [output::local(when, time.scheduled), state(time).replace('_', " "), next.to_owned()]
+    };
+    output::table(["SCHEDULED", "OUTCOME", "DETAIL"], times.iter().map(row), &[]);
+
+    if times.iter().any(|time| time.is_final) {
+        log::info(format!(
+            "to run a time: simba trigger {name} --at TIME; if its work is done: simba mark-done {name} --at TIME --reason TEXT"
+        ));
+    }
+    Ok(ExitCode::SUCCESS)
+}
+
 fn outcome(run: &Run) -> String {
     let mut text = match (run.outcome, run.exit_code, &run.error) {
         (RunOutcome::Failed, Some(code), _) => format!("failed, code {code}"),
@@ -127,7 +185,9 @@ fn outcome(run: &Run) -> String {
         (outcome, ..) => outcome.as_str().replace('_', " "),
     };
 
-    if run.manual {
+    // A time that was marked as done has run on no node, and its note says so.
+    let is_marked = run.backfill && run.node.is_none();
+    if run.manual && !is_marked {
         text.push_str(" (triggered manually)");
     }
     if run.attempt > 1 || run.retried {

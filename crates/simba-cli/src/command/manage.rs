@@ -1,16 +1,16 @@
-//! `simba cancel`, `simba pause`, `simba resume` and `simba retire`.
+//! `simba cancel`, `simba mark-done`, `simba pause`, `simba resume` and `simba retire`.
 
 use std::{process::ExitCode, time::Duration};
 
 use serde_json::json;
 use simba::{
     Error, Inspector, LeaseName, PlannedInstant,
-    schedule::{CancelError, PauseOptions, RunOutcome},
+    schedule::{CancelError, MarkDoneError, PauseOptions, RunOutcome},
 };
 
 use super::leases::store_is_missing;
 use crate::{
-    args::{CancelArgs, PauseArgs, ScheduleArgs},
+    args::{CancelArgs, MarkDoneArgs, PauseArgs, ScheduleArgs},
     exit::{BUSY, Exit, NO, UNAVAILABLE, USAGE},
     log,
     output::{self, Format},
@@ -97,6 +97,60 @@ pub(crate) fn cancel(settings: &Settings, args: &CancelArgs, format: Format) -> 
         Format::Text => output::line(format!("{name}: the run for {scheduled} ended first: {outcome}")),
     };
     Ok(if is_cancelled { ExitCode::SUCCESS } else { NO.into() })
+}
+
+pub(crate) fn mark_done(settings: &Settings, args: &MarkDoneArgs, format: Format) -> Result<ExitCode, Exit> {
+    let name = args.name.as_str();
+    if args.reason.trim().is_empty() {
+        return Err(Exit::new(
+            USAGE,
+            "--reason is empty; say how the work was done, for those who read the history",
+        ));
+    }
+
+    let marked = with_schedule(settings, &args.name, async |store| {
+        match store.mark_done(name, args.at, &args.reason, &operator()).await {
+            Err(MarkDoneError::Simba(error @ Error::NoSchedule(_))) => Err(error),
+            marked => Ok(marked),
+        }
+    })?;
+    let marked = marked.map_err(|error| match error {
+        MarkDoneError::NotPast(_) => Exit::new(USAGE, error.to_string()),
+        MarkDoneError::Running(_) => Exit::new(BUSY, error.to_string()),
+        MarkDoneError::StartedMeanwhile(_) => Exit::new(NO, error.to_string()),
+        MarkDoneError::Simba(error) => {
+            let exit = Exit::from(error);
+            Exit::new(exit.code, format!("{}\nthe time may still run; repeat this command", exit.message))
+        }
+        _ => Exit::new(UNAVAILABLE, error.to_string()),
+    })?;
+
+    let scheduled = output::instant(args.at);
+    let ignored_by: Vec<String> = marked.ignored_by.iter().map(ToString::to_string).collect();
+    match format {
+        Format::Json => output::json(&json!({
+            "v": 1,
+            "name": name,
+            "scheduled": scheduled,
+            "scheduled_ms": args.at.as_millis(),
+            "was_owed": marked.was_owed,
+            "ignored_by": ignored_by,
+        })),
+        Format::Text => output::line(format!("{name}: marked {scheduled} as done")),
+    };
+
+    if !marked.was_owed {
+        log::warn(format!(
+            "{scheduled} was not among the times that lack a success; if you meant another, see `simba history {name} --owed`"
+        ));
+    }
+    if !ignored_by.is_empty() {
+        log::warn(format!(
+            "these processes run an older version of simba, and could still run that time if they lead {name:?}: {}; upgrade or stop them",
+            ignored_by.join(", ")
+        ));
+    }
+    Ok(ExitCode::SUCCESS)
 }
 
 pub(crate) fn pause(settings: &Settings, args: &PauseArgs, format: Format) -> Result<ExitCode, Exit> {

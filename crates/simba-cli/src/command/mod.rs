@@ -3,9 +3,9 @@
 //! | verbs | file |
 //! |---|---|
 //! | `run` | `run.rs`, and `result_file.rs` for `--result-file` |
-//! | `lead`, `every`, `cron`, `join`, `check` | a file each, and `absence.rs` for `join` |
+//! | `lead`, `every`, `cron`, `join`, `check` | a file each, `absence.rs` for `join`, and `cron_plan.rs` for `cron --plan` |
 //! | `jobs`, `history`, `trigger`, `health` | a file each |
-//! | `cancel`, `pause`, `resume`, `retire` | `manage.rs` |
+//! | `cancel`, `mark-done`, `pause`, `resume`, `retire` | `manage.rs` |
 //! | `step-down`, `drain` | `handover.rs`, and `holders.rs` for the processes that could not be asked |
 //! | `status`, `who`, `wait`, `watch`, `nodes` | a file each, and `leases.rs` for what they share |
 //! | `groups`, `resize` | `groups.rs`, and `slots.rs` for semaphores |
@@ -21,6 +21,7 @@ pub(crate) mod check;
 pub(crate) mod config;
 mod confirm;
 pub(crate) mod cron;
+pub(crate) mod cron_plan;
 pub(crate) mod doctor;
 pub(crate) mod every;
 pub(crate) mod evict;

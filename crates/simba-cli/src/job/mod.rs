@@ -70,7 +70,7 @@ impl Job {
     }
 }
 
-fn now() -> PlannedInstant {
+pub(crate) fn now() -> PlannedInstant {
     PlannedInstant::from_millis(BootClock.unix_millis()).unwrap_or_default()
 }
 
