@@ -64,6 +64,9 @@ fn clippy(target: &str, args: &[&str]) -> Result<Command, String> {
         ])
         .args(args);
     suites::lint(&mut command);
+    // Behind the usual script, a compiler cache such as sccache does not find the other toolchain's targets.
+    command.env("RUSTC_WORKSPACE_WRAPPER", "clippy-driver");
+
     // Nothing is linked, so the C code of the dependencies needs neither a compiler nor an SDK.
     for tool in ["TARGET_CC", "TARGET_AR"] {
         command.env(tool, concat!(env!("CARGO_MANIFEST_DIR"), "/no-cc"));

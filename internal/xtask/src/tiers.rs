@@ -206,7 +206,7 @@ mod tests {
     }
 
     #[test]
-    fn more_worlds_run_in_ci_and_in_the_last_tier() {
+    fn long_simulations_run_in_ci_and_in_the_last_tier() {
         let simulation = Program::named("simba-sim", "client");
         let test = "jobs::more_worlds::a";
 
