@@ -75,8 +75,8 @@ pub(crate) async fn connect(
     }
     builder = builder.drainable(drainable == Drainable::Yes);
 
-    let mut reporter =
-        Reporter::new(patience == Patience::Endless || log::style().verbose || log::style().json);
+    let is_service = patience == Patience::Endless;
+    let mut reporter = Reporter::new(is_service || log::style().verbose || log::style().json, !is_service);
     builder = builder.on_event(move |event| reporter.report(event));
 
     let client = library_log::follow(|| builder.build())?;

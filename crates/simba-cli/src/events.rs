@@ -47,6 +47,8 @@ pub(crate) const REPORTED: &[&str] = &[
 pub(crate) struct Reporter {
     /// A short run on a host without a directory for sockets is no reason for a mail by cron.
     is_service: bool,
+    /// The process may exit at a failure, so its messages promise no retry.
+    may_give_up: bool,
     /// Why the last lease was lost. A lost session takes all leases with it, and one message is enough for
     /// them.
     loss: String,
@@ -61,8 +63,8 @@ pub(crate) struct Reporter {
 }
 
 impl Reporter {
-    pub(crate) fn new(is_service: bool) -> Self {
-        Self { is_service, ..Self::default() }
+    pub(crate) fn new(is_service: bool, may_give_up: bool) -> Self {
+        Self { is_service, may_give_up, ..Self::default() }
     }
 
     pub(crate) fn report(&mut self, event: &Event) {
@@ -76,7 +78,6 @@ impl Reporter {
             | Event::TokenRegressed { .. }
             | Event::TokenRaised { .. }
             | Event::TokenNotRaised { .. }
-            | Event::ReleaseFailed { .. }
             | Event::PatternsDiffer { .. }
             | Event::PatternCaution { .. }
             | Event::RunCutOff { .. }
@@ -85,6 +86,10 @@ impl Reporter {
             | Event::ScheduleNotice { .. }
             | Event::PlacementUnavailable { .. }
             | Event::Lagged(_) => print(event, log::warn),
+            Event::ReleaseFailed { failure, .. } => log::warn(self.failed(
+                "the store did not confirm the release of a lease, which may stay held until it expires",
+                failure,
+            )),
             Event::Drained { .. } | Event::Moving { .. } => print(event, log::info),
             Event::Undrainable { .. } if self.is_service => print(event, log::warn),
             Event::ScheduleHeldUp { name, why } | Event::NotAdvertised { name, why, .. }
@@ -130,23 +135,27 @@ impl Reporter {
             {
                 self.no_session = true;
                 self.other_store = true;
-                outage_begins(&format!("cannot open a session; retrying: {failure}"));
+                outage_begins(&self.failed("cannot open a session", failure));
             }
             Event::SessionSuspended { failure, .. } | Event::OpenFailed { failure, .. }
                 if self.had_a_session && !replace(&mut self.no_session, true) =>
             {
-                outage_begins(&format!("cannot renew the session; retrying: {failure}"));
+                outage_begins(&self.failed("cannot renew the session", failure));
             }
             Event::AttemptFailed { failure, .. }
                 if !self.no_session && !replace(&mut self.no_lease, true) =>
             {
-                outage_begins(&format!("cannot acquire the lease; retrying: {failure}"));
+                outage_begins(&self.failed("cannot acquire the lease", failure));
             }
             Event::Elected { .. } | Event::Refused { .. } if take(&mut self.no_lease) => {
                 outage_ends("the store is granting leases again");
             }
             _ => {}
         }
+    }
+
+    fn failed(&self, what: &str, failure: &Failure) -> String {
+        if self.may_give_up { format!("{what}: {failure}") } else { format!("{what}; retrying: {failure}") }
     }
 }
 

@@ -69,6 +69,7 @@ fn an_unconfirmed_release_is_not_reported_as_done() {
     let once = ran(&stage, &server, &["run", "once", LONG_LEASE, OFTEN, "--wait=80s", "-c", &silence]);
     assert_eq!(once.code, Some(0), "the command's own: {once:?}");
     assert!(once.err.contains("did not confirm the release"), "{once:?}");
+    assert!(!once.err.contains("expires; retrying"), "it has exited: {once:?}");
     server.process().thaw();
 
     for (name, verb) in [("job", &["step-down", "job"][..]), ("other", &["drain", "--for", "1h"])] {
