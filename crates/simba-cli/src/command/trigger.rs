@@ -96,6 +96,11 @@ async fn request(
     log::info(format!("{name:?} started{at}"));
 
     let (state, code) = if args.wait { wait(&run, signals).await? } else { ("started", None) };
+    if state == "failed" {
+        let with_code = code.map_or_else(String::new, |code| format!(" with code {code}"));
+        log::warn(format!("{name:?} failed{with_code}; see `simba history {name}` and the leader's log"));
+    }
+
     if format == Format::Json {
         output::json(&TriggerJson { v: 1, name, state, exit_code: code, leader });
     }

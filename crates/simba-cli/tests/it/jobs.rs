@@ -19,11 +19,9 @@ fn a_job_can_be_triggered_manually_and_its_result_is_shown() {
         ["every", "job", "--cron", "0 3 1 1 *", LONG_LEASE, OFTEN, "--log-format", "json", "-c", &line];
     let host = stage.spawn(&args);
     stage.until_held("job");
-    assert_eq!(
-        stage.run(&["trigger", "job", "--wait", "--timeout", "60s"]).code,
-        Some(3),
-        "the command's own code"
-    );
+    let triggered = stage.run(&["trigger", "job", "--wait", "--timeout", "60s"]);
+    assert_eq!(triggered.code, Some(3), "the command's own code");
+    assert!(triggered.err.contains("\"job\" failed with code 3"), "{triggered:?}");
     assert_eq!(stage.read("log"), "manual: 1\n");
 
     let job = job(&stage);
