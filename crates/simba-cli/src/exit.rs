@@ -5,7 +5,7 @@ use std::{io::ErrorKind, process::ExitCode};
 use rustix::process::Signal;
 use simba::backend::{Failure, FailureKind};
 
-use crate::duration::show;
+use crate::{duration::show, guard::Shortage};
 
 /// For queries: the lease is free, or the doctor has warnings.
 pub(crate) const NO: u8 = 1;
@@ -59,7 +59,8 @@ impl Exit {
 
     /// The system refused a thread.
     pub(crate) fn no_thread(error: &std::io::Error) -> Self {
-        Self::new(INTERNAL, format!("cannot start a thread: {}", refused(error)))
+        let why = Shortage::of(error).map_or_else(|| error.to_string(), |shortage| shortage.to_string());
+        Self::new(INTERNAL, format!("cannot start a thread: {why}"))
     }
 
     pub(crate) fn bug(what: impl std::fmt::Display) -> Self {
@@ -139,14 +140,4 @@ impl From<std::io::Error> for Exit {
     fn from(error: std::io::Error) -> Self {
         Self::new(INTERNAL, format!("operating system error: {error}"))
     }
-}
-
-/// Why the system refused a process or a thread, and what to do.
-pub(crate) fn refused(error: &std::io::Error) -> String {
-    let advice = if error.kind() == ErrorKind::WouldBlock {
-        "; too many processes: raise the limit (ulimit -u, systemd's TasksMax=, or the container's PID limit)"
-    } else {
-        ""
-    };
-    format!("{error}{advice}")
 }

@@ -1,6 +1,6 @@
 //! The runtime of a command.
 
-use std::future::Future;
+use std::{future::Future, time::Duration};
 
 use tokio::runtime::Builder;
 
@@ -11,6 +11,8 @@ pub(crate) fn block_on<T>(act: impl Future<Output = Result<T, Exit>>) -> Result<
     // Looking up a host's name takes a thread, without which the runtime panics.
     let trial = std::thread::Builder::new().spawn(|| ()).map_err(|error| Exit::no_thread(&error))?;
     drop(trial.join());
-    let runtime = Builder::new_current_thread().enable_all().build();
+
+    // Such threads stay, because the system may refuse a new one later, while many commands run.
+    let runtime = Builder::new_current_thread().enable_all().thread_keep_alive(Duration::MAX).build();
     runtime.map_err(|error| Exit::new(INTERNAL, format!("cannot start a runtime: {error}")))?.block_on(act)
 }

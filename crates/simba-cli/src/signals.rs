@@ -235,6 +235,14 @@ impl Signals {
         self.endings > 0
     }
 
+    /// Like [`ending`](Self::ending), but returns at once if such a signal came earlier.
+    pub(crate) async fn ended(&mut self) -> Signal {
+        match self.last_ending {
+            Some((signal, _)) => signal,
+            None => self.ending().await,
+        }
+    }
+
     pub(crate) const fn was_asked_twice(&self) -> bool {
         self.endings > 1
     }

@@ -45,6 +45,9 @@ pub(crate) const PROGRESS_VARIABLE: &str = "SIMBA_PROGRESS_SOCK";
 /// How long to wait for the keeper, which answers at once.
 const KEEPER_TIMEOUT: Duration = Duration::from_secs(1);
 
+/// The pause after a connection could not be accepted.
+const ACCEPT_RETRY: Duration = Duration::from_millis(20);
+
 /// The sockets. Dropping them removes the file and its directory.
 #[derive(Debug)]
 pub(crate) struct TermSocket {
@@ -102,7 +105,10 @@ impl TermSocket {
             });
             clients.find(Poll::is_ready).unwrap_or(Poll::Pending)
         });
-        let Ok((stream, is_progress)) = client.await else { return };
+        let Ok((stream, is_progress)) = client.await else {
+            // Without a free descriptor the client stays in the queue, and the caller would spin.
+            return tokio::time::sleep(ACCEPT_RETRY).await;
+        };
         if is_progress && may_report_progress(&stream) {
             term.progress();
         }

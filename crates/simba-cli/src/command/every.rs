@@ -48,6 +48,9 @@ pub(crate) fn every(settings: Settings, args: &EveryArgs, format: Format) -> Res
 
     http::begin(&args.page, &settings)?;
     block_on(LocalSet::new().run_until(async {
+        // The reporter needs this thread, and a wait for the store may end in a shortage.
+        drop(tokio::task::spawn_blocking(|| ()));
+
         let mut signals = handle_signals(&job.plan)?;
         let outages = Outages::watch(&settings, [&job]);
         let node = Node::for_service(settings, &job.plan.start, &mut signals).await?;

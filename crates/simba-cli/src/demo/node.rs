@@ -47,7 +47,7 @@ fn die_with_parent() -> Result<(), Exit> {
     let Some(parent) = std::env::var(PARENT).ok().and_then(|pid| pid.parse::<u32>().ok()) else {
         return Ok(());
     };
-    crate::platform::die_with(parent)
+    crate::platform::die_with(parent)?
         .then_some(())
         .ok_or_else(|| Exit::new(INTERNAL, "the demo has already exited"))
 }

@@ -12,7 +12,7 @@ use std::{
     process::{Command, ExitCode},
 };
 
-use super::{Launch, stdin::receive_descriptor};
+use super::{Launch, Shortage, stdin::receive_descriptor};
 use crate::{
     exit::{MISSING, NOT_EXECUTABLE, unstarted},
     log,
@@ -34,26 +34,36 @@ pub(crate) fn exec(args: &ExecArgs) -> ExitCode {
     let Some((program, rest)) = args.command.split_first() else { return ExitCode::from(MISSING) };
     let mut command = Command::new(program);
 
+    let Ok((mut guard, stdin)) = connect() else { return guard_has_exited() };
+
     // Changing the user clears the parent-death signal, so it comes first.
-    let connected = connect().map(|(guard, stdin)| (Launch::apply(&mut command, &stdin), guard, stdin));
-    let Some((launched, mut guard, stdin)) = connected.ok().filter(|_| die_with(args.guard)) else {
-        // Nobody would end the command in time.
-        log::warn("cannot run the command: its guard process has exited");
-        return ExitCode::from(NOT_EXECUTABLE);
+    let error = match Launch::apply(&mut command, &stdin).and_then(|()| die_with(args.guard)) {
+        Ok(true) => command.args(rest).stdin(stdin).exec(),
+        Ok(false) => return guard_has_exited(),
+        Err(error) => error,
     };
 
-    let error = launched.err().unwrap_or_else(|| command.args(rest).stdin(stdin).exec());
-    let advice = if error.kind() == ErrorKind::NotFound && Path::new(program).exists() {
-        "; the file exists but its interpreter or dynamic loader does not: check its #! line, or whether it was built for another system"
-    } else {
-        ""
-    };
-    log::warn(format!("cannot run {}: {error}{advice}", program.display()));
+    // The keeper logs a shortage, once for all attempts.
+    let shortage = Shortage::of(&error);
+    if shortage.is_none() {
+        let advice = if error.kind() == ErrorKind::NotFound && Path::new(program).exists() {
+            "; the file exists but its interpreter or dynamic loader does not: check its #! line, or whether it was built for another system"
+        } else {
+            ""
+        };
+        log::warn(format!("cannot run {}: {error}{advice}", program.display()));
+    }
 
     // Reports the failed start explicitly. The exit code is ambiguous: a script may return 127 after half its
     // work.
-    guard.write_all(b"!").ok();
+    guard.write_all(&[shortage.map_or(0, Shortage::number)]).ok();
     ExitCode::from(unstarted(error.kind()))
+}
+
+/// Nobody would end the command in time.
+fn guard_has_exited() -> ExitCode {
+    log::warn("cannot run the command: its guard process has exited");
+    ExitCode::from(NOT_EXECUTABLE)
 }
 
 /// Waits until the guard lets the command start. Returns the socket to the guard, which an `exec` closes, and

@@ -81,6 +81,11 @@ fn guards() -> parking_lot::MutexGuard<'static, BTreeSet<u32>> {
     GUARDS.lock()
 }
 
+/// Whether this process runs a command.
+pub(crate) fn has_guards() -> bool {
+    !guards().is_empty()
+}
+
 /// The least time between two searches for orphans. Each lists all guards, and each guard's exit prompts one.
 const REAP_INTERVAL: Duration = Duration::from_millis(50);
 
@@ -128,7 +133,7 @@ pub(crate) struct GuardHandle {
 
 impl GuardHandle {
     /// Starts the guard, which starts the command. Must be called on the main thread: the parent-death signal
-    /// follows the thread that starts a process.
+    /// follows the thread that starts a process. After an error, nothing has started.
     pub(crate) fn spawn(spec: &CommandSpec, pipes: Pipes) -> io::Result<Self> {
         // If the guard is killed, this process inherits its children.
         adopt_orphans()?;
@@ -137,8 +142,13 @@ impl GuardHandle {
         // macOS ignores DONTWAIT when it sends.
         control.set_write_timeout(Some(Duration::from_millis(1)))?;
         let main = Arc::default();
-        // First, since the system may refuse a thread, and nothing runs yet.
+
+        // These come first, since the system may refuse a thread or a descriptor, and nothing runs yet.
         let reports = read_reports(control.try_clone()?, Arc::clone(&main))?;
+        send_stdin(&control, &spec.stdin)?;
+        if spec.children == Children::WaitExceptDaemons {
+            send_descriptor(&control, &io::stderr().as_fd().try_clone_to_owned()?)?;
+        }
 
         let mut command = own_program();
         command
@@ -185,14 +195,7 @@ impl GuardHandle {
 
         let process = command.spawn()?;
         let listed = Some(Listed::new(process.id()));
-        drop(command);
-
-        let guard = Self { control, process, listed, reports, main };
-        send_stdin(&guard.control, &spec.stdin)?;
-        if spec.children == Children::WaitExceptDaemons {
-            send_descriptor(&guard.control, &io::stderr().as_fd().try_clone_to_owned()?)?;
-        }
-        Ok(guard)
+        Ok(Self { control, process, listed, reports, main })
     }
 
     /// Waits for the next report. Returns `None` if the guard is gone.

@@ -24,6 +24,8 @@ use rustix::{
 };
 use serde::{Deserialize, Serialize};
 
+use super::Shortage;
+
 /// Carries a [`Launch`] to `__exec`. Arguments would show the job's environment to all users.
 const VARIABLE: &str = "SIMBA_INTERNAL_LAUNCH";
 
@@ -98,21 +100,25 @@ impl Launch {
 
         let user = launch.account()?;
         if let Some(user) = &user {
-            become_user(user, stdin).map_err(|error| {
-                io::Error::other(format!("cannot become the user {:?}: {error}", user.name))
-            })?;
+            become_user(user, stdin)
+                .map_err(|error| explain(format!("cannot become the user {:?}", user.name), error))?;
             command.env("HOME", &user.dir).env("USER", &user.name).env("LOGNAME", &user.name);
         }
 
         if let Some(directory) = launch.directory(user.as_ref()) {
             env::set_current_dir(&directory)
-                .map_err(|error| io::Error::other(format!("cannot enter {directory:?}: {error}")))?;
+                .map_err(|error| explain(format!("cannot enter {directory:?}"), error))?;
             command.env("PWD", directory);
         }
 
         command.env_remove(VARIABLE).envs(launch.env);
         Ok(())
     }
+}
+
+/// A shortage keeps its error number, by which the caller recognizes it.
+fn explain(what: String, error: io::Error) -> io::Error {
+    if Shortage::of(&error).is_some() { error } else { io::Error::other(format!("{what}: {error}")) }
 }
 
 fn become_user(user: &User, stdin: &OwnedFd) -> io::Result<()> {

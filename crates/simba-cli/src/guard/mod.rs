@@ -55,14 +55,16 @@ mod handle;
 mod launch;
 mod notice;
 mod process;
+mod shortage;
 mod stdin;
 mod wire;
 
 pub(crate) use children::Children;
 pub(crate) use entry::run_if_internal;
-pub(crate) use handle::{CommandSpec, GuardHandle, KillTiming, Pipes, reap_orphans};
+pub(crate) use handle::{CommandSpec, GuardHandle, KillTiming, Pipes, has_guards, reap_orphans};
 pub(crate) use launch::{Launch, raise_file_limit};
 pub(crate) use notice::flags_as_keys;
+pub(crate) use shortage::Shortage;
 pub(crate) use stdin::Stdin;
 pub(crate) use wire::{Ended, Report, signal_from_name};
 

@@ -13,12 +13,14 @@ use std::{
 
 use rustix::{
     event::{PollFd, PollFlags, Timespec, poll},
-    io::{Errno, ioctl_fionread},
+    io::Errno,
+    net::{RecvFlags, recv},
     process::{Pid, Signal, WaitStatus},
     stdio::{dup2_stderr, dup2_stdout},
 };
 
 use super::{
+    Shortage,
     children::{Children, WaitNotices},
     notice::{CommandName, KillReason},
     own_program,
@@ -27,7 +29,7 @@ use super::{
 };
 use crate::{
     clock::boot_nanos as now,
-    exit::{INTERNAL, NOT_EXECUTABLE, refused},
+    exit::{INTERNAL, NOT_EXECUTABLE},
     log,
     platform::{SHARES_JOB, Tree, adopt_orphans},
     shorten::list,
@@ -101,7 +103,10 @@ pub(crate) fn guard(args: &GuardArgs) -> ExitCode {
             ExitCode::from(INTERNAL)
         }
         Err(error) => {
-            log::warn(format!("cannot start the command: {}", refused(&error)));
+            // The keeper logs a shortage, once for all attempts.
+            if Shortage::of(&error).is_none() {
+                log::warn(format!("cannot start the command: {error}"));
+            }
             ExitCode::from(NOT_EXECUTABLE)
         }
     };
@@ -126,7 +131,8 @@ enum Signalled {
 struct GuardProcess {
     keeper: UnixStream,
     children: UnixStream,
-    /// The socket to `__exec`. It has a byte in it if the command could not be started.
+    /// The socket to `__exec`. It has a byte in it if the command could not be started: the number of a
+    /// shortage, or 0.
     unstarted: UnixStream,
     name: CommandName,
     /// The command's first process.
@@ -166,9 +172,10 @@ impl GuardProcess {
     fn start(args: &GuardArgs) -> io::Result<Self> {
         let mut keeper = UnixStream::from(io::stdin().as_fd().try_clone_to_owned()?);
         let started = keeper.try_clone().and_then(|keeper| Self::start_command(args, keeper));
-        if started.is_err() {
+        if let Err(error) = &started {
+            let ended = Shortage::of(error).map_or(Ended::NotStarted(NOT_EXECUTABLE), Ended::Refused);
             // Without this report the keeper would take the command for one that ran, and lost its guard.
-            drop(Report::Ended(Ended::NotStarted(NOT_EXECUTABLE)).write(&mut keeper));
+            drop(Report::Ended(ended).write(&mut keeper));
         }
         started
     }
@@ -414,8 +421,13 @@ impl GuardProcess {
         let Some(status) = self.status else { return Ended::NotStarted(NOT_EXECUTABLE) };
         if let Some(code) = status.exit_status() {
             let code = u8::try_from(code & 0xff).unwrap_or(u8::MAX);
-            let has_started = ioctl_fionread(&self.unstarted).unwrap_or(0) == 0;
-            return if has_started { Ended::Code(code) } else { Ended::NotStarted(code) };
+            let mut number = [0];
+            return match recv(&self.unstarted, &mut number, RecvFlags::DONTWAIT) {
+                Ok((1, _)) => {
+                    Shortage::from_number(number[0]).map_or(Ended::NotStarted(code), Ended::Refused)
+                }
+                _ => Ended::Code(code),
+            };
         }
         let signal = status.terminating_signal().unwrap_or(9);
         Ended::Signal(u8::try_from(signal).unwrap_or(9))

@@ -4,6 +4,8 @@ use std::io::{self, Read, Write};
 
 use rustix::process::Signal;
 
+use super::Shortage;
+
 /// A message of the keeper.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Order {
@@ -51,6 +53,8 @@ pub(crate) enum Ended {
     TooLong,
     /// It could not be started, and did nothing. The code is that of a shell, 126 or 127.
     NotStarted(u8),
+    /// It did nothing either, but may start later.
+    Refused(Shortage),
 }
 
 fn frame(tag: u8, number: u64) -> [u8; 9] {
@@ -115,6 +119,7 @@ impl Report {
             Self::Ended(Ended::Lost) => frame(b'L', 0),
             Self::Ended(Ended::TooLong) => frame(b'T', 0),
             Self::Ended(Ended::NotStarted(code)) => frame(b'N', u64::from(code)),
+            Self::Ended(Ended::Refused(shortage)) => frame(b'R', u64::from(shortage.number())),
         })
     }
 
@@ -130,6 +135,10 @@ impl Report {
             (b'L', _) => Ok(Self::Ended(Ended::Lost)),
             (b'T', _) => Ok(Self::Ended(Ended::TooLong)),
             (b'N', code) => Ok(Self::Ended(Ended::NotStarted(small(code)?))),
+            (b'R', number) => match Shortage::from_number(small(number)?) {
+                Some(shortage) => Ok(Self::Ended(Ended::Refused(shortage))),
+                None => Err(unknown(b'R')),
+            },
             (tag, _) => Err(unknown(tag)),
         }
     }
@@ -180,6 +189,7 @@ mod tests {
             Report::LeavesDaemon(79),
             Report::Ended(Ended::Code(255)),
             Report::Ended(Ended::NotStarted(127)),
+            Report::Ended(Ended::Refused(Shortage::of(&rustix::io::Errno::AGAIN.into()).unwrap())),
         ] {
             let mut bytes = Vec::new();
             report.clone().write(&mut bytes).unwrap();

@@ -1,5 +1,6 @@
 //! A scheduled command. `simba every` runs one, from its flags, and `simba cron` runs all of a file.
 
+mod attempt;
 pub(crate) mod file;
 mod outlook;
 mod ownership;

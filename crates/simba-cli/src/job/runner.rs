@@ -12,14 +12,16 @@ use tokio::{
 };
 
 use super::{
-    Job, outlook,
+    Job,
+    attempt::Attempt,
+    outlook,
     report::{self, Outages, Outbox, Reporter},
 };
 use crate::{
     clock::boot_nanos,
     exit::{Exit, LOST},
     guard::flags_as_keys,
-    keeper::{self, Capture, Handoff, Keeper, Node, Outcome, Stop, Streams},
+    keeper::{self, Capture, Handoff, Keeper, Node, Outcome, Streams},
     log, output,
     signals::Signals,
 };
@@ -141,8 +143,8 @@ impl Runner {
 
         let is_cancelled = tick.stop_reason() == Some(StopReason::Cancelled);
         let may_repeat = self.stops.may_repeat(tick.planned_instant(), outcome);
-        let is_cut_off =
-            outcome.is_cut_off() || matches!(outcome, Outcome::NotStarted(_)) || may_repeat && !is_cancelled;
+        let is_unstarted = matches!(outcome, Outcome::NotStarted(_) | Outcome::NoGuard);
+        let is_cut_off = if is_unstarted || may_repeat { !is_cancelled } else { outcome.is_cut_off() };
 
         // The guard cuts a run off before the deadline, and a late renewal may keep the term valid. So the
         // term ends first, or the run would count as finished, and --at-least-once would not repeat it.
@@ -203,9 +205,8 @@ impl Runner {
         };
 
         let keeper = Keeper::new(&self.node, Arc::clone(&job.plan));
-        let finished = keeper
-            .run_captured(tick.term(), variables(tick), &mut capture, signals, stop(tick), on_wait)
-            .await;
+        let attempt = Attempt { keeper, job, tick, subject: format!("the run of {run}") };
+        let finished = attempt.run(&mut capture, signals, on_wait).await;
         capture.finish().await;
 
         self.handle.outbox.attempt_finished(job, tick);
@@ -265,22 +266,6 @@ fn schedule(client: &Simba, job: &Arc<Job>, outbox: &Arc<Outbox>) -> Result<Sche
         schedule = schedule.definition(definition);
     }
     Ok(schedule)
-}
-
-fn variables(tick: &Tick) -> keeper::Variables {
-    let name = tick.term().name().as_str();
-    let mut variables = super::variables(name, tick.planned_instant(), tick.missed(), tick.is_by_hand());
-    variables.push(("SIMBA_RETRY", Some(tick.retry().to_string())));
-
-    if let Some(lock) = tick.lock() {
-        let slot = simba::semaphore::slot_of(lock.name()).map(|(_, slot)| slot.to_string());
-        variables.extend([("SIMBA_LOCK_TOKEN", Some(lock.token().to_string())), ("SIMBA_SLOT", slot)]);
-    }
-    variables
-}
-
-async fn stop(tick: &Tick) -> Stop {
-    if tick.stopped().await == StopReason::LockLost { Stop::LockLost } else { Stop::Cancelled }
 }
 
 fn result(job: &Job, outcome: Outcome) -> Result<(), String> {

@@ -129,8 +129,10 @@ impl Capture {
         Self { is_merged: !needs_stderr, ..self }
     }
 
-    /// Returns the pipes to give to the command.
+    /// Returns the pipes to give to the command. They replace those of a start that has failed.
     pub(crate) fn open(&mut self) -> io::Result<Pipes> {
+        self.closed.clear();
+
         Ok(match self.streams {
             _ if self.is_merged => {
                 let pipe = self.follow(Stream::Stdout)?;

@@ -7,6 +7,7 @@ mod lockout;
 mod mixed_slots;
 mod node;
 mod plan;
+mod postponement;
 mod program;
 mod supervise;
 
@@ -17,8 +18,9 @@ pub(crate) use handoff::{Handoff, NOT_STARTED, hand_off, refuse_all, try_hand_of
 pub(crate) use mixed_slots::warn_of_mixed_slots;
 pub(crate) use node::{Node, Start};
 pub(crate) use plan::{Plan, Variables, check_timing};
+pub(crate) use postponement::{Postponement, next_turn};
 pub(crate) use program::Program;
-pub(crate) use supervise::{Finished, Outcome, Stop, loss, supervise_without_lease};
+pub(crate) use supervise::{Finished, Outcome, Refused, Stop, loss, supervise_without_lease};
 
 use std::{
     io::{self, IsTerminal},
@@ -116,9 +118,11 @@ impl Keeper {
         };
 
         let mut capture = Capture::default();
-        self.run_captured(term, variables, &mut capture, signals, std::future::pending(), on_wait)
-            .await
-            .outcome
+        match self.run_captured(term, variables, &mut capture, signals, std::future::pending(), on_wait).await
+        {
+            Ok(finished) => finished.outcome,
+            Err(refused) => refused.give_up(),
+        }
     }
 
     /// Like [`run`](Self::run), with the command's output passing through `capture`. It also stops the
@@ -131,7 +135,7 @@ impl Keeper {
         signals: &mut Signals,
         stop: impl Future<Output = Stop>,
         on_wait: impl FnMut(String),
-    ) -> Finished {
+    ) -> Result<Finished, Refused> {
         supervise::supervise(self, term, variables, capture, signals, stop, on_wait).await
     }
 

@@ -19,7 +19,7 @@ use rustix::{
 
 use crate::{
     exit::{Exit, MISSING, NOT_EXECUTABLE, unstarted},
-    guard::Launch,
+    guard::{Launch, Shortage},
 };
 
 /// The kernel reads no more of a script to find its interpreter.
@@ -46,7 +46,13 @@ impl Program {
 
     /// Checks whether the program can be started now.
     pub(crate) fn check(&self) -> Result<(), Exit> {
-        let user = self.launch.account().map_err(|error| Exit::new(NOT_EXECUTABLE, error.to_string()))?;
+        let user = match self.launch.account() {
+            Ok(user) => user,
+            // The user may well exist, and the start waits for the end of a shortage.
+            Err(error) if Shortage::of(&error).is_some() => return Ok(()),
+            Err(error) => return Err(Exit::new(NOT_EXECUTABLE, error.to_string())),
+        };
+
         let directory = self.launch.directory(user.as_ref());
         if let Some(missing) = directory.as_ref().filter(|directory| !directory.is_dir()) {
             return Err(Exit::new(NOT_EXECUTABLE, format!("there is no directory {missing:?}")));

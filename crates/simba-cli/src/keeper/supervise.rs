@@ -1,6 +1,7 @@
 //! One run of a command under a term: reacts to the guard, the term, signals and the clock.
 
 use std::{
+    io,
     pin::{Pin, pin},
     time::Duration,
 };
@@ -8,11 +9,11 @@ use std::{
 use simba::{LeaseName, RevokeReason, Term};
 use tokio::{sync::Semaphore, time::Sleep};
 
-use super::{Capture, Keeper, Plan, Variables};
+use super::{Capture, Keeper, Plan, Variables, postponement::command_exited};
 use crate::{
     clock::boot_nanos,
-    exit::{INTERNAL, LOST, TIMED_OUT, refused},
-    guard::{Children, CommandSpec, Ended, GuardHandle, KillTiming, Pipes, Report},
+    exit::{INTERNAL, LOST, NOT_EXECUTABLE, TIMED_OUT},
+    guard::{Children, CommandSpec, Ended, GuardHandle, KillTiming, Pipes, Report, Shortage},
     log,
     platform::spare_daemon,
     signals::{Caught, Signals},
@@ -55,6 +56,21 @@ pub(crate) struct Finished {
 impl From<Outcome> for Finished {
     fn from(outcome: Outcome) -> Self {
         Self { outcome, terminated_children: false }
+    }
+}
+
+/// A start that failed for a shortage. The command has certainly done nothing, so it may be started again.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Refused {
+    pub(crate) shortage: Shortage,
+    /// The outcome if nobody tries again.
+    pub(crate) outcome: Outcome,
+}
+
+impl Refused {
+    pub(crate) fn give_up(self) -> Outcome {
+        log::warn(format!("cannot start the command: {}", self.shortage));
+        self.outcome
     }
 }
 
@@ -120,15 +136,20 @@ impl Outcome {
     }
 }
 
-impl From<Ended> for Outcome {
-    fn from(ended: Ended) -> Self {
-        match ended {
+impl TryFrom<Ended> for Outcome {
+    type Error = Refused;
+
+    fn try_from(ended: Ended) -> Result<Self, Refused> {
+        Ok(match ended {
             Ended::Lost => Self::Lost,
             Ended::TooLong => Self::TooLong,
             Ended::Code(code) => Self::Exited(code),
             Ended::Signal(signal) => Self::Exited(128u8.saturating_add(signal)),
             Ended::NotStarted(code) => Self::NotStarted(code),
-        }
+            Ended::Refused(shortage) => {
+                return Err(Refused { shortage, outcome: Self::NotStarted(NOT_EXECUTABLE) });
+            }
+        })
     }
 }
 
@@ -159,25 +180,26 @@ pub(super) async fn supervise(
     signals: &mut Signals,
     stop: impl Future<Output = Stop>,
     mut on_wait: impl FnMut(String),
-) -> Finished {
+) -> Result<Finished, Refused> {
     let mut start_permit = STARTS.acquire().await.ok();
 
     // The subscription comes first, or a renewal in between would never reach the guard.
     let mut renewals = node.renewals();
-    let Some(deadline) = term.deadline() else { return Outcome::Lost.into() };
+    let Some(deadline) = term.deadline() else { return Ok(Outcome::Lost.into()) };
 
     let socket = match TermSocket::open(plan.has_progress_timeout) {
         Ok(socket) => socket,
-        Err(error) => {
-            // `simba check` would tell the command that its term is over.
-            log::warn(format!("cannot open a socket for `simba check`: {error}"));
-            return Outcome::NoGuard.into();
-        }
+        // `simba check` would tell the command that its term is over.
+        Err(error) => return no_guard("cannot open a socket for `simba check`", &error).map(Finished::from),
     };
     variables.extend(socket.variables());
 
     let spec = plan.spec(&node.settings, &node.client, term, variables, deadline.as_nanos());
-    let Some(guard) = spawn(&spec, capture.open()) else { return Outcome::NoGuard.into() };
+    let guard = match capture.open().and_then(|pipes| GuardHandle::spawn(&spec, pipes)) {
+        Ok(guard) => guard,
+        Err(error) => return no_guard(SPAWN_FAILED, &error).map(Finished::from),
+    };
+
     let _grace_period = node.client.grace_period(spec.timing.kill_after);
     let mut run = SupervisedRun {
         plan,
@@ -210,7 +232,7 @@ pub(super) async fn supervise(
                 Some(Report::WaitsFor(processes)) => on_wait(processes),
                 Some(Report::LeavesDaemon(pid)) => spare_daemon(pid),
                 Some(Report::Ended(ended)) => {
-                    let outcome = run.finish(ended).await;
+                    let outcome = run.finish(ended).await?;
                     break if term.is_stalled() { Outcome::Stalled } else { outcome };
                 }
                 None => break Outcome::GuardDied,
@@ -240,19 +262,23 @@ pub(super) async fn supervise(
         }
     };
 
-    Finished { outcome, terminated_children }
+    command_exited();
+    Ok(Finished { outcome, terminated_children })
 }
 
 /// Runs a command that needs no lease, until it has exited or reached its time limit.
 pub(crate) async fn supervise_without_lease(
     spec: &CommandSpec,
-    pipes: impl FnOnce() -> std::io::Result<Pipes>,
-) -> Outcome {
+    pipes: impl FnOnce() -> io::Result<Pipes>,
+) -> Result<Outcome, Refused> {
     let mut start_permit = HOOK_STARTS.acquire().await.ok();
-    let Some(mut guard) = spawn(spec, pipes()) else { return Outcome::NoGuard };
+    let mut guard = match pipes().and_then(|pipes| GuardHandle::spawn(spec, pipes)) {
+        Ok(guard) => guard,
+        Err(error) => return no_guard(SPAWN_FAILED, &error),
+    };
 
     let mut too_long = pin!(too_long(spec.max_run, spec.timing));
-    loop {
+    let outcome = loop {
         tokio::select! {
             biased;
             report = guard.next() => match report {
@@ -261,22 +287,27 @@ pub(crate) async fn supervise_without_lease(
                 Some(Report::WaitsFor(_) | Report::LeavesDaemon(_)) => {}
                 Some(Report::Ended(ended)) => {
                     guard.finish().await;
-                    return ended.into();
+                    break ended.try_into()?;
                 }
-                None => return Outcome::GuardDied,
+                None => break Outcome::GuardDied,
             },
-            () = &mut too_long => return Outcome::TooLong,
+            () = &mut too_long => break Outcome::TooLong,
         }
-    }
+    };
+
+    command_exited();
+    Ok(outcome)
 }
 
-fn spawn(spec: &CommandSpec, pipes: std::io::Result<Pipes>) -> Option<GuardHandle> {
-    let guard = pipes.and_then(|pipes| GuardHandle::spawn(spec, pipes));
-    guard
-        .inspect_err(|error| {
-            log::warn(format!("cannot start the command's guard process: {}", refused(error)))
-        })
-        .ok()
+const SPAWN_FAILED: &str = "cannot start the command's guard process";
+
+fn no_guard(what_failed: &str, error: &io::Error) -> Result<Outcome, Refused> {
+    if let Some(shortage) = Shortage::of(error) {
+        return Err(Refused { shortage, outcome: Outcome::NoGuard });
+    }
+
+    log::warn(format!("{what_failed}: {error}"));
+    Ok(Outcome::NoGuard)
 }
 
 /// The state of the term.
@@ -374,13 +405,13 @@ impl SupervisedRun<'_> {
         }
     }
 
-    async fn finish(self, ended: Ended) -> Outcome {
+    async fn finish(self, ended: Ended) -> Result<Outcome, Refused> {
         self.guard.finish().await;
         match ended {
-            Ended::TooLong => Outcome::TooLong,
+            Ended::TooLong => Ok(Outcome::TooLong),
             // With --on-loss notify the command's own code counts.
-            _ if self.term == TermState::Lost && !self.plan.notify => Outcome::Lost,
-            _ => ended.into(),
+            _ if self.term == TermState::Lost && !self.plan.notify => Ok(Outcome::Lost),
+            _ => ended.try_into(),
         }
     }
 }

@@ -57,6 +57,8 @@ mod remedies;
 mod results;
 #[cfg(feature = "server-tests")]
 mod servers;
+#[cfg(target_os = "linux")]
+mod shortage;
 mod stage;
 #[cfg(feature = "server-tests")]
 mod store_id;

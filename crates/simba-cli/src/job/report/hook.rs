@@ -6,10 +6,13 @@ use simba::schedule::{Run, RunOutcome};
 use tempfile::TempDir;
 
 use crate::{
+    clock::boot_nanos,
     duration::{millis, show},
-    guard::{Children, Launch, Stdin},
+    guard::{Children, Launch, Shortage, Stdin},
     job::{self, Job},
-    keeper::{Capture, Outcome, Program, Streams, Variables, supervise_without_lease},
+    keeper::{
+        Capture, Outcome, Postponement, Program, Streams, Variables, next_turn, supervise_without_lease,
+    },
     log,
     mail::{Mail, find_sendmail},
     settings::Settings,
@@ -168,7 +171,20 @@ impl Call {
             Some(_) => Streams::Labelled { job: job.name.to_string(), hook: Some(self.hook.key()) },
             None => Streams::None,
         });
-        let outcome = supervise_without_lease(&spec, || capture.open()).await;
+
+        let subject = format!("{} of \"{}\"", self.hook, job.name);
+        let mut postponement = Postponement::default();
+        let outcome = loop {
+            let refused = match supervise_without_lease(&spec, || capture.open()).await {
+                Ok(outcome) => break outcome,
+                Err(refused) => refused,
+            };
+
+            if !postponement.continues(&subject, refused.shortage, boot_nanos()) {
+                break refused.give_up();
+            }
+            next_turn().await;
+        };
         capture.finish().await;
 
         match outcome {
@@ -180,8 +196,13 @@ impl Call {
     }
 }
 
+/// A lookup that fails for a shortage does not show that the user is missing.
+fn lacks_user(launch: &Launch) -> bool {
+    launch.account().is_err_and(|error| Shortage::of(&error).is_none())
+}
+
 fn lacks_user_or_directory(launch: &Launch) -> bool {
-    launch.account().is_err() || launch.directory.as_ref().is_some_and(|path| !path.is_dir())
+    lacks_user(launch) || launch.directory.as_ref().is_some_and(|path| !path.is_dir())
 }
 
 /// A missing user or directory may be the failure to report. The hook then runs in an empty directory, where
@@ -190,7 +211,7 @@ fn replace_missing(launch: &mut Launch) -> Option<TempDir> {
     if !lacks_user_or_directory(launch) {
         return None;
     }
-    if launch.account().is_err() {
+    if lacks_user(launch) {
         launch.user = rustix::process::geteuid().is_root().then(|| "nobody".to_owned());
     }
 

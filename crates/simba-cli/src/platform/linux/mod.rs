@@ -30,8 +30,9 @@ pub(crate) fn own_program() -> PathBuf {
 
 /// Kills this process when its parent exits, also after an `exec`. Returns whether `parent` is still its
 /// parent.
-pub(crate) fn die_with(parent: u32) -> bool {
-    set_parent_process_death_signal(Some(Signal::KILL)).is_ok() && parent_id() == parent
+pub(crate) fn die_with(parent: u32) -> io::Result<bool> {
+    set_parent_process_death_signal(Some(Signal::KILL))?;
+    Ok(parent_id() == parent)
 }
 
 pub(crate) fn socket_directories() -> [PathBuf; 1] {

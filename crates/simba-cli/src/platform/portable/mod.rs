@@ -27,14 +27,19 @@ pub(crate) fn own_program() -> PathBuf {
 }
 
 /// Exits soon after the parent, but not after an `exec`. Returns whether `parent` is still the parent.
-pub(crate) fn die_with(parent: u32) -> bool {
+pub(crate) fn die_with(parent: u32) -> io::Result<bool> {
     let watch = move || {
         while parent_id() == parent {
             thread::sleep(Duration::from_millis(100));
         }
         process::exit(1);
     };
-    parent_id() == parent && thread::Builder::new().spawn(watch).is_ok()
+    if parent_id() != parent {
+        return Ok(false);
+    }
+
+    thread::Builder::new().spawn(watch)?;
+    Ok(true)
 }
 
 /// No abstract address stands in for a `TMPDIR` that is missing or too long.
