@@ -11,7 +11,7 @@
 //!
 //! # The idea
 //! Each command that exits lets one waiting command try again. Besides, they take turns at one timer. A
-//! command holds no process, thread or descriptor while it waits, so waiting commands cannot block each other.
+//! command holds no process, thread or descriptor while it waits, so they cannot block each other.
 //!
 //! # Limits
 //! A command that has started may be refused its own processes. That is an ordinary failure.
