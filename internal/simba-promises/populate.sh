@@ -59,6 +59,32 @@ await_file failing alerts
 await '"warnings":\[{' jobs payroll
 kill $! && wait $! || true
 
+# A failure whose alert has reached nobody.
+"$program" every audit --every 365d --lease 1h --renew 2s --node old-1 --on-alert 'exit 9' -c 'exit 3' &
+await '"leader":{' jobs audit
+simba trigger audit --wait || true
+await '"warnings":\[{' jobs audit
+kill $! && wait $! || true
+
+# A run that waited for its lock when its leader stopped.
+"$program" run books --lease 1h -- sleep 3600 &
+owner=$!
+simba wait books --held
+soon=$((($(date +%s) + 20) % (365 * 24 * 3600)))
+"$program" every ledger --every 365d --offset ${soon}s --missed skip --lock books --lease 1h --renew 2s --node old-1 -- true &
+await '"state":"waiting"' jobs ledger
+kill $! && wait $! || true
+kill $owner && wait $owner || true
+
+# A job that a reload has switched off.
+printf '[jobs.seasonal]\nevery = "10s"\ncommand = "true"\n' > "$files/jobs.toml"
+"$program" cron "$files/jobs.toml" --lease 1h --renew 2s --node old-1 &
+await '"outcome":"succeeded"' history seasonal
+echo 'enabled = false' >> "$files/jobs.toml"
+kill -HUP $!
+await '"leader":null' jobs seasonal
+kill $! && wait $! || true
+
 # Buckets have no priorities and no keyed locks.
 if [[ $SIMBA_URL != s3:* ]]; then
     # A move that has begun. A run delays it until the successor is ready, and paused.

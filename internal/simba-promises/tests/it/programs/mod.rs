@@ -6,6 +6,7 @@
 #![allow(unused, reason = "documentation shows how to call something, and seldom uses the result")]
 #![allow(deprecated, reason = "a deprecated item must keep working")]
 
+mod added_in_22cc1831;
 mod added_in_2b846738;
 mod added_in_738f9b85;
 mod added_in_7b17a35;

@@ -1,6 +1,6 @@
 //! What the command of an earlier commit stored opens whole: held and free leases with their tokens, the last
 //! claim of a schedule, the size of a partition group and, where the commit has them, the identity, schedule
-//! notes, a queue, records, an alert, a move, a keyed lock and a semaphore.
+//! notes, a queue, records, alerts, a move, a run that was handed over, a keyed lock and a semaphore.
 
 mod clockless;
 mod operations;
@@ -71,6 +71,9 @@ async fn opens_whole(commit: &str, kind: &str, url: &str, is_queued: impl AsyncF
         operations::has_the_runs(&inspector, expected).await?;
         operations::continues_the_alert_and_repeats_no_request(url);
     }
+    if let Some(waiting) = stored["handed_over_ms"].as_u64() {
+        operations::continues_what_was_left_open(url, waiting);
+    }
     if let Some(expected) = stored.get("moved") {
         operations::has_the_move(&inspector, expected).await?;
     }
@@ -131,7 +134,7 @@ async fn has_leases(inspector: &Inspector, stored: &Value) -> Done {
 }
 
 fn schedule(record: &ScheduleRecord) -> (&str, Value) {
-    let last = record.last.expect("a last run");
+    let Some(last) = record.last else { return (record.name.as_str(), json!({ "pattern": record.pattern })) };
     let (at, exit_code) = (last.at.as_millis(), last.end.map(RunEnd::to_number));
     (
         record.name.as_str(),

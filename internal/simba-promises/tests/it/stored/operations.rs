@@ -1,7 +1,12 @@
-//! The records of alerts, cancellations, runs for past times, and moves.
+//! The records of alerts, cancellations, runs for past times, handovers and moves.
+
+use std::fs;
 
 use serde_json::{Value, json};
-use simba::Inspector;
+use simba::{
+    Inspector,
+    clock::{BootClock, Clock},
+};
 
 use super::Done;
 use crate::shell::{Shell, today};
@@ -32,6 +37,46 @@ pub(super) fn continues_the_alert_and_repeats_no_request(url: &str) {
 
     assert_eq!(shell.succeed("cat alerts"), "recovered\n");
     assert_eq!(shell.succeed("grep -o '^2020-..-..' runs"), "2020-02-29\n");
+}
+
+const OPEN_JOBS: &str = r#"
+[jobs.audit]
+every = "365d"
+command = "true"
+on_alert = 'echo "$SIMBA_ALERT" >> alerts'
+
+[jobs.ledger]
+every = "365d"
+offset = "{offset}s"
+missed = "skip"
+lock = "books"
+command = 'echo "$SIMBA_RUN_ID" >> runs'
+
+[jobs.seasonal]
+every = "10s"
+command = "true"
+"#;
+
+/// The failure of `audit` has reached nobody, so it is sent before the recovery. The run of `ledger` that was
+/// `waiting` when its leader stopped starts now, against its policy. And `seasonal` was switched off, so it
+/// has missed nothing.
+pub(super) fn continues_what_was_left_open(url: &str, waiting: u64) {
+    const YEAR: u64 = 365 * 24 * 3_600_000;
+    let shell = Shell::on(today(), url);
+    let jobs = OPEN_JOBS.replace("{offset}", &(waiting % YEAR / 1_000).to_string());
+    fs::write(shell.path("jobs.toml"), jobs).expect("a directory of ours");
+
+    shell.succeed(
+        "chmod 600 jobs.toml; simba cron jobs.toml --node old-1 --lease 5m --renew 1s & \
+         simba wait audit --held && simba trigger audit --wait --timeout 50s \
+           && await grep -s recovered alerts && await test -s runs \
+           && await sh -c 'simba history seasonal | grep -q \"switched off\"' && kill $! && wait",
+    );
+    assert_eq!(shell.succeed("cat alerts"), "failing\nrecovered\n");
+
+    // The times of later years collapse into the run that waits.
+    let latest = waiting + (BootClock.unix_millis() - waiting) / YEAR * YEAR;
+    assert_eq!(shell.succeed("cat runs"), format!("ledger@{latest}\n"));
 }
 
 /// The leader of `moving` has released it for a candidate with a higher priority.

@@ -26,6 +26,16 @@ async fn postgres_opens_whole() -> Done {
         server.create_database(&commit);
         let sql = |text: &str| server.sql(&commit, text);
         drop(sql(&as_of_now(&data(&commit, "postgres.sql"))));
+
+        // The keyed lock below must run on this version of the functions.
+        let stored: Value = serde_json::from_str(&data(&commit, "stored.json"))?;
+        if let Some(version) = stored["postgres"].get("key_functions") {
+            assert_eq!(
+                sql("select value from simba_meta where key = 'key_functions'").trim(),
+                version.to_string()
+            );
+        }
+
         let is_queued = async || {
             sql("select to_regclass('simba_queue')").trim() == "simba_queue"
                 && sql("select count(*) from simba_queue where name = 'held'").trim() != "0"
