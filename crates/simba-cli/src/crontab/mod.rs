@@ -6,6 +6,7 @@
 
 mod command;
 mod condition;
+mod day;
 mod exit_code;
 mod flock;
 mod host;

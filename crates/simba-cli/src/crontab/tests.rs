@@ -245,7 +245,7 @@ fn no_job_holds_a_lock_during_a_sleep_that_its_line_did_without() {
 
 #[test]
 fn a_line_that_does_the_same_on_each_host_has_no_warning() {
-    for line in [r"[ $(date +\%u) = 1 ] && /a", "/a | grep -v ok || true", "cd /srv && /a --hostname db"] {
+    for line in [r"/a > /log/$(date +\%u)", "/a | grep -v ok || true", "cd /srv && /a --hostname db"] {
         assert_eq!(imported(&format!("@daily {line}")).1, imported("@daily /a").1, "{line}");
     }
 }

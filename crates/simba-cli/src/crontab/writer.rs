@@ -11,7 +11,7 @@ use std::{
 use super::{
     Imported, command,
     condition::{Dependence, host_dependence},
-    exit_code,
+    day, exit_code,
     flock::SharedLocks,
     host::Host,
     line::{Line, first_word, split_input, with_input},
@@ -182,7 +182,8 @@ impl<'a> Writer<'a> {
 
     fn job(&mut self, fields: &[&str], mut rest: &str, warnings: &mut Vec<String>) -> Result<(), String> {
         let seed = rest.bytes().map(usize::from).sum();
-        let mut table = pair("cron", &times::expression(fields, &self.settings["tz"], seed, warnings)?);
+        let expression = times::expression(fields, &self.settings["tz"], seed, warnings)?;
+        let mut table = pair("cron", &expression);
         if self.system {
             let user = possible_user(rest).ok_or("it needs a user, then a command")?;
             table += &pair("user", user);
@@ -201,6 +202,7 @@ impl<'a> Writer<'a> {
             warnings.push(format!("removed cron's option {option}, {effect}"));
             rest = command;
         }
+        table += &self.date_test(&expression, rest, warnings);
         table += &self.command(rest, warnings)?;
         table += &self.lock(rest, warnings);
 
@@ -255,6 +257,25 @@ impl<'a> Writer<'a> {
 
     fn note_declined(&mut self, command: &str) {
         self.declined_locks.extend(self.locks.of(command).into_iter().map(str::to_owned));
+    }
+
+    /// The comment for a command that chooses its day with `date`.
+    fn date_test(&self, expression: &str, text: &str, warnings: &mut Vec<String>) -> String {
+        let local_zone = self.settings.get("env.TZ").or(self.host.zone.as_ref());
+        let setting = day::Setting {
+            expression,
+            zone: &self.settings["tz"],
+            local_zone: local_zone.map_or("UTC", String::as_str),
+            shell: &self.settings["env.SHELL"],
+            is_debian: self.host.is_debian,
+        };
+
+        let (command, _) = split_input(text, self.host.is_debian);
+        let Some(warning) = day::warning(&command, &setting) else { return String::new() };
+
+        let comment = commented(&format!("Check this command: {}", warning.replace("; ", ";\n")));
+        warnings.push(warning);
+        comment
     }
 
     /// The keys for the command of a line.
