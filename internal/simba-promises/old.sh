@@ -2,6 +2,7 @@
 # Provides the commits in commits.txt. It first builds what is missing, which takes minutes, and caches everything in target/promises.
 #   old.sh tree COMMIT     prints the directory with that commit's files
 #   old.sh command         prints the path of each commit's command
+#   old.sh command COMMIT  the same for one commit
 #   old.sh python COMMIT   prints the PYTHONPATH for that commit's Python package
 set -euo pipefail
 cd "$(dirname "$0")/../.."
@@ -42,7 +43,7 @@ tree)
     echo "$cache/$2"
     ;;
 command)
-    for commit in $(<internal/simba-promises/commits.txt); do
+    for commit in ${2:-$(<internal/simba-promises/commits.txt)}; do
         [ -x "$cache/simba-$commit" ] || build "$commit"
         echo "$cache/simba-$commit"
     done
@@ -56,7 +57,7 @@ python)
     echo "$cache/python-$2"
     ;;
 *)
-    echo "usage: old.sh tree COMMIT | old.sh command | old.sh python COMMIT" >&2
+    echo "usage: old.sh tree COMMIT | old.sh command [COMMIT] | old.sh python COMMIT" >&2
     exit 64
     ;;
 esac

@@ -19,6 +19,7 @@ mod command;
 mod old;
 mod programs;
 mod python_nodes;
+mod rolling_upgrade;
 mod shell;
 mod side_by_side;
 mod stored;

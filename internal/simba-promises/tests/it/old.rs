@@ -53,6 +53,11 @@ pub(crate) fn commands() -> Vec<(String, PathBuf)> {
     commits().into_iter().zip(paths).collect()
 }
 
+/// The path of one commit's command.
+pub(crate) fn command(commit: &str) -> PathBuf {
+    provide(&["command", commit]).pop().expect("a path")
+}
+
 /// The `PYTHONPATH` for a commit's package.
 pub(crate) fn package(commit: &str) -> PathBuf {
     provide(&["python", commit]).pop().expect("a path")
