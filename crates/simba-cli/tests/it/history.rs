@@ -1,4 +1,4 @@
-//! `simba history`, `pause`, `resume` and `retire`.
+//! `simba history`, `mark-done`, `cron --plan`, `pause`, `resume` and `retire`.
 
 use serde_json::Value;
 
@@ -64,4 +64,43 @@ fn a_job_is_paused_resumed_and_retired() {
 
     assert_eq!(stage.run(&["retire", "job"]).code, Some(0));
     assert_eq!(stage.run(&["jobs", "--json"]).json()["jobs"], Value::Array(Vec::new()));
+}
+
+#[test]
+fn a_plan_and_the_owed_times_follow_a_time_that_is_marked_as_done() {
+    let stage = Stage::new();
+    let file = stage.path("jobs.toml");
+    let file = file.to_str().unwrap();
+    let jobs = |when: &str| {
+        let text = format!("[jobs.job]\n{when}\nmissed = \"last=1000\"\ncommand = \"true\"\n");
+        std::fs::write(file, text).unwrap();
+    };
+    let plan = || stage.run(&["cron", "--plan", file, "--json"]).json()["jobs"][0].clone();
+    let owed = || stage.run(&["history", "job", "--owed", "--json"]).json()["owed"].clone();
+
+    jobs("every = \"1s\"");
+    assert_eq!(stage.run(&["run", "other", "--", "true"]).code, Some(0));
+    assert_eq!(plan()["change"], "new");
+
+    let host = stage.spawn(&["cron", file, LONG_LEASE, OFTEN]);
+    stage.until_held("job");
+    last_run(&stage, "succeeded");
+    host.end();
+
+    let first = until("an owed time", || owed().get(0).cloned());
+    assert_eq!((&first["outcome"], &first["final"]), (&"due".into(), &false.into()));
+    assert_eq!(plan()["change"], "unchanged");
+    assert_eq!(plan()["runs_now"][0]["scheduled"], first["scheduled"]);
+
+    let mark =
+        |time: &str| stage.run(&["mark-done", "job", "--at", time, "--reason", "paid by phone", "--json"]);
+    assert_eq!(mark("2999-01-01T00:00:00Z").code, Some(64));
+    assert_eq!(mark(first["scheduled"].as_str().unwrap()).json()["was_owed"], true);
+
+    assert_ne!(owed()[0]["scheduled"], first["scheduled"]);
+    assert_ne!(plan()["runs_now"][0]["scheduled"], first["scheduled"]);
+    assert!(stage.run(&["history", "job"]).out.contains("paid by phone"));
+
+    jobs("cron = \"0 3 1 1 *\"");
+    assert_eq!((&plan()["change"], &plan()["runs_now"]), (&"changed".into(), &Value::Array(Vec::new())));
 }

@@ -187,6 +187,10 @@ pub struct History {
     /// The [repaired](Self::repairs) times that have no entry any more, oldest first.
     #[cfg_attr(feature = "serde", serde(rename = "repaired_ms", skip_serializing_if = "Vec::is_empty"))]
     repaired: Vec<PlannedInstant>,
+    /// Entries that lacked a success when later ones pushed them out, newest first and without details. So a
+    /// long backfill does not hide the times that it has yet to repair.
+    #[cfg_attr(feature = "serde", serde(skip_serializing_if = "Vec::is_empty"))]
+    unpaid: Vec<Run>,
 }
 
 impl History {
@@ -198,6 +202,9 @@ impl History {
 
     /// The number of repaired times that are remembered besides the entries. They take a fifth of a record.
     const REPAIRS: usize = 250;
+
+    /// The number of older entries that are remembered because they lack a success.
+    const UNPAID: usize = 10;
 
     /// The history of a schedule that is retired after the term with this token.
     #[must_use]
@@ -427,8 +434,8 @@ impl History {
         self.runs.iter().find(|run| run.manual && !run.backfill && run.outcome == RunOutcome::Succeeded)
     }
 
-    /// The entries of scheduled times, newest first. An old failure is left out once the job has recovered,
-    /// because the success of its time may have been dropped.
+    /// The entries of scheduled times, newest first. The last failure may be much older than the others, so
+    /// that the success of its time has been dropped. Then it counts only if it is known to lack one.
     pub(super) fn scheduled_runs(&self) -> impl DoubleEndedIterator<Item = &Run> {
         let latest = self.runs.iter().position(|run| !run.manual);
         let is_reliable = move |at: usize, run: &Run| {
@@ -438,7 +445,7 @@ impl History {
         };
 
         let runs = self.runs.iter().enumerate().filter(move |(at, run)| !run.manual && is_reliable(*at, run));
-        runs.map(|(_, run)| run)
+        runs.map(|(_, run)| run).chain(&self.unpaid)
     }
 
     /// Adds a run, or replaces what is known about it. Numbers its attempt.
@@ -485,10 +492,27 @@ impl History {
         let at = self.runs.iter().take_while(is_later).count();
         self.summarize(&run, at);
         self.runs.insert(at, run);
+
+        if at <= Self::KEPT
+            && let Some(old) = self.runs.get(Self::KEPT)
+            && !old.manual
+            && (old.has_failed() || old.outcome.is_skipped() || old.outcome == RunOutcome::Cancelled)
+        {
+            self.unpaid.insert(0, old.without_details());
+        }
         self.trim();
     }
 
     fn trim(&mut self) {
+        let triggered = self.last_trigger().map(|run| run.scheduled);
+        let mut unpaid = core::mem::take(&mut self.unpaid);
+        unpaid.retain(|run| {
+            let has_succeeded = run.missed <= 1 && self.successes().any(|time| time == run.scheduled);
+            !has_succeeded && Some(run.last_time()) > triggered
+        });
+        unpaid.truncate(Self::UNPAID);
+        self.unpaid = unpaid;
+
         let failure = self.runs.iter().position(Run::has_failed);
         let success = self.runs.iter().position(|run| run.outcome == RunOutcome::Succeeded);
 

@@ -170,6 +170,14 @@ impl Run {
         self.until.unwrap_or(self.scheduled)
     }
 
+    /// Only its times and its outcome.
+    pub(super) const fn without_details(&self) -> Self {
+        let mut run = Self::new(self.scheduled, self.token, self.outcome);
+        run.missed = self.missed;
+        run.until = self.until;
+        run
+    }
+
     /// Whether it is a success for a past time.
     pub(super) fn is_repair(&self) -> bool {
         self.backfill && self.outcome == RunOutcome::Succeeded

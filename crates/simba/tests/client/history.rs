@@ -1,5 +1,6 @@
 //! Run history, pauses, retired schedules and the limit on restarts.
 
+mod account;
 mod changes;
 mod outcomes;
 mod reloads;

@@ -26,7 +26,7 @@ pub(crate) fn parse(record: Option<&Record>) -> History {
 }
 
 /// Removes the texts of the oldest runs until the history fits into a record. The last failure keeps its
-/// texts longest.
+/// texts longest. With very long node labels, the oldest runs must go too.
 pub(crate) fn to_text(history: &mut History) -> String {
     let failure = history.runs.iter().position(Run::has_failed);
     let order = (0..history.runs.len()).rev().filter(|at| Some(*at) != failure).chain(failure);
@@ -34,7 +34,12 @@ pub(crate) fn to_text(history: &mut History) -> String {
         |run: &mut Run| run.stderr.take().or_else(|| run.note.take()).or_else(|| run.error.take()).is_some();
     loop {
         let text = serde_json::to_string(history).unwrap_or_default();
-        if text.len() <= Record::MAX_SIZE || !order.clone().any(|at| shorten(&mut history.runs[at])) {
+        if text.len() <= Record::MAX_SIZE {
+            return text;
+        }
+
+        let is_shortened = order.clone().any(|at| history.runs.get_mut(at).is_some_and(shorten));
+        if !is_shortened && history.runs.pop().is_none() {
             return text;
         }
     }

@@ -1,0 +1,386 @@
+//! Settled times stay settled, owed times run, and operators see both.
+
+use simba::backend::{Backend, NodeLabel, Owner};
+use simba::schedule::{DefinitionChange, MarkDoneError, Preview, ScheduleOptions, State, up_to};
+
+use super::{outcomes::Reports, *};
+
+const EARLY: &str = "every 1000s at 100s";
+const LATE: &str = "every 1000s at 150s";
+
+/// The scheduled second of each run that has started, also of a manual one.
+#[derive(Clone, Default)]
+struct Paid(Arc<Mutex<Vec<u64>>>);
+
+impl Paid {
+    fn start(&self, schedule: Schedule) -> Election {
+        schedule.run(self.clone(), Self::work).unwrap()
+    }
+
+    fn replace(&self, schedule: Schedule, election: &Election) {
+        schedule.replace(election, self.clone(), Self::work).unwrap();
+    }
+
+    async fn work(tick: Tick, paid: Self) {
+        paid.0.lock().unwrap().push(second_of(tick.planned_instant()));
+        tokio::time::sleep(secs(5)).await;
+    }
+
+    fn seen(&self) -> Vec<u64> {
+        self.0.lock().unwrap().clone()
+    }
+}
+
+fn second_of(time: simba::PlannedInstant) -> u64 {
+    (time.as_millis() - ORIGIN) / 1_000
+}
+
+fn now(lab: &Lab) -> simba::PlannedInstant {
+    simba::PlannedInstant::from_millis(simba::clock::Clock::unix_millis(&*lab.clock)).unwrap()
+}
+
+async fn until(lab: &Lab, second: u64) {
+    lab.run_for(at(second).saturating_since(now(lab))).await;
+}
+
+/// Lets a job begin, and leaves it without a leader until this second.
+async fn unled_until(lab: &Lab, when: &str, second: u64) -> Simba {
+    let a = lab.node("a");
+    let first = Paid::default().start(job(&a, when));
+    lab.run_for(secs(1)).await;
+    lab.run("the stop", first.stop()).await;
+
+    until(lab, second).await;
+    a
+}
+
+async fn repair(lab: &Lab, second: u64) {
+    let trigger = lab.node("operator").trigger("job").unwrap().at(at(second)).unwrap();
+    let run = lab.run("the start", trigger.start(secs(30))).await.unwrap();
+    assert!(lab.run("the end", run.end()).await.unwrap().is_success());
+}
+
+async fn mark_done(lab: &Lab, second: u64) -> Result<bool, MarkDoneError> {
+    let store = lab.node("operator").inspect();
+    let marked = lab.run("the mark", store.mark_done("job", at(second), "paid by phone", "ops")).await?;
+    Ok(marked.was_owed)
+}
+
+async fn owed(lab: &Lab, simba: &Simba) -> Vec<(u64, &'static str)> {
+    let times = record(simba, "job").await.owed(now(lab));
+    times
+        .iter()
+        .map(|time| (second_of(time.scheduled), time.outcome.map_or("due", RunOutcome::as_str)))
+        .collect()
+}
+
+async fn state(lab: &Lab, simba: &Simba) -> State {
+    record(simba, "job").await.status(now(lab)).state
+}
+
+// Guarantee: No edit or restart runs a time that has succeeded, or was given up.
+#[tokio::test(start_paused = true)]
+async fn no_edit_runs_a_missed_time_that_was_given_up() {
+    for (is_repaired, is_reload) in [(false, false), (false, true), (true, false), (true, true)] {
+        for when in [EARLY, LATE] {
+            let lab = Lab::new();
+            let paid = Paid::default();
+            let a = unled_until(&lab, EARLY, 2_200).await;
+            let first = paid.start(job(&a, EARLY).missed(Missed::Skip));
+            lab.run_for(secs(1)).await;
+            if is_repaired {
+                repair(&lab, 2_100).await;
+            }
+
+            if is_reload {
+                paid.replace(job(&a, when).missed(up_to(5)), &first);
+            } else {
+                lab.run("the stop", first.stop()).await;
+                drop(paid.start(job(&lab.node("b"), when).missed(up_to(5))));
+            }
+            until(&lab, 2_300).await;
+            assert_eq!(paid.seen(), if is_repaired { vec![2_100] } else { vec![] }, "{when}, {is_reload}");
+        }
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn at_least_once_restarts_no_run_that_was_given_up() {
+    let lab = Lab::new();
+    let paid = Paid::default();
+    let a = lab.killable_node("a");
+    drop(paid.start(job(&a.simba, EARLY)));
+    until(&lab, 102).await;
+    a.kill().await;
+
+    let b = lab.node("b");
+    let second = paid.start(job(&b, EARLY));
+    until(&lab, 200).await;
+    paid.replace(job(&b, EARLY).at_least_once(), &second);
+    until(&lab, 210).await;
+    lab.run("the stop", second.stop()).await;
+    drop(paid.start(job(&lab.node("c"), EARLY).at_least_once()));
+
+    until(&lab, 300).await;
+    assert_eq!(paid.seen(), [100]);
+    assert!(record(&b, "job").await.owed(now(&lab))[0].is_final);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_repair_settles_only_its_own_time() {
+    let lab = Lab::new();
+    let paid = Paid::default();
+    let a = unled_until(&lab, EARLY, 2_200).await;
+    drop(paid.start(job(&a, EARLY).missed(up_to(5)).initial_delay(secs(60))));
+
+    repair(&lab, 1_100).await;
+    until(&lab, 2_300).await;
+    assert_eq!(paid.seen(), [1_100, 100, 2_100]);
+    assert_eq!(outcomes(&a).await, [(1_100, "succeeded"), (100, "succeeded"), (2_100, "succeeded")]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_repair_counts_for_its_time_under_a_moved_expression() {
+    let lab = Lab::new();
+    let paid = Paid::default();
+    let a = lab.node("a");
+    let first = paid.start(job(&a, EARLY));
+    until(&lab, 200).await;
+    lab.run("the stop", first.stop()).await;
+
+    until(&lab, 1_200).await;
+    drop(paid.start(job(&a, LATE).initial_delay(secs(60))));
+    repair(&lab, 1_100).await;
+
+    until(&lab, 2_200).await;
+    assert_eq!(paid.seen(), [100, 1_100, 2_150]);
+    assert_eq!(outcomes(&a).await.len(), 3, "the claim of 1,150 is no run");
+}
+
+// Guarantee: A time that arrives under a leader runs, however long Simba itself makes it wait.
+#[tokio::test(start_paused = true)]
+async fn an_initial_delay_makes_no_time_missed_or_older() {
+    for (start, missed) in [(90, Missed::Skip), (110, Missed::YoungerThan(secs(20)))] {
+        let lab = Lab::new();
+        let paid = Paid::default();
+        let a = unled_until(&lab, EARLY, start).await;
+        drop(paid.start(job(&a, EARLY).missed(missed).initial_delay(secs(200))));
+
+        until(&lab, 400).await;
+        assert_eq!(paid.seen(), [100], "{missed:?}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_random_delay_is_no_lateness_after_a_crash() {
+    for (start, missed, expected) in [
+        (390, Missed::Skip, vec![100]),
+        (410, Missed::Skip, vec![]),
+        (410, Missed::YoungerThan(secs(20)), vec![100]),
+        (430, Missed::YoungerThan(secs(20)), vec![]),
+    ] {
+        let lab = Lab::new();
+        let paid = Paid::default();
+        let a = unled_until(&lab, EARLY, start).await;
+        drop(paid.start(job(&a, EARLY).missed(missed).jitter(secs(300))));
+
+        until(&lab, 900).await;
+        assert_eq!(paid.seen(), expected, "{missed:?} at {start}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_time_that_was_given_up_is_overdue_without_its_random_delay() {
+    let lab = Lab::new();
+    let a = lab.node("a");
+    let schedule = job(&a, EARLY).missed(Missed::Skip).jitter(secs(900));
+    drop(Paid::default().start(schedule));
+    lab.run_for(secs(1)).await;
+
+    lab.clock.set_unix_millis(at(200).as_millis());
+    lab.run_for(secs(11)).await;
+    assert_eq!(outcomes(&a).await, [(100, "missed")]);
+    assert_eq!(state(&lab, &a).await, State::Overdue);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_job_that_moves_to_another_host_is_never_off() {
+    let lab = Lab::new();
+    let paid = Paid::default();
+    let [a, b] = ["a", "b"].map(|label| lab.node(label));
+    let held = lab.run("the lock", a.lock("db").unwrap().acquire()).await.unwrap();
+    let first = paid.start(job(&a, EARLY).lock("db").unwrap());
+    lab.run_for(secs(1)).await;
+    b.local_schedule(&name("job")).switch_off();
+
+    until(&lab, 110).await;
+    drop(paid.start(job(&b, EARLY).lock("db").unwrap()));
+    until(&lab, 115).await;
+    a.local_schedule(&name("job")).switch_off();
+    lab.run("the stop", first.stop()).await;
+
+    drop(held);
+    until(&lab, 200).await;
+    assert_eq!(paid.seen(), [100]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_retry_delay_keeps_a_lock_but_no_slot() {
+    for slots in [None, Some(1)] {
+        let lab = Lab::new();
+        let a = lab.node("a");
+        let schedule = |name, when: &str| {
+            let mut options = ScheduleOptions::default();
+            options.lock = Some(crate::support::name("db"));
+            options.slots = slots;
+            options.retries = Some(1);
+            options.retry_delay = Some(secs(600));
+            a.schedule(name, when.parse::<When>().unwrap()).unwrap().options(options)
+        };
+
+        let paid = Paid::default();
+        drop(schedule("dump", EARLY).run_fn(|_| async { Err::<(), _>("no disk") }).unwrap());
+        drop(paid.start(schedule("job", LATE)));
+        until(&lab, 200).await;
+
+        let behind = history(&a).await.waiting().and_then(|waiting| waiting.behind.clone());
+        let expected = if slots.is_some() { (vec![150], None) } else { (vec![], Some(name("dump"))) };
+        assert_eq!((paid.seen(), behind), expected);
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_owed_times_shrink_with_each_repair_of_a_long_backfill() {
+    let lab = Lab::new();
+    let a = unled_until(&lab, EARLY, 200).await;
+    assert_eq!(owed(&lab, &a).await, [(100, "due")]);
+
+    lab.clock.set_unix_millis(at(29_200).as_millis());
+    drop(Paid::default().start(job(&a, EARLY)));
+    lab.run_for(secs(10)).await;
+    assert_eq!(owed(&lab, &a).await.len(), 29);
+
+    for period in 1..28 {
+        assert_eq!(mark_done(&lab, period * 1_000 + 100).await, Ok(true));
+    }
+    assert_eq!(owed(&lab, &a).await, [(100, "missed"), (28_100, "missed")]);
+
+    trigger(&lab, &a).await;
+    assert_eq!(owed(&lab, &a).await, []);
+}
+
+// Guarantee: A time that is marked as done never starts.
+#[tokio::test(start_paused = true)]
+async fn a_time_that_is_marked_as_done_without_a_leader_neither_runs_nor_counts_as_missed() {
+    for missed in [Missed::Once, Missed::Skip] {
+        let lab = Lab::new();
+        let paid = Paid::default();
+        let reports = Reports::default();
+        let a = unled_until(&lab, EARLY, 200).await;
+        assert_eq!(mark_done(&lab, 100).await, Ok(true));
+
+        drop(paid.start(reports.of(job(&a, EARLY).missed(missed))));
+        until(&lab, 400).await;
+        assert_eq!((paid.seen(), reports.seen()), (vec![], vec![]));
+        assert_eq!((outcomes(&a).await, state(&lab, &a).await), (vec![(100, "succeeded")], State::Ok));
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_run_that_waits_does_not_start_once_it_is_marked_as_done() {
+    // The leader has noticed the mark by itself, or only its refused claim tells it.
+    for time_to_notice in [0, 30] {
+        let lab = Lab::new();
+        let paid = Paid::default();
+        let a = lab.node("a");
+        let held = lab.run("the lock", a.lock("db").unwrap().acquire()).await.unwrap();
+        drop(paid.start(job(&a, EARLY).lock("db").unwrap()));
+        until(&lab, 112).await;
+
+        assert_eq!(mark_done(&lab, 100).await, Ok(true));
+        lab.run_for(secs(time_to_notice)).await;
+        assert_eq!(history(&a).await.waiting().is_some(), time_to_notice == 0);
+        drop(held);
+
+        until(&lab, 1_200).await;
+        assert_eq!(paid.seen(), [1_100]);
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_mark_prevents_the_restart_of_an_interrupted_run_and_ends_its_failure() {
+    let lab = Lab::new();
+    let paid = Paid::default();
+    let a = lab.killable_node("a");
+    drop(paid.start(job(&a.simba, EARLY).at_least_once()));
+    until(&lab, 102).await;
+    assert!(matches!(mark_done(&lab, 100).await, Err(MarkDoneError::Running(_))));
+    assert!(matches!(mark_done(&lab, 1_100).await, Err(MarkDoneError::NotPast(_))));
+
+    a.kill().await;
+    until(&lab, 200).await;
+    assert_eq!(mark_done(&lab, 100).await, Ok(true));
+
+    let b = lab.node("b");
+    drop(paid.start(job(&b, EARLY).at_least_once()));
+    until(&lab, 300).await;
+    assert_eq!((paid.seen(), state(&lab, &b).await, owed(&lab, &b).await), (vec![100], State::Ok, vec![]));
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_mark_during_another_run_does_not_hide_its_failure() {
+    let lab = Lab::new();
+    let a = lab.node("a");
+    drop(Log::default().start(job(&a, "every 60s"), secs(20)));
+    until(&lab, 125).await;
+    assert_eq!(mark_done(&lab, 60).await, Ok(false));
+
+    until(&lab, 150).await;
+    assert_eq!((state(&lab, &a).await, owed(&lab, &a).await), (State::Failing, vec![(120, "failed")]));
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_mark_is_refused_under_an_older_leader_and_names_older_standbys() {
+    let lab = Lab::new();
+    let a = unled_until(&lab, EARLY, 200).await;
+
+    let node = NodeLabel::sanitized("old");
+    let owner = Owner { node: node.clone(), host: node, pid: 1, version: "0.1.4+records.cancel".into() };
+    let session = lab.store.inner.open(secs(600), &owner, secs(1)).await.unwrap().session;
+    lab.store.inner.acquire(session, &[name("simba.node:1")], secs(1)).await.unwrap();
+    let marked = soon("the mark", a.inspect().mark_done("job", at(100), "done", "ops")).await;
+    assert_eq!(marked.unwrap().ignored_by, [owner]);
+
+    lab.store.inner.acquire(session, &[name("job")], secs(1)).await.unwrap();
+    assert!(matches!(mark_done(&lab, 100).await, Err(MarkDoneError::LeaderTooOld { .. })));
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_preview_names_the_runs_that_then_happen() {
+    for (when, missed, runs, skipped) in [
+        (EARLY, Missed::Once, vec![3_100], 2),
+        (EARLY, Missed::Skip, vec![], 3),
+        (EARLY, up_to(2), vec![2_100, 3_100], 1),
+        ("every 10s", Missed::Once, vec![], 4),
+    ] {
+        let lab = Lab::new();
+        let a = lab.node("a");
+        let first = Paid::default().start(job(&a, EARLY));
+        until(&lab, 200).await;
+        lab.run("the stop", first.stop()).await;
+        lab.clock.set_unix_millis(at(3_201).as_millis());
+
+        let mut options = ScheduleOptions::default();
+        options.missed = missed;
+        let stored = record(&a, "job").await;
+        let preview = Preview::of(Some(&stored), &when.parse().unwrap(), &options, None, now(&lab));
+        assert_eq!(preview.change == DefinitionChange::Unchanged, when == EARLY);
+        assert_eq!(preview.runs.iter().copied().map(second_of).collect::<Vec<_>>(), runs);
+        assert_eq!(preview.skipped.iter().map(|run| run.missed).sum::<u32>(), skipped, "{when}, {missed:?}");
+
+        let paid = Paid::default();
+        drop(paid.start(job(&a, when).options(options)));
+        lab.run_for(secs(8)).await;
+        assert_eq!(paid.seen(), runs);
+    }
+}
