@@ -87,6 +87,12 @@ impl NextRun {
             runs.idle().await;
             self.record(journal, deadline).await;
         }
+
+        // Otherwise the next leader could run a time that this one has reported as missed. The journal
+        // reports a failure.
+        if journal.has_unsaved_miss() {
+            drop(journal.saved().await);
+        }
     }
 
     async fn record(&self, journal: &Arc<Journal>, deadline: Option<Instant>) {

@@ -8,7 +8,7 @@ use simba_core::schedule::{
 };
 use simba_schedule::When;
 
-use crate::job_status::{between, earlier};
+use crate::job_status::{between, earlier, end};
 
 /// How long the change from one definition to the next may take on a busy host. It needs no call to the
 /// store.
@@ -167,9 +167,12 @@ impl Takeover<'_> {
             return agenda.account_mut().attend(earlier(self.began_at, REPLACEMENT_TIME), self.now);
         }
 
-        // A leader that has crashed may only have waited for its random delay.
+        // A leader that has crashed may only have waited for its random delay, unless it was still running.
         let spread = self.history.plan.as_ref().and_then(|plan| plan.spread).max(self.spread);
-        agenda.account_mut().attend(earlier(self.began_at, spread.unwrap_or_default()), self.now);
+        let last_run = self.history.runs.iter().find(|run| !run.manual && !run.outcome.is_skipped());
+        let last_end = last_run.map(end).unwrap_or_default().min(self.began_at);
+        let since = earlier(self.began_at, spread.unwrap_or_default()).max(last_end);
+        agenda.account_mut().attend(since, self.now);
 
         // Without a standby, nobody led in between, and the policy for missed runs applies.
         let is_prompt = |handover: &Moved| {

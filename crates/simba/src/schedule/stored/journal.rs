@@ -196,6 +196,15 @@ impl Journal {
         state.token == Some(term) && state.pending.is_empty()
     }
 
+    /// Whether this node has given up a time, and the store does not say so yet.
+    pub(crate) fn has_unsaved_miss(&self) -> bool {
+        lock(&self.state).pending.iter().any(|(_, change)| match change {
+            Change::Run(run) => run.outcome == RunOutcome::Missed,
+            Change::Leads(_, plan, _) => plan.gave_up.is_some(),
+            _ => false,
+        })
+    }
+
     /// Whether changes are not written yet, and another attempt may succeed without an operator's help.
     pub(crate) fn awaits_store(&self) -> bool {
         let state = lock(&self.state);

@@ -5,8 +5,8 @@ use simba::schedule::{DefinitionChange, MarkDoneError, Preview, ScheduleOptions,
 
 use super::{outcomes::Reports, *};
 
-const EARLY: &str = "every 1000s at 100s";
-const LATE: &str = "every 1000s at 150s";
+const EARLY: &str = "every 200s at 30s";
+const LATE: &str = "every 200s at 40s";
 
 /// The scheduled second of each run that has started, also of a manual one.
 #[derive(Clone, Default)]
@@ -36,7 +36,7 @@ fn second_of(time: simba::PlannedInstant) -> u64 {
 }
 
 fn now(lab: &Lab) -> simba::PlannedInstant {
-    simba::PlannedInstant::from_millis(simba::clock::Clock::unix_millis(&*lab.clock)).unwrap()
+    simba::PlannedInstant::from_millis(simba::clock::Clock::unix_millis(&lab.clock)).unwrap()
 }
 
 async fn until(lab: &Lab, second: u64) {
@@ -50,7 +50,7 @@ async fn unled_until(lab: &Lab, when: &str, second: u64) -> Simba {
     lab.run_for(secs(1)).await;
     lab.run("the stop", first.stop()).await;
 
-    until(lab, second).await;
+    lab.clock.set_unix_millis(at(second).as_millis());
     a
 }
 
@@ -85,11 +85,11 @@ async fn no_edit_runs_a_missed_time_that_was_given_up() {
         for when in [EARLY, LATE] {
             let lab = Lab::new();
             let paid = Paid::default();
-            let a = unled_until(&lab, EARLY, 2_200).await;
+            let a = unled_until(&lab, EARLY, 460).await;
             let first = paid.start(job(&a, EARLY).missed(Missed::Skip));
             lab.run_for(secs(1)).await;
             if is_repaired {
-                repair(&lab, 2_100).await;
+                repair(&lab, 430).await;
             }
 
             if is_reload {
@@ -98,8 +98,8 @@ async fn no_edit_runs_a_missed_time_that_was_given_up() {
                 lab.run("the stop", first.stop()).await;
                 drop(paid.start(job(&lab.node("b"), when).missed(up_to(5))));
             }
-            until(&lab, 2_300).await;
-            assert_eq!(paid.seen(), if is_repaired { vec![2_100] } else { vec![] }, "{when}, {is_reload}");
+            until(&lab, 490).await;
+            assert_eq!(paid.seen(), if is_repaired { vec![430] } else { vec![] }, "{when}, {is_reload}");
         }
     }
 }
@@ -110,19 +110,19 @@ async fn at_least_once_restarts_no_run_that_was_given_up() {
     let paid = Paid::default();
     let a = lab.killable_node("a");
     drop(paid.start(job(&a.simba, EARLY)));
-    until(&lab, 102).await;
+    until(&lab, 32).await;
     a.kill().await;
 
     let b = lab.node("b");
     let second = paid.start(job(&b, EARLY));
-    until(&lab, 200).await;
+    until(&lab, 60).await;
     paid.replace(job(&b, EARLY).at_least_once(), &second);
-    until(&lab, 210).await;
+    until(&lab, 70).await;
     lab.run("the stop", second.stop()).await;
     drop(paid.start(job(&lab.node("c"), EARLY).at_least_once()));
 
-    until(&lab, 300).await;
-    assert_eq!(paid.seen(), [100]);
+    until(&lab, 100).await;
+    assert_eq!(paid.seen(), [30]);
     assert!(record(&b, "job").await.owed(now(&lab))[0].is_final);
 }
 
@@ -130,13 +130,13 @@ async fn at_least_once_restarts_no_run_that_was_given_up() {
 async fn a_repair_settles_only_its_own_time() {
     let lab = Lab::new();
     let paid = Paid::default();
-    let a = unled_until(&lab, EARLY, 2_200).await;
+    let a = unled_until(&lab, EARLY, 460).await;
     drop(paid.start(job(&a, EARLY).missed(up_to(5)).initial_delay(secs(60))));
 
-    repair(&lab, 1_100).await;
-    until(&lab, 2_300).await;
-    assert_eq!(paid.seen(), [1_100, 100, 2_100]);
-    assert_eq!(outcomes(&a).await, [(1_100, "succeeded"), (100, "succeeded"), (2_100, "succeeded")]);
+    repair(&lab, 230).await;
+    until(&lab, 560).await;
+    assert_eq!(paid.seen(), [230, 30, 430]);
+    assert_eq!(outcomes(&a).await, [(230, "succeeded"), (30, "succeeded"), (430, "succeeded")]);
 }
 
 #[tokio::test(start_paused = true)]
@@ -145,46 +145,46 @@ async fn a_repair_counts_for_its_time_under_a_moved_expression() {
     let paid = Paid::default();
     let a = lab.node("a");
     let first = paid.start(job(&a, EARLY));
-    until(&lab, 200).await;
+    until(&lab, 60).await;
     lab.run("the stop", first.stop()).await;
 
-    until(&lab, 1_200).await;
+    lab.clock.set_unix_millis(at(260).as_millis());
     drop(paid.start(job(&a, LATE).initial_delay(secs(60))));
-    repair(&lab, 1_100).await;
+    repair(&lab, 230).await;
 
-    until(&lab, 2_200).await;
-    assert_eq!(paid.seen(), [100, 1_100, 2_150]);
-    assert_eq!(outcomes(&a).await.len(), 3, "the claim of 1,150 is no run");
+    until(&lab, 460).await;
+    assert_eq!(paid.seen(), [30, 230, 440]);
+    assert_eq!(outcomes(&a).await.len(), 3, "the claim of 240 is no run");
 }
 
 // Guarantee: A time that arrives under a leader runs, however long Simba itself makes it wait.
 #[tokio::test(start_paused = true)]
 async fn an_initial_delay_makes_no_time_missed_or_older() {
-    for (start, missed) in [(90, Missed::Skip), (110, Missed::YoungerThan(secs(20)))] {
+    for (start, missed) in [(20, Missed::Skip), (40, Missed::YoungerThan(secs(20)))] {
         let lab = Lab::new();
         let paid = Paid::default();
         let a = unled_until(&lab, EARLY, start).await;
-        drop(paid.start(job(&a, EARLY).missed(missed).initial_delay(secs(200))));
+        drop(paid.start(job(&a, EARLY).missed(missed).initial_delay(secs(100))));
 
-        until(&lab, 400).await;
-        assert_eq!(paid.seen(), [100], "{missed:?}");
+        until(&lab, 160).await;
+        assert_eq!(paid.seen(), [30], "{missed:?}");
     }
 }
 
 #[tokio::test(start_paused = true)]
 async fn a_random_delay_is_no_lateness_after_a_crash() {
     for (start, missed, expected) in [
-        (390, Missed::Skip, vec![100]),
-        (410, Missed::Skip, vec![]),
-        (410, Missed::YoungerThan(secs(20)), vec![100]),
-        (430, Missed::YoungerThan(secs(20)), vec![]),
+        (70, Missed::Skip, vec![30]),
+        (90, Missed::Skip, vec![]),
+        (90, Missed::YoungerThan(secs(20)), vec![30]),
+        (110, Missed::YoungerThan(secs(20)), vec![]),
     ] {
         let lab = Lab::new();
         let paid = Paid::default();
         let a = unled_until(&lab, EARLY, start).await;
-        drop(paid.start(job(&a, EARLY).missed(missed).jitter(secs(300))));
+        drop(paid.start(job(&a, EARLY).missed(missed).jitter(secs(50))));
 
-        until(&lab, 900).await;
+        until(&lab, 170).await;
         assert_eq!(paid.seen(), expected, "{missed:?} at {start}");
     }
 }
@@ -193,13 +193,13 @@ async fn a_random_delay_is_no_lateness_after_a_crash() {
 async fn a_time_that_was_given_up_is_overdue_without_its_random_delay() {
     let lab = Lab::new();
     let a = lab.node("a");
-    let schedule = job(&a, EARLY).missed(Missed::Skip).jitter(secs(900));
+    let schedule = job(&a, EARLY).missed(Missed::Skip).jitter(secs(180));
     drop(Paid::default().start(schedule));
     lab.run_for(secs(1)).await;
 
-    lab.clock.set_unix_millis(at(200).as_millis());
+    lab.clock.set_unix_millis(at(100).as_millis());
     lab.run_for(secs(11)).await;
-    assert_eq!(outcomes(&a).await, [(100, "missed")]);
+    assert_eq!(outcomes(&a).await, [(30, "missed")]);
     assert_eq!(state(&lab, &a).await, State::Overdue);
 }
 
@@ -213,15 +213,15 @@ async fn a_job_that_moves_to_another_host_is_never_off() {
     lab.run_for(secs(1)).await;
     b.local_schedule(&name("job")).switch_off();
 
-    until(&lab, 110).await;
+    until(&lab, 35).await;
     drop(paid.start(job(&b, EARLY).lock("db").unwrap()));
-    until(&lab, 115).await;
+    until(&lab, 40).await;
     a.local_schedule(&name("job")).switch_off();
     lab.run("the stop", first.stop()).await;
 
     drop(held);
-    until(&lab, 200).await;
-    assert_eq!(paid.seen(), [100]);
+    until(&lab, 60).await;
+    assert_eq!(paid.seen(), [30]);
 }
 
 #[tokio::test(start_paused = true)]
@@ -234,17 +234,17 @@ async fn a_retry_delay_keeps_a_lock_but_no_slot() {
             options.lock = Some(crate::support::name("db"));
             options.slots = slots;
             options.retries = Some(1);
-            options.retry_delay = Some(secs(600));
+            options.retry_delay = Some(secs(100));
             a.schedule(name, when.parse::<When>().unwrap()).unwrap().options(options)
         };
 
         let paid = Paid::default();
         drop(schedule("dump", EARLY).run_fn(|_| async { Err::<(), _>("no disk") }).unwrap());
         drop(paid.start(schedule("job", LATE)));
-        until(&lab, 200).await;
+        until(&lab, 60).await;
 
         let behind = history(&a).await.waiting().and_then(|waiting| waiting.behind.clone());
-        let expected = if slots.is_some() { (vec![150], None) } else { (vec![], Some(name("dump"))) };
+        let expected = if slots.is_some() { (vec![40], None) } else { (vec![], Some(name("dump"))) };
         assert_eq!((paid.seen(), behind), expected);
     }
 }
@@ -252,18 +252,18 @@ async fn a_retry_delay_keeps_a_lock_but_no_slot() {
 #[tokio::test(start_paused = true)]
 async fn the_owed_times_shrink_with_each_repair_of_a_long_backfill() {
     let lab = Lab::new();
-    let a = unled_until(&lab, EARLY, 200).await;
-    assert_eq!(owed(&lab, &a).await, [(100, "due")]);
+    let a = unled_until(&lab, EARLY, 60).await;
+    assert_eq!(owed(&lab, &a).await, [(30, "due")]);
 
-    lab.clock.set_unix_millis(at(29_200).as_millis());
+    lab.clock.set_unix_millis(at(5_860).as_millis());
     drop(Paid::default().start(job(&a, EARLY)));
     lab.run_for(secs(10)).await;
     assert_eq!(owed(&lab, &a).await.len(), 29);
 
     for period in 1..28 {
-        assert_eq!(mark_done(&lab, period * 1_000 + 100).await, Ok(true));
+        assert_eq!(mark_done(&lab, period * 200 + 30).await, Ok(true));
     }
-    assert_eq!(owed(&lab, &a).await, [(100, "missed"), (28_100, "missed")]);
+    assert_eq!(owed(&lab, &a).await, [(30, "missed"), (5_630, "missed")]);
 
     trigger(&lab, &a).await;
     assert_eq!(owed(&lab, &a).await, []);
@@ -276,13 +276,13 @@ async fn a_time_that_is_marked_as_done_without_a_leader_neither_runs_nor_counts_
         let lab = Lab::new();
         let paid = Paid::default();
         let reports = Reports::default();
-        let a = unled_until(&lab, EARLY, 200).await;
-        assert_eq!(mark_done(&lab, 100).await, Ok(true));
+        let a = unled_until(&lab, EARLY, 60).await;
+        assert_eq!(mark_done(&lab, 30).await, Ok(true));
 
         drop(paid.start(reports.of(job(&a, EARLY).missed(missed))));
-        until(&lab, 400).await;
+        until(&lab, 100).await;
         assert_eq!((paid.seen(), reports.seen()), (vec![], vec![]));
-        assert_eq!((outcomes(&a).await, state(&lab, &a).await), (vec![(100, "succeeded")], State::Ok));
+        assert_eq!((outcomes(&a).await, state(&lab, &a).await), (vec![(30, "succeeded")], State::Ok));
     }
 }
 
@@ -295,15 +295,15 @@ async fn a_run_that_waits_does_not_start_once_it_is_marked_as_done() {
         let a = lab.node("a");
         let held = lab.run("the lock", a.lock("db").unwrap().acquire()).await.unwrap();
         drop(paid.start(job(&a, EARLY).lock("db").unwrap()));
-        until(&lab, 112).await;
+        until(&lab, 42).await;
 
-        assert_eq!(mark_done(&lab, 100).await, Ok(true));
+        assert_eq!(mark_done(&lab, 30).await, Ok(true));
         lab.run_for(secs(time_to_notice)).await;
         assert_eq!(history(&a).await.waiting().is_some(), time_to_notice == 0);
         drop(held);
 
-        until(&lab, 1_200).await;
-        assert_eq!(paid.seen(), [1_100]);
+        until(&lab, 260).await;
+        assert_eq!(paid.seen(), [230]);
     }
 }
 
@@ -313,18 +313,18 @@ async fn a_mark_prevents_the_restart_of_an_interrupted_run_and_ends_its_failure(
     let paid = Paid::default();
     let a = lab.killable_node("a");
     drop(paid.start(job(&a.simba, EARLY).at_least_once()));
-    until(&lab, 102).await;
-    assert!(matches!(mark_done(&lab, 100).await, Err(MarkDoneError::Running(_))));
-    assert!(matches!(mark_done(&lab, 1_100).await, Err(MarkDoneError::NotPast(_))));
+    until(&lab, 32).await;
+    assert!(matches!(mark_done(&lab, 30).await, Err(MarkDoneError::Running(_))));
+    assert!(matches!(mark_done(&lab, 230).await, Err(MarkDoneError::NotPast(_))));
 
     a.kill().await;
-    until(&lab, 200).await;
-    assert_eq!(mark_done(&lab, 100).await, Ok(true));
+    until(&lab, 60).await;
+    assert_eq!(mark_done(&lab, 30).await, Ok(true));
 
     let b = lab.node("b");
     drop(paid.start(job(&b, EARLY).at_least_once()));
-    until(&lab, 300).await;
-    assert_eq!((paid.seen(), state(&lab, &b).await, owed(&lab, &b).await), (vec![100], State::Ok, vec![]));
+    until(&lab, 100).await;
+    assert_eq!((paid.seen(), state(&lab, &b).await, owed(&lab, &b).await), (vec![30], State::Ok, vec![]));
 }
 
 #[tokio::test(start_paused = true)]
@@ -342,33 +342,33 @@ async fn a_mark_during_another_run_does_not_hide_its_failure() {
 #[tokio::test(start_paused = true)]
 async fn a_mark_is_refused_under_an_older_leader_and_names_older_standbys() {
     let lab = Lab::new();
-    let a = unled_until(&lab, EARLY, 200).await;
+    let a = unled_until(&lab, EARLY, 60).await;
 
     let node = NodeLabel::sanitized("old");
     let owner = Owner { node: node.clone(), host: node, pid: 1, version: "0.1.4+records.cancel".into() };
     let session = lab.store.inner.open(secs(600), &owner, secs(1)).await.unwrap().session;
     lab.store.inner.acquire(session, &[name("simba.node:1")], secs(1)).await.unwrap();
-    let marked = soon("the mark", a.inspect().mark_done("job", at(100), "done", "ops")).await;
+    let marked = soon("the mark", a.inspect().mark_done("job", at(30), "done", "ops")).await;
     assert_eq!(marked.unwrap().ignored_by, [owner]);
 
     lab.store.inner.acquire(session, &[name("job")], secs(1)).await.unwrap();
-    assert!(matches!(mark_done(&lab, 100).await, Err(MarkDoneError::LeaderTooOld { .. })));
+    assert!(matches!(mark_done(&lab, 30).await, Err(MarkDoneError::LeaderTooOld { .. })));
 }
 
 #[tokio::test(start_paused = true)]
 async fn a_preview_names_the_runs_that_then_happen() {
     for (when, missed, runs, skipped) in [
-        (EARLY, Missed::Once, vec![3_100], 2),
+        (EARLY, Missed::Once, vec![630], 2),
         (EARLY, Missed::Skip, vec![], 3),
-        (EARLY, up_to(2), vec![2_100, 3_100], 1),
-        ("every 10s", Missed::Once, vec![], 4),
+        (EARLY, up_to(2), vec![430, 630], 1),
+        ("every 10s", Missed::Once, vec![660], 1),
     ] {
         let lab = Lab::new();
         let a = lab.node("a");
         let first = Paid::default().start(job(&a, EARLY));
-        until(&lab, 200).await;
+        until(&lab, 60).await;
         lab.run("the stop", first.stop()).await;
-        lab.clock.set_unix_millis(at(3_201).as_millis());
+        lab.clock.set_unix_millis(at(661).as_millis());
 
         let mut options = ScheduleOptions::default();
         options.missed = missed;
