@@ -1,4 +1,4 @@
-//! `simba cron --plan FILE`: says what would happen if all hosts loaded the file now. It only reads the store.
+//! `simba cron --plan FILE`: says what would happen if all hosts loaded the file now. It writes nothing.
 
 use std::{collections::BTreeMap, process::ExitCode};
 

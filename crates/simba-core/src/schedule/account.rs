@@ -12,8 +12,8 @@
 //! * *Count a late time as missed, unless its wait has rescued it.* Each new kind of wait would lose runs.
 //!
 //! # The idea
-//! A time is **settled** if it was claimed, has succeeded, was given up, or was skipped by a pause or a change.
-//! These are facts in the records, and no option enters them. Every other time is **open**.
+//! A time is **settled** if it was claimed, has succeeded, was given up, or was skipped by a pause or a
+//! change. These are facts in the records, and no option enters them. Every other time is **open**.
 //!
 //! An open time is **owed** if it has arrived while a leader attended to the schedule. It runs however long
 //! it waits. Only the remaining open times are left to the [policy](super::Missed), which the
@@ -316,7 +316,7 @@ impl<C: Calendar> Account<C> {
             times.insert(scheduled, OwedTime { scheduled, outcome: None, is_final: false });
         }
 
-        // No leader may have recorded these yet. Each entry of the history overrides them, and the older ones.
+        // A leader may not have recorded these yet. Newer entries override older ones.
         let paused = self.paused().map(|span| Run::skipped(span, FencingToken::FIRST, RunOutcome::Paused));
         for run in paused.iter().chain(history.scheduled_runs().rev()) {
             for scheduled in self.times_of(run) {

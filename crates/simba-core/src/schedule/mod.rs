@@ -315,8 +315,8 @@ impl<C: Calendar> Agenda<C> {
     }
 
     /// Records that the wait for a scheduled time has ended, on time or because something else is to do. The
-    /// next [step](Self::step) does that too. If the wait has ended too [late](Self::LATE), nobody has attended
-    /// to the schedule.
+    /// next [step](Self::step) does that too. If the wait has ended too [late](Self::LATE), nobody has
+    /// attended to the schedule.
     pub fn end_wait(&mut self, now: PlannedInstant) {
         let Some(awaited) = self.awaited.take().filter(|awaited| *awaited <= now) else { return };
 

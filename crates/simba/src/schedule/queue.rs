@@ -39,8 +39,8 @@ pub(super) enum QueueStage {
     Standby,
     /// It asks for no run before its time.
     Idle,
-    /// Its run sleeps before a retry. It needs no place and no slot. But under a lock without slots, an upload
-    /// must not overtake its dump.
+    /// Its run sleeps before a retry. It needs no place and no slot. But under a lock without slots, an
+    /// upload must not overtake its dump.
     AwaitsRetry,
     /// Its run waits for other runs of this client: for a place, or else for those of its lock.
     Queued { needs_place: bool },

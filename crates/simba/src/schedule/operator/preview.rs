@@ -50,8 +50,8 @@ pub struct Preview {
 }
 
 impl Preview {
-    /// Returns what would happen if all nodes had this definition `now`. `job` is what the store has under its
-    /// name. `definition` is as for [`Schedule::definition`](crate::schedule::Schedule::definition).
+    /// Returns what would happen if all nodes had this definition `now`. `job` is what the store has under
+    /// its name. `definition` is as for [`Schedule::definition`](crate::schedule::Schedule::definition).
     #[must_use]
     pub fn of(
         job: Option<&ScheduleRecord>,

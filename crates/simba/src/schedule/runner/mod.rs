@@ -282,7 +282,7 @@ impl Lead<'_> {
 
         let run = self.run(admission, self.new_run(planned)).await?;
         if run.is_over {
-            // Only the times that passed while the work ran are missed, not those during the wait for a retry.
+            // Only the times that passed while the work ran are missed, not those during a retry delay.
             agenda.account_mut().attend(run.returned_at, self.now());
             self.finish_run(agenda, planned, run.end).await?;
 
