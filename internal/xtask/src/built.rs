@@ -4,7 +4,7 @@ use std::{collections::BTreeSet, env, mem, path::Path, thread};
 
 use crate::{
     install::{self, Skips},
-    python,
+    platforms, python,
     steps::Report,
     suites::{self, Program},
     tests,
@@ -22,7 +22,13 @@ impl Built {
     /// Builds the tests with the lints.
     pub(crate) fn new(report: &mut Report, root: &Path, tier: Tier) -> Self {
         // The installation waits for the network and the disk, the build for the processor.
-        let installation = thread::spawn(move || install::install(tier));
+        let installation = thread::spawn(move || {
+            // `cross` runs beside the tests, and unpacking a toolchain would slow their writes to the disk.
+            if matches!(tier, Tier::Ci) {
+                platforms::install_toolchain();
+            }
+            install::install(tier)
+        });
 
         let mut programs = Vec::new();
         report.check(&format!("{}: lints and build", tier.name()), || {

@@ -4,7 +4,7 @@
 use std::process::Command;
 
 use crate::{
-    platforms, python,
+    python,
     tiers::{PARTS, Tier},
 };
 
@@ -68,11 +68,6 @@ pub(crate) fn install(tier: Tier) -> Skips {
         && let Err(why) = simba_services::install_mysql()
     {
         skips.add(&["on_mysql"], format!("the tests on MySQL ({why}); install micromamba"));
-    }
-
-    // `cross` runs beside the tests, and unpacking a toolchain would slow their writes to the disk.
-    if matches!(tier, Tier::Ci) {
-        platforms::install_toolchain();
     }
 
     if matches!(tier, Tier::Thorough) && is_missing("curl") {
