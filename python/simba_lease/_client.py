@@ -16,6 +16,7 @@ from ._password import connect_with
 from ._process import Session, logger, this_process
 from ._schedules import Definition, Schedules
 from ._settings import StoreUrl, read_settings
+from ._sqlalchemy_transaction import watch_sqlalchemy
 from ._term import Duration, Partition, Term, Tick
 from ._wait import Awaiting, wait, wait_async
 from ._work import (
@@ -103,6 +104,8 @@ class BaseClient:
                 stores[os.getpid()].connect(settings, test_tokens.is_set()), settings
             )
         self._schedules: dict[str, Definition] = {}
+
+        watch_sqlalchemy()
 
     def _session(self) -> Session:
         return this_process().session(self, self._connect, self._settings.has_connect_timeout)

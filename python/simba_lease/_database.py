@@ -33,6 +33,9 @@ _HAS_TABLE = {
 # A fenced write on PostgreSQL sets this until its transaction ends.
 _HAS_FENCED = "select 1 where current_setting('simba.marks', true) <> ''"
 
+# MariaDB before 11.1 has only the first name, and MySQL 8 only the second.
+_ISOLATION = "show variables where variable_name in ('tx_isolation', 'transaction_isolation')"
+
 # libpq's status of a connection that is idle in a transaction that can still commit.
 _IN_TRANSACTION = 2
 
@@ -133,13 +136,28 @@ class Database:
         if self.is_django:
             return not self.connection.get_autocommit()
 
-        pooled = self.connection if self.is_bare else self.connection.connection
-        driver = getattr(pooled, "driver_connection", pooled)
+        driver = self._driver()
         reported = _reports_transaction(driver)
         if reported is not None:
             return reported
 
         return not (driver.get_autocommit() if hasattr(driver, "get_autocommit") else driver.autocommit)
+
+    def _driver(self) -> Any:
+        pooled = self.connection if self.is_bare else self.connection.connection
+        return getattr(pooled, "driver_connection", pooled)
+
+    def may_have_begun(self) -> bool:
+        """Asks MySQL whether a statement has begun a transaction. Not every driver reports the answer."""
+        # PyMySQL updates its status only after a statement without rows.
+        self.execute("do 0")
+        return _reports_transaction(self._driver()) is not False
+
+    def is_repeatable_read(self) -> bool:
+        """Asks MySQL, once for each connection."""
+        if not hasattr(self.connection, "_simba_isolation"):
+            self.connection._simba_isolation = self.select(_ISOLATION)[0][1]
+        return bool(self.connection._simba_isolation == "REPEATABLE-READ")
 
     def is_fence_open(self) -> bool:
         """Whether a bare connection is known to be still in the transaction of a fenced write."""

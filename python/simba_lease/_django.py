@@ -12,7 +12,7 @@ import sys
 import warnings
 from collections.abc import AsyncIterator, Iterator
 from contextlib import asynccontextmanager, contextmanager, suppress
-from typing import Any
+from typing import Any, cast
 
 
 def django_db() -> Any:
@@ -34,6 +34,17 @@ def is_in_transaction() -> bool:
 def own_connection(connection: Any) -> Any:
     """`django.db.connection` stands for another connection in each thread."""
     return connection if hasattr(type(connection), "vendor") else django_db().connections[connection.alias]
+
+
+def usable_connection(connection: Any) -> Any:
+    """A decorator names the connection of the thread that imported it, which no other thread may use."""
+    connection = own_connection(connection)
+    try:
+        connection.validate_thread_sharing()
+    except django_db().DatabaseError:
+        if connection.alias in django_db().connections:
+            return django_db().connections[connection.alias]
+    return connection
 
 
 def _close_connections() -> None:
@@ -97,8 +108,16 @@ def watch_token_column(table: str, column: str) -> None:
         _token_columns.add((table, column))
 
 
-def _keep_token(instance: Any, using: str, update_fields: frozenset[str] | None, **_: object) -> None:
-    for field in instance._meta.concrete_fields:
+def saved_fields(instance: object, using: str | None) -> Any:
+    """Applications also send `pre_save` and `post_save` themselves, with any arguments. That is no save."""
+    is_save = using is not None and isinstance(instance, sys.modules["django.db.models"].Model)
+    return cast(Any, instance)._meta.concrete_fields if is_save else ()
+
+
+def _keep_token(
+    instance: Any = None, using: str | None = None, update_fields: frozenset[str] | None = None, **_: object
+) -> None:
+    for field in saved_fields(instance, using):
         is_plain = _place(field) in _token_columns and not hasattr(field, "get_placeholder")
         if not is_plain or instance.pk is None or (update_fields and field.name not in update_fields):
             continue

@@ -14,9 +14,11 @@ from contextlib import suppress
 from functools import cache
 from typing import Any
 
-from ._django import django_db, table_name
+from . import _native
+from ._django import django_db, saved_fields, table_name
 from ._grant import Block, Flow, Grant
 from ._hold import Hold
+from ._sql import takes_snapshot
 from ._transaction import Method, Transaction, Unsupported, key_columns, require
 
 
@@ -30,6 +32,7 @@ class DjangoTransaction(Transaction):
         require("Django", importlib.import_module("django.db.transaction").atomic(), "_from_testcase")
         super().__init__(connection)
         self._thread = threading.current_thread()
+        self._has_read = None if self.is_open() else False
 
         self._wrap("commit", self._around_commit)
         self._wrap("rollback", self._around_rollback)
@@ -55,16 +58,28 @@ class DjangoTransaction(Transaction):
     def belongs_to_test(self, hold: Hold) -> bool:
         return any(block._from_testcase for block in self._handle().atomic_blocks)
 
-    def _has_snapshot_before(self, grant: Grant) -> bool:
+    def has_read(self) -> bool | None:
+        return self._has_read
+
+    def _began_before(self, grant: Grant) -> bool:
+        return grant.was_acquired_in_atomic
+
+    def is_repeatable_read(self) -> bool:
         # `None` is the default of a MySQL server.
         level = getattr(self._handle(), "isolation_level", "")
-        is_repeatable = level in (None, "repeatable read") or getattr(level, "name", "") == "REPEATABLE_READ"
-        return is_repeatable and grant.was_acquired_in_atomic
+        return level in (None, "repeatable read") or getattr(level, "name", "") == "REPEATABLE_READ"
 
-    def _around_statement(self, execute: Method, /, *args: object) -> object:
-        self._refresh()
+    def _reset(self) -> list[_native.Operation[object]]:
+        self._has_read = False
+        return super()._reset()
+
+    def _around_statement(self, execute: Method, /, sql: object, *args: object, **kwargs: object) -> object:
+        self._before_statement(str(sql))
+        if not self._has_read and self.is_open() and takes_snapshot(str(sql)):
+            self._has_read = True
+
         try:
-            return execute(*args)
+            return execute(sql, *args, **kwargs)
         finally:
             self._refresh()
 
@@ -111,14 +126,18 @@ def watch_saves() -> None:
     importlib.import_module("django.db.models.signals").post_save.connect(_record_save)
 
 
-def _record_save(instance: Any, using: str, created: bool, **_: object) -> None:
-    for field in () if created else instance._meta.concrete_fields:
+def _record_save(instance: Any = None, using: str | None = None, created: bool = False, **_: object) -> None:
+    for field in () if created else saved_fields(instance, using):
         table = table_name(field).rpartition(".")[2]
         if field.column not in key_columns.get(table, ()):
             continue
 
+        value = getattr(instance, field.attname)
+        if hasattr(value, "resolve_expression"):
+            continue
+
         connection = django_db().connections[using]
-        key = field.get_db_prep_value(getattr(instance, field.attname), connection)
+        key = field.get_db_prep_value(value, connection)
         # The fenced write reports that.
         with suppress(Unsupported):
             DjangoTransaction.of(connection).record_write((table, str(key)), is_fenced=False)

@@ -3,18 +3,20 @@
 from __future__ import annotations
 
 import json
+import logging
 import sys
 from collections.abc import Iterable, Iterator, Mapping
+from functools import cache
 from typing import Any
 from uuid import UUID
 
 from ._database import Database
 from ._django import model_field, watch_token_column
-from ._hold import holds_with
-from ._keeping import check_reuse, follow, keep, watch_table
+from ._hold import Hold, holds_with
+from ._keeping import check_reuse, follow, keep, may_have_snapshot, outdated_changes, watch_table
 from ._models import DjangoModel, SqlAlchemyModel, model_of, models_that_convert
 from ._native import Statements
-from ._sqlalchemy_transaction import is_outdated, warn_of_outdated
+from ._outdated import loaded_values, outdated_classes, warn_of_outdated
 from ._term import Term
 from ._transaction import Protection
 from ._wait import warn
@@ -30,6 +32,9 @@ _CONTAINERS = (
 
 class _Row:
     """The row of one key, on one connection."""
+
+    replaced_token: int | None = None
+    """The row's token before `write`. Only on MySQL."""
 
     def __init__(self, connection: object, fenced: FencedTable, key: object) -> None:
         model = fenced._model
@@ -88,7 +93,7 @@ class _Row:
         adapted = [self.adapt(column, value) for column, value in values.items()]
 
         if database.dialect == "mysql":
-            self.highest()
+            self.replaced_token = self.highest()
             is_accepted = database.execute(update, token, *adapted, self.key, token).changed > 0
         else:
             is_accepted = database.execute(update, token, self.key, *adapted).changed == 1
@@ -182,7 +187,7 @@ class FencedTable:
         """Records the token and changes nothing else, or raises `Stale`. Call it before you read the row.
 
         Once that is committed, no earlier owner can change what you read. Check the token again when you
-        write, with `write` or `admit`.
+        write, with `write` or `admit`. At REPEATABLE READ, fence before the transaction's first read.
         """
         self._write(connection, key, token, {}, Protection.FENCE)
 
@@ -198,6 +203,7 @@ class FencedTable:
         """Records the token, or raises `Stale`. That protects the transaction's later reads, and its writes.
 
         None of them may lower the token column. In Django, make it a `simba_lease.django.TokenField`.
+        At REPEATABLE READ, admit all rows before the transaction's first read.
         """
         database = self._write(connection, key, token, {}, Protection.FENCE)
         if not database.is_in_transaction():
@@ -219,15 +225,19 @@ class FencedTable:
 
         # The program may have imported its ORM after it made this object.
         watch_table(self._name, self._key_column)
+        holds = holds_with(token)
+        outdated = outdated_changes(connection, holds)
+
         row = _Row(connection, self, key)
         database = row.database
 
         transaction = follow(database)
-        holds = holds_with(token)
         check_reuse(database, holds, row.identity)
+        follows_read = protection is Protection.FENCE and may_have_snapshot(database, transaction)
 
-        objects = row.objects(key) if holds and values else ()
-        outdated = [state for state in objects if is_outdated(database.session, state, values)]
+        if holds and values:
+            loaded = {state: loaded_values(state, values) for state in row.objects(key)}
+            outdated |= outdated_classes(database.session, loaded)
 
         try:
             self._update(row, key, number, values)
@@ -236,8 +246,11 @@ class FencedTable:
                 transaction.reject(row.id_in_orm, stale)
             raise
 
-        for state in outdated:
-            warn_of_outdated(holds[0].locks, state)
+        if outdated:
+            warn_of_outdated(holds[0].locks, outdated)
+        # If the row had this token already, no earlier owner was left to wait for.
+        if follows_read and row.replaced_token != number and database.is_in_transaction():
+            _warn_of_snapshot(row.name, holds)
 
         if transaction:
             transaction.record_write(row.id_in_orm, is_fenced=True)
@@ -273,3 +286,18 @@ class FencedTable:
                     f"FencedTable({self._name!r}) bypasses the type of {model}.{column}, and stores the "
                     f"value unconverted; write FencedTable({model}) instead"
                 )
+
+
+@cache
+def _warn_once(text: str) -> None:
+    logging.getLogger("simba_lease").warning("%s", text)
+
+
+def _warn_of_snapshot(table: str, holds: list[Hold]) -> None:
+    # The token of a leader or a job has no hold.
+    warn_once = holds[0].locks.warn_once if holds else _warn_once
+    warn_once(
+        f"a transaction may have read before it fenced a row of {table!r}, and at REPEATABLE READ it can "
+        "then overwrite the last owner's writes; set the isolation level to READ COMMITTED, or fence all "
+        "rows first in the transaction"
+    )

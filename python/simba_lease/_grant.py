@@ -20,7 +20,7 @@ Lease: TypeAlias = tuple[str, bytes | int | None]
 """A name, with a key or with the number of a semaphore's slots."""
 
 Kept: TypeAlias = dict[Lease, list["Grant"]]
-"""The grants of a client that have outlasted their first block."""
+"""The grants of a client that have outlasted their first block. They stay until their transactions end."""
 
 REFRESH_SHARE = 0.1
 """Statements restart the idle timeout once in this share of it, since a transaction may keep many leases."""
@@ -53,6 +53,7 @@ class Block(Protocol):
 class Source(Protocol):
     client: _native.Client
     lease: float
+    is_in_memory: bool
     kept: Kept
 
 
@@ -67,6 +68,7 @@ class Grant:
     keepers: tuple[Keeper, ...] = ()
     left_by: Flow | None = None
     """Who last left a block while a transaction was open."""
+    is_released = False
     _ends_at = math.inf
     _idle_at = math.inf
 
@@ -77,6 +79,7 @@ class Grant:
         self.leases = leases
         self.idle_timeout = idle_timeout or locks.lease
         self._has_default_timeout = idle_timeout is None
+        self.is_in_memory = locks.is_in_memory
         self.acquired_at = time.monotonic()
         self.was_acquired_in_atomic = is_in_transaction()
         self.fenced_rows: dict[object, Any] = {}
@@ -98,7 +101,7 @@ class Grant:
             if not is_callers:
                 return False
 
-            if self._is_idle() or not self.held.term.is_valid:
+            if self._has_ended():
                 # Its transaction is the caller, so it is not in the middle of a commit.
                 if not others:
                     self._release().cancel()
@@ -106,6 +109,13 @@ class Grant:
 
             self._blocks.add(block)
             return True
+
+    def has_ended_for(self, block: Block) -> bool:
+        """Whether the block's transaction has kept this grant, and continues without it."""
+        return self._has_ended() and self._is_kept_for(block)
+
+    def _has_ended(self) -> bool:
+        return self._is_idle() or not self.held.term.is_valid
 
     def _is_kept_for(self, block: Block) -> bool:
         answers = [keeper.is_used_by(block, self.left_by) for keeper in self.keepers]
@@ -128,14 +138,16 @@ class Grant:
             if self._blocks:
                 return None
 
-            if self.keepers:
-                self.left_by = block.flow()
-            if not (self.keepers and self.held.term.is_valid):
+            if not self.keepers:
                 return self._release()
 
+            self.left_by = block.flow()
             for lease in self.leases:
                 if self not in self._kept.get(lease, ()):
                     self._kept.setdefault(lease, []).append(self)
+
+            if not self.held.term.is_valid:
+                return self._release()
 
             self.restart_idle_timeout()
             return None
@@ -186,7 +198,9 @@ class Grant:
         self.held.release_after(None if seconds == math.inf else seconds)
 
     def _release(self) -> _native.Operation[object]:
-        for lease in self.leases if self.left_by else ():
+        self.is_released = True
+
+        for lease in self.leases if self.left_by and not self.keepers else ():
             grants = self._kept.get(lease, [])
             if self in grants:
                 grants.remove(self)

@@ -81,7 +81,10 @@ class Locks:
             logging.getLogger("simba_lease").warning("%s", text)
 
     def kept_grants(self) -> list[Grant]:
-        return [grant for grants in self.kept.copy().values() for grant in grants]
+        return [grant for lease in self.kept.copy() for grant in self.kept_grants_of(lease)]
+
+    def kept_grants_of(self, lease: Lease) -> list[Grant]:
+        return [grant for grant in self.kept.get(lease, ()) if not grant.is_released]
 
     def holders(self) -> list[Hold | Flow]:
         return [*self.holds.copy(), *(grant.left_by for grant in self.kept_grants() if grant.left_by)]
@@ -102,6 +105,8 @@ class Hold:
     is_in_test_transaction = False
     transaction: Any = None
     """The `Transaction` that the lock names."""
+    ended: Grant | None = None
+    """An earlier grant of a lease that it waits for. Its transaction may still lock that grant's rows."""
     _slots = 1
     _suspicion: _native.Suspicion | None = None
     """Set while it waits."""
@@ -133,13 +138,15 @@ class Hold:
 
         missing = []
         for lease in self.leases:
-            for grant in self.locks.kept.get(lease, [])[:]:
+            kept = self.locks.kept.get(lease, [])[:]
+            for grant in kept:
                 is_lent = grant.lend(lease, self)
                 if is_lent:
                     self.grants = list(dict.fromkeys([*self.grants, grant]))
                     break
             else:
                 missing.append(lease)
+                self.ended = next((grant for grant in kept if grant.has_ended_for(self)), self.ended)
         return missing
 
     def term_of(self, spellings: list[bytes]) -> _native.Term:
@@ -306,12 +313,12 @@ class Hold:
 
     def _occupied(self, lease: Lease) -> int:
         jobs = sum(job.lease == lease for job in self.locks.jobs.copy().values())
-        return jobs + len(_held.get(lease, ())) + len(self.locks.kept.get(lease, ()))
+        return jobs + len(_held.get(lease, ())) + len(self.locks.kept_grants_of(lease))
 
     def find_kept(self) -> tuple[_native.Held, str] | None:
         """Returns a lease in its way that a transaction of this process keeps, and advice."""
         for lease in self.leases:
-            grants = [grant for grant in self.locks.kept.get(lease, ()) if grant not in self.grants]
+            grants = [grant for grant in self.locks.kept_grants_of(lease) if grant not in self.grants]
             if self.transaction:
                 holds = _held.get(lease, [])[:]
                 grants += [hold.grants[-1] for hold in holds if hold.transaction is self.transaction]

@@ -6,10 +6,11 @@ import sys
 from typing import Any
 
 from ._database import Database
-from ._django import django_db, own_connection
+from ._django import django_db, usable_connection
 from ._django_transaction import DjangoTransaction, watch_saves
 from ._hold import Hold, TermId
-from ._sqlalchemy_transaction import ConnectionTransaction, SessionTransaction, handle_of, watch_updates
+from ._outdated import changed_states, loaded_values, outdated_classes
+from ._sqlalchemy_transaction import ConnectionTransaction, SessionTransaction, handle_of, watch_sqlalchemy
 from ._transaction import Protection, Transaction, Unsupported, key_columns
 from ._wait import warn
 from .errors import FenceError
@@ -18,7 +19,7 @@ from .errors import FenceError
 def transaction_of(named: Any) -> Transaction:
     """Follows the transactions of a session or a connection. It does no I/O, and begins none."""
     if hasattr(named, "vendor"):
-        return DjangoTransaction.of(own_connection(named))
+        return DjangoTransaction.of(usable_connection(named))
 
     # A `scoped_session` returns the real one.
     handle = handle_of(named() if hasattr(named, "session_factory") else named)
@@ -44,7 +45,7 @@ def watch_table(table: str, key_column: str) -> None:
     name = table.rpartition(".")[2]
     key_columns[name] = key_columns.get(name, frozenset()) | {key_column}
 
-    watch_updates()
+    watch_sqlalchemy()
     if django_db():
         watch_saves()
 
@@ -60,6 +61,37 @@ def follow(database: Database) -> Transaction | None:
     except Unsupported as error:
         warn(str(error))
         return None
+
+
+def may_have_snapshot(database: Database, transaction: Transaction | None) -> bool:
+    """Whether the transaction's reads would miss a commit that its next fence waits for.
+
+    That needs MySQL: PostgreSQL refuses to fence a row that is newer than the snapshot.
+    """
+    if database.dialect != "mysql":
+        return False
+    if transaction is None:
+        return database.is_bare and database.is_repeatable_read() and database.may_have_begun()
+    if not transaction.is_repeatable_read():
+        return False
+
+    has_read = transaction.has_read()
+    return database.may_have_begun() if has_read is None else has_read
+
+
+def outdated_changes(connection: Any, holds: list[Hold]) -> set[type]:
+    """The first fenced write of an unnamed session flushes it, before its transaction watches the flushes."""
+    session = connection() if hasattr(connection, "session_factory") else connection
+    if not (holds and hasattr(session, "get_bind") and handle_of(session) is session):
+        return set()
+
+    if all(_is_watched(getattr(session, "_simba_transaction", None), hold) for hold in holds):
+        return set()
+    return outdated_classes(session, {state: loaded_values(state) for state in changed_states(session)})
+
+
+def _is_watched(transaction: Transaction | None, hold: Hold) -> bool:
+    return transaction is not None and transaction in (hold.transaction, *hold.grants[-1].keepers)
 
 
 def check_reuse(database: Database, holds: list[Hold], row: object) -> None:
@@ -89,7 +121,7 @@ def keep(
         hold.is_in_test_transaction = True
         return
 
-    if whole not in hold.grants[-1].keepers and whole is not hold.transaction:
+    if not _is_watched(whole, hold):
         whole.watch_reads(hold)
 
     if protection is Protection.LEASE:

@@ -21,11 +21,11 @@ from ._grant import Grant, Lease
 from ._hold import Hold, ended_by, inherited_holds, is_awaited
 from ._keeping import transaction_of, transaction_of_async
 from ._process import Session
-from ._sqlalchemy_transaction import watch_begins
+from ._sqlalchemy_transaction import watch_sqlalchemy
 from ._term import Duration, Term
 from ._threads import Threads
 from ._wait import CancelOnLoss, wait, wait_async, wait_briefly, warn, warn_if_loop_runs
-from .errors import Busy, Lost, Owner
+from .errors import Busy, Lost, Owner, StoreDown
 
 if TYPE_CHECKING:
     import typing_extensions
@@ -211,10 +211,14 @@ class Lock(Generic[TermT]):
     def _start(
         self, hold: Hold, missing: list[Lease], limit: float | None, is_blocking: bool
     ) -> _native.Operation[_native.Held]:
-        watch_begins()
+        watch_sqlalchemy()
         suspicion = hold.begin_wait(self._slots or 1, is_blocking, is_limited=limit is not None)
         if is_blocking:
             warn_if_loop_runs()
+
+        if hold.ended:
+            # The lock's next owner may be waiting for a row of the caller's transaction.
+            limit = hold.locks.lease if limit is None else min(limit, hold.locks.lease)
 
         native = self._native
         if len(missing) < len(self._leases):
@@ -242,7 +246,7 @@ class Lock(Generic[TermT]):
 
             return self._begin(hold)
         except BaseException as error:
-            _abandon(hold, error)
+            _abandon(hold, error, limit)
             raise
 
     async def _acquire_async(self, frame: FrameType, limit: float | None, is_block: bool) -> TermT:
@@ -265,7 +269,7 @@ class Lock(Generic[TermT]):
                 watched = hold.grants[-1].held.term
                 hold.watch = CancelOnLoss(watched, hold.task, hold.block, self._options.raise_on_loss)
         except BaseException as error:
-            _abandon(hold, error)
+            _abandon(hold, error, limit)
             raise
 
         for term in hold.terms():
@@ -385,7 +389,7 @@ def _positive(name: str, duration: Duration) -> float:
     return seconds
 
 
-def _abandon(hold: Hold, error: BaseException) -> None:
+def _abandon(hold: Hold, error: BaseException, limit: float | None) -> None:
     kept = hold.find_kept() if isinstance(error, Busy) else None
     hold.drop()
 
@@ -394,6 +398,15 @@ def _abandon(hold: Hold, error: BaseException) -> None:
     elif kept:
         _, advice = kept
         error.args = (f"{error}; {advice}",)
+
+    if isinstance(error, Busy | StoreDown) and hold.ended:
+        term = hold.ended.held.term
+        error.args = (
+            f"{error}; this transaction has lost that lock, and its next owner may be waiting for the "
+            "transaction's rows; roll back, and run it again",
+        )
+        if limit is None:
+            raise Lost(str(error), term.name, term.token, term.end_reason or "stopped") from None
 
 
 _RELEASED_EARLY = "this lock is released before its transaction commits, so its next owner may read old data"
@@ -407,4 +420,7 @@ def _warn_of_bare_transaction(hold: Hold) -> None:
 
 def _warn_of_django_transaction(hold: Hold) -> None:
     if is_in_transaction() and not (hold.is_in_test_transaction or hold.grants[-1].keepers):
-        warn(f"{_RELEASED_EARLY}; pass transaction=connection, or acquire and release it outside of atomic()")
+        warn(
+            f"{_RELEASED_EARLY}; acquire and release it outside of atomic(), or pass transaction=connection, "
+            "or transaction=connections[alias] for another database"
+        )

@@ -49,9 +49,10 @@ class _Locking(ABC, Generic[_One, _All, _Slots]):
                 transaction that has called `fence` or `admit`.
             raise_on_loss: With `False`, a loss neither cancels the block nor raises at its end. Use that if
                 all its writes are fenced, so that a committed write is not reported as a failure.
-            transaction: A SQLAlchemy session or connection, blocking or async, or Django's `connection`. If
-                its transaction is open at the end of the block, the lock stays held until that ends. After a
-                loss, its commit rolls back and raises `Lost`.
+            transaction: For a transaction that you cannot commit inside the block: a SQLAlchemy session or
+                connection, blocking or async, or Django's `connection`. If it is open at the end of the
+                block, the lock stays held until it ends. After a loss, its commit rolls back and raises
+                `Lost`.
         """
         options = lock_options(wait, hold_at_most, idle_timeout, raise_on_loss).naming(transaction)
         if callable(key):

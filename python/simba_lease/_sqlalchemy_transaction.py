@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import sys
 import time
-from collections.abc import Container, Iterable
+from collections.abc import Iterable
 from contextlib import suppress
 from functools import cache, partial
 from typing import Any
@@ -17,6 +17,8 @@ from weakref import WeakKeyDictionary
 from . import _native
 from ._grant import Block, Flow, Grant
 from ._hold import Hold, Locks
+from ._outdated import changed_states, loaded_values, outdated_classes, warn_of_outdated
+from ._sql import takes_snapshot
 from ._transaction import Method, Protection, T, Transaction, Unsupported, key_columns, require
 from ._wait import wait_async
 
@@ -25,8 +27,16 @@ _ROLLBACK_OF_COMMIT = {"_commit_impl": "_rollback_impl", "_commit_twophase_impl"
 
 class _SqlAlchemyTransaction(Transaction):
     def _listen(self, **listeners: Method) -> None:
+        handle = self._handle()
+
         for event, listener in listeners.items():
-            sys.modules["sqlalchemy"].event.listen(self._handle(), event, listener)
+            # The caller may be one of these listeners, and SQLAlchemy fails if their list grows meanwhile.
+            collection = getattr(handle.dispatch, event)
+            own = getattr(collection, "local", collection)
+            if getattr(own, "listeners", None):
+                own.listeners = own.listeners.copy()
+
+            sys.modules["sqlalchemy"].event.listen(handle, event, listener)
 
     def is_used_by(self, block: Block, left_by: Flow | None) -> bool | None:
         """A session belongs to no thread. Unless the block names one, those in its variables decide."""
@@ -59,7 +69,7 @@ class ConnectionTransaction(_SqlAlchemyTransaction):
         self._wrap("close", self._around_end)
 
         self._listen(
-            before_cursor_execute=self._refresh,
+            before_cursor_execute=lambda _connection, _cursor, sql, *_: self._before_statement(sql),
             after_cursor_execute=self._refresh,
             # A prepared transaction has promised to commit, so this is its last check.
             prepare_twophase=lambda *_: self._check_commit(),
@@ -77,11 +87,14 @@ class ConnectionTransaction(_SqlAlchemyTransaction):
         # In autocommit mode, a fenced write may have found a transaction that the program began in SQL.
         return bool(self._log) or not self._handle()._is_autocommit_isolation()
 
-    def _has_snapshot_before(self, grant: Grant) -> bool:
-        connection = self._handle()
-        if not self.is_open() or vars(connection).get("_simba_began_at", 0) > grant.acquired_at:
-            return False
+    def has_read(self) -> bool | None:
+        return self.is_open() and getattr(self._handle(), "_simba_has_read", None)
 
+    def _began_before(self, grant: Grant) -> bool:
+        return self.is_open() and vars(self._handle()).get("_simba_began_at", 0) <= grant.acquired_at
+
+    def is_repeatable_read(self) -> bool:
+        connection = self._handle()
         level = connection.get_execution_options().get("isolation_level", connection.default_isolation_level)
         return str(level).upper().replace("_", " ") == "REPEATABLE READ"
 
@@ -155,8 +168,9 @@ class SessionTransaction(_SqlAlchemyTransaction):
         super().__init__(session)
 
         self.connections: set[ConnectionTransaction] = set()
-        self._loaded_earlier: WeakKeyDictionary[Any, Locks] = WeakKeyDictionary()
-        """The states of the objects that may be older than a lock."""
+        self._loaded_earlier: WeakKeyDictionary[Any, frozenset[str]] = WeakKeyDictionary()
+        """The states of the objects that may be older than a lock, with the attributes that were checked."""
+        self._locks: Locks | None = None
 
         self._listen(
             after_begin=lambda _session, _transaction, connection: self._add(connection),
@@ -175,7 +189,12 @@ class SessionTransaction(_SqlAlchemyTransaction):
 
     def watch_reads(self, hold: Hold) -> None:
         super().watch_reads(hold)
-        self._loaded_earlier.update(dict.fromkeys(self._handle().identity_map.all_states(), hold.locks))
+        self._locks = hold.locks
+        self._loaded_earlier.update(dict.fromkeys(self._handle().identity_map.all_states(), frozenset()))
+
+    def _has_only_read(self) -> bool:
+        session = self._handle()
+        return super()._has_only_read() and not (session.new or session.dirty or session.deleted)
 
     def _group(self) -> set[Transaction]:
         return {self, *self.connections}
@@ -204,50 +223,36 @@ class SessionTransaction(_SqlAlchemyTransaction):
             joined.parents.discard(self)
 
             if joined.is_open():
-                joined.keep_grants(self._grants)
-                joined._log.update(self._log)
-                for hold in self._named_by:
-                    joined.keep(hold, hold.term_ids, Protection.LEASE)
+                self._pass_locks_to(joined)
 
         if not self._named_by:
             self._loaded_earlier.clear()
         self._end(True)
 
+    def _pass_locks_to(self, joined: ConnectionTransaction) -> None:
+        joined.keep_grants(self._grants)
+        joined._log.update(self._log)
+        for hold in self._named_by.copy():
+            joined.keep(hold, hold.term_ids, Protection.LEASE)
+
+        # With a store in memory, that is the transaction around a test, which never commits.
+        for grant in self._grants.union(*(hold.grants for hold in self._named_by.copy())):
+            if grant.is_in_memory:
+                joined.give_up(grant)
+
     def _before_flush(self, session: Any, *_: object) -> None:
-        for state in map(sys.modules["sqlalchemy"].inspect, session.dirty if self._loaded_earlier else ()):
-            locks = self._loaded_earlier.pop(state, None)
-            if locks and is_outdated(session, state):
-                warn_of_outdated(locks, state)
+        if not (self._locks and self._loaded_earlier):
+            return
 
+        loaded = {}
+        for state in changed_states(session):
+            checked = self._loaded_earlier.get(state)
+            if checked is not None:
+                values = loaded_values(state)
+                loaded[state] = {name: value for name, value in values.items() if name not in checked}
+                self._loaded_earlier[state] = checked.union(values)
 
-def warn_of_outdated(locks: Locks, state: Any) -> None:
-    locks.warn_once(
-        f"an object of {state.class_.__name__} was loaded before its lock, and a newer value is overwritten; "
-        "load it inside the lock's block, or call session.refresh() there"
-    )
-
-
-def is_outdated(session: Any, state: Any, written: Container[str] = ()) -> bool:
-    """Whether an object has loaded an old value of an attribute that it changes, or that is `written`."""
-    mapper = state.mapper
-
-    loaded = {}
-    for one in mapper.column_attrs:
-        history = state.attrs[one.key].history
-        is_written = one.key in written or one.columns[0].name in written
-        if values := history.deleted or (is_written and history.unchanged):
-            loaded[one] = values[0]
-
-    if not loaded:
-        return False
-
-    query = session.query(*(getattr(mapper.class_, one.key) for one in loaded)).autoflush(False)
-    query = query.filter(
-        *(key == value for key, value in zip(mapper.primary_key, state.identity, strict=True))
-    )
-    stored = query.first() or ()
-    # The comparison of two arrays is another array.
-    return any((old != new) is True for old, new in zip(loaded.values(), stored, strict=False))
+        warn_of_outdated(self._locks, outdated_classes(session, loaded))
 
 
 def _name_of_await() -> str:
@@ -287,29 +292,49 @@ def _handles(values: Iterable[object]) -> list[Any]:
     return [handle for handle in map(handle_of, values) if handle is not None]
 
 
-def watch_begins() -> None:
-    """From now on, each connection knows when its transaction began."""
-    _listen_to_all("sqlalchemy.engine", "Engine", "begin", _record_begin)
+def watch_sqlalchemy() -> None:
+    """Adds the listeners of all connections and models, once, as far as SQLAlchemy is imported.
+
+    An event fails if it gets a listener while it runs, on any thread. So call this as early as possible.
+    """
+    if _is_imported("sqlalchemy.engine", "Engine"):
+        _watch_connections()
+    if _is_imported("sqlalchemy.orm", "Mapper"):
+        _watch_updates()
 
 
-def watch_updates() -> None:
-    _listen_to_all("sqlalchemy.orm", "Mapper", "after_update", _record_update)
-
-
-def _listen_to_all(module: str, name: str, event: str, listener: Method) -> None:
+def _is_imported(module: str, name: str) -> bool:
     # Another thread may be in the middle of the import.
     loaded = sys.modules.get(module)
-    if hasattr(loaded, "events") and (kind := getattr(loaded, name, None)):
-        _listen_once(kind, event, listener)
+    return hasattr(loaded, "events") and hasattr(loaded, name)
 
 
 @cache
-def _listen_once(kind: type, event: str, listener: Method) -> None:
-    sys.modules["sqlalchemy.event"].listen(kind, event, listener)
+def _watch_connections() -> None:
+    listen, engine = sys.modules["sqlalchemy.event"].listen, sys.modules["sqlalchemy.engine"]
+
+    # Applications listen on `Engine`, so these two lists are not in use even if Simba comes late.
+    listen(engine.Connection, "after_cursor_execute", _record_read)
+    listen(engine.Connection, "begin", _record_begin)
+    # Without a listener of its engine, a connection sends no events.
+    listen(engine.Engine, "begin_twophase", _record_begin)
 
 
-def _record_begin(connection: Any) -> None:
+@cache
+def _watch_updates() -> None:
+    sys.modules["sqlalchemy.event"].listen(
+        sys.modules["sqlalchemy.orm"].Mapper, "after_update", _record_update
+    )
+
+
+def _record_begin(connection: Any, *_: object) -> None:
     connection._simba_began_at = time.monotonic()
+    connection._simba_has_read = False
+
+
+def _record_read(connection: Any, _cursor: object, sql: str, *_: object) -> None:
+    if not getattr(connection, "_simba_has_read", False) and takes_snapshot(sql):
+        connection._simba_has_read = True
 
 
 def _record_update(mapper: Any, connection: Any, target: object) -> None:

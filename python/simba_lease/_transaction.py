@@ -22,6 +22,7 @@ from weakref import WeakSet, finalize, ref
 from . import _native
 from ._grant import REFRESH_SHARE, Block, Flow, Grant
 from ._hold import Hold, TermId
+from ._sql import only_reads
 from ._wait import wait_briefly
 from .errors import FenceError, Lost, SimbaError, Stale
 
@@ -81,11 +82,14 @@ class Transaction(ABC):
         self.sessions: WeakSet[Any] = WeakSet()
         self._named_by: set[Hold] = set()
         """The blocks in progress that name this connection or session. They may span several transactions."""
+        self._ended_in: set[Hold] = set()
+        """Those of them in which a transaction has ended."""
         self._grants: set[Grant] = set()
         self._log: dict[_Use | _RowWrite, Stale | None] = {}
         """In order, so that a savepoint is a length. The value is the error that has rejected a write."""
         self._savepoints: dict[object, int] = {}
         self._is_checked = False
+        self._may_have_written = False
         self._next_refresh = 0.0
 
     @abstractmethod
@@ -103,7 +107,19 @@ class Transaction(ABC):
         """A transaction around a whole test never commits."""
         return False
 
-    def _has_snapshot_before(self, grant: Grant) -> bool:
+    def is_repeatable_read(self) -> bool:
+        return False
+
+    def has_read(self) -> bool | None:
+        """Whether a statement has taken a snapshot, or `None` if Simba has not seen them all."""
+        return None
+
+    def _has_only_read(self) -> bool:
+        """Without a visible read, something else has begun it, such as a cursor of the driver."""
+        group = self._group()
+        return any(one.has_read() for one in group) and not any(one._may_have_written for one in group)
+
+    def _began_before(self, grant: Grant) -> bool:
         return False
 
     def _group(self) -> set[Transaction]:
@@ -123,14 +139,20 @@ class Transaction(ABC):
             self.keep(hold, hold.term_ids, Protection.LEASE)
 
     def leave(self, hold: Hold) -> None:
-        if hold in self._named_by and self.is_open():
+        if hold not in self._named_by:
+            return
+
+        # After a commit inside the block, a mere read begins a transaction that nobody may ever end.
+        is_finished = hold in self._ended_in and self._has_only_read()
+        if self.is_open() and not is_finished:
             self.keep(hold, hold.term_ids, Protection.LEASE)
 
         self._named_by.discard(hold)
+        self._ended_in.discard(hold)
 
     def watch_reads(self, hold: Hold) -> None:
         """Warns if the transaction may read data from before the lock."""
-        if any(one._has_snapshot_before(hold.grants[-1]) for one in self._group()):
+        if any(one._began_before(hold.grants[-1]) and one.is_repeatable_read() for one in self._group()):
             hold.locks.warn_once(
                 f"a transaction began before it got the lock {hold.leases[0][0]!r}, and at REPEATABLE READ "
                 "it may read older data and overwrite the last owner's writes; set isolation_level to READ "
@@ -149,6 +171,11 @@ class Transaction(ABC):
 
             due = time.monotonic() + grant.idle_timeout * REFRESH_SHARE
             self._next_refresh = min(self._next_refresh, due)
+
+    def give_up(self, grant: Grant) -> None:
+        """For a grant that something else still needs, so that no release is due."""
+        self._grants.discard(grant)
+        grant.remove_keeper(self)
 
     def record_fence_after_block(self, term: TermId) -> None:
         for use in self._uses() if any(one._grants for one in self._group()) else ():
@@ -191,13 +218,18 @@ class Transaction(ABC):
         while len(self._log) > self._savepoints.get(savepoint, 0):
             self._log.popitem()
 
+    def _before_statement(self, sql: str) -> None:
+        self._refresh()
+        if not self._may_have_written and self.is_open():
+            self._may_have_written = not only_reads(sql)
+
     def _refresh(self, *_: object) -> None:
         """The timeout also runs during a statement, which may wait for a row of the lease's next owner."""
         for one in self._group():
             if not one._grants or time.monotonic() < one._next_refresh:
                 continue
 
-            shortest = min((grant.idle_timeout for grant in one._grants), default=math.inf)
+            shortest = min((grant.idle_timeout for grant in one._grants.copy()), default=math.inf)
             one._next_refresh = time.monotonic() + shortest * REFRESH_SHARE
 
             for grant in one._grants.copy():
@@ -208,7 +240,7 @@ class Transaction(ABC):
     def _uses(self) -> list[_Use]:
         uses = []
         for one in self._group():
-            uses += [entry for entry in one._log.copy() if isinstance(entry, _Use)]
+            uses += [use for use in one._log.copy() if isinstance(use, _Use) and use.grant in one._grants]
             for hold in one._named_by.copy():
                 uses += [_Use(grant, hold.term_ids, Protection.LEASE) for grant in hold.grants]
         return uses
@@ -260,6 +292,8 @@ class Transaction(ABC):
         self._log.clear()
         self._savepoints.clear()
         self._is_checked = False
+        self._may_have_written = False
+        self._ended_in = self._named_by.copy()
 
         releases = []
         while self._grants:

@@ -8,6 +8,7 @@ import socket
 import sys
 import urllib.error
 import urllib.request
+from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 import pytest
@@ -145,6 +146,15 @@ def test_gunicorn_runs_each_tick_once_while_workers_are_killed(notes, spawn, lis
     # A kill between a claim and its run loses that run, as the manual says. So does a term that a stall ends.
     terms = int(json.loads(command("who", "nightly", "--json", code=1))["token"])
     assert (times[-1] - times[0]) / 0.25 + 1 - len(times) < terms
+
+
+def test_a_burst_of_more_deposits_than_fastapi_has_threads_succeeds(notes, spawn, listener):
+    app = Path("fastapi_threads.py").stem + ":app"
+    spawn(BIN / "uvicorn", f"--fd={listener.fileno()}", "--no-access-log", app, pass_fds=[listener.fileno()])
+
+    with ThreadPoolExecutor(60) as pool:
+        replies = list(pool.map(post, [listener] * 60, ["/accounts/ada/deposit"] * 60))
+    assert replies == [200] * 60
 
 
 def test_fastapi_locks_each_account(notes, spawn, listener, connect):

@@ -12,10 +12,11 @@ import pytest
 import sqlalchemy as sa
 from conftest import PATIENCE, until
 from sqlalchemy.ext.asyncio import AsyncSession, create_async_engine
-from sqlalchemy.orm import DeclarativeBase, Session, mapped_column
+from sqlalchemy.orm import DeclarativeBase, Session, mapped_column, registry
 from test_fencing import create, engine  # noqa: F401
 
 import simba_lease as simba
+from simba_lease._sql import only_reads
 
 pytestmark = pytest.mark.filterwarnings("error::RuntimeWarning")
 
@@ -25,7 +26,7 @@ class Bank:
         self.engine = database
         self.cluster = cluster
         self.client = cluster.client()
-        self.table = create(database, name, sa.Column("balance", sa.Integer))
+        self.table = create(database, name, sa.Column("balance", sa.Integer), sa.Column("visits", sa.Integer))
         self.accounts = simba.FencedTable(name)
 
         with database.begin() as db:
@@ -43,6 +44,13 @@ class Bank:
         with self.lock(key, **options) as term:
             self.add(db, term, key)
         return term
+
+    def model(self):
+        class Account:
+            pass
+
+        registry().map_imperatively(Account, self.table)
+        return Account
 
     def balance(self, key="a"):
         with self.engine.begin() as db:
@@ -101,6 +109,231 @@ def test_a_session_that_has_joined_a_transaction_does_not_end_it(bank, connect, 
 def test_the_transaction_around_a_test_keeps_nothing(bank, mode):
     with bank.engine.begin() as outer, Session(outer, join_transaction_mode=mode) as session:
         assert not bank.deposit(session).is_valid
+
+
+@pytest.mark.parametrize("mode", ["create_savepoint", "conditional_savepoint"])
+@pytest.mark.parametrize("way", ["binds", "get_bind"])
+@pytest.mark.parametrize("commits_inside", [False, True])
+def test_in_a_test_the_commit_of_a_joined_session_frees_its_lock(bank, mode, way, commits_inside):
+    class Routing(Session):
+        def get_bind(self, *_, **__):
+            return outer
+
+    bank.accounts = simba.FencedTable(bank.table)
+    with bank.engine.begin() as outer:
+        for _ in range(2):
+            kind, binds = (Session, {bank.table: outer}) if way == "binds" else (Routing, None)
+            with kind(binds=binds, join_transaction_mode=mode) as session:
+                with bank.lock(transaction=session) as term:
+                    bank.add(session, term)
+                    if commits_inside:
+                        session.commit()
+
+                assert term.is_valid != commits_inside
+                session.commit()
+                assert not term.is_valid
+    assert bank.balance() == 2
+
+
+@pytest.mark.parametrize("end", ["commit", "rollback"])
+def test_a_read_after_the_end_of_a_transaction_keeps_no_lock(bank, db, end):
+    for _ in range(2):
+        with bank.lock(transaction=db) as term:
+            bank.add(db, term)
+            getattr(db, end)()
+            db.scalar(sa.select(sa.func.count(bank.table.c.id)).where(bank.table.c.id.in_(["a", "b"])))
+        assert db.in_transaction() and not term.is_valid
+
+
+@pytest.mark.parametrize("step", ["update", "text", "function", "fence", "change", "new object"])
+def test_what_may_be_a_write_after_a_commit_keeps_the_lock(bank, step):
+    model = bank.model()
+    steps = {
+        "update": lambda: db.execute(bank.table.update().values(balance=1)),
+        "text": lambda: db.execute(sa.text(f"/* select */ delete from {bank.table.name}")),
+        "function": lambda: db.scalar(sa.select(sa.func.abs(1))),
+        "fence": lambda: bank.accounts.fence(db, "a", term),
+        "change": lambda: setattr(account, "balance", 1),
+        "new object": lambda: db.add(model()),
+    }
+
+    with Session(bank.engine) as db:
+        with bank.lock(transaction=db) as term:
+            bank.add(db, term)
+            db.commit()
+            account = db.get(model, "a")
+            steps[step]()
+        assert term.is_valid
+
+
+@pytest.mark.parametrize(
+    "sql",
+    [
+        "select 1 from t for update",
+        "select 1 from t lock in share mode",
+        "select 1 into copy",
+        "select 1; delete from t",
+        "with gone as (delete from t returning 1) select 1",
+        'select "Book" (1)',
+        "select billing.sum(1)",
+    ],
+)
+def test_a_select_that_locks_or_may_write_is_no_mere_read(sql):
+    assert not only_reads(sql)
+
+
+def test_a_named_transaction_that_only_reads_keeps_its_lock(bank, db):
+    with bank.lock(transaction=db) as term:
+        db.scalar(sa.select(bank.table.c.balance))
+    assert term.is_valid
+
+
+@pytest.mark.parametrize("wait", [None, PATIENCE])
+@pytest.mark.parametrize("is_named", [False, True])
+@pytest.mark.parametrize("cause", ["idle", "loss in the block"])
+def test_a_transaction_stops_waiting_for_a_lock_that_it_has_lost(bank, db, wait, is_named, cause):
+    bank.client._session().locks.lease = 0.05
+    options = {"transaction": db if is_named else None, "raise_on_loss": False}
+    # On a busy machine, so short a wait may be over before the store replies.
+    expected = (simba.Busy, simba.StoreDown) if wait else simba.Lost
+
+    with bank.lock(**options) as term:
+        bank.accounts.admit(db, "a", term)
+        if cause != "idle":
+            bank.cluster.expire(term)
+    assert term.wait(PATIENCE)
+    bank.cluster.expire(term)
+
+    with bank.cluster.client().lock("account", key="a", wait=PATIENCE):
+        for _ in range(2):
+            with pytest.raises(expected, match="waiting for the transaction"):
+                bank.deposit(db, wait=wait, **options)
+
+    db.commit() if cause == "idle" else db.rollback()
+    assert not bank.client._session().locks.kept
+
+
+@pytest.mark.parametrize("level", ["REPEATABLE READ", "READ COMMITTED"])
+@pytest.mark.parametrize("kind", ["session", "connection", "bare"])
+@pytest.mark.parametrize(
+    "steps", ["a read", "read a", "a read b", "a read a", "a b read", "a commit read a", "a read commit b"]
+)
+def test_a_fence_after_a_read_warns_where_a_snapshot_hides_commits(bank, caplog, level, kind, steps):
+    is_mysql = bank.engine.dialect.name == "mysql"
+    options = {} if bank.engine.dialect.name == "sqlite" else {"isolation_level": level}
+    engine = sa.create_engine(bank.engine.url, poolclass=sa.NullPool, **options)  # noqa: F811
+    query = f"select balance from {bank.table.name}"
+
+    with bank.client.lock_all("account", ["a", "b"]) as terms, engine.connect() as connection:
+        bare = connection.connection.driver_connection
+        db = {"session": Session(engine), "connection": connection, "bare": bare}[kind]
+
+        for step in steps.split():
+            if step == "read" and kind == "bare":
+                db.cursor().execute(query)
+            elif step == "read":
+                db.execute(sa.text(query))
+            elif step == "commit":
+                db.commit()
+            else:
+                bank.accounts.admit(db, step, terms[step])
+        db.commit()
+
+    is_suspect = steps in ("read a", "a read b") or (steps, kind) == ("a b read", "bare")
+    assert caplog.text.count("REPEATABLE READ") == (is_suspect and is_mysql and level == "REPEATABLE READ")
+
+
+def test_the_fence_of_a_leader_warns_of_a_snapshot_once(bank, db, caplog):
+    for _ in range(2):
+        db.scalar(sa.select(bank.table.c.balance))
+        bank.accounts.admit(db, "a", simba.testing.term())
+        db.commit()
+    assert caplog.text.count("REPEATABLE READ") == (bank.engine.dialect.name == "mysql")
+
+
+@pytest.fixture
+def fresh_reads(bank):
+    """An engine whose transactions see the commits of others."""
+    is_mysql = bank.engine.dialect.name == "mysql"
+    return bank.engine.execution_options(isolation_level="READ COMMITTED") if is_mysql else bank.engine
+
+
+@pytest.mark.parametrize("is_outdated", [False, True])
+@pytest.mark.parametrize("way", ["after a flush", "before the first fence"])
+def test_the_write_of_an_outdated_object_warns(bank, fresh_reads, caplog, is_outdated, way):
+    with Session(fresh_reads) as session:
+        account = session.get(bank.model(), "a")
+        if is_outdated:
+            with bank.engine.begin() as other:
+                bank.deposit(other)
+
+        with bank.lock(transaction=session if way == "after a flush" else None) as term:
+            account.visits = 1
+            if way == "after a flush":
+                session.flush()
+            account.balance += 1
+            bank.accounts.admit(session, "a", term)
+
+    assert ("loaded before its lock" in caplog.text) == is_outdated
+
+
+def test_many_objects_are_checked_with_few_queries(bank, fresh_reads, caplog):
+    with bank.engine.begin() as db:
+        db.execute(bank.table.insert(), [{"id": f"k{key:04}", "balance": key} for key in range(1200)])
+    statements = []
+
+    with Session(fresh_reads) as session, bank.lock() as term:
+        accounts = session.scalars(sa.select(bank.model()).order_by("id")).all()
+        with bank.engine.begin() as other:
+            other.execute(bank.table.update().filter_by(id="k1199").values(balance=0))
+        bank.accounts.admit(session, "a", term)
+
+        sa.event.listen(session.connection(), "before_cursor_execute", lambda *_: statements.append(1))
+        for account in accounts:
+            account.balance += 1
+        session.commit()
+
+    assert len(statements) < 10 and "loaded before its lock" in caplog.text
+
+
+@pytest.mark.parametrize("place", ["session", "its class"])
+@pytest.mark.parametrize("event", ["before_flush", "after_begin"])
+def test_a_listener_of_the_application_can_fence(bank, place, event):
+    class Own(Session):
+        pass
+
+    def listener(session, _, connection):
+        with bank.lock(transaction=session) as term:
+            bank.accounts.admit(connection if event == "after_begin" else session, "a", term)
+            terms.append(term)
+
+    terms = []
+    with Own(bank.engine) as session:
+        sa.event.listen(session if place == "session" else Own, event, listener)
+        session.get(bank.model(), "a").balance += 1
+        session.flush()
+        assert terms[0].is_valid
+        session.commit()
+    assert not terms[0].is_valid and bank.balance() == 1
+
+
+@pytest.mark.parametrize("event", ["begin", "after_cursor_execute"])
+def test_the_first_lock_does_not_fail_the_event_of_another_thread(script, event):
+    program = script(f"""
+        client = simba.Client("memory:")
+
+        from concurrent.futures import ThreadPoolExecutor
+        import sqlalchemy as sa
+
+        def lock():
+            with client.lock("first"):
+                pass
+
+        sa.event.listen(sa.Engine, "{event}", lambda *_: ThreadPoolExecutor().submit(lock).result())
+        with sa.create_engine("sqlite://").begin() as db:
+            db.execute(sa.select(1))
+        """)
+    assert program.wait(PATIENCE) == 0
 
 
 def test_an_abandoned_session_frees_its_lock(bank):

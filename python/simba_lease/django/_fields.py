@@ -41,8 +41,8 @@ class TokenField(models.BigIntegerField):
     def _watch_table(self, sender: Any, **_: object) -> None:
         watch_table(table_name(self), sender._meta.pk.column)
 
-    def _stay_above_fixture(self, instance: object, raw: bool, **_: object) -> None:
-        token = getattr(instance, self.attname) if raw else None
+    def _stay_above_fixture(self, instance: object = None, raw: bool = False, **_: object) -> None:
+        token = getattr(instance, self.attname, None) if raw else None
         if isinstance(token, int) and token > 0:
             raise_test_tokens(token)
 

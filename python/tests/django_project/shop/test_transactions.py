@@ -1,13 +1,15 @@
 import warnings
-from contextlib import suppress
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import closing, suppress
 
-from django.db import connection, transaction
+from django.db import connection, connections, transaction
+from django.db.models import F, signals
 from django.test import TestCase, TransactionTestCase
 
 import simba_lease as simba
 from simba_lease.django import admit, client, fence
 
-from .models import Account, Entry, Savings, Secret
+from .models import Account, Entry, Label, Plain, Savings, Secret
 
 
 def deposit(pk, **options):
@@ -60,6 +62,19 @@ class Kept(TransactionTestCase):
             self.assertTrue(term.is_valid)
         self.assertFalse(self.lock.locked())
 
+    def test_a_decorator_follows_the_connection_of_the_calling_thread(self):
+        lock = client.lock("account", key=self.pk, wait=60, transaction=connections["default"])
+        locked = lock(lambda: lock.term)
+
+        def request():
+            with closing(connections["default"]), transaction.atomic():
+                term = locked()
+                self.assertTrue(term.is_valid)
+            self.assertFalse(term.is_valid)
+
+        with ThreadPoolExecutor(1) as pool:
+            pool.submit(request).result()
+
     def test_a_fence_rejects_earlier_owners_at_once(self):
         self.assertEqual(fence(Account, self.pk, 7).token, 7)
         self.assertRaises(simba.Stale, fence, Account, self.pk, 6)
@@ -73,6 +88,31 @@ class InTests(TestCase):
     def test_tokens_stay_above_those_of_a_fixture(self):
         Account(pk=1, token=2**51).save_base(raw=True)
         self.assertGreater(deposit(1).token, 2**51)
+
+
+class Signals(TestCase):
+    def test_the_application_can_send_them_with_any_arguments(self):
+        plain = Plain.objects.create()
+        simba.FencedTable(Plain).admit(connection, plain.pk, 7)
+
+        for signal in signals.pre_save, signals.post_save:
+            for instance in Label.objects.create(), Account.objects.create(), plain:
+                for arguments in (
+                    {},
+                    {"instance": instance},
+                    {"instance": instance, "created": True},
+                    {"instance": instance, "using": "default", "update_fields": ["balance"]},
+                    {"instance": object(), "using": "default", "raw": True},
+                ):
+                    replies = signal.send_robust(type(instance), **arguments)
+                    self.assertEqual({reply for _, reply in replies}, {None})
+
+    def test_the_key_of_a_fenced_table_can_be_saved_as_an_expression(self):
+        simba.FencedTable(Plain, key="balance")
+        plain = Plain.objects.create()
+        plain.balance = F("balance") + 1
+        plain.save()
+        self.assertEqual(Plain.objects.get().balance, 1)
 
 
 class Models(TestCase):

@@ -1,0 +1,68 @@
+"""Finds the objects of a SQLAlchemy session whose write would replace a value that they have not seen."""
+
+from __future__ import annotations
+
+import sys
+from collections import defaultdict
+from collections.abc import Container, Iterable, Mapping
+from typing import Any
+
+from ._hold import Locks
+
+_ROWS_PER_QUERY = 500
+
+
+def changed_states(session: Any) -> list[Any]:
+    return [sys.modules["sqlalchemy"].inspect(changed) for changed in session.dirty]
+
+
+def loaded_values(state: Any, written: Container[str] = ()) -> dict[str, object]:
+    """Returns what an object has loaded for the attributes that it changes, or that are `written`."""
+    loaded = {}
+    for one in state.mapper.column_attrs:
+        history = state.attrs[one.key].history
+        is_written = one.key in written or one.columns[0].name in written
+        if values := history.deleted or (is_written and history.unchanged):
+            loaded[one.key] = values[0]
+    return loaded
+
+
+def outdated_classes(session: Any, loaded: Mapping[Any, dict[str, object]]) -> set[type]:
+    """Compares the loaded values of each state with the stored ones."""
+    groups: dict[tuple[Any, tuple[str, ...]], dict[object, list[object]]] = defaultdict(dict)
+    for state, values in loaded.items():
+        if values:
+            groups[state.mapper, tuple(values)][state.identity] = list(values.values())
+
+    outdated = set()
+    for (mapper, names), objects in groups.items():
+        for identity, stored in _stored_values(session, mapper, names, list(objects)):
+            # The comparison of two arrays is another array.
+            if any((old != new) is True for old, new in zip(objects.get(identity, ()), stored, strict=False)):
+                outdated.add(mapper.class_)
+    return outdated
+
+
+def _stored_values(
+    session: Any, mapper: Any, names: tuple[str, ...], identities: list[Any]
+) -> Iterable[tuple[object, tuple[object, ...]]]:
+    keys = mapper.primary_key
+    query = session.query(*(getattr(mapper.class_, name) for name in names), *keys).autoflush(False)
+
+    for start in range(0, len(identities), _ROWS_PER_QUERY):
+        batch = identities[start : start + _ROWS_PER_QUERY]
+        if len(keys) == 1:
+            is_wanted = keys[0].in_([key for (key,) in batch])
+        else:
+            is_wanted = sys.modules["sqlalchemy"].tuple_(*keys).in_(batch)
+
+        for row in query.filter(is_wanted).all():
+            yield row[len(names) :], row[: len(names)]
+
+
+def warn_of_outdated(locks: Locks, classes: Iterable[type]) -> None:
+    for outdated in classes:
+        locks.warn_once(
+            f"an object of {outdated.__name__} was loaded before its lock, and a newer value is overwritten; "
+            "load it inside the lock's block, or call session.refresh() there"
+        )
