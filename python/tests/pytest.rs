@@ -156,6 +156,18 @@ fn programs_on_mariadb() {
     with_mariadb(&["test_programs.py"]);
 }
 
+const FRESH_PROGRAMS: &[&str] = &["test_programs.py", "-m", "thorough"];
+
+#[test]
+fn thorough_programs_on_postgres() {
+    with_postgres(FRESH_PROGRAMS);
+}
+
+#[test]
+fn thorough_programs_on_mariadb() {
+    with_mariadb(FRESH_PROGRAMS);
+}
+
 /// Runs what depends on the versions of Python, Django and SQLAlchemy.
 fn with_versions(versions: &str) {
     let install = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/versions");
