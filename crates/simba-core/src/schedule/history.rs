@@ -221,6 +221,10 @@ impl History {
             None => {}
         }
 
+        // This leader has skipped the times at which the job was off. Its next takeover could not tell that
+        // another node had the job then, and would skip a time that is still owed.
+        self.switched_off.retain(|(node, until)| until.is_none() || Some(node) != plan.node.as_ref());
+
         self.plan = Some(plan);
         self.retired = None;
     }

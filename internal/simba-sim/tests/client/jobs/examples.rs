@@ -412,3 +412,29 @@ fn an_outage_does_not_bring_back_an_alert_that_another_node_has_delivered() {
         assert_eq!(conditions(&failed), [Condition::Failing]);
     });
 }
+
+#[test]
+fn a_second_takeover_keeps_a_time_that_came_while_another_host_had_the_job() {
+    run(async |site| {
+        let runs = Runs::default();
+        let start =
+            |simba: &Simba| runs.start(job(simba, "every 3600s at 10s").lock("db").unwrap(), 1, |_| false);
+        let held = node(site).lock("db").unwrap().acquire().await.unwrap();
+
+        let first = node(site);
+        let _stopped = start(&first);
+        let second = node(site);
+        second.local_schedule(&simba::LeaseName::new("payroll").unwrap()).switch_off();
+
+        until(site, 20).await;
+        let leader = start(&second);
+        first.close().await;
+
+        until(site, 40).await;
+        leader.step_down(ms(1_000)).await;
+        drop(held);
+
+        until(site, 80).await;
+        assert_eq!(runs.seconds(), [10]);
+    });
+}
