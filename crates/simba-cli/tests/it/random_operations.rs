@@ -1,7 +1,7 @@
 //! Real `simba cron` processes on PostgreSQL, under random operations and faults. The checker of the
 //! simulation judges them.
 
-#[path = "../../../../internal/simba-sim/tests/client/jobs/checker.rs"]
+#[path = "../../../../internal/simba-sim/tests/client/jobs/checker/mod.rs"]
 mod checker;
 #[path = "../../../../internal/simba-sim/tests/client/jobs/evidence.rs"]
 mod evidence;
@@ -10,18 +10,26 @@ mod evidence;
 mod rng;
 
 use std::{
+    collections::BTreeMap,
     fs,
-    sync::atomic::{AtomicBool, Ordering},
+    sync::{
+        Arc,
+        atomic::{AtomicBool, Ordering},
+    },
     thread,
     time::Duration,
 };
 
-use evidence::{Alert, Attempt, Cause, Evidence, JobEvidence, Outcome, Settings, View};
+use evidence::{
+    Alert, Attempt, Cause, Evidence, JobEvidence, Load, NodeEvidence, Outcome, Pause, Settings, Span, Term,
+    TermEnd, Trigger, View,
+};
 use rng::Rng;
 use rustix::process::Signal;
 use simba::{
-    Inspector, PlannedInstant,
+    Inspector, LeaseName, PlannedInstant,
     clock::{BootClock, Clock},
+    schedule::{Calendar, Missed, ScheduleOptions, When, up_to},
 };
 use simba_axum::view::instant;
 use simba_services::Postgres;
@@ -34,7 +42,11 @@ use crate::{
 const JOBS: usize = 20;
 const BUSY: u64 = 600_000;
 const CALM: u64 = 180_000;
+const LEASE: u64 = 15_000;
 const RENEW: u64 = 5_000;
+
+/// The time that each backfill names.
+const LONG_AGO: u64 = 1_577_836_800_000;
 /// How long a fault may have consequences: the lease duration, a step-down, and a login.
 const RECOVERY: u64 = 45_000;
 
@@ -52,7 +64,7 @@ log succeeded
 
 const HOOK: &str = r#"
 now=$((${EPOCHREALTIME/./} / 1000))
-((now > $(< mailer-broken-until))) && cat > "alerts/$now $SIMBA_ALERT $SIMBA_JOB $$"
+((now > $(< mailer-broken-until))) && cat > "alerts/$now $SIMBA_ALERT $SIMBA_JOB ${SIMBA_RUN_DIR##*-} $$"
 "#;
 
 fn now() -> u64 {
@@ -70,11 +82,23 @@ struct Trial<'a> {
     evidence: Evidence,
     /// The table of each job in the jobs file.
     tables: Vec<String>,
+    settings: Vec<Arc<Settings>>,
     hosts: Vec<Running>,
+    /// The process ID of each node.
+    pids: Vec<u32>,
+    /// These faults hit all nodes.
+    outages: Vec<Span>,
+    broken_mailers: Vec<Span>,
     /// Commands and stopping processes that nobody waits for.
     background: Vec<Running>,
-    /// Until when each host is drained, or has only just started.
-    away_until: [u64; 3],
+}
+
+/// What an observer of the store has seen.
+#[derive(Default)]
+struct Observed {
+    views: Vec<(String, View)>,
+    /// For each job and token, the leader's process ID, and when it held the lease.
+    terms: BTreeMap<(String, u64), (u32, Span)>,
 }
 
 #[test]
@@ -85,40 +109,57 @@ fn thorough_no_run_vanishes_on_postgres() {
     let url = trial.server.url("postgres");
 
     let is_over = AtomicBool::new(false);
-    let views = thread::scope(|scope| {
+    let observed = thread::scope(|scope| {
         let observer = scope.spawn(|| observe(&url, &is_over));
         let operated = scope.spawn(|| trial.run()).join();
         is_over.store(true, Ordering::Relaxed);
         operated.and(observer.join()).unwrap()
     });
 
-    let evidence = trial.into_evidence(views);
+    let evidence = trial.into_evidence(observed);
     let attempts: usize = evidence.jobs.iter().map(|job| job.attempts.len()).sum();
     let alerts: usize = evidence.jobs.iter().map(|job| job.alerts.len()).sum();
-    eprintln!("seed {seed}: {attempts} attempts, {alerts} alerts, {} faults", evidence.faults.len());
+    let judgement = checker::judge(&evidence);
+    let (table, _) = checker::summarize(&judgement.counts);
+    eprintln!("seed {seed}: {attempts} attempts, {alerts} alerts, {table}");
 
-    let violations = checker::violations(&evidence);
-    assert!(violations.is_empty(), "{violations:#?}\n{evidence:?}");
+    assert!(
+        judgement.violations.is_empty(),
+        "{:#?}\n{:#?}\n{evidence:?}",
+        judgement.violations,
+        judgement.log
+    );
     assert!(attempts > JOBS && alerts > 0);
 }
 
-fn observe(url: &str, is_over: &AtomicBool) -> Vec<(String, View)> {
+fn observe(url: &str, is_over: &AtomicBool) -> Observed {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
-    let mut views = Vec::new();
+    let mut observed = Observed::default();
+
     runtime.block_on(async {
         let store = Inspector::from_url(url).unwrap();
-        while !is_over.load(Ordering::Relaxed) {
-            let asked_at = now();
-            let jobs = store.schedules("").await.unwrap_or_default();
-
-            // Nobody knows which moment a slow reply shows.
-            if now() < asked_at + 2_000 {
-                views.extend(jobs.iter().map(|job| (job.name.to_string(), View::of(job, asked_at, now()))));
+        for round in (0_u64..).take_while(|_| !is_over.load(Ordering::Relaxed)) {
+            for lease in store.leases("job-").await.unwrap_or_default() {
+                let Some(held) = lease.held else { continue };
+                let since = now() - u64::try_from(held.held_for.as_millis()).unwrap();
+                let term = observed.terms.entry((lease.name.to_string(), lease.token.get()));
+                term.or_insert((held.owner.pid, since..since)).1.end = now();
             }
-            tokio::time::sleep(Duration::from_secs(5)).await;
+
+            if round.is_multiple_of(20) {
+                let asked_at = now();
+                let jobs = store.schedules("").await.unwrap_or_default();
+                // Nobody knows which moment a slow reply shows.
+                if now() < asked_at + 2_000 {
+                    observed.views.extend(
+                        jobs.iter().map(|job| (job.name.to_string(), View::of(job, asked_at, now()))),
+                    );
+                }
+            }
+            tokio::time::sleep(Duration::from_millis(250)).await;
         }
     });
-    views
+    observed
 }
 
 impl<'a> Trial<'a> {
@@ -132,11 +173,14 @@ impl<'a> Trial<'a> {
             stage,
             server: Postgres::start(),
             rng: Rng::new(seed),
-            evidence: Evidence { renew: RENEW, ..Evidence::default() },
+            evidence: Evidence { lease: LEASE, renew: RENEW, precision: 3_000, ..Evidence::default() },
             tables: Vec::new(),
+            settings: Vec::new(),
             hosts: Vec::new(),
+            pids: Vec::new(),
+            outages: Vec::new(),
+            broken_mailers: Vec::new(),
             background: Vec::new(),
-            away_until: [0; 3],
         };
         (0..JOBS).for_each(|number| trial.draw_job(number));
         trial.write_jobs();
@@ -149,23 +193,28 @@ impl<'a> Trial<'a> {
         let name = format!("job-{number:02}");
         let period = rng.pick(&[30, 60, 120, 86_400]);
         let first = now() / 1_000 + 30 + rng.below(period.min(500));
-        let missed = rng.pick(&["once", "skip", "younger=5s", "last=2"]);
-
         let lock = rng.pick(&[None, None, Some(("ledger", 1)), Some(("pool", 2))]);
-        let settings = Settings {
-            skips_missed: missed == "skip",
-            at_least_once: rng.chance(400),
-            retries: rng.pick(&[0, 1, 2]),
-            retry_delay: 5_000,
-            lock: lock.map(|(name, slots)| (name.to_owned(), slots)),
-            ..Settings::default()
-        };
+        let (missed, policy) = rng.pick(&[
+            ("once", Missed::Once),
+            ("skip", Missed::Skip),
+            ("younger=5s", Missed::YoungerThan(Duration::from_secs(5))),
+            ("last=2", up_to(2)),
+        ]);
+
+        let mut options = ScheduleOptions::default();
+        options.missed = policy;
+        options.at_least_once = rng.chance(400);
+        options.retries = Some(rng.pick(&[0, 1, 2]));
+        options.retry_delay = Some(Duration::from_secs(5));
+        options.balance = rng.chance(500);
+        options.lock = lock.map(|(name, _)| LeaseName::new(name).unwrap());
+        options.slots = lock.map(|(_, slots)| slots).filter(|slots| *slots > 1);
 
         let keys = [
             format!("[jobs.{name}]\nevery = '{period}s'\noffset = '{}s'", first % period),
             format!("command = 'exec bash work {} {}'", rng.pick(&[1, 10, 30]), rng.pick(&[0, 20, 50])),
-            format!("missed = '{missed}'\nat_least_once = {}", settings.at_least_once),
-            format!("retries = {}\nbalance = {}", settings.retries, rng.chance(500)),
+            format!("missed = '{missed}'\nat_least_once = {}", options.at_least_once),
+            format!("retries = {}\nbalance = {}", options.retries.unwrap(), options.balance),
             lock.map(|(name, _)| format!("lock = '{name}'")).unwrap_or_default(),
             lock.filter(|(_, slots)| *slots > 1)
                 .map(|(_, slots)| format!("slots = {slots}"))
@@ -173,8 +222,9 @@ impl<'a> Trial<'a> {
         ];
         self.tables.push(keys.join("\n") + "\n");
 
-        let times = (0..100).map(|index| (first + index * period) * 1_000).collect();
-        self.evidence.jobs.push(JobEvidence { name, settings, times, ..JobEvidence::default() });
+        let when = When::every_at(Duration::from_secs(period), Duration::from_secs(first % period)).unwrap();
+        self.settings.push(Arc::new(Settings { when, options, remind_after: None }));
+        self.evidence.jobs.push(JobEvidence { name, ..JobEvidence::default() });
     }
 
     fn write_jobs(&self) {
@@ -188,10 +238,25 @@ impl<'a> Trial<'a> {
         Running::of(command.env("SIMBA_RUN_DIR", self.stage.path(&format!("host-{host}"))))
     }
 
-    fn start(&self, host: usize) -> Running {
+    fn start(&mut self, host: usize) -> Running {
+        let began = now();
         let cron = self.on_host(host, &["cron", "jobs.toml", "--grace=10m", &format!("--node=host-{host}")]);
         cron.until_it_says("jobs from");
+
+        self.pids.push(cron.pid());
+        self.evidence.nodes.push(NodeEvidence { host, life: began..u64::MAX, ..NodeEvidence::default() });
+        (0..JOBS).for_each(|job| self.record_load(job, self.pids.len() - 1, began));
         cron
+    }
+
+    fn record_load(&mut self, job: usize, node: usize, at: u64) {
+        let settings = Some(Arc::clone(&self.settings[job]));
+        self.evidence.jobs[job].loads.push(Load { at, node, settings });
+    }
+
+    /// The last node that had started on a host by this time.
+    fn node_on(&self, host: usize, at: u64) -> usize {
+        self.evidence.nodes.iter().rposition(|node| node.host == host && node.life.start <= at).unwrap()
     }
 
     fn run(&mut self) {
@@ -209,6 +274,7 @@ impl<'a> Trial<'a> {
         fs::write(self.stage.path("calm"), "").unwrap();
         self.evidence.calm_from = now();
         thread::sleep(Duration::from_millis(CALM));
+        self.evidence.end = now();
     }
 
     fn interfere(&mut self, event: &str) {
@@ -224,27 +290,35 @@ impl<'a> Trial<'a> {
             "trigger" | "backfill" => {
                 let args = ["trigger", &name, "--at=2020-01-01T00:00:00Z"];
                 self.background.push(self.on_host(host, &args[..if event == "trigger" { 2 } else { 3 }]));
-                self.evidence.jobs[job].triggers += 1;
+
+                let time = (event == "backfill").then_some(LONG_AGO);
+                self.evidence.jobs[job].triggers.push(Trigger {
+                    command: began..began,
+                    time,
+                    has_started: None,
+                });
             }
             "cancel" => self.cancel(),
             "pause" => {
-                self.on_host(host, &["pause", &name, &duration]).wait();
-                self.evidence.jobs[job].off.push(began..now() + time);
+                self.pause(job, host, time);
             }
             "reload" => {
                 self.tables[job] += &format!("env.RELOAD_{began} = 'yes'\n");
                 self.write_jobs();
                 self.hosts.iter().for_each(|cron| cron.signal(Signal::HUP));
-                self.evidence.jobs[job].changes.push(began);
+                (0..3).for_each(|host| self.record_load(job, self.node_on(host, began), began));
             }
             "drain" => {
                 self.background.push(self.on_host(host, &["drain", &duration]));
-                self.leave(host, began, time);
+
+                // The drain lasts from the end of the longest run, with its retries.
+                let node = self.node_on(host, began);
+                self.evidence.nodes[node].drains.push(began..began + time + 4 * 30_000);
             }
             "restart" => self.restart(host),
             "broken mailer" => {
                 fs::write(self.stage.path("mailer-broken-until"), (began + time).to_string()).unwrap();
-                self.evidence.mailer_faults.push(began..began + time);
+                self.broken_mailers.push(began..began + time);
             }
             _ => self.strike(event, host, time),
         }
@@ -254,37 +328,57 @@ impl<'a> Trial<'a> {
         let began = now();
         if event != "outage" {
             self.hosts[host].signal(Signal::KILL);
-            self.evidence.crashes.push(began);
+            self.leave(host, began).has_crashed = true;
         }
 
         if event != "crash" {
             self.server.stop();
             thread::sleep(Duration::from_millis(time));
             self.server.start_again();
-            self.evidence.store_faults.push(began..now() + RECOVERY);
+            self.outages.push(began..now() + RECOVERY);
         }
 
         if event != "outage" {
             self.hosts[host] = self.start(host);
         }
-        self.evidence.faults.push(began..now() + RECOVERY);
     }
 
     fn restart(&mut self, host: usize) {
         let began = now();
         self.hosts[host].signal(Signal::TERM);
+        self.leave(host, began);
 
         let successor = self.start(host);
         self.background.push(std::mem::replace(&mut self.hosts[host], successor));
-        self.leave(host, began, 0);
     }
 
-    fn leave(&mut self, host: usize, since: u64, time: u64) {
-        self.away_until[host] = self.away_until[host].max(now() + time + RENEW);
-        let first_back = *self.away_until.iter().min().unwrap();
-        if first_back > since {
-            self.evidence.unattended.push(since - RENEW..first_back);
+    fn leave(&mut self, host: usize, at: u64) -> &mut NodeEvidence {
+        let node = self.node_on(host, at);
+        let node = &mut self.evidence.nodes[node];
+        node.life.end = at;
+        node
+    }
+
+    fn pause(&mut self, job: usize, host: usize, time: u64) {
+        let began = now();
+        let args = ["pause", &self.evidence.jobs[job].name, &format!("--for={time}ms")];
+        let paused = self.on_host(host, &args).wait();
+        if paused.code != Some(0) {
+            return;
         }
+
+        // The command names the time that it discards.
+        let said = paused.out + &paused.err;
+        let discarded = self.times_of(job).find(|time| said.contains(&text_of(*time)));
+        self.evidence.jobs[job].pauses.push(Pause { command: began..now(), until: now() + time, discarded });
+    }
+
+    /// The scheduled times of a job so far.
+    fn times_of(&self, job: usize) -> impl Iterator<Item = u64> {
+        let when = &self.settings[job].when;
+        let start = PlannedInstant::from_millis(self.evidence.nodes[0].life.start).unwrap();
+        let times = std::iter::successors(when.next_after(start), |time| when.next_after(*time));
+        times.map(PlannedInstant::as_millis).take_while(|time| *time <= now())
     }
 
     /// Cancels a scheduled run that is in progress.
@@ -323,27 +417,68 @@ impl<'a> Trial<'a> {
         attempts
     }
 
-    fn into_evidence(mut self, views: Vec<(String, View)>) -> Evidence {
-        views.into_iter().for_each(|(name, view)| self.job(&name).views.push(view));
-        self.attempts().into_iter().for_each(|(name, attempt)| self.job(&name).attempts.push(attempt));
-
-        for (file, text) in self.files("alerts") {
-            let [at, kind, about, _] = file.split(' ').collect::<Vec<_>>()[..] else { panic!("{file}") };
-            let at = at.parse().unwrap();
-            if about.is_empty() {
-                self.evidence.store_alerts.push(at);
-            }
-
-            for job in self.evidence.jobs.iter_mut().filter(|job| text.contains(&job.name)) {
-                let offer = job.times.iter().find_map(|time| {
-                    let (before, _) =
-                        text.split_once(&format!("\n  simba trigger {} --at {}", job.name, text_of(*time)))?;
-                    Some((*time, before.lines().last()?.contains("check first")))
-                });
-                job.alerts.push(Alert { at, kind: kind.to_owned(), offer });
-            }
+    fn into_evidence(mut self, observed: Observed) -> Evidence {
+        for node in &mut self.evidence.nodes {
+            node.store_faults.clone_from(&self.outages);
+            node.mailer_faults.clone_from(&self.broken_mailers);
         }
+        for job in &mut self.evidence.jobs {
+            job.failed_deliveries.clone_from(&self.broken_mailers);
+        }
+
+        observed.views.into_iter().for_each(|(name, view)| self.job(&name).views.push(view));
+        for ((name, token), (pid, span)) in observed.terms {
+            self.record_term(&name, token, pid, span);
+        }
+
+        for (name, mut attempt) in self.attempts() {
+            let job = self.job(&name);
+            attempt.node = job.terms.iter().find(|term| term.token == attempt.token).unwrap().node;
+            let is_in_force = |load: &Load| load.node == attempt.node && load.at <= attempt.start;
+            attempt.load = job.loads.iter().rposition(is_in_force).unwrap();
+            job.attempts.push(attempt);
+        }
+
+        self.files("alerts").iter().for_each(|(file, text)| self.record_alert(file, text));
         self.evidence
+    }
+
+    fn record_term(&mut self, name: &str, token: u64, pid: u32, mut span: Span) {
+        let node = self.pids.iter().rposition(|known| *known == pid).unwrap();
+        let known = &self.evidence.nodes[node];
+
+        // The lease of a dead node stays in the store until it expires.
+        let is_crash = known.has_crashed && known.life.end <= span.end + 1_000;
+        if is_crash {
+            span.end = known.life.end;
+        }
+        let is_outage = self.outages.iter().any(|outage| outage.contains(&(span.end + 1_000)));
+        let end = if is_crash || is_outage { TermEnd::Lost } else { TermEnd::Graceful };
+
+        // Each job has a few other leases, whose names begin with its own.
+        if let Some(job) = self.evidence.jobs.iter_mut().find(|job| job.name == name) {
+            job.terms.push(Term { node, token, span, end });
+        }
+    }
+
+    fn record_alert(&mut self, file: &str, text: &str) {
+        let [at, kind, _, host, _] = file.split(' ').collect::<Vec<_>>()[..] else { panic!("{file}") };
+        let at = at.parse().unwrap();
+        let node = self.node_on(host.parse().unwrap(), at);
+
+        for job in 0..JOBS {
+            let name = &self.evidence.jobs[job].name;
+            if !text.contains(name) {
+                continue;
+            }
+
+            let offer = self.times_of(job).find_map(|time| {
+                let (before, _) =
+                    text.split_once(&format!("\n  simba trigger {name} --at {}", text_of(time)))?;
+                Some((time, before.lines().last()?.contains("check first")))
+            });
+            self.evidence.jobs[job].alerts.push(Alert { at, node, kind: kind.to_owned(), offer });
+        }
     }
 }
 
@@ -363,6 +498,9 @@ fn parse_attempt(log: &str) -> Option<Attempt> {
             _ if scheduled + 86_400_000 < start => Cause::Backfill,
             _ => Cause::Trigger,
         },
+        // These two follow from its term.
+        node: 0,
+        load: 0,
         token: token.parse().ok()?,
         retry: retry.parse().ok()?,
         start,

@@ -15,7 +15,7 @@ use tokio::{
     time::{sleep, timeout},
 };
 
-use crate::site::{LEASE, Node, Notification, RENEW, Setup, Site, State, Subscription, Wakes, ms};
+use crate::site::{LEASE, Node, Notification, RENEW, Setup, Site, State, Strike, Subscription, Wakes, ms};
 
 /// How long a failed call may have consequences: a session that its node has given up expires, and its
 /// waiters make a normal retry.
@@ -126,11 +126,41 @@ impl Drop for Running<'_> {
     }
 }
 
+/// Records how long a call that has met a fault keeps its caller waiting.
+struct StruckCall<'a> {
+    link: &'a Link,
+    index: usize,
+}
+
+impl Drop for StruckCall<'_> {
+    fn drop(&mut self) {
+        self.link.site.end_struck_call(self.link.node, self.index);
+    }
+}
+
 impl Link {
+    fn strike(&self, strike: Strike) -> StruckCall<'_> {
+        let mut state = self.site.state();
+        let now = state.now;
+        let calls = &mut state.nodes[self.node].struck_calls;
+        calls.push((strike, now..u64::MAX));
+        StruckCall { link: self, index: calls.len() - 1 }
+    }
+
+    /// A slow read returns what the store had when it began.
+    async fn delay_read(&self, what: &str) {
+        let (most, until) = self.site.state().nodes[self.node].slow_reads;
+        if matches!(what, "read" | "last claim") && self.site.time.elapsed() < until {
+            let _struck = self.strike(Strike::Slowed);
+            let delay = self.site.state().rng.between(most / 2, most);
+            sleep(ms(delay)).await;
+        }
+    }
+
     /// A message travels. A dead node neither sends nor receives one.
     async fn travel(&self) {
         let delay = self.site.state().delay();
-        self.die_if_dead().await;
+        self.wait_until_awake().await;
         sleep(ms(delay)).await;
     }
 
@@ -143,7 +173,16 @@ impl Link {
         }
     }
 
-    async fn die_if_dead(&self) {
+    /// A frozen node wakes up again, and a dead one never does.
+    async fn wait_until_awake(&self) {
+        loop {
+            let frozen_until = self.site.state().nodes[self.node].frozen_until;
+            if frozen_until <= self.site.time.elapsed() {
+                break;
+            }
+            self.site.time.sleep_until(frozen_until).await;
+        }
+
         if self.site.state().nodes[self.node].is_dead {
             pending::<()>().await;
         }
@@ -155,15 +194,17 @@ impl Link {
         leases: usize,
         act: impl FnOnce(&mut State) -> T + Send + 'static,
     ) -> Reply<T> {
-        self.die_if_dead().await;
+        self.wait_until_awake().await;
         self.site.state().count("call");
         if self.site.state().refuses(self.node, what) {
+            let _struck = self.strike(if what == "write" { Strike::DeniedWrite } else { Strike::Failed });
             self.travel().await;
             return Err(Failure::new(FailureKind::Denied, Effect::None, "permission denied"));
         }
 
         let breaks_until = self.site.state().nodes[self.node].writes_break_until;
         if what == "write" && self.site.time.elapsed() < breaks_until {
+            let _struck = self.strike(Strike::Failed);
             self.travel().await;
             return Err(broken(Effect::None));
         }
@@ -173,6 +214,7 @@ impl Link {
         let _connection = if is_serial { Some(self.connection.lock().await) } else { None };
         if self.site.state().is_struck(self.node) {
             running.0.take();
+            let _struck = self.strike(Strike::Failed);
             return self.fail(what, act).await;
         }
         if self.setup.reads_first && what == "acquire" {
@@ -190,8 +232,9 @@ impl Link {
             sleep(wait).await;
         }
         let reply = self.site.state().execute(self.node, what, act);
+        self.delay_read(what).await;
         self.travel_on(&self.wire[1]).await;
-        self.die_if_dead().await;
+        self.wait_until_awake().await;
         self.site.state().count("reply");
         running.0.take();
         Ok(reply)
@@ -233,7 +276,7 @@ impl Link {
         sleep(ms(back)).await;
         let reply =
             if fault == "broken reply" { Err(broken(Effect::Unknown)) } else { Ok(executed.await.unwrap()) };
-        self.die_if_dead().await;
+        self.wait_until_awake().await;
         reply
     }
 
@@ -476,7 +519,7 @@ impl Backend for Link {
         }
         while let Some((at, notification)) = notifications.recv().await {
             self.site.time.sleep_until(at).await;
-            self.die_if_dead().await;
+            self.wait_until_awake().await;
             let state = &mut *self.site.state();
             state.log(format_args!("n{node} hears {notification:?}"));
             state.count(match &notification {

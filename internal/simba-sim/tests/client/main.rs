@@ -41,27 +41,59 @@ fn clients_are_safe_and_prompt() {
 
 /// Fails for each world with a violation, and if the usual seeds do not reach all `events`.
 fn run_worlds(name: &str, usual_seeds: Range<u64>, events: &str, simulate: fn(u64, bool) -> site::Report) {
-    let chosen = std::env::var("SIMBA_SEEDS").ok();
+    let sweep = Sweep::run(chosen_seeds().unwrap_or(usual_seeds), simulate);
+    eprintln!("{:?}", sweep.counts);
+
+    sweep.assert_no_violation(name);
+    sweep.assert_reached(events);
+}
+
+/// The seeds that `SIMBA_SEEDS` selects.
+fn chosen_seeds() -> Option<Range<u64>> {
+    let text = std::env::var("SIMBA_SEEDS").ok()?;
     let number = |text: &str| text.parse::<u64>().expect("SIMBA_SEEDS is a seed, or a range such as 0..1000");
-    let seeds = chosen.as_deref().map_or(usual_seeds, |text| match text.split_once("..") {
+
+    Some(match text.split_once("..") {
         Some((from, to)) => number(from)..number(to),
-        None => number(text)..number(text) + 1,
-    });
-    let mut counts = BTreeMap::<&str, u64>::new();
-    let mut failed = 0;
-    for seed in seeds.clone() {
-        let report = simulate(seed, seeds.end - seeds.start == 1);
-        report.trace.iter().flatten().for_each(|line| eprintln!("{line}"));
-        report.counts.iter().for_each(|(event, count)| *counts.entry(event).or_default() += count);
-        if let Some(violation) = report.violation {
-            eprintln!("seed {seed} {violation}");
-            failed += 1;
+        None => number(&text)..number(&text) + 1,
+    })
+}
+
+/// The result of many worlds.
+struct Sweep {
+    /// How often each event has happened.
+    counts: BTreeMap<&'static str, u64>,
+    failed: usize,
+}
+
+impl Sweep {
+    /// Prints each violation, and the trace of a single seed.
+    fn run(seeds: Range<u64>, simulate: fn(u64, bool) -> site::Report) -> Self {
+        let mut sweep = Self { counts: BTreeMap::new(), failed: 0 };
+
+        for seed in seeds.clone() {
+            let report = simulate(seed, seeds.end - seeds.start == 1);
+            report.trace.iter().flatten().for_each(|line| eprintln!("{line}"));
+            report.counts.iter().for_each(|(event, count)| *sweep.counts.entry(event).or_default() += count);
+            if let Some(violation) = report.violation {
+                eprintln!("seed {seed} {violation}");
+                sweep.failed += 1;
+            }
         }
+
+        eprintln!("seeds {seeds:?}: {} with a violation", sweep.failed);
+        sweep
     }
-    eprintln!("seeds {seeds:?}: {failed} with a violation; {counts:?}");
-    assert_eq!(failed, 0, "replay a seed with: cargo xtask sim {name} SEED");
-    let unreached: Vec<_> = events.split(", ").filter(|event| !counts.contains_key(event)).collect();
-    assert!(chosen.is_some() || unreached.is_empty(), "no seed reaches {unreached:?}");
+
+    fn assert_no_violation(&self, name: &str) {
+        assert_eq!(self.failed, 0, "replay a seed with: cargo xtask sim {name} SEED");
+    }
+
+    /// Chosen seeds may be too few for that.
+    fn assert_reached(&self, events: &str) {
+        let unreached: Vec<_> = events.split(", ").filter(|event| !self.counts.contains_key(event)).collect();
+        assert!(chosen_seeds().is_some() || unreached.is_empty(), "no seed reaches {unreached:?}");
+    }
 }
 
 #[test]

@@ -3,7 +3,11 @@
 use std::{
     collections::BTreeMap,
     fmt,
+    future::poll_fn,
+    ops::Range,
+    pin::pin,
     sync::{Arc, Mutex, MutexGuard, PoisonError},
+    task::Poll,
     time::Duration,
 };
 
@@ -109,10 +113,24 @@ pub(crate) struct Node {
     pub(crate) cut_until: u64,
     /// One kind of call that fails until this time, while the others work.
     pub(crate) failing_call: Option<(&'static str, u64)>,
+    /// Until then it sends and receives nothing, and its [tasks](Site::run_on) stand still.
+    pub(crate) frozen_until: u64,
+    /// Until the second time, each of its reads takes up to the first one longer.
+    pub(crate) slow_reads: (u64, u64),
+    /// Its calls that have met a fault, each with the time until the caller had a result or gave up.
+    pub(crate) struck_calls: Vec<(Strike, Range<u64>)>,
     /// It only watches the store, and meets no fault.
     pub(crate) is_observer: bool,
     /// Takes notifications, with their times of arrival.
     pub(crate) watch: Option<UnboundedSender<(u64, Notification)>>,
+}
+
+/// What a fault has done to a call.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Strike {
+    Failed,
+    DeniedWrite,
+    Slowed,
 }
 
 /// The virtual time of the runtime.
@@ -201,6 +219,30 @@ impl Site {
     /// Counts an event without a look at the clock, which ends with the runtime.
     pub(crate) fn count(&self, event: &'static str) {
         self.state.lock().unwrap_or_else(PoisonError::into_inner).count(event);
+    }
+
+    /// Records that a struck call is over. The runtime may be ending, so this checks no invariant.
+    pub(crate) fn end_struck_call(&self, node: usize, index: usize) {
+        let mut state = self.state.lock().unwrap_or_else(PoisonError::into_inner);
+        state.nodes[node].struck_calls[index].1.end = self.time.elapsed();
+    }
+
+    /// Runs a task of a node, except while that is frozen.
+    pub(crate) async fn run_on<T>(self, node: usize, task: impl Future<Output = T>) -> T {
+        let mut task = pin!(task);
+        let mut thaw = pin!(tokio::time::sleep_until(self.time.0));
+
+        poll_fn(|context| {
+            let frozen_until = self.state().nodes[node].frozen_until;
+            if self.time.elapsed() < frozen_until {
+                thaw.as_mut().reset(self.time.0 + ms(frozen_until));
+                if thaw.as_mut().poll(context).is_pending() {
+                    return Poll::Pending;
+                }
+            }
+            task.as_mut().poll(context)
+        })
+        .await
     }
 
     /// Nothing changes but through this, so the invariants are checked before the first change of each

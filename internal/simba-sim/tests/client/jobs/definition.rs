@@ -1,4 +1,6 @@
-//! Draws the definition of a job.
+//! Draws the definition of a job, and edits of it.
+
+use std::time::Duration;
 
 use simba::{
     Interrupt, LeaseName,
@@ -8,45 +10,76 @@ use simba::{
 use super::evidence::Settings;
 use crate::{rng::Rng, site::ms};
 
+pub(super) const LOCKS: [&str; 2] = ["ledger", "archive"];
+
+/// The number of slots that all users give each of the [`LOCKS`].
+pub(super) type Slots = [Option<u32>; 2];
+
+/// A world begins at midnight UTC on the first of January.
+const CRON_EXPRESSIONS: &[(&str, &str)] = &[
+    ("* * * * *", "UTC"),
+    ("*/2 * * * *", "UTC"),
+    ("1,2,5 * * * *", "UTC"),
+    ("1 0 * * *", "UTC"),
+    ("2 1 * * *", "Europe/Berlin"),
+    ("3 0 1 * *", "UTC"),
+    ("1 19 L * *", "America/New_York"),
+];
+
 #[derive(Clone, Debug)]
 pub(super) struct Definition {
     pub(super) name: LeaseName,
-    pub(super) when: When,
-    pub(super) options: ScheduleOptions,
+    pub(super) settings: Settings,
     pub(super) interrupt: Interrupt,
-    pub(super) rules: Rules,
-    pub(super) is_enabled: bool,
     /// So many of a thousand attempts fail.
     pub(super) failure_rate: u64,
     /// The longest usual run.
     pub(super) duration: u64,
 }
 
-/// A daily job has one time in a world, so no later run hides its loss.
-pub(super) fn draw_calendar(rng: &mut Rng) -> When {
-    let period = rng.pick(&[20, 60, 150, 150, 86_400, 86_400]);
+fn seconds(rng: &mut Rng, chance: u64, of: &[u64]) -> Option<Duration> {
+    rng.chance(chance).then(|| ms(rng.pick(of) * 1_000))
+}
+
+fn draw_interval(rng: &mut Rng, period: u64) -> When {
     let offset = rng.below(period.min(200));
     When::every_at(ms(period * 1_000), ms(offset * 1_000)).unwrap()
 }
 
-pub(super) fn draw_options(rng: &mut Rng, slots: Option<u32>) -> ScheduleOptions {
-    let seconds = |rng: &mut Rng, chance, of: &[u64]| rng.chance(chance).then(|| ms(rng.pick(of) * 1_000));
+/// A daily job has one time in a world, so no later run hides its loss.
+fn draw_when(rng: &mut Rng) -> When {
+    if rng.chance(100) {
+        return When::after(ms(rng.pick(&[20_000, 45_000]))).unwrap();
+    }
+    if rng.chance(250) {
+        let (expression, zone) = rng.pick(CRON_EXPRESSIONS);
+        return When::cron(expression, zone).unwrap();
+    }
+
+    let period = rng.pick(&[20, 60, 150, 150, 86_400, 86_400]);
+    draw_interval(rng, period)
+}
+
+pub(super) fn draw_options(rng: &mut Rng, slots: Slots) -> ScheduleOptions {
     let mut options = ScheduleOptions::default();
 
-    options.missed =
-        rng.pick(&[Missed::Once, Missed::Skip, Missed::Skip, Missed::YoungerThan(ms(5_000)), up_to(2)]);
+    let younger = Missed::YoungerThan(ms(rng.pick(&[5_000, 45_000])));
+    options.missed = rng.pick(&[Missed::Once, Missed::Skip, Missed::Skip, younger, up_to(2)]);
     options.at_least_once = rng.chance(400);
     options.max_restarts = rng.pick(&[None, None, Some(0), Some(1)]);
     options.retries = rng.pick(&[None, Some(1), Some(2)]);
-    options.retry_delay = seconds(rng, 600, &[1, 30]);
+    options.retry_delay = seconds(rng, 600, &[1, 30, 60]);
 
     options.jitter = seconds(rng, 200, &[3, 40]);
     options.initial_delay = seconds(rng, 100, &[2, 20]);
     options.timeout = seconds(rng, 150, &[10, 50]);
     options.progress_timeout = seconds(rng, 100, &[40]);
 
-    options.lock = rng.chance(550).then(|| LeaseName::new("ledger").unwrap());
-    options.slots = slots.filter(|_| options.lock.is_some());
+    if rng.chance(550) {
+        let lock = rng.pick(&[0, 0, 0, 1]);
+        options.lock = Some(LeaseName::new(LOCKS[lock]).unwrap());
+        options.slots = slots[lock];
+    }
 
     options.balance = rng.chance(150);
     options.priority = rng.chance(200).then_some(1);
@@ -55,43 +88,55 @@ pub(super) fn draw_options(rng: &mut Rng, slots: Option<u32>) -> ScheduleOptions
 }
 
 impl Definition {
-    pub(super) fn draw(rng: &mut Rng, number: u64, slots: Option<u32>) -> Self {
-        let when = if rng.chance(120) { When::after(ms(45_000)).unwrap() } else { draw_calendar(rng) };
-        let options = draw_options(rng, slots);
-        let rules = Rules {
-            restarts: options.at_least_once && when.delay().is_none(),
-            remind_after: rng.chance(200).then_some(ms(120_000)),
+    pub(super) fn draw(rng: &mut Rng, number: u64, slots: Slots) -> Self {
+        let settings = Settings {
+            when: draw_when(rng),
+            options: draw_options(rng, slots),
+            remind_after: seconds(rng, 200, &[60, 120]),
         };
 
         Self {
             name: LeaseName::new(&format!("job-{number}")).unwrap(),
-            when,
-            options,
+            settings,
             interrupt: rng.pick(&[
                 Interrupt::Cooperative,
                 Interrupt::Cooperative,
                 Interrupt::Drop,
                 Interrupt::Graceful,
             ]),
-            rules,
-            is_enabled: true,
             failure_rate: rng.pick(&[0, 200, 700]),
             duration: rng.pick(&[500, 15_000, 40_000, 100_000]),
         }
     }
 
-    pub(super) fn settings(&self) -> Settings {
-        let options = &self.options;
-        let millis = |duration: std::time::Duration| u64::try_from(duration.as_millis()).unwrap();
-        Settings {
-            skips_missed: options.missed == Missed::Skip,
-            at_least_once: self.rules.restarts,
-            retries: options.retries.unwrap_or(0),
-            retry_delay: options.retry_delay.map_or(10_000, millis),
-            jitter: options.jitter.map_or(0, millis),
-            initial_delay: options.initial_delay.map_or(0, millis),
-            reminds: self.rules.remind_after.is_some(),
-            lock: options.lock.as_ref().map(|lock| (lock.to_string(), options.slots.unwrap_or(1) as usize)),
+    pub(super) fn rules(&self) -> Rules {
+        let Settings { when, options, remind_after } = &self.settings;
+        Rules { restarts: options.at_least_once && when.delay().is_none(), remind_after: *remind_after }
+    }
+
+    /// Draws some of the options again, or all of them.
+    pub(super) fn edit_options(&mut self, rng: &mut Rng, slots: Slots) {
+        let drawn = draw_options(rng, slots);
+        let options = &mut self.settings.options;
+
+        match rng.below(4) {
+            // An operator who has lost a run reaches for these two.
+            0 => options.missed = rng.pick(&[Missed::Once, up_to(2), drawn.missed]),
+            1 => options.at_least_once = !options.at_least_once,
+            2 => *options = drawn,
+            _ => {
+                let kept = std::mem::replace(options, drawn);
+                options.missed = kept.missed;
+                options.at_least_once = kept.at_least_once;
+                self.settings.remind_after = seconds(rng, 200, &[60, 120]);
+            }
         }
+    }
+
+    /// Moves a daily job by some minutes, or gives a job any other expression.
+    pub(super) fn edit_expression(&mut self, rng: &mut Rng) {
+        let is_daily = self.settings.when.to_string().starts_with("every 86400s");
+        self.settings.when =
+            if is_daily && rng.chance(700) { draw_interval(rng, 86_400) } else { draw_when(rng) };
     }
 }

@@ -1,76 +1,114 @@
-//! What a user can see of scheduled jobs: the runs, the views, the delivered alerts, and what the operators
-//! did. The simulation and the trial with real processes both collect it.
+//! What a user can see of scheduled jobs: the runs, the terms in the logs, the views, the delivered alerts,
+//! what the operators did, and which node had which fault. The simulation and the trial with real processes
+//! both collect it.
 //!
-//! All times are milliseconds since 1970.
+//! All times are milliseconds since 1970. Scheduled times are as the leader's clock shows them, and all
+//! others are by the true time.
 
-use std::ops::Range;
+use std::{ops::Range, sync::Arc, time::Duration};
 
-use simba::{PlannedInstant, schedule::ScheduleRecord};
+use simba::{
+    LeaseName, PlannedInstant,
+    schedule::{ScheduleOptions, ScheduleRecord, When},
+};
+
+pub(crate) type Span = Range<u64>;
 
 #[derive(Debug, Default)]
 pub(crate) struct Evidence {
     pub(crate) jobs: Vec<JobEvidence>,
-    /// When a crash or a fault of the store could have consequences.
-    pub(crate) faults: Vec<Range<u64>>,
-    /// When those faults began that last less than a renew interval, and end no term.
-    pub(crate) brief_outages: Vec<u64>,
-    /// When the store could not record or show what happened.
-    pub(crate) store_faults: Vec<Range<u64>>,
-    /// When a mailer did not work.
-    pub(crate) mailer_faults: Vec<Range<u64>>,
-    /// When all nodes were stopped or drained.
-    pub(crate) unattended: Vec<Range<u64>>,
-    /// When a node reported that it cannot reach or read the store.
-    pub(crate) store_alerts: Vec<u64>,
-    /// When a node was told to give up its leases, and when a process started.
-    pub(crate) departures: Vec<u64>,
-    pub(crate) starts: Vec<u64>,
-    pub(crate) crashes: Vec<u64>,
+    /// One for each process. Everything else names a node by its index.
+    pub(crate) nodes: Vec<NodeEvidence>,
+    /// When an operator held a lock or one of its slots, or waited for it.
+    pub(crate) held_locks: Vec<(LeaseName, Span)>,
     /// From then on everything works, and nobody interferes.
     pub(crate) calm_from: u64,
+    pub(crate) end: u64,
+    pub(crate) lease: u64,
     pub(crate) renew: u64,
+    /// How far apart two events must be, so that their order is certain.
+    pub(crate) precision: u64,
+}
+
+#[derive(Debug, Default)]
+pub(crate) struct NodeEvidence {
+    pub(crate) host: usize,
+    /// From its start until it crashed, or was told to stop.
+    pub(crate) life: Span,
+    pub(crate) has_crashed: bool,
+    /// From each of these times on, its clock was so far ahead.
+    pub(crate) clock: Vec<(u64, i64)>,
+    /// From each of these times on, it had this `max_running`.
+    pub(crate) limits: Vec<(u64, Option<u32>)>,
+    pub(crate) drains: Vec<Span>,
+    /// When its calls to the store failed.
+    pub(crate) store_faults: Vec<Span>,
+    /// When the store denied it a write of a record.
+    pub(crate) denied_writes: Vec<Span>,
+    pub(crate) slow_reads: Vec<Span>,
+    pub(crate) freezes: Vec<Span>,
+    pub(crate) mailer_faults: Vec<Span>,
+    pub(crate) missing_programs: Vec<Span>,
 }
 
 #[derive(Debug, Default)]
 pub(crate) struct JobEvidence {
     pub(crate) name: String,
-    pub(crate) settings: Settings,
-    /// The scheduled times. A job with a fixed delay has none.
-    pub(crate) times: Vec<u64>,
-    /// In the order of their starts.
+    /// Each list is in the order of its events.
+    pub(crate) loads: Vec<Load>,
+    pub(crate) terms: Vec<Term>,
     pub(crate) attempts: Vec<Attempt>,
     pub(crate) views: Vec<View>,
     pub(crate) alerts: Vec<Alert>,
-    /// When a node delivered one that the store may not have recorded.
-    pub(crate) unrecorded_alerts: Vec<u64>,
-    /// When it was paused or disabled.
-    pub(crate) off: Vec<Range<u64>>,
-    /// When it was paused, and the time that the command named as discarded.
-    pub(crate) pauses: Vec<(u64, Option<u64>)>,
-    /// When a reload changed it, or a node was told to stop at once.
-    pub(crate) changes: Vec<u64>,
-    /// When a reload changed its expression.
-    pub(crate) new_expressions: Vec<u64>,
-    /// The ends of the attempts that exceeded its progress timeout.
-    pub(crate) stalls: Vec<u64>,
-    pub(crate) triggers: usize,
-    /// It owes nothing from before this time.
-    pub(crate) retired_at: u64,
+    /// When a node tried to deliver an alert, and failed or was gone before the end.
+    pub(crate) failed_deliveries: Vec<Span>,
+    pub(crate) pauses: Vec<Pause>,
+    pub(crate) triggers: Vec<Trigger>,
+    pub(crate) marks: Vec<Mark>,
+    pub(crate) plans: Vec<Plan>,
     /// The scheduled time of each cancelled run, and when the command returned.
     pub(crate) cancels: Vec<(u64, u64)>,
+    /// When a node was told to give up its term at once, and until when it had to stay away.
+    pub(crate) step_downs: Vec<(usize, Span)>,
+    /// The store has lost what was written about the job during these spans.
+    pub(crate) lost_writes: Vec<Span>,
+    /// It owes nothing from before these times.
+    pub(crate) retirements: Vec<u64>,
 }
 
-#[derive(Clone, Debug, Default)]
+/// A job's entry in the jobs file.
+#[derive(Clone, Debug)]
 pub(crate) struct Settings {
-    pub(crate) skips_missed: bool,
-    pub(crate) at_least_once: bool,
-    pub(crate) retries: u32,
-    pub(crate) retry_delay: u64,
-    pub(crate) jitter: u64,
-    pub(crate) initial_delay: u64,
-    pub(crate) reminds: bool,
-    /// The name and the number of slots.
-    pub(crate) lock: Option<(String, usize)>,
+    pub(crate) when: When,
+    pub(crate) options: ScheduleOptions,
+    pub(crate) remind_after: Option<Duration>,
+}
+
+/// A node has started a job, changed it, or switched it off.
+#[derive(Clone, Debug)]
+pub(crate) struct Load {
+    pub(crate) at: u64,
+    pub(crate) node: usize,
+    /// `None` if the job is disabled.
+    pub(crate) settings: Option<Arc<Settings>>,
+}
+
+#[derive(Clone, Debug)]
+pub(crate) struct Term {
+    pub(crate) node: usize,
+    pub(crate) token: u64,
+    pub(crate) span: Span,
+    pub(crate) end: TermEnd,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum TermEnd {
+    /// The node gave it up, or still has it.
+    Graceful,
+    /// The node gave it up, because a run exceeded its progress timeout.
+    Stalled,
+    /// The node crashed, or could not renew its lease.
+    Lost,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -84,6 +122,7 @@ pub(crate) enum Cause {
 pub(crate) enum Outcome {
     Succeeded,
     Failed,
+    TimedOut,
     /// It was interrupted or cancelled, or is still running.
     Stopped,
 }
@@ -93,11 +132,51 @@ pub(crate) enum Outcome {
 pub(crate) struct Attempt {
     pub(crate) scheduled: u64,
     pub(crate) cause: Cause,
+    pub(crate) node: usize,
     pub(crate) token: u64,
     pub(crate) retry: u32,
     pub(crate) start: u64,
     pub(crate) end: u64,
     pub(crate) outcome: Outcome,
+    /// The index of the [`Load`] whose work it is.
+    pub(crate) load: usize,
+}
+
+#[derive(Clone, Debug)]
+pub(crate) struct Pause {
+    /// From the start of the command until it returned.
+    pub(crate) command: Span,
+    /// When it expired, or was resumed.
+    pub(crate) until: u64,
+    /// The time that the command named as discarded.
+    pub(crate) discarded: Option<u64>,
+}
+
+#[derive(Clone, Debug)]
+pub(crate) struct Trigger {
+    /// From the start of the command until it returned.
+    pub(crate) command: Span,
+    /// The value of `--at`.
+    pub(crate) time: Option<u64>,
+    /// What the command said. `None` if it did not know.
+    pub(crate) has_started: Option<bool>,
+}
+
+/// A call of `simba mark-done`.
+#[derive(Clone, Debug)]
+pub(crate) struct Mark {
+    pub(crate) command: Span,
+    pub(crate) time: u64,
+    /// What the command said. `None` if the time is marked, but its run had just started.
+    pub(crate) is_done: Option<bool>,
+}
+
+/// What `simba cron --plan` said, right before all hosts loaded the new definition.
+#[derive(Clone, Debug)]
+pub(crate) struct Plan {
+    pub(crate) command: Span,
+    /// The past times that would run at once.
+    pub(crate) runs: Vec<u64>,
 }
 
 /// What `simba jobs` and `simba history` showed.
@@ -108,21 +187,37 @@ pub(crate) struct View {
     pub(crate) is_running: bool,
     /// Newest first, without manual runs.
     pub(crate) history: Vec<Entry>,
+    /// The times that lack a success, each with whether Simba will never start it.
+    pub(crate) owed: Vec<(u64, bool)>,
+    /// The job whose retry keeps the lock that this one waits for.
+    pub(crate) waits_behind: Option<String>,
 }
 
 impl View {
     pub(crate) fn of(job: &ScheduleRecord, asked_at: u64, at: u64) -> Self {
-        let status = job.status(PlannedInstant::from_millis(asked_at).unwrap());
+        let now = PlannedInstant::from_millis(asked_at).unwrap();
+        let status = job.status(now);
         let history = job.history.runs.iter().filter(|run| !run.manual).map(|run| Entry {
             scheduled: run.scheduled.as_millis(),
             outcome: run.outcome.as_str(),
             count: run.missed as usize,
         });
-        Self { at, state: status.state.as_str(), is_running: status.is_running, history: history.collect() }
+
+        Self {
+            at,
+            state: status.state.as_str(),
+            is_running: status.is_running,
+            history: history.collect(),
+            owed: job.owed(now).iter().map(|time| (time.scheduled.as_millis(), time.is_final)).collect(),
+            waits_behind: job
+                .history
+                .waiting()
+                .and_then(|waiting| Some(waiting.behind.as_ref()?.to_string())),
+        }
     }
 }
 
-#[derive(Clone, Debug)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct Entry {
     pub(crate) scheduled: u64,
     pub(crate) outcome: &'static str,
@@ -134,6 +229,7 @@ pub(crate) struct Entry {
 #[derive(Clone, Debug)]
 pub(crate) struct Alert {
     pub(crate) at: u64,
+    pub(crate) node: usize,
     /// The value of `SIMBA_ALERT`.
     pub(crate) kind: String,
     /// The time that it offers to trigger, and whether it says to check the work first.

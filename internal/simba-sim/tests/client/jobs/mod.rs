@@ -5,40 +5,58 @@ mod definition;
 mod evidence;
 mod examples;
 mod process;
+mod scene;
 mod world;
+
+use std::ops::Range;
 
 use simba::schedule::ScheduleOptions;
 
-use crate::{rng::Rng, run_worlds};
+use crate::{Sweep, chosen_seeds, rng::Rng};
 
-/// The usual seeds must reach each of these events.
-const EVENTS: &str = "trigger, backfill, cancelled run, pause, drain, end of a drain, step-down, stop, hard stop, reload, \
-    new expression, disable, retirement, held lock, max_running, crash, power cut, outage, partition, failing call, \
-    lossy network, missing program, eviction, forced release, retry, failed mail, failing, overdue, hung, recovered, \
-    unreachable, unreadable, store_up, brief outage";
+/// The worlds that CI runs must reach each of these events.
+const EVENTS: &str = "trigger, backfill, lost run, mark-done, refused mark, plan, \
+    edit after a repair, cancelled run, paused, resume, drain, end of a drain, step-down, stop, \
+    hard stop, reload, new options, new expression, forgotten host, disable, pin, retirement, held lock, max_running, crash, \
+    power cut, outage, partition, failing call, lossy network, missing program, freeze, slow reads, clock step, lost write, \
+    eviction, forced release, retry, failed mail, failing, overdue, hung, recovered, unreachable, unreadable, store_up, \
+    brief outage";
+
+/// Fails if a world has a violation, or if the checker has exempted too many scheduled times.
+fn judge_worlds(usual_seeds: Range<u64>) -> Sweep {
+    let seeds = chosen_seeds().unwrap_or(usual_seeds);
+    let is_sample = seeds.end - seeds.start >= 25;
+    let sweep = Sweep::run(seeds, world::simulate);
+
+    let (table, has_judged_enough) = checker::summarize(&sweep.counts);
+    let events = EVENTS.split(", ").map(|event| (event, sweep.counts.get(event).unwrap_or(&0)));
+    eprintln!("{table}\nevents: {:?}", events.collect::<Vec<_>>());
+
+    sweep.assert_no_violation("jobs");
+    assert!(has_judged_enough || !is_sample, "the checker exempts too many scheduled times");
+    sweep
+}
 
 #[test]
 fn no_run_vanishes_in_silence() {
-    run_worlds("jobs", 0..100, EVENTS, world::simulate);
+    judge_worlds(0..25);
 }
 
 #[test]
-fn a_record_that_is_written_late_hides_no_recovery() {
-    for seed in [2522, 3239, 3898, 7358, 8667] {
-        assert_eq!(world::simulate(seed, false).violation, None, "seed {seed}");
-    }
+fn more_worlds_reach_every_event_and_lose_no_run() {
+    judge_worlds(25..150).assert_reached(EVENTS);
 }
 
 #[test]
-fn thorough_more_worlds_lose_no_run() {
-    run_worlds("jobs", 100..10_000, EVENTS, world::simulate);
+fn thorough_fresh_worlds_lose_no_run() {
+    judge_worlds(1_000..11_000).assert_reached(EVENTS);
 }
 
 #[test]
 fn every_option_of_a_schedule_is_drawn() {
     let mut rng = Rng::new(1);
     let drawn: Vec<_> =
-        (0..100).map(|_| format!("{:#?}", definition::draw_options(&mut rng, Some(2)))).collect();
+        (0..100).map(|_| format!("{:#?}", definition::draw_options(&mut rng, [Some(2); 2]))).collect();
 
     for default in format!("{:#?}", ScheduleOptions::default()).lines().filter(|line| line.contains(':')) {
         assert!(drawn.iter().any(|options| !options.contains(default)), "every world has {default}");

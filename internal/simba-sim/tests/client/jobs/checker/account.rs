@@ -1,0 +1,213 @@
+//! What the operator sees of a job's account is true: the list of owed times, the reply of `mark-done`, and
+//! the plan of an edit.
+
+use super::{
+    Exemption, LAG, Verdict, ensure,
+    evidence::{Attempt, Cause, Entry, Outcome, Plan, TermEnd},
+    timeline::{Job, Reign},
+};
+
+/// The list has no time that has succeeded, and a time that it calls final never starts.
+pub(super) fn listed_times_are_owed(job: &Job<'_>) -> Verdict {
+    for view in &job.views {
+        for &(time, is_final) in &view.owed {
+            let is_lost =
+                (Exemption::STORE_FORGOT, job.has_lost_write(time.min(view.at) - job.skew - LAG, u64::MAX));
+
+            let is_success = |run: &&Attempt| {
+                let is_in_term =
+                    run.end < job.term_of(run).span.end && !job.is_retired_between(run.start, view.at);
+                run.scheduled == time
+                    && run.outcome == Outcome::Succeeded
+                    && run.end + LAG < view.at
+                    && is_in_term
+            };
+            if let Some(run) = job.attempts.iter().find(is_success) {
+                let is_unrecorded =
+                    (Exemption::UNRECORDED, job.health[run.node].unrecorded.touches(run.end, run.end + LAG));
+                ensure!(
+                    job.is_excused(time, &[is_unrecorded, is_lost]),
+                    "{run:?} is listed as owed at {}",
+                    view.at
+                );
+            }
+
+            let mark = job.marks.iter().find(|mark| {
+                let is_earlier =
+                    mark.command.end + LAG < view.at && !job.is_retired_between(mark.command.start, view.at);
+                mark.time == time && mark.is_done == Some(true) && is_earlier
+            });
+            ensure!(
+                mark.is_none() || job.is_excused(time, &[is_lost]),
+                "{mark:?} is listed as owed at {}",
+                view.at
+            );
+
+            if let Some(run) =
+                job.scheduled().find(|run| is_final && run.scheduled == time && run.start > view.at)
+            {
+                let is_skewed = (
+                    Exemption::CLOCK_WAS_WRONG,
+                    job.skew > 0
+                        && (job.is_paused_between(time - job.skew, run.start) || view.at < time + job.skew),
+                );
+                ensure!(
+                    job.is_excused(time, &[is_lost, is_skewed]),
+                    "{run:?} was listed as final at {}",
+                    view.at
+                );
+            }
+        }
+    }
+    Ok(())
+}
+
+/// The list has each time whose entry lacks a success, unless a repair or a plain trigger has served it.
+pub(super) fn owed_times_are_listed(job: &Job<'_>) -> Verdict {
+    for view in &job.views {
+        let lacks_success = |entry: &&Entry| {
+            let mut own = view.history.iter().filter(|other| other.scheduled == entry.scheduled);
+            own.all(|other| {
+                matches!(
+                    other.outcome,
+                    "missed" | "paused" | "failed" | "timed_out" | "interrupted" | "abandoned"
+                )
+            })
+        };
+
+        // A fixed delay has no scheduled times, and a repair also counts under a moved expression.
+        let is_delay = job.reigns.iter().any(|reign| reign.settings.when.delay().is_some());
+        let is_moved = job.has_new_expression(0, view.at) && job.repairs().next().is_some();
+        if is_delay || is_moved {
+            continue;
+        }
+
+        for entry in view.history.iter().take(10).filter(lacks_success) {
+            let is_served = job.repair_of(entry.scheduled).is_some()
+                || job.attempts.iter().any(|run| {
+                    run.cause == Cause::Trigger
+                        && run.outcome == Outcome::Succeeded
+                        && run.scheduled + LAG >= entry.scheduled
+                });
+            let is_listed = view.owed.iter().any(|(time, _)| *time == entry.scheduled);
+            ensure!(is_listed || is_served, "{entry:?} is not listed as owed at {}", view.at);
+        }
+    }
+    Ok(())
+}
+
+/// It refuses a future time and one whose run is in progress, and no other.
+pub(super) fn marks_are_refused_for_a_reason(job: &Job<'_>) -> Verdict {
+    for mark in &job.marks {
+        let (from, to) = (mark.command.start, mark.command.end);
+        let mut own = job.attempts.iter().filter(|run| run.scheduled == mark.time);
+
+        if mark.is_done == Some(false) {
+            let is_listed = job.views_between(0, from).next().is_some();
+            let was_shown_running =
+                job.has_faulty_leader(from - job.world.lease - LAG, to) || job.has_lost_write(0, to);
+            let is_busy = job.busy.touches(from - job.world.lease - LAG, to + LAG);
+            ensure!(
+                mark.time > from || is_busy || was_shown_running || !is_listed,
+                "{mark:?} is refused for no reason"
+            );
+            continue;
+        }
+
+        ensure!(mark.time <= to, "{mark:?} is for the future");
+        if let Some(run) = own.find(|run| run.start + LAG < from && to < run.end && mark.is_done.is_some()) {
+            let exemptions = [
+                (Exemption::UNRECORDED, job.health[run.node].unrecorded.touches(run.start, to)),
+                (Exemption::STORE_FORGOT, job.has_lost_write(run.start - LAG, to)),
+            ];
+            ensure!(job.is_excused(to, &exemptions), "{mark:?} is accepted during {run:?}");
+        }
+    }
+    Ok(())
+}
+
+/// An edit runs the past times that its plan has named, and no others.
+pub(super) fn plans_come_true(job: &Job<'_>) -> Verdict {
+    for plan in &job.plans {
+        let Some(reign) = reign_of(job, plan) else { continue };
+        let at = plan.command.end;
+
+        let is_past =
+            |run: &&Attempt| run.scheduled < at && run.retry == 0 && reign.span.contains(&run.start);
+        let unplanned = job.scheduled().filter(is_past).find(|run| !plan.runs.contains(&run.scheduled));
+        ensure!(unplanned.is_none(), "{plan:?} does not name {unplanned:?}");
+
+        let patience = reign.reaction + reign.settings.spread();
+        let Some(by) = job.chances_to_run(reign).first_stretch(at, patience) else { continue };
+        for &time in &plan.runs {
+            let has_run = job.scheduled().any(|run| run.scheduled >= time && (at..=by).contains(&run.start));
+            let is_withdrawn = job.is_paused_between(at, by)
+                || job.is_cancelled(time)
+                || job.repairs().any(|repair| repair.time >= time && (at - LAG..=by).contains(&repair.at));
+            ensure!(has_run || is_withdrawn, "{plan:?} names {time}, which has not started by {by}");
+        }
+    }
+    Ok(())
+}
+
+/// The reign that began with the planned edit. A plan is about one moment and about the records, so it
+/// promises nothing if anything else happened just then, or if the records were behind.
+fn reign_of<'a>(job: &'a Job<'a>, plan: &Plan) -> Option<&'a Reign<'a>> {
+    let (from, to) = (plan.command.start - LAG, plan.command.end + LAG);
+    let index = job.reigns.iter().position(|reign| reign.span.start == plan.command.end)?;
+    let (former, reign) = (&job.reigns[index.checked_sub(1)?], &job.reigns[index]);
+
+    let is_steady = !former.ends_term && former.span.start < from && to < reign.span.end;
+    let is_due =
+        [former, reign].iter().any(|reign| reign.settings.next_after(from).is_some_and(|next| next <= to));
+    let is_known = !job.has_faulty_leader(from, to) && !job.has_lost_write(0, to) && job.skew == 0;
+    let is_idle = !job.busy.touches(from, plan.command.end - 1) && !job.is_paused_between(from, to);
+    let is_calendar = reign.settings.when.delay().is_none() && reign.term.end != TermEnd::Stalled;
+    (is_steady && !is_due && is_known && is_idle && is_calendar).then_some(reign)
+}
+
+/// A run that waits behind the retry of another job shows that job's name.
+pub(super) fn waits_name_the_retry_ahead(job: &Job<'_>) -> Verdict {
+    let delay = job.world.renew + LAG;
+
+    for view in job.views.iter().filter(|view| view.state == "waiting") {
+        let since = view.at - delay;
+        let Some(reign) =
+            job.reigns.iter().find(|reign| reign.span.start < since && view.at < reign.span.end)
+        else {
+            continue;
+        };
+        let options = &reign.settings.options;
+        let node = reign.term.node;
+        let is_plain =
+            options.lock.is_some() && options.slots.is_none() && job.world.nodes[node].limits.is_empty();
+        if !is_plain
+            || view.waits_behind.is_some()
+            || job.has_faulty_leader(since, view.at)
+            || job.has_lost_write(0, view.at)
+        {
+            continue;
+        }
+
+        for other in job.world.jobs.iter().filter(|other| other.name != job.name) {
+            let is_ahead = |failed: &&Attempt| {
+                let settings = other.settings_of(failed);
+                let is_retried = other.next_attempt(failed).is_some_and(|next| next.token == failed.token);
+                let is_waiting =
+                    failed.end < since && view.at < failed.end.saturating_add(settings.retry_delay());
+                failed.node == node && settings.options.lock == options.lock && is_retried && is_waiting
+            };
+
+            // A run that asks the store for the lock is not behind anything on its node.
+            let is_taken =
+                job.world.held_locks.iter().any(|(_, held)| held.start <= view.at && since <= held.end);
+            let failed = other.scheduled().find(is_ahead);
+            ensure!(
+                failed.is_none() || is_taken,
+                "the view at {} does not name the retry of {failed:?}",
+                view.at
+            );
+        }
+    }
+    Ok(())
+}

@@ -1,0 +1,380 @@
+//! An alert follows each spell of trouble, only once, and its advice is safe.
+
+use super::{
+    Exemption, GRACE, LAG, Verdict, ensure,
+    evidence::{Alert, Attempt, Cause, Entry, Outcome, View},
+    millis,
+    spans::Spans,
+    timeline::Job,
+};
+
+/// How soon an alert follows its trouble while everything works. A new process waits for its first check.
+const PROMPT_ALERT: u64 = 120_000;
+
+/// How long a delivery takes at most.
+const LONGEST_DELIVERY: u64 = 10_000 + LAG;
+
+impl Job<'_> {
+    fn retired_at(&self) -> u64 {
+        self.retirements.last().copied().unwrap_or(0)
+    }
+
+    /// When the spell of trouble at this time began at the earliest.
+    fn last_recovery(&self, time: u64) -> u64 {
+        let successes = self
+            .attempts
+            .iter()
+            .filter(|run| run.outcome == Outcome::Succeeded && run.cause != Cause::Backfill);
+        // A crash can lose a success, and then the earlier spell continues.
+        let is_recorded = |run: &&Attempt| {
+            self.has_entry(run.scheduled, "succeeded")
+                || self.views_between(run.end, time).any(|view| view.state == "ok")
+        };
+        successes.filter(|run| run.end < time).rfind(is_recorded).map_or(0, |run| run.end)
+    }
+
+    /// When this node had the job, the store and a mailer.
+    fn can_alert(&self, node: usize) -> Spans {
+        let broken =
+            Spans::prolonged(&self.world.nodes[node].mailer_faults, 0).and(&self.health[node].unrecorded);
+        self.enabled_on(node, self.world).without(&broken)
+    }
+
+    /// Whether the leaders could alert all the time, and no other node has tried in vain.
+    fn is_delivery_smooth(&self, since: u64, from: u64, to: u64) -> bool {
+        let has_failed =
+            self.failed_deliveries.iter().any(|failed| failed.start <= to && since <= failed.end);
+        let is_sender_faulty = self.loads.iter().any(|load| {
+            let alive = &self.world.nodes[load.node].life;
+            self.health[load.node].disturbed.within(alive).touches(from - GRACE, to)
+        });
+        let mut leaders = self.reigns_between(from, to).map(|reign| reign.term.node).peekable();
+        let is_led = leaders.peek().is_some();
+        is_led
+            && leaders.all(|node| self.can_alert(node).covers(from, to))
+            && !has_failed
+            && !is_sender_faulty
+    }
+
+    /// Whether an alert of these kinds belongs to the spell of trouble at this time, and came soon enough.
+    fn is_reported(&self, time: u64, kinds: &[&str]) -> bool {
+        self.is_reported_since(self.last_recovery(time), time, kinds)
+    }
+
+    fn is_reported_since(&self, began: u64, time: u64, kinds: &[&str]) -> bool {
+        let mut alerts =
+            self.alerts.iter().filter(|alert| alert.at >= began && kinds.contains(&alert.kind.as_str()));
+        let Some(first) = alerts.next() else { return false };
+
+        let prompt = time + PROMPT_ALERT + self.skew;
+        let exemptions = [
+            (Exemption::DELAYED_ALERT, !self.is_delivery_smooth(began, time, prompt)),
+            (Exemption::STORE_FORGOT, self.has_lost_write(began, prompt)),
+        ];
+        first.at <= prompt || self.is_excused(time, &exemptions)
+    }
+
+    /// What can make an alert about this span disappear, or come twice.
+    fn alert_exemptions(&self, from: u64, to: u64) -> [(Exemption, bool); 2] {
+        [(Exemption::STORE_FORGOT, self.has_lost_write(from, to)), (Exemption::ALERT_CLOCKS, self.skew > LAG)]
+    }
+
+    /// Whether the other nodes may not know of this alert.
+    fn is_unrecorded(&self, alert: &Alert) -> bool {
+        self.health[alert.node].unrecorded.touches(alert.at - LONGEST_DELIVERY, alert.at + LAG)
+    }
+
+    /// The last attempts of the scheduled runs that did not succeed.
+    fn final_failures(&self) -> impl Iterator<Item = &Attempt> {
+        self.scheduled().filter(|run| {
+            let is_final = self.next_attempt(run).is_none() && !self.is_cancelled(run.scheduled);
+            let is_recent = (self.retired_at()..self.world.calm_from).contains(&run.start);
+            run.outcome != Outcome::Succeeded && is_final && is_recent
+        })
+    }
+
+    /// When this attempt was known to be the last. A retry or a restart may have waited in vain.
+    fn given_up_at(&self, attempt: &Attempt) -> u64 {
+        if attempt.outcome != Outcome::Stopped {
+            return self.retry_wait(attempt).map_or(attempt.end, |wait| wait.end.max(attempt.end));
+        }
+
+        let is_over = |view: &&View| {
+            let mut entries = view.history.iter().filter(|entry| entry.scheduled == attempt.scheduled);
+            entries.next().is_some_and(|entry| entry.outcome != "running")
+        };
+        self.views_between(attempt.end, u64::MAX).find(is_over).map_or(attempt.end, |view| view.at)
+    }
+}
+
+const TROUBLE: &[&str] = &["failing", "overdue", "hung", "store_up"];
+
+/// An earlier alert that the run is only late does not report its failure.
+pub(super) fn failures_are_delivered(job: &Job<'_>) -> Verdict {
+    for attempt in job.final_failures() {
+        let at = job.given_up_at(attempt);
+        let began = job.last_recovery(attempt.end);
+
+        // A first interruption needs no alert while a restart is to be expected.
+        let may_restart = job.reigns_between(attempt.start, u64::MAX).any(|reign| reign.settings.restarts());
+        let is_interrupted = attempt.outcome == Outcome::Stopped || job.retry_deadline(attempt).is_some();
+        let is_news = |alert: &Alert| match alert.kind.as_str() {
+            "failing" => alert.at >= began,
+            "recovered" => false,
+            _ => alert.at >= attempt.end,
+        };
+        if may_restart
+            && is_interrupted
+            && (job.alerts.iter().any(is_news) || job.repair_of(attempt.scheduled).is_some())
+        {
+            continue;
+        }
+
+        let is_in_summary =
+            job.alerts.iter().any(|alert| alert.kind == "store_up" && alert.at >= attempt.end);
+        if is_in_summary || job.is_reported_since(began, at, &["failing"]) {
+            continue;
+        }
+
+        // Only its node knew of the run, and the job has recovered since.
+        let is_listed = job
+            .views
+            .last()
+            .is_some_and(|view| view.history.iter().any(|entry| entry.scheduled == attempt.scheduled));
+        let is_unrecorded = job.health[attempt.node].unrecorded.touches(attempt.start, attempt.end)
+            && (!job.entries.iter().any(|entry| entry.scheduled == attempt.scheduled) || !is_listed);
+        let has_milder_alert = job.alerts.iter().any(|alert| alert.at >= began && alert.kind != "recovered");
+        let is_superseded =
+            job.failed_deliveries.iter().any(|failed| failed.end >= began) && has_milder_alert;
+
+        let exemptions = [
+            (Exemption::UNRECORDED, is_unrecorded),
+            (Exemption::DELAYED_ALERT, is_superseded),
+            (
+                Exemption::MUTED_FAILURE,
+                job.alerts.iter().any(|alert| alert.at >= began && alert.kind == "store_up"),
+            ),
+        ];
+        ensure!(
+            job.is_excused(at, &exemptions)
+                || job.is_excused(at, &job.alert_exemptions(began, at + PROMPT_ALERT)),
+            "no alert follows {attempt:?}"
+        );
+    }
+    Ok(())
+}
+
+pub(super) fn shown_trouble_is_delivered(job: &Job<'_>) -> Verdict {
+    let is_trouble = |view: &View| matches!(view.state, "overdue" | "failing") && !view.is_running;
+
+    for spell in job.views.split(|view| !is_trouble(view)) {
+        let [first, .., last] = spell else { continue };
+        let has_run = job.attempts.iter().any(|attempt| (first.at..last.at).contains(&attempt.start));
+        let late_from = first.at + job.own_delays() + job.skew;
+        if last.at < late_from + PROMPT_ALERT || has_run || job.is_reported(late_from, TROUBLE) {
+            continue;
+        }
+
+        // A job that has caught up needs no alert from nodes that could not send one in time.
+        let could_send = |node: usize| {
+            job.can_alert(node).within(&(late_from..last.at)).first_stretch(0, PROMPT_ALERT).is_some()
+        };
+        let has_sender = job.loads.iter().any(|load| could_send(load.node));
+        ensure!(
+            job.is_excused(first.at, &[(Exemption::NO_SENDER, !has_sender)])
+                || job.is_excused(first.at, &job.alert_exemptions(first.at - GRACE, last.at)),
+            "no alert, although the job is {} from {} to {}",
+            first.state,
+            first.at,
+            last.at
+        );
+    }
+    Ok(())
+}
+
+/// A leader that finds an overdue time missed says so before the next run can hide it.
+pub(super) fn missed_times_are_delivered(job: &Job<'_>) -> Verdict {
+    for views in job.views.windows(2) {
+        let [before, view] = views else { continue };
+        let Some(missed) = view.history.first().filter(|entry| entry.outcome == "missed") else { continue };
+
+        // What an earlier leader has recorded is left to the periodic check, which has its own rule.
+        let is_same = |entry: &Entry| (entry.scheduled, entry.count) == (missed.scheduled, missed.count);
+        let overdue_from = missed.scheduled + GRACE + job.own_delays() + job.skew;
+        let is_found_late =
+            before.state == "no_leader" && view.state == "overdue" && overdue_from < before.at;
+        if before.history.first().is_some_and(is_same) || !is_found_late {
+            continue;
+        }
+
+        let runs_at_once =
+            job.attempts.iter().any(|run| (before.at - LAG..view.at + LAG).contains(&run.start));
+        if runs_at_once
+            || job.is_paused_between(missed.scheduled, view.at + LAG)
+            || job.is_reported(view.at, TROUBLE)
+        {
+            continue;
+        }
+
+        let mut finders = job.reigns_between(before.at, view.at);
+        let has_sender = finders.all(|reign| {
+            job.can_alert(reign.term.node).covers(reign.span.start.max(before.at), view.at + LONGEST_DELIVERY)
+        });
+        ensure!(
+            job.is_excused(
+                view.at,
+                &[
+                    (Exemption::NO_SENDER, !has_sender),
+                    (Exemption::NEW_TIMES, job.has_new_expression(before.at, view.at))
+                ]
+            ) || job.is_excused(view.at, &job.alert_exemptions(missed.scheduled, view.at)),
+            "no alert, although {missed:?} is overdue at {}",
+            view.at
+        );
+    }
+    Ok(())
+}
+
+/// Otherwise an incident stays open for a job that works.
+pub(super) fn recoveries_are_delivered(job: &Job<'_>) -> Verdict {
+    let own_alerts = job.alerts.iter().filter(|alert| alert.kind != "store_up");
+    let Some(last) = own_alerts.clone().next_back() else { return Ok(()) };
+
+    // Each node checks the job within five minutes of the calm. A job that is still owed a run has had no
+    // recovery.
+    let is_in_time = |run: &&Attempt| (last.at..job.world.end - 2 * GRACE).contains(&run.start);
+    let success = job.scheduled().filter(is_in_time).rfind(|run| run.outcome == Outcome::Succeeded);
+    let is_checked = job.world.end > job.world.calm_from + 5 * GRACE;
+    let Some(success) = success.filter(|run| job.has_entry(run.scheduled, "succeeded")) else {
+        return Ok(());
+    };
+    let has_failed_since = job
+        .attempts
+        .iter()
+        .any(|run| run.start > success.start && run.outcome != Outcome::Succeeded && run.end != u64::MAX);
+    if last.kind == "recovered" || !is_checked || has_failed_since {
+        return Ok(());
+    }
+
+    let mut last_two = own_alerts.rev().take(2);
+    let exemptions = [
+        (Exemption::UNRECORDED_ALERT, last_two.any(|alert| job.is_unrecorded(alert))),
+        (Exemption::RETIRED, last.at <= job.retired_at() + LONGEST_DELIVERY),
+    ];
+    ensure!(
+        job.is_excused(last.at, &exemptions)
+            || job.is_excused(last.at, &job.alert_exemptions(last.at - LONGEST_DELIVERY, success.end + LAG)),
+        "no recovery follows {last:?}"
+    );
+    Ok(())
+}
+
+pub(super) fn reminders_come(job: &Job<'_>) -> Verdict {
+    for attempt in job.final_failures().filter(|run| run.has_failed() && job.retry_deadline(run).is_none()) {
+        let Some(last) = job.alerts.iter().rfind(|alert| alert.at < attempt.end) else { continue };
+        let prompt = attempt.end + PROMPT_ALERT;
+
+        // Whichever node looks first decides, so all of them must want the reminder.
+        let mut wishes =
+            job.loads.iter().filter(|load| load.at < prompt).filter_map(|load| load.settings.as_ref());
+        let is_due = |after| attempt.scheduled >= last.at + millis(after) + job.skew;
+        if !wishes.all(|settings| settings.remind_after.is_some_and(is_due)) {
+            continue;
+        }
+
+        let is_reminded = job
+            .alerts
+            .iter()
+            .any(|alert| (attempt.end..prompt).contains(&alert.at) && alert.kind != "recovered");
+        let is_delayed = !job.is_delivery_smooth(last.at, attempt.end, prompt);
+        ensure!(
+            is_reminded
+                || job.is_excused(attempt.end, &[(Exemption::DELAYED_ALERT, is_delayed)])
+                || job.is_excused(attempt.end, &job.alert_exemptions(last.at, prompt)),
+            "no reminder follows {attempt:?}"
+        );
+    }
+    Ok(())
+}
+
+/// Each duplicate needs a fault of its own.
+pub(super) fn alerts_have_a_reason(job: &Job<'_>) -> Verdict {
+    for (index, alert) in job.alerts.iter().enumerate() {
+        let previous = job.alerts[..index].last();
+        let since = previous.map_or(0, |previous| previous.at - LONGEST_DELIVERY);
+        let previous_kind = previous.map_or("recovered", |previous| &previous.kind);
+
+        let mut settings = job.loads.iter().filter_map(|load| load.settings.as_ref());
+        let may_remind = settings.any(|settings| settings.remind_after.is_some());
+        let is_repeated = previous_kind == alert.kind
+            && (alert.kind == "recovered" || (alert.kind == "failing" && !may_remind));
+
+        // The alert between them may have reached nobody.
+        let has_failed_delivery =
+            job.failed_deliveries.iter().any(|failed| failed.start <= alert.at && since <= failed.end);
+        let exemptions = [
+            (
+                Exemption::UNRECORDED_ALERT,
+                job.is_unrecorded(alert) || previous.is_some_and(|previous| job.is_unrecorded(previous)),
+            ),
+            (Exemption::DELAYED_ALERT, has_failed_delivery),
+            (Exemption::RETIRED, since <= job.retired_at() && job.retired_at() > 0),
+        ];
+        ensure!(
+            !is_repeated
+                || job.is_excused(alert.at, &exemptions)
+                || job.is_excused(alert.at, &job.alert_exemptions(since, alert.at)),
+            "{alert:?} repeats the last alert"
+        );
+
+        // A run is interrupted if its term ends between its claim and the record of its end.
+        let has_failed =
+            job.attempts.iter().any(|run| run.start <= alert.at && run.outcome != Outcome::Succeeded)
+                || job
+                    .entries
+                    .iter()
+                    .any(|entry| entry.outcome == "interrupted" && entry.scheduled <= alert.at + job.skew)
+                || job.loads.iter().any(|load| !job.world.nodes[load.node].missing_programs.is_empty());
+        let is_cut_off = job.terms.iter().any(|term| {
+            let is_faulty = job.health[term.node].unrecorded.touches(term.span.end, term.span.end);
+            term.span.end <= alert.at
+                && (is_faulty
+                    || job
+                        .attempts
+                        .iter()
+                        .any(|run| run.start <= term.span.end && term.span.end <= run.end + LAG))
+        });
+        ensure!(
+            alert.kind != "failing"
+                || has_failed
+                || job.is_excused(
+                    alert.at,
+                    &[
+                        (Exemption::UNRECORDED, is_cut_off),
+                        (Exemption::STORE_FORGOT, job.has_lost_write(0, alert.at))
+                    ]
+                ),
+            "nothing has failed before {alert:?}"
+        );
+    }
+    Ok(())
+}
+
+/// Simba never runs a time that an alert has offered to trigger.
+pub(super) fn advice_is_safe(job: &Job<'_>) -> Verdict {
+    for alert in &job.alerts {
+        let Some((time, says_to_check)) = alert.offer else { continue };
+
+        for run in job.scheduled().filter(|run| run.scheduled == time) {
+            let exemptions = [
+                (Exemption::STORE_FORGOT, job.has_lost_write(time - job.skew, run.start.max(alert.at))),
+                (Exemption::CLOCK_WAS_WRONG, job.clock_of(run.node, alert.at) < time),
+            ];
+            ensure!(
+                (run.start < alert.at && says_to_check) || job.is_excused(alert.at, &exemptions),
+                "{alert:?} repeats {run:?}"
+            );
+        }
+    }
+    Ok(())
+}

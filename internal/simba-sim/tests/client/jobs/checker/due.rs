@@ -1,0 +1,156 @@
+//! Compares what each scheduled time did with what it [had to do](super::expectation).
+
+use simba::schedule::Missed;
+
+use super::{
+    Exemption, GRACE, LAG, Verdict, ensure,
+    evidence::{Attempt, TermEnd, View},
+    expectation::Expectation,
+    timeline::Job,
+};
+
+impl Job<'_> {
+    fn expected(&self) -> impl Iterator<Item = (u64, Expectation)> {
+        self.times.iter().map(|time| time.at).zip(self.expectations.iter().copied())
+    }
+
+    /// Whether a term has claimed this time or a later one, and ended or lost its lock before the start.
+    fn was_only_claimed(&self, time: u64, by: u64) -> bool {
+        let is_unstarted = |claimed: u64| {
+            let first_end = self
+                .terms
+                .iter()
+                .map(|term| term.span.end)
+                .find(|end| end.saturating_add(self.skew) >= claimed);
+            let is_shown =
+                ["interrupted", "abandoned", "cancelled"].iter().any(|end| self.has_entry(claimed, end));
+            let is_hidden =
+                self.terms.iter().any(|term| term.end == TermEnd::Lost) && self.has_entry(claimed, "running");
+            let has_started = self.scheduled().any(|run| run.scheduled == claimed && run.start <= by);
+            (is_shown || is_hidden) && !has_started && first_end.is_some_and(|end| end <= by)
+        };
+        self.times.iter().any(|later| {
+            later.at >= time && later.at <= by.saturating_add(self.skew) && is_unstarted(later.at)
+        })
+    }
+
+    /// Whether this first attempt is a restart, because an earlier term has claimed its time in vain.
+    pub(super) fn restarts_a_claim(&self, run: &Attempt) -> bool {
+        let mut views = self.views_between(0, run.end.saturating_add(GRACE));
+        let has_two_entries =
+            |view: &View| view.history.iter().filter(|entry| entry.scheduled == run.scheduled).count() > 1;
+        let has_ended_term =
+            self.terms.iter().any(|term| (run.scheduled - self.skew..run.start).contains(&term.span.end));
+
+        self.settings_of(run).restarts()
+            && has_ended_term
+            && self.has_entry(run.scheduled, "interrupted")
+            && views.any(has_two_entries)
+    }
+
+    /// Whether this time has not run as it had to.
+    fn is_dropped(&self, time: u64, by: u64) -> bool {
+        let Some(run) = self.first_attempts().find(|run| run.scheduled >= time) else { return true };
+        if run.start > by {
+            return true;
+        }
+
+        // Under `last=N` a time collapses only once it is no longer among the last N.
+        let now = self.clock_of(run.node, run.start) + self.skew;
+        let backlog = self.times.iter().filter(|other| (time..=now).contains(&other.at)).count();
+        let keeps_it = |missed| matches!(missed, Missed::UpTo(most) if backlog <= most.get() as usize);
+        let mut leaders = self.reigns_between(time - self.skew, run.start);
+        run.scheduled > time
+            && !self.has_new_expression(time - self.skew, run.start)
+            && !self.is_paused_between(time, run.start)
+            && leaders.all(|reign| keeps_it(reign.settings.options.missed))
+    }
+}
+
+/// Counts the times from before the calm, by their verdicts.
+pub(super) fn count_times(job: &Job<'_>) {
+    for (time, expectation) in job.expected().filter(|(time, _)| *time < job.world.calm_from) {
+        let name = match expectation {
+            Expectation::Runs { by, .. } if job.is_dropped(time, by) && job.was_only_claimed(time, by) => {
+                Exemption::ONLY_CLAIMED.0
+            }
+            Expectation::Runs { was_missed: false, .. } => {
+                "judged time: owed, because it arrived under a leader"
+            }
+            Expectation::Runs { was_missed: true, .. } => "judged time: owed, even if it was missed",
+            Expectation::StandsIn => "judged time: missed, but it stands for an owed time",
+            Expectation::Superseded => "judged time: a later time stands for it",
+            Expectation::Skipped => "judged time: missed, and the policy skips it",
+            Expectation::Off => "judged time: the job was paused or off",
+            Expectation::Withdrawn => "judged time: a pause or a repair withdrew it",
+            Expectation::Exempt(exemption) => exemption.0,
+        };
+        job.count(name, time);
+    }
+}
+
+pub(super) fn owed_times_run(job: &Job<'_>) -> Verdict {
+    for (time, expectation) in job.expected() {
+        let Expectation::Runs { by, was_missed } = expectation else { continue };
+        let why = if was_missed { "had to be caught up" } else { "arrived under a leader" };
+        ensure!(
+            !job.is_dropped(time, by) || job.was_only_claimed(time, by),
+            "{time} {why}, and has not started by {by}"
+        );
+    }
+    Ok(())
+}
+
+pub(super) fn skipped_times_do_not_run(job: &Job<'_>) -> Verdict {
+    for (time, expectation) in job.expected() {
+        let Some(run) = job.first_attempts().find(|run| run.scheduled == time) else { continue };
+        if job.restarts_a_claim(run) {
+            continue;
+        }
+
+        ensure!(expectation != Expectation::Skipped, "the policy skips {run:?}");
+        ensure!(expectation != Expectation::Superseded, "a later time stands for {run:?}");
+        ensure!(expectation != Expectation::Off, "the job was paused or off at the time of {run:?}");
+    }
+    Ok(())
+}
+
+/// A leader runs only the latest time that is due, or the last N. And it runs none early.
+pub(super) fn no_backlog_runs(job: &Job<'_>) -> Verdict {
+    for run in job.first_attempts() {
+        let settings = job.settings_of(run);
+        let now = job.clock_of(run.node, run.start);
+        let is_stepped = job.world.nodes[run.node].clock.len() > 1;
+        ensure!(
+            run.scheduled <= now || job.is_excused(run.start, &[(Exemption::CLOCK_WAS_WRONG, is_stepped)]),
+            "{run:?} starts early"
+        );
+
+        let most = match settings.options.missed {
+            Missed::UpTo(most) => most.get() as usize,
+            _ => 1,
+        };
+        let later = job
+            .times
+            .iter()
+            .map(|time| time.at)
+            .filter(|time| *time > run.scheduled && settings.has_time(*time));
+        if later.take_while(|time| time + LAG < now).take(most).count() < most {
+            continue;
+        }
+
+        // The times that pass during a handover run one after the other. A restart keeps its time, even if
+        // its first attempt was only claimed.
+        let follows_handover =
+            job.term_of(run).span.start + GRACE + LAG > run.start && now < run.scheduled + GRACE + LAG;
+        let is_restart = job.restarts_a_claim(run);
+        let is_delayed = job.health[run.node].unfit.touches(run.start - LAG, run.start);
+        ensure!(
+            follows_handover
+                || is_restart
+                || job.is_excused(run.start, &[(Exemption::ADMITTED_BEFORE, is_delayed)]),
+            "{run:?} starts although later times stand for it"
+        );
+    }
+    Ok(())
+}

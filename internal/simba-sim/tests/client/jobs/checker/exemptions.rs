@@ -1,0 +1,45 @@
+//! The cases that the rules do not judge. Each rests on a limit in `docs/explanation/guarantees.md`, or on
+//! events that are too close to tell their order, and each is counted.
+
+/// Its text is also the name of its count.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) struct Exemption(pub(super) &'static str);
+
+/// Why the checker cannot say whether a scheduled time had to run. It decides that before it looks whether
+/// the time did run.
+impl Exemption {
+    pub(super) const FIRST_START: Self = Self("exempt time: the job was only just starting");
+    pub(super) const TOO_CLOSE: Self = Self("exempt time: too close to the edge of a term, a run or a pause");
+    pub(super) const CLOCKS: Self = Self("exempt time: its leaders' clocks disagree on what came first");
+    pub(super) const FAULTY_LEADER: Self = Self("exempt time: its leader had a fault when it had to decide");
+    pub(super) const FAULTY_HANDOVER: Self = Self("exempt time: its leader had a fault when it handed over");
+    pub(super) const SLOW_MOVE: Self = Self("exempt time: a slow handover may have been a move");
+
+    pub(super) const NEW_EXPRESSION: Self = Self("exempt time: the expression changed before it could run");
+    pub(super) const SWITCHED_OFF: Self = Self("exempt time: the job was switched off before it could run");
+    pub(super) const LOST_WRITE: Self = Self("exempt time: the store lost a write about it");
+    pub(super) const NO_CHANCE: Self = Self("exempt time: it had no clear chance to start");
+    /// This one depends on the outcome: the history must show the claim.
+    pub(super) const ONLY_CLAIMED: Self = Self("exempt time: claimed, but its term ended before the start");
+}
+
+/// Why something that a rule forbids is no violation. These count only when they are needed.
+impl Exemption {
+    pub(super) const STORE_FORGOT: Self = Self("excused: the store lost a write about it");
+    pub(super) const UNRECORDED: Self = Self("excused: its node could not record it in time");
+    pub(super) const ADMITTED_BEFORE: Self =
+        Self("excused: admitted before the command, and delayed by a fault");
+    pub(super) const TAKEN_AND_LOST: Self = Self("excused: a trigger was taken, and its term ended");
+    pub(super) const CLOCK_WAS_WRONG: Self = Self("excused: a clock was wrong");
+    pub(super) const NEW_TIMES: Self = Self("excused: the times of a new expression stand for it");
+    pub(super) const NO_SENDER: Self = Self("excused: no node could send the alert");
+    pub(super) const DELAYED_ALERT: Self = Self("excused: a fault of its sender delayed the alert");
+    pub(super) const UNRECORDED_ALERT: Self = Self("excused: its sender could not record an alert");
+    pub(super) const RETIRED: Self = Self("excused: the alert was on its way when the job was retired");
+}
+
+/// Known faults of the alerts, which the guarantees list as limits.
+impl Exemption {
+    pub(super) const MUTED_FAILURE: Self = Self("excused: a milder alert has muted a failure");
+    pub(super) const ALERT_CLOCKS: Self = Self("excused: alerts compare the clocks of different hosts");
+}

@@ -1,0 +1,129 @@
+//! Whether a scheduled time arrives as owed or as missed.
+
+use super::{
+    super::{
+        Exemption, GRACE, LAG,
+        evidence::{Span, TermEnd},
+        spans::Spans,
+        timeline::{Job, Reign},
+    },
+    Branches, Course,
+};
+
+impl Course<'_> {
+    /// A time is missed if nobody led, or if an earlier scheduled run was in progress. Otherwise it is owed.
+    pub(super) fn at_arrival(&self) -> Branches {
+        let job = self.job;
+        let (from, to) = self.around();
+        let earlier = || job.scheduled().filter(|run| run.scheduled < self.time.at);
+
+        let running: Spans = earlier().map(|run| run.span()).collect();
+        if running.covers(from, to) {
+            return Branches::MISSED;
+        }
+        if running.touches(from, to) {
+            return Branches::either(self.race());
+        }
+
+        // An earlier run is in progress from its claim on.
+        let is_starting = |node: usize, start: u64| job.health[node].disturbed.covers(to, start.max(to));
+        if earlier().any(|run| run.start > to && is_starting(run.node, run.start)) {
+            return Branches::either(Exemption::FAULTY_LEADER);
+        }
+
+        let is_jump = self.arrival.end - self.arrival.start > GRACE - 2 * LAG;
+        match job.reigns_between(from, to).next() {
+            Some(_) if is_jump => Branches::either(Exemption::CLOCKS),
+            Some(reign) if job.led_in(reign).covers(from, to) => self.under(reign),
+            _ => self.between_leaders(),
+        }
+    }
+
+    fn under(&self, reign: &Reign<'_>) -> Branches {
+        let (from, to) = self.around();
+        let node = &self.job.world.nodes[reign.term.node];
+
+        // A process that stands still for a minute has missed the time, as if its clock had jumped.
+        let is_long = |freeze: &Span| freeze.start <= to && freeze.end + LAG > from + GRACE;
+        if node.freezes.iter().any(is_long) {
+            Branches::either(Exemption::FAULTY_LEADER)
+        } else {
+            Branches::OWED
+        }
+    }
+
+    /// A time that passes during a handover is owed if a standby takes over promptly.
+    fn between_leaders(&self) -> Branches {
+        let job = self.job;
+        let (from, to) = self.around();
+        let is_near_leader = job.reigns_between(from, to).next().is_some();
+        let unled = if is_near_leader { Branches::either(self.race()) } else { Branches::MISSED };
+
+        let Some(after) = job.reigns.iter().position(|reign| reign.span.end > to) else { return unled };
+        let next = &job.reigns[after];
+        let patience = 2 * job.world.renew;
+
+        // Terms that were too short for a takeover leave the last handover in the store.
+        let is_graceful = |reign: &&Reign<'_>| reign.ends_term && reign.term.end != TermEnd::Lost;
+        let Some(last) = job.reigns[..after].iter().rfind(is_graceful) else { return unled };
+        let gap = next.span.start.saturating_sub(last.span.end);
+
+        // A handover keeps trying until the lease's deadline, and passes on the time that has come by then.
+        let is_retried =
+            job.health[last.term.node].disturbed.touches(last.span.end, last.span.end + job.world.precision);
+        if is_retried
+            && from < last.span.end + job.world.lease
+            && self.time.at < last.span.end + patience + self.skew + LAG
+        {
+            return Branches::either(Exemption::FAULTY_HANDOVER);
+        }
+
+        let may_be_move = last.settings.may_move() && next.term.node != last.term.node;
+        if may_be_move && gap + LAG > patience && next.span.start < self.arrival.end + GRACE + LAG {
+            return Branches::either(Exemption::SLOW_MOVE);
+        }
+        if gap > patience + job.world.precision + 2 * self.skew {
+            return unled;
+        }
+
+        let standing_by = job.enabled_on(next.term.node, job.world);
+        let margin = job.world.precision + 2 * self.skew;
+        if !may_be_move && !standing_by.touches(last.term.span.end - margin, last.span.end + margin) {
+            return unled;
+        }
+
+        let is_prompt = gap + margin < patience && std::ptr::eq(last, &job.reigns[after - 1]);
+        let was_standby = standing_by.covers(last.term.span.end - margin, next.span.start);
+        if self.is_faulty_handover(last)
+            || job.health[next.term.node].disturbed.touches(from, next.span.start)
+        {
+            Branches::either(Exemption::FAULTY_HANDOVER)
+        } else if is_prompt && was_standby && last.term.span.start + LAG < last.span.end {
+            Branches::OWED
+        } else {
+            Branches::either(if self.skew == 0 { Exemption::TOO_CLOSE } else { Exemption::CLOCKS })
+        }
+    }
+
+    /// A handover outlasts a brief outage. A host that cannot run the job passes nothing on.
+    pub(super) fn is_faulty_handover(&self, reign: &Reign<'_>) -> bool {
+        let world = self.job.world;
+        let node = &world.nodes[reign.term.node];
+        let (from, to) = (reign.term.span.end - world.precision, reign.span.end + world.precision);
+
+        let unrecorded = &self.job.health[reign.term.node].unrecorded;
+        let is_brief = !unrecorded.touches(from - LAG, from)
+            && !unrecorded.touches(to + 3 * world.renew, to + 3 * world.renew);
+        let is_denied = Spans::prolonged(&node.denied_writes, LAG).touches(from, to);
+        let is_unfit = Spans::prolonged(&node.missing_programs, 0).touches(from, to);
+        (unrecorded.touches(from, to) && !is_brief) || is_denied || is_unfit
+    }
+}
+
+impl Job<'_> {
+    /// All reigns of the same term.
+    fn led_in(&self, reign: &Reign<'_>) -> Spans {
+        let own = self.reigns.iter().filter(|other| other.term.token == reign.term.token);
+        own.map(|other| other.span.clone()).collect()
+    }
+}

@@ -1,0 +1,170 @@
+//! The invariants of scheduled jobs. They know only the [evidence](super::evidence) that a user has.
+//!
+//! | file | what must hold |
+//! |---|---|
+//! | `due` | each scheduled time runs if it is owed, and does not if a policy or a command skips it |
+//! | `progress` | leaders, retries, restarts, manual runs and fixed delays come when they should |
+//! | `unasked` | a settled time stays settled, and pauses, cancellations and limits on restarts hold |
+//! | `limits` | runs keep to their locks, slots, `max_running` and time limits |
+//! | `views` | the state and the history tell the truth |
+//! | `account` | so do the list of owed times, `mark-done` and the plan of an edit |
+//! | `alerts` | an alert follows each spell of trouble, only once, and its advice is safe |
+//!
+//! `timeline` and `obstacles` work out who led a job, and when nothing kept it from running. A fault excuses
+//! only the node that it hit, and only for as long as it did.
+
+mod account;
+mod alerts;
+mod due;
+mod exemptions;
+mod expectation;
+mod limits;
+mod obstacles;
+mod progress;
+mod spans;
+mod timeline;
+mod unasked;
+mod views;
+
+use std::{cell::RefCell, collections::BTreeMap, time::Duration};
+
+use simba::PlannedInstant;
+
+use self::{exemptions::Exemption, obstacles::Health, timeline::Job};
+use super::evidence::{self, Evidence};
+
+/// How late a run may be before the views must show it.
+const GRACE: u64 = 60_000;
+
+/// How long a takeover, a command or a write to the history may take without a fault.
+const LAG: u64 = 3_000;
+
+/// So many of a hundred scheduled times must get a verdict.
+const LEAST_JUDGED: u64 = 90;
+
+/// The first violation of a rule.
+type Verdict = Result<(), String>;
+
+macro_rules! ensure {
+    ($holds:expr, $($text:tt)*) => {
+        let holds: bool = $holds;
+        if !holds {
+            return Err(format!($($text)*));
+        }
+    };
+}
+use ensure;
+
+type Rule = (&'static str, fn(&Job<'_>) -> Verdict);
+
+macro_rules! rules {
+    ($($group:ident::$rule:ident,)*) => { &[$((stringify!($rule), $group::$rule)),*] };
+}
+
+const RULES: &[Rule] = rules![
+    due::owed_times_run,
+    due::skipped_times_do_not_run,
+    due::no_backlog_runs,
+    progress::a_free_job_gets_a_leader,
+    progress::retries_happen,
+    progress::restarts_happen,
+    progress::triggers_run,
+    progress::delays_are_kept,
+    unasked::no_time_runs_twice,
+    unasked::repaired_times_stay_settled,
+    unasked::given_up_times_stay_settled,
+    unasked::moved_times_stay_settled,
+    unasked::pauses_hold,
+    unasked::cancelled_runs_stay_cancelled,
+    unasked::restarts_are_limited,
+    limits::runs_exclude_each_other,
+    limits::max_running_holds,
+    limits::a_retry_keeps_its_position,
+    limits::time_limits_hold,
+    views::every_time_is_accounted_for,
+    views::given_up_times_are_trouble,
+    views::a_success_ends_trouble,
+    views::pauses_name_what_they_discard,
+    account::listed_times_are_owed,
+    account::owed_times_are_listed,
+    account::marks_are_refused_for_a_reason,
+    account::plans_come_true,
+    account::waits_name_the_retry_ahead,
+    alerts::failures_are_delivered,
+    alerts::shown_trouble_is_delivered,
+    alerts::missed_times_are_delivered,
+    alerts::recoveries_are_delivered,
+    alerts::reminders_come,
+    alerts::alerts_have_a_reason,
+    alerts::advice_is_safe,
+];
+
+#[derive(Debug, Default)]
+pub(crate) struct Judgement {
+    /// The first one of each rule in each job.
+    pub(crate) violations: Vec<String>,
+    /// The scheduled times by their verdicts, and the uses of each exemption.
+    pub(crate) counts: BTreeMap<&'static str, u64>,
+    /// The same, one by one.
+    pub(crate) log: Vec<String>,
+}
+
+pub(crate) fn judge(evidence: &Evidence) -> Judgement {
+    let health: Vec<_> = evidence.nodes.iter().map(|node| Health::of(node, evidence)).collect();
+    let judgement = RefCell::default();
+
+    for index in 0..evidence.jobs.len() {
+        let job = Job::new(evidence, &health, index, &judgement);
+        due::count_times(&job);
+
+        for (name, rule) in RULES {
+            if let Err(text) = rule(&job) {
+                judgement.borrow_mut().violations.push(format!("{name}: {text} ({})", job.name));
+            }
+        }
+    }
+    judgement.into_inner()
+}
+
+/// Returns a table of the verdicts and exemptions among these counts, and whether enough times were judged.
+pub(crate) fn summarize(counts: &BTreeMap<&'static str, u64>) -> (String, bool) {
+    let with = |prefix: &'static str| counts.iter().filter(move |(name, _)| name.starts_with(prefix));
+    let judged: u64 = with("judged time").map(|(_, count)| count).sum();
+    let times = judged + with("exempt time").map(|(_, count)| count).sum::<u64>();
+
+    let per_mille = judged * 1_000 / times.max(1);
+    let mut lines =
+        vec![format!("judged {judged} of {times} scheduled times: {}.{}%", per_mille / 10, per_mille % 10)];
+    let listed = with("judged time").chain(with("exempt time")).chain(with("excused"));
+    lines.extend(listed.map(|(name, count)| format!("{count:>8}  {name}")));
+
+    (lines.join("\n"), per_mille >= 10 * LEAST_JUDGED)
+}
+
+impl Job<'_> {
+    /// Several views may show the same case, which counts once.
+    fn count(&self, name: &'static str, about: u64) {
+        let mut judgement = self.judgement.borrow_mut();
+        let line = format!("{name}: {} {about}", self.name);
+
+        if !judgement.log.contains(&line) {
+            *judgement.counts.entry(name).or_default() += 1;
+            judgement.log.push(line);
+        }
+    }
+
+    /// Returns whether one of these exemptions applies to what happened at this time, and counts the first.
+    fn is_excused(&self, at: u64, exemptions: &[(Exemption, bool)]) -> bool {
+        let Some((exemption, _)) = exemptions.iter().find(|(_, applies)| *applies) else { return false };
+        self.count(exemption.0, at);
+        true
+    }
+}
+
+fn millis(duration: Duration) -> u64 {
+    u64::try_from(duration.as_millis()).unwrap()
+}
+
+fn instant(millis: u64) -> PlannedInstant {
+    PlannedInstant::from_millis(millis).unwrap()
+}

@@ -1,0 +1,137 @@
+//! What can keep a leader from starting a run: its own faults, its `max_running`, and the job's lock.
+
+use super::{
+    LAG,
+    evidence::{Attempt, Evidence, NodeEvidence, Span},
+    spans::Spans,
+    timeline::{Job, Reign},
+};
+
+/// A leader reads the wall clock at least this often.
+pub(super) const CLOCK_CHECK: u64 = 10_000;
+
+/// The consequences of a node's faults.
+#[derive(Debug)]
+pub(super) struct Health {
+    /// When it could not use the store promptly. A failed call is repeated within a renew interval.
+    pub(super) disturbed: Spans,
+    /// When it may not have recorded at once what it did.
+    pub(super) unrecorded: Spans,
+    /// When it may have held leases and locks without using them, or not have competed for them.
+    pub(super) absent: Spans,
+    /// When it may not have started a run that was due.
+    pub(super) unfit: Spans,
+}
+
+impl Health {
+    pub(super) fn of(node: &NodeEvidence, world: &Evidence) -> Self {
+        let disturbed = Spans::prolonged(&node.store_faults, world.renew + LAG)
+            .and(&Spans::prolonged(&node.slow_reads, world.precision))
+            .and(&Spans::prolonged(&node.freezes, world.renew + LAG));
+
+        // The pause after a denied write doubles each time.
+        let mut denied: Vec<Span> = Vec::new();
+        for write in &node.denied_writes {
+            let first = denied.pop_if(|last| write.start < last.end).map_or(write.start, |last| last.start);
+            denied.push(first..write.end + (write.end - first) + 2 * world.renew + LAG);
+        }
+
+        // A session that its node has given up still has to expire.
+        let expiry = world.lease + 2 * world.renew + LAG;
+        let mut absent =
+            Spans::prolonged(&node.store_faults, expiry).and(&Spans::prolonged(&node.freezes, expiry));
+        let mut unrecorded = disturbed.and(&denied.into_iter().collect());
+        if node.has_crashed {
+            absent = absent.and(&Spans::of(node.life.end..node.life.end + expiry));
+            unrecorded = unrecorded.and(&Spans::of(node.life.end - world.precision..u64::MAX));
+        }
+
+        let steps = node.clock.iter().skip(1).map(|(at, _)| *at..at + CLOCK_CHECK);
+        let unfit = disturbed.iter().chain(steps).chain(node.missing_programs.iter().cloned()).collect();
+        Self { absent: absent.and(&disturbed), disturbed, unrecorded, unfit }
+    }
+}
+
+impl Job<'_> {
+    /// Returns when nothing outside the job hindered this leader, and how long it may then take to start.
+    pub(super) fn chances_in(&self, reign: &Reign<'_>) -> (Spans, u64) {
+        let node = reign.term.node;
+        let known = &self.world.nodes[node];
+
+        // A leader that is told to leave only finishes its run.
+        let left = known.life.end.min(reign.term.span.end)..u64::MAX;
+        let leaving = known.drains.iter().cloned().chain([left]);
+        let leading = self.enabled_on(node, self.world).within(&reign.span).without(&leaving.collect());
+
+        // It polls its lock, and lets the node's other jobs catch up first.
+        let may_wait = reign.settings.options.lock.is_some() || !known.limits.is_empty();
+        let reaction = if may_wait { LAG + 2 * self.world.renew } else { LAG };
+        (leading.without(&self.hindrances(reign)), reaction)
+    }
+
+    pub(super) fn hindrances(&self, reign: &Reign<'_>) -> Spans {
+        let node = reign.term.node;
+        self.health[node].unfit.and(&full_on(self.world, node)).and(&self.lock_taken(reign))
+    }
+
+    /// When this leader could have started a scheduled run.
+    pub(super) fn chances_to_run(&self, reign: &Reign<'_>) -> Spans {
+        let initial_delay = reign.term.span.start..reign.term.span.start + reign.settings.initial_delay();
+        // A leader notices the end of a pause when it next reads its clock.
+        let pauses =
+            self.pauses.iter().map(|pause| pause.command.start..pause.until + self.skew + CLOCK_CHECK);
+
+        reign.unhindered.without(&self.busy).without(&pauses.chain([initial_delay]).collect())
+    }
+
+    /// When others may have had the job's lock, or all its slots.
+    fn lock_taken(&self, reign: &Reign<'_>) -> Spans {
+        let options = &reign.settings.options;
+        let Some(lock) = &options.lock else { return Spans::default() };
+
+        let operators = self.world.held_locks.iter().filter(|(name, _)| name == lock);
+        let mut holders: Vec<_> = operators.map(|(_, span)| span.clone()).collect();
+        let mut rivals = Vec::new();
+
+        for job in &self.world.jobs {
+            for attempt in job.attempts.iter().filter(|run| job.settings_of(run).options.lock == options.lock)
+            {
+                holders.push(attempt.span());
+
+                // A run that waits for its retry takes no slot. It only keeps its position on its node.
+                if options.slots.is_none() && attempt.node == reign.term.node && job.name != self.name {
+                    holders.extend(job.retry_wait(attempt));
+                }
+            }
+
+            let users = job.loads.iter().filter(|load| {
+                load.settings.as_ref().is_some_and(|settings| settings.options.lock == options.lock)
+            });
+            rivals.extend(users.map(|load| load.node));
+        }
+
+        // A faulty node may keep the lock, and so does a run that has it and waits for `max_running`.
+        rivals.sort_unstable();
+        rivals.dedup();
+        let kept = rivals.into_iter().map(|node| self.health[node].absent.and(&full_on(self.world, node)));
+        kept.fold(Spans::crowded(&holders, options.slots.unwrap_or(1) as usize), |all, kept| all.and(&kept))
+    }
+}
+
+/// When a node had as many runs in progress as it may.
+fn full_on(world: &Evidence, node: usize) -> Spans {
+    let limits = &world.nodes[node].limits;
+    let ends = limits.iter().skip(1).map(|(at, _)| *at).chain([u64::MAX]);
+
+    let mut full = Spans::default();
+    for (&(since, limit), until) in limits.iter().zip(ends) {
+        let Some(limit) = limit else { continue };
+        let runs: Vec<_> = attempts_on(world, node).map(Attempt::span).collect();
+        full = full.and(&Spans::crowded(&runs, limit as usize).within(&(since..until)));
+    }
+    full
+}
+
+pub(super) fn attempts_on(world: &Evidence, node: usize) -> impl Iterator<Item = &Attempt> {
+    world.jobs.iter().flat_map(|job| &job.attempts).filter(move |attempt| attempt.node == node)
+}

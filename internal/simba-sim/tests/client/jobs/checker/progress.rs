@@ -1,0 +1,172 @@
+//! What must happen besides the first attempts at scheduled times.
+
+use super::{
+    Exemption, LAG, Verdict, ensure,
+    evidence::{Attempt, Cause, Outcome, TermEnd, Trigger},
+    millis,
+    spans::Spans,
+    timeline::Job,
+};
+
+/// The longest time for which a node stays away after it has stepped down by itself.
+const COOLDOWN: u64 = 20_000;
+
+/// Otherwise every time could count as missed.
+pub(super) fn a_free_job_gets_a_leader(job: &Job<'_>) -> Verdict {
+    let world = job.world;
+    let mut taken: Spans = job.reigns.iter().map(|reign| reign.span.clone()).collect();
+    for load in &job.loads {
+        // A faulty node may have the lease without knowing it, or without being able to release it.
+        taken = taken.and(&job.health[load.node].absent);
+    }
+    // A stalled term is not released, but expires.
+    let stalls = job.terms.iter().filter(|term| term.end == TermEnd::Stalled);
+    taken = taken.and(&stalls.map(|term| term.span.end..term.span.end + world.lease + COOLDOWN).collect());
+
+    for (index, node) in world.nodes.iter().enumerate() {
+        let own_reigns = job.reigns.iter().filter(|reign| reign.term.node == index);
+        let cooldowns = own_reigns.map(|reign| reign.span.end..reign.span.end + COOLDOWN);
+        let step_downs =
+            job.step_downs.iter().filter(|(node, _)| *node == index).map(|(_, span)| span.clone());
+        let away = cooldowns.chain(step_downs).chain(node.drains.iter().cloned()).collect();
+
+        let competing = job.enabled_on(index, world).without(&away).without(&taken);
+        let overdue = competing.first_stretch(0, 2 * world.renew + LAG);
+        ensure!(overdue.is_none(), "nobody leads at {overdue:?}, although n{index} could");
+    }
+    Ok(())
+}
+
+/// A drain, a move and a graceful stop wait for the retries.
+pub(super) fn retries_happen(job: &Job<'_>) -> Verdict {
+    for failed in job.scheduled() {
+        let Some(next_time) = job.retry_deadline(failed) else { continue };
+        let due = failed.end + job.settings_of(failed).retry_delay();
+        let retry = job.next_attempt(failed).filter(|next| next.token == failed.token);
+        ensure!(retry.is_none_or(|retry| retry.start >= due), "{retry:?} does not wait for its delay");
+
+        let Some(reign) = job.reigns_between(failed.start, failed.start).last() else { continue };
+        let chances = Spans::of(due..job.world.end).without(&job.hindrances(reign));
+        let Some(by) = chances.first_stretch(due, reign.reaction) else { continue };
+        if by + job.skew >= next_time || retry.is_some_and(|retry| retry.start <= by) {
+            continue;
+        }
+
+        let is_changed =
+            job.loads[failed.load + 1..].iter().any(|load| load.node == failed.node && load.at <= by);
+        let is_called_off =
+            is_changed || job.is_cancelled(failed.scheduled) || job.is_paused_between(failed.end, by);
+        ensure!(is_called_off || is_cut_short(job, failed, by), "no retry follows {failed:?} by {by}");
+    }
+    Ok(())
+}
+
+/// Whether the term of this attempt has ended by then in a way that waits for no run.
+fn is_cut_short(job: &Job<'_>, attempt: &Attempt, by: u64) -> bool {
+    let term = job.term_of(attempt);
+    let is_ordered = job
+        .step_downs
+        .iter()
+        .any(|(node, span)| *node == term.node && (term.span.start..=by).contains(&span.start));
+    let is_faulty = job.health[term.node].disturbed.touches(term.span.end, term.span.end);
+    term.span.end <= by && (term.end != TermEnd::Graceful || is_ordered || is_faulty)
+}
+
+pub(super) fn restarts_happen(job: &Job<'_>) -> Verdict {
+    let is_interrupted = |run: &&Attempt| run.outcome == Outcome::Stopped && job.settings_of(run).restarts();
+
+    for run in job.scheduled().filter(is_interrupted) {
+        let successors = || job.reigns.iter().filter(|reign| reign.term.token > run.token);
+        let deadline = successors().find_map(|reign| {
+            job.chances_to_run(reign).first_stretch(run.end, reign.reaction + reign.settings.spread())
+        });
+        let Some(by) = deadline else { continue };
+
+        let is_wanted =
+            successors().take_while(|reign| reign.span.start < by).all(|reign| reign.settings.restarts());
+        let is_settled = job.is_cancelled(run.scheduled)
+            || job.is_retired_between(run.start, by)
+            || job.repair_of(run.scheduled).is_some_and(|repair| repair.began <= by);
+        // Another rule checks the count.
+        let is_abandoned = job.has_entry(run.scheduled, "abandoned");
+        if !is_wanted
+            || is_settled
+            || is_abandoned
+            || job.next_attempt(run).is_some_and(|next| next.start <= by)
+        {
+            continue;
+        }
+
+        ensure!(
+            job.is_excused(by, &[(Exemption::STORE_FORGOT, job.has_lost_write(run.start - LAG, by))]),
+            "{run:?} has not restarted by {by}"
+        );
+    }
+    Ok(())
+}
+
+/// Neither a pause, the spread nor the initial delay holds a manual run.
+pub(super) fn triggers_run(job: &Job<'_>) -> Verdict {
+    for trigger in &job.triggers {
+        let Trigger { command, time, has_started } = trigger;
+        let is_lost = (
+            Exemption::STORE_FORGOT,
+            job.has_lost_write(command.start - LAG, command.end.saturating_add(LAG)),
+        );
+
+        if *has_started == Some(true) {
+            let is_its_run = |run: &Attempt| match time {
+                Some(time) => run.cause == Cause::Backfill && run.scheduled == *time,
+                None => run.cause == Cause::Trigger,
+            };
+            let has_run = job.attempts.iter().any(|run| is_its_run(run) && run.start + LAG >= command.start);
+            let is_cut_off = job.reigns_between(command.start, command.end).any(|reign| {
+                let end = reign.term.span.end;
+                end <= command.end + LAG
+                    || job.health[reign.term.node].disturbed.covers(command.end + LAG, end)
+            });
+            ensure!(
+                has_run || job.is_excused(command.end, &[(Exemption::TAKEN_AND_LOST, is_cut_off), is_lost]),
+                "nothing has run for {trigger:?}"
+            );
+        }
+
+        if *has_started == Some(false) {
+            // A leader takes the request by a write.
+            let had_chance = job.reigns.iter().any(|reign| {
+                let chances =
+                    reign.unhindered.without(&job.busy).without(&job.health[reign.term.node].unrecorded);
+                chances.within(command).first_stretch(0, reign.reaction + 2 * job.world.renew).is_some()
+            });
+            let is_skewed = (Exemption::CLOCK_WAS_WRONG, job.skew > super::GRACE);
+            ensure!(
+                !had_chance || job.is_excused(command.end, &[is_lost, is_skewed]),
+                "an idle leader ignores {trigger:?}"
+            );
+        }
+    }
+    Ok(())
+}
+
+/// A job with `after` rests for its delay, and no longer.
+pub(super) fn delays_are_kept(job: &Job<'_>) -> Verdict {
+    for reign in &job.reigns {
+        let Some(delay) = reign.settings.when.delay().map(millis) else { continue };
+
+        // A reload continues the wait of the former definition, with its spread.
+        let spread = job.reigns.iter().map(|reign| reign.settings.spread()).max().unwrap_or(0);
+        let longest = delay.max(reign.settings.initial_delay()) + spread + reign.reaction + 2 * job.skew;
+        let overdue = job.chances_to_run(reign).first_stretch(0, longest);
+        ensure!(overdue.is_none(), "the delay is over, but nothing has started by {overdue:?}");
+
+        let runs: Vec<_> = job.scheduled().filter(|run| reign.span.contains(&run.start)).collect();
+        for pair in runs.windows(2) {
+            let (last, next) = (pair[0], pair[1]);
+            ensure!(
+                next.retry > 0 || next.start >= last.end + delay,
+                "{next:?} comes too soon after {last:?}"
+            );
+        }
+    }
+    Ok(())
+}

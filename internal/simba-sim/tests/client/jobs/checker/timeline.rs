@@ -1,0 +1,360 @@
+//! Who led a job when, with which settings, and which scheduled times follow from that.
+
+use std::{cell::RefCell, collections::BTreeSet, iter::successors, ops::Deref};
+
+use simba::{PlannedInstant, schedule::Calendar};
+
+use super::{
+    Judgement,
+    evidence::{Attempt, Cause, Entry, Evidence, JobEvidence, Outcome, Settings, Span, Term, View},
+    expectation::{self, Expectation},
+    instant, millis,
+    obstacles::Health,
+    spans::Spans,
+};
+
+/// A part of a term in which one definition of the job is in force.
+#[derive(Debug)]
+pub(super) struct Reign<'a> {
+    pub(super) term: &'a Term,
+    pub(super) settings: &'a Settings,
+    pub(super) expression: String,
+    /// It includes the rest of a run that outlasts a handover.
+    pub(super) span: Span,
+    /// Whether the term ends with it. Otherwise a reload does.
+    pub(super) ends_term: bool,
+    /// When nothing outside the job kept its leader from starting a run. Pauses are not considered.
+    pub(super) unhindered: Spans,
+    /// How long its leader may then take to start a run, without the spread.
+    pub(super) reaction: u64,
+}
+
+/// A scheduled time of the expression that was in force.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Time {
+    pub(super) at: u64,
+    /// The index of the last reign that had begun.
+    pub(super) reign: usize,
+}
+
+/// A successful `trigger --at`, or a `mark-done`.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Repair<'a> {
+    pub(super) time: u64,
+    pub(super) began: u64,
+    pub(super) at: u64,
+    pub(super) run: Option<&'a Attempt>,
+}
+
+/// A job's evidence, and what follows from it.
+pub(super) struct Job<'a> {
+    seen: &'a JobEvidence,
+    pub(super) world: &'a Evidence,
+    pub(super) health: &'a [Health],
+    pub(super) judgement: &'a RefCell<Judgement>,
+    pub(super) reigns: Vec<Reign<'a>>,
+    pub(super) times: Vec<Time>,
+    /// One for each time.
+    pub(super) expectations: Vec<Expectation>,
+    /// All that any view has shown.
+    pub(super) entries: BTreeSet<Entry>,
+    /// When an attempt was in progress, or a retry was pending.
+    pub(super) busy: Spans,
+    /// The most by which the clock of a host with this job was ever wrong.
+    pub(super) skew: u64,
+}
+
+impl Deref for Job<'_> {
+    type Target = JobEvidence;
+
+    fn deref(&self) -> &JobEvidence {
+        self.seen
+    }
+}
+
+impl<'a> Job<'a> {
+    pub(super) fn new(
+        world: &'a Evidence,
+        health: &'a [Health],
+        index: usize,
+        judgement: &'a RefCell<Judgement>,
+    ) -> Self {
+        let seen = &world.jobs[index];
+        let clocks = seen.loads.iter().flat_map(|load| &world.nodes[load.node].clock);
+        let retry_waits = seen.attempts.iter().filter_map(|attempt| seen.retry_wait(attempt));
+
+        let mut job = Self {
+            seen,
+            world,
+            health,
+            judgement,
+            reigns: seen.terms.iter().flat_map(|term| reigns_of(seen, term, world.end)).collect(),
+            times: Vec::new(),
+            expectations: Vec::new(),
+            entries: seen.views.iter().flat_map(|view| view.history.iter().copied()).collect(),
+            busy: seen.attempts.iter().map(Attempt::span).chain(retry_waits).collect(),
+            skew: clocks.map(|(_, ahead)| ahead.unsigned_abs()).max().unwrap_or(0),
+        };
+
+        for index in 0..job.reigns.len() {
+            (job.reigns[index].unhindered, job.reigns[index].reaction) = job.chances_in(&job.reigns[index]);
+        }
+        job.times = job.list_times();
+        job.expectations = expectation::of_each_time(&job);
+        job
+    }
+
+    /// The last leader's expression counts until another leader has a different one.
+    fn list_times(&self) -> Vec<Time> {
+        let mut times: Vec<Time> = Vec::new();
+
+        for (index, reign) in self.reigns.iter().enumerate() {
+            let from = self.clock_of(reign.term.node, reign.span.start);
+            let until = match self.reigns.get(index + 1) {
+                Some(next) => self.clock_of(next.term.node, next.span.start),
+                None => self.world.end,
+            };
+            let until = until.max(self.clock_of(reign.term.node, reign.span.end));
+
+            let from = times.last().map_or(from, |last| last.at.max(from));
+            let later = successors(reign.settings.next_after(from), |time| reign.settings.next_after(*time));
+            times.extend(later.take_while(|at| *at <= until).map(|at| Time { at, reign: index }));
+        }
+        times
+    }
+
+    /// The most by which a clock had been wrong when this time came.
+    pub(super) fn skew_at(&self, time: u64) -> u64 {
+        let mut steps: Vec<_> =
+            self.loads.iter().flat_map(|load| &self.world.nodes[load.node].clock).collect();
+        steps.sort_unstable();
+
+        let mut skew = 0;
+        for (since, ahead) in steps {
+            if *since <= time + skew + super::LAG {
+                skew = skew.max(ahead.unsigned_abs());
+            }
+        }
+        skew
+    }
+
+    /// What a node's clock showed at this time.
+    pub(super) fn clock_of(&self, node: usize, at: u64) -> u64 {
+        let clock = self.world.nodes[node].clock.iter().rfind(|(since, _)| *since <= at);
+        at.saturating_add_signed(clock.map_or(0, |(_, ahead)| *ahead))
+    }
+
+    pub(super) fn reigns_between(&self, from: u64, to: u64) -> impl Iterator<Item = &Reign<'a>> {
+        self.reigns.iter().filter(move |reign| reign.span.start <= to && from <= reign.span.end)
+    }
+
+    /// Whether a node had a fault while it led, or before it could record what it had done as the leader.
+    pub(super) fn has_faulty_leader(&self, from: u64, to: u64) -> bool {
+        self.reigns_between(from, to).any(|reign| {
+            self.health[reign.term.node]
+                .unrecorded
+                .touches(from.max(reign.span.start), to.min(reign.span.end))
+        })
+    }
+
+    pub(super) fn has_lost_write(&self, from: u64, to: u64) -> bool {
+        self.lost_writes.iter().any(|lost| lost.start <= to && from <= lost.end)
+    }
+
+    pub(super) fn is_paused_between(&self, from: u64, to: u64) -> bool {
+        self.pauses.iter().any(|pause| pause.command.start <= to && from <= pause.until + self.skew)
+    }
+
+    pub(super) fn is_retired_between(&self, from: u64, to: u64) -> bool {
+        self.retirements.iter().any(|at| (from..=to).contains(at))
+    }
+
+    pub(super) fn has_new_expression(&self, from: u64, to: u64) -> bool {
+        let is_new = |pair: &[Reign<'_>]| {
+            pair[0].expression != pair[1].expression && (from..=to).contains(&pair[1].span.start)
+        };
+        self.reigns.windows(2).any(is_new)
+    }
+
+    pub(super) fn is_cancelled(&self, time: u64) -> bool {
+        self.cancels.iter().any(|(scheduled, _)| *scheduled == time) || self.has_entry(time, "cancelled")
+    }
+
+    pub(super) fn has_entry(&self, time: u64, outcome: &str) -> bool {
+        self.entries.iter().any(|entry| entry.scheduled == time && entry.outcome == outcome)
+    }
+
+    /// Whether an entry for skipped times stands for this one. The entry does not name its expression, so
+    /// there is one answer for each that the job has had.
+    pub(super) fn readings(&self, entry: Entry, time: u64) -> impl Iterator<Item = bool> {
+        let settings = self.reigns.iter().map(|reign| reign.settings);
+        settings.filter(move |settings| settings.has_time(entry.scheduled)).map(move |settings| {
+            let times = successors(Some(entry.scheduled), |time| settings.next_after(*time));
+            times.take(entry.count).take_while(|other| *other <= time).last() == Some(time)
+        })
+    }
+}
+
+/// A new definition applies when the attempt in progress has ended.
+fn reigns_of<'a>(job: &'a JobEvidence, term: &'a Term, end_of_world: u64) -> Vec<Reign<'a>> {
+    let attempts = || job.attempts.iter().filter(|run| run.token == term.token);
+    let end = attempts().map(|run| run.end).fold(term.span.end, u64::max).min(end_of_world);
+
+    let mut reigns: Vec<Reign<'a>> = Vec::new();
+    let loads = job.loads.iter().enumerate();
+    for (index, load) in loads.filter(|(_, load)| load.node == term.node && load.at <= term.span.end) {
+        let Some(settings) = &load.settings else { continue };
+        let running = attempts().rfind(|run| run.load < index && run.end > load.at);
+        let start = running.map_or(load.at, |run| run.end).max(term.span.start);
+        if start >= term.span.end.min(end) && start > term.span.start {
+            break;
+        }
+
+        reigns.pop_if(|last| last.span.start == start);
+        if let Some(last) = reigns.last_mut() {
+            last.span.end = start;
+            last.ends_term = false;
+        }
+        reigns.push(Reign {
+            term,
+            settings,
+            expression: settings.when.to_string(),
+            span: start..end,
+            ends_term: true,
+            unhindered: Spans::default(),
+            reaction: 0,
+        });
+    }
+    reigns
+}
+
+impl JobEvidence {
+    pub(super) fn scheduled(&self) -> impl DoubleEndedIterator<Item = &Attempt> {
+        self.attempts.iter().filter(|attempt| attempt.cause == Cause::Schedule)
+    }
+
+    /// The first attempt at each scheduled time.
+    pub(super) fn first_attempts(&self) -> impl Iterator<Item = &Attempt> {
+        let mut seen = BTreeSet::new();
+        self.scheduled().filter(move |attempt| seen.insert(attempt.scheduled))
+    }
+
+    /// The retry or restart of an attempt.
+    pub(super) fn next_attempt(&self, attempt: &Attempt) -> Option<&Attempt> {
+        let is_same_run = |next: &Attempt| match attempt.cause {
+            Cause::Schedule => true,
+            _ => next.token == attempt.token && next.retry == attempt.retry + 1,
+        };
+        let mut later = self.attempts.iter().skip_while(|other| !std::ptr::eq(*other, attempt)).skip(1);
+        let is_same_time =
+            |next: &&Attempt| (next.cause, next.scheduled) == (attempt.cause, attempt.scheduled);
+        later.find(is_same_time).filter(|next| is_same_run(next))
+    }
+
+    pub(super) fn settings_of(&self, attempt: &Attempt) -> &Settings {
+        self.loads[attempt.load].settings.as_ref().unwrap()
+    }
+
+    pub(super) fn term_of(&self, attempt: &Attempt) -> &Term {
+        self.terms.iter().find(|term| term.token == attempt.token).unwrap()
+    }
+
+    /// If a retry may follow this attempt, the time from which it no longer does.
+    pub(super) fn retry_deadline(&self, attempt: &Attempt) -> Option<u64> {
+        let settings = self.settings_of(attempt);
+        let due = if attempt.cause == Cause::Schedule { attempt.scheduled } else { attempt.start };
+        let may_retry = attempt.has_failed() && attempt.retry < settings.options.retries.unwrap_or(0);
+        may_retry.then(|| settings.next_after(due).unwrap_or(u64::MAX))
+    }
+
+    /// How long the run may have waited for its retry after this attempt.
+    pub(super) fn retry_wait(&self, attempt: &Attempt) -> Option<Span> {
+        let deadline = self.retry_deadline(attempt)?;
+        let next =
+            self.attempts.iter().find(|next| next.start >= attempt.end && !std::ptr::eq(*next, attempt));
+        let idle = self.views_between(attempt.end + super::LAG, u64::MAX).find(|view| !view.is_running);
+
+        let ends =
+            [next.map(|next| next.start), idle.map(|view| view.at), Some(self.term_of(attempt).span.end)];
+        let end = ends.into_iter().flatten().min()?;
+        let is_retried = next.is_some_and(|next| next.retry > 0);
+        Some(attempt.end..if is_retried { next?.start } else { end.min(deadline) })
+    }
+
+    pub(super) fn views_between(&self, from: u64, to: u64) -> impl Iterator<Item = &View> {
+        self.views.iter().filter(move |view| (from..to).contains(&view.at))
+    }
+
+    /// The first success of exactly this time that is not the schedule's own.
+    pub(super) fn repair_of(&self, time: u64) -> Option<Repair<'_>> {
+        self.repairs().filter(|repair| repair.time == time).min_by_key(|repair| repair.at)
+    }
+
+    pub(super) fn repairs(&self) -> impl Iterator<Item = Repair<'_>> {
+        let is_repair = |run: &&Attempt| run.cause == Cause::Backfill && run.outcome == Outcome::Succeeded;
+        let runs = self.attempts.iter().filter(is_repair);
+        let marks = self.marks.iter().filter(|mark| mark.is_done != Some(false));
+
+        runs.map(|run| Repair { time: run.scheduled, began: run.start, at: run.end, run: Some(run) }).chain(
+            marks.map(|mark| Repair {
+                time: mark.time,
+                began: mark.command.start,
+                at: mark.command.end,
+                run: None,
+            }),
+        )
+    }
+
+    /// When this node had the job enabled.
+    pub(super) fn enabled_on(&self, node: usize, world: &Evidence) -> Spans {
+        let loads: Vec<_> = self.loads.iter().filter(|load| load.node == node).collect();
+        let ends = loads.iter().skip(1).map(|load| load.at).chain([u64::MAX]);
+
+        let enabled = loads.iter().zip(ends).filter(|(load, _)| load.settings.is_some());
+        enabled.map(|(load, end)| load.at..end.min(world.nodes[node].life.end).min(world.end)).collect()
+    }
+}
+
+impl Attempt {
+    pub(super) const fn span(&self) -> Span {
+        self.start..self.end
+    }
+
+    pub(super) const fn has_failed(&self) -> bool {
+        matches!(self.outcome, Outcome::Failed | Outcome::TimedOut)
+    }
+}
+
+impl Settings {
+    pub(super) fn next_after(&self, time: u64) -> Option<u64> {
+        self.when.next_after(instant(time)).map(PlannedInstant::as_millis)
+    }
+
+    pub(super) fn last_until(&self, time: u64) -> Option<u64> {
+        self.when.last_until(instant(time)).map(PlannedInstant::as_millis)
+    }
+
+    pub(super) fn has_time(&self, time: u64) -> bool {
+        self.last_until(time) == Some(time)
+    }
+
+    pub(super) fn spread(&self) -> u64 {
+        self.options.jitter.map_or(0, millis)
+    }
+
+    pub(super) fn initial_delay(&self) -> u64 {
+        self.options.initial_delay.map_or(0, millis)
+    }
+
+    pub(super) fn retry_delay(&self) -> u64 {
+        self.options.retry_delay.map_or(10_000, millis)
+    }
+
+    pub(super) const fn may_move(&self) -> bool {
+        self.options.balance || self.options.priority.is_some()
+    }
+
+    pub(super) fn restarts(&self) -> bool {
+        self.options.at_least_once && self.when.delay().is_none()
+    }
+}

@@ -1,0 +1,287 @@
+//! Nothing runs unasked. Above all, a time that has succeeded or was given up stays settled.
+
+use super::{
+    Exemption, LAG, Verdict, ensure,
+    evidence::{Attempt, Cause, Entry, Mark, Outcome},
+    spans::Spans,
+    timeline::{Job, Repair},
+};
+
+impl Job<'_> {
+    /// Why the node of `run` may not know how `earlier` has ended.
+    fn excuses_ignorance(&self, earlier: &Attempt, run: &Attempt) -> bool {
+        let is_unrecorded =
+            self.health[earlier.node].unrecorded.touches(earlier.end, earlier.end + self.world.precision);
+        let is_lost = self.has_lost_write(earlier.start - LAG, earlier.end + LAG);
+        self.is_excused(
+            run.start,
+            &[(Exemption::UNRECORDED, is_unrecorded), (Exemption::STORE_FORGOT, is_lost)],
+        )
+    }
+
+    /// Why the node of `run` may not know of this repair.
+    fn excuses_repetition(&self, repair: Repair<'_>, run: &Attempt) -> bool {
+        if self.is_retired_between(repair.began, run.start) {
+            return true;
+        }
+
+        match repair.run {
+            // A run that ends after its term counts as interrupted.
+            Some(manual) => {
+                self.term_of(manual).span.end <= manual.end || self.excuses_ignorance(manual, run)
+            }
+            None => {
+                let is_lost = self.has_lost_write(repair.began, repair.at);
+                self.is_excused(run.start, &[(Exemption::STORE_FORGOT, is_lost)])
+                    || self.was_admitted_before(repair.at, run)
+            }
+        }
+    }
+
+    /// Whether a command that returned at this time came too late to prevent the run.
+    fn was_admitted_before(&self, at: u64, run: &Attempt) -> bool {
+        let precision = self.world.precision;
+        let disturbed = &self.health[run.node].disturbed;
+        let is_delayed = disturbed.covers(at + precision, run.start) && self.term_of(run).span.start < at;
+        run.start < at + precision || self.is_excused(run.start, &[(Exemption::ADMITTED_BEFORE, is_delayed)])
+    }
+}
+
+pub(super) fn no_time_runs_twice(job: &Job<'_>) -> Verdict {
+    for attempt in job.scheduled() {
+        let Some(next) = job.next_attempt(attempt) else { continue };
+
+        if next.token == attempt.token {
+            let retries = job.settings_of(next).options.retries.unwrap_or(0);
+            let is_retry = attempt.outcome != Outcome::Succeeded && next.retry == attempt.retry + 1;
+            ensure!(is_retry && next.retry <= retries, "{next:?} repeats {attempt:?}");
+            continue;
+        }
+
+        // A run that ends after its term counts as interrupted, whatever its result.
+        let is_unfinished = attempt.outcome == Outcome::Stopped
+            || job.retry_deadline(attempt).is_some()
+            || job.term_of(attempt).span.end <= attempt.end;
+        let is_allowed = if job.settings_of(next).restarts() {
+            is_unfinished || job.excuses_ignorance(attempt, next)
+        } else {
+            let is_lost = job.has_lost_write(attempt.start - LAG, attempt.start);
+            job.is_excused(next.start, &[(Exemption::STORE_FORGOT, is_lost)])
+        };
+        ensure!(is_allowed, "{next:?} repeats {attempt:?}");
+    }
+
+    let manual = job.attempts.iter().filter(|run| run.cause != Cause::Schedule && run.retry == 0).count();
+    let triggers = job.triggers.iter().filter(|trigger| trigger.has_started != Some(false)).count();
+    ensure!(
+        manual <= triggers || job.is_excused(0, &[(Exemption::STORE_FORGOT, !job.lost_writes.is_empty())]),
+        "{manual} manual runs follow {triggers} triggers"
+    );
+    Ok(())
+}
+
+pub(super) fn repaired_times_stay_settled(job: &Job<'_>) -> Verdict {
+    for repair in job.repairs() {
+        let is_under_way = |run: &Attempt| {
+            let is_refused = |mark: &Mark| mark.command.end == repair.at && mark.is_done.is_none();
+            run.retry > 0 && job.marks.iter().any(is_refused)
+        };
+        for run in job.scheduled().filter(|run| run.scheduled == repair.time && run.start >= repair.at) {
+            // The history may not have shown the run that the retry belongs to.
+            let is_hidden = run.retry > 0 && job.health[run.node].unrecorded.touches(repair.began, repair.at);
+            ensure!(
+                is_under_way(run)
+                    || job.excuses_repetition(repair, run)
+                    || job.is_excused(run.start, &[(Exemption::UNRECORDED, is_hidden)]),
+                "{run:?} repeats {repair:?}"
+            );
+        }
+    }
+    Ok(())
+}
+
+pub(super) fn given_up_times_stay_settled(job: &Job<'_>) -> Verdict {
+    for run in job.scheduled().filter(|run| run.retry == 0) {
+        let time = run.scheduled;
+        let gives_it_up = |entry: &&Entry| match entry.outcome {
+            "missed" | "paused" if entry.scheduled < time => {
+                job.readings(**entry, time).reduce(|one, other| one && other) == Some(true)
+            }
+            "missed" | "paused" | "abandoned" | "cancelled" => entry.scheduled == time,
+            _ => false,
+        };
+
+        let mut views = job.views_between(time - job.skew, run.start);
+        if let Some((at, entry)) =
+            views.find_map(|view| Some((view.at, view.history.iter().find(gives_it_up)?)))
+        {
+            // A time that only a fast clock has passed over is planned again.
+            let exemptions = [
+                (Exemption::STORE_FORGOT, job.has_lost_write(time - job.skew, at)),
+                (
+                    Exemption::CLOCK_WAS_WRONG,
+                    job.clock_of(run.node, at) < time + super::obstacles::CLOCK_CHECK && job.skew > 0,
+                ),
+            ];
+            ensure!(
+                job.is_excused(run.start, &exemptions),
+                "{run:?} runs although {entry:?} was shown at {at}"
+            );
+        }
+
+        // A leader without `at_least_once` gives up the interrupted run that it finds.
+        let Some(earlier) = job.scheduled().rfind(|other| other.scheduled == time && other.token < run.token)
+        else {
+            continue;
+        };
+        let mut finders =
+            job.reigns_between(earlier.end, run.start).filter(|reign| reign.term.token > earlier.token);
+        let finder = finders.find(|reign| {
+            let working = Spans::of(reign.span.clone()).without(&job.health[reign.term.node].unrecorded);
+            let is_calendar = reign.settings.when.delay().is_none();
+            is_calendar && !reign.settings.restarts() && working.first_stretch(0, LAG).is_some()
+        });
+        ensure!(
+            finder.is_none()
+                || job.is_excused(
+                    run.start,
+                    &[(Exemption::STORE_FORGOT, job.has_lost_write(earlier.start - LAG, run.start))]
+                ),
+            "{run:?} restarts what the term with token {:?} has given up",
+            finder.map(|reign| reign.term.token)
+        );
+    }
+    Ok(())
+}
+
+/// A past time of a new expression is the same run as the nearest time of the former one.
+pub(super) fn moved_times_stay_settled(job: &Job<'_>) -> Verdict {
+    for pair in job.reigns.windows(2).filter(|pair| pair[0].expression != pair[1].expression) {
+        let (former, moved) = (pair[0].settings, pair[1].settings);
+        let changed_at = pair[1].span.start;
+
+        for run in job.first_attempts().filter(|run| run.start >= changed_at && moved.has_time(run.scheduled))
+        {
+            let time = run.scheduled;
+            if time + job.skew + LAG > changed_at
+                || former.has_time(time)
+                || job.has_new_expression(changed_at + 1, run.start)
+            {
+                continue;
+            }
+
+            let Some((before, after)) = former.last_until(time).zip(former.next_after(time)) else {
+                continue;
+            };
+            let counterpart = match (time - before).cmp(&(after - time)) {
+                std::cmp::Ordering::Less => before,
+                std::cmp::Ordering::Equal => continue,
+                std::cmp::Ordering::Greater => after,
+            };
+
+            let successes = job.scheduled().filter(|other| other.outcome == Outcome::Succeeded);
+            let own = successes.map(|other| Repair {
+                time: other.scheduled,
+                began: other.start,
+                at: other.end,
+                run: Some(other),
+            });
+            let has_settled_it =
+                |success: &Repair<'_>| success.time == counterpart && success.at <= changed_at;
+            let Some(settled) = own.chain(job.repairs()).find(has_settled_it) else { continue };
+
+            // The run may stand for another time of the former expression, which was still owed.
+            let is_owed = |other: u64| {
+                let is_claimed =
+                    job.scheduled().any(|earlier| earlier.scheduled >= other && earlier.start < changed_at);
+                other != counterpart
+                    && other <= changed_at + job.skew
+                    && former.has_time(other)
+                    && !is_claimed
+            };
+            ensure!(
+                job.times.iter().any(|other| is_owed(other.at)) || job.excuses_repetition(settled, run),
+                "{run:?} repeats {settled:?} under a new expression"
+            );
+        }
+    }
+    Ok(())
+}
+
+/// No scheduled run starts during a pause, and none of its times or earlier ones afterwards.
+pub(super) fn pauses_hold(job: &Job<'_>) -> Verdict {
+    for pause in &job.pauses {
+        let until = pause.until - job.skew - job.world.precision;
+        let during = job.scheduled().filter(|run| run.start < until);
+
+        // An interrupted run restarts after the pause, even if it was only claimed.
+        let is_restart =
+            |run: &Attempt| job.settings_of(run).restarts() && job.has_entry(run.scheduled, "interrupted");
+        let discarded = job.first_attempts().filter(|run| run.scheduled < until && !is_restart(run));
+
+        for run in during.chain(discarded).filter(|run| run.start > pause.command.end) {
+            let is_lost = job.has_lost_write(pause.command.start, pause.command.end);
+            let is_delay = job.settings_of(run).when.delay().is_some() && run.start >= until;
+            ensure!(
+                is_delay
+                    || job.was_admitted_before(pause.command.end, run)
+                    || job.is_excused(run.start, &[(Exemption::STORE_FORGOT, is_lost)]),
+                "{run:?} starts despite {pause:?}"
+            );
+        }
+    }
+    Ok(())
+}
+
+pub(super) fn cancelled_runs_stay_cancelled(job: &Job<'_>) -> Verdict {
+    for &(time, at) in &job.cancels {
+        for again in job.scheduled().filter(|run| run.scheduled == time).skip(1).filter(|run| run.start > at)
+        {
+            ensure!(
+                job.was_admitted_before(at, again)
+                    || job.is_excused(at, &[(Exemption::STORE_FORGOT, job.has_lost_write(at - LAG, at))]),
+                "{again:?} starts after its cancellation at {at}"
+            );
+        }
+    }
+    Ok(())
+}
+
+pub(super) fn restarts_are_limited(job: &Job<'_>) -> Verdict {
+    for first in job.first_attempts() {
+        let starts: Vec<_> =
+            job.scheduled().filter(|run| run.scheduled == first.scheduled && run.retry == 0).collect();
+
+        // The count is in the history.
+        for (restarts, run) in (0..).zip(&starts) {
+            let limit = job.settings_of(run).options.max_restarts.unwrap_or(u32::MAX);
+            let is_uncounted = starts.iter().any(|other| {
+                other.start <= run.start
+                    && job.health[other.node].unrecorded.touches(other.start - LAG, other.start + LAG)
+            });
+            let exemptions = [
+                (Exemption::UNRECORDED, is_uncounted),
+                (Exemption::STORE_FORGOT, job.has_lost_write(first.start - LAG, run.start)),
+            ];
+            ensure!(
+                restarts <= limit || job.is_excused(run.start, &exemptions),
+                "{run:?} is restart {restarts}"
+            );
+        }
+
+        // A restart that was only claimed counts too.
+        let is_abandoned = |entry: &Entry| entry.scheduled == first.scheduled && entry.outcome == "abandoned";
+        let Some(view) = job.views.iter().find(|view| view.history.iter().any(is_abandoned)) else {
+            continue;
+        };
+        let attempts = view.history.iter().filter(|entry| entry.scheduled == first.scheduled).count() - 1;
+        let mut limits =
+            job.reigns_between(first.start, view.at).filter_map(|reign| reign.settings.options.max_restarts);
+        ensure!(
+            limits.any(|limit| attempts.max(starts.len()) > limit as usize),
+            "{} is abandoned after {attempts} attempts",
+            first.scheduled
+        );
+    }
+    Ok(())
+}

@@ -1,0 +1,177 @@
+//! The state of a job, its history and the replies of commands tell the truth.
+
+use super::{
+    Exemption, GRACE, LAG, Verdict, ensure,
+    evidence::{Attempt, Cause, Entry, Outcome},
+    timeline::Job,
+};
+
+impl Attempt {
+    fn serves(&self, time: u64, skew: u64) -> bool {
+        let until = if self.cause == Cause::Trigger { self.end + LAG + skew } else { self.scheduled };
+        self.outcome == Outcome::Succeeded && time <= until
+    }
+}
+
+impl Job<'_> {
+    fn is_shown_as(&self, outcome: &str, time: u64) -> bool {
+        let mut entries =
+            self.entries.iter().filter(|entry| entry.outcome == outcome && entry.scheduled <= time);
+        entries.any(|entry| entry.scheduled == time || self.readings(*entry, time).any(|covers| covers))
+    }
+
+    /// How long after its time a run may be waiting for its spread or for the initial delay.
+    pub(super) fn own_delays(&self) -> u64 {
+        let delays = self.reigns.iter().map(|reign| reign.settings.spread() + reign.settings.initial_delay());
+        delays.max().unwrap_or(0)
+    }
+}
+
+/// A job is `ok` only if each past time was served, or skipped with an entry in the history.
+pub(super) fn every_time_is_accounted_for(job: &Job<'_>) -> Verdict {
+    let started = job.first_attempts().map(|attempt| attempt.scheduled);
+    let listed_at = job.views.first().map_or(u64::MAX, |view| view.at + job.skew);
+
+    for time in job.times.iter().map(|time| time.at).chain(started).filter(|time| *time >= listed_at) {
+        let attempt = job.scheduled().rfind(|attempt| attempt.scheduled == time);
+        let runs = job.attempts.iter().filter(|run| run.serves(time, job.skew)).map(|run| run.end);
+        let marks = job.repairs().filter(|repair| repair.time >= time).map(|repair| repair.began);
+        let served_at = runs.chain(marks).min().unwrap_or(u64::MAX);
+
+        // Without a record of the attempt, only the time shows that the job is overdue.
+        let earlier =
+            job.scheduled().filter(|run| run.scheduled < time && run.start <= time + LAG + job.skew);
+        let due = earlier.map(|run| run.end).fold(time, u64::max);
+        let shown_from = match attempt {
+            Some(run) if !job.health[run.node].unrecorded.touches(run.start, run.end) => run.end,
+            _ => due.saturating_add(GRACE + job.own_delays() + 2 * job.skew),
+        };
+        let Some(view) =
+            job.views_between(shown_from.saturating_add(LAG), served_at).find(|view| view.state == "ok")
+        else {
+            continue;
+        };
+
+        // Cancelling a run also gives up the times before it.
+        let is_given_up =
+            job.entries.iter().any(|entry| entry.outcome == "cancelled" && entry.scheduled >= time);
+        let is_skipped = job.is_shown_as("paused", time) || job.is_shown_as("missed", time) || is_given_up;
+        if job.is_cancelled(time) || (attempt.is_none() && is_skipped) {
+            continue;
+        }
+
+        // Only a leader records what was skipped.
+        let from = time - job.skew - LAG;
+        let found_at =
+            job.reigns.iter().find(|reign| reign.span.end > view.at).map_or(0, |reign| reign.span.start);
+        let exemptions = [
+            (Exemption::NEW_TIMES, attempt.is_none() && job.has_new_expression(from, found_at.max(view.at))),
+            (
+                Exemption::UNRECORDED,
+                job.is_paused_between(from, view.at) && job.has_faulty_leader(from, view.at),
+            ),
+            (Exemption::STORE_FORGOT, job.has_lost_write(from, view.at)),
+        ];
+        ensure!(
+            job.is_excused(time, &exemptions),
+            "the job is ok at {}, but nothing has served {time}",
+            view.at
+        );
+    }
+    Ok(())
+}
+
+/// Nothing waits for the spread of a time that will never run.
+pub(super) fn given_up_times_are_trouble(job: &Job<'_>) -> Verdict {
+    for view in job.views.iter().filter(|view| view.state == "ok") {
+        let Some(Entry { scheduled: time, outcome: "missed", .. }) = view.history.first().copied() else {
+            continue;
+        };
+
+        // A run that succeeds serves the times that have passed during it.
+        let from = time - job.skew - LAG;
+        let is_served = job.attempts.iter().any(|run| {
+            (run.outcome == Outcome::Succeeded || job.is_cancelled(run.scheduled))
+                && run.end >= from
+                && run.start < view.at
+        });
+        let is_repaired = job.repairs().any(|repair| repair.time >= time && repair.began < view.at);
+        let is_overdue = view.at > time + GRACE + LAG;
+        ensure!(
+            !is_overdue || is_served || is_repaired || job.is_paused_between(from, view.at),
+            "the job is ok at {}, although {time} was given up",
+            view.at
+        );
+    }
+    Ok(())
+}
+
+/// No job is stuck in `failing` or `overdue`.
+pub(super) fn a_success_ends_trouble(job: &Job<'_>) -> Verdict {
+    for run in job.scheduled().filter(|run| run.outcome == Outcome::Succeeded) {
+        // It holds until anything else is due, or the leader changes.
+        let settings = job.settings_of(run);
+        let next_time = settings
+            .next_after(run.scheduled)
+            .unwrap_or(run.end + settings.when.delay().map_or(0, super::millis));
+        let next_run = job.attempts.iter().map(|next| next.start).find(|start| *start >= run.end);
+        let reign_end = job.reigns_between(run.start, run.start).last().map_or(0, |reign| reign.span.end);
+        let until = (next_time - job.skew)
+            .min(next_run.unwrap_or(u64::MAX))
+            .min(reign_end.min(job.term_of(run).span.end));
+
+        let mut views = job.views_between(run.end + LAG, until);
+        let Some(view) = views.find(|view| matches!(view.state, "failing" | "overdue")) else { continue };
+
+        let exemptions = [
+            (Exemption::UNRECORDED, job.health[run.node].unrecorded.touches(run.end, view.at)),
+            (Exemption::STORE_FORGOT, job.has_lost_write(run.start - LAG, view.at)),
+            (Exemption::CLOCK_WAS_WRONG, job.skew > GRACE),
+        ];
+        ensure!(
+            job.is_excused(view.at, &exemptions),
+            "the job is {} at {}, after {run:?}",
+            view.state,
+            view.at
+        );
+    }
+    Ok(())
+}
+
+pub(super) fn pauses_name_what_they_discard(job: &Job<'_>) -> Verdict {
+    for (index, pause) in job.pauses.iter().enumerate() {
+        let at = pause.command.start;
+        let is_lost = (Exemption::STORE_FORGOT, job.has_lost_write(at - GRACE, pause.command.end));
+
+        if let Some(time) = pause.discarded {
+            let run = job.scheduled().find(|run| run.scheduled == time);
+            let is_skewed = (Exemption::CLOCK_WAS_WRONG, time + job.skew > pause.until);
+            ensure!(
+                run.is_none() || job.is_excused(at, &[is_lost, is_skewed]),
+                "{pause:?} says that it discards {run:?}"
+            );
+            continue;
+        }
+
+        let Some(time) = job.times.iter().map(|time| time.at).rfind(|time| *time < at) else { continue };
+        let was_paused = job.pauses[..index].iter().any(|earlier| time <= earlier.until + LAG + job.skew);
+        let was_off = job.loads.iter().any(|load| load.settings.is_none());
+        if !job.has_entry(time, "paused") || job.is_shown_as("missed", time) || was_paused || was_off {
+            continue;
+        }
+
+        let is_unlisted = job.views_between(0, time).next().is_none() && job.has_faulty_leader(0, at);
+        let plan_changed_at =
+            job.reigns.iter().rfind(|reign| reign.span.start < at).map_or(0, |reign| reign.span.start);
+        let has_unrecorded_plan =
+            job.has_new_expression(plan_changed_at, at) && job.has_faulty_leader(plan_changed_at, at);
+        let is_just_changed = job.has_new_expression(at - job.world.precision, pause.command.end);
+        let exemptions = [
+            (Exemption::UNRECORDED, is_unlisted || has_unrecorded_plan || is_just_changed),
+            (Exemption::CLOCK_WAS_WRONG, at < time + job.skew),
+            is_lost,
+        ];
+        ensure!(job.is_excused(at, &exemptions), "{pause:?} discards {time} without a word");
+    }
+    Ok(())
+}
