@@ -100,6 +100,16 @@ struct Manual {
     /// The wall clock's time when the monotonic clock shows zero.
     wall_millis: AtomicU64,
     wake: Mutex<Vec<Arc<dyn Fn() + Send + Sync>>>,
+    /// In a paused cluster, the time that passes on this runtime counts too.
+    follows: Option<RuntimeClock>,
+}
+
+impl Manual {
+    fn nanos(&self) -> u64 {
+        let moved = Instant::from_nanos(self.nanos.load(Ordering::SeqCst));
+        let passed = self.follows.as_ref().map_or(Duration::ZERO, RuntimeClock::elapsed);
+        moved.saturating_add(passed).as_nanos()
+    }
 }
 
 /// The start of 2026, in milliseconds since that of 1970.
@@ -110,7 +120,7 @@ impl Default for Manual {
         // Start after zero, so that instants before the start can be represented.
         let nanos = AtomicU64::new(1_000_000_000);
         let wall_millis = AtomicU64::new(WALL - 1_000);
-        Self { nanos, wall_millis, wake: Mutex::default() }
+        Self { nanos, wall_millis, wake: Mutex::default(), follows: None }
     }
 }
 
@@ -119,6 +129,12 @@ impl ManualClock {
     #[must_use]
     pub fn new() -> Self {
         Self::default()
+    }
+
+    /// Returns a clock that also advances with the paused time of a runtime.
+    #[cfg(feature = "memory")]
+    pub(crate) fn following(runtime: RuntimeClock) -> Self {
+        Self(Arc::new(Manual { follows: Some(runtime), ..Manual::default() }))
     }
 
     /// Moves the clock and its wall clock forward, then wakes the clients that use it.
@@ -132,7 +148,7 @@ impl ManualClock {
 
     /// Sets the wall clock alone, in milliseconds since the Unix epoch, and wakes the clients that use it.
     pub fn set_unix_millis(&self, millis: u64) {
-        let run = self.0.nanos.load(Ordering::SeqCst) / 1_000_000;
+        let run = self.0.nanos() / 1_000_000;
         self.0.wall_millis.store(millis.saturating_sub(run), Ordering::SeqCst);
         self.advance(Duration::ZERO);
     }
@@ -146,11 +162,11 @@ impl ManualClock {
 
 impl Clock for ManualClock {
     fn now(&self) -> Instant {
-        Instant::from_nanos(self.0.nanos.load(Ordering::SeqCst))
+        Instant::from_nanos(self.0.nanos())
     }
 
     fn unix_millis(&self) -> u64 {
-        let run = self.0.nanos.load(Ordering::SeqCst) / 1_000_000;
+        let run = self.0.nanos() / 1_000_000;
         self.0.wall_millis.load(Ordering::SeqCst).saturating_add(run)
     }
 
@@ -159,7 +175,7 @@ impl Clock for ManualClock {
     }
 
     fn is_manual(&self) -> bool {
-        true
+        self.0.follows.is_none()
     }
 }
 
@@ -171,7 +187,7 @@ impl fmt::Debug for ManualClock {
 
 /// The clock of a tokio runtime, for tests with paused time. Use it together with
 /// [`ambient_runtime`](crate::Builder::ambient_runtime). It may stop while the machine is suspended, so it is
-/// for tests only.
+/// for tests only. `testing::Cluster::paused` sets up nodes and a store in paused time for you.
 #[derive(Clone, Debug)]
 pub struct RuntimeClock {
     runtime: tokio::runtime::Handle,
@@ -188,18 +204,21 @@ impl RuntimeClock {
         let runtime = runtime::of_the_caller("RuntimeClock::current")?;
         Ok(Self { runtime, start: tokio::time::Instant::now(), started_at: system_millis() })
     }
+
+    fn elapsed(&self) -> Duration {
+        // A paused clock is seen only from within its runtime.
+        let _within = self.runtime.enter();
+        self.start.elapsed()
+    }
 }
 
 impl Clock for RuntimeClock {
     fn now(&self) -> Instant {
-        // A paused clock is seen only from within its runtime.
-        let _within = self.runtime.enter();
-        Instant::from_nanos(1_000_000_000).saturating_add(self.start.elapsed())
+        Instant::from_nanos(1_000_000_000).saturating_add(self.elapsed())
     }
 
     fn unix_millis(&self) -> u64 {
-        let _within = self.runtime.enter();
-        self.started_at.saturating_add(millis(self.start.elapsed()))
+        self.started_at.saturating_add(millis(self.elapsed()))
     }
 }
 

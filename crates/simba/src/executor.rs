@@ -17,15 +17,23 @@ use tokio::{
 pub trait Executor: Send + Sync + 'static {
     /// Starts a task, and does not wait for it.
     ///
-    /// An executor that refuses a task drops it. Then its election stops, and no term is delivered.
+    /// An executor refuses a task by dropping it before the first poll. Then its election steps down for one
+    /// lease duration, no callback or work runs, and Simba offers the task again, from another thread. If the
+    /// executor drops a task later, its election stops. [`Event::TaskDropped`](crate::Event::TaskDropped)
+    /// reports both.
     fn spawn(&self, task: Task);
+
+    /// Whether it is worth offering a refused task again. If not, its election stops. The default is `true`.
+    fn may_accept_again(&self) -> bool {
+        true
+    }
 }
 
 /// A future for an [`Executor`]: the callbacks of one election, its async work, or the membership in a group.
 /// It lasts as long as those.
 ///
 /// It needs no tokio runtime, unless your own code does.
-#[must_use = "its election stops if nobody runs it"]
+#[must_use = "its election cannot lead if nobody runs it"]
 pub struct Task {
     future: Pin<Box<dyn Future<Output = ()> + Send>>,
     is_callbacks: bool,
@@ -67,6 +75,11 @@ impl Executor for Handle {
         } else {
             self.spawn(task)
         });
+    }
+
+    /// A runtime refuses tasks only when it has shut down.
+    fn may_accept_again(&self) -> bool {
+        false
     }
 }
 

@@ -51,7 +51,8 @@ impl Simba {
         Ok(Lock::new(self.clone(), self.keyed_name(family, key.as_ref())?))
     }
 
-    /// Like [`lock_all`](Self::lock_all), for several keys of one family.
+    /// Like [`lock_all`](Self::lock_all), for several keys of one family. The held locks are sorted by
+    /// [`name`], so the first one need not be that of your first key.
     ///
     /// # Errors
     /// [`Error::NamedTwice`], and those of [`keyed_lock`](Self::keyed_lock).

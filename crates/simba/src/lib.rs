@@ -184,6 +184,7 @@ pub mod clock;
 mod error;
 mod executor;
 mod fence;
+mod offer;
 #[cfg_attr(unix, path = "platform/unix.rs")]
 #[cfg_attr(windows, path = "platform/windows.rs")]
 mod platform;

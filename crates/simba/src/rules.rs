@@ -8,7 +8,7 @@
 //! | call | if you drop it early | outside of a tokio runtime | if your code panics |
 //! |---|---|---|---|
 //! | [`connect`], [`ready`], [`ping`] | Nothing happens. The client stays open. | works | – |
-//! | [`lead`] | The work is dropped, the term revoked, and the lease released in the background. Other nodes acquire it at their next attempt. | works | The panic unwinds to the caller, *after* the lease was released. |
+//! | [`lead`] | The work is dropped, the term revoked, and the lease released in the background. Other nodes acquire it at their next attempt. The next `lead` of the name waits for the release. | works | The panic unwinds to the caller, *after* the lease was released. |
 //! | [`run_while_leader`], [`listen`] (the handle) | The election continues until you stop it or close the client. With [`abort_on_drop`] it stops. | [`Error::NoRuntime`] | Simba catches and reports it. For work the [policy] decides what follows. A listener still gets its `revoked`. |
 //! | [`run_while_leader_blocking`] (the handle) | as above | works, on a dedicated thread | as above |
 //! | [`start`], [`watch`], [`terms`] (the last handle, watch and stream) | The election stops, because nothing would receive its terms. | works | – |
@@ -19,7 +19,7 @@
 //! | the last handle of a client, while it has no work, listener, lock or group | The client closes in the background, without blocking. | works | – |
 //! | [`Term::spawn`], [`Term::spawn_blocking`] (the handle) | The task continues until the term ends. | [`Error::NoRuntime`] | The task ends, and its handle returns the panic. |
 //! | [`Lock::acquire`], [`Lock::try_acquire`], [`LockAll::acquire`] | The task leaves the queue. A lock that it has just won is released in the background. | works | – |
-//! | [`Lock::with`] | The work is dropped, and the lock released in the background. | works | The panic unwinds to the caller. The lock is released in the background. |
+//! | [`Lock::with`], [`LockAll::with`] | The work is dropped, and the lock released in the background. | works | The panic unwinds to the caller. The lock is released in the background. |
 //! | [`LockTerm`], [`LockTerms`] (the value) | The lock is released in the background, without blocking. Before the program exits, await [`close`], which waits for the release. | works | – |
 //! | [`LockTerm::release`] | The release continues. | works | – |
 //! | [`Schedule::run`], [`Group::run`] (the handle) | It continues until you stop it or close the client. | [`Error::NoRuntime`] | Simba catches the panic and emits an event. A schedule continues. A partition runs again later. |
@@ -50,8 +50,10 @@
 //!   callback.
 //! * A stop or a step-down is complete after the last callback. After a completed stop no callback runs, and
 //!   you can use the name again.
-//! * If the runtime of a listener or of work is shut down, or the executor drops its task, the client gives
-//!   up its term at once, and the election stops.
+//! * If the executor refuses the task of a listener or of work, the election steps down for one lease
+//!   duration, and then Simba offers the task again. A term of that time gets neither callback.
+//! * If the runtime is shut down, or the executor drops a task that has started, the client gives up its term
+//!   at once, and the election stops. [`Event::TaskDropped`] reports this, and each refusal.
 //!
 //! # Work
 //! * The client keeps a lease until the work and the sub-tasks of its term have ended. After a stop or a
@@ -70,7 +72,8 @@
 //!
 //! # Locks
 //! * Simba does not acquire a lost lock again for its [`LockTerm`], neither while the value lives nor later.
-//! * The tasks of one client get a lock in FIFO order. Between clients there is no order.
+//! * The tasks of one client get a lock in FIFO order. So do clients, on stores that queue them. Where
+//!   they poll, there is no order between them.
 //! * Poll the future of `acquire`, or drop it. If you keep it without polling it, it holds the lock when its
 //!   turn comes, and nobody else gets it.
 //! * A lock is not reentrant. A task that acquires a lock it already holds waits for itself until its
@@ -108,6 +111,8 @@
 //! [`LockTerm`]: crate::LockTerm
 //! [`LockTerms`]: crate::LockTerms
 //! [`LockTerm::release`]: crate::LockTerm::release
+//! [`Event::TaskDropped`]: crate::Event::TaskDropped
+//! [`LockAll::with`]: crate::LockAll::with
 //! [`Error::Closed`]: crate::Error::Closed
 //! [`Error::InAsyncContext`]: crate::Error::InAsyncContext
 //! [`Schedule::run`]: crate::schedule::Schedule::run

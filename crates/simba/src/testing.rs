@@ -7,7 +7,7 @@
 //! from the store. So a lease of fifteen seconds expires in less than one.
 //!
 //! * The limits of [`ready`](crate::Simba::ready) and of waits for a lock are in real time.
-//! * Do not pause the time of the test's runtime.
+//! * If the test's runtime has paused time, use [`Cluster::paused`], to which these limits do not apply.
 //! * [`Cluster::advance`] takes two to three real seconds for each minute. To jump to a scheduled time, set
 //!   the wall clock with [`Cluster::clock`].
 //! * A close or a stop waits for held locks and running work until their deadline at most. That deadline
@@ -54,7 +54,7 @@ use tokio::sync::watch;
 
 use crate::{
     client::{Builder, Simba},
-    clock::{BootClock, Clock, ManualClock},
+    clock::{BootClock, Clock, ManualClock, RuntimeClock},
     wait::lock,
 };
 
@@ -89,7 +89,31 @@ impl Cluster {
     /// Returns a cluster with an empty store and no nodes.
     #[must_use]
     pub fn new() -> Self {
-        let clock = ManualClock::new();
+        Self::on(ManualClock::new())
+    }
+
+    /// Returns a cluster for `#[tokio::test(start_paused = true)]`. Its nodes run on the test's runtime, and
+    /// its clock follows that runtime's. So your own timers, Simba's timeouts and the leases share one time,
+    /// which tokio advances whenever all tasks wait.
+    ///
+    /// Tokio does not wait for a thread or a socket before it advances. For blocking work or a real database,
+    /// use [`new`](Self::new).
+    ///
+    /// # Panics
+    /// Outside of a tokio runtime, or if its time is not paused.
+    #[must_use]
+    pub fn paused() -> Self {
+        const ADVICE: &str = "a paused cluster needs paused time; use #[tokio::test(start_paused = true)]";
+        let runtime = RuntimeClock::current().expect(ADVICE);
+
+        let before = runtime.now();
+        std::thread::sleep(Duration::from_micros(1));
+        assert!(runtime.now() == before, "{ADVICE}");
+
+        Self::on(ManualClock::following(runtime))
+    }
+
+    fn on(clock: ManualClock) -> Self {
         let stores = clock.clone();
         let store = MemoryBackend::new(move || stores.now().as_nanos());
         Self { clock, store, wires: Arc::default() }
@@ -112,7 +136,13 @@ impl Cluster {
     /// store.
     pub fn node(&self, label: &str) -> Builder {
         let wire = Wire { store: self.store.clone(), cut: self.wire(label).subscribe() };
-        Simba::builder(wire).node(label).clock(Arc::new(self.clock.clone()))
+        let builder = Simba::builder(wire).node(label).clock(Arc::new(self.clock.clone()));
+
+        if self.is_paused() { builder.ambient_runtime() } else { builder }
+    }
+
+    fn is_paused(&self) -> bool {
+        !self.clock.is_manual()
     }
 
     fn wire(&self, label: &str) -> watch::Sender<bool> {
@@ -140,6 +170,10 @@ impl Cluster {
 
     /// Advances the clock by this time, in small steps, so that the nodes can do what is due.
     pub async fn advance(&self, time: Duration) {
+        if self.is_paused() {
+            return tokio::time::sleep(time).await;
+        }
+
         let until = self.clock.now().saturating_add(time);
         while self.clock.now() < until {
             self.step().await;
@@ -161,12 +195,16 @@ impl Cluster {
     /// One small step of time, and real time enough for the nodes to do what is due. When the machine is so
     /// busy that this thread itself comes late, the nodes get longer.
     async fn step(&self) {
+        if self.is_paused() {
+            return tokio::time::sleep(STEP).await;
+        }
+
         self.clock.advance(STEP);
         let before = BootClock.now();
         tokio::time::sleep(Duration::from_millis(1)).await;
         assert!(
             BootClock.now().saturating_since(before) >= Duration::from_millis(1),
-            "this runtime's clock is paused, but the nodes of a cluster need real time; remove `start_paused`"
+            "this runtime's clock is paused, but the nodes of this cluster need real time; use `Cluster::paused()`, or remove `start_paused`"
         );
         if BootClock.now().saturating_since(before) > Duration::from_millis(4) {
             tokio::time::sleep(Duration::from_millis(20)).await;

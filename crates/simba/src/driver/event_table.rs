@@ -249,6 +249,17 @@ events! {
         { name, token } => WARN(lease = %name, %token),
             Error.says("released the lease: the async runtime for its work has shut down").term(name, token);
     }
+    TaskDropped = "task_dropped" {
+        { name, retry_in: Some(retry_in) } => WARN(lease = %name, ?retry_in), Warning
+            .says(format!("the executor refused a task; offering it again in {}", Exactly(*retry_in)))
+            .lease(name);
+        { name, retry_in: None } => ERROR(lease = %name), Error
+            .says(
+                "stopped because its runtime has shut down, or its executor dropped its task; \
+                 start it on a runtime that lasts, and close the client before that runtime ends"
+            )
+            .lease(name);
+    }
 
     // Schedules and groups
 

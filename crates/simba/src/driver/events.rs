@@ -354,6 +354,14 @@ pub enum Event {
         /// The token of the term.
         token: FencingToken,
     },
+    /// The [executor](crate::Executor) has dropped a task of an election, a schedule or a group, for example
+    /// because its runtime has shut down.
+    TaskDropped {
+        /// The election, schedule or group.
+        name: LeaseName,
+        /// The time until Simba offers the task again. `None` if it has stopped for good on this node.
+        retry_in: Option<Duration>,
+    },
     /// The store's notifications of released leases have stopped. The client restarts them, and polls
     /// meanwhile.
     WatchEnded {

@@ -96,4 +96,9 @@ pub(crate) trait Registration: Send + Sync {
 
     /// Stops it for good, unless it belongs to a task. The result is cancelled when it has ended.
     fn shut_down(&self) -> Option<CancellationToken>;
+
+    /// If it is stopping because its future was dropped: a token that is cancelled when its name is free.
+    fn abandoned(&self) -> Option<CancellationToken> {
+        None
+    }
 }

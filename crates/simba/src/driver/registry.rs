@@ -38,6 +38,12 @@ impl Shared {
         }
     }
 
+    /// See [`Registration::abandoned`].
+    pub(crate) fn abandoned(&self, name: &LeaseName) -> Option<CancellationToken> {
+        let registration = lock(&self.names).get(name)?.upgrade()?;
+        registration.abandoned()
+    }
+
     /// The names in use, each with its user, and without notes.
     pub(crate) fn registrations(self: &Arc<Self>) -> Vec<(LeaseName, Arc<dyn Registration>)> {
         let mut all: Vec<(LeaseName, Arc<dyn Registration>)> = lock(&self.names)

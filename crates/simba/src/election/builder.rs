@@ -14,6 +14,7 @@ use super::{
     reporter::Reporter,
     run::{begin_async, on_task, on_thread},
     runner::{Policy, Runner},
+    task::ElectionTask,
     term::Term,
     work::{Flow, Interrupt, OnError, WorkOutput},
 };
@@ -22,7 +23,7 @@ use crate::{
     client::Simba,
     driver::{Input, Registration},
     error::{Error, LeadError},
-    executor::Task,
+    offer::Offer,
     placement, runtime,
 };
 
@@ -183,8 +184,10 @@ impl ElectionBuilder {
     /// As for [`start`](Self::start), and [`Error::NoRuntime`].
     pub fn listen(self, listener: impl Listener) -> Result<Election, Error> {
         let executor = self.client.executor("listen")?;
+        let offer = Offer::new(executor, self.client.shared(), &self.name).of_callbacks();
+
         self.run_in_background(|mailbox, _| {
-            executor.spawn(Task::callbacks(dispatch(listener, mailbox)));
+            offer.spawn(ElectionTask::new(mailbox, |mailbox| dispatch(listener, mailbox)));
             Ok(())
         })
     }
@@ -222,7 +225,7 @@ impl ElectionBuilder {
     ///
     /// # Cancel safety
     /// Dropping the future drops the work and stops the election. The client releases the lease in the
-    /// background.
+    /// background. The next `lead` of the same name waits for that, so you can call it in a `select!` loop.
     pub async fn lead<T, E, F, Fut>(self, mut work: F) -> Result<T, LeadError<E>>
     where
         F: FnMut(Term) -> Fut,
@@ -230,6 +233,11 @@ impl ElectionBuilder {
         E: fmt::Display,
     {
         placement::check_store(&self.client, self.options.priority.is_some())?;
+        self.client.shared().check()?;
+        if let Some(over) = self.client.shared().abandoned(&self.name) {
+            over.cancelled().await;
+        }
+
         let mailbox = Mailbox::start(&self.client, self.name, self.finishes)?;
         apply_options(&self.client, mailbox.contender(), self.options);
 
@@ -301,11 +309,13 @@ impl ElectionBuilder {
         Fut::Output: WorkOutput,
     {
         let executor = self.client.executor("run_while_leader (or the run of a schedule or a group)")?;
+        let offer = Offer::new(executor, self.client.shared(), &self.name);
         let policy = self.policy;
 
         self.run_in_background(|mailbox, client| {
-            let runner = Runner::new(mailbox, on_task(client, move |term| work(term, state.clone())), policy);
-            executor.spawn(Task::work(async move { drop(runner.run().await) }));
+            let work = on_task(client, move |term| work(term, state.clone()));
+            let run = move |mailbox| async move { drop(Runner::new(mailbox, work, policy).run().await) };
+            offer.spawn(ElectionTask::new(mailbox, run));
             Ok(())
         })
     }

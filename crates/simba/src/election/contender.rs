@@ -87,6 +87,8 @@ pub(super) struct State {
     /// The deadline of the last term as it was when the engine ended it. The lease is kept no longer for work
     /// in a handover.
     kept_until: Option<Instant>,
+    /// Nothing reads the mailbox any more, and the election is stopping.
+    is_abandoned: bool,
 }
 
 struct TermStream {
@@ -116,8 +118,13 @@ impl Contender {
         finishes: Finishes,
     ) -> Result<(Arc<Self>, EndGuard), Error> {
         let open = lock(&shared.open).clone().ok_or(Error::Closed)?;
-        let state =
-            State { leadership: Leadership::Candidate, version: 0, streams: Vec::new(), kept_until: None };
+        let state = State {
+            leadership: Leadership::Candidate,
+            version: 0,
+            streams: Vec::new(),
+            kept_until: None,
+            is_abandoned: false,
+        };
         let contender = Arc::new(Self {
             shared: Arc::clone(shared),
             name,
@@ -159,6 +166,12 @@ impl Contender {
 
     pub(crate) fn stop(&self) {
         self.shared.send(Input::Stop(Arc::clone(&self.id)));
+    }
+
+    /// Stops an election whose user code is gone.
+    pub(super) fn abandon(&self) {
+        lock(&self.state).is_abandoned = true;
+        self.stop();
     }
 
     /// Gives the engine a command for this election. Returns `None` if the driver has yet to start it.
@@ -361,6 +374,10 @@ impl Registration for Contender {
             self.stop();
             self.over.clone()
         })
+    }
+
+    fn abandoned(&self) -> Option<CancellationToken> {
+        lock(&self.state).is_abandoned.then(|| self.over.clone())
     }
 }
 

@@ -62,6 +62,6 @@ impl Drop for Mailbox {
             }
         }
 
-        self.contender.stop();
+        self.contender.abandon();
     }
 }

@@ -14,6 +14,7 @@ mod mailbox;
 mod reporter;
 mod run;
 mod runner;
+mod task;
 mod term;
 #[cfg(test)]
 mod tests;

@@ -55,6 +55,13 @@ pub enum Interrupt {
 
 /// What the work of [`run_while_leader`](crate::ElectionBuilder::run_while_leader) may return: `()`, a
 /// [`Flow<()>`](Flow), or a `Result` of either with a printable error. Work that never returns is fine too.
+///
+/// It may also return a count, such as the `u64` of `rows_affected()`. Simba discards the number, and treats
+/// it as `()`.
+#[diagnostic::on_unimplemented(
+    message = "Simba cannot use `{Self}` as the result of work",
+    note = "return `()`, a count, a `Flow<()>`, or a `Result` of one of them; discard any other value, as with `.map(drop)`"
+)]
 pub trait WorkOutput: sealed::Sealed + Send + 'static {
     #[doc(hidden)]
     fn into_flow(self) -> Result<Flow<()>, String>;
@@ -90,6 +97,21 @@ impl WorkOutput for () {
         Ok(Flow::Stop(()))
     }
 }
+
+/// One implementation for all types would overlap with those for `Flow` and `Result`.
+macro_rules! counts {
+    ($($count:ty),+) => {$(
+        impl sealed::Sealed for $count {}
+
+        impl WorkOutput for $count {
+            fn into_flow(self) -> Result<Flow<()>, String> {
+                ().into_flow()
+            }
+        }
+    )+};
+}
+
+counts!(u32, u64, usize, i32, i64);
 
 impl WorkOutput for Flow<()> {
     fn into_flow(self) -> Result<Flow<()>, String> {

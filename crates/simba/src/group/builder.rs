@@ -19,8 +19,8 @@ use crate::{
     driver::Shared,
     election::{Flow, Interrupt, OnError, Term, WorkOutput},
     error::Error,
-    executor::Task,
     lock::LockError,
+    offer::{Idle, Offer},
     wait::lock,
 };
 
@@ -181,16 +181,49 @@ impl Group {
         let (assignment, told) = watch::channel(Assignment::default());
         let stop = membership.stop.clone();
         let left = membership.left.clone();
+        let offer = Offer::new(executor, &shared, &self.name);
         let joined = Joined { shared, name: self.name.clone(), _left: left.clone().drop_guard() };
 
         let Self { client, name: group, grace, moves, .. } = self;
         let settings = MemberSettings { client, group, partitions, grace, moves };
         let member = Member::new(settings, start, gate, stalls, assignment, membership);
-        executor.spawn(Task::work(async move {
+        let task = Box::pin(async move {
             member.run().await;
             drop(joined);
-        }));
+        });
+
+        offer.spawn(Box::new(Idle { task, stopped: stop.clone() }));
         Ok(GroupTask { assignment: told, stop, left, client: id })
+    }
+
+    /// Like [`run`](Self::run), for work without state.
+    ///
+    /// ```
+    /// use simba::group::Partition;
+    ///
+    /// async fn bill(partition: Partition) {
+    ///     println!("billing partition {}", partition.index());
+    ///     partition.term().revoked().await;
+    /// }
+    ///
+    /// # tokio::runtime::Builder::new_current_thread().build()?.block_on(async {
+    /// # let simba = simba::Simba::connect("memory:").await?;
+    /// let billing = simba.group("billing", 16)?.run_fn(bill)?;
+    /// # simba.close().await;
+    /// # Ok::<(), simba::Error>(())
+    /// # })?;
+    /// # Ok::<(), Box<dyn std::error::Error>>(())
+    /// ```
+    ///
+    /// # Errors
+    /// As for [`run`](Self::run).
+    pub fn run_fn<F, Fut>(self, work: F) -> Result<GroupTask, Error>
+    where
+        F: Fn(Partition) -> Fut + Send + Sync + 'static,
+        Fut: Future + Send + 'static,
+        Fut::Output: WorkOutput,
+    {
+        self.run((), move |partition, ()| work(partition))
     }
 
     /// Changes the group's number of partitions to that of this `Group`, even while members are running.

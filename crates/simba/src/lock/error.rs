@@ -32,8 +32,8 @@ impl fmt::Display for InTheWay {
             Self::ThisClient => {
                 return write!(
                     f,
-                    "a task of this client holds it or waits for it; a lock is not reentrant: do not acquire it again in a task \
-                     that holds it"
+                    "a task of this client holds it or waits for it; try again or wait longer, unless the caller itself holds it \
+                     (a lock is not reentrant)"
                 );
             }
             Self::Drain(left) => {
@@ -181,6 +181,9 @@ impl fmt::Display for LockError {
 
 impl std::error::Error for LockError {
     /// The [`Error`] of Simba, or the [`Failure`] of the store because of which the wait timed out.
+    ///
+    /// The message of this error already contains theirs. So print it with `{}`: a report of the whole chain,
+    /// such as anyhow's `{:#}`, repeats the cause.
     fn source(&self) -> Option<&(dyn std::error::Error + 'static)> {
         match self {
             Self::Simba(error) => Some(error),

@@ -2,11 +2,13 @@
 
 use simba_backend::LeaseName;
 use std::{
-    future::{Future, IntoFuture},
+    future::{Future, IntoFuture, poll_fn},
     ops::Deref,
-    pin::Pin,
+    pin::{Pin, pin},
+    task::Poll,
     time::Duration,
 };
+use tracing::{Instrument, Span};
 
 use super::{acquire::Lock, error::LockError, joint::JointTerm, term::LockTerm, together};
 use crate::{client::Simba, error::Error};
@@ -105,6 +107,46 @@ impl LockAll {
 
         LockTerms::all_valid(held, self.hold_limit).map(Some)
     }
+
+    /// Waits at most `limit` for all locks, runs `work`, and releases them; see [`Lock::with`]. If any lock
+    /// is lost, Simba drops the work at its next await point.
+    ///
+    /// The terms are sorted by name, whatever order you gave. Find one with [`JointTerm::latest_of`].
+    ///
+    /// ```
+    /// # use std::time::Duration;
+    /// # tokio::runtime::Builder::new_current_thread().build()?.block_on(async {
+    /// # let simba = simba::Simba::connect("memory:").await?;
+    /// let accounts = simba.keyed_lock_all("account", ["bob", "ada"])?;
+    /// let held = accounts.with(Duration::from_secs(2), async |term| term.terms().len()).await?;
+    /// assert_eq!(held, 2);
+    /// # simba.close().await;
+    /// # Ok::<(), Box<dyn std::error::Error>>(())
+    /// # })?;
+    /// # Ok::<(), Box<dyn std::error::Error>>(())
+    /// ```
+    ///
+    /// # Errors
+    /// As for [`acquire`](Self::acquire). [`LockError::Lost`] if a lock was lost, even if the work had just
+    /// finished.
+    ///
+    /// # Cancel safety
+    /// Dropping the future drops the work and releases the locks in the background.
+    ///
+    /// # Panics
+    /// A panic of the work unwinds to the caller. The locks are released in the background.
+    pub async fn with<T, F, Fut>(&self, limit: Duration, work: F) -> Result<T, LockError>
+    where
+        F: FnOnce(JointTerm) -> Fut,
+        Fut: Future<Output = T>,
+    {
+        let held = self.acquire().wait(limit).await?;
+        let value = held.while_held(async { work(held.term()).await }).await;
+
+        let released = held.release().await;
+        let value = value?;
+        released.map(|()| value)
+    }
 }
 
 /// Acquires several locks when you await it; see [`LockAll::acquire`].
@@ -163,10 +205,7 @@ impl LockTerms {
     /// Checks the locks again, because the first ones may have been lost during the wait for the last ones.
     fn all_valid(held: Vec<LockTerm>, hold_limit: Option<Duration>) -> Result<Self, LockError> {
         for term in &held {
-            if let Err(expired) = term.ensure_valid(Duration::ZERO) {
-                let reason = expired.reason.unwrap_or(simba_core::RevokeReason::DeadlinePassed);
-                return Err(term.lost(reason));
-            }
+            term.check()?;
         }
 
         Ok(Self::new(held.into_iter().map(|lock| lock.limited_to(hold_limit)).collect(), None))
@@ -180,6 +219,30 @@ impl LockTerms {
     #[must_use]
     pub fn term(&self) -> JointTerm {
         self.iter().map(|lock| lock.term().clone()).collect()
+    }
+
+    /// Runs `work` while all locks are held, and keeps them afterwards. It is for work with a last step that
+    /// must not be interrupted, such as a commit. The work runs in the [span](crate::Term::span) of the first
+    /// lock.
+    ///
+    /// # Errors
+    /// [`LockError::Lost`] as soon as a lock is lost. The work is dropped then, and takes no further step.
+    pub async fn while_held<F: Future>(&self, work: F) -> Result<F::Output, LockError> {
+        let span = self.first().map_or_else(Span::none, |lock| lock.span());
+        let mut work = pin!(work.instrument(span));
+
+        let term = self.term();
+        let mut revoked = pin!(term.revoked());
+
+        poll_fn(|context| {
+            // This only wakes the task. The check decides, because after a process pause a term is invalid
+            // before its revocation is reported.
+            let _revoked: Poll<_> = revoked.as_mut().poll(context);
+            self.iter().try_for_each(LockTerm::check)?;
+
+            work.as_mut().poll(context).map(Ok)
+        })
+        .await
     }
 
     /// Returns the number of the slot, if [`AnyLock`](crate::AnyLock) has acquired a permit.

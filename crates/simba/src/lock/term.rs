@@ -16,6 +16,9 @@ use crate::{
 /// Dropping it releases the lock in the background. If the program exits right after the drop, the lock may
 /// stay held until its lease expires; await a [close](Simba::close) of the client to avoid that.
 ///
+/// A `LockTerm` cannot be cloned: `held.clone()` clones its [`Term`], which does not keep the lock. To share
+/// the lock between tasks, put it in an `Arc`.
+///
 /// A `LockTerm` keeps the client open. A [close](Simba::close) revokes its term, and waits for you to drop
 /// it, but not beyond the deadline.
 #[must_use = "the lock is released when this is dropped; keep it with `let _held = ..`, not `let _ = ..`"]
@@ -95,6 +98,14 @@ impl LockTerm {
 
     pub(crate) const fn request(&self) -> &LockRequest {
         &self.request
+    }
+
+    /// Fails if the term is not valid.
+    pub(super) fn check(&self) -> Result<(), LockError> {
+        if self.is_valid() {
+            return Ok(());
+        }
+        Err(self.lost(self.end_reason().unwrap_or(RevokeReason::DeadlinePassed)))
     }
 
     pub(crate) fn lost(&self, reason: RevokeReason) -> LockError {

@@ -7,20 +7,23 @@ use super::plan::Plan;
 use crate::{
     blocking::block_on,
     election::Contender,
-    executor::{Executor, Task},
+    executor::Executor,
+    offer::{Idle, Offer},
     placement::set_eligible,
     runtime,
 };
 
 /// Calls it once per renew interval, until the definition is replaced or the schedule is over. The check is
 /// user code, so it runs on the schedule's executor, or else on a thread.
-pub(super) fn watch(executor: Option<&dyn Executor>, contender: &Arc<Contender>, plan: &Plan) {
+pub(super) fn watch(executor: Option<Arc<dyn Executor>>, contender: &Arc<Contender>, plan: &Plan) {
     if plan.preference().is_none() || !plan.extras.check.is_set() {
         return;
     }
     set_eligible(contender, false);
 
     let thread = format!("simba-check:{}", contender.name);
+    let offer = executor.map(|executor| Offer::new(executor, &contender.shared, &contender.name));
+    let stopped = contender.over.clone();
     let contender = Arc::clone(contender);
     let check = plan.extras.check.clone();
     let replaced = plan.replaced.clone();
@@ -36,8 +39,8 @@ pub(super) fn watch(executor: Option<&dyn Executor>, contender: &Arc<Contender>,
         }
     };
 
-    match executor {
-        Some(executor) => executor.spawn(Task::work(task)),
+    match offer {
+        Some(offer) => offer.spawn(Box::new(Idle { task: Box::pin(task), stopped })),
         // A node that cannot start a thread stays ineligible.
         None => drop(runtime::spawn(&thread, move || block_on(task))),
     }

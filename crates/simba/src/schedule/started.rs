@@ -63,7 +63,7 @@ impl Started {
     fn accompany(&self, contender: &Arc<Contender>, plan: &Plan) {
         Companion::start(&self.context, contender, plan);
         placement::set_preference(&self.context.client, contender, plan.preference());
-        fitness::watch(self.executor.as_deref(), contender, plan);
+        fitness::watch(self.executor.clone(), contender, plan);
     }
 
     pub(super) fn plan(&self) -> Arc<Plan> {

@@ -295,7 +295,8 @@ impl Slots {
         loop {
             match count::settle(&self.client, &record_name(self.name.as_str()), self.count).await? {
                 Some(count) => return Ok(self.remember(count)),
-                None => self.client.shared().rest(COUNT_POLL_INTERVAL).await,
+                // In real time, like the caller's limit: a test's manual clock may never advance.
+                None => self.client.shared().sleep(COUNT_POLL_INTERVAL).await,
             }
         }
     }

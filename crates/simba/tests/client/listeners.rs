@@ -259,8 +259,7 @@ async fn callbacks_that_block_every_thread_delay_neither_other_callbacks_nor_ren
     }
 }
 
-// Guarantee: Callbacks and async work run on the executor that the program chose. If it refuses them, the
-// election stops.
+// Guarantee: Callbacks and async work run on the executor that the program chose.
 #[test]
 fn callbacks_and_work_run_on_the_executor_of_the_client_without_a_runtime() {
     let lab = Lab::threaded();
@@ -275,13 +274,4 @@ fn callbacks_and_work_run_on_the_executor_of_the_client_without_a_runtime() {
     wait(work.unwrap().ended()).unwrap();
     drop(blocked);
     wait(simba.close()).unwrap();
-}
-
-#[tokio::test(start_paused = true)]
-async fn an_election_that_the_executor_refuses_stops() {
-    let lab = Lab::new();
-    let simba = lab.builder("a").executor(drop).build().unwrap();
-    let election = simba.election("job").unwrap().listen(Scribe(Log::default())).unwrap();
-    soon("over", election.ended()).await;
-    until("released", || !lab.is_held("job")).await;
 }

@@ -4,16 +4,19 @@
 mod arguments;
 #[path = "../support/capture.rs"]
 mod capture;
+mod cluster;
 mod conveniences;
 #[cfg(feature = "cron")]
 mod cron;
 mod engine;
 mod errors;
 mod examples;
+mod executors;
 mod fencing;
 #[cfg(feature = "serde")]
 mod forms;
 mod groups;
+mod habits;
 mod history;
 #[cfg(all(feature = "macros", feature = "cron"))]
 mod jobs;
