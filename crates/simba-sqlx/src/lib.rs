@@ -1,5 +1,30 @@
 //! Fenced writes with [`sqlx`] 0.9: a stale owner of a lease cannot change your tables.
 //!
+//! # A locked transaction
+//! [`transaction()`] acquires a lock, begins a transaction, fences it, runs your work, commits and releases.
+//!
+//! ```no_run
+//! # #[cfg(feature = "postgres")]
+//! # mod example {
+//! use simba::Simba;
+//! use simba_sqlx::{TransactionError, postgres::LeaseFence};
+//! use sqlx::PgPool;
+//! use std::time::Duration;
+//!
+//! async fn deposit(simba: &Simba, pool: &PgPool, id: &str, cents: i64) -> Result<i64, TransactionError> {
+//!     let lock = simba.keyed_lock("account", id)?;
+//!     simba_sqlx::transaction(lock, Duration::from_secs(2), pool, LeaseFence::new(), async |tx, _term| {
+//!         let update = "update account set balance = balance + $1 where id = $2 returning balance";
+//!         sqlx::query_scalar(update).bind(cents).bind(id).fetch_one(&mut **tx).await
+//!     })
+//!     .await
+//! }
+//! # }
+//! ```
+//!
+//! That [`Fence`] needs the leases in the same database. With any other store, fence a row of your table.
+//!
+//! # A fenced write
 //! A column of the table records the highest token that each row has accepted. A write is one conditional
 //! update: unless the recorded token is higher, it changes the row and records the token of the term.
 //!
@@ -36,6 +61,8 @@
 //! The statements are those of `simba-sql`, which has the writers for the drivers that Simba itself uses.
 //! Your program chooses the runtime and TLS of sqlx.
 
+mod error;
+mod fence;
 #[cfg(feature = "mysql")]
 pub mod mysql;
 #[cfg(feature = "postgres")]
@@ -45,11 +72,17 @@ pub mod sqlite;
 #[cfg(any(feature = "postgres", feature = "mysql", feature = "sqlite"))]
 mod table;
 mod token;
+mod transaction;
 
+pub use error::TransactionError;
+pub use fence::Fence;
 pub use simba_backend::StaleWrite;
 pub use simba_sql::fence::{LeaseCheck, LeaseOver, Written};
 use sqlx::{Arguments, Database, Encode, Type, error::BoxDynError};
+#[cfg(any(feature = "postgres", feature = "mysql", feature = "sqlite"))]
+pub use table::RowFence;
 pub use token::Token;
+pub use transaction::transaction;
 
 /// Why a fenced write failed. It says nothing about the token.
 pub type FenceError = simba_sql::fence::FenceError<sqlx::Error>;

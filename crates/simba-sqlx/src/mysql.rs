@@ -1,11 +1,26 @@
 //! Fenced writes to a table in MariaDB or MySQL.
 
-use simba_backend::{FencingToken, LeaseName, Namespace};
+use simba::{LockTerms, Term};
+use simba_backend::{BoxFuture, FencingToken, LeaseName, Namespace};
 use simba_sql::statements::{lease_key, mysql as statements};
 use sqlx::{AssertSqlSafe, MySql, MySqlConnection, Row, Transaction, mysql::MySqlDatabaseError, query_with};
 
 pub use crate::FenceError;
-use crate::{LeaseCheck, Written, table::fenced_table, values};
+use crate::{
+    LeaseCheck, TransactionError, Written,
+    fence::sealed::{Check, Dialect},
+    table::fenced_table,
+    values,
+};
+
+/// A deadlock rolls the transaction back, and some statements commit it. Both remove the savepoint.
+const DIALECT: Dialect = Dialect {
+    begin: "begin; savepoint simba_transaction_is_open",
+    verify: "release savepoint simba_transaction_is_open",
+    falls_back_to_autocommit: true,
+    // A conflict with another node of a cluster.
+    rejections: &["40001"],
+};
 
 fenced_table!(MySql, MySqlConnection);
 
@@ -77,6 +92,49 @@ impl FencedTable {
         let row = self.0.only(found.fetch_all(db).await?)?;
         // The kind of these texts differs between the servers.
         statements::highest(&self.0, row.try_get_unchecked(0)?, row.try_get_unchecked(1)?)
+    }
+}
+
+/// A [`Fence`](crate::Fence) that calls [`check_lease`] for each lock. It needs no token column, but the pool
+/// must use the database of the leases.
+#[derive(Clone, Debug, Default)]
+#[must_use]
+pub struct LeaseFence {
+    namespace: Option<Namespace>,
+}
+
+impl LeaseFence {
+    /// Returns the fence for a store with the default settings.
+    pub fn new() -> Self {
+        Self::default()
+    }
+
+    /// Sets the namespace, if the store has one.
+    pub fn namespace(mut self, namespace: Namespace) -> Self {
+        self.namespace = Some(namespace);
+        self
+    }
+}
+
+impl Check<MySql> for LeaseFence {
+    const DIALECT: Dialect = DIALECT;
+
+    fn check<'a, E>(
+        &'a self,
+        transaction: &'a mut Transaction<'_, MySql>,
+        held: &'a LockTerms,
+        _highest: &'a Term,
+    ) -> BoxFuture<'a, Result<(), TransactionError<E>>> {
+        Box::pin(async move {
+            for lock in held.iter() {
+                let found =
+                    check_lease(transaction, self.namespace.as_ref(), lock.name(), lock.token()).await;
+                if found.map_err(TransactionError::Database)? == LeaseCheck::Over {
+                    return Err(TransactionError::LeaseOver(lock.name().clone()));
+                }
+            }
+            Ok(())
+        })
     }
 }
 

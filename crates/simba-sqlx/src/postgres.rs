@@ -1,12 +1,27 @@
 //! Fenced writes to a table in PostgreSQL.
 
-use simba_backend::{FencingToken, LeaseName, Namespace};
+use simba::{LockTerms, Term};
+use simba_backend::{BoxFuture, FencingToken, LeaseName, Namespace};
 pub use simba_sql::statements::postgres::SchemaName;
 use simba_sql::statements::{lease_key, postgres as statements};
 use sqlx::{AssertSqlSafe, PgConnection, Postgres, Row, Transaction, query_with};
 
 pub use crate::FenceError;
-use crate::{LeaseCheck, Written, table::fenced_table, values};
+use crate::{
+    LeaseCheck, TransactionError, Written,
+    fence::sealed::{Check, Dialect},
+    table::fenced_table,
+    values,
+};
+
+/// After an error, every statement fails until the transaction ends.
+const DIALECT: Dialect = Dialect {
+    begin: "begin",
+    verify: "select 1",
+    falls_back_to_autocommit: false,
+    // A serialization failure, a deadlock, and an exception of a deferred trigger.
+    rejections: &["40001", "40P01", "P0001"],
+};
 
 fenced_table!(Postgres, PgConnection);
 
@@ -64,6 +79,59 @@ impl FencedTable {
         let found = query_with(AssertSqlSafe(statements::look(&self.0)), values([key])?);
         let row = self.0.only(found.fetch_all(db).await?)?;
         statements::highest(&self.0, row.try_get(0)?, row.try_get(1)?)
+    }
+}
+
+/// A [`Fence`](crate::Fence) that calls [`check_lease`] for each lock. It needs no token column, but the pool
+/// must use the database of the leases.
+#[derive(Clone, Debug, Default)]
+#[must_use]
+pub struct LeaseFence {
+    namespace: Option<Namespace>,
+    schema: Option<SchemaName>,
+}
+
+impl LeaseFence {
+    /// Returns the fence for a store with the default settings.
+    pub fn new() -> Self {
+        Self::default()
+    }
+
+    /// Sets the namespace, if the store has one.
+    pub fn namespace(mut self, namespace: Namespace) -> Self {
+        self.namespace = Some(namespace);
+        self
+    }
+
+    /// Sets the schema, if the store's URL names one.
+    pub fn schema(mut self, schema: SchemaName) -> Self {
+        self.schema = Some(schema);
+        self
+    }
+}
+
+impl Check<Postgres> for LeaseFence {
+    const DIALECT: Dialect = DIALECT;
+
+    fn check<'a, E>(
+        &'a self,
+        transaction: &'a mut Transaction<'_, Postgres>,
+        held: &'a LockTerms,
+        _highest: &'a Term,
+    ) -> BoxFuture<'a, Result<(), TransactionError<E>>> {
+        Box::pin(async move {
+            let in_schema = self.schema.as_ref().map(statements::check_lease_in);
+            let sql = in_schema.as_deref().unwrap_or(statements::CHECK_LEASE);
+
+            for lock in held.iter() {
+                let found =
+                    check_with(transaction, sql, self.namespace.as_ref(), lock.name(), lock.token()).await;
+                if found.map_err(TransactionError::Database)? == LeaseCheck::Over {
+                    return Err(TransactionError::LeaseOver(lock.name().clone()));
+                }
+            }
+            Ok(())
+        })
     }
 }
 

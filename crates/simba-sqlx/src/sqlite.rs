@@ -1,11 +1,26 @@
 //! Fenced writes to a table in SQLite.
 
-use simba_backend::FencingToken;
+use simba::{LockTerms, Term};
+use simba_backend::{BoxFuture, FencingToken};
 use simba_sql::statements::sqlite as statements;
 use sqlx::{AssertSqlSafe, Row, Sqlite, SqliteConnection, Transaction, query, query_with};
 
 pub use crate::FenceError;
-use crate::{Written, table::fenced_table, values};
+use crate::{
+    TransactionError, Written,
+    fence::sealed::{Check, Dialect},
+    table::fenced_table,
+    values,
+};
+
+/// Some errors, such as a full disk, roll the transaction back. That removes the savepoint.
+const DIALECT: Dialect = Dialect {
+    begin: "begin immediate; savepoint simba_transaction_is_open",
+    verify: "release savepoint simba_transaction_is_open",
+    falls_back_to_autocommit: true,
+    // SQLITE_BUSY: readers have kept the commit from starting.
+    rejections: &["5"],
+};
 
 fenced_table!(Sqlite, SqliteConnection);
 

@@ -1,27 +1,81 @@
-//! The example of the page about fencing compiles, and the page has it as it stands here.
+//! The examples of the page about fencing compile. The tests of the manual compare the page with this file.
 
-use simba::Term;
-use simba_sqlx::postgres::FencedTable;
-use sqlx::PgConnection;
+/// Leader work and the handlers of a web service must be `Send`.
+fn is_send<Arguments, T: Send>(_: impl FnOnce(Arguments) -> T) {}
 
-async fn settle(db: &mut PgConnection, term: &Term, batch: i64) -> Result<(), Box<dyn std::error::Error>> {
-    let ledger = FencedTable::new("ledger", "id");
-    ledger.ensure(db, &"eu").await?; // creates the row if it is missing
-    ledger.write(db, &"eu", term.token(), &[("last_batch", &batch)]).await?.into_result()?;
-    Ok(())
+#[test]
+fn the_locked_transaction_compiles() {
+    use simba::Simba;
+    use simba_sqlx::{TransactionError, postgres::LeaseFence};
+    use sqlx::PgPool;
+    use std::time::Duration;
+
+    async fn deposit(simba: &Simba, pool: &PgPool, id: &str, cents: i64) -> Result<i64, TransactionError> {
+        let lock = simba.keyed_lock("account", id)?;
+        simba_sqlx::transaction(lock, Duration::from_secs(2), pool, LeaseFence::new(), async |tx, _term| {
+            let read = sqlx::query_scalar("select balance from account where id = $1").bind(id);
+            let balance: i64 = read.fetch_one(&mut **tx).await?;
+
+            let write = sqlx::query("update account set balance = $1 where id = $2");
+            write.bind(balance + cents).bind(id).execute(&mut **tx).await?;
+            Ok(balance + cents)
+        })
+        .await
+    }
+
+    is_send(|(simba, pool, id): (Simba, PgPool, String)| async move { deposit(&simba, &pool, &id, 1).await });
 }
 
 #[test]
-fn the_page_has_an_example_that_compiles() {
-    // Leader work must be able to call it.
-    fn is_send<T: Send>(_: impl FnOnce(&'static mut PgConnection, &'static Term) -> T) {}
-    is_send(|db, term| async { settle(db, term, 1).await.is_ok() });
+fn the_transaction_with_fenced_rows_compiles() {
+    use simba::Simba;
+    use simba_sqlx::{TransactionError, postgres::FencedTable};
+    use sqlx::{PgConnection, PgPool};
 
-    let here = include_str!("page.rs");
-    let example = here.split("compiles, and the page has it as it stands here.\n\n").nth(1);
-    let example = example.and_then(|rest| rest.split("\n#[test]").next()).expect("the example");
-    assert!(
-        include_str!("../../../docs/guides/fencing.md").contains(example),
-        "docs/guides/fencing.md lacks:\n{example}"
-    );
+    type AnyError = Box<dyn std::error::Error + Send + Sync>;
+
+    async fn move_money(_: &mut PgConnection, _: &str, _: &str, _: i64) -> Result<(), AnyError> {
+        Ok(())
+    }
+
+    async fn transfer(
+        simba: &Simba,
+        pool: &PgPool,
+        from: &str,
+        to: &str,
+        cents: i64,
+    ) -> Result<(), TransactionError<AnyError>> {
+        let limit = std::time::Duration::from_secs(2);
+        let accounts = FencedTable::new("account", "id");
+        let locks = simba.keyed_lock_all("account", [from, to])?;
+        simba_sqlx::transaction(locks, limit, pool, accounts.rows([&from, &to]), async |tx, _term| {
+            move_money(tx, from, to, cents).await
+        })
+        .await
+    }
+
+    is_send(|(simba, pool, from): (Simba, PgPool, String)| async move {
+        transfer(&simba, &pool, &from, "bob", 1).await?;
+        Ok::<_, AnyError>(())
+    });
+}
+
+#[test]
+fn the_fenced_write_compiles() {
+    use simba::Term;
+    use simba_sqlx::postgres::FencedTable;
+    use sqlx::PgConnection;
+
+    async fn settle(
+        db: &mut PgConnection,
+        term: &Term,
+        batch: i64,
+    ) -> Result<(), Box<dyn std::error::Error>> {
+        let ledger = FencedTable::new("ledger", "id");
+        ledger.ensure(db, &"eu").await?; // creates the row if it is missing
+        ledger.write(db, &"eu", term.token(), &[("last_batch", &batch)]).await?.into_result()?;
+        Ok(())
+    }
+
+    is_send(|(mut db, term): (PgConnection, Term)| async move { settle(&mut db, &term, 1).await.is_ok() });
 }

@@ -73,8 +73,12 @@ const TABLE: &[Allowed] = &[
             "whoami",
         ],
     },
-    // The statements of the fenced writers, without a driver, and the program's own sqlx.
-    Allowed { name: "simba-sqlx", ours: &["simba-backend", "simba-sql"], outside: &["sqlx"] },
+    // The client's locks, the statements of the fenced writers without a driver, and the program's own sqlx.
+    Allowed {
+        name: "simba-sqlx",
+        ours: &["simba-backend", "simba-lease", "simba-sql"],
+        outside: &["sqlx", "thiserror"],
+    },
     Allowed {
         name: "simba-redis",
         ours: &["simba-backend", "simba-store"],
