@@ -7,8 +7,6 @@ use jiff::{
     tz::{TimeZone, TimeZoneDatabase},
 };
 
-use super::{super::command::file_name, word::Word};
-
 /// Week numbers are missing, because no cron expression follows them.
 const CONVERSIONS: &str = "aAbBdeFmuwY";
 
@@ -25,12 +23,10 @@ pub(super) struct Day<'a> {
 
 #[derive(Clone, Debug, Default)]
 pub(super) struct DateCall {
-    zone: Option<TimeZone>,
-    /// GNU's `-d`.
-    relative: Option<Word>,
+    pub(super) zone: Option<TimeZone>,
     /// BSD's `-v`.
-    adjustments: Vec<String>,
-    format: String,
+    pub(super) adjustments: Vec<String>,
+    pub(super) format: String,
 }
 
 /// The time zone for a value of `TZ`. `GMT-24` is a common way to get tomorrow's date.
@@ -46,40 +42,10 @@ pub(super) fn zone(name: &str) -> Option<TimeZone> {
 }
 
 impl DateCall {
-    pub(super) fn parse(words: &[Word]) -> Option<Self> {
-        let mut call = Self::default();
-        let mut words = words.iter();
-
-        loop {
-            match words.next()?.literal()? {
-                "env" | "LANG=C" | "LC_ALL=C" | "LC_TIME=C" => {}
-                word if word.starts_with("TZ=") => call.zone = Some(zone(&word[3..])?),
-                word if matches!(file_name(word), "date" | "gdate") => break,
-                _ => return None,
-            }
-        }
-
-        while let Some(word) = words.next() {
-            match word.literal().unwrap_or_default() {
-                "-j" => {}
-                "-u" | "--utc" => call.zone = Some(TimeZone::UTC),
-                "-d" | "--date" => call.relative = Some(words.next()?.clone()),
-                "-v" => call.adjustments.push(words.next()?.literal()?.to_owned()),
-                option if option.starts_with("-v") => call.adjustments.push(option[2..].to_owned()),
-                format if format.starts_with('+') && call.format.is_empty() => {
-                    call.format = format[1..].to_owned()
-                }
-                _ => {
-                    call.relative =
-                        Some(word.without_prefix("--date=").or_else(|| word.without_prefix("-d"))?)
-                }
-            }
-        }
-
-        let is_plain = call.format.chars().all(|c| c.is_ascii_alphanumeric() || "%-_/ ".contains(c));
-        let is_known = call.conversions().all(|letter| letter.is_some_and(|it| CONVERSIONS.contains(it)));
-        let is_mixed = call.relative.is_some() && !call.adjustments.is_empty();
-        (call.format.contains('%') && is_plain && is_known && !is_mixed).then_some(call)
+    pub(super) fn has_known_format(&self) -> bool {
+        let is_plain = self.format.chars().all(|c| c.is_ascii_alphanumeric() || "%-_/ ".contains(c));
+        let is_known = self.conversions().all(|letter| letter.is_some_and(|it| CONVERSIONS.contains(it)));
+        self.format.contains('%') && is_plain && is_known
     }
 
     fn conversions(&self) -> impl Iterator<Item = Option<char>> {
@@ -90,24 +56,25 @@ impl DateCall {
         self.conversions().any(|letter| matches!(letter, Some('Y' | 'F')))
     }
 
-    /// `None` also if the date changes between the day's scheduled times, as in another time zone.
-    pub(super) fn output(&self, day: &Day<'_>) -> Option<String> {
-        let date = self.date_at(day.first, day)?;
-        if day.last != day.first && self.date_at(day.last, day)? != date {
+    /// `relative` is the value of GNU's `-d`. Returns `None` also if the date changes between the day's
+    /// scheduled times, as in another time zone.
+    pub(super) fn output(&self, relative: Option<&str>, day: &Day<'_>) -> Option<String> {
+        let date = self.date_at(day.first, relative, day)?;
+        if day.last != day.first && self.date_at(day.last, relative, day)? != date {
             return None;
         }
         strtime::format(&self.format, date).ok()
     }
 
-    fn date_at(&self, time: Timestamp, day: &Day<'_>) -> Option<Date> {
+    fn date_at(&self, time: Timestamp, relative: Option<&str>, day: &Day<'_>) -> Option<Date> {
         let zone = self.zone.as_ref().unwrap_or(day.zone);
         let now = zone.to_datetime(time);
 
-        let Some(relative) = &self.relative else {
+        let Some(relative) = relative else {
             return self.adjustments.iter().try_fold(now.date(), |date, text| adjusted(date, text));
         };
 
-        let relative = Relative::parse(&relative.argument(day)?)?;
+        let relative = Relative::parse(relative)?;
         let date = relative.added_to(relative.base.unwrap_or_else(|| now.date()))?;
         if !day.miscounts || relative.base.is_some() {
             return Some(date);

@@ -2,9 +2,12 @@
 
 use std::collections::BTreeMap;
 
+use jiff::tz::TimeZone;
+
 use super::{
+    super::command::file_name,
     arithmetic,
-    date::{DateCall, Day},
+    date::{DateCall, Day, zone},
 };
 
 /// The variables that the line has assigned.
@@ -20,8 +23,42 @@ pub(super) struct Word {
 #[derive(Clone, Debug)]
 enum Piece {
     Text(String),
-    Date(Box<DateCall>),
+    /// With GNU's `-d`.
+    Date(Box<DateCall>, Option<Word>),
     Arithmetic(Word),
+}
+
+/// Reads the words of a call of `date`.
+fn parse_date(words: &[Word]) -> Option<Piece> {
+    let mut call = DateCall::default();
+    let mut relative = None;
+    let mut words = words.iter();
+
+    loop {
+        match words.next()?.literal()? {
+            "env" | "LANG=C" | "LC_ALL=C" | "LC_TIME=C" => {}
+            word if word.starts_with("TZ=") => call.zone = Some(zone(&word[3..])?),
+            word if matches!(file_name(word), "date" | "gdate") => break,
+            _ => return None,
+        }
+    }
+
+    while let Some(word) = words.next() {
+        match word.literal().unwrap_or_default() {
+            "-j" => {}
+            "-u" | "--utc" => call.zone = Some(TimeZone::UTC),
+            "-d" | "--date" => relative = Some(words.next()?.clone()),
+            "-v" => call.adjustments.push(words.next()?.literal()?.to_owned()),
+            option if option.starts_with("-v") => call.adjustments.push(option[2..].to_owned()),
+            format if format.starts_with('+') && call.format.is_empty() => {
+                call.format = format[1..].to_owned()
+            }
+            _ => relative = Some(word.without_prefix("--date=").or_else(|| word.without_prefix("-d"))?),
+        }
+    }
+
+    let is_mixed = relative.is_some() && !call.adjustments.is_empty();
+    (call.has_known_format() && !is_mixed).then(|| Piece::Date(Box::new(call), relative))
 }
 
 impl Word {
@@ -45,7 +82,7 @@ impl Word {
     pub(super) fn has_date(&self, is_meant: fn(&DateCall) -> bool) -> bool {
         self.pieces.iter().any(|piece| match piece {
             Piece::Text(_) => false,
-            Piece::Date(call) => is_meant(call),
+            Piece::Date(call, _) => is_meant(call),
             Piece::Arithmetic(word) => word.has_date(is_meant),
         })
     }
@@ -53,7 +90,7 @@ impl Word {
     pub(super) fn needs_bash(&self) -> bool {
         self.pieces.iter().any(|piece| match piece {
             Piece::Text(text) => text.contains("10#"),
-            Piece::Date(_) => false,
+            Piece::Date(..) => false,
             Piece::Arithmetic(word) => word.needs_bash(),
         })
     }
@@ -64,7 +101,8 @@ impl Word {
         for piece in &self.pieces {
             match piece {
                 Piece::Text(text) => value += text,
-                Piece::Date(call) => value += &call.output(day)?,
+                Piece::Date(call, None) => value += &call.output(None, day)?,
+                Piece::Date(call, Some(word)) => value += &call.output(Some(&word.argument(day)?), day)?,
                 Piece::Arithmetic(word) => value += &arithmetic::evaluate(&word.expand(day)?)?.to_string(),
             }
         }
@@ -182,8 +220,7 @@ impl Parser<'_> {
             return (!has_braces || self.take("}")).then_some(pieces);
         };
 
-        let call = DateCall::parse(&self.words(Some(closer))?)?;
-        Some(vec![Piece::Date(Box::new(call))])
+        Some(vec![parse_date(&self.words(Some(closer))?)?])
     }
 
     fn variable(&mut self) -> Option<Vec<Piece>> {
