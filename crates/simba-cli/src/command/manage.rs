@@ -116,7 +116,7 @@ pub(crate) fn mark_done(settings: &Settings, args: &MarkDoneArgs, format: Format
     })?;
     let marked = marked.map_err(|error| match error {
         MarkDoneError::NotPast(_) => Exit::new(USAGE, error.to_string()),
-        MarkDoneError::Running(_) => Exit::new(BUSY, error.to_string()),
+        MarkDoneError::Running(_) | MarkDoneError::Requested(_) => Exit::new(BUSY, error.to_string()),
         MarkDoneError::StartedMeanwhile(_) => Exit::new(NO, error.to_string()),
         MarkDoneError::Simba(error) => {
             let exit = Exit::from(error);

@@ -298,6 +298,19 @@ impl<C: Calendar> Account<C> {
         self.owed().or_else(|| self.open_times(now).next())
     }
 
+    /// The times of the `former` account that are due by `now`, and for which this one runs nothing. If a time
+    /// of this one is due, it stands for its counterpart and for the later times.
+    #[must_use]
+    pub fn left_behind(&self, former: &Self, now: PlannedInstant) -> Option<Span> {
+        let first = former.first_unclaimed()?;
+        let due = self.first_open().filter(|time| *time <= now).into_iter().chain(self.owed()).min();
+        let Some(due) = due else { return Span::of(&former.calendar, first, now) };
+
+        let replaced =
+            counterpart(due, &self.calendar, &former.calendar).or(former.calendar.last_until(due))?;
+        Span::before(&former.calendar, first, replaced)
+    }
+
     /// The open times up to `now`, latest first.
     fn open_times(&self, now: PlannedInstant) -> impl Iterator<Item = PlannedInstant> {
         let settled = self.settled_until().unwrap_or(PlannedInstant::MAX);

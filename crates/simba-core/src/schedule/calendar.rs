@@ -86,13 +86,19 @@ pub(super) fn halfway(one: PlannedInstant, other: PlannedInstant) -> PlannedInst
     PlannedInstant::from_millis(one.as_millis().midpoint(other.as_millis())).unwrap_or(one)
 }
 
-/// What a time of one calendar has become when a job moved to another: the only time of that calendar which
-/// is nearer to it than to its neighbours. A job that has become more frequent has none.
+/// What a time of one calendar has become when a job moved to another. A job whose frequency has changed has
+/// no such pairs.
 pub(super) fn counterpart(
     time: PlannedInstant,
     from: &impl Calendar,
     to: &impl Calendar,
 ) -> Option<PlannedInstant> {
+    let other = only_time_near(time, from, to)?;
+    (only_time_near(other, to, from) == Some(time)).then_some(other)
+}
+
+/// The only time of `to` that is nearer to this time of `from` than to its neighbours.
+fn only_time_near(time: PlannedInstant, from: &impl Calendar, to: &impl Calendar) -> Option<PlannedInstant> {
     if !contains(from, time) {
         return None;
     }

@@ -60,7 +60,7 @@ pub use self::{
     run::{Run, RunOutcome},
 };
 use self::{
-    calendar::{contains, halfway, just_before, previous},
+    calendar::{contains, counterpart, halfway, just_before, previous},
     last_run::MANUAL_OFFSET,
 };
 
@@ -257,6 +257,15 @@ impl<C: Calendar> Agenda<C> {
         // No run is lost if this calendar has another time by then.
         let is_last_chance = |time: &PlannedInstant| self.account.calendar.next_after(*time) > Some(next_run);
         if let Some(time) = self.skipped_by_installation().filter(is_last_chance) {
+            self.account.installed = just_before(time);
+        }
+
+        // After an outage, several runs of the former expression may be due.
+        for _ in 0..Self::COUNTED {
+            let Some(time) = self.skipped_by_installation() else { break };
+            if counterpart(time, &self.account.calendar, former) <= Some(last_run) {
+                break;
+            }
             self.account.installed = just_before(time);
         }
 

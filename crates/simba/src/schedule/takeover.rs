@@ -87,16 +87,12 @@ impl Takeover<'_> {
         self.skip_while_off(&mut start);
         self.enter_owed_runs(&mut start.agenda);
 
-        // If a time of this expression is due, it stands for those of the old one.
-        if start.agenda.first_owed().or(start.agenda.account().due(self.now)).is_none()
-            && let Some(former) = behind
-            && let Some(first) = former.first_unclaimed()
-            && let Some(missed) = Span::of(former.account().calendar(), first, self.now)
+        if let Some(former) = behind
+            && let Some(missed) = start.agenda.account().left_behind(former.account(), self.now)
         {
+            let what = "missed, and not caught up because the schedule has changed since";
             start.skipped.push(Run::skipped(missed, self.token, RunOutcome::Missed));
-            start
-                .notices
-                .push((first, "missed, and not caught up because the schedule has changed since".into()));
+            start.notices.push((missed.first, what.into()));
         }
         start
     }

@@ -13,7 +13,10 @@ use super::{cancel::HISTORY_LAG, listing::ScheduleRecord};
 use crate::{
     client::{Inspector, READS_REPAIRS},
     error::Error,
-    schedule::stored::history::{self, HISTORY},
+    schedule::stored::{
+        backfill,
+        history::{self, HISTORY},
+    },
 };
 
 /// The result of [`Inspector::mark_done`].
@@ -62,6 +65,9 @@ impl Inspector {
         }
         if runs_of(&before, scheduled).any(|run| run.outcome == RunOutcome::Running) {
             return Err(MarkDoneError::Running(schedule));
+        }
+        if backfill::is_requested(self, &schedule, scheduled).await? {
+            return Err(MarkDoneError::Requested(schedule));
         }
 
         let mut entry = Run::new(scheduled, before.token.unwrap_or(last_token), RunOutcome::Succeeded);
@@ -127,6 +133,11 @@ pub enum MarkDoneError {
         "cannot mark that time of \"{0}\" as done, because its run is in progress; wait for its result, or cancel it first"
     )]
     Running(LeaseName),
+    /// Somebody has triggered a run for that time, which has not started yet. Nothing was recorded.
+    #[error(
+        "cannot mark that time of \"{0}\" as done, because a manual run for it waits to start; withdraw that request first, with Ctrl-C in its `simba trigger`"
+    )]
+    Requested(LeaseName),
     /// The time is marked, but its run had started a moment earlier.
     #[error(
         "that time of \"{0}\" is marked as done, but its run had started a moment earlier; check the job's history, and cancel \

@@ -9,7 +9,7 @@ use serde::{Deserialize, Serialize};
 use simba_backend::{FencingToken, LeaseName, PlannedInstant, Record, RecordKind};
 
 use crate::{
-    client::{Simba, or_none},
+    client::{Inspector, Simba, or_none},
     error::Error,
 };
 
@@ -118,9 +118,25 @@ impl Backfills {
     }
 
     fn is_open(&self, stage: BackfillState) -> bool {
-        let now = self.client.shared().clock.unix_millis() / 1_000;
-        matches!(stage, BackfillState::Waiting(asked_at) if now.saturating_sub(asked_at) <= EXPIRY_SECONDS)
+        is_open(stage, self.client.shared().clock.wall())
     }
+}
+
+/// Whether a request for this time waits for the leader.
+pub(crate) async fn is_requested(
+    store: &Inspector,
+    schedule: &LeaseName,
+    time: PlannedInstant,
+) -> Result<bool, Error> {
+    let list = parse(or_none(store.record(BACKFILL, schedule).await)?.as_ref());
+    Ok(list
+        .into_iter()
+        .any(|(request, stage)| request.scheduled == time && is_open(stage, store.wall_clock())))
+}
+
+fn is_open(stage: BackfillState, now: PlannedInstant) -> bool {
+    let now = now.as_millis() / 1_000;
+    matches!(stage, BackfillState::Waiting(asked_at) if now.saturating_sub(asked_at) <= EXPIRY_SECONDS)
 }
 
 /// A list that cannot be read starts again.

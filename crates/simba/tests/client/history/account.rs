@@ -157,6 +157,40 @@ async fn a_repair_counts_for_its_time_under_a_moved_expression() {
     assert_eq!(outcomes(&a).await.len(), 3, "the claim of 240 is no run");
 }
 
+#[tokio::test(start_paused = true)]
+async fn an_edit_during_an_outage_runs_or_reports_each_time_that_was_due() {
+    for (when, missed, ran, lost) in [
+        (LATE, up_to(9), vec![30, 240, 440, 640], vec![]),
+        (LATE, Missed::Once, vec![30, 640], vec![240, 440]),
+        ("every 20s", up_to(9), vec![30, 660], vec![230, 430]),
+    ] {
+        let lab = Lab::new();
+        let paid = Paid::default();
+        let a = lab.node("a");
+        let first = paid.start(job(&a, EARLY));
+        until(&lab, 60).await;
+        lab.run("the stop", first.stop()).await;
+
+        lab.clock.set_unix_millis(at(661).as_millis());
+        drop(paid.start(job(&a, when).missed(missed)));
+        until(&lab, 679).await;
+
+        let unpaid: Vec<_> = owed(&lab, &a).await.iter().map(|(second, _)| *second).collect();
+        assert_eq!((paid.seen(), unpaid), (ran, lost), "{when}, {missed:?}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_time_for_which_a_manual_run_waits_cannot_be_marked_as_done() {
+    let lab = Lab::new();
+    let a = unled_until(&lab, EARLY, 60).await;
+    let trigger = a.trigger("job").unwrap().at(at(30)).unwrap();
+    tokio::spawn(async move { trigger.start(secs(60)).await.map(drop) });
+
+    lab.run_for(secs(1)).await;
+    assert!(matches!(mark_done(&lab, 30).await, Err(MarkDoneError::Requested(_))));
+}
+
 // Guarantee: A time that arrives under a leader runs, however long Simba itself makes it wait.
 #[tokio::test(start_paused = true)]
 async fn an_initial_delay_makes_no_time_missed_or_older() {
@@ -361,7 +395,7 @@ async fn a_preview_names_the_runs_that_then_happen() {
         (EARLY, Missed::Once, vec![630], 2),
         (EARLY, Missed::Skip, vec![], 3),
         (EARLY, up_to(2), vec![430, 630], 1),
-        ("every 10s", Missed::Once, vec![660], 1),
+        ("every 10s", Missed::Once, vec![660], 3),
     ] {
         let lab = Lab::new();
         let a = lab.node("a");
