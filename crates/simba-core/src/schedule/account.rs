@@ -298,8 +298,8 @@ impl<C: Calendar> Account<C> {
         self.owed().or_else(|| self.open_times(now).next())
     }
 
-    /// The times of the `former` account that are due by `now`, and for which this one runs nothing. If a time
-    /// of this one is due, it stands for its counterpart and for the later times.
+    /// The times of the `former` account that are due by `now`, and for which this one runs nothing. If a
+    /// time of this one is due, it stands for its counterpart and for the later times.
     #[must_use]
     pub fn left_behind(&self, former: &Self, now: PlannedInstant) -> Option<Span> {
         let first = former.first_unclaimed()?;
