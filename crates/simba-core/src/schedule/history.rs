@@ -10,7 +10,7 @@ use core::{fmt, time::Duration};
 use simba_backend::{FencingToken, LeaseName, NodeLabel, PlannedInstant};
 
 use super::{
-    calendar::{Calendar, contains, times_from},
+    calendar::{Calendar, Span, contains, times_from},
     moved::Moved,
     run::{Run, RunOutcome},
 };
@@ -400,7 +400,8 @@ impl History {
                 && run.until.is_none()
                 && Some(run.scheduled) > plan.installed.max(Some(plan.since))
             {
-                run.until = times_from(calendar, run.scheduled).take(run.missed as usize).last();
+                let count = run.missed.min(Span::COUNTED) as usize;
+                run.until = times_from(calendar, run.scheduled).take(count).last();
             }
         }
     }
