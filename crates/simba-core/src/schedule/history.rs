@@ -602,8 +602,11 @@ impl History {
         }
 
         // Oldest first. The claim's run is newer than all of them.
-        for run in self.runs.clone().into_iter().rev().filter(is_over) {
-            self.record(Run { outcome: RunOutcome::Interrupted, ..run });
+        let runs = self.runs.clone();
+        for (at, run) in runs.iter().enumerate().rev() {
+            if is_over(run) || has_lost_end(run, &runs[..at]) {
+                self.record(Run { outcome: RunOutcome::Interrupted, ..run.clone() });
+            }
         }
         if let Some(run) = claimed {
             let outcome = if is_over(&run) { RunOutcome::Interrupted } else { run.outcome };
@@ -640,4 +643,12 @@ impl History {
     pub fn may_restart(&self, scheduled: PlannedInstant, max_restarts: u32) -> bool {
         self.last_attempt(scheduled).map_or(1, |run| run.attempt.saturating_sub(run.retries)) <= max_restarts
     }
+}
+
+/// Whether a run seems to be in progress, although its term has started a `newer` one. A term has one run at
+/// a time, so the store has lost the record of its end.
+fn has_lost_end(run: &Run, newer: &[Run]) -> bool {
+    // An operator may mark a time as done during a run.
+    let is_next = |next: &Run| next.token == run.token && next.started.is_some() && !next.is_repair();
+    run.outcome == RunOutcome::Running && newer.iter().any(|next| !next.outcome.is_skipped() && is_next(next))
 }

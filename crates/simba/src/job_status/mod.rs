@@ -236,11 +236,20 @@ impl Facts<'_> {
         let triggered = self.history.last_trigger().map(end);
         let overtaken = account.first_open().filter(|time| Some(*time) <= settled && Some(*time) > triggered);
         let waiting = account.owed().or(overtaken).map(|time| time.max(settled.unwrap_or(time)));
-        let owed = expected.into_iter().chain(failed).chain(waiting).min()?;
+        let owed =
+            expected.into_iter().chain(failed).chain(self.missed_after(settled)).chain(waiting).min()?;
 
         // No random delay is to come for a time that was given up.
         let spread = if Some(owed) <= account.given_up() { Duration::ZERO } else { self.spread(owed) };
         later(owed, spread).max(resumed)
+    }
+
+    /// The first missed time that nothing has served. A new expression does not count the times before it,
+    /// and `failing_since` may name an earlier time that is served.
+    fn missed_after(self, settled: Option<PlannedInstant>) -> Option<PlannedInstant> {
+        let missed = self.history.runs.iter().filter(|run| run.outcome == RunOutcome::Missed);
+        let times = missed.flat_map(|run| [run.scheduled, run.last_time()]);
+        times.filter(|time| Some(*time) > settled).min()
     }
 
     /// A run that catches up on yesterday does not serve a later time that was due before it started.

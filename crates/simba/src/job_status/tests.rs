@@ -1,5 +1,5 @@
 use simba_backend::FencingToken;
-use simba_core::schedule::RecordedPlan;
+use simba_core::schedule::{RecordedPlan, Span};
 
 use super::*;
 
@@ -284,4 +284,30 @@ fn a_job_overruns_while_its_runs_outlast_the_period() {
         job.status(now).state
     });
     assert_eq!(states, [State::Ok, State::Ok, State::Overrunning, State::Overrunning, State::Ok]);
+}
+
+#[test]
+fn a_new_expression_hides_no_missed_time() {
+    let mut job = Job::new(When::every(secs(PERIOD)).expect("a schedule"), 0, 1, 1);
+    job.start(300, 300, false);
+    job.finish(610, RunOutcome::Succeeded);
+    for missed in [600, 900] {
+        job.history.record(Run::skipped(Span::single(at(missed)), job.token(), RunOutcome::Missed));
+    }
+
+    job.when = When::every(secs(86_400)).expect("a schedule");
+    job.elect(950);
+    let status = job.status(1_000);
+    assert_eq!((status.state, status.overdue), (State::Overdue, secs(100)));
+}
+
+#[test]
+fn a_run_whose_end_the_store_has_lost_does_not_hang() {
+    let mut job = Job::new(When::every(secs(PERIOD)).expect("a schedule"), 0, 1, 1);
+    job.start(300, 300, false);
+    job.start(600, 600, false);
+    job.finish(610, RunOutcome::Succeeded);
+
+    job.history.settle(None, |_| true);
+    assert_eq!(job.status(620).state, State::Ok);
 }

@@ -198,6 +198,11 @@ impl Alerts {
         let when = &started.plan().when;
         let last = LastRun::read(started.context.journal.last_seen.claim()?, Some(when))?;
 
+        // Times of a former expression may have been missed since that run.
+        if last.at < started.plan().started_at {
+            return None;
+        }
+
         later(when.next_after(last.at)?, JUST_OVERDUE).filter(|_| last.end == Some(RunEnd::Succeeded))
     }
 
@@ -254,9 +259,13 @@ impl Alerts {
         let now = self.wall();
 
         let last_claimed = started.context.journal.last_seen.claim().map(|claim| claim.planned);
+
+        // The times of a new expression from before its installation do not run.
+        let installed = started.context.journal.history().plan.and_then(|plan| plan.installed);
+
         between(missed.scheduled, now) > GRACE
             && last_claimed < Some(missed.scheduled)
-            && started.plan().when.last_until(now) <= Some(missed.last_time())
+            && started.plan().when.last_until(now) <= installed.max(Some(missed.last_time()))
     }
 
     async fn read_and_send(

@@ -3,7 +3,10 @@
 use std::time::Duration;
 
 use simba_backend::{FencingToken, PlannedInstant, RecordVersion};
-use simba_core::{Instant, schedule::Calendar};
+use simba_core::{
+    Instant,
+    schedule::{Calendar, Pause},
+};
 
 use super::{
     record::{AlertRecord, Change, Condition, Rules, View},
@@ -272,5 +275,9 @@ fn time_until_overdue(job: &ScheduleRecord, now: PlannedInstant) -> Duration {
 
     // Without a leader the status names no next run.
     let next = status.next.or_else(|| job.when.as_ref()?.next_after(now));
+
+    // A time that was missed before a pause counts again from its end.
+    let resumed = job.pause.as_ref().and_then(Pause::end).filter(|end| *end >= now);
+    let next = next.map(|next| resumed.map_or(next, |resumed| resumed.min(next)));
     between(now, next.unwrap_or(now)) + JUST_OVERDUE
 }
