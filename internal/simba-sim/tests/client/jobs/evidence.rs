@@ -191,6 +191,8 @@ pub(crate) struct View {
     pub(crate) owed: Vec<(u64, bool)>,
     /// The job whose retry keeps the lock that this one waits for.
     pub(crate) waits_behind: Option<String>,
+    /// The recorded expression, and when a leader first recorded it, by its own clock.
+    pub(crate) expression: Option<(String, u64)>,
 }
 
 impl View {
@@ -205,6 +207,7 @@ impl View {
 
         Self {
             at,
+            expression: job.history.plan.as_ref().map(|plan| (plan.pattern.clone(), plan.since.as_millis())),
             state: status.state.as_str(),
             is_running: status.is_running,
             history: history.collect(),

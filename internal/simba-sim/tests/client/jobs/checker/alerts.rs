@@ -180,8 +180,12 @@ pub(super) fn shown_trouble_is_delivered(job: &Job<'_>) -> Verdict {
             job.can_alert(node).within(&(late_from..last.at)).first_stretch(0, PROMPT_ALERT).is_some()
         };
         let has_sender = job.loads.iter().any(|load| could_send(load.node));
+        let exemptions = [
+            (Exemption::NO_SENDER, !has_sender),
+            (Exemption::CANCELLED_RESTART, spell.iter().all(shows_cancelled_restart)),
+        ];
         ensure!(
-            job.is_excused(first.at, &[(Exemption::NO_SENDER, !has_sender)])
+            job.is_excused(first.at, &exemptions)
                 || job.is_excused(first.at, &job.alert_exemptions(first.at - GRACE, last.at)),
             "no alert, although the job is {} from {} to {}",
             first.state,
@@ -190,6 +194,20 @@ pub(super) fn shown_trouble_is_delivered(job: &Job<'_>) -> Verdict {
         );
     }
     Ok(())
+}
+
+/// Whether the job is failing only because of one interruption, whose restart was cancelled.
+fn shows_cancelled_restart(view: &View) -> bool {
+    let runs = view.history.iter().filter(|entry| !matches!(entry.outcome, "missed" | "paused"));
+    let since_success: Vec<_> = runs.take_while(|entry| entry.outcome != "succeeded").collect();
+    let Some((first, restarts)) = since_success.split_last() else { return false };
+
+    // A retry of the restart has an entry of its own.
+    let is_restart = |entry: &&Entry| entry.scheduled == first.scheduled && entry.outcome != "interrupted";
+    view.state == "failing"
+        && first.outcome == "interrupted"
+        && restarts.first().is_some_and(|last| last.outcome == "cancelled")
+        && restarts.iter().all(is_restart)
 }
 
 /// A leader that finds an overdue time missed says so before the next run can hide it.

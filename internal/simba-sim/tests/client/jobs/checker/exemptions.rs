@@ -32,6 +32,10 @@ impl Exemption {
     pub(super) const TAKEN_AND_LOST: Self = Self("excused: a trigger was taken, and its term ended");
     pub(super) const CLOCK_WAS_WRONG: Self = Self("excused: a clock was wrong");
     pub(super) const NEW_TIMES: Self = Self("excused: the times of a new expression stand for it");
+    pub(super) const UNRECORDED_EXPRESSION: Self =
+        Self("excused: a fault kept its leaders from recording its expression");
+    pub(super) const CANCELLED_RESTART: Self =
+        Self("excused: a first interruption, whose restart an operator has cancelled");
     pub(super) const NO_SENDER: Self = Self("excused: no node could send the alert");
     pub(super) const DELAYED_ALERT: Self = Self("excused: a fault of its sender delayed the alert");
     pub(super) const UNRECORDED_ALERT: Self = Self("excused: its sender could not record an alert");

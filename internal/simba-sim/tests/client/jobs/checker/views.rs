@@ -2,7 +2,8 @@
 
 use super::{
     Exemption, GRACE, LAG, Verdict, ensure,
-    evidence::{Attempt, Cause, Entry, Outcome},
+    evidence::{Attempt, Cause, Entry, Outcome, View},
+    spans::Spans,
     timeline::Job,
 };
 
@@ -20,6 +21,30 @@ impl Job<'_> {
         entries.any(|entry| entry.scheduled == time || self.readings(*entry, time).any(|covers| covers))
     }
 
+    /// Whether this time came after an edit, but before any leader was able to record the new expression.
+    fn precedes_its_expression(&self, time: u64, view: &View) -> bool {
+        let Some((recorded, since)) = &view.expression else { return false };
+        let edit = self
+            .reigns
+            .windows(2)
+            .rfind(|pair| pair[0].expression != pair[1].expression && pair[1].span.start <= time + self.skew);
+        let Some([_, edited]) = edit else { return false };
+
+        let could_record = self.reigns_between(edited.span.start, time).any(|reign| {
+            let working = Spans::of(reign.span.clone()).without(&self.health[reign.term.node].disturbed);
+            let done = working.first_stretch(edited.span.start, self.world.precision);
+            done.is_some_and(|done| done + self.skew <= time)
+        });
+        let was_unrecorded = *recorded != edited.expression || time <= *since;
+        was_unrecorded && !could_record && self.has_faulty_leader(edited.span.start, time + self.skew)
+    }
+
+    /// When an attempt ended for its node, which notices nothing while it is frozen.
+    fn noticed_end(&self, run: &Attempt) -> u64 {
+        let mut freezes = self.world.nodes[run.node].freezes.iter();
+        freezes.find(|freeze| freeze.contains(&run.end)).map_or(run.end, |freeze| freeze.end)
+    }
+
     /// How long after its time a run may be waiting for its spread or for the initial delay.
     pub(super) fn own_delays(&self) -> u64 {
         let delays = self.reigns.iter().map(|reign| reign.settings.spread() + reign.settings.initial_delay());
@@ -34,7 +59,15 @@ pub(super) fn every_time_is_accounted_for(job: &Job<'_>) -> Verdict {
 
     for time in job.times.iter().map(|time| time.at).chain(started).filter(|time| *time >= listed_at) {
         let attempt = job.scheduled().rfind(|attempt| attempt.scheduled == time);
-        let runs = job.attempts.iter().filter(|run| run.serves(time, job.skew)).map(|run| run.end);
+
+        // Under a fixed delay, the time of a run is only what its leader's clock showed.
+        let delayed = attempt.filter(|attempt| job.settings_of(attempt).when.delay().is_some());
+        let is_later_success = |run: &Attempt| {
+            let is_later = delayed.is_some_and(|attempt| run.start >= attempt.end);
+            is_later && run.outcome == Outcome::Succeeded && run.cause != Cause::Backfill
+        };
+        let runs = job.attempts.iter().filter(|run| run.serves(time, job.skew) || is_later_success(run));
+        let runs = runs.map(|run| run.end);
         let marks = job.repairs().filter(|repair| repair.time >= time).map(|repair| repair.began);
         let served_at = runs.chain(marks).min().unwrap_or(u64::MAX);
 
@@ -71,6 +104,7 @@ pub(super) fn every_time_is_accounted_for(job: &Job<'_>) -> Verdict {
                 job.is_paused_between(from, view.at) && job.has_faulty_leader(from, view.at),
             ),
             (Exemption::STORE_FORGOT, job.has_lost_write(from, view.at)),
+            (Exemption::UNRECORDED_EXPRESSION, attempt.is_none() && job.precedes_its_expression(time, view)),
         ];
         ensure!(
             job.is_excused(time, &exemptions),
@@ -92,7 +126,7 @@ pub(super) fn given_up_times_are_trouble(job: &Job<'_>) -> Verdict {
         let from = time - job.skew - LAG;
         let is_served = job.attempts.iter().any(|run| {
             (run.outcome == Outcome::Succeeded || job.is_cancelled(run.scheduled))
-                && run.end >= from
+                && job.noticed_end(run) >= from
                 && run.start < view.at
         });
         let is_repaired = job.repairs().any(|repair| repair.time >= time && repair.began < view.at);
