@@ -56,6 +56,8 @@ impl Started {
         self.context.contender.get_or_init(|| Arc::clone(contender));
         lock(&contender.shared.extension::<Registry>()).insert(contender.name.clone(), Arc::downgrade(self));
 
+        // A node that is drained, or sees no leader, may not read the history for a long time.
+        self.context.journal.switch_on(self.plan().started_at);
         self.accompany(contender, &self.plan());
     }
 

@@ -154,8 +154,8 @@ impl Takeover<'_> {
             // Later times have collapsed into it. A fixed delay has none, and nothing that could be claimed.
             let former = self.former_plan().and_then(|plan| plan.pattern.parse::<When>().ok());
             if let Some(latest) = former.as_ref().unwrap_or(self.when).last_until(handover.at) {
-                agenda.account_mut().owe(waiting.min(self.now));
-                agenda.account_mut().owe(latest.min(self.now));
+                self.owe_handed_over(agenda, waiting);
+                self.owe_handed_over(agenda, latest);
             }
         }
 
@@ -177,6 +177,15 @@ impl Takeover<'_> {
         let handover = self.moved().or(self.handover().filter(is_prompt));
         if let Some(handover) = handover.filter(|handover| handover.waiting_run().is_none()) {
             agenda.continue_after(handover, self.now);
+        }
+    }
+
+    /// If the last leader's clock was ahead, a time of this expression is still to come, and runs then. Any
+    /// other time would never come, so it runs now.
+    fn owe_handed_over(&self, agenda: &mut Agenda<When>, time: PlannedInstant) {
+        let is_to_come = time > self.now && self.when.last_until(time) == Some(time);
+        if !is_to_come {
+            agenda.account_mut().owe(time.min(self.now));
         }
     }
 

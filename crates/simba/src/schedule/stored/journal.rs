@@ -7,7 +7,7 @@
 use std::{
     collections::{BTreeMap, VecDeque},
     mem::discriminant,
-    sync::{Arc, Mutex, Weak},
+    sync::{Arc, Mutex, Weak, atomic::Ordering},
     time::Duration,
 };
 
@@ -238,12 +238,15 @@ impl Journal {
     }
 
     pub(crate) fn switch_off(self: &Arc<Self>) {
+        self.last_seen.is_switched_off.store(true, Ordering::Relaxed);
         self.change(Change::SwitchesOff(self.shared.node.clone(), self.shared.clock.wall()));
     }
 
-    /// Records since when this node has had the job again, if the last read says that it was switched off.
+    /// Records since when this node has had the job again, if this client has switched it off, or the last
+    /// read says that it was off.
     pub(crate) fn switch_on(self: &Arc<Self>, since: PlannedInstant) {
-        if self.history().is_switched_off(&self.shared.node) {
+        let was_off = self.last_seen.is_switched_off.swap(false, Ordering::Relaxed);
+        if was_off || self.history().is_switched_off(&self.shared.node) {
             self.change(Change::SwitchesOn(self.shared.node.clone(), since));
         }
     }

@@ -6,7 +6,7 @@
 
 use std::{
     collections::BTreeMap,
-    sync::{Arc, Mutex},
+    sync::{Arc, Mutex, atomic::AtomicBool},
 };
 
 use simba_backend::{
@@ -27,6 +27,8 @@ pub(crate) struct LastSeen {
     pub(crate) last_term: Mutex<Option<FencingToken>>,
     /// The last scheduled time for which this node has reported a failed check.
     pub(crate) unfit_for: Mutex<Option<PlannedInstant>>,
+    /// Whether this client has switched the job off, and not started it since.
+    pub(crate) is_switched_off: AtomicBool,
 }
 
 /// What one client has seen.

@@ -259,6 +259,44 @@ async fn a_job_that_moves_to_another_host_is_never_off() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_job_that_is_enabled_again_is_not_off_although_it_never_leads() {
+    let lab = Lab::new();
+    let paid = Paid::default();
+    let a = lab.node("a");
+    let first = paid.start(job(&a, EARLY));
+    until(&lab, 5).await;
+    a.local_schedule(&name("job")).switch_off();
+    lab.run("the stop", first.stop()).await;
+
+    lab.run("the drain", simba::control::drain_client(&a, secs(100))).await;
+    drop(paid.start(job(&a, EARLY)));
+    until(&lab, 35).await;
+    lab.run("the close", a.close()).await;
+
+    let restarted = lab.node("a");
+    drop(paid.start(job(&restarted, EARLY)));
+    until(&lab, 60).await;
+    assert_eq!(paid.seen(), [30]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_successor_with_a_slower_clock_runs_the_waiting_time_once() {
+    let lab = Lab::new();
+    let paid = Paid::default();
+    let [a, b] = ["a", "b"].map(|label| lab.node(label));
+    let held = lab.run("the lock", a.lock("db").unwrap().acquire()).await.unwrap();
+    let first = paid.start(job(&a, EARLY).lock("db").unwrap());
+    until(&lab, 35).await;
+    lab.run("the stop", first.stop()).await;
+    drop(held);
+
+    lab.clock.set_unix_millis(at(20).as_millis());
+    drop(paid.start(job(&b, EARLY).lock("db").unwrap()));
+    lab.run_for(secs(30)).await;
+    assert_eq!(paid.seen(), [30]);
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_retry_delay_keeps_a_lock_but_no_slot() {
     for slots in [None, Some(1)] {
         let lab = Lab::new();
