@@ -83,6 +83,7 @@ pub(super) fn count_times(job: &Job<'_>) {
             Expectation::Skipped => "judged time: missed, and the policy skips it",
             Expectation::Off => "judged time: the job was paused or off",
             Expectation::Withdrawn => "judged time: a pause or a repair withdrew it",
+            Expectation::Retired { .. } => "judged time: the job was retired",
             Expectation::Exempt(exemption) => exemption.0,
         };
         job.count(name, time);
@@ -111,6 +112,9 @@ pub(super) fn skipped_times_do_not_run(job: &Job<'_>) -> Verdict {
         ensure!(expectation != Expectation::Skipped, "the policy skips {run:?}");
         ensure!(expectation != Expectation::Superseded, "a later time stands for {run:?}");
         ensure!(expectation != Expectation::Off, "the job was paused or off at the time of {run:?}");
+        if let Expectation::Retired { at } = expectation {
+            ensure!(run.start <= at, "the job was retired before {run:?}");
+        }
     }
     Ok(())
 }

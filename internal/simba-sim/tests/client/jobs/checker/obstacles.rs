@@ -76,7 +76,12 @@ impl Job<'_> {
 
     /// When this leader could have started a scheduled run.
     pub(super) fn chances_to_run(&self, reign: &Reign<'_>) -> Spans {
-        let initial_delay = reign.term.span.start..reign.term.span.start + reign.settings.initial_delay();
+        // The initial delay begins when the leader has read the records.
+        let precision = self.world.precision;
+        let working = Spans::of(reign.term.span.clone()).without(&self.health[reign.term.node].disturbed);
+        let read_at = working.first_stretch(0, precision).map_or(reign.term.span.end, |at| at - precision);
+        let initial_delay = reign.term.span.start..read_at + reign.settings.initial_delay();
+
         // A leader notices the end of a pause when it next reads its clock.
         let pauses =
             self.pauses.iter().map(|pause| pause.command.start..pause.until + self.skew + CLOCK_CHECK);

@@ -35,6 +35,7 @@ impl Course<'_> {
         match job.reigns_between(from, to).next() {
             Some(_) if is_jump => Branches::either(Exemption::CLOCKS),
             Some(reign) if job.led_in(reign).covers(from, to) => self.under(reign),
+            Some(reign) if reign.span.start <= from && self.is_dropped_as_unfit(reign) => self.under(reign),
             _ => self.between_leaders(),
         }
     }
@@ -78,7 +79,7 @@ impl Course<'_> {
             return Branches::either(Exemption::FAULTY_HANDOVER);
         }
 
-        let may_be_move = last.settings.may_move() && next.term.node != last.term.node;
+        let may_be_move = job.may_be_move(last, next) && next.term.node != last.term.node;
         if may_be_move && gap + LAG > patience && next.span.start < self.arrival.end + GRACE + LAG {
             return Branches::either(Exemption::SLOW_MOVE);
         }

@@ -6,6 +6,7 @@
 //! `missed = "once"`, for example, every branch leads to a run.
 
 mod arrival;
+mod departures;
 mod switches;
 
 use simba::schedule::Missed;
@@ -35,6 +36,10 @@ pub(super) enum Expectation {
     Off,
     /// It was still to run when a pause discarded it, or a manual run settled it. Other rules check that.
     Withdrawn,
+    /// It must not start after the job was retired.
+    Retired {
+        at: u64,
+    },
     Exempt(Exemption),
 }
 
@@ -160,6 +165,9 @@ impl<'a> Course<'a> {
         let open_until = may_be_owed.then_some(decided_at);
         let exempt = |exemption| (Expectation::Exempt(exemption), open_until);
 
+        if let Some(at) = self.retired_by(decided_at) {
+            return (Expectation::Retired { at }, open_until.and(Some(at)));
+        }
         if !self.has_job_begun(decided_at) {
             return exempt(Exemption::FIRST_START);
         }
@@ -252,8 +260,8 @@ impl<'a> Course<'a> {
 
         // Each time that has passed during a move runs, and so do the last N under `last=N`.
         let last = job.reigns.iter().rfind(|reign| reign.span.start < to);
-        let may_be_move = last.is_some_and(|last| last.settings.may_move() && last.term.end != TermEnd::Lost)
-            && job.reigns.iter().any(|reign| (to..to + GRACE).contains(&reign.span.start));
+        let mut successors = job.reigns.iter().filter(|reign| (to..to + GRACE).contains(&reign.span.start));
+        let may_be_move = last.is_some_and(|last| successors.any(|next| job.may_be_move(last, next)));
         let mut later = job.reigns_between(from, self.served_at);
         let runs_several = later.any(|reign| matches!(reign.settings.options.missed, Missed::UpTo(_)));
 
@@ -295,9 +303,9 @@ impl<'a> Course<'a> {
         let span = self.arrival.start..decided_at;
         self.job.reigns_between(span.start, span.end).any(|reign| {
             let mut steps = self.job.world.nodes[reign.term.node].clock.windows(2);
-            steps.any(|pair| {
-                span.contains(&pair[1].0) && reign.span.contains(&pair[1].0) && pair[1].1 < pair[0].1
-            })
+            let is_still_to_come = self.job.clock_of(reign.term.node, reign.span.start) < self.time.at;
+            let matters = |at| reign.span.contains(&at) || (at < reign.span.start && is_still_to_come);
+            steps.any(|pair| span.contains(&pair[1].0) && matters(pair[1].0) && pair[1].1 < pair[0].1)
         })
     }
 
@@ -310,7 +318,7 @@ impl<'a> Course<'a> {
         // It decides when it has taken over, and no earlier run is in progress. The old definition does so
         // at a reload, and the old leader at a handover.
         let earlier = job.scheduled().filter(|run| run.scheduled < self.time.at);
-        let busy = earlier.map(|run| run.span()).collect();
+        let busy = earlier.map(|run| run.span()).chain(self.wait_for_restart(reign)).collect();
         let last_moment = reign.span.end + 1;
         let free = Spans::of(reign.span.start..last_moment).without(&busy);
         let earliest = free.first_stretch(self.arrival.start, 1)?;
@@ -351,6 +359,21 @@ impl<'a> Course<'a> {
         latest
     }
 
+    /// A new leader restarts an interrupted run before it looks at the missed times. Only those within the
+    /// spread are owed from the beginning.
+    fn wait_for_restart(&self, reign: &Reign<'_>) -> Option<Span> {
+        let job = self.job;
+        let term = reign.term;
+        let run = job.scheduled().find(|run| run.token == term.token)?;
+        let is_restart = job.restarts_a_claim(run)
+            || job.scheduled().any(|other| other.scheduled == run.scheduled && other.start < run.start);
+
+        let (_, spread) = self.spreads_at(reign, term.span.start);
+        let lateness = job.clock_of(term.node, term.span.start).saturating_sub(self.time.at);
+        let may_be_owed = spread > 0 && lateness <= spread + job.world.precision;
+        (is_restart && run.scheduled < self.time.at && !may_be_owed).then_some(term.span.start..run.start)
+    }
+
     /// The spread that a leader must grant if it finds the time at this moment, and the most that it may.
     fn spreads_at(&self, reign: &Reign<'_>, found_at: u64) -> (u64, u64) {
         if found_at > reign.term.span.start + self.job.world.precision {
@@ -370,11 +393,22 @@ impl<'a> Course<'a> {
             // If the time came only just then, it may have come under the next leader.
             branches.is_owed &= reign.span.end < self.around().1;
             branches.may_be_missed(branches.doubt.unwrap_or(Exemption::FAULTY_LEADER));
+        } else if self.is_dropped_as_unfit(reign) {
+            *branches =
+                Branches { is_skipped: branches.is_skipped, doubt: branches.doubt, ..Branches::MISSED };
         } else if self.is_faulty_handover(reign) {
             branches.may_be_missed(Exemption::FAULTY_HANDOVER);
         } else if is_too_short {
             branches.may_be_missed(self.race());
         }
+    }
+
+    /// When the job was retired, if that was clearly after this time, and the store has kept it.
+    fn retired_by(&self, decided_at: u64) -> Option<u64> {
+        let job = self.job;
+        let since = self.time.at + job.skew + job.world.precision;
+        let at = job.retirements.iter().copied().find(|at| (since..=decided_at).contains(at))?;
+        (!job.has_lost_write(at - LAG, at + LAG)).then_some(at)
     }
 
     /// Times count from the first moment at which a leader could record their expression, also after a

@@ -5,7 +5,7 @@ use super::{
         LAG,
         evidence::{Load, Pause},
         spans::Spans,
-        timeline::Job,
+        timeline::{Job, Reign},
     },
     Course,
 };
@@ -37,10 +37,8 @@ impl Course<'_> {
         // Simba knows of the last leader's host and of the next one's.
         let last = job.reigns.iter().rfind(|reign| reign.span.start <= to);
         let next = job.reigns.iter().find(|reign| reign.span.start > to);
-        let is_known = last
-            .into_iter()
-            .chain(next)
-            .all(|reign| job.switched_off_on(reign.term.node, true).covers(from, to));
+        let is_known =
+            last.into_iter().chain(next).all(|reign| job.switched_off_on(reign.term.node).covers(from, to));
 
         let is_enabled = job.world.nodes.iter().any(|node| job.enabled_on_host(node.host).touches(from, to));
         let is_led = job.reigns_between(from, to).next().is_some();
@@ -50,17 +48,26 @@ impl Course<'_> {
             && !job.has_lost_write(from, next.map_or(to, |next| next.span.start))
     }
 
-    /// A job is off only while no host has it enabled. Simba cannot know that of a standby which is down.
+    /// Simba takes a job for off while neither the last leader's host nor the next one's is known to have it.
     pub(super) fn may_be_off(&self) -> Spans {
         let job = self.job;
         let mut off = Spans::default();
 
         for (index, reign) in job.reigns.iter().enumerate() {
-            let until = job.reigns.get(index + 1).map_or(u64::MAX, |next| next.span.start);
-            off = off.and(&job.switched_off_on(reign.term.node, false).within(&(reign.span.start..until)));
-        }
-        for node in 0..job.world.nodes.len() {
-            off = off.without(&job.enabled_on(node, job.world).without(&job.health[node].unrecorded));
+            let own = job.seems_off_on(reign.term.node).within(&(reign.span.start..u64::MAX));
+            if index + 1 == job.reigns.len() {
+                off = off.and(&own);
+            }
+
+            // A leader that could not record its plan leaves the question to the next one.
+            for next in &job.reigns[index + 1..] {
+                off = off.and(&own.within(&(0..job.seems_off_until(next))));
+
+                let working = Spans::of(next.span.clone()).without(&job.health[next.term.node].unrecorded);
+                if working.first_stretch(0, job.world.precision).is_some() {
+                    break;
+                }
+            }
         }
         Spans::prolonged(&off.iter().collect::<Vec<_>>(), 2 * self.skew)
     }
@@ -81,13 +88,39 @@ impl Job<'_> {
             .collect()
     }
 
-    /// When the host of this node had the job disabled, or only when it has surely recorded that.
-    fn switched_off_on(&self, node: usize, must_be_recorded: bool) -> Spans {
+    /// When the history may have said that the host of this node had the job disabled: until one of its
+    /// processes had it again, and could record that.
+    fn seems_off_on(&self, node: usize) -> Spans {
+        let host = self.world.nodes[node].host;
+        let precision = self.world.precision;
+
+        let mut recording = Spans::default();
+        for other in (0..self.world.nodes.len()).filter(|other| self.world.nodes[*other].host == host) {
+            recording =
+                recording.and(&self.enabled_on(other, self.world).without(&self.health[other].unrecorded));
+        }
+
+        let back_at = |end| recording.first_stretch(end, precision).map_or(u64::MAX, |at| at - precision);
+        let switches = self.loads_on_host(host).filter(|(load, _)| load.settings.is_none());
+        switches.map(|(load, end)| load.at..back_at(end)).collect()
+    }
+
+    /// Until when this leader may believe that its own host had the job disabled. It knows when it has loaded
+    /// its definition.
+    fn seems_off_until(&self, reign: &Reign<'_>) -> u64 {
+        let node = reign.term.node;
+        let load = self.loads.iter().rfind(|load| load.node == node && load.at <= reign.span.start);
+        let earlier = self.seems_off_on(node).within(&(0..load.map_or(reign.span.start, |load| load.at)));
+        earlier.iter().last().map_or(0, |span| span.end)
+    }
+
+    /// When the host of this node had the job disabled, and has surely recorded that.
+    fn switched_off_on(&self, node: usize) -> Spans {
         let mut off = Vec::new();
         for (load, end) in self.loads_on_host(self.world.nodes[node].host) {
             let is_unrecorded = self.health[load.node].unrecorded.touches(load.at, load.at + LAG)
                 || self.has_lost_write(load.at, load.at + LAG);
-            if load.settings.is_none() && !(must_be_recorded && is_unrecorded) {
+            if load.settings.is_none() && !is_unrecorded {
                 off.push(load.at..end);
             }
         }
