@@ -19,7 +19,7 @@ use simba_core::{
     Instant,
     schedule::{History, Moved, RecordedPlan, Run, RunOutcome, Waiting},
 };
-use tokio::sync::watch;
+use tokio::sync::Notify;
 
 use super::{
     history::{self, HISTORY},
@@ -106,7 +106,8 @@ pub(crate) struct Journal {
     name: LeaseName,
     pub(crate) last_seen: Arc<LastSeen>,
     state: Mutex<State>,
-    is_writing: watch::Sender<bool>,
+    /// Not a `watch`, which wakes its waiters in a random order: a simulation could not be replayed.
+    writing_ended: Notify,
 }
 
 #[derive(Debug, Default)]
@@ -118,6 +119,7 @@ struct State {
     /// The changes that are not written yet, each with its number.
     pending: VecDeque<(u64, Change)>,
     count: u64,
+    is_writing: bool,
     /// Whether a write was tried in this term. The first one may add the table for records.
     has_tried: bool,
     /// Whether a task repeats the failed write.
@@ -164,7 +166,7 @@ impl Journal {
             name: name.clone(),
             last_seen: LastSeen::of(shared, name),
             state: Mutex::default(),
-            is_writing: watch::Sender::new(false),
+            writing_ended: Notify::new(),
         });
         journals.insert(name.clone(), Arc::downgrade(&journal));
         journal
@@ -283,8 +285,9 @@ impl Journal {
     }
 
     fn flush_now(self: &Arc<Self>) {
-        let state = lock(&self.state);
-        if !state.pending.is_empty() && !self.is_writing.send_replace(true) {
+        let mut state = lock(&self.state);
+        if !state.pending.is_empty() && !state.is_writing {
+            state.is_writing = true;
             drop(state);
             self.shared.finish_before_close(Arc::clone(self).write_all());
         }
@@ -293,13 +296,22 @@ impl Journal {
     /// Waits until the pending changes are written, or an attempt has failed.
     pub(crate) async fn saved(self: &Arc<Self>) -> Result<(), Error> {
         self.flush_now();
-        let mut is_writing = self.is_writing.subscribe();
         tokio::select! {
             biased;
-            _ = is_writing.wait_for(|is_writing| !is_writing) => {}
+            () = self.idle() => {}
             () = self.shared.rest(self.shared.timing.renew()) => {}
         }
         lock(&self.state).failure.clone().map_or(Ok(()), Err)
+    }
+
+    async fn idle(&self) {
+        loop {
+            let ended = self.writing_ended.notified();
+            if !lock(&self.state).is_writing {
+                return;
+            }
+            ended.await;
+        }
     }
 
     async fn write_all(self: Arc<Self>) {
@@ -312,7 +324,9 @@ impl Journal {
                 continue;
             }
 
-            self.is_writing.send_replace(false);
+            state.is_writing = false;
+            self.writing_ended.notify_waiters();
+
             let needs_retry = matches!(failure, Some(Error::Store(_))) && !state.is_retrying;
             state.is_retrying |= needs_retry;
             drop(state);
