@@ -83,7 +83,7 @@ impl Lead<'_> {
 
         // Before the request is taken: no other node runs it then.
         let admission = self.admit(turn, None).await?;
-        match self.context.requests.take().await {
+        match self.context.requests.take(self.term.token()).await {
             Some(request) => self.run_now(agenda, request, admission).await,
             None => self.run_past_time(agenda, admission).await,
         }

@@ -19,6 +19,7 @@
 //! * a request that nobody takes: it expires, because whoever waits renews its time.
 //! * a request that was taken by a leader that has died since: the next leader writes that it was lost.
 //!   Nobody runs it again.
+//! * a request that was taken, but whose reply was lost: the same term runs it after its next poll.
 //! * two requests at once: one run serves both.
 //!
 //! # Limits
@@ -27,7 +28,7 @@
 
 use std::{sync::Mutex, time::Duration};
 
-use simba_backend::{LeaseName, PlannedInstant};
+use simba_backend::{FencingToken, LeaseName, PlannedInstant};
 use simba_core::schedule::RunEnd;
 use tokio::sync::Notify;
 
@@ -180,6 +181,8 @@ pub(crate) struct Requests {
     /// The register when no request for a past time was waiting. Whoever adds one changes the register, so
     /// that an idle leader polls only that.
     without_backfills: Mutex<Option<Request>>,
+    /// A term that has tried to take a request and got no reply, and the time of that request.
+    unconfirmed: Mutex<Option<(FencingToken, u64)>>,
 }
 
 impl Requests {
@@ -189,6 +192,7 @@ impl Requests {
             asked: Notify::new(),
             backfills: Backfills::new(client, schedule),
             without_backfills: Mutex::default(),
+            unconfirmed: Mutex::default(),
         }
     }
 
@@ -228,8 +232,9 @@ impl Requests {
         Ok(backfill.is_some())
     }
 
-    /// Takes the request that waits. A request that cannot be taken now is left for the next poll.
-    pub(crate) async fn take(&self) -> Option<TakenRequest> {
+    /// Takes the request that waits, for the term with this token. A request that cannot be taken now is left
+    /// for the next poll.
+    pub(crate) async fn take(&self, token: FencingToken) -> Option<TakenRequest> {
         let register = self.register.as_ref()?;
         let now = register.now();
         if !register.read().await.ok()??.is_open(now) {
@@ -240,12 +245,21 @@ impl Requests {
         let limit = register.client.timing().renew();
         let taken = register.change(limit, |last| {
             let last = last.filter(|last| last.is_open(now))?;
-            was_taken = last.progress == RequestState::Taken;
-            let progress = if was_taken { RequestState::Lost } else { RequestState::Taken };
-            Some(Request { progress, ..last })
+            let attempt = Some((token, last.asked_at));
+            let mut unconfirmed = lock(&self.unconfirmed);
+
+            was_taken = last.progress == RequestState::Taken && *unconfirmed != attempt;
+            if was_taken {
+                return Some(Request { progress: RequestState::Lost, ..last });
+            }
+
+            *unconfirmed = attempt;
+            Some(Request { progress: RequestState::Taken, ..last })
         });
 
         let taken = taken.await.ok()??;
+        *lock(&self.unconfirmed) = None;
+
         let is_ours = taken.progress == RequestState::Taken && !was_taken;
         is_ours.then_some(TakenRequest { asked_at: taken.asked_at })
     }
