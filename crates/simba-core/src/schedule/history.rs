@@ -371,11 +371,17 @@ impl History {
         enabled < switched_off || was_written_earlier
     }
 
-    /// The latest scheduled time that has run or was skipped, if it is a time of this calendar.
+    /// The latest scheduled time that has run or was skipped, if it is a time of this calendar. The repaired
+    /// times that directly follow it count too.
     #[must_use]
     pub fn last_settled_of(&self, calendar: &impl Calendar) -> Option<PlannedInstant> {
         let last = self.runs.iter().filter(|run| !run.manual).map(Run::last_time).max()?;
-        contains(calendar, last).then_some(last)
+        if !contains(calendar, last) {
+            return None;
+        }
+
+        let is_settled = |time: &PlannedInstant| *time == last || self.repairs().any(|done| done == *time);
+        times_from(calendar, last).take_while(is_settled).last()
     }
 
     /// The latest scheduled time that has run, if it is a time of this calendar.
@@ -528,13 +534,22 @@ impl History {
         let kept = [failure, success, claimed, scheduled];
         for at in (Self::KEPT..self.runs.len()).rev().filter(|at| !kept.contains(&Some(*at))) {
             let dropped = self.runs.remove(at);
-            if dropped.is_repair() {
+            if dropped.is_repair() || self.makes_up_for_skip(&dropped) {
                 self.add_repair(dropped.scheduled);
             }
         }
 
         let oldest = self.scheduled_runs().map(|run| run.scheduled).min();
         self.repaired.retain(|time| Some(*time) >= oldest);
+    }
+
+    /// Whether a scheduled run has succeeded for a time that another entry counts as skipped. That happens if
+    /// a leader with a faster clock has given the time up.
+    fn makes_up_for_skip(&self, run: &Run) -> bool {
+        let skips_it = |other: &Run| {
+            other.outcome.is_skipped() && (other.scheduled..=other.last_time()).contains(&run.scheduled)
+        };
+        run.outcome == RunOutcome::Succeeded && !run.manual && self.scheduled_runs().any(skips_it)
     }
 
     /// Counts the outcome of the entry at this index.

@@ -119,6 +119,22 @@ impl Takeover<'_> {
         rest.or(self.waiting_run().map(|_| self.initial_delay.unwrap_or_default()))
     }
 
+    /// The token of the last claim, if its run was interrupted. A fixed delay restarts nothing and leaves the
+    /// ledger as it is, so the run could otherwise restart once the job has scheduled times again.
+    pub(super) fn given_up_by_delay(&self) -> Option<FencingToken> {
+        let plan = self.history.plan.as_ref()?;
+        let had_times = plan.pattern.parse::<When>().is_ok_and(|when| when.delay().is_none());
+
+        // What that leader has given up stays so until it has claimed another time.
+        let is_news = |run: &Run| plan.gave_up.is_none() || run.token >= plan.token;
+        match self.history.runs.iter().find(|run| !run.manual && !run.outcome.is_skipped()) {
+            Some(run) if had_times && run.outcome == RunOutcome::Interrupted && is_news(run) => {
+                Some(run.token)
+            }
+            _ => plan.gave_up,
+        }
+    }
+
     pub(super) fn switched_off_until(&self) -> Option<PlannedInstant> {
         let node = self.node?;
         if self.history.has_moved_to(node, self.defined_at) {

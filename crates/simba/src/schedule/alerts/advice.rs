@@ -29,7 +29,8 @@ pub enum Advice {
 }
 
 impl Advice {
-    pub(super) fn of(job: &ScheduleRecord, rules: Rules, now: PlannedInstant) -> Self {
+    /// `leads` says whether this node leads the job.
+    pub(super) fn of(job: &ScheduleRecord, rules: Rules, leads: bool, now: PlannedInstant) -> Self {
         let status = job.status(now);
         if status.is_running {
             return Self::Running;
@@ -41,7 +42,10 @@ impl Advice {
         // A fixed delay has no scheduled times to repeat.
         let has_times = job.when.as_ref().is_some_and(|when| when.delay().is_none());
         let is_behind = status.failures > 0 || !status.overdue.is_zero();
-        let lost = if has_times && is_behind { job.last_lost(rules.restarts, now) } else { None };
+
+        // Another node may have other settings, so only its record says that it has given a run up.
+        let may_restart = rules.restarts || !leads;
+        let lost = if has_times && is_behind { job.last_lost(may_restart, now) } else { None };
 
         match lost {
             Some(lost) => {

@@ -295,7 +295,8 @@ impl Alerts {
             // Advice must be fresh, and needs the ledger.
             let found = self.read(job).await;
             let rules = lock(&job.state).rules;
-            let advice = found.map_or(Advice::Unknown, |found| Advice::of(&found, rules, self.wall()));
+            let leads = self.term(job).is_some();
+            let advice = found.map_or(Advice::Unknown, |found| Advice::of(&found, rules, leads, self.wall()));
             let holders = self.holders(&advice).await.unwrap_or_default();
 
             let mut is_delivered = true;
@@ -574,12 +575,13 @@ impl Alerts {
             let covered = owed.map(|(changes, _)| changes).unwrap_or_default();
 
             let status = found.status(at);
+            let leads = self.term(job).is_some();
             let state = lock(&job.state);
             if !covered.is_empty() || status.failures > 0 || (status.overdue > grace && !status.is_running) {
                 behind.push(JobBehind {
                     name: job.name.clone(),
                     has_lost_run: state.record.is_lost && state.record.since >= began,
-                    advice: Advice::of(&found, state.rules, at),
+                    advice: Advice::of(&found, state.rules, leads, at),
                     covered,
                 });
             }

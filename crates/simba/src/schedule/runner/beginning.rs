@@ -112,6 +112,7 @@ impl Lead<'_> {
 
         let rest = takeover.rest_of_delay();
         let mut plan = self.recorded_plan(takeover.switched_off_until());
+        plan.gave_up = takeover.given_up_by_delay();
         plan.first_run = rest.and_then(|rest| later(self.now(), rest));
         self.journal.change(Change::Leads(self.term.clone(), Box::new(plan), None));
         Ok(rest)

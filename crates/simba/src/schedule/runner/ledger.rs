@@ -204,7 +204,13 @@ impl Lead<'_> {
                 return self.judge(agenda, planned, Claimed::Granted).await;
             }
 
+            let was_owed = agenda.first_owed().is_some();
             self.learn_pause(agenda).await?;
+
+            // A missed time may only have stood for the owed one. Without that, the policy decides about it.
+            if was_owed && agenda.first_owed().is_none() && !agenda.restarts(planned) {
+                return Ok(false);
+            }
 
             // Only a store that contradicts itself returns the same version again.
             if agenda.pause_version() == claim.version {

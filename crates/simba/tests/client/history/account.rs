@@ -127,6 +127,41 @@ async fn at_least_once_restarts_no_run_that_was_given_up() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_fixed_delay_gives_an_interrupted_run_up_for_good() {
+    let lab = Lab::new();
+    let paid = Paid::default();
+    let a = lab.killable_node("a");
+    drop(paid.start(job(&a.simba, EARLY).at_least_once()));
+    until(&lab, 32).await;
+    a.kill().await;
+
+    let b = lab.node("b");
+    let second = paid.start(job(&b, "500s after each run"));
+    until(&lab, 60).await;
+    paid.replace(job(&b, EARLY).at_least_once(), &second);
+
+    until(&lab, 100).await;
+    assert_eq!(paid.seen(), [30]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_new_frequency_does_not_catch_up_on_a_repaired_time() {
+    let lab = Lab::new();
+    let paid = Paid::default();
+    let a = lab.node("a");
+    let first = paid.start(job(&a, EARLY));
+    until(&lab, 60).await;
+    lab.run("the stop", first.stop()).await;
+
+    lab.clock.set_unix_millis(at(260).as_millis());
+    mark_done(&lab, 230).await.unwrap();
+    drop(paid.start(job(&a, "every 50s at 0s")));
+
+    until(&lab, 310).await;
+    assert_eq!(paid.seen(), [30, 300]);
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_repair_settles_only_its_own_time() {
     let lab = Lab::new();
     let paid = Paid::default();
