@@ -74,6 +74,8 @@ pub(crate) struct JobEvidence {
     pub(crate) lost_writes: Vec<Span>,
     /// It owes nothing from before these times.
     pub(crate) retirements: Vec<u64>,
+    /// The views from before the last of them. They still explain what became of the runs of that time.
+    pub(crate) retired_views: Vec<View>,
 }
 
 /// A job's entry in the jobs file.

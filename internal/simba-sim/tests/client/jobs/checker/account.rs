@@ -52,7 +52,7 @@ pub(super) fn listed_times_are_owed(job: &Job<'_>) -> Verdict {
                         && (job.is_paused_between(time - job.skew, run.start) || view.at < time + job.skew),
                 );
                 ensure!(
-                    job.is_excused(time, &[is_lost, is_skewed]),
+                    job.is_excused(time, &[is_lost, is_skewed, job.has_come_again(run)]),
                     "{run:?} was listed as final at {}",
                     view.at
                 );

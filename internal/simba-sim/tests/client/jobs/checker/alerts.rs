@@ -387,6 +387,7 @@ pub(super) fn advice_is_safe(job: &Job<'_>) -> Verdict {
             let exemptions = [
                 (Exemption::STORE_FORGOT, job.has_lost_write(time - job.skew, run.start.max(alert.at))),
                 (Exemption::CLOCK_WAS_WRONG, job.clock_of(run.node, alert.at) < time),
+                job.has_come_again(run),
             ];
             ensure!(
                 (run.start < alert.at && says_to_check) || job.is_excused(alert.at, &exemptions),

@@ -36,7 +36,8 @@ impl Job<'_> {
 
     /// Whether this first attempt is a restart, because an earlier term has claimed its time in vain.
     pub(super) fn restarts_a_claim(&self, run: &Attempt) -> bool {
-        let mut views = self.views_between(0, run.end.saturating_add(GRACE));
+        let until = run.end.saturating_add(GRACE);
+        let mut views = self.retired_views.iter().chain(&self.views).filter(|view| view.at < until);
         let has_two_entries =
             |view: &View| view.history.iter().filter(|entry| entry.scheduled == run.scheduled).count() > 1;
         let has_ended_term =
@@ -109,7 +110,10 @@ pub(super) fn skipped_times_do_not_run(job: &Job<'_>) -> Verdict {
             continue;
         }
 
-        ensure!(expectation != Expectation::Skipped, "the policy skips {run:?}");
+        ensure!(
+            expectation != Expectation::Skipped || job.is_excused(time, &[job.has_come_again(run)]),
+            "the policy skips {run:?}"
+        );
         ensure!(expectation != Expectation::Superseded, "a later time stands for {run:?}");
         ensure!(expectation != Expectation::Off, "the job was paused or off at the time of {run:?}");
         if let Expectation::Retired { at } = expectation {
@@ -134,11 +138,14 @@ pub(super) fn no_backlog_runs(job: &Job<'_>) -> Verdict {
             Missed::UpTo(most) => most.get() as usize,
             _ => 1,
         };
-        let later = job
-            .times
-            .iter()
-            .map(|time| time.at)
-            .filter(|time| *time > run.scheduled && settings.has_time(*time));
+        // A repair settles only its own time, and an expression counts once a leader has recorded it.
+        let could_run = |(time, expectation): &(u64, Expectation)| {
+            let is_repaired = job.repair_of(*time).is_some_and(|repair| repair.began <= run.start);
+            let is_unrecorded = *expectation == Expectation::Exempt(Exemption::FIRST_START);
+            settings.has_time(*time) && !is_repaired && !is_unrecorded
+        };
+        let later =
+            job.expected().filter(could_run).map(|(time, _)| time).filter(|time| *time > run.scheduled);
         if later.take_while(|time| time + LAG < now).take(most).count() < most {
             continue;
         }

@@ -31,6 +31,7 @@ impl Exemption {
         Self("excused: admitted before the command, and delayed by a fault");
     pub(super) const TAKEN_AND_LOST: Self = Self("excused: a trigger was taken, and its term ended");
     pub(super) const CLOCK_WAS_WRONG: Self = Self("excused: a clock was wrong");
+    pub(super) const CAME_AGAIN: Self = Self("excused: by a slower clock, a given-up time came again");
     pub(super) const NEW_TIMES: Self = Self("excused: the times of a new expression stand for it");
     pub(super) const UNRECORDED_EXPRESSION: Self =
         Self("excused: a fault kept its leaders from recording its expression");

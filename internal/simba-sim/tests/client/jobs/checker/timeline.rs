@@ -181,7 +181,8 @@ impl<'a> Job<'a> {
     }
 
     pub(super) fn has_entry(&self, time: u64, outcome: &str) -> bool {
-        self.entries.iter().any(|entry| entry.scheduled == time && entry.outcome == outcome)
+        let retired = self.retired_views.iter().flat_map(|view| &view.history);
+        self.entries.iter().chain(retired).any(|entry| entry.scheduled == time && entry.outcome == outcome)
     }
 
     /// Whether an entry for skipped times stands for this one. The entry does not name its expression, so

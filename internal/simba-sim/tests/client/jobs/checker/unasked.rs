@@ -19,6 +19,21 @@ impl Job<'_> {
         )
     }
 
+    /// Whether the time of this run had passed by a leader's clock, and was then in the future again: after a
+    /// takeover by a slower clock, or after a step back.
+    pub(super) fn has_come_again(&self, run: &Attempt) -> (Exemption, bool) {
+        let began = self.term_of(run).span.start;
+        let steps = self.world.nodes[run.node].clock.iter().map(|(at, _)| *at);
+        let mut moments = steps.filter(|at| (began..run.start).contains(at)).chain([began]);
+
+        let had_passed = |at: u64| {
+            let mut earlier = self.reigns.iter().filter(|reign| reign.span.start < at);
+            earlier.any(|reign| self.clock_of(reign.term.node, reign.span.end.min(at - 1)) >= run.scheduled)
+        };
+        let applies = moments.any(|at| self.clock_of(run.node, at) < run.scheduled && had_passed(at));
+        (Exemption::CAME_AGAIN, applies)
+    }
+
     /// Why the node of `run` may not know of this repair.
     fn excuses_repetition(&self, repair: Repair<'_>, run: &Attempt) -> bool {
         if self.is_retired_between(repair.began, run.start) {
@@ -122,6 +137,7 @@ pub(super) fn given_up_times_stay_settled(job: &Job<'_>) -> Verdict {
                     Exemption::CLOCK_WAS_WRONG,
                     job.clock_of(run.node, at) < time + super::obstacles::CLOCK_CHECK && job.skew > 0,
                 ),
+                job.has_come_again(run),
             ];
             ensure!(
                 job.is_excused(run.start, &exemptions),

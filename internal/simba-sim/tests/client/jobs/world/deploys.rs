@@ -103,7 +103,7 @@ impl World {
             let evidence = &mut self.scene.evidence().jobs[job];
             evidence.retirements.push(self.scene.now());
             evidence.alerts.clear();
-            evidence.views.clear();
+            evidence.retired_views.append(&mut evidence.views);
         }
 
         for host in hosts {

@@ -72,9 +72,13 @@ impl Course<'_> {
         // A handover keeps trying until the lease's deadline, and passes on the time that has come by then.
         let is_retried =
             job.health[last.term.node].disturbed.touches(last.span.end, last.span.end + job.world.precision);
+        // If a time was near, the later ones that come during the tries collapse into it.
+        let first = last.settings.next_after(last.span.end).unwrap_or(u64::MAX).min(self.time.at);
+        let still_tries = job.health[last.term.node].unrecorded.covers(last.span.end + LAG, from);
+        let passed_on = if still_tries { first } else { self.time.at };
         if is_retried
             && from < last.span.end + job.world.lease
-            && self.time.at < last.span.end + patience + self.skew + LAG
+            && passed_on < last.span.end + patience + self.skew + LAG
         {
             return Branches::either(Exemption::FAULTY_HANDOVER);
         }
