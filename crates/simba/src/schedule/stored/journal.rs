@@ -75,6 +75,11 @@ impl Change {
             }
             Self::Leads(..) => {}
             Self::StandsBy(pattern, started) => history.stand_by(pattern, *started),
+            // A term that ended before it recorded its plan settles nothing. Its successor would read the
+            // entry under the former expression, and skip the time that has taken the missed one's place.
+            Self::Run(run)
+                if run.outcome == RunOutcome::Missed
+                    && history.plan.as_ref().is_some_and(|plan| plan.token < run.token) => {}
             Self::Run(run) => history.record(run.clone()),
             Self::Waits(token, waiting) => history.set_waiting(*token, waiting.clone()),
             Self::Moves(token, moved) => history.set_moved(*token, *moved),
