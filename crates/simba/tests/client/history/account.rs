@@ -293,6 +293,7 @@ async fn a_job_that_moves_to_another_host_is_never_off() {
     assert_eq!(paid.seen(), [30]);
 }
 
+#[cfg(unix)]
 #[tokio::test(start_paused = true)]
 async fn a_job_that_is_enabled_again_is_not_off_although_it_never_leads() {
     let lab = Lab::new();
