@@ -32,6 +32,7 @@ const QUOTED: &[&str] = &[
     "examples/django/ledger/settings.py",
     "examples/django/ledger/views.py",
     "internal/xtask/programs/Cargo.toml",
+    "monitoring/prometheus.yml",
 ];
 
 /// Arguments with which a command cannot run on a private SQLite store, or opens a fixed port. Such a command
@@ -62,7 +63,7 @@ fn every_block_is_checked() {
             "sh" | "console" | "crontab" | "dockerfile" => check_script(&stage, &block),
             "ini" => check_unit(&block),
             "toml" => check_toml(&stage, &block),
-            "rs" | "py" => check_quote(&block),
+            "rs" | "py" | "yml" => check_quote(&block),
             "rust" | "rust,no_run" | "rust,test_harness" => {
                 let compiled = read("internal/simba-docs/src/lib.rs");
                 assert!(
