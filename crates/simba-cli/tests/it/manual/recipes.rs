@@ -56,13 +56,16 @@ fn only_a_holiday_is_skipped() {
     assert_eq!(service.end().out, "skipped: 2020-12-25 is a holiday\nsettled\n");
 }
 
+#[cfg(target_os = "linux")]
 #[test]
 fn a_one_off_job_works_only_in_its_year() {
     let stage = Stage::new();
     fs::write(stage.path("launch"), "echo $SIMBA_SCHEDULED_AT").unwrap();
-    let service = serve(&stage, &command_of("launch").replace("2027", "2020"));
+    let command = command_of("launch").replace("2027", "2020").replace("Europe/Berlin", "CET-1");
+    let service = serve(&stage, &command);
 
-    assert_eq!(run_for(&stage, "2020-03-15T09:00:00Z"), Some(0));
-    assert_eq!(run_for(&stage, "2021-03-15T09:00:00Z"), Some(0));
-    assert_eq!(service.end().out, "2020-03-15T09:00:00Z\nskipped: not 2020\n");
+    // In UTC, each of these is still in the year before.
+    assert_eq!(run_for(&stage, "2020-01-01T00:00:00+01:00"), Some(0));
+    assert_eq!(run_for(&stage, "2021-01-01T00:00:00+01:00"), Some(0));
+    assert_eq!(service.end().out, "2019-12-31T23:00:00Z\nskipped: not 2020\n");
 }
