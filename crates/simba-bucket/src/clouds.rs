@@ -62,6 +62,30 @@ pub(crate) fn open(config: &BucketConfig, env: &Settings) -> Result<(Clients, Ht
     }
 }
 
+/// The server to which [`open`] sends its requests, as `HOST:PORT` and a path. It is empty for the cloud's
+/// own one, and `None` if the settings are faulty.
+pub(crate) fn address(config: &BucketConfig, env: &Settings) -> Option<String> {
+    let server = match config.cloud {
+        Cloud::Amazon => amazon(config, env).ok()?.0.get_config_value(&AmazonS3ConfigKey::S3Endpoint),
+        Cloud::Google => google(config, env).ok()?.0.get_config_value(&GoogleConfigKey::BaseUrl),
+        Cloud::Azure => {
+            let (builder, _) = azure(config, env).ok()?;
+            let value = |key| builder.get_config_value(&key);
+
+            // Each account has its own containers.
+            let account = value(AzureConfigKey::AccountName).unwrap_or_default();
+            if value(AzureConfigKey::UseEmulator).is_some_and(|is_used| is_used == "true") {
+                return Some(format!("emulator/{account}"));
+            }
+            value(AzureConfigKey::Endpoint).or(Some(format!("https://{account}.blob.core.windows.net")))
+        }
+    };
+
+    let Some(server) = server else { return Some(String::new()) };
+    let url = endpoint(&server)?;
+    Some(format!("{}:{}{}", url.host_str()?, url.port_or_known_default()?, url.path().trim_end_matches('/')))
+}
+
 /// The bucket's own URL works as an endpoint, but leads to other objects. It is not refused, because leases
 /// may be stored there.
 fn warn_of_bucket_in(server: &Url, config: &BucketConfig) {

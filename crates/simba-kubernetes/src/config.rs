@@ -107,9 +107,16 @@ impl KubernetesConfig {
         ];
         let written = written.map(Option::unwrap_or_default).join("\n");
 
+        let resolved = |config: &kube::Config| {
+            Destination::new("kubernetes", [address(&config.cluster_url)])
+                .within(Some(&config.default_namespace))
+                .within(namespace.as_ref())
+        };
+
         let mut destination = Destination::new("kubernetes", cluster.into_iter().chain([written]))
             .within(kubernetes_namespace.as_ref())
-            .within(namespace.as_ref());
+            .within(namespace.as_ref())
+            .resolved(found.as_ref().map(resolved));
         destination.outside_credentials = Some("the credentials of a kubeconfig or a service account");
         destination.runs_named_plugin = found.is_some_and(|config| login::runs_named_plugin(self, &config));
         destination
@@ -124,6 +131,14 @@ impl KubernetesConfig {
     }
 
     simba_store::config_setters!(namespace);
+}
+
+/// `HOST:PORT`, and the path under which that host serves the cluster.
+fn address(server: &Uri) -> String {
+    let usual_port = if server.scheme_str() == Some("http") { 80 } else { 443 };
+    let port = server.port_u16().unwrap_or(usual_port);
+
+    format!("{}:{port}{}", server.host().unwrap_or_default(), server.path().trim_end_matches('/'))
 }
 
 #[cfg(test)]

@@ -16,6 +16,8 @@ pub struct Destination {
     servers: BTreeSet<String>,
     /// The kind of store, and all that selects the leases on its servers.
     scope: Vec<String>,
+    /// The same place with the values that the URL leaves to a file or to the environment.
+    resolved: Option<Box<Self>>,
     /// Whether the store uses a password command.
     pub takes_password: bool,
     /// Names credentials that the login takes from outside the URL, other than a password command.
@@ -30,6 +32,7 @@ impl Destination {
         Self {
             servers: servers.into_iter().map(|server| normalize(server.to_string())).collect(),
             scope: vec![kind.to_owned()],
+            resolved: None,
             takes_password: false,
             outside_credentials: None,
             runs_named_plugin: false,
@@ -40,6 +43,13 @@ impl Destination {
     /// so their order and form must stay.
     pub fn within(mut self, part: Option<impl Display>) -> Self {
         self.scope.push(part.map(|part| part.to_string()).unwrap_or_default());
+        self
+    }
+
+    /// Adds the place to which the URL leads in this process, if that depends on more than the URL, as on a
+    /// kubeconfig. Two destinations that both have one are compared only by that.
+    pub fn resolved(mut self, place: Option<Self>) -> Self {
+        self.resolved = place.map(Box::new);
         self
     }
 
@@ -56,16 +66,29 @@ impl Destination {
     /// Whether both lead to the same leases. One common server is enough, because a URL need not list all.
     #[must_use]
     pub fn is_same_store(&self, other: &Self) -> bool {
-        self.scope == other.scope && !self.servers.is_disjoint(&other.servers)
+        let (one, other) = self.comparable(other);
+        one.scope == other.scope && !one.servers.is_disjoint(&other.servers)
     }
 
     /// Whether this is the same store, with no server that the other one lacks.
     #[must_use]
     pub fn is_part_of(&self, other: &Self) -> bool {
-        self.is_same_store(other) && self.servers.is_subset(&other.servers)
+        let (one, other) = self.comparable(other);
+        one.is_same_store(other) && one.servers.is_subset(&other.servers)
     }
 
-    /// Texts for a comparison in another process. Two destinations share one if they are the same store.
+    /// A process that cannot read its kubeconfig, for example, has only the URL.
+    fn comparable<'a>(&'a self, other: &'a Self) -> (&'a Self, &'a Self) {
+        self.resolved.as_deref().zip(other.resolved.as_deref()).unwrap_or((self, other))
+    }
+
+    /// Like [`keys`](Self::keys), for the [resolved](Self::resolved) place. Empty if there is none.
+    pub fn resolved_keys(&self) -> impl Iterator<Item = String> {
+        self.resolved.iter().flat_map(|place| place.keys())
+    }
+
+    /// Texts for a comparison in another process. Two destinations share one if they are the same store. If
+    /// both have [`resolved_keys`](Self::resolved_keys), compare those instead.
     pub fn keys(&self) -> impl Iterator<Item = String> {
         self.servers.iter().map(|server| format!("{server}\0{}", self.scope.join("\0")))
     }

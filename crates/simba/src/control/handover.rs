@@ -66,6 +66,9 @@ type Kept = (LeaseName, String);
 
 impl RequestHandler {
     pub(super) fn new(client: &Arc<Shared>, location: Option<Location>) -> Self {
+        if let Some(location) = &location {
+            location.resolve();
+        }
         Self { client: Arc::clone(client), location, unconfirmed_until: Arc::default() }
     }
 
