@@ -107,8 +107,15 @@ impl GivenUrls {
             let (before, _) = value.split_once("://")?;
             let prefix = before.trim_end_matches(is_in_scheme);
 
+            let url = &value[prefix.len()..];
             let is_shell_command = prefix.trim_start().contains(' ');
-            (!is_shell_command).then(|| value[prefix.len()..].to_owned())
+            if !is_shell_command {
+                return Some(url.to_owned());
+            }
+
+            // More words may follow the URL, so only its login is known. A quote may be part of that.
+            let login = &url[..=url.rfind('@')?];
+            login.contains(QUOTES).then(|| login.to_owned())
         };
 
         let mut urls: Vec<String> = values.into_iter().filter_map(url_in).collect();
@@ -160,7 +167,8 @@ fn url_length(text: &str, quote: Option<char>) -> usize {
 
     // A quote is part of the login if an @ follows in the same word.
     let first_word = text.split([' ', '\n']).next().unwrap_or_default();
-    let end = end_from(first_word.rfind('@').unwrap_or(0));
+    let at = quote.and_then(|quote| last_at_in_quotes(text, quote)).or(first_word.rfind('@'));
+    let end = end_from(at.unwrap_or(0));
     if !hide_in_url(&text[..end]).ends_with(HIDDEN) {
         return end;
     }
@@ -168,6 +176,18 @@ fn url_length(text: &str, quote: Option<char>) -> usize {
     let rest_of_line = text[end..].split('\n').next().unwrap_or_default();
     let last = rest_of_line.rfind(|c| c == '@' || Some(c) == quote);
     end_from(end + last.unwrap_or(0))
+}
+
+/// Finds the @ that ends the login of a quoted URL. A password may look like a port or a host, followed by
+/// the closing quote. So this is the last @ before the next URL whose own word has that quote.
+fn last_at_in_quotes(text: &str, quote: char) -> Option<usize> {
+    let starts_url = |at: &usize| text[..*at].trim_end_matches(is_in_scheme).ends_with([' ', '\n', quote]);
+    let next_url = text.match_indices("://").map(|(at, _)| at).find(starts_url);
+    let text = &text[..next_url.unwrap_or(text.len())];
+
+    let has_quote =
+        |at: &usize| text[*at..].split([' ', '\n']).next().is_some_and(|word| word.contains(quote));
+    text.rmatch_indices('@').map(|(at, _)| at).find(has_quote)
 }
 
 #[cfg(test)]
@@ -213,6 +233,10 @@ mod tests {
 
         let text = "invalid value 'redis://:s3cret@host/x' for '<NAME>': \"a/b\" at me@home: 'no'";
         assert_eq!(hide_in_text(text), text.replace("s3cret", "***"));
+        let command = "psql postgres://app:12' s3cret@db/app -c vacuum";
+        let shown = GivenUrls::among([command.to_owned()]).hide_in(&format!("cannot find {command:?}"));
+        assert_eq!(shown, "cannot find \"psql postgres://app:***@db/app -c vacuum\"");
+
         let text = "unexpected argument 'postgres://app:s3 cr@et@db/app' found, and redis://:s3cret@h too";
         assert_eq!(
             hide_in_text(text),

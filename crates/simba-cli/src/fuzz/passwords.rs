@@ -8,7 +8,7 @@ use crate::{
     settings::Settings,
 };
 
-/// Each password begins and ends with this.
+/// Each password ends with this, and many begin with it.
 const CANARY: &str = "tiger";
 
 /// Parts of a password that look like its end.
@@ -38,10 +38,13 @@ fn url_with_password(rng: &mut Rng) -> String {
     let url = rng.choice(URLS).unwrap();
     let mut middle: String = (0..rng.u8(..4)).map(|_| any_char(rng)).collect();
 
+    // Before a quote or a space, nothing and digits look like a port.
+    let start = rng.choice([CANARY, CANARY, "", "12"]).unwrap();
+
     for _ in 0..rng.u8(..3) {
         middle += rng.choice(FALSE_ENDS).unwrap();
     }
-    url.replace("{}", &format!("{CANARY}{middle}{CANARY}"))
+    url.replace("{}", &format!("{start}{middle}{CANARY}"))
 }
 
 fn assert_hidden(output: &str) {
@@ -64,10 +67,14 @@ fn redaction_leaves_no_part_of_a_password() {
             quoted.iter().for_each(|text| assert_hidden(&given.hide_in(text)));
         }
 
-        // In the text of another program, nothing tells a quote and a space from the end of the URL.
-        let is_ambiguous = url.contains(['\'', '"']) && url.contains([' ', '\n']);
+        // A URL from a file is not among the given ones. Simba quotes it in the first way.
+        let [escaped, verbatim] = &quoted;
+        assert_hidden(&hide_in_text(escaped));
+
+        // Behind a parameter, a quote at the end of a line may well close the URL.
+        let is_ambiguous = url.contains('=') && url.contains('\'') && url.contains('\n');
         if !is_ambiguous {
-            quoted.iter().for_each(|text| assert_hidden(&hide_in_text(text)));
+            assert_hidden(&hide_in_text(verbatim));
         }
     });
 }
