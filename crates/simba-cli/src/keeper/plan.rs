@@ -15,7 +15,7 @@ use crate::{
     exit::{CONFIG, Exit, USAGE},
     guard::{Children, CommandSpec, KillTiming, Launch, Stdin, signal_from_name},
     log, sd_notify,
-    settings::{PAGE_PASSWORD, PARENT_STORE, PASSWORD_COMMAND, Settings},
+    settings::{PAGE_PASSWORD, PARENT_MARKS, PARENT_STORE, PASSWORD_COMMAND, Settings},
     watchdog,
 };
 
@@ -194,11 +194,16 @@ impl Plan {
             ("SIMBA_NAMESPACE", Some(namespace)),
             ("SIMBA_URL", url),
             (PARENT_STORE, settings.parent_store()),
+            (PARENT_MARKS, Some(settings.parent_marks(self.keep_url))),
             (PASSWORD_COMMAND, settings.client.password_command.clone().filter(|_| self.keep_url)),
             (sd_notify::SOCKET, None),
             (PAGE_PASSWORD, None),
         ]);
         env.extend(watchdog::VARIABLES.map(|name| (name, None)));
+        if self.keep_url {
+            // Beside SIMBA_URL it would name a second store.
+            env.push(("SIMBA_URL_FILE", None));
+        }
 
         CommandSpec {
             command: self.command.clone(),

@@ -31,6 +31,9 @@ pub(crate) const PASSWORD_COMMAND: &str = "SIMBA_PASSWORD_COMMAND";
 /// parent's store if that is the parent's default file too, and otherwise only a word.
 pub(crate) const PARENT_STORE: &str = "SIMBA_PARENT_STORE";
 
+/// The variable by which a `simba` in a command compares its store with that of its parent.
+pub(crate) const PARENT_MARKS: &str = "SIMBA_PARENT_MARKS";
+
 const fn key(name: &'static str, env: &'static str, flag: &'static str, given: Given) -> Key {
     Key { name, env, flag, given }
 }

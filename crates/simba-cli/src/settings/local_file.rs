@@ -1,28 +1,25 @@
-//! What `./simba.toml` may do when it names the store.
-//!
-//! Nobody has asked for that file: it may have come with a checkout, or another user may have left it in a
-//! shared directory. Its URL could start a program, or send credentials to any server. Ignoring the file
-//! would select another store, so such a URL is refused.
+//! Finds out what a login would use, if `./simba.toml` names the store.
 
 use std::{
     env,
-    fs::{self, File},
+    fs::File,
     io,
     os::unix::fs::MetadataExt,
-    path::Path,
+    path::{Path, PathBuf},
 };
 
-use nix::unistd::{Group, User, geteuid};
 use simba::Destination;
+
+use super::{ownership::Ownership, rule::Login};
+use crate::secret::hide_in_url;
 
 pub(super) const NAME: &str = "simba.toml";
 
 /// The settings file in the working directory, which supplies `url` or `url_file`.
 #[derive(Clone, Debug)]
 pub(super) struct LocalFile {
-    owner: u32,
-    /// Whether somebody besides this user and root can have written it.
-    is_foreign: bool,
+    pub(super) path: PathBuf,
+    pub(super) ownership: Ownership,
     pub(super) password_command: Option<PasswordCommand>,
 }
 
@@ -35,63 +32,53 @@ pub(super) enum PasswordCommand {
 }
 
 impl LocalFile {
-    /// Asks the opened file, which nobody can swap meanwhile.
-    pub(super) fn of(file: &File) -> io::Result<Self> {
-        let link_owner = fs::symlink_metadata(NAME)?.uid();
-        let is_foreign = is_foreign(file)? || !is_us_or_root(link_owner);
+    /// Examines the URL as it is written in this file, or in its `url_file`.
+    pub(super) fn login(&self, url: &str, url_file: Option<&Path>) -> Result<Login, String> {
+        let is_private = |path: &Path| !self.author_can_read(path).unwrap_or(false);
+        let has_private_password = hide_in_url(url) != url && url_file.is_some_and(is_private);
 
-        Ok(Self { owner: file.metadata()?.uid(), is_foreign, password_command: None })
-    }
-
-    /// Checks the URL as it is written in this file, or in its `url_file`.
-    pub(super) fn check(&self, url: &str) -> Result<(), String> {
         // These have no login.
         let is_local = |url: String| url.starts_with("sqlite:") || url.starts_with("memory:");
         if simba::usual_url(url).is_ok_and(is_local) {
-            return Ok(());
+            return Ok(Login { has_private_password, ..Login::default() });
         }
 
         // Whether a URL is valid can depend on files, so an invalid one must not get a second chance.
         let Some(destination) = simba::destination(url, None) else {
-            let why = simba::store_schema(url).err();
-            return Err(why.map_or_else(|| refusal("its URL cannot be checked"), |why| why.to_string()));
+            let why = simba::store_schema(url).err().map(|why| why.to_string());
+            return Err(why.unwrap_or_else(|| {
+                format!(
+                    "this URL cannot be checked; if you trust its file, pass --config {}",
+                    self.path.display()
+                )
+            }));
         };
 
-        if destination.runs_named_plugin {
-            return Err(refusal("its kubeconfig would run a credential plugin"));
-        }
-
         let command = self.password_command.as_ref().filter(|_| destination.takes_password);
-        let credentials =
-            command.map(|_| "the output of password_command").or(destination.outside_credentials);
-        if let Some(credentials) = credentials.filter(|_| self.is_foreign) {
-            return Err(refusal(&format!(
-                "another user can write it, and its store would get {credentials}"
-            )));
-        }
+        let has_password_of_other_store = match command {
+            // One more server in the URL would get the password too.
+            Some(PasswordCommand::For(meant)) => {
+                !meant.as_ref().is_some_and(|meant| destination.is_part_of(meant))
+            }
+            Some(PasswordCommand::ForAnyStore) | None => false,
+        };
 
-        // One more server in the URL would get the password too.
-        if let Some(PasswordCommand::For(meant)) = command
-            && !meant.as_ref().is_some_and(|meant| destination.is_part_of(meant))
-        {
-            return Err(refusal("it would get the password_command of a file that names another store"));
-        }
-        Ok(())
+        Ok(Login {
+            runs_named_plugin: destination.runs_named_plugin,
+            outside_credentials: command
+                .map(|_| "the output of password_command")
+                .or(destination.outside_credentials),
+            has_password_of_other_store,
+            has_private_password,
+        })
     }
 
-    /// Checks a `url_file` that holds a password. The author of this file must be able to know that anyway.
-    pub(super) fn check_secret_file(&self, path: &Path) -> Result<(), String> {
-        if !self.is_foreign || self.author_can_read(path).unwrap_or(false) {
-            return Ok(());
-        }
-        Err(refusal("another user can write it, and its url_file holds somebody else's password"))
-    }
-
+    /// Whether the author of this file can know the content of another one anyway.
     fn author_can_read(&self, path: &Path) -> io::Result<bool> {
         let path = path.canonicalize()?;
         let file = File::open(&path)?;
-        let about = file.metadata()?;
-        if about.uid() == self.owner && is_foreign(&file)? {
+        let ownership = Ownership::of(&file, &path)?;
+        if ownership.owner == self.ownership.owner && ownership.is_foreign() {
             return Ok(true);
         }
 
@@ -100,36 +87,6 @@ impl LocalFile {
         let mut directories = path.ancestors().skip(1).take_while(|directory| !here.starts_with(directory));
         let is_open = |directory: &Path| directory.metadata().is_ok_and(|about| about.mode() & 0o001 != 0);
 
-        Ok(about.mode() & 0o004 != 0 && directories.all(is_open))
+        Ok(ownership.mode & 0o004 != 0 && directories.all(is_open))
     }
-}
-
-fn refusal(why: &str) -> String {
-    format!(
-        "cannot use the store of the file in the working directory, because {why}; if you trust that file, pass --config {NAME}, \
-         and otherwise name your own with --config"
-    )
-}
-
-pub(super) fn is_us_or_root(user: u32) -> bool {
-    [0, geteuid().as_raw()].contains(&user)
-}
-
-fn is_foreign(file: &File) -> io::Result<bool> {
-    let about = file.metadata()?;
-
-    // With an ACL, the group's bits stand for further users and groups.
-    let has_acl = || rustix::fs::fgetxattr(file, "system.posix_acl_access", &mut [0_u8; 0]).is_ok();
-    let group_can_write = about.mode() & 0o020 != 0 && (has_acl() || !is_private_group(about.gid()));
-    let all_can_write = about.mode() & 0o002 != 0;
-
-    Ok(!is_us_or_root(about.uid()) || group_can_write || all_can_write)
-}
-
-/// Many systems give each user a group of the same name, and a umask that lets this group write.
-fn is_private_group(id: u32) -> bool {
-    let Ok(Some(user)) = User::from_uid(geteuid()) else { return false };
-    let Ok(Some(group)) = Group::from_gid(id.into()) else { return false };
-
-    group.gid == user.gid && group.name == user.name && group.mem.iter().all(|member| *member == user.name)
 }

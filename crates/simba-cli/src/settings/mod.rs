@@ -1,10 +1,17 @@
 //! The settings: from a flag, an environment variable, `./simba.toml`, the user's file, `/etc/simba.toml` or
 //! the default, in this order. All faults are found before anything else happens.
+//!
+//! `rule` decides what each source may do. `sources`, `ownership`, `local_file` and `parent` collect the
+//! facts for it.
 
 mod environment;
+mod finding;
 mod keys;
 mod local_file;
+mod ownership;
+mod parent;
 mod paths;
+mod rule;
 mod sources;
 
 use std::{
@@ -18,7 +25,8 @@ use rustix::{
     io::Errno,
 };
 use simba::{
-    ClientSettings, NodeLabel, StoreOptions, Timing, TimingError, backend::trim_url, sqlite::SqliteConfig,
+    ClientSettings, Destination, NodeLabel, StoreOptions, Timing, TimingError, backend::trim_url,
+    sqlite::SqliteConfig,
 };
 
 use crate::{
@@ -29,11 +37,13 @@ use crate::{
     secret::hide_in_url,
 };
 use environment::foreign_value;
-pub(crate) use keys::{PAGE_PASSWORD, PARENT_STORE, PASSWORD_COMMAND};
+pub(crate) use keys::{PAGE_PASSWORD, PARENT_MARKS, PARENT_STORE, PASSWORD_COMMAND};
 use local_file::{LocalFile, PasswordCommand};
+use parent::Parent;
 use paths::{SettingsFile, whole_path, whole_url};
 pub(crate) use paths::{read_jobs_file, read_text};
-use sources::{FOR_ALL_USERS, SourcedText, Sources};
+use rule::{Kind, Login, SourcedText};
+use sources::{FOR_ALL_USERS, Sources};
 
 /// A setting for people, without passwords.
 #[derive(Clone, Debug, PartialEq, Eq, serde::Serialize)]
@@ -61,6 +71,8 @@ pub(crate) struct Settings {
     pub(crate) url: String,
     /// Whether the user named no store.
     pub(crate) url_is_default: bool,
+    /// Where the URL led at the start.
+    destination: Option<Destination>,
     /// The settings that the library reads. The CLI adds its defaults in the fields below.
     pub(crate) client: ClientSettings,
     /// The file with the URL, if it can be read again.
@@ -79,21 +91,19 @@ pub(crate) struct Settings {
 impl Settings {
     /// Reads all settings, or returns all faults.
     pub(crate) fn load(global: &Global) -> Result<Self, Exit> {
-        let settings = Self::load_for_report(global)?;
-
-        let parent = env::var(PARENT_STORE).unwrap_or_default();
-        if settings.url_is_default && !parent.is_empty() && parent != settings.url {
-            let text = "this command runs under another simba, but has no settings for its store, and a private store would exclude \
-                        nobody; give the outer simba --keep-url, or this one --url or --config";
-            return Err(Exit::new(USAGE, text));
-        }
-        Ok(settings)
+        Self::load_under(global, &Parent::of_this_process())
     }
 
     /// Like [`load`](Self::load), for a command that neither reads nor takes leases. It may run under another
     /// `simba` without knowing the store.
     pub(crate) fn load_for_report(global: &Global) -> Result<Self, Exit> {
-        Self::from_sources(Sources::read(global)).inspect(|settings| settings.warn_of_kubectl_flag(global))
+        Self::load_under(global, &Parent::of_this_process().with_any_store())
+    }
+
+    fn load_under(global: &Global, parent: &Parent) -> Result<Self, Exit> {
+        let settings = Self::from_sources(Sources::read(global, parent), parent)?;
+        settings.warn_of_kubectl_flag(global);
+        Ok(settings)
     }
 
     /// Like [`load`](Self::load), for a command that does not contact the store. The host's settings file may
@@ -109,11 +119,12 @@ impl Settings {
             global.config = Some("/dev/null".into());
         }
 
-        let mut sources = Sources::read(&global);
+        let parent = Parent::of_this_process().with_any_store();
+        let mut sources = Sources::read(&global, &parent);
         if sources.get("url_file").is_some_and(|file| place_of(file).is_ok_and(|path| is_closed(&path))) {
-            sources.remove("url_file");
+            sources.ignore("url_file");
         }
-        Self::from_sources(sources)
+        Self::from_sources(sources, &parent)
     }
 
     fn warn_of_kubectl_flag(&self, global: &Global) {
@@ -132,13 +143,20 @@ impl Settings {
     }
 
     /// A wrong value counts as a missing one until the end, so that the user gets all faults at once.
-    fn from_sources(mut sources: Sources) -> Result<Self, Exit> {
-        let local_file = take_local_file(&mut sources);
-        let (url, url_origin) = find_url(&mut sources, local_file.as_ref()).unwrap_or_default();
+    fn from_sources(mut sources: Sources, parent: &Parent) -> Result<Self, Exit> {
+        let local_file = local_file_with_store(&sources);
+        let FoundUrl { url, origin: url_origin, login } =
+            find_url(&mut sources, local_file.as_ref()).unwrap_or_default();
+        let destination = simba::destination(&url, None);
+
+        sources.situation.login = login;
+        sources.situation.is_sqlite = url.starts_with("sqlite:");
+        sources.situation.nesting = parent.nesting(&url, destination.as_ref());
+        let is_allowed = apply_rule(&mut sources);
+
         let (client, timing) = read_client(&mut sources);
-        let options = client.store_options();
-        if let Some(origin) = &url_origin {
-            check_url(&url, origin, options, &mut sources);
+        if is_allowed && let Some(origin) = &url_origin {
+            check_url(&url, origin, client.store_options(), &mut sources);
         }
 
         let ClientSettings { store_id, namespace, password_command, .. } = &client;
@@ -185,6 +203,7 @@ impl Settings {
         Ok(Self {
             url,
             url_is_default: url_origin.is_none(),
+            destination,
             client,
             url_file,
             local_file,
@@ -260,9 +279,19 @@ impl Settings {
         Some(default.filter(is_own).unwrap_or_else(|| "shared".to_owned()))
     }
 
+    /// The value of [`PARENT_MARKS`] for a command.
+    pub(crate) fn parent_marks(&self, passes_url: bool) -> String {
+        // The links in the path of a file can be followed only once it exists.
+        let is_sqlite = self.url.starts_with("sqlite:");
+        let destination =
+            if is_sqlite { simba::destination(&self.url, None) } else { self.destination.clone() };
+
+        parent::marks(destination.as_ref(), is_sqlite, passes_url)
+    }
+
     /// The URL as its file has it now. The one of the start if there is no file, or it cannot be read.
     pub(crate) fn url_now(&self) -> String {
-        let now = self.url_file.as_deref().and_then(|path| read_url(path, self.local_file.as_ref()).ok());
+        let now = self.url_file.as_deref().and_then(|path| reload_url(path, self.local_file.as_ref()).ok());
         now.unwrap_or_else(|| self.url.clone())
     }
 
@@ -273,30 +302,52 @@ impl Settings {
 
         match self.url_file.clone() {
             Some(path) => {
-                options.renewed_url(move || read_url(&path, local_file.as_ref()).map_err(io::Error::other))
+                options.renewed_url(move || reload_url(&path, local_file.as_ref()).map_err(io::Error::other))
             }
             None => options,
         }
     }
 }
 
-/// `./simba.toml` if it names the store, with the password command that it would get.
-fn take_local_file(sources: &mut Sources) -> Option<LocalFile> {
-    let mut local_file = sources.local_file.take()?;
+/// Records the refusals of the rule, and prints its warnings. Returns whether it has refused nothing.
+fn apply_rule(sources: &mut Sources) -> bool {
+    let mut is_allowed = true;
+    for finding in rule::judge(&sources.situation) {
+        if finding.is_refusal() {
+            sources.refuse(finding.to_string());
+            is_allowed = false;
+        } else {
+            log::warn(finding);
+        }
+    }
+    is_allowed
+}
 
-    local_file.password_command = sources.get("password_command").map(|_| {
-        let url = match &sources.store_of_password {
-            None => return PasswordCommand::ForAnyStore,
-            Some(("url", url)) => Ok(url.text.clone()),
-            Some((_, file)) => place_of(file).and_then(|path| read_url(&path, None)),
+/// `./simba.toml` if it names the store, with the password command that it would get.
+fn local_file_with_store(sources: &Sources) -> Option<LocalFile> {
+    let source = sources.situation.source_of("url").filter(|source| source.kind == Kind::Local)?;
+
+    let password_command = sources.situation.source_of("password_command").map(|of_password| {
+        let url = match (of_password.values.get("url"), of_password.values.get("url_file")) {
+            (None, None) => return PasswordCommand::ForAnyStore,
+            (Some(url), _) => Ok(url.text.clone()),
+            (None, Some(file)) => place_of(file).and_then(|path| reload_url(&path, None)),
         };
         PasswordCommand::For(url.ok().and_then(|url| simba::destination(&url, None)))
     });
-    Some(local_file)
+    Some(LocalFile { path: source.path.clone(), ownership: source.ownership, password_command })
 }
 
-/// The store's URL, and its origin if the user named it.
-fn find_url(sources: &mut Sources, local_file: Option<&LocalFile>) -> Option<(String, Option<String>)> {
+#[derive(Default)]
+struct FoundUrl {
+    url: String,
+    /// `None` if the user named no store.
+    origin: Option<String>,
+    /// Known only if the store comes from `./simba.toml`.
+    login: Login,
+}
+
+fn find_url(sources: &mut Sources, local_file: Option<&LocalFile>) -> Option<FoundUrl> {
     match (sources.get("url").cloned(), sources.get("url_file").cloned()) {
         (Some(url), Some(file)) => {
             sources.refuse(format!(
@@ -305,21 +356,19 @@ fn find_url(sources: &mut Sources, local_file: Option<&LocalFile>) -> Option<(St
             ));
             None
         }
-        (Some(found), None) => {
-            let url = sources.parse("url", |url| {
-                local_file.map_or(Ok(()), |file| file.check(url))?;
-                whole_url(url, found.file.as_ref())
-            })?;
-            Some((url, Some(found.origin)))
-        }
+        (Some(found), None) => sources.parse("url", |url| {
+            let login = local_file.map(|file| file.login(url, None)).transpose()?.unwrap_or_default();
+            let url = whole_url(url, found.file.as_ref())?;
+            Ok::<_, String>(FoundUrl { url, origin: Some(found.origin), login })
+        }),
         (None, Some(file)) => {
-            let url = sources.parse("url_file", |_| read_url(&place_of(&file)?, local_file))?;
-            Some((url, Some(format!("{} ({})", file.origin, file.text))))
+            let (url, login) = sources.parse("url_file", |_| read_url(&place_of(&file)?, local_file))?;
+            Some(FoundUrl { url, origin: Some(format!("{} ({})", file.origin, file.text)), login })
         }
         (None, None) => {
             let text = "there is no home directory for the default store; use --url sqlite:/path/to.db, or set SIMBA_URL or HOME";
             let path = default_store().ok_or_else(|| sources.refuse(text)).ok()?;
-            Some((SqliteConfig::new(path).url(), None))
+            Some(FoundUrl { url: SqliteConfig::new(path).url(), ..FoundUrl::default() })
         }
     }
 }
@@ -329,8 +378,16 @@ fn place_of(file: &SourcedText) -> Result<PathBuf, String> {
     whole_path(Path::new(&file.text), file.file.as_ref())
 }
 
+/// Like [`read_url`], after the rule has judged the sources.
+fn reload_url(path: &Path, named_by: Option<&LocalFile>) -> Result<String, String> {
+    let (url, login) = read_url(path, named_by)?;
+
+    let refusal = named_by.and_then(|file| rule::judge_login(&login, &file.path, &file.ownership));
+    refusal.map_or(Ok(url), |finding| Err(finding.to_string()))
+}
+
 /// Reads the first line of a file.
-fn read_url(path: &Path, named_by: Option<&LocalFile>) -> Result<String, String> {
+fn read_url(path: &Path, named_by: Option<&LocalFile>) -> Result<(String, Login), String> {
     // Before the file is read: a pipe is gone then.
     let file = SettingsFile::of_url(path);
     let text = read_text(path).map_err(|error| format!("cannot read {path:?}: {error}"))?;
@@ -339,13 +396,8 @@ fn read_url(path: &Path, named_by: Option<&LocalFile>) -> Result<String, String>
         return Err(format!("the first line of {path:?} is empty; put the store's URL there"));
     }
 
-    if let Some(local_file) = named_by {
-        local_file.check(line)?;
-        if hide_in_url(line) != line {
-            local_file.check_secret_file(path)?;
-        }
-    }
-    whole_url(line, file.as_ref())
+    let login = named_by.map(|local_file| local_file.login(line, Some(path))).transpose()?;
+    Ok((whole_url(line, file.as_ref())?, login.unwrap_or_default()))
 }
 
 /// Checks a URL without connecting to the store or creating it.
@@ -403,8 +455,8 @@ impl Settings {
     /// The settings of one file, whatever the environment says.
     pub(crate) fn of_file(text: &str) -> Result<Self, Exit> {
         let mut sources = Sources::default();
-        sources.add_file(Path::new("simba.toml"), text, false, false);
-        Self::from_sources(sources)
+        sources.add_file(rule::Source { path: "simba.toml".into(), ..rule::Source::new(Kind::User) }, text);
+        Self::from_sources(sources, &Parent::default())
     }
 }
 

@@ -7,13 +7,10 @@ use std::{
     env,
     fs::{self, File},
     io::{self, Read},
-    os::unix::fs::MetadataExt,
     path::{Path, PathBuf, absolute},
 };
 
 use simba::{backend::trim_url, sqlite::SqliteConfig, usual_url};
-
-use super::local_file::is_us_or_root;
 
 /// The file in which a setting is written.
 #[derive(Clone, Debug)]
@@ -47,15 +44,6 @@ pub(crate) fn read_text(path: &Path) -> io::Result<String> {
 
 pub(crate) fn read_jobs_file(path: &Path) -> io::Result<String> {
     read_up_to(File::open(path)?, LARGEST_JOBS_FILE)
-}
-
-/// Also returns whether only this user and root can have written the file. It asks the opened file, which
-/// nobody can swap meanwhile.
-pub(super) fn read_trusted(path: &Path) -> io::Result<(String, bool)> {
-    let file = File::open(path)?;
-    let about = file.metadata()?;
-    let is_trusted = is_us_or_root(about.uid()) && about.mode() & 0o022 == 0;
-    Ok((read_opened(file)?, is_trusted))
 }
 
 pub(super) fn read_opened(file: File) -> io::Result<String> {

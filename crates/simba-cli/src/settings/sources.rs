@@ -1,7 +1,6 @@
 //! Where settings come from: flags, environment variables and files.
 
 use std::{
-    collections::BTreeMap,
     env,
     fmt::Display,
     fs::File,
@@ -17,8 +16,11 @@ use simba::{
 use super::{
     environment::{foreign_value, misspelled, unless_foreign},
     keys::KEYS,
-    local_file::{self, LocalFile},
-    paths::{SettingsFile, read_opened, read_trusted},
+    local_file,
+    ownership::Ownership,
+    parent::Parent,
+    paths::{SettingsFile, read_opened},
+    rule::{Kind, STORE, Situation, Source, SourcedText},
 };
 use crate::{
     args::Global,
@@ -26,54 +28,41 @@ use crate::{
     exit::{Exit, USAGE},
 };
 
-/// A value as it was written, and where.
-#[derive(Clone, Debug)]
-pub(super) struct SourcedText {
-    pub(super) text: String,
-    /// The flag, the variable, or the file and its line.
-    pub(super) origin: String,
-    pub(super) file: Option<SettingsFile>,
-}
-
 /// The most faults to print. A file that is none of settings has one in each line.
 const MOST_FAULTS: usize = 100;
 
 /// The most bytes of one value. The URL of a cluster names each of its servers.
 const LONGEST_VALUE: usize = 16 * 1_024;
 
-/// The settings that name the store. A source that has one of them overrides both in weaker sources.
-const STORE: [&str; 2] = ["url", "url_file"];
-
-/// Settings by their keys.
-type Source = BTreeMap<&'static str, SourcedText>;
-
-/// The strongest value of each setting, and the faults of all sources.
+/// All sources, and the faults in them.
 #[derive(Default)]
 pub(super) struct Sources {
-    found: Source,
+    pub(super) situation: Situation,
+    /// A setting that counts as missing.
+    ignored: Option<&'static str>,
     faults: Vec<Exit>,
-    /// `./simba.toml`, if the store comes from there.
-    pub(super) local_file: Option<LocalFile>,
-    /// The `url` or `url_file` in the source of the password command, even if another source overrides it.
-    pub(super) store_of_password: Option<(&'static str, SourcedText)>,
 }
 
 impl Sources {
     /// Reads all sources, the strongest first.
-    pub(super) fn read(global: &Global) -> Self {
+    pub(super) fn read(global: &Global, parent: &Parent) -> Self {
         let mut sources = Self::default();
         sources.add_flags(global);
-        sources.add_environment();
-        sources.add_files(global);
+        sources.add_environment(parent);
+        sources.add_files(global, parent);
         sources
     }
 
+    /// The value in effect.
     pub(super) fn get(&self, name: &str) -> Option<&SourcedText> {
-        self.found.get(name)
+        if self.ignored == Some(name) {
+            return None;
+        }
+        self.situation.source_of(name)?.values.get(name)
     }
 
-    pub(super) fn remove(&mut self, name: &str) {
-        self.found.remove(name);
+    pub(super) fn ignore(&mut self, name: &'static str) {
+        self.ignored = Some(name);
     }
 
     /// Parses a setting. Returns `None` if no source has it, or for a fault.
@@ -109,50 +98,33 @@ impl Sources {
         Err(Exit::new(first.code, texts.chain(more.as_deref()).collect::<Vec<_>>().join("\n")))
     }
 
-    fn names_store(&self) -> bool {
-        STORE.iter().any(|key| self.found.contains_key(key))
-    }
-
-    /// Adds a source that is weaker than the earlier ones.
-    fn add(&mut self, mut source: Source) {
-        if source.contains_key("password_command") && self.get("password_command").is_none() {
-            self.store_of_password = STORE.into_iter().find_map(|key| Some((key, source.get(key)?.clone())));
-        }
-
-        let has_store = self.names_store();
-        source.retain(|key, _| !(self.found.contains_key(key) || has_store && STORE.contains(key)));
-        self.found.extend(source);
-    }
-
     fn add_flags(&mut self, global: &Global) {
+        let mut flags = Source::new(Kind::Flags);
         for key in KEYS {
             if let Some(text) = (key.given)(global).clone() {
-                self.found.insert(key.name, SourcedText { text, origin: key.flag.to_owned(), file: None });
+                flags.values.insert(key.name, SourcedText { text, origin: key.flag.to_owned(), file: None });
             }
         }
+        self.situation.sources.push(flags);
     }
 
-    fn add_environment(&mut self) {
-        let mut source = Source::new();
+    fn add_environment(&mut self, parent: &Parent) {
+        let mut own = Source::new(Kind::Environment);
+        let mut inherited = Source::new(Kind::Inherited);
         for key in KEYS {
             match env::var(key.env) {
-                // A missing secret must not give every host its own store.
-                Ok(text) if text.is_empty() && STORE.contains(&key.name) && !self.names_store() => {
-                    let advice = if env::var_os("SIMBA_LEASE").is_some() {
-                        "simba passes the store URL to its command only with --keep-url"
-                    } else {
-                        "set it to the store's URL, or unset it"
-                    };
-                    self.refuse(format!("{} is empty; {advice}", key.env));
-                }
                 Ok(text) if !text.is_empty() => {
-                    source.insert(key.name, SourcedText { text, origin: key.env.to_owned(), file: None });
+                    let source = if parent.has_passed(key.env) { &mut inherited } else { &mut own };
+                    source
+                        .values
+                        .insert(key.name, SourcedText { text, origin: key.env.to_owned(), file: None });
                 }
+                Ok(_) if STORE.contains(&key.name) => self.situation.empty_variables.push(key.env),
                 Ok(_) | Err(env::VarError::NotPresent) => {}
                 Err(env::VarError::NotUnicode(_)) => self.refuse(format!("{} is not valid UTF-8", key.env)),
             }
         }
-        self.add(source);
+        self.situation.sources.extend([own, inherited]);
 
         let names = env::vars_os().filter_map(|(name, _)| name.into_string().ok());
         names.filter_map(|name| misspelled(&name)).for_each(|stray| self.refuse(stray));
@@ -172,13 +144,16 @@ impl Sources {
     }
 
     /// Adds the file that the user has named, which must exist, or else the usual ones.
-    fn add_files(&mut self, global: &Global) {
+    fn add_files(&mut self, global: &Global, parent: &Parent) {
         let by_variable = || env::var_os("SIMBA_CONFIG").filter(|path| !path.is_empty()).map(PathBuf::from);
         let Some(path) = global.config.clone().or_else(by_variable) else { return self.add_usual_files() };
+
+        let is_inherited = global.config.is_none() && parent.has_passed("SIMBA_CONFIG");
+        let kind = if is_inherited { Kind::Inherited } else { Kind::Named };
+
         let faults_before = self.faults.len();
-        match read_trusted(&path) {
-            Ok((text, is_trusted)) => self.add_file(&path, &text, true, is_trusted),
-            Err(error) => self.refuse(format!("cannot read {}: {error}", path.display())),
+        if let Err(error) = self.read_file(&path, kind) {
+            self.refuse(format!("cannot read {}: {error}", path.display()));
         }
         if global.config.is_none() && self.faults.len() > faults_before {
             self.refuse(format!("SIMBA_CONFIG points to this file. {}", unless_foreign("SIMBA_CONFIG")));
@@ -186,35 +161,36 @@ impl Sources {
     }
 
     fn add_usual_files(&mut self) {
-        if let Err(error) = self.add_local_file() {
-            self.refuse_unless_missing(Path::new(local_file::NAME), &error);
+        let local = Path::new(local_file::NAME);
+        let is_of_host = std::path::absolute(local).is_ok_and(|path| path == Path::new(FOR_ALL_USERS));
+        match self.read_file(local, if is_of_host { Kind::Host } else { Kind::Local }) {
+            Ok(()) => {}
+            Err(_) if is_closed(Path::new(".")) => self.situation.is_directory_closed = true,
+            Err(error) => self.refuse_unless_missing(local, &error),
         }
 
-        for path in of_this_user().into_iter().chain([FOR_ALL_USERS.into()]) {
-            let is_shared = path == Path::new(FOR_ALL_USERS);
-            match read_trusted(&path) {
-                Ok((text, is_trusted)) => {
-                    self.add_file(&path, &text, is_shared, is_trusted && path.is_absolute())
-                }
+        if let Some(path) = of_this_user() {
+            // With an empty XDG_CONFIG_HOME, for one, this file is in the working directory too.
+            let kind = if path.is_absolute() { Kind::User } else { Kind::Local };
+            match self.read_file(&path, kind) {
+                Ok(()) => {}
                 // The home directory is hidden from this process, as by ProtectHome=yes of systemd.
-                Err(_) if !is_shared && is_hidden(&path) => {}
+                Err(_) if is_hidden(&path) => {}
+                Err(_) if kind == Kind::Local && self.situation.is_directory_closed => {}
                 Err(error) => self.refuse_unless_missing(&path, &error),
             }
         }
+
+        if let Err(error) = self.read_file(Path::new(FOR_ALL_USERS), Kind::Host) {
+            self.refuse_unless_missing(Path::new(FOR_ALL_USERS), &error);
+        }
     }
 
-    fn add_local_file(&mut self) -> io::Result<()> {
-        let path = Path::new(local_file::NAME);
+    fn read_file(&mut self, path: &Path, kind: Kind) -> io::Result<()> {
         let file = File::open(path)?;
-        let local_file = LocalFile::of(&file)?;
+        let ownership = Ownership::of(&file, path)?;
 
-        let had_store = self.names_store();
-        self.add_file(path, &read_opened(file)?, false, false);
-
-        let is_of_host = std::path::absolute(path)? == Path::new(FOR_ALL_USERS);
-        if self.names_store() && !had_store && !is_of_host {
-            self.local_file = Some(local_file);
-        }
+        self.add_file(Source { path: path.to_owned(), ownership, ..Source::new(kind) }, &read_opened(file)?);
         Ok(())
     }
 
@@ -227,8 +203,9 @@ impl Sources {
         }
     }
 
-    pub(super) fn add_file(&mut self, path: &Path, text: &str, is_shared: bool, is_trusted: bool) {
-        let shown = path.display().to_string();
+    /// Fills a source with the settings in this text, and adds it.
+    pub(super) fn add_file(&mut self, mut source: Source, text: &str) {
+        let shown = source.path.display().to_string();
         let all = TomlEntry::parse(text, &shown).unwrap_or_default();
         if let Some(command) = job_command(&all) {
             return self.refuse(format!(
@@ -248,17 +225,17 @@ impl Sources {
             None => vec![(entry.key.clone(), entry)],
         });
 
-        let mut source = Source::new();
+        let is_shared = !matches!(source.kind, Kind::Local | Kind::User);
         for (name, entry) in entries {
             let origin = entry.origin.clone();
             match (KEYS.iter().find(|key| key.name == name), entry.text()) {
-                (Some(_), _) if name == "password_command" && !is_trusted => self.refuse(format!(
-                    "{origin}: password_command is not accepted from this file; the file must belong to you or root, nobody else may \
-                     write it (chmod go-w), and one in the working directory must be named with --config"
-                )),
                 (Some(key), Some(text)) => {
-                    let file = Some(SettingsFile::new(path, is_shared));
-                    source.entry(key.name).or_insert(SourcedText { text: text.to_owned(), origin, file });
+                    let file = Some(SettingsFile::new(&source.path, is_shared));
+                    source.values.entry(key.name).or_insert(SourcedText {
+                        text: text.to_owned(),
+                        origin,
+                        file,
+                    });
                 }
                 (Some(_), None) => {
                     self.refuse(format!("{origin}: {name:?} must be a quoted string, like \"15s\""))
@@ -271,7 +248,7 @@ impl Sources {
             }
         }
 
-        self.add(source);
+        self.situation.sources.push(source);
     }
 }
 
@@ -287,8 +264,12 @@ fn of_this_user() -> Option<PathBuf> {
 /// owner is an error.
 fn is_hidden(path: &Path) -> bool {
     let home = env::var_os("HOME").map(PathBuf::from).filter(|home| path.starts_with(home));
-    let denied = home.and_then(|home| home.join(".").metadata().err());
-    denied.is_some_and(|error| error.kind() == ErrorKind::PermissionDenied)
+    home.is_some_and(|home| is_closed(&home))
+}
+
+/// Whether this process may not enter a directory.
+fn is_closed(directory: &Path) -> bool {
+    directory.join(".").metadata().is_err_and(|error| error.kind() == ErrorKind::PermissionDenied)
 }
 
 /// The setting that has this name as a flag, or else the setting with the nearest name.

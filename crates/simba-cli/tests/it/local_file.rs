@@ -31,9 +31,16 @@ fn a_file_that_others_can_write_gets_no_credentials_from_elsewhere() {
 
     for (url, variables, needs_trust) in [
         ("sqlite:simba.db", "SIMBA_PASSWORD_COMMAND=true PGPASSWORD=a", false),
+        #[cfg(feature = "redis")]
         ("redis://:own@db.invalid", "PGPASSWORD=a", false),
+        #[cfg(feature = "redis")]
         ("redis://db.invalid", "SIMBA_PASSWORD_COMMAND=true", true),
-        ("redis://db.invalid", "SIMBA_PASSWORD_COMMAND=true SIMBA_URL=redis://other.invalid", false),
+        ("postgres://app@db.invalid", "SIMBA_PASSWORD_COMMAND=true", true),
+        (
+            "postgres://app@db.invalid",
+            "SIMBA_PASSWORD_COMMAND=true SIMBA_URL=postgres://app@other.invalid",
+            false,
+        ),
         ("postgres://app@db.invalid/app", "", false),
         ("postgres://app:own@db.invalid/app", "PGPASSWORD=a", false),
         ("postgres://app@db.invalid/app", "PGPASSWORD=a", true),
@@ -58,7 +65,7 @@ fn a_file_that_others_can_write_gets_no_credentials_from_elsewhere() {
         }
     }
 
-    write(&stage, "url", 0o600, "redis://:private@db.invalid");
+    write(&stage, "url", 0o600, "postgres://app:private@db.invalid");
     assert!(!is_accepted(&stage, ""), "it names the user's own URL file");
 }
 
@@ -71,7 +78,7 @@ fn as_root_a_file_of_another_user_or_group_gets_no_password() {
     for (user, group, mode, accepted) in
         [(0, 0, 0o664, true), (0, nobody, OWN, true), (0, nobody, 0o664, false), (nobody, 0, OWN, false)]
     {
-        write(&stage, "simba.toml", mode, "url = 'redis://db.invalid'");
+        write(&stage, "simba.toml", mode, "url = 'postgres://app@db.invalid'");
         std::os::unix::fs::chown(stage.path("simba.toml"), Some(user), Some(group)).unwrap();
 
         assert_eq!(is_accepted(&stage, "SIMBA_PASSWORD_COMMAND=true"), accepted, "{user}:{group} {mode:o}");
@@ -91,6 +98,7 @@ fn a_password_command_stays_with_the_store_of_its_file() {
             ("sqlite:simba.db", true),
             ("postgres://app@other.invalid,a.invalid/app", false),
             ("postgres://app@a.invalid/app?host=other.invalid", false),
+            #[cfg(feature = "redis")]
             ("redis://a.invalid", false),
         ] {
             write(&stage, "simba.toml", OWN, &format!("url = '{url}'"));

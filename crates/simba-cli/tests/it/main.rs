@@ -37,7 +37,7 @@ mod join;
 mod keyed;
 #[cfg(feature = "server-tests")]
 mod kubectl;
-#[cfg(all(feature = "postgres", feature = "redis"))]
+#[cfg(feature = "postgres")]
 mod local_file;
 #[cfg(feature = "server-tests")]
 mod login;
@@ -59,6 +59,7 @@ mod results;
 mod servers;
 #[cfg(target_os = "linux")]
 mod shortage;
+mod sources;
 mod stage;
 #[cfg(feature = "server-tests")]
 mod store_id;
