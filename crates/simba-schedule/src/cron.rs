@@ -22,7 +22,11 @@ use jiff::{
 use simba_backend::PlannedInstant;
 use std::{cmp::Ordering, fmt, sync::LazyLock};
 
-use crate::{ScheduleError, fields::Fields, text::nearest};
+use crate::{
+    ScheduleError,
+    fields::Fields,
+    text::{is_typo, nearest},
+};
 
 /// The rules of the time zones are built in. If two hosts used different rules of their own, they would plan
 /// the same night at two instants, and run it twice.
@@ -70,8 +74,20 @@ impl Cron {
     }
 }
 
+/// Corrects only a typo in the name of a place. Similar abbreviations and offsets are hours apart, as `PST`
+/// and `EST` are.
 fn similar_zone(given: &str) -> Option<Box<str>> {
-    nearest(given, 2, ZONES.available().map(|zone| zone.as_str().to_owned())).map(Into::into)
+    let (region, place) = given.rsplit_once('/')?;
+    if given.contains(|c: char| c.is_ascii_digit()) {
+        return None;
+    }
+
+    // A long region must not excuse a different place, such as Bali for Baku.
+    let is_similar = |zone: &String| {
+        zone.rsplit_once('/').is_some_and(|known| is_typo(region, known.0) && is_typo(place, known.1))
+    };
+    let similar = ZONES.available().map(|zone| zone.as_str().to_owned()).filter(is_similar);
+    nearest(given, given.len(), similar).map(Into::into)
 }
 
 impl Cron {

@@ -7,6 +7,9 @@ use jiff::{SignedDuration, Span, SpanRelativeTo};
 /// Ends a refusal that has no better advice.
 const ADVICE: &str = "write a number with its unit, like 500ms, 15s, 2m or 1d";
 
+const MONTHS: &str =
+    "months and years differ in length, so a schedule for them needs a cron expression such as @monthly";
+
 /// Reads a duration such as `500ms`, `15s`, `1m 30s`, `2d` or `PT15S`. It needs a unit and cannot be
 /// negative. A day has 24 hours.
 ///
@@ -123,6 +126,9 @@ fn fault(text: &str) -> String {
         return format!("the unit is missing; {ADVICE}");
     }
     if let Some(meant) = simpler(text) {
+        if numbers(text).any(|number| number.unit() == "M") {
+            return format!("M can mean minutes or months; write {meant} for minutes; {MONTHS}");
+        }
         return format!("it has an unknown format; write {meant}");
     }
 
@@ -133,7 +139,7 @@ fn fault(text: &str) -> String {
     let why = match numbers(text).last() {
         _ if numbers(text).any(has_exponent) => "a number cannot have an exponent",
         Some(last) if last.behind.is_empty() && !text.contains(':') => "the last number has no unit",
-        _ if text.parse::<Span>().is_ok() => "months and years differ in length",
+        _ if text.to_lowercase().parse::<Span>().is_ok() => MONTHS,
         _ if numbers(text).any(|n| n.digits.contains(['.', ',']) && n.unit().starts_with(['d', 'w'])) => {
             "only hours and smaller units can have a fraction"
         }
@@ -216,6 +222,15 @@ mod tests {
         ] {
             let error = duration(text).expect_err(text);
             assert!(error.contains("like 500ms, 15s, 2m or 1d"), "{error}");
+        }
+    }
+
+    #[test]
+    fn a_month_is_never_corrected_to_a_minute_in_silence() {
+        for text in ["1M", "3 M", "1d 2M", "1mo", "1MO", "1 Month", "P1M", "1Y"] {
+            let error = duration(text).expect_err(text);
+            assert!(error.contains("@monthly"), "{error}");
+            assert_eq!(error.contains("m for minutes"), text.ends_with('M') && text != "P1M", "{error}");
         }
     }
 

@@ -46,12 +46,20 @@ impl Fields {
         let pattern = pattern.trim();
         let pattern = if pattern.starts_with('@') { whole(pattern)? } else { pattern };
         let texts: Vec<&str> = pattern.split_whitespace().collect();
+        if let Some(("CRON_TZ" | "TZ", zone)) = texts.first().and_then(|first| first.split_once('=')) {
+            return Err(format!(
+                "the time zone is a setting of its own; remove it here, and add --tz {zone}, or tz = {zone:?}"
+            ));
+        }
+
         let Ok(texts) = <[&str; 5]>::try_from(texts.as_slice()) else {
             return Err(format!("the number of fields is {}", texts.len()));
         };
         let mut fields: [String; 5] = Default::default();
         for ((field, text), read) in FIELDS.iter().zip(texts).zip(&mut fields) {
-            *read = field.read(text).map_err(|why| format!("the {} is {text:?}, but {why}", field.name))?;
+            *read = field
+                .read(text, &texts)
+                .map_err(|why| format!("the {} is {text:?}, but {why}", field.name))?;
         }
         Ok(Self(fields))
     }
@@ -97,12 +105,12 @@ fn is_number(text: &str) -> bool {
 }
 
 impl Field {
-    /// Returns the field in numbers.
-    fn read(&self, text: &str) -> Result<String, String> {
+    /// Returns the field in numbers. Advice must keep the rest of the `pattern`.
+    fn read(&self, text: &str, pattern: &[&str; 5]) -> Result<String, String> {
         // Another way to say that a day must fit both day fields.
         let both = if self.names == DAYS && text.starts_with('+') { "+" } else { "" };
         let parts = text[both.len()..].split(',').filter(|part| !part.is_empty());
-        let parts = parts.map(|part| self.part(part)).collect::<Result<Vec<_>, _>>()?;
+        let parts = parts.map(|part| self.part(part, pattern)).collect::<Result<Vec<_>, _>>()?;
         let has_all = parts.len() > 1 && parts.iter().any(|part| part == "*");
         let read = match parts.first() {
             // Only a field that begins with `*` counts as one.
@@ -135,7 +143,7 @@ impl Field {
     }
 
     /// Reads one part of a list.
-    fn part(&self, part: &str) -> Result<String, String> {
+    fn part(&self, part: &str, pattern: &[&str; 5]) -> Result<String, String> {
         if part.contains('~') {
             return Err(
                 "each host would choose a different random time; use a fixed one, and spread the runs"
@@ -149,45 +157,91 @@ impl Field {
             .enumerate()
             .map(|(at, end)| self.value(end, at > 0))
             .collect::<Result<_, _>>()?;
+        let step = step.map(|step| self.step(step, pattern)).transpose()?;
+
         if let [first, last] = ends.as_slice()
             && let (Ok(first), Ok(last)) = (first.parse::<u32>(), last.parse::<u32>())
             && first > last
         {
-            return Err(format!(
-                "a range must be ascending; write {first}-{},{}-{last}",
-                self.most, self.least
-            ));
+            return Err(format!("a range must be ascending; write {}", self.wrapped(first, last, step)));
         }
 
         let Some(step) = step else { return Ok(ends.join("-")) };
-        if let [first] = ends.as_slice()
-            && is_number(first)
-        {
-            let range = if first.is_empty() { "*".to_owned() } else { format!("{first}-{}", self.most) };
-            return Err(format!("a step needs a range; write {range}/{step}"));
+        match ends.as_slice() {
+            [first] if first.is_empty() => Err(format!("a step needs a range; write */{step}")),
+            [first] if is_number(first) => {
+                let meaning = self.meaning_of_step(first.parse().unwrap_or(self.most), step);
+                Err(format!("a step needs a range; write {first}-{}/{step} if you mean {meaning}", self.most))
+            }
+            _ => Ok(format!("{}/{step}", ends.join("-"))),
         }
+    }
 
-        match step.parse::<u32>() {
+    fn step(&self, text: &str, pattern: &[&str; 5]) -> Result<u32, String> {
+        match text.parse::<u32>() {
             // `*/90` for the minutes would run at each full hour, not every 90 minutes.
             Ok(step) if step > self.most => {
-                let advice = self.instead_of(step);
+                let advice = self.instead_of(step, pattern);
                 Err(format!("a step of {step} is too long for a field that ends at {}; {advice}", self.most))
             }
-            Ok(step @ 1..) => Ok(format!("{}/{step}", ends.join("-"))),
+            Ok(step @ 1..) => Ok(step),
             Ok(0) | Err(_) => Err(format!("a step must be a number from 1 to {}", self.most)),
         }
     }
 
+    /// The values of a range that continues at the start of the field.
+    fn wrapped(&self, first: u32, last: u32, step: Option<u32>) -> String {
+        let Some(step) = step else { return format!("{first}-{},{}-{last}", self.most, self.least) };
+
+        // Sunday is both 7 and 0, and must count once.
+        let end = if self.names == DAYS { self.most - 1 } else { self.most };
+        let values = (first..=end).chain(self.least..=last).step_by(step as usize);
+        values.map(|value| value.to_string()).collect::<Vec<_>>().join(",")
+    }
+
+    /// The values from `first` to the end of the field, for people. Some take `tue/2` for every second week.
+    fn meaning_of_step(&self, first: u32, step: u32) -> String {
+        let name = |value: u32| match self.names {
+            [] => value.to_string(),
+            names => names[(value - self.least) as usize % names.len()].to_lowercase(),
+        };
+        let mut values: Vec<String> = (first..=self.most).step_by(step as usize).map(name).collect();
+        if values.len() > DAYS.len() {
+            values.splice(3..values.len() - 1, ["..".to_owned()]);
+        }
+
+        let values = values.join(", ");
+        if self.names == DAYS {
+            format!("{values} of every week; a cron expression cannot skip weeks")
+        } else {
+            values
+        }
+    }
+
     /// The advice for a step that is longer than the field.
-    fn instead_of(&self, step: u32) -> String {
-        let interval =
-            |unit| format!("use an interval instead of a cron expression, such as --every {step}{unit}");
+    fn instead_of(&self, step: u32, [minute, hour, dates @ ..]: &[&str; 5]) -> String {
+        let dates = dates.join(" ");
+        let is_all = |field: &str| field == format!("*/{step}");
+        let interval = |unit| {
+            format!(
+                "list the values, or use an interval such as --every {step}{unit}, which ignores the other fields, and counts from \
+                 midnight UTC on Thursday, 1 January 1970"
+            )
+        };
+
         match (self.name, step) {
-            ("minute", 60) => "to run every hour, write \"0 * * * *\"".to_owned(),
-            ("minute", 120 | 180 | 240 | 360 | 480 | 720) => {
-                format!("to run every {0} hours, write \"0 */{0} * * *\"", step / 60)
+            ("minute", 60) if is_all(minute) => {
+                format!("to run at each full hour, write \"0 {hour} {dates}\"")
             }
-            ("minute", 1_440) | ("hour", 24) => "to run once a day, write \"0 0 * * *\"".to_owned(),
+            ("minute", 120 | 180 | 240 | 360 | 480 | 720) if is_all(minute) && *hour == "*" => {
+                format!("to run every {0} hours, write \"0 */{0} {dates}\"", step / 60)
+            }
+            ("minute", 1_440) if is_all(minute) && *hour == "*" => {
+                format!("to run only at midnight, write \"0 0 {dates}\"")
+            }
+            ("hour", 24) if is_all(hour) => {
+                format!("to run only in the hour after midnight, write \"{minute} 0 {dates}\"")
+            }
             ("minute", _) => interval("m"),
             ("hour", _) => interval("h"),
             ("month", _) => "a cron expression repeats each year, so list the months".to_owned(),
@@ -229,5 +283,70 @@ impl Field {
         }
 
         Err(format!("{} is expected", self.range()))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use crate::When;
+
+    #[test]
+    fn advice_keeps_the_schedule_or_says_what_it_means() {
+        for (pattern, advice) in [
+            ("0 9 * * tue/2", "write 2-7/2 if you mean tue, thu, sat of every week;"),
+            ("0 9 * * 1/2", "write 1-7/2 if you mean mon, wed, fri, sun of every week;"),
+            ("0 9 1 feb/6 *", "write 2-12/6 if you mean feb, aug;"),
+            ("5/15 * * * *", "write 5-59/15 if you mean 5, 20, 35, 50;"),
+            ("1/2 * * * *", "write 1-59/2 if you mean 1, 3, 5, .., 59;"),
+            ("5/10 * * * *", "write 5-59/10"),
+            ("5/0 * * * *", "a step must be a number from 1"),
+            ("0 22-5 * * *", "write 22-23,0-5;"),
+            ("0 22-5/3 * * *", "write 22,1,4;"),
+            ("0 0 * * fri-tue/2", "write 5,0,2;"),
+            ("*/60 * * * *", "write \"0 * * * *\""),
+            ("*/60 9-17 * * 1-5", "write \"0 9-17 * * 1-5\""),
+            ("*/120 * * * mon", "write \"0 */2 * * mon\""),
+            ("*/120 9-17 * * *", "--every 120m, which ignores the other fields"),
+            ("15-59/60 * * * *", "list the values"),
+            ("30 */24 * * 1", "write \"30 0 * * 1\""),
+            ("0 9 * * */14", "--every 14d, which ignores the other fields"),
+            ("CRON_TZ=Europe/Berlin 0 3 * * *", "--tz Europe/Berlin"),
+            ("TZ=UTC @daily", "--tz UTC"),
+        ] {
+            let error = When::cron(pattern, "UTC").expect_err(pattern).to_string();
+            assert!(error.contains(advice), "{error}");
+        }
+    }
+
+    #[test]
+    fn only_a_typo_in_a_place_gets_another_time_zone() {
+        let near = |zone: &str| match When::cron("@daily", zone) {
+            Err(crate::ScheduleError::Zone { near, .. }) => near,
+            other => panic!("{zone}: {other:?}"),
+        };
+
+        for zone in [
+            "PST",
+            "IST",
+            "BST",
+            "JST",
+            "EDT",
+            "UTC+2",
+            "GMT+2",
+            "Etc/GMT+15",
+            "Etc/EST",
+            "Asia/Bali",
+            "Europe/Pisa",
+        ] {
+            assert_eq!(near(zone), None, "{zone}");
+        }
+        for (zone, meant) in [
+            ("Europe/Berln", "Europe/Berlin"),
+            ("Eurpoe/Berlin", "Europe/Berlin"),
+            ("America/New_Yrok", "America/New_York"),
+            ("america/los angelos", "America/Los_Angeles"),
+        ] {
+            assert_eq!(near(zone).as_deref(), Some(meant));
+        }
     }
 }

@@ -11,7 +11,7 @@ use simba_core::{
 pub use crate::options::SCHEDULED;
 use crate::{
     Field, ScheduleError, ScheduleOptions, When,
-    text::{duration, missed, nearest},
+    text::{did_you_mean, duration, missed},
 };
 
 /// The settings of a partition group.
@@ -72,8 +72,8 @@ impl<'a> Reader<'a> {
         let mut reader = Self { said, faults: Vec::new() };
         for (at, (key, _)) in said.iter().enumerate() {
             if !known.contains(key) {
-                let near = nearest(key, 3, known.iter().copied());
-                let near = near.map_or_else(String::new, |near| format!("; did you mean {near:?}?"));
+                let near = did_you_mean(key, known.iter().copied());
+                let near = near.map_or_else(String::new, |question| format!("; {question}"));
                 reader.fault(Some(at), format!("{key:?} is not one of {}{near}", known.join(", ")));
             } else if said[..at].iter().any(|(earlier, _)| earlier == key) {
                 reader.fault(Some(at), format!("{key:?} is given twice; remove one"));
@@ -107,10 +107,14 @@ impl<'a> Reader<'a> {
         if let Some((at, _)) = self.find(key)
             && self.find(with).is_none()
         {
-            self.fault(
-                Some(at),
-                format!("{key:?} has no meaning without {with:?}; add {with:?}, or remove it"),
-            );
+            // A job has only one kind of schedule.
+            let advice = match WHEN.iter().find(|other| self.find(other).is_some()) {
+                Some(other) if WHEN.contains(&with) => {
+                    format!("use {with:?} instead of {other:?}, or remove {key:?}")
+                }
+                Some(_) | None => format!("add {with:?}, or remove it"),
+            };
+            self.fault(Some(at), format!("{key:?} has no meaning without {with:?}; {advice}"));
         }
     }
 
@@ -393,7 +397,9 @@ mod tests {
             (&[("every", "5m"), ("delay", "1s")], Some(1), "every and delay each define"),
             (&[("every", "0s")], Some(0), "at least 1ms"),
             (&[("every", "-5s")], Some(0), "it is negative"),
-            (&[("every", "5m"), ("tz", "UTC")], Some(1), "without \"cron\""),
+            (&[("every", "5m"), ("tz", "UTC")], Some(1), "use \"cron\" instead of \"every\""),
+            (&[("every", "5m"), ("retry", "1m")], Some(1), "did you mean \"retries\""),
+            (&[("every", "5m"), ("at_most_once", "true")], Some(1), "the opposite"),
             (&[("every", "5m"), ("at", "6m")], Some(1), "must be less than"),
             (&[("every", "5m"), ("every", "6m")], Some(1), "twice"),
             (&[("every", "5m"), ("missed", "never")], Some(1), "not one of once, skip"),

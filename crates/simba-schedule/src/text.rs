@@ -49,6 +49,46 @@ pub fn nearest<T: AsRef<str>>(given: &str, most: usize, of: impl IntoIterator<It
     near.filter(|(distance, _)| *distance <= most).min_by_key(|(distance, _)| *distance).map(|(_, name)| name)
 }
 
+/// Whether a word is the known one, but for its case and a few typos: one in a short word, and two in a long
+/// one.
+pub(crate) fn is_typo(given: &str, known: &str) -> bool {
+    let most = if given.chars().count() < 8 { 1 } else { 2 };
+    strsim::osa_distance(&given.to_ascii_lowercase(), &known.to_ascii_lowercase()) <= most
+}
+
+/// Words of other schedulers, each with Simba's key and with what a user must know to replace it.
+const OTHER_WORDS: [(&str, &str, &str); 6] = [
+    ("disable", "enabled", " That is the opposite: enabled = false switches the job off"),
+    ("disabled", "enabled", " That is the opposite: enabled = false switches the job off"),
+    ("at_most_once", "at_least_once", " That is the opposite: without it, a run starts at most once"),
+    ("retry", "retries", " That is the number of attempts after the first one"),
+    ("max_retries", "retries", ""),
+    ("interval", "every", ""),
+];
+
+/// Asks whether the user meant one of these keys of a job, if the given one is a typo or a usual word for it.
+/// A key that is merely similar could change the schedule, as `every` would in the place of `retry`.
+///
+/// ```
+/// use simba_schedule::text::did_you_mean;
+///
+/// assert_eq!(did_you_mean("evry", ["every", "cron"]).as_deref(), Some("did you mean \"every\"?"));
+/// assert_eq!(did_you_mean("retry", ["every", "cron"]), None);
+/// assert!(did_you_mean("disabled", ["enabled"]).is_some_and(|text| text.contains("the opposite")));
+/// ```
+pub fn did_you_mean<'a>(given: &str, known: impl IntoIterator<Item = &'a str>) -> Option<String> {
+    let known: Vec<&str> = known.into_iter().collect();
+
+    let other =
+        OTHER_WORDS.iter().find(|(word, key, _)| given.eq_ignore_ascii_case(word) && known.contains(key));
+    if let Some((_, key, meaning)) = other {
+        return Some(format!("did you mean {key:?}?{meaning}"));
+    }
+
+    let near = nearest(given, given.len(), known.into_iter().filter(|key| is_typo(given, key)))?;
+    Some(format!("did you mean {near:?}?"))
+}
+
 /// How many letters one must change, add or remove to turn one text into the other (Levenshtein).
 #[must_use]
 pub fn distance(one: &str, other: &str) -> usize {

@@ -3,7 +3,7 @@
 use simba_schedule::{
     Field, ScheduleOptions,
     settings::{Fault, PARTITIONED, SCHEDULED, fault_of, is_said_anew},
-    text::{is_slip, nearest},
+    text::{did_you_mean, is_slip, nearest},
 };
 use std::collections::BTreeSet;
 
@@ -253,7 +253,9 @@ impl JobSettings {
             if known().any(|known| known == key) {
                 return fault_of(key, value).map(|fault| format!("{origin}: {fault}"));
             }
-            Some(format!("{origin}: {key:?} is not a job setting{}", suggestion(key, known())))
+            let advice =
+                did_you_mean(key, known()).map_or_else(String::new, |question| format!("; {question}"));
+            Some(format!("{origin}: {key:?} is not a job setting{advice}"))
         });
         self.unread.iter().cloned().chain(judged).collect()
     }
