@@ -89,6 +89,12 @@ fn takes_command(verb: &str) -> bool {
     matches!(verb, "run" | "lead" | "every" | "join")
 }
 
+fn has_flag(verb: &str, name: &str) -> bool {
+    let cli = Cli::command();
+    cli.find_subcommand(verb)
+        .is_some_and(|verb| verb.get_arguments().any(|flag| flag.get_long() == Some(name)))
+}
+
 /// Whether the value of `--cron` is a single field, because the shell has split the expression.
 fn has_unquoted_cron(args: &[OsString]) -> bool {
     let words = before_command(args).iter().filter_map(|arg| arg.to_str()).flat_map(|arg| arg.splitn(2, '='));
@@ -110,6 +116,13 @@ fn tip(args: &[OsString], error: &clap::Error) -> Option<&'static str> {
         ErrorKind::InvalidSubcommand => match wrong(ContextKind::InvalidSubcommand) {
             "log" | "logs" | "runs" => Some(
                 "to list a job's runs: simba history NAME; its output is in the log of the host that ran it",
+            ),
+            // The parser would suggest the opposite, or `retire`.
+            "unpause" => Some("to end a pause: simba resume NAME"),
+            "undrain" | "uncordon" => Some("to end a drain: simba drain --end"),
+            "unretire" => Some("a retired job returns when a host starts it again"),
+            "restart" => Some(
+                "to run a job now: simba trigger NAME; to move a service to a standby: simba step-down NAME",
             ),
             // `jobs` takes no command, so `simba job -- true` is not a typo for it.
             verb if Cli::command().get_subcommands().any(|known| {
@@ -133,6 +146,17 @@ fn tip(args: &[OsString], error: &clap::Error) -> Option<&'static str> {
             "--at" if verb == "every" => {
                 Some("to run at a time of day: --cron '0 3 * * *'; to shift an interval: --offset 15m")
             }
+            "--at-most-once" if verb == "every" => Some("that is the default; omit the flag"),
+            word if word.strip_prefix("--no-").is_some_and(|flag| has_flag(verb, flag)) => {
+                Some("that is the default; omit the flag")
+            }
+            "--dry-run" if verb == "every" => {
+                Some("to print the next scheduled times, and run nothing: --next 5")
+            }
+            "--dry-run" if verb == "cron" => {
+                Some("--check validates the file, and --plan says what would run; neither runs a job")
+            }
+            "--dry-run" => Some("this command has no dry run"),
             "--delay" if verb == "every" => Some("to wait after each run: --after 5m"),
             "--timezone" | "--time-zone" if verb == "every" => {
                 Some("to set the time zone: --tz Europe/Berlin")
@@ -157,6 +181,15 @@ fn tip(args: &[OsString], error: &clap::Error) -> Option<&'static str> {
             }
             _ => None,
         },
+        ErrorKind::ArgumentConflict
+            if [ContextKind::InvalidArg, ContextKind::PriorArg]
+                .into_iter()
+                .any(|kind| wrong(kind).starts_with("--tz")) =>
+        {
+            Some(
+                "only a cron expression has a time zone; to run each day at 03:00 there: --cron '0 3 * * *' --tz ZONE",
+            )
+        }
         ErrorKind::ValueValidation if verb == "evict" => {
             Some("`simba who NAME` prints the owner's session ID")
         }
@@ -232,6 +265,17 @@ mod tests {
             ("every job --every 1d --at 3h -- true", "--offset 15m"),
             ("every job --delay 1m -- true", "--after 5m"),
             ("cron @daily -- true", "simba every NAME"),
+            ("every job --every 1d --tz Europe/Berlin -- true", "--cron '0 3 * * *' --tz ZONE"),
+            ("every job --tz Europe/Berlin --after 1d -- true", "--cron '0 3 * * *' --tz ZONE"),
+            ("every job --every 1d --at-most-once -- true", "that is the default"),
+            ("run job --no-wait -- true", "that is the default"),
+            ("every job --every 1d --dry-run -- true", "--next 5"),
+            ("cron jobs.toml --dry-run", "--plan"),
+            ("unpause job", "simba resume NAME"),
+            ("undrain", "simba drain --end"),
+            ("restart job", "simba trigger NAME"),
+            ("every job --no-balance -- true", "that is the default"),
+            ("run job --dry-run -- true", "no dry run"),
             ("logs job", "simba history NAME"),
             ("list", "simba status"),
             ("unlock job", "simba force-release"),

@@ -55,7 +55,7 @@ pub(crate) struct Global {
     /// Format of the data on standard output.
     #[arg(short, long, global = true, help_heading = OUTPUT, value_enum, default_value_t, value_name = "FORMAT")]
     pub(crate) output: Format,
-    /// Same as --output json.
+    /// Print the data as JSON. Same as --output json.
     #[arg(long, global = true, help_heading = OUTPUT)]
     pub(crate) json: bool,
     /// Format of the log messages on standard error.

@@ -44,7 +44,8 @@ pub(crate) enum Command {
     /// lost, simba terminates the command before another process can acquire it.
     ///
     /// Exits with the command's exit code, with 75 if another process holds the lease, or with 79 if the
-    /// lease was lost.
+    /// lease was lost. Exits with 69, and runs nothing, if the store is unreachable or does not answer, even
+    /// with --wait or --busy-ok: it is then unknown whether another process holds the lease.
     Run(RunArgs),
     /// Run a service on one host at a time (leader election).
     ///
@@ -71,6 +72,9 @@ pub(crate) enum Command {
     /// A manual run never overlaps a scheduled run. If the leader does not start it within --timeout, the
     /// request is cancelled and the exit code is 75. With --wait, exits with the command's exit code, or with
     /// 79 if the run was interrupted.
+    ///
+    /// Exits with 69 if the store fails or does not answer. The leader may then still run the job, so check
+    /// `simba history` before you repeat the command.
     Trigger(TriggerArgs),
     /// Stop the run of a job that is in progress, on any host.
     ///

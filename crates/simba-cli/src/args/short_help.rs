@@ -7,16 +7,16 @@ use super::help::{TASKS, is_among, with_examples};
 /// The common flags of the commands that have many, in their order. `shell` is `-c`. Other commands show all
 /// their own flags.
 const COMMON: [(&str, &str); 5] = [
-    ("run", "wait busy-ok hold-at-least slots max-run shell url lease"),
+    ("run", "wait busy-ok hold-at-least key slots max-run shell url lease"),
     ("lead", "on-exit priority advertise listen shell url lease"),
-    ("every", "every cron tz after next retries max-run lock mail-to shell url"),
+    ("every", "every cron tz after next at-least-once retries max-run lock mail-to shell url"),
     ("cron", "check plan import system test-alert listen url"),
     ("join", "partitions grace listen shell url lease"),
 ];
 
-/// The global flags that the other commands show, if they use a store.
-const COMMON_GLOBAL: &str = "url json";
+/// Other commands show `--url` and `--json` too, except these.
 const WITHOUT_STORE: [&str; 6] = ["check", "progress", "completions", "man", "fence-test", "demo"];
+const WITHOUT_JSON: [&str; 3] = ["top", "serve", "config check"];
 
 /// The command line for `-h`.
 pub(crate) fn command() -> Command {
@@ -31,14 +31,26 @@ pub(crate) fn command() -> Command {
         template += &format!("{style}{heading}:{style:#}\n  {}\n", names.join(", "));
     }
 
-    shorten(cli).help_template(format!("{template}\n{style}Options:{style:#}\n{{options}}{{after-help}}"))
+    shorten(cli, "").help_template(format!("{template}\n{style}Options:{style:#}\n{{options}}{{after-help}}"))
 }
 
-fn shorten(command: Command) -> Command {
-    let common = COMMON.iter().find(|(name, _)| *name == command.get_name()).map(|(_, flags)| *flags);
-    let uses_store = !WITHOUT_STORE.contains(&command.get_name());
+/// `path` names the command below `simba`, as in `schema check`.
+fn shorten(command: Command, path: &str) -> Command {
+    let common = COMMON.iter().find(|(name, _)| *name == path).map(|(_, flags)| *flags);
+    let global = if WITHOUT_STORE.contains(&path) {
+        ""
+    } else if WITHOUT_JSON.contains(&path) {
+        "url"
+    } else {
+        "url json"
+    };
 
-    command.mut_subcommands(shorten).mut_args(|flag| {
+    let command = command.mut_subcommands(|inner| {
+        let path = format!("{path} {}", inner.get_name());
+        shorten(inner, path.trim_start())
+    });
+
+    command.mut_args(|flag| {
         if flag.is_positional() {
             return flag;
         }
@@ -48,7 +60,7 @@ fn shorten(command: Command) -> Command {
 
         let place = match common {
             Some(names) => names.split(' ').position(|name| is_among(name, &flag)),
-            None if flag.is_global_set() => (uses_store && is_among(COMMON_GLOBAL, &flag)).then_some(100),
+            None if flag.is_global_set() => is_among(global, &flag).then_some(100),
             None => Some(flag.get_display_order()),
         };
         match place {
@@ -88,6 +100,22 @@ mod tests {
     #[test]
     fn each_short_help_fits_a_screen_and_has_an_example() {
         check(&command());
+    }
+
+    #[test]
+    fn a_global_flag_is_shown_where_it_applies() {
+        for (path, has_url, has_json) in [
+            ("check", false, false),
+            ("schema check", true, true),
+            ("config check", true, false),
+            ("top", true, false),
+        ] {
+            let words = ["simba"].into_iter().chain(path.split(' ')).chain(["-h"]);
+            let help = command().try_get_matches_from(words).expect_err(path).to_string();
+
+            assert_eq!((help.contains("--url"), help.contains("--json")), (has_url, has_json), "{help}");
+            assert!(!help.contains("--output"), "{help}");
+        }
     }
 
     #[test]

@@ -179,7 +179,8 @@ pub(crate) fn pause(settings: &Settings, args: &PauseArgs, format: Format) -> Re
         let mut again = store.pause_schedule(name, options.clone()).await?;
         again.discarded = paused.discarded;
         Ok(again)
-    })?;
+    });
+    let paused = paused.map_err(|exit| with_advice_for_service(exit, &args.name))?;
 
     let until = paused.pause.until;
     let ignored_by: Vec<String> = paused.ignored_by.iter().map(ToString::to_string).collect();
@@ -218,6 +219,17 @@ pub(crate) fn pause(settings: &Settings, args: &PauseArgs, format: Format) -> Re
         ));
     }
     Ok(ExitCode::SUCCESS)
+}
+
+/// Only a schedule can be paused, but an operator may try it on a service of `simba lead`.
+fn with_advice_for_service(mut exit: Exit, name: &LeaseName) -> Exit {
+    if exit.message == Error::NoSchedule(name.clone()).to_string() {
+        exit.message += &format!(
+            "\na service of `simba lead` cannot be paused. On its host, `simba step-down {name}` hands it over to a standby, and \
+             `simba drain` hands over all work; to stop it everywhere, stop its processes, the standbys first"
+        );
+    }
+    exit
 }
 
 pub(crate) fn resume(settings: &Settings, args: &ScheduleArgs, format: Format) -> Result<ExitCode, Exit> {

@@ -12,7 +12,7 @@ use crate::{
     args::{RunArgs, Wait},
     client::Patience,
     duration::show,
-    exit::{BUSY, Exit, INTERNAL, LOST, UNAVAILABLE},
+    exit::{BUSY, Exit, INTERNAL, LOST, UNAVAILABLE, USAGE},
     keeper::{Keeper, Outcome, Plan, handle_signals, loss, warn_of_mixed_slots},
     log,
     runtime::block_on,
@@ -23,6 +23,15 @@ use crate::{
 pub(crate) fn run(settings: Settings, args: &RunArgs) -> Result<ExitCode, Exit> {
     let file =
         args.result_file.as_deref().map(|path| ResultFile::begin(path, Some(&args.name))).transpose()?;
+    if args.command.shell.is_none() && args.command.command.is_empty() {
+        let name = &args.name;
+        let text = format!(
+            "there is no command to run; put it after --, as in: simba run {name} -- COMMAND ARG\n\
+             to run a scheduled job now, on its leader: simba trigger {name}"
+        );
+        return Err(Exit::new(USAGE, text));
+    }
+
     let plan = Plan::new(&settings, &args.command)?;
     let run = block_on(connect_and_run(settings, args, plan, file.as_ref()));
     report(args, file.as_ref(), run)

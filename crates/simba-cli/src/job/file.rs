@@ -13,7 +13,7 @@ use clap::ValueEnum;
 use serde::Serialize;
 use simba::{
     LeaseName, Timing, TomlEntry,
-    jobs::{SCHEDULED, Scheduled, fault_of, is_said_anew, text::nearest},
+    jobs::{SCHEDULED, Scheduled, fault_of, is_said_anew, text::did_you_mean},
     schedule::When,
 };
 
@@ -276,7 +276,11 @@ impl Reader<'_> {
 
     fn entries<'e>(&mut self, entry: &'e TomlEntry) -> &'e [TomlEntry] {
         entry.table().unwrap_or_else(|| {
-            self.fault(&entry.origin, format!("{:?} must be a table", entry.key));
+            let advice = match entry.key.as_str() {
+                "defaults" | "env" => "",
+                _ => "; begin each job with a line [jobs.NAME], in single brackets",
+            };
+            self.fault(&entry.origin, format!("{:?} must be a table{advice}", entry.key));
             &[]
         })
     }
@@ -533,6 +537,5 @@ fn boolean(text: &str) -> Result<bool, String> {
 }
 
 fn suggestion<'a>(given: &str, known: impl IntoIterator<Item = &'a str>) -> Option<String> {
-    nearest(&given.to_ascii_lowercase(), given.len().div_ceil(2).min(3), known)
-        .map(|near| format!("; did you mean {near:?}?"))
+    did_you_mean(given, known).map(|question| format!("; {question}"))
 }

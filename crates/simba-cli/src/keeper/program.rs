@@ -67,17 +67,19 @@ impl Program {
 /// Looks for a program as the C library does, and checks each file by this name.
 fn find(name: &OsStr, search: &Search, check: impl Fn(&Path) -> Result<(), Exit>) -> Result<(), Exit> {
     if name.as_bytes().contains(&b'/') {
-        return check(&search.directory.join(name));
+        let path = search.directory.join(name);
+        return check(&path).map_err(|exit| {
+            let advice = if path.exists() { "" } else { shell_advice(name) };
+            Exit { message: exit.message + advice, ..exit }
+        });
     }
 
     // Without a PATH the C library looks in its own places.
     let Some(directories) = &search.path else { return Ok(()) };
     let advice = if search.directory.join(name).is_file() {
         "; to run the file in the working directory, put ./ before its name"
-    } else if name.as_bytes().contains(&b' ') {
-        "; to run a shell command, use -c instead of --"
     } else {
-        ""
+        shell_advice(name)
     };
 
     let mut missing = Err(Exit::new(MISSING, format!("cannot find the program {name:?} in PATH{advice}")));
@@ -92,6 +94,21 @@ fn find(name: &OsStr, search: &Search, check: impl Fn(&Path) -> Result<(), Exit>
         }
     }
     missing
+}
+
+/// Advice for the name of a missing program that only a shell would understand.
+fn shell_advice(name: &OsStr) -> &'static str {
+    let name = name.to_string_lossy();
+    let is_variable =
+        |word: &str| !word.is_empty() && word.chars().all(|c| c.is_ascii_alphanumeric() || c == '_');
+
+    if name.contains([' ', '|', ';', '&', '<', '>']) {
+        "; to run a shell command, use -c instead of --"
+    } else if name.split_once('=').is_some_and(|(word, _)| is_variable(word)) {
+        "; to set an environment variable, put env before it, or use -c instead of --"
+    } else {
+        ""
+    }
 }
 
 /// An empty directory in PATH is the working directory.
@@ -246,6 +263,9 @@ mod tests {
             ("/tmp".into(), Some("Is a directory")),
             ("no-such-backup".into(), Some("cannot find the program")),
             ("echo hi".into(), Some("use -c instead")),
+            ("./a | gzip".into(), Some("use -c instead")),
+            ("FOO=1".into(), Some("put env before it")),
+            ("PATH=/opt/bin".into(), Some("put env before it")),
         ] {
             match (Program { name: program.clone(), launch: Launch::default() }.check(), fault) {
                 (Ok(()), None) => {}

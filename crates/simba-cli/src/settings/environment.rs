@@ -6,7 +6,7 @@
 
 use simba::jobs::text::{distance, is_slip};
 
-use super::keys::KEYS;
+use super::keys::{KEYS, PAGE_PASSWORD, WHICH_PASSWORD};
 
 /// Variables beside the settings that a user sets for this program.
 const READ: &[&str] = &["SIMBA_CONFIG", "SIMBA_RUN_DIR", "SIMBA_DRAINABLE"];
@@ -56,6 +56,10 @@ pub(super) fn misspelled(name: &str) -> Option<String> {
         .or_else(|| by_flag.map(|key| key.env));
 
     match near {
+        Some(PAGE_PASSWORD) => Some(format!(
+            "{name} is not a setting; did you mean {PAGE_PASSWORD}? {WHICH_PASSWORD} {}",
+            unless_foreign(name)
+        )),
         Some(near) => Some(format!("{name} is not a setting; did you mean {near}? {}", unless_foreign(name))),
         // No other program has two underscores there.
         None if short.starts_with("SESSION__") => {
@@ -100,6 +104,7 @@ mod tests {
             ("SIMBA_RENEW", "SIMBA_SESSION__RENEW_INTERVAL?"),
             ("SIMBA_SESSION_MARGIN", "SIMBA_SESSION__MARGIN?"),
             ("SIMBA_SESSION__LEASE", "config show"),
+            ("SIMBA_PASSWORD", "SIMBA_LISTEN__PASSWORD? That is the password of the web UI"),
         ] {
             let fault = misspelled(name).expect(name);
             assert!(fault.contains(name) && fault.contains(near), "{fault}");

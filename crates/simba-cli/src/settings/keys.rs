@@ -24,6 +24,10 @@ impl Key {
 /// The variable with the password for the page. Commands do not see it.
 pub(crate) const PAGE_PASSWORD: &str = "SIMBA_LISTEN__PASSWORD";
 
+/// Follows a suggestion of that setting. Its user may have meant the store's password.
+pub(super) const WHICH_PASSWORD: &str =
+    "That is the password of the web UI; the store's belongs in its URL, or comes from password_command.";
+
 /// The variable with the command for the store's password. Commands see it only together with the URL.
 pub(crate) const PASSWORD_COMMAND: &str = "SIMBA_PASSWORD_COMMAND";
 

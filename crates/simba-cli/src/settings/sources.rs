@@ -15,7 +15,7 @@ use simba::{
 
 use super::{
     environment::{foreign_value, misspelled, unless_foreign},
-    keys::KEYS,
+    keys::{KEYS, WHICH_PASSWORD},
     local_file,
     ownership::Ownership,
     parent::Parent,
@@ -241,8 +241,13 @@ impl Sources {
                     self.refuse(format!("{origin}: {name:?} must be a quoted string, like \"15s\""))
                 }
                 (None, _) => {
-                    let near =
-                        nearest(&name).map_or_else(String::new, |near| format!("; did you mean {near:?}?"));
+                    let near = match nearest(&name) {
+                        Some(near @ "listen.password") => {
+                            format!("; did you mean {near:?}? {WHICH_PASSWORD}")
+                        }
+                        Some(near) => format!("; did you mean {near:?}?"),
+                        None => String::new(),
+                    };
                     self.refuse(format!("{origin}: {name:?} is not a setting{near}"));
                 }
             }

@@ -70,6 +70,28 @@ fn durations_and_timing() {
 }
 
 #[test]
+fn a_mistake_of_a_beginner_gets_a_remedy() {
+    let stage = Stage::new();
+    refused(&stage.run(&["run", "nightly"]), 64, "simba trigger nightly");
+
+    assert_eq!(stage.run(&["run", "mailer", "--", "true"]).code, Some(0));
+    refused(&stage.run(&["pause", "mailer"]), 64, "`simba step-down mailer` hands it over");
+
+    for (file, remedy) in [
+        ("[[jobs]]\nname = 'a'", "[jobs.NAME], in single brackets"),
+        ("[[jobs.a]]\ncommand = 'true'", "[jobs.NAME], in single brackets"),
+        ("[jobs.a]\nretry = '5m'", "did you mean \"retries\"?"),
+        ("[jobs.a]\ndisabled = true", "enabled = false switches the job off"),
+    ] {
+        fs::write(stage.path("jobs.toml"), file).expect("a file");
+        refused(&stage.run(&["cron", "jobs.toml", "--check"]), 64, remedy);
+    }
+
+    fs::write(stage.path("simba.toml"), "password = 'secret'").expect("a file");
+    refused(&stage.run(&["config", "check"]), 64, "the password of the web UI");
+}
+
+#[test]
 fn urls() {
     let stage = Stage::new();
     for url in [
