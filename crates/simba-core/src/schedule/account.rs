@@ -267,6 +267,12 @@ impl<C: Calendar> Account<C> {
         Span::of(&self.calendar, self.first_unclaimed()?, until)
     }
 
+    /// The times that a claim of this one would pass over, without those that a pause or a change has skipped.
+    #[must_use]
+    pub fn unclaimed_before(&self, time: PlannedInstant) -> Option<Span> {
+        Span::before(&self.calendar, self.first_unclaimed()?, time)
+    }
+
     /// The times since the last claim that a pause has skipped.
     #[must_use]
     pub fn paused(&self) -> Option<Span> {

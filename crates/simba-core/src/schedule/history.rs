@@ -424,6 +424,21 @@ impl History {
         entries.map(|run| run.scheduled).chain(self.repairs())
     }
 
+    /// Whether an entry for skipped times would say nothing new.
+    #[must_use]
+    pub fn covers_skipped(&self, run: &Run) -> bool {
+        let known =
+            self.runs.iter().find(|known| known.outcome == run.outcome && known.scheduled == run.scheduled);
+
+        // The count has a limit. Beyond it, the record of a pause still says which times it has skipped.
+        let covers = |known: &Run| {
+            known.missed >= run.missed
+                && (known.last_time() >= run.last_time() || run.outcome == RunOutcome::Paused)
+        };
+        let is_repaired = run.missed == 1 && self.successes().any(|time| time == run.scheduled);
+        known.is_some_and(covers) || is_repaired
+    }
+
     /// Remembers a repaired time without an entry, for as long as the entries reach back to it.
     pub fn add_repair(&mut self, time: PlannedInstant) {
         if let Err(at) = self.repaired.binary_search(&time) {

@@ -390,7 +390,7 @@ impl<C: Calendar> Agenda<C> {
             return self.step(now);
         };
 
-        let missed = Span::before(&self.account.calendar, self.first_unclaimed().unwrap_or(first), planned);
+        let missed = self.account.unclaimed_before(planned);
         Step::Claim { planned, missed: missed.map_or(0, |missed| missed.count) }
     }
 

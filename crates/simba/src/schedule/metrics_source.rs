@@ -59,7 +59,7 @@ impl MetricsSource {
             *lock(&self.pause) = history::pause(record.as_ref());
         }
 
-        // Whoever marks a time as done rewrites the pause.
+        // `mark_done` rewrites the pause.
         let may_be_marked = version != known_version && version > Some(RecordVersion::NONE);
         if may_be_marked || self.awaits_former_leader() {
             // After a failure the next poll tries again.

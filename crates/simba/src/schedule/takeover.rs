@@ -287,11 +287,14 @@ impl Start {
     }
 }
 
-/// Settles what the history shows. A repair also counts for its time under the other expression that the job
-/// has had.
+/// Settles what the history shows.
 pub(super) fn settle_by_history(account: &mut Account<When>, history: &History, now: PlannedInstant) {
     account.read_history(history, now);
+    settle_counterparts(account, history, now);
+}
 
+/// A repair also counts for its time under the other expression that the job has had.
+pub(super) fn settle_counterparts(account: &mut Account<When>, history: &History, now: PlannedInstant) {
     let Some(plan) = &history.plan else { return };
     if history.repairs().next().is_none() {
         return;

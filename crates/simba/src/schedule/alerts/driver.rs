@@ -209,7 +209,7 @@ impl Alerts {
     /// Reads the job's state if that is due, and sends what is owed. `deliver` returns whether an alert has
     /// reached somebody.
     pub async fn check(&self, job: &WatchedJob, deliver: impl AsyncFnMut(&JobAlert) -> bool) {
-        // Whoever marks a time as done rewrites the pause, which the leader polls.
+        // `mark_done` rewrites the pause, which the leader polls.
         if let Some(client) = self.client() {
             let version = LastSeen::of(client.shared(), &job.name).version(RecordKind::PAUSE);
             lock(&job.state).saw_pause(version);

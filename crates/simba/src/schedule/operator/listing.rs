@@ -22,7 +22,7 @@ use crate::{
         patterns::{self, LedBy},
         warnings::{self, WARNINGS, Warning},
     },
-    schedule::takeover::settle_by_history,
+    schedule::takeover::settle_counterparts,
 };
 
 /// How many held leases are asked whether they are schedules of an older version, which announces no pattern.
@@ -97,7 +97,7 @@ impl ScheduleRecord {
     /// `None` if the expression is unknown.
     pub(crate) fn account(&self, now: PlannedInstant) -> Option<Account<When>> {
         let mut account = self.facts().account(now)?;
-        settle_by_history(&mut account, &self.history, now);
+        settle_counterparts(&mut account, &self.history, now);
         Some(account)
     }
 

@@ -120,7 +120,7 @@ impl Preview {
 
     /// Takes the steps of a leader whose runs take no time.
     fn follow(&mut self, job: &ScheduleRecord, takeover: &Takeover<'_>, options: &ScheduleOptions) {
-        let Takeover { when, token, now, .. } = *takeover;
+        let Takeover { token, now, .. } = *takeover;
         let pause = PauseRead { version: RecordVersion::NONE, pause: job.pause.clone(), asked_at: now };
         let start = takeover.by_calendar(job.last_claim, &pause);
         let mut agenda = start.agenda;
@@ -143,8 +143,7 @@ impl Preview {
         while self.runs.len() < Agenda::<When>::COUNTED as usize
             && let Step::Claim { planned, missed } = agenda.step(now)
         {
-            if let Some(first) = agenda.first_unclaimed()
-                && let Some(times) = Span::before(when, first, planned)
+            if let Some(times) = agenda.account().unclaimed_before(planned)
                 && missed > 0
             {
                 self.skipped.push(Run::skipped(times, token, RunOutcome::Missed));
@@ -161,12 +160,7 @@ impl Preview {
         self.skipped
             .extend(agenda.account().missed().map(|times| Run::skipped(times, token, RunOutcome::Missed)));
 
-        // Only news.
-        let is_recorded = |run: &Run| {
-            let mut entries = job.history.runs.iter().filter(|known| known.outcome == run.outcome);
-            entries.any(|known| known.scheduled == run.scheduled && known.missed >= run.missed)
-        };
-        self.skipped.retain(|run| !is_recorded(run));
+        self.skipped.retain(|run| !job.history.covers_skipped(run));
     }
 }
 

@@ -314,24 +314,17 @@ impl Lead<'_> {
     /// that.
     pub(super) fn record_skipped(&self, run: Run) {
         let history = self.journal.history();
-        let first = run.scheduled;
-        let known =
-            history.runs.iter().find(|known| known.outcome == run.outcome && known.scheduled == first);
-
-        // The count has a limit. Beyond it, the record of a pause still says which times it has skipped.
-        let covers = |known: &Run| {
-            known.missed >= run.missed
-                && (known.last_time() >= run.last_time() || run.outcome == RunOutcome::Paused)
-        };
-        let is_repaired = run.missed == 1 && history.successes().any(|time| time == first);
-        if known.is_some_and(covers) || is_repaired {
+        if history.covers_skipped(&run) {
             return;
         }
         self.record(run.clone());
 
+        let first = run.scheduled;
+        let is_continued =
+            history.runs.iter().any(|known| known.outcome == run.outcome && known.scheduled == first);
         if run.outcome == RunOutcome::Missed && Some(first) > history.blocked {
             self.report(&run);
-        } else if run.outcome == RunOutcome::Paused && known.is_none() {
+        } else if run.outcome == RunOutcome::Paused && !is_continued {
             self.notice(Some(first), "skipped by a pause, as are all later runs until the pause ends");
         }
     }

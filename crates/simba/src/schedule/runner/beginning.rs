@@ -28,7 +28,7 @@ impl Lead<'_> {
             self.next_run.set(self.plan.when.next_after(self.began_at));
         }
 
-        // Whoever marks a time as done writes the history, and then the pause. So this order misses neither.
+        // `mark_done` writes the history, and then the pause. So this order misses neither.
         let mut last = self.restore_ledger().await?;
         let pause = self.read_pause().await?;
         let mut history = self.read_history(last).await?;

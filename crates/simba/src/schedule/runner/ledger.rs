@@ -49,7 +49,7 @@ impl Lead<'_> {
     pub(super) async fn learn_pause(&self, agenda: &mut Agenda<When>) -> Result<(), Over> {
         let read = self.read_pause().await?;
 
-        // Whoever marks a time as done rewrites the pause, so that the store refuses the next claim.
+        // `mark_done` rewrites the pause, so that the store refuses the next claim.
         if read.version != agenda.pause_version() {
             let history = self.retried(|| self.journal.reload()).await?;
             settle_by_history(agenda.account_mut(), &history, self.now());

@@ -222,8 +222,7 @@ impl Lead<'_> {
         mut planned: PlannedInstant,
         missed: u32,
     ) -> Result<(), Over> {
-        let first_missed = if missed > 0 { agenda.first_unclaimed() } else { None };
-        let missed_times = first_missed.and_then(|first| Span::before(&self.plan.when, first, planned));
+        let missed_times = if missed > 0 { agenda.account().unclaimed_before(planned) } else { None };
         if agenda.account().has_succeeded(planned) {
             return self.pass_repaired(agenda, planned, missed_times).await;
         }
@@ -257,7 +256,7 @@ impl Lead<'_> {
         self.next_run.set(agenda.first_owed());
 
         // The times before a pause do not count as missed.
-        if !first_missed.is_some_and(|first| agenda.account().is_paused_at(first)) {
+        if !missed_times.is_some_and(|times| agenda.account().is_paused_at(times.first)) {
             self.record_missed(missed_times);
             admission.missed = missed;
         }

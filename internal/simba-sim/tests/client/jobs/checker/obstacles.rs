@@ -119,7 +119,9 @@ impl Job<'_> {
         rivals.sort_unstable();
         rivals.dedup();
         let kept = rivals.into_iter().map(|node| self.health[node].absent.and(&full_on(self.world, node)));
-        kept.fold(Spans::crowded(&holders, options.slots.unwrap_or(1) as usize), |all, kept| all.and(&kept))
+        kept.fold(Spans::covered_by(&holders, options.slots.unwrap_or(1) as usize), |all, kept| {
+            all.and(&kept)
+        })
     }
 }
 
@@ -132,7 +134,7 @@ fn full_on(world: &Evidence, node: usize) -> Spans {
     for (&(since, limit), until) in limits.iter().zip(ends) {
         let Some(limit) = limit else { continue };
         let runs: Vec<_> = attempts_on(world, node).map(Attempt::span).collect();
-        full = full.and(&Spans::crowded(&runs, limit as usize).within(&(since..until)));
+        full = full.and(&Spans::covered_by(&runs, limit as usize).within(&(since..until)));
     }
     full
 }

@@ -33,14 +33,14 @@ impl Spans {
     }
 
     /// The times that at least `count` of these spans contain.
-    pub(super) fn crowded(spans: &[Span], count: usize) -> Self {
-        let crowd = |at: u64| {
+    pub(super) fn covered_by(spans: &[Span], count: usize) -> Self {
+        let covered_from = |at: u64| {
             let mut ends: Vec<_> =
                 spans.iter().filter(|span| span.contains(&at)).map(|span| span.end).collect();
             ends.sort_unstable();
             Some(at..*ends.iter().rev().nth(count - 1)?)
         };
-        spans.iter().filter_map(|span| crowd(span.start)).collect()
+        spans.iter().filter_map(|span| covered_from(span.start)).collect()
     }
 
     pub(super) fn iter(&self) -> impl Iterator<Item = Span> {
@@ -94,7 +94,7 @@ fn spans_follow_the_rules_of_sets() {
     assert_eq!(list(&spans), [0..10, 20..30]);
 
     assert_eq!(list(&spans.without(&[2..4, 8..25].into_iter().collect())), [0..2, 4..8, 25..30]);
-    assert_eq!(list(&Spans::crowded(&[0..10, 5..20, 15..30], 2)), [5..10, 15..20]);
+    assert_eq!(list(&Spans::covered_by(&[0..10, 5..20, 15..30], 2)), [5..10, 15..20]);
     assert_eq!(spans.first_stretch(4, 8), Some(28));
     assert_eq!(spans.first_stretch(0, 11), None);
 }
