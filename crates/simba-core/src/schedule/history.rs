@@ -229,6 +229,16 @@ impl History {
         self.retired = None;
     }
 
+    /// Whether the history has gone back to before this plan, which a leader has recorded.
+    #[must_use]
+    pub fn has_lost(&self, plan: &RecordedPlan) -> bool {
+        match &self.plan {
+            Some(known) if known.token == plan.token => known.pattern != plan.pattern,
+            Some(known) => known.token < plan.token,
+            None => self.retired < Some(plan.token),
+        }
+    }
+
     /// Records that a standby has had another expression than the leader since `started`.
     pub fn stand_by(&mut self, pattern: &str, started: PlannedInstant) {
         if self.other_pattern.as_ref().is_none_or(|(known, _)| known != pattern) {
@@ -368,7 +378,10 @@ impl History {
 
         let age = |node| self.switched_off.iter().position(|(known, _)| Some(known) == node);
         let was_written_earlier = !self.is_switched_off(node) && age(Some(node)) > age(plan.node.as_ref());
-        enabled < switched_off || was_written_earlier
+
+        // A node that gets the job back writes its entry again, and then the order says nothing.
+        let is_still_off = plan.node.as_ref().is_some_and(|leader| self.is_switched_off(leader));
+        enabled < switched_off || (was_written_earlier && is_still_off)
     }
 
     /// The latest scheduled time that has run or was skipped, if it is a time of this calendar. The repaired

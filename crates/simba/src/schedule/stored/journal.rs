@@ -124,6 +124,8 @@ struct State {
     /// The changes that are not written yet, each with its number.
     pending: VecDeque<(u64, Change)>,
     count: u64,
+    /// The last plan that this node has written, and its term.
+    written_plan: Option<(Term, Box<RecordedPlan>)>,
     is_writing: bool,
     /// Whether a write was tried in this term. The first one may add the table for records.
     has_tried: bool,
@@ -151,8 +153,28 @@ impl State {
 
     fn history(&self) -> History {
         let mut history = history::parse(self.stored.as_ref());
+
+        // A leader records its plan only once. If the store has lost that write, the rest of its term would be
+        // read under the former plan.
+        if let Some((term, plan)) = &self.written_plan
+            && term.is_valid()
+            && history.has_lost(plan)
+        {
+            history.lead(RecordedPlan::clone(plan));
+        }
+
         self.pending.iter().for_each(|(_, change)| change.apply(&mut history));
         history
+    }
+
+    /// Takes the changes up to this number off the list.
+    fn mark_written(&mut self, last: u64) {
+        while let Some((_, change)) = self.pending.pop_front_if(|(number, _)| *number <= last) {
+            if let Change::Leads(term, plan, _) = change {
+                self.written_plan = Some((term, plan));
+            }
+        }
+        self.pending.shrink_to_fit();
     }
 }
 
@@ -241,7 +263,8 @@ impl Journal {
         if state.stored == known {
             state.stored.clone_from(&stored);
         }
-        Ok(State { stored, pending, ..State::default() }.history())
+        let written_plan = state.written_plan.clone();
+        Ok(State { stored, pending, written_plan, ..State::default() }.history())
     }
 
     pub(crate) fn switch_off(self: &Arc<Self>) {
@@ -264,6 +287,8 @@ impl Journal {
             state.token = Some(term.token());
             state.is_current = false;
             state.has_tried = false;
+            // The leader has just read the history, so an operator may have restored the privileges.
+            state.backoff = None;
         }
 
         state.pending.retain(|(_, earlier)| !change.supersedes(earlier));
@@ -391,8 +416,7 @@ impl Journal {
             let mut state = lock(&self.state);
             state.stored = Some(write.written(version));
             state.is_current = true;
-            state.pending.retain(|(number, _)| *number > count);
-            state.pending.shrink_to_fit();
+            state.mark_written(count);
         }
         Ok(())
     }

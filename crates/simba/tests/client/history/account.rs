@@ -293,6 +293,31 @@ async fn a_job_that_moves_to_another_host_is_never_off() {
     assert_eq!(paid.seen(), [30]);
 }
 
+#[tokio::test(start_paused = true)]
+async fn a_job_that_was_off_on_all_hosts_catches_up_on_none() {
+    let lab = Lab::new();
+    let paid = Paid::default();
+    let [a, b] = ["a", "b"].map(|label| lab.node(label));
+    let first = paid.start(job(&a, EARLY));
+    until(&lab, 5).await;
+    b.local_schedule(&name("job")).switch_off();
+    a.local_schedule(&name("job")).switch_off();
+    lab.run("the stop", first.stop()).await;
+
+    // Both hosts record that they have the job again, the last leader's last. Then the other one leads.
+    until(&lab, 40).await;
+    let held = lab.run("the lease", lab.node("c").lock("job").unwrap().acquire()).await.unwrap();
+    drop(paid.start(job(&b, EARLY)));
+    until(&lab, 42).await;
+    let second = paid.start(job(&a, EARLY));
+    until(&lab, 44).await;
+    lab.run("the stop", second.stop()).await;
+    drop(held);
+
+    until(&lab, 235).await;
+    assert_eq!(paid.seen(), [230]);
+}
+
 #[cfg(unix)]
 #[tokio::test(start_paused = true)]
 async fn a_job_that_is_enabled_again_is_not_off_although_it_never_leads() {

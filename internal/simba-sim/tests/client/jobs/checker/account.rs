@@ -96,7 +96,7 @@ pub(super) fn owed_times_are_listed(job: &Job<'_>) -> Verdict {
     Ok(())
 }
 
-/// It refuses a future time and one whose run is in progress, and no other.
+/// It refuses a future time and one whose run is in progress or was triggered, and no other.
 pub(super) fn marks_are_refused_for_a_reason(job: &Job<'_>) -> Verdict {
     for mark in &job.marks {
         let (from, to) = (mark.command.start, mark.command.end);
@@ -107,8 +107,11 @@ pub(super) fn marks_are_refused_for_a_reason(job: &Job<'_>) -> Verdict {
             let was_shown_running =
                 job.has_faulty_leader(from - job.world.lease - LAG, to) || job.has_lost_write(0, to);
             let is_busy = job.busy.touches(from - job.world.lease - LAG, to + LAG);
+            let is_triggered = job.triggers.iter().any(|trigger| {
+                trigger.time == Some(mark.time) && trigger.command.start <= to && from <= trigger.command.end
+            });
             ensure!(
-                mark.time > from || is_busy || was_shown_running || !is_listed,
+                mark.time > from || is_busy || is_triggered || was_shown_running || !is_listed,
                 "{mark:?} is refused for no reason"
             );
             continue;

@@ -34,7 +34,7 @@ impl Exemption {
     pub(super) const CAME_AGAIN: Self = Self("excused: by a slower clock, a given-up time came again");
     pub(super) const NEW_TIMES: Self = Self("excused: the times of a new expression stand for it");
     pub(super) const UNRECORDED_EXPRESSION: Self =
-        Self("excused: a fault kept its leaders from recording its expression");
+        Self("excused: no leader had the time to record its expression");
     pub(super) const CANCELLED_RESTART: Self =
         Self("excused: a first interruption, whose restart an operator has cancelled");
     pub(super) const NO_SENDER: Self = Self("excused: no node could send the alert");

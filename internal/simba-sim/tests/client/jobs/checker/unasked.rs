@@ -195,6 +195,13 @@ pub(super) fn moved_times_stay_settled(job: &Job<'_>) -> Verdict {
                 std::cmp::Ordering::Greater => after,
             };
 
+            // If the job has become more frequent, its times count from the edit, even without a leader.
+            let is_more_frequent =
+                moved.next_after(time).is_some_and(|next| next < counterpart.midpoint(after));
+            if is_more_frequent && job.loads[run.load].at < time + job.skew {
+                continue;
+            }
+
             let successes = job.scheduled().filter(|other| other.outcome == Outcome::Succeeded);
             let own = successes.map(|other| Repair {
                 time: other.scheduled,

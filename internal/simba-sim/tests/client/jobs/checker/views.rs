@@ -36,11 +36,11 @@ impl Job<'_> {
             done.is_some_and(|done| done + self.skew <= time)
         });
         let was_unrecorded = *recorded != edited.expression || time <= *since;
-        was_unrecorded && !could_record && self.has_faulty_leader(edited.span.start, time + self.skew)
+        was_unrecorded && !could_record
     }
 
     /// When an attempt ended for its node, which notices nothing while it is frozen.
-    fn noticed_end(&self, run: &Attempt) -> u64 {
+    pub(super) fn noticed_end(&self, run: &Attempt) -> u64 {
         let mut freezes = self.world.nodes[run.node].freezes.iter();
         freezes.find(|freeze| freeze.contains(&run.end)).map_or(run.end, |freeze| freeze.end)
     }
@@ -180,8 +180,12 @@ pub(super) fn pauses_name_what_they_discard(job: &Job<'_>) -> Verdict {
         if let Some(time) = pause.discarded {
             let run = job.scheduled().find(|run| run.scheduled == time);
             let is_skewed = (Exemption::CLOCK_WAS_WRONG, time + job.skew > pause.until);
+            let is_forgotten = (
+                Exemption::STORE_FORGOT,
+                run.is_some_and(|run| job.has_lost_write(run.start - LAG, run.start)),
+            );
             ensure!(
-                run.is_none() || job.is_excused(at, &[is_lost, is_skewed]),
+                run.is_none() || job.is_excused(at, &[is_lost, is_forgotten, is_skewed]),
                 "{pause:?} says that it discards {run:?}"
             );
             continue;

@@ -30,7 +30,8 @@ impl Drop for Running<'_> {
     fn drop(&mut self) {
         let Place { scene, node, .. } = self.place;
         let is_valid = self.tick.term().is_valid();
-        let is_timed_out = self.tick.stop_reason() == Some(StopReason::TimedOut) && is_valid;
+        let is_timed_out =
+            self.tick.stop_reason() == Some(StopReason::TimedOut) && is_valid && !self.place.is_dead();
 
         let mut evidence = scene.evidence();
         // The world is over.

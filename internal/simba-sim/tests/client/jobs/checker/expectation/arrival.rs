@@ -1,5 +1,7 @@
 //! Whether a scheduled time arrives as owed or as missed.
 
+use simba::schedule::Missed;
+
 use super::{
     super::{
         Exemption, GRACE, LAG,
@@ -44,8 +46,14 @@ impl Course<'_> {
         let (from, to) = self.around();
         let node = &self.job.world.nodes[reign.term.node];
 
-        // A process that stands still for a minute has missed the time, as if its clock had jumped.
-        let is_long = |freeze: &Span| freeze.start <= to && freeze.end + LAG > from + GRACE;
+        // A process that stands still until a minute after its next time misses all that pass meanwhile.
+        let is_long = |freeze: &Span| {
+            let awaited = reign
+                .settings
+                .next_after(freeze.start - self.skew - LAG)
+                .map_or(from, |time| from.min(time - self.skew));
+            freeze.start <= to && from <= freeze.end && freeze.end + LAG > awaited + GRACE
+        };
         if node.freezes.iter().any(is_long) {
             Branches::either(Exemption::FAULTY_LEADER)
         } else {
@@ -110,7 +118,8 @@ impl Course<'_> {
         }
     }
 
-    /// A handover outlasts a brief outage. A host that cannot run the job passes nothing on.
+    /// A handover outlasts a brief outage, unless its policy catches up anyway. A host that cannot run the job
+    /// passes nothing on.
     pub(super) fn is_faulty_handover(&self, reign: &Reign<'_>) -> bool {
         let world = self.job.world;
         let node = &world.nodes[reign.term.node];
@@ -121,7 +130,8 @@ impl Course<'_> {
             && !unrecorded.touches(to + 3 * world.renew, to + 3 * world.renew);
         let is_denied = Spans::prolonged(&node.denied_writes, LAG).touches(from, to);
         let is_unfit = Spans::prolonged(&node.missing_programs, 0).touches(from, to);
-        (unrecorded.touches(from, to) && !is_brief) || is_denied || is_unfit
+        let catches_up = matches!(reign.settings.options.missed, Missed::Once | Missed::UpTo(_));
+        (unrecorded.touches(from, to) && (!is_brief || catches_up)) || is_denied || is_unfit
     }
 }
 

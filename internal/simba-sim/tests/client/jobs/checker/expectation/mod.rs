@@ -13,7 +13,7 @@ use simba::schedule::Missed;
 
 use super::{
     Exemption, GRACE, LAG,
-    evidence::{Span, TermEnd},
+    evidence::{Attempt, Span, TermEnd},
     millis,
     spans::Spans,
     timeline::{Job, Reign, Time},
@@ -330,6 +330,13 @@ impl<'a> Course<'a> {
         let found_by = if is_frozen { latest.unwrap_or(last_moment) } else { earliest.max(self.arrival.end) };
         let lateness = |at: u64| job.clock_of(reign.term.node, at).saturating_sub(self.time.at);
         let (own_spread, any_spread) = self.spreads_at(reign, earliest);
+
+        // The spread does not count for a time that has passed during a run, which lasts as long as a freeze.
+        let is_outlasting =
+            |run: &Attempt| run.end < job.noticed_end(run) && self.around().0 <= job.noticed_end(run);
+        let follows_frozen_run =
+            job.scheduled().any(|run| run.scheduled < self.time.at && is_outlasting(run));
+        let own_spread = if follows_frozen_run { 0 } else { own_spread };
         let least = lateness(earliest).saturating_sub(precision);
         let most = lateness(found_by) + precision;
 
@@ -340,7 +347,7 @@ impl<'a> Course<'a> {
         };
 
         let is_disturbed = health.disturbed.touches(earliest, latest.unwrap_or(last_moment));
-        let doubt = if is_disturbed { Exemption::FAULTY_LEADER } else { self.race() };
+        let doubt = if is_disturbed || follows_frozen_run { Exemption::FAULTY_LEADER } else { self.race() };
         if may_run && may_skip {
             branches.doubt = Some(doubt);
         }
