@@ -267,7 +267,7 @@ impl<C: Calendar> Account<C> {
         Span::of(&self.calendar, self.first_unclaimed()?, until)
     }
 
-    /// The times that a claim of this one would pass over, without those that a pause or a change has skipped.
+    /// The times that a claim of this one would pass over, unless a pause or a change has skipped them.
     #[must_use]
     pub fn unclaimed_before(&self, time: PlannedInstant) -> Option<Span> {
         Span::before(&self.calendar, self.first_unclaimed()?, time)

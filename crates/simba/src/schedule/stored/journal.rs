@@ -154,8 +154,8 @@ impl State {
     fn history(&self) -> History {
         let mut history = history::parse(self.stored.as_ref());
 
-        // A leader records its plan only once. If the store has lost that write, the rest of its term would be
-        // read under the former plan.
+        // A leader records its plan only once. If the store has lost that write, the rest of its term would
+        // be read under the former plan.
         if let Some((term, plan)) = &self.written_plan
             && term.is_valid()
             && history.has_lost(plan)

@@ -71,7 +71,19 @@ impl Job<'_> {
 
     pub(super) fn hindrances(&self, reign: &Reign<'_>) -> Spans {
         let node = reign.term.node;
-        self.health[node].unfit.and(&full_on(self.world, node)).and(&self.lock_taken(reign))
+        let own = self.health[node].unfit.and(&full_on(self.world, node)).and(&self.taking_backfills(node));
+        own.and(&self.lock_taken(reign))
+    }
+
+    /// A leader that cannot record that it has taken a `trigger --at` keeps trying, under its lock.
+    fn taking_backfills(&self, node: usize) -> Spans {
+        let denied = Spans::prolonged(&self.world.nodes[node].denied_writes, self.world.renew + LAG);
+        let triggers =
+            self.world.jobs.iter().flat_map(|job| &job.triggers).filter(|trigger| trigger.time.is_some());
+
+        let tries = triggers
+            .map(|trigger| trigger.command.start..trigger.command.end.saturating_add(self.world.lease));
+        tries.flat_map(|tries| denied.within(&tries).iter().collect::<Vec<_>>()).collect()
     }
 
     /// When this leader could have started a scheduled run.

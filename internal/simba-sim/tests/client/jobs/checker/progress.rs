@@ -84,9 +84,23 @@ pub(super) fn restarts_happen(job: &Job<'_>) -> Verdict {
 
         let is_wanted =
             successors().take_while(|reign| reign.span.start < by).all(|reign| reign.settings.restarts());
+
+        // A repair also counts for its time under a moved expression.
+        let is_its_time = |time: u64| {
+            let settings = job.settings_of(run);
+            let is_nearest =
+                [settings.last_until(time), settings.next_after(time)].contains(&Some(run.scheduled));
+            time == run.scheduled || (is_nearest && !settings.has_time(time) && job.has_new_expression(0, by))
+        };
+        // The node of an earlier attempt may record its end late.
+        let has_finished_it = |earlier: &Attempt| {
+            let is_final = earlier.outcome != Outcome::Stopped && job.retry_deadline(earlier).is_none();
+            earlier.scheduled == run.scheduled && earlier.start < run.start && is_final
+        };
         let is_settled = job.is_cancelled(run.scheduled)
             || job.is_retired_between(run.start, by)
-            || job.repair_of(run.scheduled).is_some_and(|repair| repair.began <= by);
+            || job.repairs().any(|repair| repair.began <= by && is_its_time(repair.time))
+            || job.scheduled().any(has_finished_it);
         // Another rule checks the count.
         let is_abandoned = job.has_entry(run.scheduled, "abandoned");
         if !is_wanted

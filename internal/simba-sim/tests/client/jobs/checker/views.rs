@@ -97,8 +97,9 @@ pub(super) fn every_time_is_accounted_for(job: &Job<'_>) -> Verdict {
         let from = time - job.skew - LAG;
         let found_at =
             job.reigns.iter().find(|reign| reign.span.end > view.at).map_or(0, |reign| reign.span.start);
+        let is_unstarted = job.scheduled().all(|run| run.scheduled != time || run.start > view.at);
         let exemptions = [
-            (Exemption::NEW_TIMES, attempt.is_none() && job.has_new_expression(from, found_at.max(view.at))),
+            (Exemption::NEW_TIMES, is_unstarted && job.has_new_expression(from, found_at.max(view.at))),
             (
                 Exemption::UNRECORDED,
                 job.is_paused_between(from, view.at) && job.has_faulty_leader(from, view.at),

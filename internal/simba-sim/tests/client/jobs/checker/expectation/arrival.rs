@@ -91,7 +91,9 @@ impl Course<'_> {
             return Branches::either(Exemption::FAULTY_HANDOVER);
         }
 
-        let may_be_move = job.may_be_move(last, next) && next.term.node != last.term.node;
+        // A fault may delay a move until its own node wins the lease again.
+        let is_delayed = job.health[last.term.node].disturbed.touches(last.span.end, last.span.end);
+        let may_be_move = job.may_be_move(last, next) && (next.term.node != last.term.node || is_delayed);
         if may_be_move && gap + LAG > patience && next.span.start < self.arrival.end + GRACE + LAG {
             return Branches::either(Exemption::SLOW_MOVE);
         }
@@ -118,8 +120,8 @@ impl Course<'_> {
         }
     }
 
-    /// A handover outlasts a brief outage, unless its policy catches up anyway. A host that cannot run the job
-    /// passes nothing on.
+    /// A handover outlasts a brief outage, unless its policy catches up anyway. A host that cannot run the
+    /// job passes nothing on.
     pub(super) fn is_faulty_handover(&self, reign: &Reign<'_>) -> bool {
         let world = self.job.world;
         let node = &world.nodes[reign.term.node];

@@ -174,7 +174,9 @@ impl<'a> Course<'a> {
         if job.has_lost_write(self.around().0, decided_at) || self.is_pause_in_doubt() {
             return exempt(Exemption::LOST_WRITE);
         }
-        if self.has_clock_step(decided_at) {
+        // A clock that was set back has the times of a new expression before the edit.
+        let precedes_edit = self.arrival.end + job.world.precision < job.reigns[self.time.reign].span.start;
+        if self.has_clock_step(decided_at) || precedes_edit {
             return exempt(Exemption::CLOCKS);
         }
         if !may_be_owed {
@@ -327,7 +329,8 @@ impl<'a> Course<'a> {
         // Its own waits add nothing to the lateness, and at a takeover the spread does not count either.
         let is_frozen =
             Spans::prolonged(&job.world.nodes[reign.term.node].freezes, 0).touches(earliest, earliest);
-        let found_by = if is_frozen { latest.unwrap_or(last_moment) } else { earliest.max(self.arrival.end) };
+        let is_free_at = free.first_stretch(self.arrival.end, 1).unwrap_or(last_moment).max(self.arrival.end);
+        let found_by = if is_frozen { latest.unwrap_or(last_moment) } else { is_free_at };
         let lateness = |at: u64| job.clock_of(reign.term.node, at).saturating_sub(self.time.at);
         let (own_spread, any_spread) = self.spreads_at(reign, earliest);
 
@@ -396,7 +399,15 @@ impl<'a> Course<'a> {
         let is_too_short =
             reign.span.end < self.around().1.max(reign.term.span.start + self.job.world.precision);
 
-        if reign.term.end == TermEnd::Lost {
+        // The last handover stays in the store until a leader has recorded its plan.
+        let recording =
+            Spans::of(reign.term.span.clone()).without(&self.job.health[reign.term.node].unrecorded);
+        let is_inherited = self.around().0 < reign.term.span.start;
+        let keeps_handover = is_inherited && recording.first_stretch(0, self.job.world.precision).is_none();
+
+        if reign.term.end == TermEnd::Lost && keeps_handover {
+            branches.may_be_missed(Exemption::FAULTY_LEADER);
+        } else if reign.term.end == TermEnd::Lost {
             // If the time came only just then, it may have come under the next leader.
             branches.is_owed &= reign.span.end < self.around().1;
             branches.may_be_missed(branches.doubt.unwrap_or(Exemption::FAULTY_LEADER));
@@ -428,7 +439,10 @@ impl<'a> Course<'a> {
         let since = former.map_or(0, |index| job.reigns[index + 1].span.start).max(retired_at);
 
         let begins = |reign: &Reign<'_>| {
-            let working = Spans::of(reign.span.clone()).without(&job.health[reign.term.node].disturbed);
+            // The first claim begins a job, but only the history says when its expression has changed.
+            let health = &job.health[reign.term.node];
+            let faults = if former.is_some() { &health.unrecorded } else { &health.disturbed };
+            let working = Spans::of(reign.span.clone()).without(faults);
             Some(job.clock_of(reign.term.node, working.first_stretch(since, job.world.precision)?))
         };
         job.reigns.iter().find_map(begins).is_some_and(|at| at <= self.time.at)
