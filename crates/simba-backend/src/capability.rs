@@ -71,6 +71,9 @@ pub struct Profile {
     /// Other nodes may wait without a place in a queue, as they do behind a pooler. A client that takes a
     /// lock again and again then leaves it free for one of their polls now and then.
     pub has_unqueued_waiters: bool,
+    /// This client's releases notify nobody, although other clients of the store may wait for notifications.
+    /// The client says so in its [`Owner`](crate::Owner), and candidates that it refuses poll.
+    pub releases_silently: bool,
     /// If a session has more leases than this, its keep-alives verify them in parts, because the whole list
     /// would block the server. The client then asks for the list only after a change.
     pub verifies_leases_above: Option<usize>,

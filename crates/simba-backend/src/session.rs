@@ -69,7 +69,7 @@ impl FromStr for SessionId {
     }
 }
 
-/// The process that opened a session. The store keeps it for operators; it has no effect.
+/// The process that opened a session. The store keeps it for operators; safety does not depend on it.
 ///
 /// ```
 /// use simba_backend::{NodeLabel, Owner};
@@ -89,6 +89,19 @@ pub struct Owner {
     pub pid: u32,
     /// The version of Simba in that process.
     pub version: String,
+}
+
+impl Owner {
+    /// The end of the [`version`](Self::version) of a process that
+    /// [releases silently](crate::Profile::releases_silently). Every store returns the version to a refused
+    /// candidate, so this needs no other change of a stored format.
+    pub const SILENT: &str = ".silent";
+
+    /// Whether a waiter must poll to notice a release by this owner.
+    #[must_use]
+    pub fn releases_silently(&self) -> bool {
+        self.version.ends_with(Self::SILENT)
+    }
 }
 
 impl fmt::Display for Owner {

@@ -47,7 +47,6 @@ use crate::{
     pending::{CallKind, timed_out, wrong_reply},
     session::{state::Session, takeover::Names},
     time::Instant,
-    waiting::Round,
 };
 
 /// Attempts.
@@ -141,7 +140,7 @@ impl Engine {
         indices: &[u32],
         outcomes: Vec<Outcome>,
     ) {
-        let mut round = Round::new(self.now.saturating_since(sent_at), names.len());
+        let mut round = self.round(self.now.saturating_since(sent_at), indices);
         let mut releasing: Option<Names> = None;
 
         for ((name, &index), outcome) in names.iter().zip(indices).zip(outcomes) {
@@ -304,7 +303,7 @@ impl Engine {
 
     /// Lets the elections of a failed attempt wait for the next one.
     fn attempt_failed(&mut self, id: CallId, names: &Arc<[LeaseName]>, indices: &[u32], failure: Failure) {
-        let mut round = Round::new(Duration::ZERO, indices.len());
+        let mut round = self.round(Duration::ZERO, indices);
         let mut is_awaited = false;
         for &index in indices {
             if self.attempt_of(index, id).is_some() {

@@ -213,6 +213,8 @@ pub(crate) struct Election {
     /// release would trigger the next attempt at once, so the election ignores announced releases until its
     /// next term.
     pub(crate) regressed: bool,
+    /// A task waits for it; see [`Engine::set_urgent`](crate::Engine::set_urgent).
+    pub(crate) is_urgent: bool,
 }
 
 impl Election {
@@ -290,6 +292,7 @@ impl Elections {
             running: false,
             silent: false,
             regressed: false,
+            is_urgent: false,
         };
 
         let index = match self.free.pop() {

@@ -6,7 +6,7 @@
 //! | it was refused, or its attempt failed | after half a renew interval plus jitter |
 //! | the store is slow, or has given the lease to others since the last refusal | near the end of that range |
 //! | the store returned how long the owner's session lives | at its end, if that is sooner |
-//! | the store sends no notifications, or they [may not arrive](crate::waiting::watch) | after a quarter of the time for which it has known the term, if that is sooner |
+//! | the store or the owner sends no notifications, or they [may not arrive](crate::waiting::watch) | after a quarter of the time for which it has known the term, if that is sooner |
 //! | the lease is free, but reserved for another waiter | after the reservation, if that is sooner and the queue is not moving |
 //! | a release is announced to all, or was this client's own | within the spread, and a spread after the node's last attempt |
 //! | it is notified in a queue, or admitted by a [turnstile](crate::waiting::turnstile) | at once |
@@ -23,6 +23,9 @@
 //! that many waiters do not overload it. A backend may also [poll all awaited
 //! leases](simba_backend::Profile::polls_awaited) with one cheap read, and report the free ones like
 //! announced releases.
+//!
+//! The interval also grows with the number of leases that the client waits for. Locks count only each other:
+//! the standbys of thousands of schedules do not poll, and must not keep a task from it.
 //!
 //! **Queues.** A refused candidate gets a place, if the store has queues. When it stops waiting it must
 //! leave, or the store would notify it in vain while others wait.
@@ -68,7 +71,7 @@ const POLL_WITHOUT_WATCH: Duration = Duration::from_millis(100);
 const ROUND_TRIPS_WITHOUT_WATCH: u32 = 8;
 
 /// The least poll interval for each lease that the client waits for. So a client polls at most 4,000 leases a
-/// second.
+/// second for its standbys, and as many for its tasks.
 const POLL_PER_LEASE: Duration = Duration::from_micros(250);
 
 /// The pauses of a single attempt that finds its lease reserved. A live waiter usually comes within the
@@ -79,16 +82,12 @@ const RECHECKS: [Duration; 2] = [Duration::from_millis(10), Duration::from_milli
 pub(crate) struct Round {
     took: Duration,
     leases: usize,
+    /// How many of those are [urgent](Engine::set_urgent).
+    urgent: usize,
     /// Their normal retry.
     retry: Option<Instant>,
     /// The instant from which they count the time that their owners have left.
     expiry_from: Option<Instant>,
-}
-
-impl Round {
-    pub(crate) const fn new(took: Duration, leases: usize) -> Self {
-        Self { took, leases, retry: None, expiry_from: None }
-    }
 }
 
 /// What a refusal shows, together with the candidate's earlier ones.
@@ -122,6 +121,14 @@ impl Engine {
         }
     }
 
+    /// Declares that a task waits for this election, as for a lock. Standbys then do not slow down its polls.
+    pub fn set_urgent(&mut self, election: ElectionId) {
+        let Some(index) = self.elections.find(election) else { return };
+        if let Some(election) = self.elections.get_mut(index) {
+            election.is_urgent = true;
+        }
+    }
+
     /// Lets an election with [`Wait::Once`] report a reserved lease as refused, instead of asking again.
     pub fn skip_rechecks(&mut self, election: ElectionId) {
         let Some(index) = self.elections.find(election) else { return };
@@ -151,6 +158,16 @@ impl Engine {
 
 /// The retry time.
 impl Engine {
+    /// Begins the round for a reply about these elections.
+    pub(crate) fn round(&self, took: Duration, indices: &[u32]) -> Round {
+        let urgent = indices.iter().filter(|&&index| self.is_urgent(index)).count();
+        Round { took, leases: indices.len(), urgent, retry: None, expiry_from: None }
+    }
+
+    fn is_urgent(&self, index: u32) -> bool {
+        self.elections.get(index).is_some_and(|election| election.is_urgent)
+    }
+
     pub(crate) const fn attempted(&mut self) {
         self.waiting.last_attempt = Some(self.now);
 
@@ -224,7 +241,7 @@ impl Engine {
 
         let refusal = self.record_refusal(index, held, notification);
         let visit_ends = if refusal.has_moved { self.on_overtaken(index) } else { None };
-        let planned = visit_ends.unwrap_or_else(|| self.earliest_retry(&refusal, held, round));
+        let planned = visit_ends.unwrap_or_else(|| self.earliest_retry(index, &refusal, held, round));
 
         // A notification only brings a candidate forward, however wide the spread is.
         let at = match notification {
@@ -245,6 +262,10 @@ impl Engine {
     }
 
     fn record_refusal(&mut self, index: u32, held: &Held, notification: Notification) -> Refusal {
+        if self.is_urgent(index) {
+            self.waiting.urgent.insert(index);
+        }
+
         let now = self.now;
         let is_reserved = self.is_reserved(held);
         let waiter = self.waiting.waiters.entry(index).or_default();
@@ -274,13 +295,15 @@ impl Engine {
     }
 
     /// The earliest of the times in the table above.
-    fn earliest_retry(&mut self, refusal: &Refusal, held: &Held, round: &mut Round) -> Instant {
-        let is_notified = self.is_notified();
+    fn earliest_retry(&mut self, index: u32, refusal: &Refusal, held: &Held, round: &mut Round) -> Instant {
+        let is_owner_silent = held.holder.as_ref().is_some_and(|owner| owner.releases_silently());
+        let is_notified = self.is_notified() && !is_owner_silent;
         let is_busy = refusal.has_moved || !self.overload_backoff(round).is_zero();
         let polls = self.waiting.knows_store && (!is_notified || self.waiting.watch.is_down);
 
         let normal = self.shared_retry(is_notified && is_busy, round);
-        let poll = if polls { self.poll_at(refusal.known_since, refusal.is_admitted, round) } else { None };
+        let poll =
+            if polls { self.poll_at(index, refusal.known_since, refusal.is_admitted, round) } else { None };
         let recheck = refusal.stalled_since.map(|since| self.after_reservation(since, round));
         let expiry = self.after_expiry(held, round);
 
@@ -303,9 +326,20 @@ impl Engine {
     }
 
     /// The next poll; `None` if only the normal retry is left.
-    fn poll_at(&mut self, known_since: Instant, is_admitted: bool, round: &Round) -> Option<Instant> {
+    fn poll_at(
+        &mut self,
+        index: u32,
+        known_since: Instant,
+        is_admitted: bool,
+        round: &Round,
+    ) -> Option<Instant> {
         let term_age = self.now.saturating_since(known_since);
-        let leases = u32::try_from(self.waiting.waiters.len().max(round.leases)).unwrap_or(u32::MAX);
+        let leases = if self.is_urgent(index) {
+            self.waiting.urgent.len().max(round.urgent)
+        } else {
+            self.waiting.waiters.len().max(round.leases)
+        };
+        let leases = u32::try_from(leases).unwrap_or(u32::MAX);
         let spread = self.timing.spread();
 
         let least = if self.is_notified() {
@@ -342,13 +376,13 @@ impl Engine {
     /// Lets the candidates poll that have relied on the watch. Those that have known their term for long
     /// keep their normal retry, so a store that ends all watches gets no burst.
     fn plan_first_polls(&mut self) {
-        let round = Round::new(self.flow.latency.latest().unwrap_or_default(), 0);
+        let round = self.round(self.flow.latency.latest().unwrap_or_default(), &[]);
         let known_since = |(&index, waiter): (&u32, &Waiter)| Some((index, waiter.term.as_ref()?.since));
         let refused: Vec<(u32, Instant)> = self.waiting.waiters.iter().filter_map(known_since).collect();
 
         for (index, since) in refused {
             let Some(&Phase::Waiting { at }) = self.phase(index) else { continue };
-            let Some(poll) = self.poll_at(since, false, &round) else { continue };
+            let Some(poll) = self.poll_at(index, since, false, &round) else { continue };
             self.elections.set_phase(index, Phase::Waiting { at: at.min(poll) });
         }
     }
@@ -387,6 +421,7 @@ impl Engine {
     pub(crate) fn wait_succeeded(&mut self, index: u32) {
         let Some(waiter) = self.waiting.waiters.get_mut(&index) else { return };
         waiter.term = None;
+        self.waiting.urgent.remove(&index);
 
         if waiter.wait == Wait::Standby {
             self.waiting.waiters.remove(&index);
@@ -411,6 +446,8 @@ impl Engine {
     /// The election stops waiting, and leaves the queue and the turnstile. Returns how it waited.
     pub(crate) fn stop_waiting(&mut self, index: u32) -> Wait {
         let Some(waiter) = self.waiting.waiters.remove(&index) else { return Wait::Standby };
+        self.waiting.urgent.remove(&index);
+
         let may_be_queued =
             self.waiting.watch.is_requested && waiter.term.is_some() && waiter.wait != Wait::Once;
 

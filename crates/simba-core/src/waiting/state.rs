@@ -1,7 +1,7 @@
 //! The state of [waiting](crate::waiting) candidates and of their visits to a
 //! [turnstile](crate::waiting::turnstile).
 
-use alloc::collections::{BTreeMap, VecDeque};
+use alloc::collections::{BTreeMap, BTreeSet, VecDeque};
 use core::time::Duration;
 use simba_backend::{Admission, FencingToken, LeaseName, SessionId};
 
@@ -95,6 +95,8 @@ pub(crate) struct Watch {
 pub(crate) struct Waiting {
     /// By index. An uncontended election usually has no entry.
     pub(crate) waiters: BTreeMap<u32, Waiter>,
+    /// The [urgent](crate::Engine::set_urgent) ones among them that have been refused.
+    pub(crate) urgent: BTreeSet<u32>,
     pub(crate) actions: VecDeque<WaitAction>,
     /// `None` if the store has no turnstile.
     pub(crate) contention: Option<Contention>,

@@ -122,6 +122,45 @@ fn many_leases_are_polled_less_often_and_together() {
     assert!((15..=60).contains(&calls), "{calls}");
 }
 
+fn start_many(rig: &mut Rig, count: usize) -> Vec<ElectionId> {
+    let start =
+        |number| rig.engine.start(rig.now(), lease(&format!("other-{number}")), StartOptions::default());
+    (0..count).map(start).collect::<Result<_, _>>().expect("free")
+}
+
+#[test]
+fn standbys_do_not_slow_down_the_polls_of_a_lock() {
+    let mut rig = polling();
+    start_many(&mut rig, 10_000);
+    let lock = start(&mut rig, Wait::Lock { until: Instant::MAX });
+    rig.engine.set_urgent(lock);
+
+    // The first refusal comes in one reply with those of the standbys.
+    for _ in 0..2 {
+        refuse(&mut rig, 1);
+        assert_retries_after(&rig, 25);
+        retry(&mut rig);
+    }
+}
+
+#[test]
+fn locks_slow_down_each_others_polls_only_while_they_wait() {
+    let mut rig = polling();
+    let others = start_many(&mut rig, 1_999);
+    let lock = start(&mut rig, Wait::Lock { until: Instant::MAX });
+    others.iter().chain([&lock]).for_each(|election| rig.engine.set_urgent(*election));
+
+    refuse(&mut rig, 1);
+    assert!((500..600).contains(&pause(&rig)), "{}", pause(&rig));
+
+    for election in others {
+        rig.stop(election);
+    }
+    retry(&mut rig);
+    refuse(&mut rig, 2);
+    assert_retries_after(&rig, 25);
+}
+
 #[test]
 fn only_a_notification_is_faster_than_the_stores_poll_interval() {
     for seconds in [1, 8] {

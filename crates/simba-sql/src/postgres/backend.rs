@@ -192,6 +192,7 @@ impl Backend for PostgresBackend {
         profile.acquires_behind_releases = self.config().broadcast;
         // Other nodes may be behind a pooler, even if this one is not.
         profile.has_unqueued_waiters = true;
+        profile.releases_silently = !self.config().broadcast;
         profile
     }
 

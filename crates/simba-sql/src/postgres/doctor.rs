@@ -219,12 +219,12 @@ async fn releases(pool: &ConnectionPool, deadline: Deadline) -> Finding {
         Ok(false) => Finding::new(
             Level::Warn,
             "the connection goes through a pooler, so waiting nodes are not notified of releases",
-            "add ?broadcast=off to the URL",
+            "they poll instead; for immediate handovers, use a direct connection",
         ),
         Err(failure) => Finding::new(
             Level::Warn,
             format!("cannot listen for releases: {}", failure.message),
-            "if this persists, add ?broadcast=off to the URL",
+            "waiting nodes poll while this lasts",
         ),
     }
 }

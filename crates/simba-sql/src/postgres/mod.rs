@@ -20,7 +20,7 @@
 //! * **Queues** are a later addition to the tables. A release notifies the next waiter with `NOTIFY`, in the
 //!   same transaction. If nobody is in the queue, or the tables have none, it announces the lease to
 //!   everybody, unless it is a key that nobody waits for. The header of `queues.sql` explains this.
-//! * **Behind a pooler**, add `?broadcast=off` to the URL. Waiting clients then find free leases by polling.
+//! * **Behind a pooler** in transaction mode, waiting clients find free leases by polling.
 //!
 //! # Connections
 //! A store keeps one connection for all calls and the watch, and pipelines the calls unless a pooler may be

@@ -152,8 +152,8 @@ fn pass_on(payload: &str, names: &StoredNames, sink: &HintSink) {
 
 fn behind_a_pooler(config: &PostgresConfig) -> Failure {
     let text: String = format!(
-        "{}: notifications do not arrive, which is typical behind a pooler, so waiters poll; use a direct connection, \
-         or add ?broadcast=off to the URL to stop listening",
+        "{}: notifications do not arrive, which is typical behind a pooler, so waiters poll; for immediate handovers, \
+         use a direct connection",
         config.shown()
     );
     Failure::new(FailureKind::Unsuitable, Effect::None, text)

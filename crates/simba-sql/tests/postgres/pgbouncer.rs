@@ -19,7 +19,7 @@ fn behind_a_pooler_a_watch_says_that_it_hears_nothing() {
         let failure = wait(node.store.watch(sink));
         assert_eq!(requests.try_recv(), Ok(()), "the waiters poll");
         assert_eq!(failure.kind, FailureKind::Unsuitable, "{failure:?}");
-        assert!(failure.message.contains("broadcast=off"), "{failure}");
+        assert!(failure.message.contains("waiters poll"), "{failure}");
         let examined = format!("{:?}", wait(node.store.examine(PLENTY)));
         assert!(examined.contains("goes through a pooler"), "{examined}");
         assert!(

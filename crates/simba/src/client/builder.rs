@@ -304,7 +304,7 @@ impl Builder {
         };
         let ambient = self.ambient.then(|| runtime::of_the_caller("Builder::ambient_runtime")).transpose()?;
 
-        let owner = process(node);
+        let owner = process(node, self.store.profile().releases_silently);
         let (shared, driver) = Driver::new(Parts {
             id: NEXT.fetch_add(1, Ordering::Relaxed),
             owner,
@@ -355,12 +355,14 @@ pub(crate) const READS_CANCELS: &str = ".cancel";
 pub(crate) const READS_REPAIRS: &str = ".repair";
 
 /// This process, as the store and other nodes see it.
-pub(crate) fn process(node: NodeLabel) -> Owner {
+pub(crate) fn process(node: NodeLabel, releases_silently: bool) -> Owner {
+    let silent = if releases_silently { Owner::SILENT } else { "" };
+
     Owner {
         node,
         host: host_name(),
         pid: std::process::id(),
-        version: [env!("CARGO_PKG_VERSION"), READS_PAUSES, READS_CANCELS, READS_REPAIRS].concat(),
+        version: [env!("CARGO_PKG_VERSION"), READS_PAUSES, READS_CANCELS, READS_REPAIRS, silent].concat(),
     }
 }
 

@@ -8,9 +8,7 @@
 //! for a session. Its answer then counts for the next attempt, so that each attempt gets further than the one
 //! before.
 
-use simba_backend::{
-    DynBackend, Effect, Expiry, Failure, FailureKind, Identity, IdentityState, Profile, StoreId,
-};
+use simba_backend::{DynBackend, Effect, Expiry, Failure, FailureKind, Identity, IdentityState, StoreId};
 use std::{num::NonZeroUsize, sync::Mutex, time::Duration};
 
 use super::{events::Event, timeout::bounded};
@@ -21,6 +19,8 @@ pub(crate) struct KnownStore {
     /// The only store to use.
     pub(crate) wanted: Option<StoreId>,
     pub(crate) keeps_keyed_locks: bool,
+    pub(crate) raises_tokens: bool,
+    pub(crate) releases_silently: bool,
     pub(crate) expiry: Expiry,
     pub(crate) read_batch: Option<NonZeroUsize>,
     memory: Mutex<Memory>,
@@ -40,9 +40,18 @@ struct Memory {
 
 impl KnownStore {
     pub(super) fn new(wanted: Option<StoreId>, backend: &dyn DynBackend) -> Self {
-        let Profile { keyed_locks: keeps_keyed_locks, expiry, read_batch, .. } = backend.profile();
-        let asking = tokio::sync::Mutex::default();
-        Self { wanted, keeps_keyed_locks, expiry, read_batch, memory: Mutex::default(), asking }
+        let profile = backend.profile();
+
+        Self {
+            wanted,
+            keeps_keyed_locks: profile.keyed_locks,
+            raises_tokens: profile.raises_tokens,
+            releases_silently: profile.releases_silently,
+            expiry: profile.expiry,
+            read_batch: profile.read_batch,
+            memory: Mutex::default(),
+            asking: tokio::sync::Mutex::default(),
+        }
     }
 
     /// The identity that the store reported last.

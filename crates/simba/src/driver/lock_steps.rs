@@ -168,6 +168,9 @@ impl LockSteps<'_> {
             }
 
             engine.set_wait(election, *wait);
+            if *kind == LockKind::Task {
+                engine.set_urgent(election);
+            }
             if !rechecks {
                 engine.skip_rechecks(election);
             }

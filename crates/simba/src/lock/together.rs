@@ -57,9 +57,14 @@ async fn round(
     shared.check()?;
 
     let begun = shared.clock.now();
+    let waiting = first.waiting_demand(begun, limit);
+    let gives_up_at = waiting.gives_up_at;
+
     // The task queues for a reserved lock in the next round, which is sooner than the end of the reservation.
-    let tries = later.iter().map(|lock| Demand { rechecks: false, ..lock.demand(Wait::Once, begun, limit) });
-    let demands = once(first.waiting_demand(begun, limit)).chain(tries);
+    // But a try waits out the pause after a streak, or other nodes would never find its lock free.
+    let try_once =
+        |lock: &Lock| Demand { rechecks: false, gives_up_at, ..lock.demand(Wait::Once, begun, limit) };
+    let demands = once(waiting).chain(later.iter().map(try_once));
     let mut requests: VecDeque<LockRequest> = LockRequest::join_all(shared, demands).into();
 
     let Some(request) = requests.pop_front() else { return Ok(()) };

@@ -70,7 +70,7 @@ pub fn term_with_token(token: FencingToken) -> Term {
     let timing = Timing::builder().lease(LEASE).build().unwrap_or_default();
     let (shared, driver) = Driver::new(Parts {
         id: Shared::NO_CLIENT,
-        owner: process(NodeLabel::sanitized("test")),
+        owner: process(NodeLabel::sanitized("test"), false),
         timing,
         clock: ClientClock::Boot,
         seed: 0,

@@ -51,7 +51,7 @@ impl Site {
     pub(crate) fn add_node_with(&self, setup: Setup) -> (usize, Builder) {
         let mut state = self.state();
         let node = state.nodes.len();
-        state.nodes.push(Node::default());
+        state.nodes.push(Node { releases_silently: setup.profile.releases_silently, ..Node::default() });
         let link = Link { site: self.clone(), setup, node, connection: Arc::default(), wire: Arc::default() };
         let builder = Simba::builder(link).node(format!("n{node}")).seed(state.rng.next()).drainable(false);
         (node, builder.clock(Arc::new(self.time)).ambient_runtime().without_recorder())
@@ -100,6 +100,11 @@ impl State {
         self.log(format_args!("n{node} {what} -> {reply:?}"));
         self.count(what);
         self.follow_store();
+        if self.nodes[node].releases_silently {
+            self.store.take_turns();
+            self.store.take_freed();
+        }
+
         for turn in self.store.take_turns() {
             self.notified(&turn);
             self.notify(self.node_of(turn.session), Notification::Turn(turn));
@@ -424,8 +429,13 @@ impl Backend for Link {
     }
 
     async fn raise_token(&self, name: &LeaseName, above: FencingToken, _: Duration) -> Reply<FencingToken> {
-        self.site.state().violate(format!("tokens: n{} reports a low token of {name}", self.node));
-        Ok(above)
+        if !self.setup.may_raise_tokens {
+            self.site.state().violate(format!("tokens: n{} reports a low token of {name}", self.node));
+        }
+
+        let name = name.clone();
+        self.plain("raise", move |store, now| store.raise_token(now, &name, above, above.next().unwrap()))
+            .await
     }
 
     async fn claim(

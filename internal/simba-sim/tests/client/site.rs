@@ -77,6 +77,8 @@ pub(crate) struct Setup {
     pub(crate) has_token_gaps: bool,
     /// Whether the account of locks has nothing to follow.
     pub(crate) has_only_jobs: bool,
+    /// Whether a client has a reason to raise a token. The store loses no data, so only a resize is one.
+    pub(crate) may_raise_tokens: bool,
     /// The server's time for a call, and for each of its leases.
     pub(crate) service: (Duration, Duration),
 }
@@ -121,6 +123,8 @@ pub(crate) struct Node {
     pub(crate) struck_calls: Vec<(Strike, Range<u64>)>,
     /// It only watches the store, and meets no fault.
     pub(crate) is_observer: bool,
+    /// Its calls notify nobody.
+    pub(crate) releases_silently: bool,
     /// Takes notifications, with their times of arrival.
     pub(crate) watch: Option<UnboundedSender<(u64, Notification)>>,
 }

@@ -35,6 +35,23 @@ fn without_subscription(rng: &mut Rng) -> Setup {
     }
 }
 
+/// As PostgreSQL with `broadcast=off`.
+fn silent(rng: &mut Rng) -> Setup {
+    let mut setup = Setup { wakes: Wakes::Polling, ..direct(rng) };
+    setup.profile.releases_silently = true;
+    setup
+}
+
+/// How an owner and a waiter reach the store, if the waiter gets no notification.
+fn owner_and_unnotified_waiter(rng: &mut Rng) -> (Setup, Setup) {
+    let unsubscribed = without_subscription(rng);
+    match rng.below(4) {
+        0 => (silent(rng), direct(rng)),
+        1 => (direct(rng), unsubscribed),
+        _ => (unsubscribed, unsubscribed),
+    }
+}
+
 fn run(seed: u64, setup: Setup, world: impl AsyncFnOnce(&Site)) {
     assert_eq!(Site::run(setup, Rng::new(seed), false, world).violation, None, "seed {seed}");
 }
@@ -45,29 +62,54 @@ async fn node(site: &Site, setup: Setup) -> Simba {
     simba
 }
 
-/// A keyed lock, or the only permit of a semaphore.
+/// Each kind of lock. All tasks that want one kind compete for one lease.
 #[derive(Clone, Copy, Debug)]
 enum Wanted {
+    Lock,
     Key,
+    /// The only permit of a semaphore.
     Permit,
+    /// A key together with one that nobody else wants, and that has this prefix. So it sorts first or last.
+    KeyBeside(&'static str),
+    /// The same two locks each time.
+    Pair,
+}
+
+const KINDS: [Wanted; 6] = [
+    Wanted::Lock,
+    Wanted::Key,
+    Wanted::Permit,
+    Wanted::KeyBeside("customer"),
+    Wanted::KeyBeside("shopper"),
+    Wanted::Pair,
+];
+
+/// Locks, sets of locks and semaphores have the same methods, but no trait.
+macro_rules! take_a_turn {
+    ($handle:expr, $wait:expr, $hold:expr) => {{
+        let Ok(held) = $handle.unwrap().acquire().wait(ms($wait)).await else { return false };
+        sleep(ms($hold)).await;
+        held.release().await.is_ok()
+    }};
 }
 
 impl Wanted {
+    /// The seeds take the kinds in turn.
+    fn of(seed: u64) -> Self {
+        KINDS[usize::try_from(seed).unwrap() % KINDS.len()]
+    }
+
     /// Returns whether it has got its turn.
     async fn hold(self, simba: &Simba, wait: u64, hold: u64) -> bool {
         match self {
-            Self::Key => {
-                let lock = simba.keyed_lock("account", "ada").unwrap();
-                let Ok(held) = lock.acquire().wait(ms(wait)).await else { return false };
-                sleep(ms(hold)).await;
-                held.release().await.is_ok()
+            Self::Lock => take_a_turn!(simba.lock("import"), wait, hold),
+            Self::Key => take_a_turn!(simba.keyed_lock("account", "merchant"), wait, hold),
+            Self::Permit => take_a_turn!(simba.semaphore("exports", 1), wait, hold),
+            Self::KeyBeside(prefix) => {
+                let own = format!("{prefix}-{}-{}", simba.node(), simba.now().as_nanos());
+                take_a_turn!(simba.keyed_lock_all("account", [own.as_str(), "merchant"]), wait, hold)
             }
-            Self::Permit => {
-                let semaphore = simba.semaphore("exports", 1).unwrap();
-                let Ok(held) = semaphore.acquire().wait(ms(wait)).await else { return false };
-                sleep(ms(hold)).await;
-                held.release().await.is_ok()
-            }
+            Self::Pair => take_a_turn!(simba.lock_all(["import", "export"]), wait, hold),
         }
     }
 }
@@ -82,8 +124,7 @@ struct Backlog {
 }
 
 impl Backlog {
-    fn draw(rng: &mut Rng) -> Self {
-        let wanted = rng.pick(&[Wanted::Key, Wanted::Permit]);
+    fn draw(wanted: Wanted, rng: &mut Rng) -> Self {
         Self { wanted, tasks: rng.between(1, 4), turn: rng.pick(&[100, 400, 1_000]) }
     }
 
@@ -126,11 +167,11 @@ fn an_owner_learns_of_a_lease_that_has_vanished_without_a_new_version() {
 fn a_sole_waiter_gets_a_lock_that_stays_free_for_two_poll_intervals() {
     for seed in SEEDS {
         let rng = &mut Rng::new(seed);
-        let setup = without_subscription(rng);
-        let wanted = rng.pick(&[Wanted::Key, Wanted::Permit]);
+        let (of_owner, setup) = owner_and_unnotified_waiter(rng);
+        let wanted = Wanted::of(seed);
 
         run(seed, setup, async |site| {
-            let owner = node(site, setup).await;
+            let owner = node(site, of_owner).await;
             let waiter = node(site, setup).await;
             assert!(wanted.hold(&owner, 1_000, 0).await);
 
@@ -155,9 +196,8 @@ fn a_sole_waiter_gets_a_lock_that_stays_free_for_two_poll_intervals() {
 fn no_process_starves_beside_a_busy_one() {
     for seed in SEEDS {
         let rng = &mut Rng::new(seed);
-        let setup = without_subscription(rng);
-        let of_worker = if rng.chance(500) { setup } else { direct(rng) };
-        let backlog = Backlog::draw(rng);
+        let (of_worker, setup) = owner_and_unnotified_waiter(rng);
+        let backlog = Backlog::draw(Wanted::of(seed), rng);
 
         run(seed, setup, async |site| {
             let web = node(site, setup).await;
@@ -179,7 +219,7 @@ fn a_busy_process_without_rivals_keeps_nine_tenths_of_its_throughput() {
         let rng = &mut Rng::new(seed);
         let mut setup = direct(rng);
         setup.profile.min_poll_interval = ms(rng.pick(&[0, 0, 250, 1_000]));
-        let backlog = Backlog::draw(rng);
+        let backlog = Backlog::draw(Wanted::of(seed), rng);
 
         let [plain, pausing] = [false, true].map(|pauses| {
             setup.profile.has_unqueued_waiters = pauses;
@@ -197,7 +237,7 @@ fn a_busy_process_without_rivals_keeps_nine_tenths_of_its_throughput() {
 #[test]
 fn the_pause_after_a_streak_fails_no_short_wait() {
     let setup = direct(&mut Rng::new(0));
-    for wanted in [Wanted::Key, Wanted::Permit] {
+    for wanted in KINDS {
         run(0, setup, async |site| {
             let simba = node(site, setup).await;
             for wait in [[0; 20], [100; 20]].concat() {

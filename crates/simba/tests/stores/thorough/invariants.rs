@@ -29,10 +29,21 @@ pub(super) fn hold(url: &str, delete: impl FnOnce(), outage: impl FnOnce(Duratio
     let survivor = node(url, LEASE);
 
     // This also starts the subscription that the outage breaks.
-    no_process_starves(url, &survivor, slowest_poll);
+    no_process_starves(&node(url, LEASE), &survivor, slowest_poll);
     an_owner_learns_that_its_lease_is_gone(url, delete);
     an_outage_that_the_lease_was_sized_for_stops_no_work(&survivor, outage);
     a_sole_waiter_gets_a_free_lock(url, &survivor);
+}
+
+/// The invariants for waiters, between nodes that reach one store in different ways.
+pub(super) fn hold_between(one: &str, other: &str) {
+    for (of_owner, of_waiter) in [(one, other), (other, one)] {
+        let waiter = node(of_waiter, LEASE);
+
+        no_process_starves(&node(of_owner, LEASE), &waiter, Duration::ZERO);
+        a_sole_waiter_gets_a_free_lock(of_owner, &waiter);
+        wait(waiter.close());
+    }
 }
 
 fn node(url: &str, lease: Duration) -> Simba {
@@ -51,14 +62,28 @@ fn takes_a_turn(simba: &Simba, name: &str, limit: Duration, work: Duration) -> b
     wait(held.release()).is_ok()
 }
 
-fn no_process_starves(url: &str, web: &Simba, slowest_poll: Duration) {
-    let worker = node(url, LEASE);
+/// Takes the lock together with one that sorts before it, and that nobody else wants.
+fn takes_a_joint_turn(simba: &Simba, name: &str, turn: usize, work: Duration) -> bool {
+    let own = format!("0.{name}.{turn}");
+    let acquire = simba.lock_all([own.as_str(), name]).unwrap().acquire().wait(LONG);
+    let Ok(held) = wait(acquire.into_future()) else { return false };
+
+    sleep(work);
+    wait(held.release()).is_ok()
+}
+
+fn no_process_starves(worker: &Simba, web: &Simba, slowest_poll: Duration) {
     let limit = secs(8).max(slowest_poll * 20);
     let is_over = AtomicBool::new(false);
 
     let work = |name: &str| {
-        for turn in [830, 1_170, 940, 1_060].into_iter().cycle().take_while(|_| !is_over.load(Relaxed)) {
-            assert!(takes_a_turn(&worker, name, LONG, millis(turn)));
+        let lengths = [830, 1_170, 940, 1_060].map(millis).into_iter().cycle();
+        for (turn, length) in lengths.enumerate().take_while(|_| !is_over.load(Relaxed)) {
+            if name == "d" {
+                assert!(takes_a_joint_turn(worker, name, turn, length));
+            } else {
+                assert!(takes_a_turn(worker, name, LONG, length));
+            }
         }
     };
     let request = |name: &str| {
@@ -67,7 +92,7 @@ fn no_process_starves(url: &str, web: &Simba, slowest_poll: Duration) {
     };
 
     let served: usize = scope(|threads| {
-        // Two locks have a queue in the worker, and two a plain loop.
+        // Two locks have a queue in the worker, one a plain loop, and one a loop of `lock_all`.
         for name in ["a", "a", "b", "b", "c", "d"] {
             threads.spawn(move || work(name));
         }

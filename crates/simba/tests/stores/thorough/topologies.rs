@@ -5,7 +5,7 @@ use std::{thread::sleep, time::Duration};
 use simba_proxy::Proxy;
 use simba_services::{EtcdCluster, GrpcProxy, HaProxy, PgBouncer, Process};
 
-use super::invariants::{DELETED, RENEW, hold};
+use super::invariants::{DELETED, RENEW, hold, hold_between};
 use crate::{
     machine::found,
     stage::{
@@ -162,6 +162,46 @@ fn sqlite() {
 fn pgbouncer_in_transaction_mode() {
     let server = Postgres::start();
     at(&PgBouncer::start(&server.0).url("leases"), &server);
+}
+
+#[test]
+fn pgbouncer_beside_a_direct_connection() {
+    let server = Postgres::start();
+    hold_between(&PgBouncer::start(&server.0).url("leases"), &server.url());
+}
+
+/// Some nodes have `broadcast=off`, and the others wait for notifications.
+fn beside_a_silent_node<S: Store>() {
+    let server = S::start();
+    let url = server.url();
+    let separator = if url.contains('?') { '&' } else { '?' };
+
+    hold_between(&format!("{url}{separator}broadcast=off"), &url);
+}
+
+#[test]
+fn postgres_beside_a_silent_node() {
+    beside_a_silent_node::<Postgres>();
+}
+
+#[test]
+fn mariadb_beside_a_silent_node() {
+    beside_a_silent_node::<MariaDb>();
+}
+
+#[test]
+fn redis_beside_a_silent_node() {
+    beside_a_silent_node::<Redis>();
+}
+
+#[test]
+fn etcd_beside_a_silent_node() {
+    beside_a_silent_node::<Etcd>();
+}
+
+#[test]
+fn zookeeper_beside_a_silent_node() {
+    beside_a_silent_node::<ZooKeeper>();
 }
 
 #[test]
