@@ -234,7 +234,8 @@ impl Group {
     /// number start when the last of the others has left.
     ///
     /// A key is processed under only one partition count at a time. Afterwards it may belong to another
-    /// partition.
+    /// partition, whose token is above every token from before the resize. On a custom store that cannot
+    /// [raise tokens](crate::backend::Profile::raises_tokens) it may be lower, and the members log a warning.
     ///
     /// # Errors
     /// [`LockError::TimedOut`] if the lease of the record, `GROUP.m:`, is held for longer than a lease

@@ -21,7 +21,8 @@
 //! one was not admitted.
 //!
 //! The gate holds the term of the admitted slot. The work of a partition begins only if its own term belongs
-//! to the same session; until then it holds the lease and waits.
+//! to the same session, and its token is above the [floor](super::floor). Until then it holds the lease and
+//! waits.
 //!
 //! # Its limits
 //! A slot that an operator frees manually is not seen while its member takes another one.
@@ -31,26 +32,34 @@ use tokio::sync::watch;
 
 use crate::election::Term;
 
-/// The slot with which a member was admitted last, for the work of its partitions to wait for.
+/// The last admission of a member, for the work of its partitions to wait for.
 #[derive(Clone, Default)]
-pub(super) struct Gate(Arc<watch::Sender<Option<Term>>>);
+pub(super) struct Gate(Arc<watch::Sender<Option<Admission>>>);
+
+struct Admission {
+    slot: Term,
+    floor: u64,
+}
+
+impl Admission {
+    fn admits(&self, term: &Term) -> bool {
+        self.slot.is_valid() && self.slot.shares_session(term) && term.token().get() > self.floor
+    }
+}
 
 impl Gate {
-    pub(super) fn grant(&self, slot: &Term) {
-        if !self.is_of(slot) {
-            self.0.send_replace(Some(slot.clone()));
-        }
+    pub(super) fn grant(&self, slot: Term, floor: u64) {
+        self.0.send_replace(Some(Admission { slot, floor }));
     }
 
     pub(super) fn is_of(&self, slot: &Term) -> bool {
-        self.0.borrow().as_ref().is_some_and(|admitted| admitted.id() == slot.id())
+        self.0.borrow().as_ref().is_some_and(|admission| admission.slot.id() == slot.id())
     }
 
-    /// Waits until the session of a partition's term is admitted. Returns `false` if the term ends first.
+    /// Waits until a partition's term is admitted. Returns `false` if the term ends first.
     pub(super) async fn reaches(&self, term: &Term) -> bool {
-        let mut slots = self.0.subscribe();
-        let admitted = slots
-            .wait_for(|slot| slot.as_ref().is_some_and(|slot| slot.is_valid() && slot.shares_session(term)));
+        let mut admissions = self.0.subscribe();
+        let admitted = admissions.wait_for(|last| last.as_ref().is_some_and(|last| last.admits(term)));
         tokio::select! {
             biased;
             _ = term.revoked() => false,

@@ -7,10 +7,12 @@
 //! are unchanged. A failed poll changes nothing. A stale one makes the member compete for a held lease, or
 //! give one up too early. A later poll corrects both.
 
-use simba_backend::{LeaseName, SessionId};
+use futures_util::future::try_join_all;
+use simba_backend::{FencingToken, LeaseName, SessionId};
 use simba_core::{
     Instant, Role,
     group::{Identity, Roster, partition_name, record_name, slot_name},
+    semaphore::Count,
 };
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -19,16 +21,19 @@ use std::{
 };
 use tokio::sync::watch;
 
-use super::{assignment::Assignment, gate::Gate, membership::Membership, stalls::Stalls, view::View};
+use super::{assignment::Assignment, floor, gate::Gate, membership::Membership, stalls::Stalls, view::View};
 use crate::{
     client::{Inspector, Simba},
     count,
     driver::Event,
-    election::Election,
+    election::{Election, Term},
     error::Error,
     lock::LockTerm,
     wait::{Completion, lock},
 };
+
+/// How many partitions a member releases at a time, to raise their tokens.
+const RAISES_AT_ONCE: usize = 16;
 
 /// Starts the election of a partition.
 pub(super) type Start = Box<dyn Fn(u32) -> Result<Election, Error> + Send + Sync>;
@@ -56,7 +61,9 @@ pub(super) struct Member {
     roster: Roster<Identity>,
     slot: Option<LockTerm>,
     /// The number of partitions by the group's record, and when it was read.
-    recorded: Option<(u32, Instant)>,
+    recorded: Option<(Count, Instant)>,
+    /// The [floor] at the last admission, and the resize that it belongs to.
+    floor: Option<(Count, u64)>,
     /// The partitions that this member owns or competes for.
     elections: BTreeMap<u32, Election>,
     /// The partitions that it is giving up. Their names can be used again when the stop is complete.
@@ -109,6 +116,7 @@ impl Member {
             roster,
             slot: None,
             recorded: None,
+            floor: None,
             elections: BTreeMap::new(),
             ending: BTreeMap::new(),
             hung: Idle::default(),
@@ -233,26 +241,27 @@ impl Member {
         let recorded = self.recorded().await;
         let Some(view) = self.look(&record_name(self.group.as_str())).await else { return false };
 
-        match recorded {
+        let admitted = self.slot.as_ref().is_some_and(|slot| self.gate.is_of(slot.term()));
+        let count = match recorded {
             Err(why) => {
                 self.report(why);
                 // Without the record, a member keeps its partitions, but a new one does not join.
-                if self.slot.is_none() {
+                if !admitted {
                     return false;
                 }
+                None
             }
             Ok(None) => return true,
-            Ok(Some(recorded)) if recorded != self.partitions => {
+            Ok(Some(Count { value: recorded, .. })) if recorded != self.partitions => {
                 let why = format!(
                     "this group has {recorded} partitions, but this member is configured with {}; use {recorded}, or resize the group",
                     self.partitions
                 );
                 return self.wait_for(recorded, why);
             }
-            Ok(Some(_)) => {}
-        }
+            Ok(count) => count,
+        };
 
-        let admitted = self.slot.as_ref().is_some_and(|slot| self.gate.is_of(slot.term()));
         if let Some(theirs) = view.others(self.partitions).filter(|_| !admitted) {
             let why = format!(
                 "members configured with {theirs} partitions are still alive; this one has {}, and waits until they have left",
@@ -263,7 +272,18 @@ impl Member {
         self.assignment.send_if_modified(|last| last.waits_for.take().is_some());
 
         let Some(slot) = &self.slot else { return self.take_a_slot(&view).await };
-        self.gate.grant(slot.term());
+        if !admitted
+            && let Some(count) = count
+            && let Err(error) = self.admit(slot.term().clone(), count).await
+        {
+            self.report(format!("cannot read the tokens from before the group's resize: {error}"));
+            return false;
+        }
+
+        let raised = self.raise_low_tokens().await;
+        if let Err(why) = &raised {
+            self.report(why.clone());
+        }
         if self.rests(&view) {
             self.reported = None;
             return false;
@@ -273,9 +293,100 @@ impl Member {
         let moves = self.follow(&view);
         match self.why_idle(&view) {
             Some(why) => self.report(why),
-            None => self.reported = None,
+            None if raised.is_ok() => self.reported = None,
+            None => {}
         }
-        moves
+        moves && raised.is_ok()
+    }
+
+    /// Opens the gate for a slot.
+    async fn admit(&mut self, slot: Term, count: Count) -> Result<(), Error> {
+        let floor = match self.floor {
+            Some((known, floor)) if known == count => floor,
+            _ => floor::find(&self.inspector, self.group.as_str(), count).await?,
+        };
+        self.floor = Some((count, floor));
+
+        if !self.client.shared().store.raises_tokens {
+            self.gate.grant(slot, 0);
+            return Ok(());
+        }
+
+        // These were won before the floor was known. On some stores the next token needs no raise.
+        for index in self.low_partitions(floor) {
+            self.end(index);
+        }
+        self.gate.grant(slot, floor);
+        Ok(())
+    }
+
+    /// The partitions that this member holds with a token up to `floor`.
+    fn low_partitions(&self, floor: u64) -> Vec<u32> {
+        let low = |(index, election): (&u32, &Election)| {
+            (election.leadership().term()?.token().get() <= floor).then_some(*index)
+        };
+        self.elections.iter().filter_map(low).collect()
+    }
+
+    /// Gets higher tokens for the partitions that wait at the gate. After a failure they are won with a low
+    /// token again, so a later poll repeats this.
+    async fn raise_low_tokens(&mut self) -> Result<(), String> {
+        let Some(floor) = self.floor.and_then(|(_, floor)| FencingToken::new(floor)) else { return Ok(()) };
+        let low = self.low_partitions(floor.get());
+
+        if !low.is_empty() && !self.client.shared().store.raises_tokens {
+            self.floor = None;
+            tracing::warn!(
+                group = %self.group,
+                "the group was resized, and this store cannot raise tokens; a resource that fences by key may reject a \
+                 key's new owner until that has a token above {floor}"
+            );
+            return Ok(());
+        }
+
+        for indices in low.chunks(RAISES_AT_ONCE) {
+            // An owner would take a raise of its own lease for a sign that the store has lost data.
+            self.release(indices).await;
+
+            let raise = async |index: &u32| {
+                let name = partition_name(self.group.as_str(), *index);
+                self.inspector.raise_token(&name, floor).await
+            };
+            try_join_all(indices.iter().map(raise)).await.map_err(|error| {
+                format!(
+                    "cannot raise a partition's token above {floor}, as the group's resize requires: {error}"
+                )
+            })?;
+
+            for index in indices {
+                if self.ending.get(index).is_some_and(Completion::is_complete) {
+                    self.ending.remove(index);
+                    self.begin(*index);
+                }
+            }
+        }
+        Ok(())
+    }
+
+    /// Gives up partitions, and waits for that for at most a renew interval.
+    async fn release(&mut self, indices: &[u32]) {
+        for index in indices {
+            self.end(*index);
+        }
+
+        let timeout = self.client.shared().rest(self.client.timing().renew());
+        let released = async {
+            for index in indices {
+                if let Some(ended) = self.ending.get_mut(index) {
+                    ended.await;
+                }
+            }
+        };
+        tokio::select! {
+            biased;
+            () = released => {}
+            () = timeout => {}
+        }
     }
 
     /// Why nobody works on a partition that is this member's part, if that has lasted for longer than a
@@ -347,16 +458,15 @@ impl Member {
 
     /// The number of partitions by the group's record, read once in a renew interval; `None` if somebody is
     /// about to write it.
-    async fn recorded(&mut self) -> Result<Option<u32>, String> {
+    async fn recorded(&mut self) -> Result<Option<Count>, String> {
         let now = self.client.now();
         let renew = self.client.timing().renew();
-        if let Some((partitions, _)) = self.recorded.filter(|(_, read)| now.saturating_since(*read) < renew) {
-            return Ok(Some(partitions));
+        if let Some((count, _)) = self.recorded.filter(|(_, read)| now.saturating_since(*read) < renew) {
+            return Ok(Some(count));
         }
         let settled = count::settle(&self.client, &record_name(self.group.as_str()), self.partitions).await;
         let settled = settled.map_err(|error| format!("cannot read the group's record: {error}"))?;
-        let settled = settled.map(|count| count.value);
-        self.recorded = settled.map(|partitions| (partitions, now));
+        self.recorded = settled.map(|count| (count, now));
         Ok(settled)
     }
 
@@ -426,10 +536,7 @@ impl Member {
             moves |= self.end(index);
         }
         for index in moved.begin {
-            match (self.start)(index) {
-                Ok(election) => drop(self.elections.insert(index, election)),
-                Err(error) => self.report(format!("cannot start the election of partition {index}: {error}")),
-            }
+            self.begin(index);
         }
 
         if me.is_none() {
@@ -451,6 +558,13 @@ impl Member {
         let leads =
             |(index, election): (&u32, &Election)| election.leadership().is_leader().then_some(*index);
         self.elections.iter().filter_map(leads).collect()
+    }
+
+    fn begin(&mut self, index: u32) {
+        match (self.start)(index) {
+            Ok(election) => drop(self.elections.insert(index, election)),
+            Err(error) => self.report(format!("cannot start the election of partition {index}: {error}")),
+        }
     }
 
     /// Stops competing for a partition, or begins to hand it over. Returns `false` if that had already begun.

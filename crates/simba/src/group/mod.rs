@@ -54,11 +54,13 @@
 //!
 //! The first member writes its number of partitions to the group's record, as a claim under the lease
 //! `GROUP.m:`. To change the number, call [`Group::resize`]. Then members with the old number leave, and
-//! members with the new one start when the last of them has left.
+//! members with the new one start when the last of them has left. Their tokens are above all earlier
+//! tokens of the group, so a resource can fence by key.
 //!
 
 mod assignment;
 mod builder;
+mod floor;
 mod gate;
 mod listing;
 mod member;

@@ -87,6 +87,8 @@ pub(crate) struct FaultStore {
     pub(crate) denies_watches: Arc<AtomicBool>,
     /// Whether claims are answered as if the lease were another's, of which nothing else tells.
     pub(crate) disowns: Arc<AtomicBool>,
+    /// Whether it is a custom store that cannot raise tokens. Set it before a node starts.
+    pub(crate) cannot_raise: Arc<AtomicBool>,
     /// The longest lease that is granted, in milliseconds.
     pub(crate) longest: Arc<AtomicU64>,
 }
@@ -110,6 +112,7 @@ impl FaultStore {
             has_stalled: Arc::default(),
             denies_watches: Arc::default(),
             disowns,
+            cannot_raise: Arc::default(),
             longest,
         }
     }
@@ -215,7 +218,7 @@ impl Backend for FaultStore {
         self.through(self.inner.evict(session, limit)).await
     }
     fn raises_tokens(&self) -> bool {
-        self.inner.raises_tokens()
+        self.inner.raises_tokens() && !self.cannot_raise.load(Ordering::SeqCst)
     }
     async fn raise_token(
         &self,

@@ -121,3 +121,77 @@ async fn a_member_that_was_cut_off_during_a_resize_begins_nothing() {
         soon("closed", simba.close()).await;
     }
 }
+
+/// The highest token of the group before its resize. It belongs to the last partition.
+const OLD_TOKEN: u64 = 1_000;
+
+/// Leaves a group of four partitions without members, and resizes it.
+async fn resize_after_many_terms(lab: &Lab, partitions: u32) {
+    let board = Board::default();
+    let old = join(lab, &board, "old", 4, secs(0));
+    lab.run_until("it has them", || board.is_even(4, 1)).await;
+    soon("left", old.task.stop()).await;
+
+    let token = simba::FencingToken::new(OLD_TOKEN).unwrap();
+    old.simba.inspect().raise_token("billing.3", token).await.unwrap();
+    assert_eq!(soon("resized", old.simba.group("billing", partitions).unwrap().resize()).await, Ok(Some(4)));
+    soon("closed", old.simba.close()).await;
+}
+
+/// Starts a member, and stops it when it works on all partitions. Returns their tokens.
+async fn tokens_of_a_deploy(lab: &Lab, partitions: u32) -> Vec<u64> {
+    let board = Board::default();
+    let node = join(lab, &board, "new", partitions, secs(0));
+    let mut events = node.simba.events();
+    lab.run_until("it has them", || board.is_even(partitions as usize, 1)).await;
+    lab.run_for(secs(30)).await;
+    soon("closed", node.simba.close()).await;
+
+    while let Some(event) = events.next().await {
+        let is_alarm =
+            matches!(event, simba::Event::TokenRegressed { .. } | simba::Event::GroupHeldUp { .. });
+        assert!(!is_alarm, "{event:?}");
+    }
+
+    let runs = board.0.lock().unwrap();
+    assert_eq!(runs.begun, partitions, "each partition runs once");
+    runs.last_token.values().copied().collect()
+}
+
+// Guarantee: A key's token rises when a resize moves it to another partition.
+#[tokio::test(start_paused = true)]
+async fn tokens_are_raised_once_after_a_resize() {
+    for partitions in [2, 100] {
+        let lab = Lab::new();
+        resize_after_many_terms(&lab, partitions).await;
+
+        for deploy in 1..=3 {
+            let tokens = tokens_of_a_deploy(&lab, partitions).await;
+            assert_eq!(tokens, vec![OLD_TOKEN + deploy; partitions as usize]);
+        }
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn tokens_rise_after_a_resize_even_if_no_record_can_be_written() {
+    let lab = Lab::new();
+    resize_after_many_terms(&lab, 2).await;
+
+    lab.store.set(Mode::RecordsDenied);
+    assert_eq!(tokens_of_a_deploy(&lab, 2).await, [OLD_TOKEN + 1; 2]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_store_that_cannot_raise_tokens_resizes_with_a_warning() {
+    let log = crate::capture::Capture::default();
+    let _subscriber = tracing::subscriber::set_default(log.clone());
+
+    let lab = Lab::new();
+    resize_after_many_terms(&lab, 2).await;
+    lab.store.cannot_raise.store(true, Ordering::SeqCst);
+    assert_eq!(tokens_of_a_deploy(&lab, 2).await, [2, 2]);
+
+    let log = log.0.lock().unwrap();
+    let warnings: Vec<_> = log.iter().filter(|line| line.contains("cannot raise tokens")).collect();
+    assert!(matches!(warnings[..], [line] if line.starts_with("WARN") && line.contains("1000")), "{log:#?}");
+}
