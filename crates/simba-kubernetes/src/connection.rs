@@ -1,6 +1,7 @@
 //! Sends requests, and classifies their failures.
 
 use std::{
+    collections::BTreeMap,
     error::Error,
     fmt,
     iter::successors,
@@ -18,6 +19,7 @@ use parking_lot::Mutex;
 use rustls::ClientConfig;
 use serde_json::Value;
 use simba_backend::{Effect, Failure, FailureKind};
+use simba_observed::RequestKind;
 use simba_store::{
     Deadline,
     credentials::{Credentials, Fetched, on_thread},
@@ -49,8 +51,9 @@ pub(crate) struct Connector {
     first: Arc<OnceLock<KubernetesConfig>>,
     logins: Credentials<Login>,
     resets: AtomicU64,
-    /// The end of the last `Retry-After`, and the refusal that had it.
-    throttled: Mutex<Option<(Deadline, Failure)>>,
+    /// The end of the last `Retry-After`, and the refusal that had it. While a server rebuilds its cache, it
+    /// refuses watches and lists, but serves single objects.
+    throttled: Mutex<BTreeMap<RequestKind, (Deadline, Failure)>>,
 }
 
 impl fmt::Debug for Connector {
@@ -81,15 +84,15 @@ impl Connector {
         self.resets.fetch_add(1, Ordering::Relaxed);
     }
 
-    pub(crate) fn retry_after(&self) -> Option<(Duration, Failure)> {
+    pub(crate) fn retry_after(&self, kind: RequestKind) -> Option<(Duration, Failure)> {
         let throttled = self.throttled.lock();
-        let (until, refusal) = throttled.as_ref().filter(|(until, _)| !until.left().is_zero())?;
+        let (until, refusal) = throttled.get(&kind).filter(|(until, _)| !until.left().is_zero())?;
 
         Some((until.left(), refusal.clone()))
     }
 
     /// The API server always gives the time in seconds.
-    fn note_retry_after(&self, connection: &Connection, response: &Response<Body>) {
+    fn note_retry_after(&self, kind: RequestKind, connection: &Connection, response: &Response<Body>) {
         let status = response.status();
         if !matches!(status.as_u16(), 429 | 503) {
             return;
@@ -100,7 +103,7 @@ impl Connector {
 
         let until = Deadline::after(Duration::from_secs(seconds).min(LONGEST_RETRY_AFTER));
         let refusal = connection.failure(&Reply { status, headers: HeaderMap::new(), json: Value::Null });
-        *self.throttled.lock() = Some((until, Failure { effect: Effect::None, ..refusal }));
+        self.throttled.lock().insert(kind, (until, Failure { effect: Effect::None, ..refusal }));
     }
 
     fn connection_of(&self, login: &Login) -> Result<Connection, Failure> {
@@ -142,7 +145,9 @@ impl Connector {
                         .failure(&connection.read(response).await.inspect_err(|_| self.logins.doubt())?))
                 }
                 response => {
-                    self.note_retry_after(&connection, &response);
+                    if let Some(kind) = kind_of(method, path) {
+                        self.note_retry_after(kind, &connection, &response);
+                    }
                     Ok((connection, response))
                 }
             }
@@ -187,6 +192,19 @@ impl Connector {
     /// The Kubernetes namespace. It is known once a request has been sent.
     pub(crate) fn namespace(&self) -> &str {
         self.first.get().and_then(|first| first.kubernetes_namespace.as_deref()).unwrap_or_default()
+    }
+}
+
+/// `None` for a request that is not about Leases, such as a health check.
+fn kind_of(method: &Method, path: &str) -> Option<RequestKind> {
+    if path.starts_with('/') {
+        None
+    } else if method != Method::GET || !path.starts_with('?') {
+        Some(RequestKind::Object)
+    } else if path.contains("&watch=true") {
+        Some(RequestKind::Watch)
+    } else {
+        Some(RequestKind::List)
     }
 }
 
@@ -331,6 +349,40 @@ mod tests {
         assert_eq!(reload(&running).unwrap(), "prod https://127.0.0.1:1/");
         assert_eq!(reload(&new).unwrap(), "test https://127.0.0.1:2/");
         assert_eq!(new.place(), "k8s:test on 127.0.0.1:2");
+    }
+
+    #[tokio::test]
+    async fn a_retry_after_pauses_only_requests_of_its_own_kind() {
+        use RequestKind::{List, Object, Watch};
+
+        let page = simba_proxy::Page::throttling(30).unwrap();
+        let directory = Directory::new(None);
+        let file = serde_json::json!({
+            "current-context": "x", "users": [{ "name": "me", "user": {} }],
+            "clusters": [{ "name": "c", "cluster": { "server": format!("http://{}", page.addr()) } }],
+            "contexts": [{ "name": "x", "context": { "cluster": "c", "user": "me" } }],
+        });
+        std::fs::write(directory.join("config"), file.to_string()).unwrap();
+        let url = format!("k8s:default?kubeconfig={}", directory.text("config"));
+
+        for (method, path, paused) in [
+            (Method::GET, "?labelSelector=a&watch=true&resourceVersion=1", Some(Watch)),
+            (Method::GET, "?labelSelector=a", Some(List)),
+            (Method::GET, "simba-job", Some(Object)),
+            (Method::POST, "?fieldManager=simba", Some(Object)),
+            (Method::GET, "/readyz", None),
+        ] {
+            let connector = Connector::new(KubernetesConfig::from_url(&url).unwrap());
+            connector.send(&method, path, None).await.unwrap();
+
+            for kind in [Object, List, Watch] {
+                assert_eq!(
+                    connector.retry_after(kind).is_some(),
+                    paused == Some(kind),
+                    "{kind:?} after {path}"
+                );
+            }
+        }
     }
 
     #[test]

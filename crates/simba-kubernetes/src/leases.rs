@@ -6,7 +6,7 @@ use http::{Method, StatusCode};
 use parking_lot::Mutex;
 use serde_json::{Value, json};
 use simba_backend::{Effect, Examination, Failure, FailureKind, Schema};
-use simba_observed::{Change, Content, Features, Listed, Object, ObjectStore, Revision};
+use simba_observed::{Change, Content, Features, Listed, Object, ObjectStore, RequestKind, Revision};
 use simba_store::{Deadline, no_answer, unreadable};
 use tokio::sync::Notify;
 
@@ -195,7 +195,11 @@ impl ObjectStore for Leases {
     }
 
     fn retry_after(&self) -> Option<(Duration, Failure)> {
-        self.connector.retry_after()
+        self.retry_after_for(RequestKind::Object)
+    }
+
+    fn retry_after_for(&self, kind: RequestKind) -> Option<(Duration, Failure)> {
+        self.connector.retry_after(kind)
     }
 
     async fn examine(&self) -> Examination {

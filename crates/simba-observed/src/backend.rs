@@ -10,7 +10,7 @@ use simba_backend::{
 };
 
 use crate::{
-    Change, Features, Host, ObjectStore, SystemHost,
+    Change, Features, Host, ObjectStore, RequestKind, SystemHost,
     call::AT_ONCE,
     objects::{KEYED, LEASES, Lease, lease_at, lease_key},
     protocol::{Node, Protocol},
@@ -78,7 +78,7 @@ impl<S: ObjectStore> Backend for Observed<S> {
 
     async fn open(&self, lease: Duration, owner: &Owner, limit: Duration) -> Result<Opened, Failure> {
         let call = self.0.call(limit);
-        let maintenance = call.half();
+        let maintenance = call.maintenance();
         // A process that runs for a moment makes no keep-alive.
         tokio::join!(self.0.open_or_probe(&call, lease, owner), self.0.sweep_if_due(&maintenance, lease)).0
     }
@@ -229,8 +229,11 @@ impl<S: ObjectStore> Backend for Observed<S> {
             }
         };
 
-        if let Some((pause, _)) = self.0.store.retry_after() {
-            tokio::time::sleep(pause).await;
+        // A watch may begin with a listing.
+        for kind in [RequestKind::Watch, RequestKind::List] {
+            if let Some((pause, _)) = self.0.store.retry_after_for(kind) {
+                tokio::time::sleep(pause).await;
+            }
         }
         self.0.store.watch(&[LEASES, KEYED], &report).await
     }

@@ -15,7 +15,7 @@ use tokio::{
 };
 
 use crate::{
-    Host, Listed, ObjectStore, Revision,
+    Host, Listed, ObjectStore, RequestKind, Revision,
     host::runtime_now,
     objects::{Body, Stamp, Stored, encode},
 };
@@ -78,6 +78,12 @@ impl<'a, S: ObjectStore> Call<'a, S> {
         Self::new(self.store, self.host, self.left() / 2)
     }
 
+    /// A call for the work beside a renewal or an open, whose reply waits for it. So it gives up as soon as
+    /// the store throttles it.
+    pub(crate) fn maintenance(&self) -> Self {
+        self.half().retrying_for(Duration::ZERO)
+    }
+
     pub(crate) fn left(&self) -> Duration {
         self.deadline.saturating_duration_since(runtime_now())
     }
@@ -107,14 +113,18 @@ impl<'a, S: ObjectStore> Call<'a, S> {
 
     /// Sends a request. Repeats it once if its connection broke, and with backoff while the store throttles
     /// it.
-    pub(crate) async fn request<T, F>(&self, send: impl Fn() -> F + Sync) -> Result<T, Failure>
+    pub(crate) async fn request<T, F>(
+        &self,
+        kind: RequestKind,
+        send: impl Fn() -> F + Sync,
+    ) -> Result<T, Failure>
     where
         F: Future<Output = Result<T, Failure>> + Send,
     {
         let mut backoff = BACKOFF;
         let mut was_cut = false;
         loop {
-            self.honour_retry_after().await?;
+            self.honour_retry_after(kind).await?;
 
             let failure: Failure = match self.in_time(self.attempt(&send)).await? {
                 Ok(reply) => return Ok(reply),
@@ -137,10 +147,12 @@ impl<'a, S: ObjectStore> Call<'a, S> {
     }
 
     /// A renewal does not wait: its session could expire meanwhile.
-    async fn honour_retry_after(&self) -> Result<(), Failure> {
-        let Some((pause, refusal)) = self.store.retry_after().filter(|_| self.redials.is_none()) else {
+    async fn honour_retry_after(&self, kind: RequestKind) -> Result<(), Failure> {
+        if self.redials.is_some() {
             return Ok(());
-        };
+        }
+
+        let Some((pause, refusal)) = self.store.retry_after_for(kind) else { return Ok(()) };
         if runtime_now() + pause >= self.retries_until {
             return Err(self.failed(refusal));
         }
@@ -172,7 +184,7 @@ impl<'a, S: ObjectStore> Call<'a, S> {
     }
 
     pub(crate) async fn read<T: Body>(&self, key: &str) -> Result<Option<Stored<T>>, Failure> {
-        let object = self.request(|| self.store.get(key)).await?;
+        let object = self.request(RequestKind::Object, || self.store.get(key)).await?;
         object.map(|object| Stored::decode(key, object)).transpose()
     }
 
@@ -182,8 +194,10 @@ impl<'a, S: ObjectStore> Call<'a, S> {
         keys: &[String],
     ) -> Result<Vec<Separate<Option<Stored<T>>>>, Failure> {
         let batches = || keys.chunks(self.store.features().read_batch.max(1));
-        let reads: Vec<_> =
-            batches().map(|keys| separate(self.request(move || self.store.get_many(keys)))).collect();
+        let kind = |keys: &[String]| if keys.len() == 1 { RequestKind::Object } else { RequestKind::List };
+        let reads: Vec<_> = batches()
+            .map(|keys| separate(self.request(kind(keys), move || self.store.get_many(keys))))
+            .collect();
         let decode = |(key, object): (&String, Option<_>)| {
             object.map(|object| Stored::decode(key, object)).transpose()
         };
@@ -198,7 +212,7 @@ impl<'a, S: ObjectStore> Call<'a, S> {
     }
 
     pub(crate) async fn list(&self, directory: &str, prefix: &str) -> Result<Vec<Listed>, Failure> {
-        self.request(|| self.store.list_prefix(directory, prefix)).await
+        self.request(RequestKind::List, || self.store.list_prefix(directory, prefix)).await
     }
 
     /// The objects of a listing with their keys, except those that were deleted since.
@@ -229,14 +243,15 @@ impl<'a, S: ObjectStore> Call<'a, S> {
         let stamp = Stamp::new(self.host.random()?);
         let content = encode(&body, &stamp)?;
 
-        let written = match self.request(|| self.store.put(key, &content, replaces)).await? {
-            Some(revision) => Write::Done(Stored { body, stamp, revision, age: None }),
-            None => match self.read::<T>(key).await? {
-                // A repeated request was refused because the first one had succeeded.
-                Some(found) if found.stamp == stamp => Write::Done(found),
-                found => Write::Refused(found),
-            },
-        };
+        let written =
+            match self.request(RequestKind::Object, || self.store.put(key, &content, replaces)).await? {
+                Some(revision) => Write::Done(Stored { body, stamp, revision, age: None }),
+                None => match self.read::<T>(key).await? {
+                    // A repeated request was refused because the first one had succeeded.
+                    Some(found) if found.stamp == stamp => Write::Done(found),
+                    found => Write::Refused(found),
+                },
+            };
 
         match &written {
             Write::Done(_) => self.wrote.store(true, Ordering::Relaxed),
@@ -268,7 +283,7 @@ impl<'a, S: ObjectStore> Call<'a, S> {
     }
 
     pub(crate) async fn delete(&self, key: &str, revision: &Revision) -> Result<bool, Failure> {
-        self.request(|| self.store.delete(key, revision)).await
+        self.request(RequestKind::Object, || self.store.delete(key, revision)).await
     }
 }
 

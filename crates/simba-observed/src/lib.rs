@@ -43,4 +43,4 @@ mod sweep;
 
 pub use backend::Observed;
 pub use host::{Host, SystemHost};
-pub use store::{Change, Content, Features, Listed, Object, ObjectStore, Revision};
+pub use store::{Change, Content, Features, Listed, Object, ObjectStore, RequestKind, Revision};

@@ -9,7 +9,7 @@ use simba_backend::{Effect, Failure, FailureKind, KeepAlive, LeaseName, Opened, 
 use tokio::sync::oneshot;
 
 use crate::{
-    ObjectStore,
+    ObjectStore, RequestKind,
     call::{Call, Write, all, revision},
     objects::{Session, Stamp, State, Stored, encode, session_key},
     owned::Own,
@@ -92,7 +92,9 @@ impl<S: ObjectStore> Protocol<S> {
         for (replaces, what) in
             [(None, "created an object twice"), (Some(&first.revision), "accepted a stale update")]
         {
-            if let Some(revision) = call.request(|| self.store.put(key, &content, replaces)).await? {
+            if let Some(revision) =
+                call.request(RequestKind::Object, || self.store.put(key, &content, replaces)).await?
+            {
                 // If this fails, the sweep removes the object.
                 call.delete(key, &revision).await.ok();
                 let text = format!(
@@ -120,7 +122,7 @@ impl<S: ObjectStore> Protocol<S> {
             return Ok(KeepAlive::Expired);
         }
         // The renewal stands if this fails. The next keep-alive tries again.
-        let maintenance = call.half();
+        let maintenance = call.maintenance();
         self.verify(&maintenance, &own).await.ok();
         self.resolve_doubts(&maintenance, &own).await.ok();
         self.sweep_if_due(&maintenance, own.lease).await;

@@ -85,6 +85,13 @@ pub trait ObjectStore: fmt::Debug + Send + Sync + 'static {
         None
     }
 
+    /// Like [`retry_after`](Self::retry_after), for one kind of request. Simba calls only this. The default
+    /// pauses all kinds together; implement it if the server may refuse one kind and serve the others.
+    fn retry_after_for(&self, kind: RequestKind) -> Option<(Duration, Failure)> {
+        let _unused = kind;
+        self.retry_after()
+    }
+
     /// Checks the store's settings and permissions for `simba doctor`, and says what its tokens survive.
     fn examine(&self) -> impl Future<Output = Examination> + Send;
 
@@ -92,6 +99,18 @@ pub trait ObjectStore: fmt::Debug + Send + Sync + 'static {
     fn schema(&self) -> Option<Schema> {
         None
     }
+}
+
+/// The kinds of requests that a server may throttle separately.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[non_exhaustive]
+pub enum RequestKind {
+    /// A read, write or delete of one object. Renewals and claims need only these.
+    Object,
+    /// A listing, or a read of several objects.
+    List,
+    /// A watch.
+    Watch,
 }
 
 /// The options and limits of an [`ObjectStore`].

@@ -34,12 +34,31 @@ impl Page {
     /// # Errors
     /// There is no free port, or the files are unusable.
     pub fn start(status: u16, body: &str, identity: Option<&(PathBuf, PathBuf)>) -> Result<Self> {
+        Self::with_headers(status, "", body, identity)
+    }
+
+    /// Starts a server that refuses each request with 429, and a `Retry-After` of so many seconds.
+    ///
+    /// # Errors
+    /// There is no free port.
+    pub fn throttling(seconds: u32) -> Result<Self> {
+        Self::with_headers(429, &format!("Retry-After: {seconds}\r\n"), "", None)
+    }
+
+    fn with_headers(
+        status: u16,
+        headers: &str,
+        body: &str,
+        identity: Option<&(PathBuf, PathBuf)>,
+    ) -> Result<Self> {
         let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0))?;
         let tls = identity.map(tls).transpose()?;
         let page = Self { addr: listener.local_addr()?, requests: Arc::default() };
         let head = "Connection: close\r\nContent-Type: text/html\r\nETag: \"1\"\r\nLast-Modified: Thu, 01 Jan 2026 00:00:00 GMT";
-        let response =
-            format!("HTTP/1.1 {status} Page\r\n{head}\r\nContent-Length: {}\r\n\r\n{body}", body.len());
+        let response = format!(
+            "HTTP/1.1 {status} Page\r\n{headers}{head}\r\nContent-Length: {}\r\n\r\n{body}",
+            body.len()
+        );
 
         let requests = Arc::downgrade(&page.requests);
         thread::spawn(move || {

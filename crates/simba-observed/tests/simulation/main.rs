@@ -49,6 +49,7 @@ async fn run(seed: u64, gain: u32) -> Witness {
         stale: 0,
         throttled: rate(),
         retry_at: None,
+        throttles_lists: false,
     };
     match seed % 4 {
         0 | 1 => faults.stale = 5 + 2 * rate(),

@@ -9,7 +9,7 @@ use std::{
 };
 
 use simba_backend::{Effect, Examination, Failure, FailureKind};
-use simba_observed::{Content, Features, Host, Listed, Object, ObjectStore, Observed, Revision};
+use simba_observed::{Content, Features, Host, Listed, Object, ObjectStore, Observed, RequestKind, Revision};
 use tokio::{
     sync::oneshot,
     time::{Instant, sleep},
@@ -38,8 +38,10 @@ pub(crate) struct Faults {
     pub(crate) repeated: u64,
     pub(crate) stale: u64,
     pub(crate) throttled: u64,
-    /// The end of a `Retry-After`.
-    pub(crate) retry_at: Option<Instant>,
+    /// The end of a `Retry-After`, and the requests that it is for.
+    pub(crate) retry_at: Option<(Instant, RequestKind)>,
+    /// Every listing is throttled without that header, as in a bucket.
+    pub(crate) throttles_lists: bool,
 }
 
 #[derive(Debug)]
@@ -169,8 +171,9 @@ impl Host for Link {
 }
 
 impl ObjectStore for Link {
-    fn retry_after(&self) -> Option<(Duration, Failure)> {
-        let pause = self.world.faults().retry_at?.checked_duration_since(Instant::now())?;
+    fn retry_after_for(&self, kind: RequestKind) -> Option<(Duration, Failure)> {
+        let (retry_at, _) = self.world.faults().retry_at.filter(|(_, paused)| *paused == kind)?;
+        let pause = retry_at.checked_duration_since(Instant::now())?;
         Some((pause, Failure::new(FailureKind::Busy, Effect::None, "429")))
     }
 
@@ -221,6 +224,10 @@ impl ObjectStore for Link {
     }
 
     async fn list(&self, directory: &str) -> Result<Vec<Listed>, Failure> {
+        if self.world.faults().throttles_lists {
+            return Err(Failure::new(FailureKind::Busy, Effect::None, "503"));
+        }
+
         let directory: String = directory.to_owned();
         self.send(move |world| world.objects.list(&directory)).await
     }

@@ -5,13 +5,17 @@ use std::{
     time::Duration,
 };
 
-use simba_backend::{Acquired, Backend, FailureKind, FencingToken, KeepAlive, LeaseName, Outcome, Owned};
+use simba_backend::{
+    Acquired, Backend, Claimed, FailureKind, FencingToken, Grant, KeepAlive, LeaseName, Outcome, Owned,
+    PlannedInstant, Repeat,
+};
+use simba_observed::RequestKind;
 use simba_tck::rig::{name, owner};
 use tokio::time::{Instant, sleep, timeout};
 
 use crate::{
     YEAR,
-    network::{Conditions, World},
+    network::{Conditions, Faults, World},
     node::{Node, Order, Witness},
 };
 
@@ -194,10 +198,49 @@ async fn only_renewals_are_sent_before_a_retry_after_has_passed() {
     let session = store.open(seconds(60), &owner(), seconds(5)).await.unwrap().session;
 
     let retry_at = Instant::now() + seconds(8);
-    world.faults.lock().unwrap().retry_at = Some(retry_at);
+    world.faults.lock().unwrap().retry_at = Some((retry_at, RequestKind::Object));
     assert!(matches!(store.keep_alive(session, None, seconds(5)).await, Ok(KeepAlive::Alive { .. })));
     assert_eq!(store.acquire(session, &[name("job")], seconds(5)).await.unwrap_err().kind, FailureKind::Busy);
 
     store.acquire(session, &[name("job")], seconds(10)).await.unwrap();
     assert!(Instant::now() > retry_at);
+}
+
+#[tokio::test(start_paused = true)]
+async fn no_renewal_or_claim_waits_for_the_pause_of_another_kind_of_request() {
+    // Returns how long it takes to open a session, to renew it when a sweep is due, and to claim a run.
+    let time_with = async |faults: fn(Instant) -> Faults| {
+        let world = World::new(1, Conditions::Obeyed);
+        let store = world.host(0, 0).backend();
+        let limit = seconds(20);
+        let begun = Instant::now();
+        let throttle = || *world.faults.lock().unwrap() = faults(Instant::now() + seconds(4));
+
+        throttle();
+        let session = store.open(seconds(60), &owner(), limit).await.unwrap().session;
+        let acquired = store.acquire(session, &[name("job")], limit).await.unwrap();
+        let Acquired::Judged { outcomes, .. } = acquired else { panic!("{acquired:?}") };
+        let [Outcome::Won { token }] = outcomes[..] else { panic!("{outcomes:?}") };
+        store.acquire(session, &[name("~account=7")], limit).await.unwrap();
+
+        throttle();
+        assert!(matches!(store.keep_alive(session, None, limit).await, Ok(KeepAlive::Alive { .. })));
+
+        throttle();
+        let grant = Grant { name: name("job"), token };
+        let claimed = store.claim(session, &grant, PlannedInstant::default(), Repeat::Never, limit).await;
+        assert_eq!(claimed, Ok(Claimed::Granted));
+        begun.elapsed()
+    };
+
+    let usual = time_with(|_| Faults::default()).await;
+    let refusals: [fn(Instant) -> Faults; 3] = [
+        |until| Faults { retry_at: Some((until, RequestKind::Watch)), ..Faults::default() },
+        |until| Faults { retry_at: Some((until, RequestKind::List)), ..Faults::default() },
+        |_| Faults { throttles_lists: true, ..Faults::default() },
+    ];
+    for (number, faults) in refusals.into_iter().enumerate() {
+        let took = time_with(faults).await;
+        assert!(took < usual + seconds(1), "refusal {number}: {took:?} instead of {usual:?}");
+    }
 }
