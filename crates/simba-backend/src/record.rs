@@ -96,6 +96,23 @@ impl Record {
         let token = if token == "0" { None } else { Some(token.parse().ok()?) };
         Some(Self::new(name, version, token, text.into()))
     }
+
+    /// Like [`unpack`](Self::unpack), but takes a value in another format as the text of an operator. So a
+    /// manual edit fails no page of records, and the next write can replace it.
+    ///
+    /// ```
+    /// use simba_backend::{LeaseName, Record, RecordVersion};
+    ///
+    /// let name = LeaseName::new("import")?;
+    /// let text = |packed| Record::from_packed(name.clone(), RecordVersion(1), packed).text;
+    /// assert_eq!([text("7 4711"), text("4711"), text("")], ["4711", "4711", ""]);
+    /// # Ok::<(), simba_backend::NameError>(())
+    /// ```
+    #[must_use]
+    pub fn from_packed(name: LeaseName, version: RecordVersion, packed: &str) -> Self {
+        Self::unpack(name.clone(), version, packed)
+            .unwrap_or_else(|| Self::new(name, version, None, packed.into()))
+    }
 }
 
 /// Records in the order of their names.

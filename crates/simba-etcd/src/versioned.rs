@@ -47,8 +47,7 @@ pub(crate) async fn read_named(
 
 fn record(kv: &KeyValue, prefix: &str) -> Result<Record, Fault> {
     let version = RecordVersion(kv.mod_revision.cast_unsigned());
-    let record = Record::unpack(name(kv, prefix)?, version, &String::from_utf8_lossy(&kv.value));
-    record.ok_or(Fault::Unreadable("a record has an unknown format"))
+    Ok(Record::from_packed(name(kv, prefix)?, version, &String::from_utf8_lossy(&kv.value)))
 }
 
 pub(crate) async fn write(

@@ -144,10 +144,11 @@ pub(crate) fn claimed(reply: Option<Vec<String>>) -> Parsed<Claimed> {
 pub(crate) fn record(reply: &[String]) -> Parsed<Record> {
     let [lease, value] = reply else { return Err("a record has an unexpected number of fields") };
     let lease = name(lease)?;
-    let parts = value.split_once(' ');
-    let record = parts
-        .and_then(|(version, packed)| Record::unpack(lease, RecordVersion(version.parse().ok()?), packed));
-    record.ok_or("a record has an unknown format")
+
+    // The version is read as in `record.lua`, so that a write can replace a value that was edited manually.
+    let packed = value.trim_start_matches(|c: char| c.is_ascii_digit());
+    let version = RecordVersion(value[..value.len() - packed.len()].parse().unwrap_or(0));
+    Ok(Record::from_packed(lease, version, packed.strip_prefix(' ').unwrap_or(value)))
 }
 
 pub(crate) fn named_claim(reply: &[String]) -> Parsed<(LeaseName, Claim)> {

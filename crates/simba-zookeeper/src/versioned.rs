@@ -53,8 +53,7 @@ pub(crate) async fn read_named(
     for (name, node) in names.iter().cloned().zip(connection.read(&reads, Effect::None, deadline).await?) {
         let Some(stat) = node.stat else { continue };
         let version = RecordVersion(u64::from(stat.version.cast_unsigned()) + 1);
-        let record = Record::unpack(name, version, &String::from_utf8_lossy(&node.data));
-        records.push(record.ok_or(Fault::Unreadable("a record has an unknown format"))?);
+        records.push(Record::from_packed(name, version, &String::from_utf8_lossy(&node.data)));
     }
 
     Ok(records)

@@ -81,3 +81,33 @@ fn hosts_with_different_patterns_are_named() {
     let none = stage.run(&["trigger", "job", "--timeout", "1s"]);
     assert_eq!((none.code, none.err.contains("no process leads")), (Some(75), true), "{}", none.err);
 }
+
+#[test]
+fn a_record_that_was_edited_manually_hides_no_job_and_can_be_retired() {
+    let stage = Stage::new();
+    for name in ["broken", "sound"] {
+        let host = stage.spawn(&["every", name, "--cron", "0 3 1 1 *", LONG_LEASE, OFTEN, "--", "true"]);
+        stage.until_held(name);
+        assert_eq!(stage.run(&["trigger", name, "--wait", "--timeout", "60s"]).code, Some(0));
+        host.end();
+    }
+
+    let file = simba::sqlite::rusqlite::Connection::open(stage.path("simba.db")).expect("the file");
+    let edit = |sql: &str| assert_eq!(file.execute(sql, []), Ok(1), "{sql}");
+    let listed = || stage.run(&["jobs", "--json"]).json()["jobs"].as_array().map(Vec::len);
+
+    for content in ["''", "'edited'", "x'ff'"] {
+        edit(&format!(
+            "update simba_record set content = {content} where kind = 'history' and name = 'broken'"
+        ));
+        assert_eq!(listed(), Some(2), "{content}");
+    }
+
+    let retired = stage.run(&["retire", "broken"]);
+    assert_eq!(retired.code, Some(0), "{retired:?}");
+    assert_eq!(listed(), Some(1));
+
+    edit("update simba_fire set planned_ms = -1 where name = 'broken'");
+    let jobs = stage.run(&["jobs"]);
+    assert!(jobs.out.contains("sound") && jobs.err.contains("the last claim of broken"), "{jobs:?}");
+}

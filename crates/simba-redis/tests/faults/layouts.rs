@@ -1,9 +1,9 @@
 //! Valid layouts of servers that a client must accept, or explain.
 
-use simba_backend::FailureKind;
+use simba_backend::{FailureKind, RecordKind, RecordQuery, RecordWrite};
 use simba_services::{Redis, Sentinels, free_port, wait_until};
 
-use crate::rig::{LEASE, PLENTY, open, owner, store, wait};
+use crate::rig::{LEASE, PLENTY, name, open, owner, store, wait};
 
 #[test]
 fn sentinels_with_only_a_password_serve_a_url_with_a_user() {
@@ -32,5 +32,26 @@ fn a_plain_url_of_a_cluster_node_names_the_right_scheme() {
         let failure = wait(store(&(nodes[1].url() + database)).open(LEASE, &owner(), PLENTY)).unwrap_err();
         assert_eq!(failure.kind, FailureKind::Unsuitable, "{failure}");
         assert!(failure.message.contains("write redis+cluster://"), "{failure}");
+    }
+}
+
+#[test]
+fn a_record_that_was_edited_manually_can_be_read_and_replaced() {
+    let server = Redis::start();
+    let store = open(&server.url()).store;
+    let kind = RecordKind::new("history");
+    let read =
+        || wait(store.read_records(&RecordQuery::one(kind, &name("job")), PLENTY)).unwrap().unwrap().pop();
+    let replace = || {
+        let write = RecordWrite::new(kind, name("job"), read().as_ref(), None, "new".into()).unwrap();
+        assert!(wait(store.write_record(&write, PLENTY)).unwrap().unwrap().is_some());
+    };
+
+    replace();
+    for value in ["", "edited", "12", "12x y"] {
+        assert_eq!(server.cli(&["hset", "simba:r:history", "job", value]), "0");
+        assert_eq!(read().unwrap().text, value);
+        replace();
+        assert_eq!(read().unwrap().text, "new");
     }
 }

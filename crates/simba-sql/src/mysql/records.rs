@@ -59,10 +59,8 @@ pub(crate) fn page(results: &ResultSets, names: &StoredNames) -> Parsed<RecordPa
         let key: String = column(row, 0)?;
         let content: Vec<u8> = column(row, 2)?;
         let version = RecordVersion(column(row, 1)?);
-        let record = names
-            .name(&key)
-            .and_then(|name| Record::unpack(name, version, &String::from_utf8_lossy(&content)));
-        record.ok_or_else(|| format!("the record {key:?} has an unknown format"))
+        let name = names.name(&key).ok_or_else(|| format!("the record {key:?} has an invalid name"))?;
+        Ok(Record::from_packed(name, version, &String::from_utf8_lossy(&content)))
     };
     rows(results, 0)?.iter().map(record).collect()
 }

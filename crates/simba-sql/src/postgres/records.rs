@@ -42,9 +42,8 @@ pub(crate) fn page(rows: &[Row], names: &StoredNames) -> Parsed<RecordPage> {
         let key: &str = column(row, 0)?;
         let content: &[u8] = column(row, 2)?;
         let version = RecordVersion(column::<i64>(row, 1)?.cast_unsigned());
-        let record =
-            names.name(key).and_then(|name| Record::unpack(name, version, &String::from_utf8_lossy(content)));
-        record.ok_or_else(|| format!("the record {key:?} has an unknown format"))
+        let name = names.name(key).ok_or_else(|| format!("the record {key:?} has an invalid name"))?;
+        Ok(Record::from_packed(name, version, &String::from_utf8_lossy(content)))
     };
     rows.iter().map(record).collect()
 }

@@ -36,7 +36,8 @@ impl Statements {
         let record = |row: &rusqlite::Row<'_>| {
             let name = names.name(&row.get::<_, String>(0)?).ok_or_else(|| bad_column("name"))?;
             let version = RecordVersion(row.get::<_, i64>(1)?.cast_unsigned());
-            Record::unpack(name, version, &row.get::<_, String>(2)?).ok_or_else(|| bad_column("content"))
+            let content = row.get_ref(2)?.as_bytes().unwrap_or_default();
+            Ok(Record::from_packed(name, version, &String::from_utf8_lossy(content)))
         };
         conn.prepare_cached(sql)?.query_map(params, record)?.collect()
     }

@@ -200,7 +200,7 @@ impl Inspector {
         }
 
         let names = found.keys().map(|name| LeaseName::new(name)).collect::<Result<Vec<_>, _>>()?;
-        let claims = self.claims_of(&names).await?;
+        let claims = self.readable_claims_of(&names).await?;
 
         let mut parsed = ParsedPatterns::new();
         let mut all: Vec<ScheduleRecord> = Vec::with_capacity(names.len());
