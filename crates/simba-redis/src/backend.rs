@@ -24,6 +24,7 @@ use simba_store::{
 
 use crate::{
     admin, cache,
+    cluster::KnownNodes,
     config::{RedisConfig, Tokens, Topology},
     connection::{self, ConnectionPool, RedisConnector},
     doctor, forget, identity,
@@ -44,6 +45,7 @@ struct Inner {
     prefix: String,
     scripts: Scripts,
     link: Arc<Link>,
+    nodes: Arc<KnownNodes>,
     /// For all calls. The server runs one script at a time, so a second connection would let none pass
     /// another.
     pool: ConnectionPool,
@@ -63,7 +65,7 @@ impl RedisBackend {
     /// # Errors
     /// None at present.
     pub fn new(config: RedisConfig) -> Result<Self, Failure> {
-        Self::on(config, Arc::new(Link::with_cheap_logins()), Arc::default())
+        Self::on(config, Arc::new(Link::with_cheap_logins()), Arc::default(), Arc::default())
     }
 
     /// The same store with other credentials, other certificates or more hosts. Running sessions continue,
@@ -72,12 +74,21 @@ impl RedisBackend {
     /// # Errors
     /// None at present.
     pub fn renewed(&self, config: RedisConfig) -> Result<Self, Failure> {
-        Self::on(config, Arc::clone(&self.0.link), Arc::clone(&self.0.channel))
+        Self::on(config, Arc::clone(&self.0.link), Arc::clone(&self.0.nodes), Arc::clone(&self.0.channel))
     }
 
-    fn on(config: RedisConfig, link: Arc<Link>, channel: Arc<NotifyChannel>) -> Result<Self, Failure> {
+    fn on(
+        config: RedisConfig,
+        link: Arc<Link>,
+        nodes: Arc<KnownNodes>,
+        channel: Arc<NotifyChannel>,
+    ) -> Result<Self, Failure> {
         let config = Arc::new(config);
-        let connector = Arc::new(RedisConnector { config: Arc::clone(&config), link: Arc::clone(&link) });
+        let connector = Arc::new(RedisConnector {
+            config: Arc::clone(&config),
+            link: Arc::clone(&link),
+            nodes: Arc::clone(&nodes),
+        });
         let pool = Pool::new(&connector, Stays::Long);
         let prefix = config.prefix();
         let scripts = Scripts::new();
@@ -86,6 +97,7 @@ impl RedisBackend {
             prefix,
             scripts,
             link,
+            nodes,
             pool,
             channel,
             has_checked_eviction: AtomicBool::new(false),
@@ -547,7 +559,7 @@ impl Backend for RedisBackend {
     }
 
     async fn watch(&self, sink: HintSink) -> Failure {
-        watch::watch(&self.0.config, &self.0.link, &self.0.channel, sink).await
+        watch::watch(&self.0.config, &self.0.link, &self.0.nodes, &self.0.channel, sink).await
     }
 }
 

@@ -8,11 +8,12 @@ use simba_store::{Connector, Counted, Deadline, Demand, Link, Pool};
 use tokio::time::timeout_at;
 
 use crate::{
+    cluster::{KnownNodes, Node},
     commands::Commands,
     config::{RedisConfig, Topology},
     dial::Dialed,
     failure::{as_of_7, before, during, is_unavailable, keeps_connection},
-    locate::{self, Login, Master},
+    locate::{self, Login},
 };
 
 /// The shortest time after which a server closes an idle connection: its `timeout` is in whole seconds.
@@ -23,6 +24,7 @@ pub(crate) type ConnectionPool = Pool<RedisConnector>;
 pub(crate) struct RedisConnector {
     pub(crate) config: Arc<RedisConfig>,
     pub(crate) link: Arc<Link>,
+    pub(crate) nodes: Arc<KnownNodes>,
 }
 
 impl Connector for RedisConnector {
@@ -39,7 +41,7 @@ impl Connector for RedisConnector {
     }
 
     async fn dial(connector: &Arc<Self>, demand: Demand) -> Result<Counted<Self::Connection>, Failure> {
-        let master = locate::master(&connector.config, &connector.link, demand).await?;
+        let master = locate::master(&connector.config, &connector.link, &connector.nodes, demand).await?;
 
         let login = || Arc::clone(connector).log_in(master.clone(), demand);
         connector.link.dialer().log_in_by_name(&master.at, demand, login).await
@@ -65,7 +67,7 @@ impl Connector for RedisConnector {
 impl RedisConnector {
     /// Connects, and probes the master. If it is paused or requires a password, the caller learns that before
     /// it sends its call.
-    async fn log_in(self: Arc<Self>, master: Master, demand: Demand) -> Result<(Dialed, String), Failure> {
+    async fn log_in(self: Arc<Self>, master: Node, demand: Demand) -> Result<(Dialed, String), Failure> {
         let config = &self.config;
         let mut connection = locate::connect(config, &master.at, Login::UserInDatabase).await?;
 
@@ -88,8 +90,14 @@ impl RedisConnector {
         }
 
         // A frozen server answers when it resumes, and may have been replaced meanwhile.
-        let again =
-            locate::master_again(config, &self.link, &master.at, &connection.commands, demand.restarted());
+        let again = locate::master_again(
+            config,
+            &self.link,
+            &self.nodes,
+            &master.at,
+            &connection.commands,
+            demand.restarted(),
+        );
         if !alone && again.await?.id != master.id {
             return busy("has just been replaced");
         }

@@ -53,7 +53,7 @@ async fn behind(
     limit: Duration,
 ) -> Result<ServerIdentity, Failure> {
     let demand = Demand::new(Purpose::Survey, limit);
-    let master = locate::ask(config, link, at, demand).await?;
+    let master = locate::ask(config, link, at, demand).await?.master;
 
     let login = || of_master(Arc::clone(config), master.at.clone());
     link.dialer().log_in_by_name(&master.at, demand, login).await.map(Counted::into_answer)

@@ -34,6 +34,7 @@
 mod admin;
 mod backend;
 mod cache;
+mod cluster;
 mod commands;
 mod config;
 mod connection;

@@ -11,6 +11,7 @@ use simba_backend::{Effect, Failure, FailureKind};
 use simba_store::{Address, Counted, Demand, Endpoint, Link};
 
 use crate::{
+    cluster::{Answer, KnownNodes, Node},
     commands::Commands,
     config::{RedisConfig, Topology},
     dial::{Dialed, dial},
@@ -109,46 +110,66 @@ pub(crate) async fn connect(config: &RedisConfig, at: &Endpoint, login: Login) -
     if login == Login::Anonymous { attempt(None).await } else { config.password_source.log_in(attempt).await }
 }
 
-/// The master, as a host of the URL names it.
-#[derive(Clone)]
-pub(crate) struct Master {
-    pub(crate) at: Endpoint,
-    /// Its address. In a Cluster its node id, because each node may name it by another address.
-    pub(crate) id: String,
-}
-
-impl Master {
-    fn at(at: Endpoint) -> Self {
-        Self { id: at.to_string(), at }
-    }
-}
-
 /// The present master, according to the first host that knows it.
 pub(crate) async fn master(
     config: &Arc<RedisConfig>,
     link: &Link,
+    known: &KnownNodes,
     demand: Demand,
-) -> Result<Master, Failure> {
-    link.hosts.dial(config.servers.len(), |index| ask(config, link, &config.servers[index], demand)).await
+) -> Result<Node, Failure> {
+    first_answer(config, link, known, |host| async move { ask(config, link, &host, demand).await }).await
 }
 
 /// As [`master`], during a login to `at`. That server gets no second login, so `open` asks it.
 pub(crate) async fn master_again(
     config: &Arc<RedisConfig>,
     link: &Link,
+    known: &KnownNodes,
     at: &Endpoint,
     open: &Commands,
     demand: Demand,
-) -> Result<Master, Failure> {
-    let attempt = |index: usize| async move {
-        let host = &config.servers[index];
-        if config.topology == Topology::Cluster && link.dialer().is_same_address(host, at, demand).await {
-            ask_cluster(config, host, &mut open.clone()).await
+) -> Result<Node, Failure> {
+    let ask_host = |host: Endpoint| async move {
+        if config.topology == Topology::Cluster && link.dialer().is_same_address(&host, at, demand).await {
+            ask_cluster(config, &host, &mut open.clone()).await
         } else {
-            ask(config, link, host, demand).await
+            ask(config, link, &host, demand).await
         }
     };
-    link.hosts.dial(config.servers.len(), attempt).await
+    first_answer(config, link, known, ask_host).await
+}
+
+/// Asks the hosts of the URL, and then the other [nodes of the Cluster](crate::cluster).
+async fn first_answer<F: Future<Output = Result<Answer, Failure>>>(
+    config: &RedisConfig,
+    link: &Link,
+    known: &KnownNodes,
+    ask_host: impl Fn(Endpoint) -> F,
+) -> Result<Node, Failure> {
+    let listed = config.servers.len();
+    let hosts = [config.servers.clone(), known.beside(&config.servers)].concat();
+
+    let attempt = |index: usize| {
+        let host = &hosts[index];
+        let asked = ask_host(host.clone());
+        async move {
+            if index < listed {
+                return asked.await;
+            }
+
+            // Whatever another server at that address says, it says nothing about the URL.
+            let why = match asked.await {
+                Ok(answer) if known.is_same_cluster(&answer) => return Ok(answer),
+                Ok(_) => format!("{}: {host} now belongs to another Cluster", config.shown()),
+                Err(failure) => failure.message,
+            };
+            Err(Failure::new(FailureKind::Unreachable, Effect::None, why))
+        }
+    };
+
+    let answer = link.hosts.dial_with_fallbacks(listed, hosts.len() - listed, attempt).await?;
+    known.remember(answer.nodes);
+    Ok(answer.master)
 }
 
 /// The present master, according to one host.
@@ -157,18 +178,18 @@ pub(crate) async fn ask(
     link: &Link,
     at: &Endpoint,
     demand: Demand,
-) -> Result<Master, Failure> {
+) -> Result<Answer, Failure> {
     if config.topology == Topology::Alone {
-        return Ok(Master::at(at.clone()));
+        return Ok(Answer::only(at.clone()));
     }
 
     let login = || log_in_and_ask(Arc::clone(config), at.clone());
     link.dialer().log_in_by_name(at, demand.fresh(), login).await.map(Counted::into_answer)
 }
 
-async fn log_in_and_ask(config: Arc<RedisConfig>, at: Endpoint) -> Result<Master, Failure> {
+async fn log_in_and_ask(config: Arc<RedisConfig>, at: Endpoint) -> Result<Answer, Failure> {
     if let Topology::Sentinel(master) = &config.topology {
-        return ask_sentinel(&config, &at, master).await.map(Master::at);
+        return ask_sentinel(&config, &at, master).await.map(Answer::only);
     }
 
     let mut connection = connect(&config, &at, Login::User).await?;
@@ -219,42 +240,15 @@ async fn ask_cluster(
     config: &RedisConfig,
     at: &Endpoint,
     commands: &mut Commands,
-) -> Result<Master, Failure> {
+) -> Result<Answer, Failure> {
     let mut questions = redis::pipe();
     questions.cmd("CLUSTER").arg("KEYSLOT").arg(format!("{}s:", config.prefix())).cmd("CLUSTER").arg("SLOTS");
     let answers = questions.ignore_errors().query_async(commands).await;
     let answers =
         answers.and_then(|(slot, slots): (RedisResult<i64>, RedisResult<Value>)| Ok((slot?, slots?)));
     let (slot, slots) = answers.map_err(|error| before(config, &error))?;
-    owner_of(&slots, slot, at).ok_or_else(|| {
+    Answer::of_slots(&slots, slot, at).ok_or_else(|| {
         let text = format!("{}: {at} currently knows no master; retrying", config.shown());
         Failure::new(FailureKind::Busy, Effect::None, text)
-    })
-}
-
-/// The master of a slot by the reply of `CLUSTER SLOTS`: ranges of slots, each with its master first.
-fn owner_of(slots: &Value, slot: i64, asked: &Endpoint) -> Option<Master> {
-    let Value::Array(ranges) = slots else { return None };
-    let text = |value: &Value| redis::from_redis_value_ref::<String>(value).ok();
-
-    ranges.iter().find_map(|range| {
-        let Value::Array(parts) = range else { return None };
-        let [Value::Int(from), Value::Int(to), Value::Array(node), ..] = parts.as_slice() else {
-            return None;
-        };
-        let [host, Value::Int(port), id @ ..] = node.as_slice() else { return None };
-        if !(*from..=*to).contains(&slot) {
-            return None;
-        }
-
-        // An empty host means the node that was asked. A node that should announce a host name, and has none,
-        // gives "?".
-        let host = match (text(host).filter(|host| !["", "?"].contains(&host.as_str())), asked) {
-            (Some(host), _) => host,
-            (None, Endpoint::Tcp(asked)) => asked.host.clone(),
-            (None, Endpoint::Socket(_)) => return None,
-        };
-        let at = Endpoint::Tcp(Address { host, port: u16::try_from(*port).ok()? });
-        Some(Master { id: id.first().and_then(text).unwrap_or_else(|| at.to_string()), at })
     })
 }

@@ -11,6 +11,7 @@ use simba_backend::{Effect, Failure, FailureKind, Hint, HintSink, LeaseName};
 use simba_store::{CallAddress, Demand, Endpoint, Link, Purpose, new_session_id, no_answer, read_turn};
 
 use crate::{
+    cluster::KnownNodes,
     config::RedisConfig,
     failure::{before, during},
     locate,
@@ -27,11 +28,12 @@ pub(crate) type NotifyChannel = CallAddress<String>;
 pub(crate) async fn watch(
     config: &Arc<RedisConfig>,
     link: &Link,
+    nodes: &KnownNodes,
     channel: &NotifyChannel,
     sink: HintSink,
 ) -> Failure {
     let ended = tokio::select! {
-        ended = listen(config, link, channel, &sink) => ended,
+        ended = listen(config, link, nodes, channel, &sink) => ended,
         () = link.primary.replaced() => Ok(()),
     };
 
@@ -47,6 +49,7 @@ pub(crate) async fn watch(
 async fn listen(
     config: &Arc<RedisConfig>,
     link: &Link,
+    nodes: &KnownNodes,
     channel: &NotifyChannel,
     sink: &HintSink,
 ) -> Result<(), Failure> {
@@ -56,8 +59,10 @@ async fn listen(
     let channels = [format!("{prefix}freed"), format!("{prefix}turn:{id}")];
 
     let demand = Demand::new(Purpose::Watch, STEP_TIMEOUT);
-    let at =
-        tokio::time::timeout(STEP_TIMEOUT, locate::master(config, link, demand)).await.map_err(late)??.at;
+    let at = tokio::time::timeout(STEP_TIMEOUT, locate::master(config, link, nodes, demand))
+        .await
+        .map_err(late)??
+        .at;
     let login = || subscribe(Arc::clone(config), at.clone(), channels.clone());
     let subscribing = link.dialer().log_in_by_name(&at, demand, login);
     let mut subscription = tokio::time::timeout(STEP_TIMEOUT, subscribing).await.map_err(late)??;

@@ -1,14 +1,14 @@
 //! More than one server: a failover by Sentinels, a failover of a Cluster.
 
-use simba_backend::{Effect, FailureKind};
+use simba_backend::{Effect, FailureKind, Hint};
 use simba_redis::{RedisBackend, RedisConfig};
 use simba_services::{Cluster, Redis, Sentinels};
 
 use crate::{
     privileges::{CANARY, least_privileges, uses_everything},
     rig::{
-        LEASE, Node, PLENTY, SOON, again, eventually, grant, open, owner, stable_cluster, stable_sentinels,
-        store, wait,
+        LEASE, Node, PLENTY, SOON, Watcher, again, eventually, grant, open, owner, stable_cluster,
+        stable_sentinels, store, wait,
     },
 };
 
@@ -166,6 +166,44 @@ fn a_cluster_that_fails_over_is_followed() {
     let token = goes_on("after the master's end", &node, token);
     let newcomer = again("a session", |_| Node::open(store(&cluster_url(&cluster))));
     assert_eq!(again("an acquire", |limit| newcomer.take("a", limit)), 0, "{token} is held");
+}
+
+#[test]
+fn a_client_follows_a_failover_from_the_only_node_in_its_url() {
+    let cluster = stable_cluster();
+    let master = cluster.master_of("{simba}:").expect("a master");
+    let node = open(&format!("redis+cluster://127.0.0.1:{}", master.port()));
+    assert_eq!(node.take("a", PLENTY), Ok(1));
+
+    replicated(master, follower(&cluster, master));
+    cluster.fail_over_after(SOON);
+    master.kill();
+
+    goes_on("after the master's end", &node, 1);
+    Watcher::start(node.store.clone()).waits_for(&Hint::Missed, "on the new master");
+}
+
+/// On Kubernetes, the address of a pod soon belongs to another one.
+#[test]
+fn a_remembered_address_does_not_lead_into_another_cluster() {
+    let cluster = stable_cluster();
+    let master = cluster.master_of("{simba}:").expect("a master");
+    let node = open(&format!("redis+cluster://127.0.0.1:{}", master.port()));
+    assert_eq!(node.take("a", PLENTY), Ok(1));
+
+    let keeps_a_slot = |server: &&Redis| server.port() != master.port() && server.is_master();
+    let stranger = cluster.servers().iter().find(keeps_a_slot).expect("another master");
+    for server in cluster.servers().iter().filter(|server| server.port() != stranger.port()) {
+        server.kill();
+    }
+    assert_eq!(stranger.cli(&["cluster", "reset", "hard"]), "OK");
+    assert_eq!(stranger.cli(&["cluster", "addslotsrange", "0", "16383"]), "OK");
+    eventually("the other Cluster serves", || stranger.cli(&["cluster", "info"]).contains("state:ok"));
+
+    for _ in 0..3 {
+        wait(node.store.open(LEASE, &owner(), PLENTY)).expect_err("its own Cluster is down");
+    }
+    assert_eq!(stranger.cli(&["dbsize"]), "0");
 }
 
 #[test]

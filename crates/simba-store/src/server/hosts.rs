@@ -46,13 +46,31 @@ impl Hosts {
     ///
     /// # Errors
     /// If all attempts fail, the most informative failure.
-    pub async fn dial<T, F>(&self, count: usize, mut attempt: impl FnMut(usize) -> F) -> Result<T, Failure>
+    pub async fn dial<T, F>(&self, count: usize, attempt: impl FnMut(usize) -> F) -> Result<T, Failure>
+    where
+        F: Future<Output = Result<T, Failure>>,
+    {
+        self.dial_with_fallbacks(count, 0, attempt).await
+    }
+
+    /// Like [`dial`](Self::dial), with further hosts whose indices begin at `count`. They always come last,
+    /// so that a client follows a name in its URL that has moved to other servers.
+    ///
+    /// # Errors
+    /// As for [`dial`](Self::dial).
+    pub async fn dial_with_fallbacks<T, F>(
+        &self,
+        count: usize,
+        fallbacks: usize,
+        mut attempt: impl FnMut(usize) -> F,
+    ) -> Result<T, Failure>
     where
         F: Future<Output = Result<T, Failure>>,
     {
         self.refusal.send_replace(None);
         let first = self.preferred.load(Ordering::Relaxed);
-        let mut waiting = (0..count).map(|offset| (first + offset) % count);
+        let index_at = |place| if place < count { (first + place) % count } else { place };
+        let mut waiting = (0..count + fallbacks).map(index_at);
         let mut running = FuturesUnordered::new();
         let mut failed = Failure::new(FailureKind::Unreachable, Effect::None, "the URL has no host");
 
@@ -65,7 +83,9 @@ impl Hosts {
             let patience = if waiting.len() == 0 { Duration::MAX } else { STAGGER };
             match timeout(patience, running.next()).await {
                 Ok(Some((index, Ok(success)))) => {
-                    self.preferred.store(index, Ordering::Relaxed);
+                    if index < count {
+                        self.preferred.store(index, Ordering::Relaxed);
+                    }
                     self.refusal.send_replace(None);
                     return Ok(success);
                 }
@@ -179,6 +199,18 @@ mod tests {
         assert_eq!(dial(&hosts, &answers).await, (Ok(1), 10), "another host is preferred already");
         hosts.demote(1, 3);
         assert_eq!(dial(&hosts, &answers).await, (Ok(2), 10));
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_fallback_is_never_preferred() {
+        let hosts = Hosts::default();
+        for (delays, answered) in [([SILENT, SILENT, 10], 2), ([10, 10, 10], 0)] {
+            let attempt = async |index: usize| {
+                sleep(Duration::from_millis(delays[index])).await;
+                Ok(index)
+            };
+            assert_eq!(hosts.dial_with_fallbacks(2, 1, attempt).await, Ok(answered));
+        }
     }
 
     #[tokio::test(start_paused = true)]
