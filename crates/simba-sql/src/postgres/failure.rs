@@ -70,6 +70,12 @@ fn of_server(error: &DbError) -> (FailureKind, Effect, &'static str) {
             "the server is a standby, or default_transaction_read_only is on; connect to the primary, with a role that may write",
         ),
         ("28", _) | ("3D", _) => (FailureKind::Denied, Effect::None, LOGIN),
+        ("42", "501") if error.where_().is_some_and(is_in_definer) => (
+            FailureKind::Denied,
+            Effect::None,
+            "the user or the owner of Simba's functions lacks privileges; `simba doctor` says which, and \
+             `simba schema grants` lists those of the user",
+        ),
         ("42", "501") => (
             FailureKind::Denied,
             Effect::None,
@@ -87,6 +93,11 @@ fn of_server(error: &DbError) -> (FailureKind, Effect, &'static str) {
         ("57" | "08" | "58" | "XX", _) => (FailureKind::Unreachable, Effect::Unknown, "retrying"),
         _ => (FailureKind::Unsuitable, Effect::None, "see the server's message"),
     }
+}
+
+/// Whether the context of an error has a function that runs with its owner's privileges.
+fn is_in_definer(context: &str) -> bool {
+    context.contains("simba_key_delete(") || context.contains("simba_keyed_delete(")
 }
 
 /// Whether the server has rejected only this call. Class 25 is a standby or an aborted transaction, class 57

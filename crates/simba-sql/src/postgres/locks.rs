@@ -129,10 +129,17 @@ pub(crate) async fn unblock_rows(pool: ConnectionPool, log: BlockedWrites, limit
     log.found(unblock(&pool, &Scope::Rows, limit).await.err().map(|blocked| blocked.message));
 }
 
-/// Says who holds the locks for which calls on the sessions wait.
+/// Says who holds the locks for which calls on the sessions wait. A renewal that verifies its leases reads
+/// `simba_lease` too. A wait for a row names no table, and is one for a session.
 pub(crate) async fn holders(pool: &ConnectionPool, limit: Duration) -> Option<String> {
     let sql = format!(
-        "select string_agg(format('connection %s (%s)', pid, {CLIENT}), ', ') from (
+        "select string_agg(format('connection %s (%s)', pid, {CLIENT}), ', '), exists (
+            select from pg_locks where not granted and to_regclass('simba_lease') in (
+                relation, (select indrelid from pg_index where indexrelid = relation)
+            )
+        ) and not exists (
+            select from pg_locks where not granted and relation = to_regclass('simba_session')
+        ) from (
             select distinct unnest(pg_blocking_pids(pid)) as pid from pg_locks where relation = to_regclass('simba_session')
             except select pid from pg_stat_activity where starts_with(query, '/* simba ')
         ) b"
@@ -140,10 +147,13 @@ pub(crate) async fn holders(pool: &ConnectionPool, limit: Duration) -> Option<St
     let rows =
         call_server(&pool.diagnosing(), limit, |client| async move { client.query_typed(&sql, &[]).await })
             .await;
-    let holders: String = rows.ok()?.first()?.try_get(0).ok()?;
+    let row = rows.ok()?.into_iter().next()?;
+    let holders: String = row.try_get(0).ok()?;
+    let table = if row.try_get(1).ok()? { "simba_lease" } else { "simba_session" };
+
     Some(format!(
-        "{}: the renewal waits for a lock on simba_session, held by {holders}; finish that transaction or terminate it with \
-         pg_terminate_backend, and keep Simba's tables out of LOCK TABLE, VACUUM FULL and migrations",
+        "{}: the renewal waits for a lock on {table}, held by {holders}; finish that transaction or terminate it with \
+         pg_terminate_backend, and keep Simba's tables out of LOCK TABLE, VACUUM FULL, REINDEX without CONCURRENTLY, and migrations",
         pool.connector().config().shown()
     ))
 }

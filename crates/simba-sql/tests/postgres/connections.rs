@@ -33,6 +33,28 @@ fn a_renewal_waits_for_no_other_call() {
 }
 
 #[test]
+fn a_renewal_names_the_table_whose_lock_it_waits_for() {
+    let database = Database::new();
+    let lease = Duration::from_secs(600);
+    let store = store(&database.url());
+    let session = wait(store.open(lease, &owner(), PLENTY)).expect("a session").session;
+    let person = connect(&database.url());
+
+    for (statement, table) in [
+        ("lock table simba_lease", "simba_lease"),
+        ("reindex table simba_lease", "simba_lease"),
+        ("lock table simba_session, simba_lease", "simba_session"),
+    ] {
+        wait(person.batch_execute(&format!("begin; {statement}"))).expect("a lock");
+        wait_until(&format!("the renewal names {table}"), || {
+            let failure = wait(store.keep_alive(session, None, Duration::from_secs(3))).expect_err("a lock");
+            failure.message.contains(&format!("a lock on {table},"))
+        });
+        wait(person.batch_execute("rollback")).expect("a rollback");
+    }
+}
+
+#[test]
 fn a_read_of_a_locked_table_fails_and_keeps_the_connection() {
     let database = Database::new();
     let node = node(&database.url());

@@ -44,6 +44,36 @@ fn the_printed_grants_are_enough_and_not_too_much() {
     assert!(failure.message.contains("simba schema grants"), "{failure}");
 }
 
+#[test]
+fn the_doctor_finds_functions_whose_owner_has_lost_the_tables_and_its_remedy_works() {
+    let database = Database::alone();
+    database.sql(r#"create role app login; create role "New Shop" login; grant all on schema public to app"#);
+    wait(store(&as_user(&database, "app")).apply_schema(PLENTY)).expect("tables");
+
+    let change_owner = r#"select format('alter table %I owner to "New Shop";', relname) from pg_class
+        where relnamespace = 'public'::regnamespace and relkind in ('r', 'S')"#;
+    database.sql(&database.sql(change_owner));
+
+    let node = node(&database.url());
+    let failures = || {
+        let mut findings = wait(node.store.examine(PLENTY)).findings;
+        findings.retain(|finding| finding.level == Level::Fail);
+        findings
+    };
+    let [finding] = &failures()[..] else { panic!("{:#?}", failures()) };
+    assert!(finding.text.contains("simba_key_delete") && finding.text.contains("app"), "{finding:?}");
+
+    let token = node.take("~account=7", PLENTY).expect("the key");
+    let failure = node.release("~account=7", token, PLENTY).expect_err("the function may not delete it");
+    assert!(failure.message.contains("simba doctor"), "{failure}");
+
+    let (_, remedy) = finding.advice.split_once("run: ").expect("statements");
+    database.sql(remedy);
+    assert!(failures().is_empty(), "{:#?}", failures());
+    node.release("~account=7", token, PLENTY).expect("a release");
+    assert!(node.take("~account=7", PLENTY).expect("the key") > token);
+}
+
 /// Roles of earlier versions may only read `simba_meta`.
 #[test]
 fn a_role_that_may_not_write_an_identity_reads_it() {
