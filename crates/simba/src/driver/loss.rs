@@ -29,6 +29,9 @@ pub struct Loss {
     pub failure: Option<Failure>,
     /// How long this process, or its machine, was paused since then.
     pub paused: Duration,
+    /// Whether the last successful renewal left no time for another one. Its reply was late, or on ZooKeeper
+    /// the heartbeats before it.
+    pub was_renewal_short: bool,
 }
 
 impl Loss {
@@ -41,6 +44,12 @@ impl Loss {
             }
             RevokeReason::SessionExpired => {
                 format!("the store ended the session {} after its last renewal", Roughly(self.unrenewed))
+            }
+            _ if self.was_renewal_short => {
+                format!(
+                    "the last renewal was confirmed so late that it left only {}",
+                    Roughly(self.unrenewed)
+                )
             }
             _ => format!("no renewal succeeded for {}", Roughly(self.unrenewed)),
         };
@@ -74,11 +83,11 @@ impl Loss {
             None if self.reason == RevokeReason::SessionExpired => {
                 "look for an eviction, an emptied or restored store, or a step of the server's clock"
             }
-            None => "give this process more CPU time, or use a longer lease",
+            None if !self.was_renewal_short => "give this process more CPU time, or use a longer lease",
             Some(FailureKind::Unreachable) => {
                 "look for an outage of the store or the network, or use a longer lease to outlast it"
             }
-            Some(FailureKind::TimedOut | FailureKind::Busy) => {
+            None | Some(FailureKind::TimedOut | FailureKind::Busy) => {
                 "find out why the store is slow (`simba doctor` measures it), or use a longer lease"
             }
             Some(FailureKind::Denied) => "check this node's credentials and privileges",
@@ -148,6 +157,7 @@ mod tests {
             attempts,
             failure: (attempts > 0).then_some(failure),
             paused: Duration::from_millis(paused_ms),
+            was_renewal_short: false,
         }
         .to_string()
     }
@@ -191,6 +201,19 @@ mod tests {
         for (text, expected) in cases {
             assert_eq!(text, expected);
         }
+    }
+
+    #[test]
+    fn a_renewal_that_left_no_time_is_not_blamed_on_the_processor() {
+        let at = |millis: u64| Instant::from_nanos(millis * 1_000_000);
+        let renewals = super::super::renewals::Renewals::default();
+        renewals.counted(at(1_000), true);
+
+        assert_eq!(
+            renewals.loss(RevokeReason::DeadlinePassed, at(1_096)).to_string(),
+            "the last renewal was confirmed so late that it left only 96ms; find out why the store is slow \
+             (`simba doctor` measures it), or use a longer lease"
+        );
     }
 
     #[test]

@@ -20,6 +20,8 @@ pub(crate) struct Renewals(Mutex<SinceRenewed>);
 struct SinceRenewed {
     /// When the last renewal counted, or the session opened.
     renewed: Option<Instant>,
+    /// Whether that left less than a renew interval.
+    was_short: bool,
     in_flight: u32,
     failed: u32,
     last_failure: Option<Failure>,
@@ -36,10 +38,10 @@ pub(super) struct Sent {
 
 impl Renewals {
     /// The session was opened or renewed.
-    pub(super) fn counted(&self, now: Instant) {
+    pub(super) fn counted(&self, now: Instant, was_short: bool) {
         let mut since = lock(&self.0);
         let round = since.round + 1;
-        *since = SinceRenewed { renewed: Some(now), round, ..SinceRenewed::default() };
+        *since = SinceRenewed { renewed: Some(now), was_short, round, ..SinceRenewed::default() };
     }
 
     pub(super) fn sent(&self) -> Sent {
@@ -76,13 +78,16 @@ impl Renewals {
     pub(crate) fn loss(&self, reason: RevokeReason, now: Instant) -> Loss {
         let since = lock(&self.0);
         let unanswered = || too_late("it had no reply at the deadline");
+        let attempts = since.failed + since.in_flight;
+
         Loss {
             reason,
             unrenewed: since.renewed.map(|renewed| now.saturating_since(renewed)).unwrap_or_default(),
-            attempts: since.failed + since.in_flight,
+            attempts,
             // An error from the store explains more than a final timeout.
             failure: since.last_failure.clone().or_else(|| (since.in_flight > 0).then(unanswered)),
             paused: since.paused,
+            was_renewal_short: since.was_short && attempts == 0 && since.paused.is_zero(),
         }
     }
 }

@@ -560,8 +560,13 @@ impl Driver {
 
     fn notice(&mut self, notice: Notice, routine: &Routine) {
         let locked_out = self.lockout.after(&notice, self.shared.clock.now());
-        if matches!(notice, Notice::SessionOpened { .. } | Notice::Renewed { .. }) {
-            self.shared.renewals.counted(self.shared.clock.now());
+        let now = self.shared.clock.now();
+        match notice {
+            Notice::SessionOpened { .. } => self.shared.renewals.counted(now, false),
+            Notice::Renewed { remaining, .. } => {
+                self.shared.renewals.counted(now, remaining < self.shared.timing.renew());
+            }
+            _ => {}
         }
 
         let session = &self.shared.session;
