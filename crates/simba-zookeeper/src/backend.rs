@@ -113,7 +113,8 @@ impl Backend for ZooKeeperBackend {
     fn profile(&self) -> Profile {
         let mut profile = Profile::with_keyed_locks(self).batching_reads(READ_BATCH).pipelining(true);
         profile.batches_key_releases = true;
-        profile.has_unqueued_waiters = !self.config().broadcast;
+        // Other nodes may have `broadcast=off`, even if this one does not.
+        profile.has_unqueued_waiters = true;
         profile
     }
 
