@@ -151,6 +151,7 @@ struct GuardProcess {
     stop_signal: Signal,
     notify: bool,
     orphans: Children,
+    has_reported_exit: bool,
     wait_notices: WaitNotices,
     /// The keeper has reported that. It does so only if daemons may stay.
     is_output_closed: bool,
@@ -237,6 +238,7 @@ impl GuardProcess {
             stop_signal,
             notify: args.notify,
             orphans: args.children,
+            has_reported_exit: false,
             wait_notices: WaitNotices::default(),
             is_output_closed: false,
             is_expiring: false,
@@ -353,6 +355,13 @@ impl GuardProcess {
         }
 
         if self.orphans != Children::Terminate {
+            if !std::mem::replace(&mut self.has_reported_exit, true) {
+                match self.verdict() {
+                    Ended::Code(code) => self.report(Report::Exited(code)),
+                    Ended::Signal(signal) => self.report(Report::Exited(signal.saturating_add(128))),
+                    _ => {}
+                }
+            }
             if let Some(names) = self.wait_notices.next(waited, || list(&self.tree.running())) {
                 self.report(Report::WaitsFor(names));
             }

@@ -32,6 +32,8 @@ pub(crate) enum Report {
     Asked,
     /// The command has exited by itself, and the guard terminates the processes that it left running.
     TerminatedChildren,
+    /// The command has exited by itself with this code, and has left processes for which the guard waits.
+    Exited(u8),
     /// The command has exited, and the guard waits for the processes with these names.
     WaitsFor(String),
     /// The guard leaves the daemon with this pid running.
@@ -113,6 +115,7 @@ impl Report {
             }
             Self::LeavesDaemon(pid) => frame(b'D', u64::from(pid)),
             Self::Asked => frame(b'A', 0),
+            Self::Exited(code) => frame(b'E', u64::from(code)),
             Self::TerminatedChildren => frame(b'O', 0),
             Self::Ended(Ended::Code(code)) => frame(b'C', u64::from(code)),
             Self::Ended(Ended::Signal(signal)) => frame(b'G', u64::from(signal)),
@@ -129,6 +132,7 @@ impl Report {
             (b'W', length) => io::read_to_string(from.take(length)).map(Self::WaitsFor),
             (b'D', pid) => Ok(Self::LeavesDaemon(u32::try_from(pid).unwrap_or(0))),
             (b'A', _) => Ok(Self::Asked),
+            (b'E', code) => Ok(Self::Exited(small(code)?)),
             (b'O', _) => Ok(Self::TerminatedChildren),
             (b'C', code) => Ok(Self::Ended(Ended::Code(small(code)?))),
             (b'G', signal) => Ok(Self::Ended(Ended::Signal(small(signal)?))),

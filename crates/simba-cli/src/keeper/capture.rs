@@ -4,6 +4,7 @@
 //! would without simba, so a flood costs no memory.
 
 use std::{
+    collections::VecDeque,
     io::{self, BufRead, BufReader, PipeReader, PipeWriter, Read, Write},
     sync::Arc,
     thread,
@@ -12,6 +13,10 @@ use std::{
 
 use nix::sys::signal::{SigSet, Signal};
 use parking_lot::Mutex;
+use rustix::{
+    event::{PollFd, PollFlags, poll},
+    io::ioctl_fionread,
+};
 use serde::Serialize;
 use tokio::sync::oneshot;
 
@@ -26,8 +31,8 @@ const HEAD_BYTES: usize = 1_024 * 1_024;
 /// Longer lines are split if they get a label.
 const LONGEST_LINE: u64 = 16 * 1_024;
 
-/// How long to wait for the rest after the command has exited. Only a blocked reader of this process's output
-/// takes longer.
+/// How long to wait for the rest to be passed on after the command has exited. Only a slow reader of this
+/// process's output takes longer.
 const DRAIN_TIMEOUT: Duration = Duration::from_millis(500);
 
 /// Which streams pass through this process. The command inherits the others.
@@ -114,6 +119,7 @@ pub(crate) struct Capture {
     /// Both streams share one pipe.
     is_merged: bool,
     output: Arc<Mutex<Output>>,
+    taps: Vec<Tap>,
     closed: Vec<oneshot::Receiver<()>>,
 }
 
@@ -131,6 +137,7 @@ impl Capture {
 
     /// Returns the pipes to give to the command. They replace those of a start that has failed.
     pub(crate) fn open(&mut self) -> io::Result<Pipes> {
+        self.taps.clear();
         self.closed.clear();
 
         Ok(match self.streams {
@@ -150,7 +157,9 @@ impl Capture {
     fn follow(&mut self, stream: Stream) -> io::Result<PipeWriter> {
         let (reader, writer) = io::pipe()?;
         let (open, closed) = oneshot::channel();
-        let mut tap = Tap { reader, stream, output: Arc::clone(&self.output) };
+        let mut tap =
+            Tap { reader: Arc::new(reader), backlog: Arc::default(), stream, output: Arc::clone(&self.output) };
+        self.taps.push(tap.clone());
         let streams = self.streams.clone();
 
         thread::Builder::new().name("simba-output".to_owned()).spawn(move || {
@@ -184,24 +193,56 @@ impl Capture {
         }
     }
 
-    /// Waits for the rest of the output, after the command has exited.
+    /// Retains the rest of the output, after the command has exited.
     pub(crate) async fn finish(self) {
         for closed in self.closed {
             drop(tokio::time::timeout(DRAIN_TIMEOUT, closed).await);
+        }
+
+        for tap in self.taps {
+            if let Err(error) = tap.read_ahead() {
+                log::warn(format!("cannot read a command's output: {error}"));
+            }
         }
     }
 }
 
 /// Keeps the end of what is read from a pipe.
+#[derive(Clone)]
 struct Tap {
-    reader: PipeReader,
+    reader: Arc<PipeReader>,
+    /// What was read ahead, and is not passed on yet. It is locked during each read.
+    backlog: Arc<Mutex<VecDeque<u8>>>,
     stream: Stream,
     output: Arc<Mutex<Output>>,
 }
 
+impl Tap {
+    /// Empties the pipe without waiting, while its thread may be blocked by the log.
+    fn read_ahead(&self) -> io::Result<()> {
+        let mut backlog = self.backlog.lock();
+        let mut rest = Vec::new();
+        self.reader.as_ref().take(ioctl_fionread(&self.reader)?).read_to_end(&mut rest)?;
+
+        self.output.lock().push(self.stream, &rest);
+        backlog.extend(rest);
+        Ok(())
+    }
+}
+
 impl Read for Tap {
     fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
-        let length = self.reader.read(buffer)?;
+        // The wait must not hold the lock. Afterwards the pipe is readable, or the backlog has its content.
+        if self.backlog.lock().is_empty() {
+            poll(&mut [PollFd::new(&self.reader, PollFlags::IN)], None)?;
+        }
+
+        let mut backlog = self.backlog.lock();
+        if !backlog.is_empty() {
+            return backlog.read(buffer);
+        }
+
+        let length = self.reader.as_ref().read(buffer)?;
         self.output.lock().push(self.stream, &buffer[..length]);
         Ok(length)
     }

@@ -20,7 +20,7 @@ pub(crate) use node::{Node, Start};
 pub(crate) use plan::{Plan, Variables, check_timing};
 pub(crate) use postponement::{Postponement, next_turn};
 pub(crate) use program::Program;
-pub(crate) use supervise::{Finished, Outcome, Refused, Stop, loss, supervise_without_lease};
+pub(crate) use supervise::{Finished, Leftovers, Outcome, Refused, Stop, loss, supervise_without_lease};
 
 use std::{
     io::{self, IsTerminal},

@@ -229,6 +229,7 @@ pub(super) async fn supervise(
                 Some(Report::Started(_)) => drop(start_permit.take()),
                 Some(Report::Asked) => run.is_stopping = true,
                 Some(Report::TerminatedChildren) => terminated_children = true,
+                Some(Report::Exited(_)) => {}
                 Some(Report::WaitsFor(processes)) => on_wait(processes),
                 Some(Report::LeavesDaemon(pid)) => spare_daemon(pid),
                 Some(Report::Ended(ended)) => {
@@ -266,15 +267,40 @@ pub(super) async fn supervise(
     Ok(Finished { outcome, terminated_children })
 }
 
-/// Runs a command that needs no lease, until it has exited or reached its time limit.
+/// The processes that a command without a lease has left running. Dropping this kills them.
+#[derive(Default)]
+pub(crate) struct Leftovers(Option<(GuardHandle, Duration)>);
+
+impl Leftovers {
+    pub(crate) const fn is_empty(&self) -> bool {
+        self.0.is_none()
+    }
+
+    /// Waits until they have exited, or the command's time limit has terminated them.
+    pub(crate) async fn finish(self) {
+        let Some((mut guard, limit)) = self.0 else { return };
+
+        let exited = async {
+            while let Some(report) = guard.next().await {
+                if matches!(report, Report::Ended(_)) {
+                    return guard.finish().await;
+                }
+            }
+        };
+        tokio::time::timeout(limit, exited).await.ok();
+        command_exited();
+    }
+}
+
+/// Runs a command that needs no lease, until its first process has exited or reached the time limit.
 pub(crate) async fn supervise_without_lease(
     spec: &CommandSpec,
     pipes: impl FnOnce() -> io::Result<Pipes>,
-) -> Result<Outcome, Refused> {
+) -> Result<(Outcome, Leftovers), Refused> {
     let mut start_permit = HOOK_STARTS.acquire().await.ok();
     let mut guard = match pipes().and_then(|pipes| GuardHandle::spawn(spec, pipes)) {
         Ok(guard) => guard,
-        Err(error) => return no_guard(SPAWN_FAILED, &error),
+        Err(error) => return Ok((no_guard(SPAWN_FAILED, &error)?, Leftovers::default())),
     };
 
     let mut too_long = pin!(too_long(spec.max_run, spec.timing));
@@ -285,6 +311,10 @@ pub(crate) async fn supervise_without_lease(
                 Some(Report::Started(_)) => drop(start_permit.take()),
                 Some(Report::Asked | Report::TerminatedChildren) => {}
                 Some(Report::WaitsFor(_) | Report::LeavesDaemon(_)) => {}
+                Some(Report::Exited(code)) => {
+                    let limit = spec.max_run.unwrap_or(Duration::MAX).saturating_add(longest_stop(spec.timing));
+                    return Ok((Outcome::Exited(code), Leftovers(Some((guard, limit)))));
+                }
                 Some(Report::Ended(ended)) => {
                     guard.finish().await;
                     break ended.try_into()?;
@@ -296,7 +326,7 @@ pub(crate) async fn supervise_without_lease(
     };
 
     command_exited();
-    Ok(outcome)
+    Ok((outcome, Leftovers::default()))
 }
 
 const SPAWN_FAILED: &str = "cannot start the command's guard process";

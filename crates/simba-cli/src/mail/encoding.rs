@@ -7,7 +7,8 @@
 use base64::{Engine, prelude::BASE64_STANDARD};
 use quoted_printable::ParseMode;
 
-const LONGEST_LINE: usize = 998;
+/// Below the legal limit, because dma refuses a line that reaches it.
+const LONGEST_LINE: usize = 990;
 
 /// With the header's name and its delimiters, an encoded word then fits the 76 columns of RFC 2047.
 const BYTES_PER_WORD: usize = 39;
@@ -111,7 +112,7 @@ mod tests {
 
     fn assert_valid(text: &[u8]) {
         assert!(!text.contains(&0) && !text.contains(&b'\r'), "{}", text.escape_ascii());
-        assert!(lines(text).all(|line| line.len() < 999), "{}", text.escape_ascii());
+        assert!(lines(text).all(|line| line.len() < 998), "{}", text.escape_ascii());
     }
 
     fn decoded((encoding, body): (&str, Vec<u8>)) -> Vec<u8> {

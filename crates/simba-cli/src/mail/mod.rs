@@ -8,7 +8,6 @@ mod encoding;
 use std::{env, ffi::OsString, fmt, path::PathBuf, str::FromStr};
 
 use jiff::Timestamp;
-use nix::unistd::{User, geteuid};
 use rustix::fs::{Access, access};
 use simba::clock::{BootClock, Clock};
 
@@ -84,7 +83,8 @@ pub(crate) fn find_sendmail(launch: Option<&Launch>) -> Result<PathBuf, String> 
 
 pub(crate) struct Mail<'a> {
     pub(crate) to: &'a Recipients,
-    /// The default is the user who runs the job. As in cron, the mail server adds its domain.
+    /// Without one, the mailer adds the header. Only it knows the domain, and some mailers pass a bare user
+    /// name on to a relay that refuses it.
     pub(crate) from: Option<&'a Address>,
     pub(crate) subject: String,
     pub(crate) content_type: Option<&'a str>,
@@ -105,13 +105,13 @@ impl Mail<'_> {
     }
 
     /// The input for `sendmail`, which adds the message ID.
-    pub(crate) fn message(&self, launch: Option<&Launch>) -> Vec<u8> {
-        let Address(from) = self.from.cloned().unwrap_or_else(|| job_user(launch));
+    pub(crate) fn message(&self) -> Vec<u8> {
+        let from = self.from.map(|Address(from)| encoding::header("From", from));
         let content_type = self.content_type.unwrap_or("text/plain; charset=UTF-8");
         let (transfer_encoding, body) = encoding::body(&self.body, content_type, self.transfer_encoding);
 
         let head = [
-            encoding::header("From", &from),
+            from.unwrap_or_default(),
             encoding::header("To", &self.to.to_string()),
             encoding::subject(&self.subject),
             encoding::header("Date", &date(BootClock.unix_millis())),
@@ -124,13 +124,6 @@ impl Mail<'_> {
     }
 }
 
-/// A container's user may have no name.
-fn job_user(launch: Option<&Launch>) -> Address {
-    let own_user = || Some(User::from_uid(geteuid()).ok()??.name);
-    let user = launch.and_then(|launch| launch.user.clone()).or_else(own_user);
-    user.and_then(|name| name.parse().ok()).unwrap_or_else(|| Address("simba".to_owned()))
-}
-
 fn date(unix_millis: u64) -> String {
     let time = Timestamp::from_millisecond(unix_millis.cast_signed()).unwrap_or(Timestamp::UNIX_EPOCH);
     time.strftime("%a, %d %b %Y %H:%M:%S +0000").to_string()
@@ -141,8 +134,8 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_mail_has_a_sender_and_a_date() {
-        let mail = Mail {
+    fn a_mail_has_a_date_and_leaves_its_default_sender_to_the_mailer() {
+        let mut mail = Mail {
             to: &"ops".parse().unwrap(),
             from: None,
             subject: "backup".to_owned(),
@@ -150,10 +143,11 @@ mod tests {
             transfer_encoding: None,
             body: Vec::new(),
         };
-        let launch = Launch { user: Some("app".to_owned()), ..Launch::default() };
+        assert!(mail.message().starts_with(b"To: ops\nSubject: backup\nDate: "));
 
-        let message = String::from_utf8(mail.message(Some(&launch))).unwrap();
-        assert!(message.starts_with("From: app\nTo: ops\nSubject: backup\nDate: "), "{message}");
+        let sender = "cron@example.com".parse().unwrap();
+        mail.from = Some(&sender);
+        assert!(mail.message().starts_with(b"From: cron@example.com\nTo: ops\n"));
         assert_eq!(date(1_798_761_661_000), "Fri, 01 Jan 2027 00:01:01 +0000");
     }
 }

@@ -63,6 +63,34 @@ fn output_is_only_the_body_of_a_mail_and_silence_sends_none() {
 }
 
 #[test]
+fn a_mail_has_the_end_of_the_output_although_nobody_reads_the_log() {
+    let stage = Stage::new();
+    // The output fills the pipe of the log, and its rest fits into the command's own.
+    write(&stage, "[jobs.a]\ncron = '@yearly'\nmail_to = 'ops'\ncommand = 'seq -f %099g 900; echo No space left'");
+    let (_unread, log) = std::io::pipe().unwrap();
+    let mut cron = stage.simba(&["cron", "jobs.toml", OFTEN, LONG_LEASE]);
+    let mut cron = cron.env("PATH", stage.sendmail()).stdout(log).spawn().unwrap();
+
+    assert_eq!(trigger(&stage, "a"), 0);
+    until_in(&stage, "mailbox", "900\nNo space left\n");
+    cron.kill().unwrap();
+    cron.wait().unwrap();
+}
+
+#[test]
+fn the_exit_code_of_a_hook_decides_whatever_it_leaves_running() {
+    let stage = Stage::new();
+    let test = |hook: &str, timeout: &str| {
+        let hook = format!("--on-alert={hook}");
+        stage.run(&["every", "a", "--every=1h", &hook, timeout, "--test-alert", "-c", "true"]).code
+    };
+
+    assert_eq!(test("sleep 600 & exit 0", "--hook-timeout=5s"), Some(0));
+    assert_eq!(test("(sleep 1; echo sent >late) & exit 3", "--hook-timeout=10m"), Some(1));
+    assert_eq!(stage.read("late"), "sent\n", "the process may still be delivering the message");
+}
+
+#[test]
 fn a_missing_program_shows_in_the_check_the_test_and_the_views() {
     let stage = Stage::new();
     let jobs = "[defaults]\ncron = '@yearly'\n[jobs.lost]\ncommand = ['no-such-backup']\n[jobs.a]\ncommand = 'true'\n\

@@ -4,6 +4,7 @@ use std::{ffi::OsString, fmt, fs, os::unix::fs::PermissionsExt, time::Duration};
 
 use simba::schedule::{Run, RunOutcome};
 use tempfile::TempDir;
+use tokio::sync::RwLock;
 
 use crate::{
     clock::boot_nanos,
@@ -11,7 +12,7 @@ use crate::{
     guard::{Children, Launch, Shortage, Stdin},
     job::{self, Job},
     keeper::{
-        Capture, Outcome, Postponement, Program, Streams, Variables, next_turn, supervise_without_lease,
+        Capture, Leftovers, Outcome, Postponement, Program, Streams, Variables, next_turn, supervise_without_lease,
     },
     log,
     mail::{Mail, find_sendmail},
@@ -21,6 +22,15 @@ use crate::{
 
 /// The default `hook_timeout`. It allows for a mail delivery, or a few attempts at a webhook.
 pub(super) const DEFAULT_TIMEOUT: Duration = Duration::from_secs(60);
+
+/// Held for reading while a call has left processes running.
+static LEFTOVERS: RwLock<()> = RwLock::const_new(());
+
+/// Waits for the processes that alerts and mails have left running. An exit would kill them, and one may
+/// still be delivering its message.
+pub(super) async fn wait_for_leftovers() {
+    drop(LEFTOVERS.write().await);
+}
 
 /// Shell builtins that have no effect on where later programs are found.
 const PLAIN_BUILTINS: [&str; 6] = ["echo", "printf", "true", "false", "set", "read"];
@@ -139,7 +149,7 @@ impl Call {
             hook: Hook::Mailer,
             command: find_sendmail(job.launch()).map(|sendmail| mail.command(sendmail)),
             variables: Variables::new(),
-            input: mail.message(job.launch()),
+            input: mail.message(),
         })
     }
 
@@ -165,7 +175,7 @@ impl Call {
         spec.foreground = false;
         // `mail` exits while its child still delivers the message.
         spec.children = Children::Wait;
-        let _directory = spec.launch.as_mut().and_then(replace_missing);
+        let directory = spec.launch.as_mut().and_then(replace_missing);
 
         let mut capture = Capture::new(match spec.launch {
             Some(_) => Streams::Labelled { job: job.name.to_string(), hook: Some(self.hook.key()) },
@@ -174,18 +184,34 @@ impl Call {
 
         let subject = format!("{} of \"{}\"", self.hook, job.name);
         let mut postponement = Postponement::default();
-        let outcome = loop {
+        let (outcome, leftovers) = loop {
             let refused = match supervise_without_lease(&spec, || capture.open()).await {
-                Ok(outcome) => break outcome,
+                Ok(exited) => break exited,
                 Err(refused) => refused,
             };
 
             if !postponement.continues(&subject, refused.shortage, boot_nanos()) {
-                break refused.give_up();
+                break (refused.give_up(), Leftovers::default());
             }
             next_turn().await;
         };
-        capture.finish().await;
+
+        // Another node would repeat an alert whose delivery is not recorded soon. The other hooks keep their
+        // order.
+        let outlasts_call = !leftovers.is_empty() && matches!(self.hook, Hook::OnAlert | Hook::Mailer);
+        let finish = async move {
+            leftovers.finish().await;
+            capture.finish().await;
+            drop(directory);
+        };
+        if outlasts_call && let Ok(running) = LEFTOVERS.try_read() {
+            tokio::spawn(async move {
+                finish.await;
+                drop(running);
+            });
+        } else {
+            finish.await;
+        }
 
         match outcome {
             Outcome::TooLong => {

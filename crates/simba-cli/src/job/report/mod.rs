@@ -79,6 +79,7 @@ pub(crate) fn send_test_alert(jobs: &[Arc<Job>], settings: &Settings) -> Result<
                 (Err(_), _) => code = NO.into(),
             }
         }
+        hook::wait_for_leftovers().await;
         Ok(code)
     })
 }

@@ -10,7 +10,7 @@ use simba::{
 use tokio::{sync::Mutex, task::spawn_local};
 
 use super::{
-    hook::Hook,
+    hook::{Hook, wait_for_leftovers},
     message::{Alert, advice},
 };
 use crate::{
@@ -77,9 +77,13 @@ impl Outages {
     /// Sends what is still owed before this process exits, unless another signal asks it to end. Operators
     /// often restart services right after an outage.
     pub(crate) async fn finish(&self, signals: &mut Signals) {
+        let finish = async {
+            self.send_due(true).await;
+            wait_for_leftovers().await;
+        };
         tokio::select! {
             biased;
-            () = self.send_due(true) => {}
+            () = finish => {}
             _ = signals.ending() => {}
         }
     }
