@@ -143,6 +143,9 @@ tests:
       # This one takes two hours, as it always does.
       - {series: 'simba_store_job_overdue_seconds{job="shop", instance="serve", name="backup"}', values: '0+60x120'}
       - {series: 'simba_store_job_state{job="shop", instance="serve", name="backup", state="running"}', values: '1x120'}
+      # And this one may start three hours late.
+      - {series: 'simba_store_job_overdue_seconds{job="shop", instance="serve", name="export"}', values: '0+60x120'}
+      - {series: 'simba_store_job_state{job="shop", instance="serve", name="export", state="waiting"}', values: '1x120'}
     alert_rule_test:
       - {eval_time: 80m, alertname: SimbaRunOverdue}
       - eval_time: 95m

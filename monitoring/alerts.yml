@@ -69,9 +69,10 @@ groups:
 
       - alert: SimbaRunOverdue
         # The range bridges a failover. A run that takes no longer than usual has the state `running`.
+        # One that may still start under its `overdue_after` has the state `waiting` or `ok`.
         expr: |
           max by (job, name) (max_over_time(simba_run_overdue_seconds[1m]) or simba_store_job_overdue_seconds) > 3600
-          unless on (job, name) {__name__=~"simba_(store_)?job_state", state=~"paused|running|overrunning"} == 1
+          unless on (job, name) {__name__=~"simba_(store_)?job_state", state=~"paused|running|overrunning|waiting|ok"} == 1
         labels: {severity: critical}
         annotations:
           summary: "{{ $labels.name }} has been due for an hour, and has not succeeded"

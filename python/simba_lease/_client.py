@@ -137,6 +137,7 @@ class BaseClient:
         balance: bool = False,
         priority: int | None = None,
         preempt_delay: Duration = 60,
+        overdue_after: Duration | None = None,
     ) -> Callable[[JobT], JobT]:
         """Registers the decorated function, which runs on one node at each scheduled time after `start`.
 
@@ -161,6 +162,7 @@ class BaseClient:
             balance: Spreads the jobs that set this over their nodes. A job moves only between runs.
             priority: Between runs, a leader that has one hands over to a node with a higher one.
             preempt_delay: How long this node stands by before a leader hands over to it.
+            overdue_after: How late a run may start before views and metrics show the job as overdue.
         """
         if not isinstance(name, str):
             raise TypeError('the first argument is the name; write @client.schedule("NAME", cron="..")')
@@ -190,6 +192,7 @@ class BaseClient:
             balance=balance,
             priority=priority,
             preempt_delay=preempt_delay,
+            overdue_after=overdue_after,
         )
 
         def register(job: JobT) -> JobT:

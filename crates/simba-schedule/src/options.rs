@@ -43,6 +43,8 @@ pub struct ScheduleOptions {
     pub priority: Option<u32>,
     /// How long this node stands by before a leader hands over to it.
     pub preempt_delay: Option<Duration>,
+    /// How late a run may start before the schedule is overdue.
+    pub overdue_after: Option<Duration>,
 }
 
 /// One option by its type, so that a reader of settings or a binding needs code for each type only.
@@ -94,6 +96,7 @@ keys! {
     balance: Flag,
     priority: Count,
     preempt_delay: Duration,
+    overdue_after: Duration,
 }
 
 impl ScheduleOptions {
@@ -106,6 +109,12 @@ impl ScheduleOptions {
 
         if self.timeout == Some(Duration::ZERO) {
             return refuse("timeout", "timeout=0 leaves a run no time; give a longer one, or omit it");
+        }
+        if self.overdue_after == Some(Duration::ZERO) {
+            return refuse(
+                "overdue_after",
+                "overdue_after=0 makes every run overdue; give a longer one, or omit it",
+            );
         }
 
         let Some(slots) = self.slots else { return Ok(()) };

@@ -79,7 +79,7 @@ const FLAGS_BY_TASK: [(&str, &str); 7] = [
     ("Schedule", "every offset cron tz after spread initial-delay next"),
     ("Missed and failed runs", "missed at-least-once max-restarts retries retry-delay success-codes"),
     ("Concurrency", "lock slots"),
-    ("Alerts and mail", "on-alert mail-to mail-from remind-after test-alert"),
+    ("Alerts and mail", "on-alert mail-to mail-from overdue-after remind-after test-alert"),
     ("Hooks and history", "on-failure on-success hook-timeout history-stderr"),
     ("Choosing the leader", "balance priority preempt-delay"),
     ("Stopping the command", "kill-after stop-signal max-run progress-timeout wait-for-children on-loss"),

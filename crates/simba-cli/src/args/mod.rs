@@ -519,7 +519,11 @@ pub(crate) struct EveryArgs {
     /// The hook gets SIMBA_ALERT and SIMBA_SUBJECT, and a complete message on standard input.
     #[arg(long, value_name = "STRING")]
     pub(crate) on_alert: Option<String>,
-    /// Repeat the alert if the job fails again or is still overdue after this long. [default: never]
+    /// Count the job as overdue if a run has not started this long after its time. [default: 60s, or 1h in a
+    /// queue that keeps moving]
+    #[arg(long, value_name = "DURATION", value_parser = duration::positive)]
+    pub(crate) overdue_after: Option<Duration>,
+    /// Repeat the alert if the job fails again, or is still overdue or hung after this long. [default: never]
     #[arg(long, value_name = "DURATION", value_parser = duration::positive)]
     pub(crate) remind_after: Option<Duration>,
     /// Mail each run's output, up to 1 MiB, and the alerts to these comma-separated addresses. Needs
@@ -577,6 +581,7 @@ impl EveryArgs {
         options.jitter = self.spread;
         options.initial_delay = self.initial_delay;
         options.progress_timeout = self.command.progress_timeout;
+        options.overdue_after = self.overdue_after;
         options.lock = self.lock.clone();
         options.slots = self.slots;
         options.balance = self.placement.balance;

@@ -54,10 +54,10 @@ pub(crate) fn cron(mut settings: Settings, args: &CronArgs) -> Result<ExitCode, 
         tokio::spawn(guard::reap_orphans());
         let mut signals = Signals::without_hangup()?;
 
-        let outages = Outages::watch(&settings, jobs.jobs.values());
+        let service = std::path::absolute(&args.file)?;
+        let outages = Outages::watch(&settings, &service.to_string_lossy(), jobs.jobs.values());
         let start = Start { advertise: args.advertise.clone(), jitter: args.jitter };
-        let node = Node::for_service(settings, &start, &mut signals).await?;
-        outages.connected(&node.client);
+        let node = outages.connect(settings, &start, &mut signals).await?;
 
         let mut roster = Roster::new(Rc::clone(&node), Rc::clone(&outages));
         let (signal, exit) = tokio::select! {
@@ -68,7 +68,7 @@ pub(crate) fn cron(mut settings: Settings, args: &CronArgs) -> Result<ExitCode, 
         };
 
         let stopped = stop(roster, signal, args.grace, &mut signals).await;
-        outages.finish(&mut signals).await;
+        outages.finish(Some(&exit), &mut signals).await;
         node.client.close().await;
         stopped.and(Err(exit))
     }))

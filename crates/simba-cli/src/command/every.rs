@@ -52,12 +52,11 @@ pub(crate) fn every(settings: Settings, args: &EveryArgs, format: Format) -> Res
         drop(tokio::task::spawn_blocking(|| ()));
 
         let mut signals = handle_signals(&job.plan)?;
-        let outages = Outages::watch(&settings, [&job]);
-        let node = Node::for_service(settings, &job.plan.start, &mut signals).await?;
-        outages.connected(&node.client);
+        let outages = Outages::watch(&settings, job.name.as_str(), [&job]);
+        let node = outages.connect(settings, &job.plan.start, &mut signals).await?;
 
         let result = serve(&node, &outages, &job, &mut signals).await;
-        outages.finish(&mut signals).await;
+        outages.finish(result.as_ref().err(), &mut signals).await;
         node.client.close().await;
         result
     }))

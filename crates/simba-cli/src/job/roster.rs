@@ -132,7 +132,7 @@ impl Roster {
         let (enabled, disabled): (Jobs, Jobs) = file.jobs.into_iter().partition(|(_, job)| job.enabled);
         let before = std::mem::replace(&mut self.wanted, enabled.clone());
         self.node.client.set_max_running(file.max_running);
-        self.outages.set_jobs(enabled.values());
+        self.outages.set_jobs(enabled.values().chain(disabled.values()));
 
         let removed: Vec<_> = before.keys().filter(|name| !enabled.contains_key(*name)).collect();
         for name in removed.iter().filter(|name| !disabled.contains_key(**name)) {

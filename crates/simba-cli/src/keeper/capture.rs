@@ -157,8 +157,12 @@ impl Capture {
     fn follow(&mut self, stream: Stream) -> io::Result<PipeWriter> {
         let (reader, writer) = io::pipe()?;
         let (open, closed) = oneshot::channel();
-        let mut tap =
-            Tap { reader: Arc::new(reader), backlog: Arc::default(), stream, output: Arc::clone(&self.output) };
+        let mut tap = Tap {
+            reader: Arc::new(reader),
+            backlog: Arc::default(),
+            stream,
+            output: Arc::clone(&self.output),
+        };
         self.taps.push(tap.clone());
         let streams = self.streams.clone();
 

@@ -5,7 +5,7 @@
 
 mod encoding;
 
-use std::{env, ffi::OsString, fmt, path::PathBuf, str::FromStr};
+use std::{collections::BTreeSet, env, ffi::OsString, fmt, path::PathBuf, str::FromStr};
 
 use jiff::Timestamp;
 use rustix::fs::{Access, access};
@@ -17,7 +17,7 @@ use crate::guard::Launch;
 const USUAL_DIRECTORIES: &str = "/usr/sbin:/usr/lib";
 
 /// A mail address or a local user. It cannot be mistaken for an option, a file or a second header.
-#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub(crate) struct Address(String);
 
 impl FromStr for Address {
@@ -44,10 +44,8 @@ impl Recipients {
         self.0.is_empty()
     }
 
-    pub(crate) fn add(&mut self, others: &Self) {
-        self.0.extend_from_slice(&others.0);
-        self.0.sort();
-        self.0.dedup();
+    pub(crate) fn as_set(&self) -> BTreeSet<&Address> {
+        self.0.iter().collect()
     }
 }
 

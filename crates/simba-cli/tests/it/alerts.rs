@@ -65,16 +65,16 @@ fn output_is_only_the_body_of_a_mail_and_silence_sends_none() {
 #[test]
 fn a_mail_has_the_end_of_the_output_although_nobody_reads_the_log() {
     let stage = Stage::new();
-    // The output fills the pipe of the log, and its rest fits into the command's own.
-    write(&stage, "[jobs.a]\ncron = '@yearly'\nmail_to = 'ops'\ncommand = 'seq -f %099g 900; echo No space left'");
-    let (_unread, log) = std::io::pipe().unwrap();
-    let mut cron = stage.simba(&["cron", "jobs.toml", OFTEN, LONG_LEASE]);
-    let mut cron = cron.env("PATH", stage.sendmail()).stdout(log).spawn().unwrap();
+    // The log is blocked from the start, and the output fits into the command's pipe.
+    write(
+        &stage,
+        "[jobs.a]\ncron = '@yearly'\nmail_to = 'ops'\nhistory_stderr = true\ncommand = 'exec >&2; seq -f %099g 500; echo No space left'",
+    );
+    let _cron =
+        Running::unread(stage.simba(&["cron", "jobs.toml", OFTEN, LONG_LEASE]).env("PATH", stage.sendmail()));
 
     assert_eq!(trigger(&stage, "a"), 0);
-    until_in(&stage, "mailbox", "900\nNo space left\n");
-    cron.kill().unwrap();
-    cron.wait().unwrap();
+    until_in(&stage, "mailbox", "500\nNo space left\n");
 }
 
 #[test]
@@ -88,6 +88,34 @@ fn the_exit_code_of_a_hook_decides_whatever_it_leaves_running() {
     assert_eq!(test("sleep 600 & exit 0", "--hook-timeout=5s"), Some(0));
     assert_eq!(test("(sleep 1; echo sent >late) & exit 3", "--hook-timeout=10m"), Some(1));
     assert_eq!(stage.read("late"), "sent\n", "the process may still be delivering the message");
+}
+
+#[test]
+fn an_alert_of_the_node_takes_each_route_once() {
+    let stage = Stage::new();
+    let jobs = "[defaults]\ncron = '@yearly'\ncommand = 'true'\non_alert = 'echo $SIMBA_ALERT >>$TEAM'\nenv.TEAM = 'web'\n\
+                [jobs.a]\nmail_to = 'ops,dev'\n[jobs.b]\nmail_to = 'dev,ops'\n[jobs.c]\nmail_to = 'cfo'\nenv.TEAM = 'finance'";
+    write(&stage, jobs);
+
+    assert_eq!(start(&stage, &["--test-alert"]).wait().code, Some(0));
+    assert_eq!([stage.read("web"), stage.read("finance")], ["test\n"; 2]);
+    assert_eq!(stage.read("mailbox").matches("Subject: ").count(), 2);
+}
+
+#[test]
+fn a_host_that_has_a_job_disabled_reports_it() {
+    let stage = Stage::new();
+    let job = "[jobs.a]\nevery = '1s'\noverdue_after = '5s'\ncommand = 'echo run >>ran'";
+    write(&stage, job);
+    let pinned = start(&stage, &[LONG_LEASE, "--node=db"]);
+    until_in(&stage, "ran", "run");
+    pinned.end();
+
+    write(&stage, &format!("{DEFAULTS}{job}\nenabled = false"));
+    let other = start(&stage, &[LONG_LEASE, "--node=web"]);
+    until_in(&stage, "alerts", " a\n");
+    other.end();
+    assert!(stage.read("messages").contains("simba history a --owed"));
 }
 
 #[test]
@@ -158,10 +186,32 @@ fn an_outage_of_redis_that_kills_all_jobs_sends_two_alerts() {
 
     assert_eq!(stage.read("alerts"), "store_down\nstore_up\n");
     let mailbox = stage.read("mailbox");
-    assert_eq!(
-        mailbox.lines().filter(|line| line.starts_with("To:")).collect::<Vec<_>>(),
-        ["To: dev, ops"; 2]
-    );
+    let mut recipients: Vec<_> = mailbox.lines().filter(|line| line.starts_with("To:")).collect();
+    recipients.sort_unstable();
+    assert_eq!(recipients, ["To: dev", "To: dev", "To: ops", "To: ops"]);
+
+    assert!(mailbox.contains("runs were lost: a\n"), "each mail names only its own jobs: {mailbox}");
+}
+
+#[cfg(feature = "server-tests")]
+#[test]
+fn a_login_that_redis_refuses_alerts_once_and_the_next_process_reports_its_end() {
+    let server = simba_services::Redis::start();
+    let stage = Stage::new();
+    write(&stage, &format!("{DEFAULTS}[jobs.a]\ncron = '@yearly'\ncommand = 'true'"));
+    let url = server.url().replace("//", "//app:secret@");
+
+    for _ in 0..2 {
+        assert_eq!(start(&stage, &["--url", &url]).wait().code, Some(77));
+    }
+    assert_eq!(stage.read("alerts"), "store_down\n");
+    assert!(!stage.read("messages").contains("secret"));
+
+    let add_user = ["-u", &server.url(), "acl", "setuser", "app", "on", ">secret", "~*", "&*", "+@all"];
+    assert!(std::process::Command::new("redis-cli").args(add_user).output().unwrap().status.success());
+    let cron = start(&stage, &["--url", &url]);
+    until_in(&stage, "alerts", "store_up");
+    cron.end();
 }
 
 #[cfg(feature = "server-tests")]

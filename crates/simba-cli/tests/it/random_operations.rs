@@ -224,7 +224,7 @@ impl<'a> Trial<'a> {
 
         let when = When::every_at(Duration::from_secs(period), Duration::from_secs(first % period)).unwrap();
         self.settings.push(Arc::new(Settings { when, options, remind_after: None }));
-        self.evidence.jobs.push(JobEvidence { name, ..JobEvidence::default() });
+        self.evidence.jobs.push(JobEvidence { name, recipients: vec![0], ..JobEvidence::default() });
     }
 
     fn write_jobs(&self) {
@@ -423,7 +423,7 @@ impl<'a> Trial<'a> {
             node.mailer_faults.clone_from(&self.broken_mailers);
         }
         for job in &mut self.evidence.jobs {
-            job.failed_deliveries.clone_from(&self.broken_mailers);
+            job.failed_deliveries = self.broken_mailers.iter().map(|span| (0, span.clone())).collect();
         }
 
         observed.views.into_iter().for_each(|(name, view)| self.job(&name).views.push(view));
@@ -477,7 +477,14 @@ impl<'a> Trial<'a> {
                     text.split_once(&format!("\n  simba trigger {name} --at {}", text_of(time)))?;
                 Some((time, before.lines().last()?.contains("check first")))
             });
-            self.evidence.jobs[job].alerts.push(Alert { at, node, kind: kind.to_owned(), offer });
+            self.evidence.jobs[job].alerts.push(Alert {
+                at,
+                node,
+                kind: kind.to_owned(),
+                offer,
+                is_mild: text.contains("first to fail for good"),
+                ..Alert::default()
+            });
         }
     }
 }

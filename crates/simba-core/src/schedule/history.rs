@@ -41,6 +41,26 @@ pub struct RecordedPlan {
     pub timeout: Option<Duration>,
     /// How often an interrupted run restarts at most.
     pub max_restarts: Option<u32>,
+    /// Whether an interrupted run restarts. `None` under a leader before version 0.1.5.
+    #[cfg_attr(feature = "serde", serde(default, skip_serializing_if = "Option::is_none"))]
+    pub restarts: Option<bool>,
+    /// How late a run may start, if the user has set that.
+    #[cfg_attr(
+        feature = "serde",
+        serde(
+            rename = "overdue_after_ms",
+            default,
+            with = "crate::data::millis",
+            skip_serializing_if = "Option::is_none"
+        )
+    )]
+    pub overdue_after: Option<Duration>,
+    /// When that leader's term began, by its own clock.
+    #[cfg_attr(
+        feature = "serde",
+        serde(rename = "elected_ms", default, skip_serializing_if = "Option::is_none")
+    )]
+    pub elected: Option<PlannedInstant>,
     /// The node of that leader.
     pub node: Option<NodeLabel>,
     /// A short hash of the job's definition on that node, if it has given one.
@@ -51,7 +71,8 @@ pub struct RecordedPlan {
     /// Set when that leader gives up its term for any reason, if a run waits or is about to be due.
     #[cfg_attr(feature = "serde", serde(default, skip_serializing_if = "Option::is_none"))]
     pub handed_over: Option<Moved>,
-    /// The time of that leader's first run, if it continues a fixed delay after a move.
+    /// The time of that leader's first run under a fixed delay, without the spread. Version 0.1.4 records it
+    /// only after a move.
     #[cfg_attr(
         feature = "serde",
         serde(rename = "first_run_ms", default, skip_serializing_if = "Option::is_none")
@@ -82,6 +103,9 @@ impl RecordedPlan {
             initial_delay: None,
             timeout: None,
             max_restarts: None,
+            restarts: None,
+            overdue_after: None,
+            elected: None,
             node: None,
             definition: None,
             moved: None,
@@ -113,13 +137,16 @@ pub struct Waiting {
     /// meanwhile.
     #[cfg_attr(feature = "serde", serde(default, skip_serializing_if = "Option::is_none"))]
     pub behind: Option<LeaseName>,
+    /// Whether the runs ahead of it make progress.
+    #[cfg_attr(feature = "serde", serde(default, skip_serializing_if = "core::ops::Not::not"))]
+    pub is_moving: bool,
 }
 
 impl Waiting {
     /// A wait that began at this time.
     #[must_use]
     pub const fn new(since: PlannedInstant, lock: Option<LeaseName>) -> Self {
-        Self { since, lock, scheduled: None, behind: None }
+        Self { since, lock, scheduled: None, behind: None, is_moving: false }
     }
 }
 
@@ -181,6 +208,12 @@ pub struct History {
     /// The run that waits, and the token of its term.
     #[cfg_attr(feature = "serde", serde(skip_serializing_if = "Option::is_none"))]
     waiting: Option<(FencingToken, Waiting)>,
+    /// When a leader last passed on a run that waited.
+    #[cfg_attr(
+        feature = "serde",
+        serde(rename = "wait_passed_on_ms", skip_serializing_if = "Option::is_none")
+    )]
+    pub wait_passed_on: Option<PlannedInstant>,
     /// The nodes on which an operator has switched the job off, newest first, and when each got it back.
     #[cfg_attr(feature = "serde", serde(skip_serializing_if = "Vec::is_empty"))]
     switched_off: Vec<(NodeLabel, Option<PlannedInstant>)>,
@@ -215,6 +248,9 @@ impl History {
     /// Records that a term leads with this plan. The runs of all other terms are over.
     pub fn lead(&mut self, mut plan: RecordedPlan) {
         self.settle(None, |token| token == plan.token);
+        if let Some(before) = self.plan.as_ref().filter(|before| before.token == plan.token) {
+            plan.elected = before.elected;
+        }
         match self.plan.take() {
             Some(before) if before.pattern == plan.pattern => plan.since = before.since,
             Some(before) => self.other_pattern = Some((before.pattern, before.installed)),
@@ -314,6 +350,7 @@ impl History {
         let Some(plan) = &mut self.plan else { return };
         if plan.token == token || (plan.token < token && handover.waiting_run().is_some()) {
             plan.handed_over = Some(handover);
+            self.wait_passed_on = handover.waiting_run().and(Some(handover.at));
         }
     }
 

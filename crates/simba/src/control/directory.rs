@@ -101,6 +101,14 @@ pub(super) fn to_serve_in() -> io::Result<Directory> {
     Err(last)
 }
 
+/// A private directory for files that the next process of this user must find.
+///
+/// # Errors
+/// If there is none, and none can be created.
+pub fn run_directory() -> io::Result<PathBuf> {
+    to_serve_in().map(|directory| directory.path)
+}
+
 /// All directories in which a process of this user may look, at least one. Root may name the directory of
 /// another user.
 pub(super) fn own() -> io::Result<Vec<Directory>> {

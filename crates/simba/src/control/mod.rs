@@ -33,6 +33,8 @@ mod wire;
 
 pub use ask::{Answer, Wanted, drain, end_drain, health, health_of, step_down};
 #[doc(hidden)]
+pub use directory::run_directory;
+#[doc(hidden)]
 pub use handover::{drain_client, resume_client};
 pub use legacy_location::location;
 pub(crate) use location::Location;

@@ -13,9 +13,12 @@ use simba_schedule::When;
 
 use crate::clock::millis;
 
-/// A run may start this late before the state is [`State::Overdue`]. That covers a failover, and clocks that
-/// differ.
+/// By default a run may start this late before the state is [`State::Overdue`]. That covers a failover, and
+/// clocks that differ.
 pub(crate) const GRACE: Duration = Duration::from_secs(60);
+
+/// The same for a run in a queue that keeps moving.
+const QUEUE_GRACE: Duration = Duration::from_secs(3_600);
 
 /// Without a timeout, a run may take this long, or twice as long as the longest recent success.
 const USUAL_RUN: Duration = Duration::from_secs(3_600);
@@ -36,7 +39,7 @@ pub enum State {
     NoLeader,
     /// Its last run failed, timed out or was interrupted. It stays failing during the next run.
     Failing,
-    /// A run is over a minute late, or takes unusually long.
+    /// A run is [too late](crate::schedule::Schedule::overdue_after), or takes unusually long.
     Overdue,
     /// Each of its last three runs took longer than the time to the next, so it misses runs or falls behind.
     // Programs may cast a state to its number, so the earlier ones keep theirs.
@@ -101,12 +104,16 @@ pub struct Status {
     /// Whether a run is in progress, in any state.
     pub is_running: bool,
     /// Whether that run seems to hang. Either it has made the schedule [overdue](State::Overdue), or it has
-    /// blocked two scheduled times, and has lasted 15 seconds and twice as long as any recent success.
+    /// no time limit, has blocked two scheduled times, and has lasted 15 seconds and twice as long as any
+    /// recent success.
     pub is_hung: bool,
     /// How many runs in a row have failed, timed out or were interrupted.
     pub failures: u32,
     /// How long a successful run is overdue, even if a run is in progress. Jitter and a pause do not count.
     pub overdue: Duration,
+    /// How long that may be before the state is [`State::Overdue`]; see
+    /// [`overdue_after`](crate::schedule::Schedule::overdue_after).
+    pub overdue_after: Duration,
     /// The scheduled time of the next run. It is in the past while that run waits for its random delay.
     /// `None` without a leader, and during a pause that has no end.
     pub next: Option<PlannedInstant>,
@@ -114,6 +121,8 @@ pub struct Status {
     pub last_success: Option<PlannedInstant>,
     /// The end of the last failure. An attempt that was retried is none.
     pub last_failure: Option<PlannedInstant>,
+    /// From when `overdue` counts. It may be in the future.
+    pub(crate) due: Option<PlannedInstant>,
 }
 
 /// What a node's metrics show of a schedule.
@@ -149,6 +158,7 @@ impl Facts<'_> {
         let account = self.account(now);
         let due = if is_paused { None } else { account.as_ref().and_then(|account| self.due(account)) };
         let overdue = due.map_or(Duration::ZERO, |due| between(due, now));
+        let overdue_after = self.overdue_after(account.as_ref(), due, now);
         let is_moving = self.history.moved().is_some_and(|moved| moved.is_recent(now));
 
         let state = match running {
@@ -158,10 +168,11 @@ impl Facts<'_> {
             Some(run) if !run.awaits_retry() && between(start(run), now) > self.longest_run() + GRACE => {
                 State::Overdue
             }
-            None if overdue > GRACE => State::Overdue,
+            None if overdue > overdue_after => State::Overdue,
             _ if self.overruns() => State::Overrunning,
             Some(_) => State::Running,
             None if self.history.waiting().is_some() => State::Waiting,
+            None if !overdue.is_zero() && self.is_queue_moving(now) => State::Waiting,
             None => State::Ok,
         };
 
@@ -171,9 +182,11 @@ impl Facts<'_> {
             is_hung: running.is_some_and(|run| !run.awaits_retry() && now >= self.hangs_at(run)),
             failures: *failures,
             overdue,
+            overdue_after,
             next: account.and_then(|account| self.next(&account, now)),
             last_success: *last_success,
             last_failure: runs.iter().find(|run| run.has_failed()).map(end),
+            due,
         }
     }
 
@@ -186,10 +199,42 @@ impl Facts<'_> {
     pub(crate) fn hangs_at(self, run: &Run) -> PlannedInstant {
         let after = |duration| later(start(run), duration).unwrap_or(PlannedInstant::MAX);
         let overdue = after(self.longest_run() + GRACE);
-        let unusual = after(self.longest_success().saturating_mul(2).max(SHORTEST_HANG));
+        if self.timeout().is_some() {
+            return overdue;
+        }
 
+        let unusual = after(usual_duration(self.history).max(SHORTEST_HANG));
         let second_blocked = self.when.and_then(|when| when.next_after(when.next_after(start(run))?));
         second_blocked.map_or(overdue, |blocked| blocked.max(unusual).min(overdue))
+    }
+
+    /// How late the run that has been `due` may start.
+    fn overdue_after(
+        self,
+        account: Option<&Account<When>>,
+        due: Option<PlannedInstant>,
+        now: PlannedInstant,
+    ) -> Duration {
+        let Some(allowed) = self.history.plan.as_ref().and_then(|plan| plan.overdue_after) else {
+            return if self.is_queue_moving(now) { QUEUE_GRACE } else { GRACE };
+        };
+
+        // After a time that was given up, no run may be able to start by the deadline.
+        let deadline = due.and_then(|due| later(due, allowed));
+        let next = account.filter(|account| account.given_up().is_some()).and_then(Account::first_open);
+        let is_hopeless =
+            deadline.is_some() && next > deadline.max(Some(now)) && self.history.waiting_time().is_none();
+        if is_hopeless { allowed.min(GRACE) } else { allowed }
+    }
+
+    /// Whether a run waits in a queue that keeps moving, or has just left its queue for the next leader's.
+    fn is_queue_moving(self, now: PlannedInstant) -> bool {
+        match self.history.waiting() {
+            Some(waiting) => waiting.is_moving,
+            None => {
+                self.history.wait_passed_on.is_some_and(|at| between(at, now).max(between(now, at)) < GRACE)
+            }
+        }
     }
 
     fn overruns(self) -> bool {
@@ -224,8 +269,7 @@ impl Facts<'_> {
         let installed = plan.as_ref().and_then(|plan| plan.installed);
         let from = settled.max(self.since()).max(installed).max(resumed)?;
         let expected = match when.delay() {
-            Some(delay) if Some(from) == self.since() => later(from, self.initial_delay().unwrap_or(delay)),
-            Some(delay) => later(from, delay),
+            Some(delay) => self.end_of_delay(from, delay),
             None => {
                 when.next_after(from).max(self.since().and_then(|since| later(since, self.initial_delay()?)))
             }
@@ -242,6 +286,15 @@ impl Facts<'_> {
         // No random delay is to come for a time that was given up.
         let spread = if Some(owed) <= account.given_up() { Duration::ZERO } else { self.spread(owed) };
         later(owed, spread).max(resumed)
+    }
+
+    /// A new leader starts the delay again. That excuses one more delay, however many leaders there are.
+    fn end_of_delay(self, from: PlannedInstant, delay: Duration) -> Option<PlannedInstant> {
+        let first_delay = self.initial_delay().unwrap_or(delay);
+        let end = later(from, if Some(from) == self.since() { first_delay } else { delay })?;
+
+        let first_run = self.history.plan.as_ref().and_then(|plan| plan.first_run);
+        first_run.min(later(end, first_delay)).max(Some(end))
     }
 
     /// The first missed time that nothing has served. A new expression does not count the times before it,
@@ -308,16 +361,20 @@ impl Facts<'_> {
         next.map_or(spread, |next| spread.min(between(time, next)))
     }
 
-    fn longest_success(self) -> Duration {
-        let successes = self.history.runs.iter().filter(|run| run.outcome == RunOutcome::Succeeded);
-        successes.filter_map(|run| run.duration).max().unwrap_or_default()
+    fn timeout(self) -> Option<Duration> {
+        self.history.plan.as_ref()?.timeout
     }
 
     fn longest_run(self) -> Duration {
-        let usual = USUAL_RUN.max(self.longest_success().saturating_mul(2));
-        let timeout = self.history.plan.as_ref().and_then(|plan| plan.timeout);
-        timeout.unwrap_or(usual).min(Duration::MAX - GRACE)
+        let usual = USUAL_RUN.max(usual_duration(self.history));
+        self.timeout().unwrap_or(usual).min(Duration::MAX - GRACE)
     }
+}
+
+/// Twice as long as the longest recent success.
+pub(crate) fn usual_duration(history: &History) -> Duration {
+    let successes = history.runs.iter().filter(|run| run.outcome == RunOutcome::Succeeded);
+    successes.filter_map(|run| run.duration).max().unwrap_or_default().saturating_mul(2)
 }
 
 fn start(run: &Run) -> PlannedInstant {

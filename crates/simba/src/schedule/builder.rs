@@ -119,6 +119,14 @@ impl Schedule {
         self
     }
 
+    /// Sets how late a run may start before the schedule is [overdue](super::State::Overdue) in the views and
+    /// metrics. By default that is a minute, or an hour while the run waits in a queue that keeps moving. It
+    /// does not change when runs start.
+    pub const fn overdue_after(mut self, lateness: Duration) -> Self {
+        self.options.overdue_after = Some(lateness);
+        self
+    }
+
     /// Calls `report` with the final outcome of each run. The schedule waits for it, so it must not
     /// block.
     ///

@@ -24,7 +24,10 @@ use std::{
 };
 
 use simba_backend::{LeaseName, PlannedInstant};
-use simba_core::schedule::{Calendar, Missed};
+use simba_core::{
+    Instant,
+    schedule::{Calendar, Missed},
+};
 use simba_schedule::{ScheduleError, ScheduleOptions, When};
 use tokio::sync::Notify;
 use tokio_util::sync::CancellationToken;
@@ -73,6 +76,10 @@ struct Table {
     /// The names that jobs and their locks have ever had. Without them, each start would search all jobs.
     job_names: BTreeSet<LeaseName>,
     lock_names: BTreeSet<LeaseName>,
+    /// The lock of each run that has its turn, and until when its duration is usual.
+    turns: BTreeMap<u64, (Option<LeaseName>, Instant)>,
+    /// How often the line for the places, and that for each lock, has moved.
+    moves: BTreeMap<Option<LeaseName>, u64>,
 }
 
 struct Entry {
@@ -291,6 +298,41 @@ impl Member {
             entry.stage == QueueStage::AwaitsRetry && entry.job.options.lock == self.job.options.lock
         };
         table.entries.values().find(keeps_lock).map(|entry| entry.job.name.clone())
+    }
+
+    /// Notes that its run has its turn, and usually ends before this time.
+    pub(super) fn begin_turn(&self, usual_end: Instant) {
+        lock(&self.queue.0).turns.insert(self.id, (self.job.options.lock.clone(), usual_end));
+    }
+
+    /// Counts the end of its run as a move of the lines behind it.
+    pub(super) fn end_turn(&self) {
+        let turn = lock(&self.queue.0).turns.remove(&self.id);
+        if let Some((held, _)) = turn {
+            self.count_move(None);
+            self.count_move(held);
+        }
+    }
+
+    /// Counts a move of the line for a lock, or else of that for the places.
+    pub(super) fn count_move(&self, line: Option<LeaseName>) {
+        *lock(&self.queue.0).moves.entry(line).or_default() += 1;
+    }
+
+    /// How often the line for the places has moved, and how often that for its lock.
+    pub(super) fn moves(&self) -> (u64, u64) {
+        let table = lock(&self.queue.0);
+        let moves = |line| table.moves.get(line).copied().unwrap_or(0);
+        (moves(&None), moves(&self.job.options.lock))
+    }
+
+    /// Whether a run that has this lock, or else any place, takes no longer than usual so far.
+    pub(super) fn is_behind_usual_run(&self, line: Option<&LeaseName>, now: Instant) -> bool {
+        let table = lock(&self.queue.0);
+        table
+            .turns
+            .values()
+            .any(|(held, usual_end)| now < *usual_end && (line.is_none() || line == held.as_ref()))
     }
 
     /// Counts a noticeable wait, and returns its number among those since no run was waiting.

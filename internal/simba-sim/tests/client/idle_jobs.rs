@@ -6,7 +6,7 @@ use simba::{
     LeaseName, Simba, Timing,
     schedule::{
         PauseOptions, Schedule,
-        alerts::{Alerts, Rules},
+        alerts::{Alerts, Route, Rules},
     },
 };
 use tokio::{
@@ -36,11 +36,12 @@ async fn node(site: &Site, jobs: usize) -> Simba {
         job(&simba, &name, "same").run_fn(|_| async {}).unwrap().detach();
 
         let alerts = Arc::clone(&alerts);
-        let watched = alerts.watch(&LeaseName::new(&name).unwrap(), Rules::default());
+        let watched =
+            alerts.watch(&LeaseName::new(&name).unwrap(), Rules::default(), vec![Route::new("mail", (), ())]);
         spawn_local(async move {
             loop {
                 sleep(alerts.time_until_check(&watched)).await;
-                alerts.check(&watched, async |_| true).await;
+                alerts.check(&watched, async |_, _| true).await;
             }
         });
     }

@@ -1,17 +1,22 @@
 //! Delivers the alerts of one job, and mails its output. [`simba::schedule::alerts`] decides which are owed.
 
-use std::time::Duration;
+use std::{
+    cell::{Cell, RefCell},
+    time::Duration,
+};
 
 use simba::schedule::{
     Run,
-    alerts::{Condition, JobAlert},
+    alerts::{Condition, JobAlert, Route},
 };
 use tokio::{sync::mpsc, time::sleep};
 
 use super::{
+    hook::Hook,
     message::{Alert, output_mail},
     outbox::Report,
     reporter::Reporter,
+    routes,
 };
 use crate::job::Job;
 
@@ -20,16 +25,17 @@ const RELOAD_CHECK: Duration = Duration::from_secs(20);
 
 struct Sender<'a> {
     reporter: &'a Reporter,
-    /// The output of the runs whose alerts have reached nobody. The store does not have it.
-    undelivered: Vec<Report>,
+    /// The output of the runs whose alerts a route may still lack. The store does not have it.
+    outputs: RefCell<Vec<Report>>,
 }
 
 /// Runs until the election has stopped, and all reports are handled.
 pub(super) async fn serve(reporter: &Reporter, mut reports: mpsc::Receiver<Box<Report>>) {
-    let mut sender = Sender { reporter, undelivered: Vec::new() };
+    let sender = Sender { reporter, outputs: RefCell::default() };
     loop {
-        let watched = reporter.watched().filter(|_| reporter.job().has_alerts());
-        let wait = watched.map_or(RELOAD_CHECK, |job| reporter.outages.alerts.time_until_check(&job));
+        let watched = reporter.outages.watched(reporter.election.name());
+        let wait =
+            watched.map_or(RELOAD_CHECK, |watched| reporter.outages.alerts.time_until_check(&watched.state));
 
         // Boxed, so that an idle job takes little memory.
         tokio::select! {
@@ -44,58 +50,77 @@ pub(super) async fn serve(reporter: &Reporter, mut reports: mpsc::Receiver<Box<R
 }
 
 impl Sender<'_> {
-    async fn on_report(&mut self, report: Report) {
+    async fn on_report(&self, report: Report) {
         let reporter = self.reporter;
         let job = report.job.clone();
         let run = report.run.clone();
+        let body = report.mail_body.clone();
 
         // An alert about this run takes its output along.
-        let mut unmailed = Some(report);
+        let unused = Cell::new(Some(report));
+        let is_mailed = Cell::new(false);
         if let Some((watched, run)) = reporter.watched().zip(run) {
-            let deliver = async |alert: &JobAlert| {
-                self.undelivered.extend(unmailed.take_if(|report| is_about(alert, report)));
-                self.send(&job, alert).await
+            let deliver = async |route, alert: &JobAlert| {
+                if is_about(alert, Some(&run)) {
+                    self.outputs.borrow_mut().extend(unused.take());
+                    is_mailed.set(is_mailed.get() || routes::hook(route) == Hook::Mailer);
+                }
+                self.send(&watched.job, route, alert).await
             };
-            reporter.outages.alerts.on_outcome(&watched, &run, deliver).await;
+            reporter.outages.alerts.on_outcome(&watched.state, &run, deliver).await;
         }
 
+        // A job keeps at most three alerts.
+        let excess = self.outputs.borrow().len().saturating_sub(3);
+        self.outputs.borrow_mut().drain(..excess);
+        self.forget_delivered();
+
         let node = reporter.node.client.node();
-        if let Some(mail) = unmailed.and_then(|report| output_mail(&job, node, report.mail_body)) {
+        if !is_mailed.get()
+            && let Some(mail) = output_mail(&job, node, body)
+        {
             reporter.call(&job, &mail).await;
         }
     }
 
-    async fn on_timer(&mut self) {
+    async fn on_timer(&self) {
         let reporter = self.reporter;
         reporter.outbox.mail_interrupted();
 
-        let job = reporter.job();
-        if let Some(watched) = reporter.watched().filter(|_| job.has_alerts()) {
-            reporter.outages.alerts.check(&watched, async |alert| self.send(&job, alert).await).await;
+        if let Some(watched) = reporter.outages.watched(reporter.election.name()) {
+            let deliver = async |route, alert: &JobAlert| self.send(&watched.job, route, alert).await;
+            reporter.outages.alerts.check(&watched.state, deliver).await;
+        }
+        self.forget_delivered();
+    }
+
+    fn forget_delivered(&self) {
+        if !self.outputs.borrow().is_empty()
+            && self.reporter.watched().is_none_or(|watched| !watched.state.owes_alerts())
+        {
+            self.outputs.take();
         }
     }
 
-    /// Returns whether the alert has reached somebody.
-    async fn send(&mut self, job: &Job, alert: &JobAlert) -> bool {
-        let report = self.undelivered.iter().find(|report| is_about(alert, report));
-        let running_tail =
-            || self.reporter.outbox.running_tail().filter(|_| alert.change.condition == Condition::Hung);
-        let tail = report.map(|report| report.tail.clone()).or_else(running_tail).unwrap_or_default();
-        let message = Alert::of_job(job, self.reporter.node.client.node(), alert, &tail);
+    /// Returns whether the route has delivered the alert.
+    async fn send(&self, job: &Job, route: Route, alert: &JobAlert) -> bool {
+        let call = {
+            let outputs = self.outputs.borrow();
+            let report = outputs.iter().find(|report| is_about(alert, report.run.as_ref()));
+            let running_tail =
+                || self.reporter.outbox.running_tail().filter(|_| alert.change.condition == Condition::Hung);
+            let tail = report.map(|report| report.tail.clone()).or_else(running_tail).unwrap_or_default();
 
-        let mut is_delivered = false;
-        for call in &message.calls(job, report.map_or(&[], |report| &report.mail_body)) {
-            is_delivered |= self.reporter.call(job, call).await;
-        }
+            let message = Alert::of_job(job, self.reporter.node.client.node(), alert, &tail);
+            message.call(route, job, report.map_or(&[], |report| &report.mail_body))
+        };
 
-        // Only the last trouble and its recovery are sent again.
-        self.undelivered.retain(|report| !is_delivered || !is_about(alert, report));
-        self.undelivered.drain(..self.undelivered.len().saturating_sub(2));
-        is_delivered
+        let Some(call) = call else { return false };
+        self.reporter.call(job, &call).await
     }
 }
 
-fn is_about(alert: &JobAlert, report: &Report) -> bool {
+fn is_about(alert: &JobAlert, run: Option<&Run>) -> bool {
     let key = |run: &Run| (run.token, run.scheduled, run.started);
-    alert.change.run.as_ref().map(key) == report.run.as_ref().map(key)
+    alert.change.run.as_ref().map(key) == run.map(key)
 }

@@ -12,7 +12,8 @@ use crate::{
     guard::{Children, Launch, Shortage, Stdin},
     job::{self, Job},
     keeper::{
-        Capture, Leftovers, Outcome, Postponement, Program, Streams, Variables, next_turn, supervise_without_lease,
+        Capture, Leftovers, Outcome, Postponement, Program, Streams, Variables, next_turn,
+        supervise_without_lease,
     },
     log,
     mail::{Mail, find_sendmail},
@@ -50,7 +51,7 @@ pub(super) enum Hook {
 impl Hook {
     pub(super) const ALL: [Self; 4] = [Self::OnFailure, Self::OnSuccess, Self::OnAlert, Self::Mailer];
 
-    const fn key(self) -> &'static str {
+    pub(super) const fn key(self) -> &'static str {
         match self {
             Self::OnFailure => "on_failure",
             Self::OnSuccess => "on_success",

@@ -8,15 +8,18 @@ use simba::{
     backend::Owner,
     schedule::{
         Run, RunOutcome,
-        alerts::{Advice, Condition, JobAlert},
+        alerts::{Advice, Condition, JobAlert, Route},
     },
 };
 
-use super::hook::{Call, Hook, run_variables};
+use super::{
+    hook::{Call, Hook, run_variables},
+    routes,
+};
 use crate::{
     duration::show,
     job::{Job, now},
-    mail::{Mail, Recipients},
+    mail::Mail,
     output,
     secret::hide_in_text,
     shorten::list,
@@ -47,10 +50,13 @@ impl Alert {
         let mut message = match (change.condition, &change.run) {
             (Condition::Healthy, Some(run)) => return Self::recovered(job, run, change.since, output),
             (Condition::Hung, Some(run)) => Self::hung(job, run, alert.advice == Advice::Running, output),
-            (Condition::Failing, Some(run)) => Self::failing(job, run, output),
+            (Condition::Failing, Some(run)) => Self::failing(job, run, change.is_final_failure, output),
             (_, missed) => Self::overdue(job, node, change.since, missed.is_some()),
         };
 
+        if job.when.delay().is_none() {
+            message.details += &format!("\nOwed:      simba history {} --owed", job.name);
+        }
         if let Some(error) = store_error {
             message.details += &format!("\nStore:     {}", hide_in_text(error));
         }
@@ -63,10 +69,12 @@ impl Alert {
         let place = run.node.as_ref().map_or_else(String::new, |node| format!(" on {node}"));
 
         let mut details = format!("{why}\n\nScheduled: {}", output::local(&job.when, run.scheduled));
-        if run.manual {
+        if run.manual && !is_mark(run) {
             details += " (triggered manually)";
         }
-        if let Some(duration) = run.duration {
+        if let Some(duration) = run.duration
+            && !is_mark(run)
+        {
             details += &format!("\nDuration:  {}", show(duration));
         }
         if run.attempt > 1 {
@@ -87,7 +95,7 @@ impl Alert {
         }
     }
 
-    fn failing(job: &Job, run: &Run, output: &str) -> Self {
+    fn failing(job: &Job, run: &Run, is_final: bool, output: &str) -> Self {
         let summary = match run.outcome {
             RunOutcome::TimedOut => "timed out",
             RunOutcome::Interrupted => "was interrupted",
@@ -102,8 +110,12 @@ impl Alert {
 
         let reminder =
             job.remind_after.map_or_else(String::new, |after| format!(", or {} has passed", show(after)));
-        let why =
-            format!("The job {cause}.\nFurther failures send no alert until a run has succeeded{reminder}.");
+        let outlook = if is_final {
+            format!("Further failures send no alert until a run has succeeded{reminder}.")
+        } else {
+            "If a scheduled run is the first to fail for good, it sends an alert of its own.".to_owned()
+        };
+        let why = format!("The job {cause}.\n{outlook}");
         Self::of_run("failing", job, run, summary, &why, output)
     }
 
@@ -112,9 +124,10 @@ impl Alert {
             return Self::of_run("hung", job, run, "seems to hang", "The run took unusually long.", output);
         }
 
+        let limit = if job.plan.max_run.is_some() { "" } else { ", or set max_run to limit all runs" };
         let why = format!(
             "The run has lasted {}, and no other run starts before it ends.\n\
-             Stop it with `simba cancel {}`, or set max_run to limit all runs.",
+             Stop it with `simba cancel {}`{limit}.",
             show(now().saturating_since(run.started.unwrap_or(run.scheduled))),
             job.name
         );
@@ -122,8 +135,9 @@ impl Alert {
     }
 
     fn recovered(job: &Job, run: &Run, since: PlannedInstant, output: &str) -> Self {
-        let why =
-            format!("A run has succeeded, {} after the last alert.", show(now().saturating_since(since)));
+        let event =
+            if is_mark(run) { "An operator has marked the run as done" } else { "A run has succeeded" };
+        let why = format!("{event}, {} after the last alert.", show(now().saturating_since(since)));
         Self::of_run("recovered", job, run, "recovered", &why, output)
     }
 
@@ -143,11 +157,13 @@ impl Alert {
         [text.as_bytes(), output].concat()
     }
 
-    /// The calls that deliver it. The mail carries the run's `whole_output`, which then needs no mail of its
-    /// own.
-    pub(super) fn calls(&self, job: &Job, whole_output: &[u8]) -> Vec<Call> {
+    /// The call that delivers it on a route of this job. A mail carries the run's `whole_output`, which then
+    /// needs no mail of its own.
+    pub(super) fn call(&self, route: Route, job: &Job, whole_output: &[u8]) -> Option<Call> {
         let text = self.text("End of the output", self.output.as_bytes());
-        let hook = self.hook_call(job, &String::from_utf8_lossy(&text));
+        if routes::hook(route) == Hook::OnAlert {
+            return self.hook_call(job, &String::from_utf8_lossy(&text));
+        }
 
         let mail = Mail {
             to: &job.mail_to,
@@ -157,7 +173,7 @@ impl Alert {
             transfer_encoding: None,
             body: if whole_output.is_empty() { text } else { self.text("Output", whole_output) },
         };
-        Call::mail(job, &mail).into_iter().chain(hook).collect()
+        Call::mail(job, &mail)
     }
 
     fn hook_call(&self, job: &Job, text: &str) -> Option<Call> {
@@ -175,30 +191,11 @@ impl Alert {
         ]);
         Call::hook(job, Hook::OnAlert, variables, text)
     }
+}
 
-    /// The calls that reach everybody who gets alerts from these jobs: one mail, and each different hook
-    /// once.
-    pub(super) fn calls_for_all(&self, jobs: &[Arc<Job>]) -> Vec<(Job, Call)> {
-        let mut senders = Vec::new();
-
-        let mailing = jobs.iter().filter(|job| !job.mail_to.is_empty());
-        if let Some(first) = mailing.clone().min_by_key(|job| Hook::Mailer.check(job).is_err()) {
-            let mut sender = Job { on_alert: None, ..Job::clone(first) };
-            mailing.for_each(|job| sender.mail_to.add(&job.mail_to));
-            senders.push(sender);
-        }
-
-        for job in jobs.iter().filter(|job| job.on_alert.is_some()) {
-            if senders.iter().all(|sender| sender.on_alert != job.on_alert) {
-                senders.push(Job { mail_to: Recipients::default(), ..Job::clone(job) });
-            }
-        }
-
-        senders
-            .into_iter()
-            .filter_map(|sender| self.calls(&sender, &[]).pop().map(|call| (sender, call)))
-            .collect()
-    }
+/// Whether the entry is that of `simba mark-done`, which has run on no node.
+const fn is_mark(run: &Run) -> bool {
+    run.backfill && run.node.is_none()
 }
 
 /// What happens next, or what the operator can do. `holders` have the lock that the job waits for.
@@ -207,6 +204,11 @@ pub(super) fn advice(job: &LeaseName, advice: &Advice, holders: &[Arc<Owner>]) -
         Advice::CaughtUp => "The job has caught up since.".to_owned(),
         Advice::Running => "A run is in progress.".to_owned(),
         Advice::NoLeader => "No node leads the job. Start it on a host, or end the drain.".to_owned(),
+        Advice::Postponed(next) => format!(
+            "Each new leader starts the delay again, and has postponed the run to {}.\n\
+             If leaders change that often, use `every` instead of `after`, or set a short `initial_delay`.",
+            output::instant(*next)
+        ),
         Advice::Unknown => {
             "Simba may still run the job by itself. See `simba jobs` and the leader's log.".to_owned()
         }
@@ -214,7 +216,10 @@ pub(super) fn advice(job: &LeaseName, advice: &Advice, holders: &[Arc<Owner>]) -
             let holders: Vec<_> = holders.iter().map(ToString::to_string).collect();
             let held_by =
                 if holders.is_empty() { String::new() } else { format!(", held by {}", list(&holders)) };
-            format!("The run is {waiting}{held_by}. It starts by itself when its turn comes.")
+            format!(
+                "The run is {waiting}{held_by}. It starts by itself when its turn comes.\n\
+                 If such a wait is normal, set overdue_after."
+            )
         }
         Advice::Trigger { at, had_started } => {
             let why = if *had_started {

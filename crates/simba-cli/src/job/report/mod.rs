@@ -6,11 +6,13 @@
 
 mod alerts;
 mod hook;
+mod marker;
 mod message;
 mod outage;
 mod outbox;
 mod reporter;
 mod requirements;
+mod routes;
 
 pub(crate) use outage::Outages;
 pub(super) use outbox::{Outbox, Queues};
@@ -62,15 +64,16 @@ pub(crate) fn broken_hooks(job: &Job) -> Vec<String> {
 /// Sends one alert to everybody who gets alerts from these jobs.
 pub(crate) fn send_test_alert(jobs: &[Arc<Job>], settings: &Settings) -> Result<ExitCode, Exit> {
     let details = "Somebody ran simba with --test-alert. Nothing is wrong.".to_owned();
-    let calls =
-        Alert::of_node("test", format!("test alert from {}", settings.node), details).calls_for_all(jobs);
-    if calls.is_empty() {
+    let alert = Alert::of_node("test", format!("test alert from {}", settings.node), details);
+    let routes = routes::of_node(jobs);
+    if routes.is_empty() {
         return Err(Exit::new(USAGE, "there is nobody to alert; set on_alert or mail_to"));
     }
 
     block_on(async {
         let mut code = ExitCode::SUCCESS;
-        for (job, call) in calls {
+        for (route, job) in routes {
+            let Some(call) = alert.call(route, &job, &[]) else { continue };
             match (call.run(&job, settings).await, call.hook) {
                 (Ok(()), Hook::Mailer) => {
                     log::info(format!("sendmail accepted a test alert for {}", job.mail_to))

@@ -1,44 +1,84 @@
-//! Delivers the alerts about the store, each once for the whole process.
+//! Delivers the alerts that no started job sends: those about the store, and those about disabled jobs.
 
-use std::{cell::RefCell, collections::BTreeSet, rc::Rc, sync::Arc, time::Duration};
+use std::{
+    cell::RefCell,
+    collections::{BTreeMap, BTreeSet},
+    rc::Rc,
+    sync::Arc,
+    time::Duration,
+};
 
 use simba::{
     LeaseName, PlannedInstant, Simba,
     clock::BootClock,
-    schedule::alerts::{Alerts, JobBehind, NodeAlert},
+    schedule::alerts::{Alerts, JobAlert, JobBehind, NodeAlert, Route, Rules, WatchedJob},
 };
-use tokio::{sync::Mutex, task::spawn_local};
+use tokio::{
+    sync::{Mutex, RwLock},
+    task::{JoinSet, spawn_local},
+};
 
 use super::{
-    hook::{Hook, wait_for_leftovers},
+    hook::wait_for_leftovers,
+    marker::Marker,
     message::{Alert, advice},
+    routes,
 };
 use crate::{
-    duration::show, job::Job, output, sd_notify, secret::hide_in_text, settings::Settings, shorten::list,
+    duration::show,
+    exit::{DENIED, Exit, UNAVAILABLE},
+    job::{Job, now},
+    keeper::{Node, Start},
+    output, sd_notify,
+    secret::hide_in_text,
+    settings::Settings,
+    shorten::list,
     signals::Signals,
 };
 
 /// How often the session's status is read. That needs no call, and a shorter outage harms no run.
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
 
+/// How often a service alerts that the store refuses it. Its manager may restart it every few seconds.
+const REFUSAL_INTERVAL: Duration = Duration::from_secs(3_600);
+
+/// A job with alerts.
+#[derive(Clone)]
+pub(super) struct Watched {
+    pub(super) job: Arc<Job>,
+    pub(super) state: Arc<WatchedJob>,
+}
+
 /// Watches the store for all jobs of this process.
 pub(crate) struct Outages {
     pub(super) alerts: Alerts,
     settings: Settings,
-    jobs: RefCell<Vec<Arc<Job>>>,
-    /// Held while an alert is on its way.
+    marker: Marker,
+    jobs: RefCell<BTreeMap<LeaseName, Watched>>,
+    /// The disabled jobs that have a task.
+    disabled: RefCell<BTreeSet<LeaseName>>,
+    /// Held while an alert about the node is on its way.
     sending: Mutex<()>,
+    /// Held for reading during the check of a disabled job.
+    checks: RwLock<()>,
 }
 
 impl Outages {
-    /// Starts before the first connection, because a process may start during an outage. Must be called
-    /// within a `LocalSet`.
-    pub(crate) fn watch<'a>(settings: &Settings, jobs: impl IntoIterator<Item = &'a Arc<Job>>) -> Rc<Self> {
+    /// Starts before the first connection, because a process may start during an outage. `service` tells it
+    /// from the other processes of its host. Must be called within a `LocalSet`.
+    pub(crate) fn watch<'a>(
+        settings: &Settings,
+        service: &str,
+        jobs: impl IntoIterator<Item = &'a Arc<Job>>,
+    ) -> Rc<Self> {
         let outages = Rc::new(Self {
             alerts: Alerts::new(Arc::new(BootClock), settings.timing),
             settings: settings.clone(),
+            marker: Marker::new(settings, service),
             jobs: RefCell::default(),
+            disabled: RefCell::default(),
             sending: Mutex::default(),
+            checks: RwLock::default(),
         });
         outages.set_jobs(jobs);
 
@@ -47,16 +87,56 @@ impl Outages {
         outages
     }
 
-    pub(crate) fn connected(&self, client: &Simba) {
+    fn connected(&self, client: &Simba) {
         self.alerts.connected(client);
+        if !self.jobs.borrow().is_empty()
+            && let Some(lasted) = self.marker.outage()
+        {
+            self.alerts.inherit_outage(lasted);
+        }
     }
 
-    pub(crate) fn set_jobs<'a>(&self, jobs: impl IntoIterator<Item = &'a Arc<Job>>) {
-        let jobs: Vec<_> = jobs.into_iter().filter(|job| job.enabled && job.has_alerts()).cloned().collect();
-        let names: BTreeSet<_> = jobs.iter().map(|job| &job.name).collect();
+    /// Takes all jobs, including the disabled ones.
+    pub(crate) fn set_jobs<'a>(self: &Rc<Self>, jobs: impl IntoIterator<Item = &'a Arc<Job>>) {
+        let mut watched = BTreeMap::new();
+        for job in jobs.into_iter().filter(|job| job.has_alerts()) {
+            let rules = Rules {
+                restarts: job.options.at_least_once && job.when.delay().is_none(),
+                remind_after: job.remind_after,
+                delivery_time: job.hook_timeout,
+                is_disabled: !job.enabled,
+            };
+            let state = self.alerts.watch(&job.name, rules, routes::of(job));
+            watched.insert(job.name.clone(), Watched { job: Arc::clone(job), state });
 
-        self.alerts.retain(|name| names.contains(name));
-        self.jobs.replace(jobs);
+            if !job.enabled && self.disabled.borrow_mut().insert(job.name.clone()) {
+                spawn_local(Rc::clone(self).watch_disabled(job.name.clone()));
+            }
+        }
+
+        self.alerts.retain(|name| watched.contains_key(name));
+        self.jobs.replace(watched);
+    }
+
+    pub(super) fn watched(&self, name: &LeaseName) -> Option<Watched> {
+        self.jobs.borrow().get(name).cloned()
+    }
+
+    /// Reports a job that only other hosts run, because all of them may be down.
+    async fn watch_disabled(self: Rc<Self>, name: LeaseName) {
+        while let Some(Watched { job, state }) = self.watched(&name).filter(|watched| !watched.job.enabled) {
+            let deliver = async |route, alert: &JobAlert| {
+                self.call(&Alert::of_job(&job, &self.settings.node, alert, ""), route, &job).await
+            };
+
+            let check = self.checks.read().await;
+            // Boxed, so that an idle job takes little memory.
+            Box::pin(self.alerts.check(&state, deliver)).await;
+            drop(check);
+
+            tokio::time::sleep(self.alerts.time_until_check(&state)).await;
+        }
+        self.disabled.borrow_mut().remove(&name);
     }
 
     /// Apart from the alerts, so that a slow hook does not falsify the times.
@@ -74,11 +154,16 @@ impl Outages {
         }
     }
 
-    /// Sends what is still owed before this process exits, unless another signal asks it to end. Operators
-    /// often restart services right after an outage.
-    pub(crate) async fn finish(&self, signals: &mut Signals) {
+    /// Sends what is still owed before this process exits, perhaps with this error, unless another signal
+    /// asks it to end. Operators often restart services right after an outage.
+    pub(crate) async fn finish(self: &Rc<Self>, exit: Option<&Exit>, signals: &mut Signals) {
         let finish = async {
             self.send_due(true).await;
+            if let Some(exit) = exit {
+                self.report_refusal(exit).await;
+            }
+
+            let _no_checks = self.checks.write().await;
             wait_for_leftovers().await;
         };
         tokio::select! {
@@ -88,33 +173,91 @@ impl Outages {
         }
     }
 
-    async fn send_due(&self, is_exiting: bool) {
+    /// Alerts if this process is about to exit because the store refuses it.
+    async fn report_refusal(self: &Rc<Self>, exit: &Exit) {
         let _turn = self.sending.lock().await;
-        if !self.jobs.borrow().is_empty() {
-            self.alerts.report(is_exiting, async |alert| self.send(alert).await).await;
+        let routes = routes::of_node(
+            self.jobs.borrow().values().map(|watched| &watched.job).filter(|job| job.enabled),
+        );
+
+        let is_refused = matches!(exit.code, DENIED | UNAVAILABLE);
+        if !is_refused || routes.is_empty() || self.marker.has_alert_within(REFUSAL_INTERVAL) {
+            return;
         }
+        self.marker.set(now());
+
+        let details = format!(
+            "Simba exits, so no job starts on this node. While that lasts, this alert is repeated at most once\n\
+             an hour. Fix the cause, and restart Simba.\n\n\
+             Cause:     {}\nDiagnose:  simba doctor",
+            hide_in_text(&exit.message)
+        );
+        let alert = Rc::new(Alert::of_node(
+            "store_down",
+            format!("the store refuses {}", self.settings.node),
+            details,
+        ));
+
+        let mut calls = JoinSet::new();
+        for (route, job) in routes {
+            let outages = Rc::clone(self);
+            let alert = Rc::clone(&alert);
+            calls.spawn_local(async move { outages.call(&alert, route, &job).await });
+        }
+        calls.join_all().await;
     }
 
-    /// Returns the jobs whose own hook or recipients have got the alert.
-    async fn send(&self, alert: &NodeAlert) -> Vec<LeaseName> {
+    /// Connects to the store as a service, and alerts if the store refuses that.
+    pub(crate) async fn connect(
+        self: &Rc<Self>,
+        settings: Settings,
+        start: &Start,
+        signals: &mut Signals,
+    ) -> Result<Rc<Node>, Exit> {
+        let exit = match Node::for_service(settings, start, signals).await {
+            Ok(node) => {
+                self.connected(&node.client);
+                return Ok(node);
+            }
+            Err(exit) => exit,
+        };
+
+        self.finish(Some(&exit), signals).await;
+        Err(exit)
+    }
+
+    async fn send_due(&self, is_exiting: bool) {
+        let _turn = self.sending.lock().await;
+        self.alerts.report(is_exiting, async |route, jobs, alert| self.send(route, jobs, alert).await).await;
+    }
+
+    /// Returns whether the route, which these jobs have, has delivered the alert.
+    async fn send(&self, route: Route, jobs: &[LeaseName], alert: &NodeAlert) -> bool {
         let message = match alert {
-            NodeAlert::Unreachable(since) => self.unreachable(*since),
-            NodeAlert::Unreadable(jobs) => self.unreadable(jobs),
+            NodeAlert::Unreachable(since) => {
+                self.marker.set(*since);
+                self.unreachable(*since)
+            }
+            NodeAlert::Unreadable { jobs, cause } => {
+                self.marker.set(now());
+                self.unreadable(jobs, cause)
+            }
             NodeAlert::Summary { lasted, jobs } => self.summary(*lasted, jobs.as_deref()),
         };
 
-        let jobs = self.jobs.borrow().clone();
-        let mut reached = Vec::new();
-        for (sender, call) in message.calls_for_all(&jobs) {
-            let is_served = |job: &&Arc<Job>| match call.hook {
-                Hook::Mailer => !job.mail_to.is_empty(),
-                _ => job.on_alert == sender.on_alert,
-            };
-            if call.run(&sender, &self.settings).await.is_ok() {
-                reached.extend(jobs.iter().filter(is_served).map(|job| job.name.clone()));
-            }
+        let jobs = jobs.iter().filter_map(|name| Some(self.watched(name)?.job));
+        let Some(job) = routes::sender(route, jobs) else { return false };
+
+        let is_delivered = self.call(&message, route, &job).await;
+        if is_delivered && matches!(alert, NodeAlert::Summary { .. }) {
+            self.marker.clear();
         }
-        reached
+        is_delivered
+    }
+
+    async fn call(&self, alert: &Alert, route: Route, job: &Job) -> bool {
+        let Some(call) = alert.call(route, job, &[]) else { return false };
+        call.run(job, &self.settings).await.is_ok()
     }
 
     fn unreachable(&self, since: PlannedInstant) -> Alert {
@@ -129,14 +272,14 @@ impl Outages {
         Alert::of_node("store_down", format!("{} cannot reach the store", self.settings.node), details)
     }
 
-    fn unreadable(&self, jobs: &[(LeaseName, String)]) -> Alert {
-        let names: Vec<_> = jobs.iter().map(|(name, _)| name.to_string()).collect();
+    fn unreadable(&self, jobs: &[LeaseName], cause: &str) -> Alert {
+        let names: Vec<_> = jobs.iter().map(ToString::to_string).collect();
         let details = format!(
             "The store renews this node's leases, but refuses other calls. Its jobs may not start, and it\n\
              cannot tell whether they are overdue.\n\n\
              Seen for:  {}\nCause:     {}\nDiagnose:  simba doctor",
-            list(&names),
-            hide_in_text(jobs.first().map_or("unknown", |(_, why)| why)),
+            if names.is_empty() { "other jobs".to_owned() } else { list(&names) },
+            hide_in_text(cause),
         );
         Alert::of_node(
             "store_down",
@@ -152,19 +295,20 @@ impl Outages {
             let named = jobs.into_iter().flatten().filter(|job| job.has_lost_run == has_lost_run);
             let names: Vec<_> = named.map(|job| job.name.to_string()).collect();
             if !names.is_empty() {
-                subject += &format!("; {label}: {}", list(&names));
+                subject += &format!("; {label}: {}", names.join(", "));
             }
         }
 
         let line = |job: &JobBehind| format!("{}: {}\n", job.name, advice(&job.name, &job.advice, &[]));
         let aftermath = match jobs {
-            Some([]) => "So far, no job is failing or overdue.".to_owned(),
+            Some([]) => "So far, this node has found none of your jobs affected.".to_owned(),
             Some(jobs) => format!(
-                "If it has terminated runs, set a longer lease than {}.\n\n{}",
+                "If it has terminated runs, set a longer lease than {}.\n\n{}\n\
+                 `simba history NAME --owed` lists all times of a job that lack a success.",
                 show(self.settings.timing.lease()),
                 jobs.iter().map(line).collect::<String>()
             ),
-            None => "The state of the jobs could not be read.".to_owned(),
+            None => "This node does not know which jobs it has affected.".to_owned(),
         };
 
         let details = format!(

@@ -2,18 +2,12 @@
 
 use std::{cell::RefCell, collections::BTreeMap, rc::Rc, sync::Arc, time::Duration};
 
-use simba::{
-    Election, Error,
-    schedule::{
-        Warning,
-        alerts::{Rules, WatchedJob},
-    },
-};
+use simba::{Election, Error, schedule::Warning};
 use tokio::sync::{Notify, Semaphore, mpsc};
 
 use super::{
     hook::{Call, Hook},
-    outage::Outages,
+    outage::{Outages, Watched},
     outbox::Outbox,
     requirements,
 };
@@ -33,8 +27,8 @@ pub(crate) struct Reporter {
     pub(super) election: Election,
     /// The latest definition.
     job: RefCell<Arc<Job>>,
-    /// Set once a definition has alerts. A run of that definition may end after a reload has removed them.
-    watched: RefCell<Option<Arc<WatchedJob>>>,
+    /// The last definition with alerts. One of its runs may end after a reload has removed them.
+    watched: RefCell<Option<Watched>>,
     /// The hooks whose last call failed.
     failures: RefCell<BTreeMap<Hook, String>>,
     changed: Notify,
@@ -48,7 +42,7 @@ impl Reporter {
         election: &Election,
         job: &Arc<Job>,
     ) -> Rc<Self> {
-        let reporter = Self {
+        Rc::new(Self {
             node: Rc::clone(node),
             outages: Rc::clone(outages),
             outbox: Arc::clone(outbox),
@@ -56,22 +50,14 @@ impl Reporter {
             job: Arc::clone(job).into(),
             failures: RefCell::default(),
             changed: Notify::new(),
-            watched: RefCell::default(),
-        };
-        reporter.watch(job);
-        Rc::new(reporter)
+            watched: outages.watched(&job.name).into(),
+        })
     }
 
-    fn watch(&self, job: &Job) {
-        if job.has_alerts() {
-            let restarts = job.options.at_least_once && job.when.delay().is_none();
-            let rules = Rules { restarts, remind_after: job.remind_after };
-            self.watched.replace(Some(self.outages.alerts.watch(&job.name, rules)));
-        }
-    }
-
-    pub(super) fn watched(&self) -> Option<Arc<WatchedJob>> {
-        self.watched.borrow().clone()
+    pub(super) fn watched(&self) -> Option<Watched> {
+        let mut watched = self.watched.borrow_mut();
+        *watched = self.outages.watched(self.election.name()).or(watched.take());
+        watched.clone()
     }
 
     pub(super) fn job(&self) -> Arc<Job> {
@@ -80,7 +66,7 @@ impl Reporter {
 
     pub(crate) fn set_job(&self, job: &Arc<Job>) {
         self.job.replace(Arc::clone(job));
-        self.watch(job);
+        self.watched();
         self.failures.take();
         self.changed.notify_one();
     }

@@ -1,10 +1,9 @@
 //! What an operator can do about a job without making it run twice.
 
 use simba_backend::PlannedInstant;
-use simba_core::schedule::{RunOutcome, Waiting};
+use simba_core::schedule::{OwedTime, RunOutcome, Waiting};
 
-use super::record::Rules;
-use crate::schedule::ScheduleRecord;
+use super::{change::Change, job::Rules, view::View};
 
 /// What will happen to the run that a job owes.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -24,14 +23,16 @@ pub enum Advice {
         /// Whether its run may have done some or all of its work.
         had_started: bool,
     },
+    /// New leaders keep restarting its fixed delay. The present one runs it at this time.
+    Postponed(PlannedInstant),
     /// Simba may still run it.
     Unknown,
 }
 
 impl Advice {
-    /// `leads` says whether this node leads the job.
-    pub(super) fn of(job: &ScheduleRecord, rules: Rules, leads: bool, now: PlannedInstant) -> Self {
-        let status = job.status(now);
+    /// The advice for an alert `about` a change. `leads` says whether this node leads the job.
+    pub(super) fn of(view: &View<'_>, about: Option<&Change>, rules: Rules, leads: bool) -> Self {
+        let Some((job, status)) = view.stored else { return Self::Unknown };
         if status.is_running {
             return Self::Running;
         }
@@ -45,7 +46,17 @@ impl Advice {
 
         // Another node may have other settings, so only its record says that it has given a run up.
         let may_restart = rules.restarts || !leads;
-        let lost = if has_times && is_behind { job.last_lost(may_restart, now) } else { None };
+        let lost = if has_times && is_behind { job.last_lost(may_restart, view.at) } else { None };
+
+        // If later times were lost too, the advice is still about the run that the alert names.
+        let named =
+            about.and_then(|change| change.run.as_ref()).filter(|run| run.has_failed() && !run.manual);
+        let is_named =
+            |time: &OwedTime| time.is_final && named.is_some_and(|run| run.scheduled == time.scheduled);
+        let lost = lost.map(|latest| job.owed(view.at).into_iter().find(is_named).unwrap_or(latest));
+
+        let first_run = view.plan.and_then(|plan| plan.first_run);
+        let postponed = first_run.filter(|time| *time > view.at && status.failures == 0);
 
         match lost {
             Some(lost) => {
@@ -53,7 +64,7 @@ impl Advice {
             }
             None if job.leader.is_none() => Self::NoLeader,
             None if !is_behind => Self::CaughtUp,
-            None => Self::Unknown,
+            None => postponed.map_or(Self::Unknown, Self::Postponed),
         }
     }
 }

@@ -1,6 +1,6 @@
 //! Whether this node sends an alert about a job now, and when it reads the job's state again.
 
-use std::time::Duration;
+use std::{collections::BTreeMap, time::Duration};
 
 use simba_backend::{FencingToken, PlannedInstant, RecordVersion};
 use simba_core::{
@@ -9,13 +9,13 @@ use simba_core::{
 };
 
 use super::{
-    record::{AlertRecord, Change, Condition, Rules, View},
+    change::{Change, Condition},
+    record::{AlertRecord, Sender},
     resend::Resend,
+    route::Route,
+    view::View,
 };
-use crate::{
-    job_status::{GRACE, between},
-    schedule::ScheduleRecord,
-};
+use crate::job_status::{GRACE, between};
 
 /// How often the state is read while a run is owed.
 pub(super) const CHECK_INTERVAL: Duration = Duration::from_secs(20);
@@ -26,8 +26,25 @@ const IDLE_INTERVAL: Duration = Duration::from_secs(300);
 /// The time until a second read, if the first has failed or has found trouble.
 const SECOND_LOOK: Duration = Duration::from_secs(5);
 
-/// How long other nodes leave an alert to the process that is sending it. That is the default hook timeout.
+/// How often a disabled job is read that no host seems to have enabled.
+const UNUSED_INTERVAL: Duration = Duration::from_secs(60);
+
+/// How long other nodes leave an alert to the process that is sending it, at least. That is the default hook
+/// timeout.
 const SENDING_TIME: Duration = Duration::from_secs(60);
+
+/// The settings of a job on this node that its alerts depend on.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct Rules {
+    /// Whether an interrupted run restarts. It counts only if the leader has not recorded that.
+    pub restarts: bool,
+    /// After how long the same trouble is reported again.
+    pub remind_after: Option<Duration>,
+    /// How long a delivery may take.
+    pub delivery_time: Option<Duration>,
+    /// Whether only other hosts run the job. This node's own alerts do not concern it then.
+    pub is_disabled: bool,
+}
 
 /// Why a node looks at a job.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -44,58 +61,101 @@ pub(super) enum Occasion {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Action {
     Rest,
-    /// Deliver the record's undelivered alerts.
+    /// There is a new alert, which all routes get at once.
     Send,
+    /// Some routes lack an earlier one.
+    Resend,
     /// Another node may be about to report it, with the run's output. A late run may also be about to start.
     LookAgain,
     /// Leave it to the summary of the outage, and check afterwards that it was covered.
     AwaitSummary,
 }
 
+/// The alerts that one route gets now.
+pub(super) type Delivery = (Route, Vec<Change>);
+
 /// The alerts of one job on this node.
 #[derive(Debug)]
 pub(super) struct JobState {
     pub(super) rules: Rules,
+    pub(super) routes: Vec<Route>,
     /// The record as this node has last read or changed it.
     pub(super) record: AlertRecord,
-    /// Whether the store may lack that change.
-    is_unsaved: bool,
-    pub(super) resend: Resend,
+    /// The record as it was last read, if the store may lack this node's changes since.
+    base: Option<Box<AlertRecord>>,
+    /// Since when this node has seen the record's sender unchanged.
+    sender: Option<(Sender, Instant)>,
+    /// The routes whose last delivery has failed.
+    resends: BTreeMap<Route, Resend>,
     /// Since when reads of the job have failed although the session works, and why.
     pub(super) unreadable: Option<(Instant, String)>,
-    pub(super) started: PlannedInstant,
+    watched_since: Instant,
     last_action: Action,
-    checked_at: Instant,
+    pub(super) checked_at: Instant,
     /// How long after that the job may need an alert.
     check_delay: Duration,
     /// This node's term at that time.
     term: Option<FencingToken>,
+    /// The leader's term at that time.
+    pub(super) leader: Option<FencingToken>,
     pause_version: RecordVersion,
 }
 
+/// What to send.
 impl JobState {
-    pub(super) fn new(started: PlannedInstant, now: Instant) -> Self {
+    pub(super) fn new(now: Instant) -> Self {
         Self {
             rules: Rules::default(),
+            routes: Vec::new(),
             record: AlertRecord::default(),
-            is_unsaved: false,
-            resend: Resend::default(),
+            base: None,
+            sender: None,
+            resends: BTreeMap::new(),
             unreadable: None,
-            started,
+            watched_since: now,
             last_action: Action::Rest,
             checked_at: now,
             check_delay: CHECK_INTERVAL,
             term: None,
+            leader: None,
             pause_version: RecordVersion::NONE,
         }
     }
 
+    /// A changed route may be a repaired one, so it does not wait for its retry.
+    pub(super) fn define(&mut self, rules: Rules, routes: Vec<Route>) {
+        if rules.is_disabled != self.rules.is_disabled {
+            self.check_delay = self.check_delay.min(CHECK_INTERVAL);
+        }
+
+        self.resends.retain(|route, _| routes.contains(route));
+        self.rules = rules;
+        self.routes = routes;
+    }
+
     /// The stored record, unless it is unreadable or lacks a change of this node.
-    pub(super) fn current(&self, stored: Option<&AlertRecord>, now: PlannedInstant) -> AlertRecord {
-        match stored {
-            Some(stored) if self.is_unsaved => self.record.merged_with(stored, now),
-            Some(stored) => stored.clone(),
-            None => self.record.clone(),
+    pub(super) fn current(&self, stored: Option<&AlertRecord>) -> AlertRecord {
+        match (stored, &self.base) {
+            (Some(stored), Some(base)) => self.record.merged_with(stored, base),
+            (Some(stored), None) => stored.clone(),
+            (None, _) => self.record.clone(),
+        }
+    }
+
+    /// Takes the changed record, the stored one if that was read, and whether the store has the change.
+    pub(super) fn set_record(
+        &mut self,
+        record: AlertRecord,
+        stored: Option<AlertRecord>,
+        is_saved: bool,
+        now: Instant,
+    ) {
+        let before = std::mem::replace(&mut self.record, record);
+        let base = stored.or(self.base.take().map(|base| *base)).unwrap_or(before);
+        self.base = (!is_saved && base != self.record).then(|| Box::new(base));
+
+        if self.sender.map(|(sender, _)| sender) != self.record.sender {
+            self.sender = self.record.sender.map(|sender| (sender, now));
         }
     }
 
@@ -109,87 +169,142 @@ impl JobState {
         view: Option<&View<'_>>,
         moment: Moment,
     ) -> Action {
-        let is_sent_elsewhere = record.sender.is_some_and(|(sender, since)| {
-            sender != moment.process
-                && between(since, moment.wall).max(between(moment.wall, since)) < SENDING_TIME
-        });
-        if is_sent_elsewhere {
+        if record.sender.is_some_and(|sender| self.is_at_work(sender, moment)) {
             return Action::LookAgain;
         }
+        record.sender = None;
 
         let mut action = view.map_or(Action::Rest, |view| self.advance(record, view, moment));
 
         // Another node may have delivered the alerts of an old copy, unless the store has never had them.
-        let is_stale = !is_fresh && !self.is_unsaved;
-        let may_resend = moment.occasion == Occasion::Timer && self.resend.is_due(moment.now) && !is_stale;
-        if action == Action::Rest && may_resend && !record.undelivered.is_empty() {
-            action = Action::Send;
+        let is_stale = !is_fresh && self.base.is_none();
+        let may_resend = moment.occasion == Occasion::Timer && !is_stale;
+        if action == Action::Rest && may_resend && self.must_resend(record, moment.now) {
+            action = Action::Resend;
         }
 
-        if action == Action::Send {
+        for (route, _) in self.deliveries(record, action, moment.now) {
             record.sender = Some((moment.process, moment.wall));
-            // An alert that a failed summary has left goes out by itself, and needs its recovery.
-            record.is_summarized &= matches!(moment.occasion, Occasion::Summary(_));
+            if !matches!(moment.occasion, Occasion::Summary(_)) {
+                record.deliveries.open(route);
+            }
         }
         action
     }
 
+    /// Whether another process may still be delivering the alerts.
+    fn is_at_work(&self, sender: Sender, moment: Moment) -> bool {
+        let patience = SENDING_TIME.max(self.rules.delivery_time.unwrap_or_default());
+        let has_stalled = |(seen, since)| seen == sender && moment.now.saturating_since(since) >= patience;
+        sender.0 != moment.process && !self.sender.is_some_and(has_stalled)
+    }
+
+    pub(super) fn begin(&self, record: &mut AlertRecord, view: &View<'_>, now: Instant) {
+        record.begin(view, now.saturating_since(self.watched_since));
+    }
+
     fn advance(&self, record: &mut AlertRecord, view: &View<'_>, moment: Moment) -> Action {
+        if self.rules.is_disabled && view.is_switched_off() {
+            return Action::Rest;
+        }
+
         let (is_summary, grace) = match moment.occasion {
             Occasion::Summary(grace) => (true, grace),
             Occasion::Outcome | Occasion::Timer => (false, GRACE),
         };
-        record.begin(view, self.started);
+
+        // If another node has sent an alert since the first look, this view may be older than that alert.
+        let is_second_look = self.last_action != Action::Rest && record.progress() == self.record.progress();
+        self.begin(record, view, moment.now);
 
         while let Some(change) = record.next_change(view, self.rules, grace) {
+            let follows_outage = moment.outage_began.is_some_and(|began| change.may_follow_outage(began));
             match moment.occasion {
-                Occasion::Summary(_) if change.may_follow_outage() => {}
+                Occasion::Summary(_) if follows_outage => {}
                 Occasion::Summary(_) => return Action::LookAgain,
-                _ if moment.expects_summary && change.may_follow_outage() => return Action::AwaitSummary,
-                Occasion::Timer if self.last_action == Action::Rest => return Action::LookAgain,
+                // The summary of a host that runs the job may name it.
+                _ if follows_outage && self.rules.is_disabled => return Action::LookAgain,
+                _ if follows_outage => return Action::AwaitSummary,
+                Occasion::Timer if !is_second_look => return Action::LookAgain,
                 Occasion::Timer | Occasion::Outcome => {}
             }
 
-            let needs_alert = record.apply(change, is_summary, moment.wall);
-            if needs_alert {
+            // A job that catches up after an outage needs no alert.
+            record.apply(change, is_summary, moment.wall);
+            if self.lacking_routes(record).next().is_some() {
                 return Action::Send;
             }
         }
         Action::Rest
     }
 
-    pub(super) fn set_record(&mut self, record: AlertRecord, is_saved: bool) {
-        self.is_unsaved = !is_saved && (self.is_unsaved || record != self.record);
-        self.record = record;
+    /// The next change by this node's copy of the record, which may be old.
+    pub(super) fn likely_change(&self, view: &View<'_>, grace: Duration, now: Instant) -> Option<Change> {
+        let mut record = self.record.clone();
+        self.begin(&mut record, view, now);
+        record.next_change(view, self.rules, grace)
     }
 
-    pub(super) fn decided(&mut self, action: Action, now: Instant) {
+    pub(super) fn lacking_routes(&self, record: &AlertRecord) -> impl Iterator<Item = Route> {
+        self.routes.iter().copied().filter(|route| record.deliveries.owed(*route).next().is_some())
+    }
+
+    fn is_due(&self, route: Route, now: Instant) -> bool {
+        self.resends.get(&route).is_none_or(|resend| resend.is_due(now))
+    }
+
+    fn must_resend(&self, record: &AlertRecord, now: Instant) -> bool {
+        self.lacking_routes(record).any(|route| self.is_due(route, now))
+    }
+
+    /// What each route gets for this action.
+    pub(super) fn deliveries(&self, record: &AlertRecord, action: Action, now: Instant) -> Vec<Delivery> {
+        let is_meant =
+            |route: &Route| action == Action::Send || (action == Action::Resend && self.is_due(*route, now));
+        let routes = self.lacking_routes(record).filter(is_meant);
+        routes.map(|route| (route, record.deliveries.owed(route).cloned().collect())).collect()
+    }
+
+    pub(super) const fn decided(&mut self, action: Action) {
         self.last_action = action;
-        // An alert counts as failed until it is delivered, so that no check repeats it during a summary.
-        if action == Action::Send {
-            self.resend.attempted(false, now);
-        }
     }
 
+    /// Takes the result of a delivery. Returns whether the route has been failing for long.
+    pub(super) fn attempted(&mut self, route: Route, is_delivered: bool, now: Instant) -> bool {
+        if is_delivered {
+            self.resends.remove(&route);
+            return false;
+        }
+
+        let resend = self.resends.entry(route).or_default();
+        resend.failed(now);
+        resend.is_exhausted()
+    }
+}
+
+/// When to look.
+impl JobState {
     /// Plans the next check, for the time at which the job would be overdue.
-    pub(super) fn checked(
-        &mut self,
-        job: Option<&ScheduleRecord>,
-        term: Option<FencingToken>,
-        moment: Moment,
-    ) {
-        self.checked_at = moment.now;
+    pub(super) fn checked(&mut self, view: Option<&View<'_>>, term: Option<FencingToken>, now: Instant) {
+        self.checked_at = now;
         self.term = term;
-        self.check_delay = job.map_or(CHECK_INTERVAL, |job| time_until_overdue(job, moment.wall));
+        self.leader = view.and_then(|view| view.stored?.0.token);
+
+        let is_unused = self.rules.is_disabled && view.is_none_or(View::is_switched_off);
+        self.check_delay = match view {
+            _ if is_unused => UNUSED_INTERVAL,
+            Some(view) => time_until_overdue(view),
+            None => CHECK_INTERVAL,
+        };
     }
 
     /// Whether this node knows of nothing that it must send, save or look at again.
     pub(super) fn is_quiet(&self) -> bool {
         self.last_action == Action::Rest
-            && !self.is_unsaved
+            && self.base.is_none()
             && !self.check_delay.is_zero()
             && self.unreadable.is_none()
-            && self.record.undelivered.is_empty()
+            && self.lacking_routes(&self.record).next().is_none()
     }
 
     /// Whether a check would neither send nor write anything.
@@ -197,7 +312,10 @@ impl JobState {
         let mut record = stored.clone();
         let action = self.decide(&mut record, true, Some(view), moment);
 
-        self.is_quiet() && action == Action::Rest && record == *stored && !stored.is_behind(&self.record)
+        self.is_quiet()
+            && action == Action::Rest
+            && record == *stored
+            && stored.progress() >= self.record.progress()
     }
 
     /// An operator's action may have ended the job's trouble.
@@ -225,7 +343,7 @@ impl JobState {
         let is_newly_unreadable =
             self.unreadable.as_ref().is_some_and(|(since, _)| now.saturating_since(*since) < CHECK_INTERVAL);
         let has_new_term = term.is_some() && term != self.term;
-        let must_resend = !self.record.undelivered.is_empty() && self.resend.is_due(now);
+        let must_resend = self.must_resend(&self.record, now);
 
         let delay = if self.last_action != Action::Rest || is_newly_unreadable || self.check_delay.is_zero() {
             SECOND_LOOK
@@ -242,42 +360,40 @@ impl JobState {
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Moment {
     pub(super) occasion: Occasion,
-    pub(super) expects_summary: bool,
+    /// When the outage began whose summary is to come.
+    pub(super) outage_began: Option<PlannedInstant>,
     /// A random number that identifies this process.
     pub(super) process: u64,
     pub(super) now: Instant,
     pub(super) wall: PlannedInstant,
 }
 
-/// Ends an attempt to deliver these alerts. If it has failed, a node whose mailer works can take over.
-pub(super) fn finish_sending(record: &mut AlertRecord, sent: &[Change], is_delivered: bool, process: u64) {
-    record.sender.take_if(|(sender, _)| *sender == process);
-    record.undelivered.retain(|change| !is_delivered || !change.is_among(sent));
-
-    // The job has caught up while its summary was on the way.
-    if record.is_summarized && record.undelivered.iter().all(|change| change.condition == Condition::Healthy)
-    {
-        record.undelivered.clear();
-    }
+/// A check this long after a scheduled time is the first that can find the job overdue.
+pub(super) fn just_overdue(overdue_after: Duration) -> Duration {
+    overdue_after.min(GRACE) + Duration::from_secs(1)
 }
 
-/// A check this long after a scheduled time finds the job overdue, unless it has run.
-pub(super) const JUST_OVERDUE: Duration = GRACE.saturating_add(Duration::from_secs(1));
+fn time_until_overdue(view: &View<'_>) -> Duration {
+    let Some((job, status)) = view.stored else { return CHECK_INTERVAL };
+    let now = view.at;
+    let first_check = just_overdue(status.overdue_after);
 
-fn time_until_overdue(job: &ScheduleRecord, now: PlannedInstant) -> Duration {
-    let status = job.status(now);
-    if status.overdue > GRACE && status.overdue <= IDLE_INTERVAL {
-        return CHECK_INTERVAL;
+    if !status.overdue.is_zero() && status.overdue < first_check {
+        return first_check - status.overdue;
     }
-    if !status.overdue.is_zero() && status.overdue <= GRACE {
-        return JUST_OVERDUE - status.overdue;
+    // A queue may stop moving at any time.
+    if !status.overdue.is_zero()
+        && status.overdue.saturating_sub(status.overdue_after) <= IDLE_INTERVAL - GRACE
+    {
+        return CHECK_INTERVAL;
     }
 
     // Without a leader the status names no next run.
     let next = status.next.or_else(|| job.when.as_ref()?.next_after(now));
 
-    // A time that was missed before a pause counts again from its end.
-    let resumed = job.pause.as_ref().and_then(Pause::end).filter(|end| *end >= now);
-    let next = next.map(|next| resumed.map_or(next, |resumed| resumed.min(next)));
-    between(now, next.unwrap_or(now)) + JUST_OVERDUE
+    // A time that was missed before a pause counts again from its end. And a new leader may start a fixed
+    // delay that ends after the job is due.
+    let others = [job.pause.as_ref().and_then(Pause::end), status.due];
+    let next = others.into_iter().flatten().filter(|time| *time >= now).chain(next).min();
+    between(now, next.unwrap_or(now)) + first_check
 }

@@ -1,38 +1,52 @@
-//! Decides which alerts are owed, for `simba cron` and `simba every`. This module is not a stable API.
+//! Decides which alerts are owed, and to whom, for `simba cron` and `simba every`. This module is not a
+//! stable API.
 //!
 //! # The problem
-//! A person must hear once of each spell of trouble, whichever process crashes, and whenever the store or the
-//! mailer fails.
+//! Each of a job's [routes](Route) must hear once of each spell of trouble, whichever process crashes, and
+//! whenever the store or another route fails.
 //!
 //! # Wrong answers
 //! * *Alert when a run ends.* The node that knows the outcome may crash first.
 //! * *Record the alert, then send it.* A crash in between silences all other nodes.
 //! * *Leave interrupted runs to the report of the outage.* That report may have been sent already.
+//! * *Count an alert as delivered once it has reached somebody.* A local mailbox would hide a failed pager.
+//! * *Order two nodes' alerts by their times.* A clock that is ahead would repeat or hide one.
 //!
 //! # The idea
-//! Each job has an alert record in the store. It says how far the history has been reported, and which alerts
-//! have reached nobody yet. Any node compares it with the history and the status, adds the alert that is
-//! missing, sends it, and only then removes it. The summary of an outage takes the same steps for many jobs.
+//! Each job has an alert record in the store. It says how far the history has been reported, and which routes
+//! the last alerts have reached. Any node compares it with the job's records, adds the alert that is missing,
+//! sends it, and only then notes each route that has it. The summary of an outage takes the same steps for
+//! the jobs that it names.
 //!
 //! | file | what it decides, without I/O |
 //! |---|---|
-//! | `record.rs` | what is news about a job |
-//! | `job.rs` | whether this node sends it now, and when it checks again |
+//! | `view.rs` | what a job's records show, by its leader's clock and settings |
+//! | `record.rs` | which of that is news |
+//! | `deliveries.rs` | which alerts each route still needs |
+//! | `job.rs` | whether this node sends them now, and when it checks again |
 //! | `outage.rs` | when the node reports trouble with the store |
+//! | `route.rs` | which routes the node's own alerts take |
 //! | `advice.rs` | what an operator can safely do |
 //!
-//! `driver.rs` calls the store, and the caller delivers the messages.
+//! `driver` calls the store. The caller only delivers one message on one route, and says whether that has
+//! worked. So a new kind of recipient is just another route.
 //!
 //! # Limits
 //! A node that cannot write the record decides by its own copy, so several nodes may send the same alert.
 
 mod advice;
+mod change;
+mod deliveries;
 mod driver;
 mod job;
 mod outage;
 mod record;
 mod resend;
+mod route;
+mod view;
 
 pub use advice::Advice;
+pub use change::{Change, Condition};
 pub use driver::{Alerts, JobAlert, JobBehind, NodeAlert, WatchedJob, forget};
-pub use record::{Change, Condition, Rules};
+pub use job::Rules;
+pub use route::{Route, node_routes};

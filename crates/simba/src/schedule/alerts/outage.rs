@@ -1,10 +1,10 @@
 //! When a node reports trouble with the store: once for all its jobs, and once more when it is over.
 
-use std::time::Duration;
+use std::{collections::BTreeMap, time::Duration};
 
 use simba_core::{Instant, Timing};
 
-use super::resend::Resend;
+use super::{resend::Resend, route::Route};
 
 /// An outage is reported after this long, or after a third of a shorter lease. A restart of the store that
 /// takes a few seconds should wake nobody.
@@ -26,10 +26,21 @@ pub(super) enum Access {
 /// The alert that a node owes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Owed {
-    /// The trouble has lasted this long.
-    Beginning(Access, Duration),
-    /// Without `was_reported`, it is needed only if the outage has harmed a job.
-    Summary { lasted: Duration, was_reported: bool },
+    Beginning(Access),
+    /// Without `was_reported`, only the routes of the jobs that the outage has harmed need it.
+    Summary {
+        was_reported: bool,
+    },
+    /// A route has failed to deliver the summary.
+    Repetition,
+}
+
+/// What one route has heard.
+#[derive(Clone, Copy, Debug)]
+enum Notice {
+    LacksBeginning(Resend),
+    HasBeginning,
+    LacksSummary(Resend),
 }
 
 #[derive(Debug)]
@@ -40,35 +51,49 @@ pub(super) struct Outage {
     changed_at: Instant,
     /// The beginning and the end of the trouble that no summary covers yet.
     span: Option<(Instant, Instant)>,
-    /// Whether this node has tried to report the beginning, and whether that has reached somebody.
+    /// How long it had lasted when this process connected, if an earlier one has reported it.
+    inherited: Option<Duration>,
+    /// Whether this process has tried to report the beginning.
     was_reported: bool,
-    was_delivered: bool,
     is_summary_wanted: bool,
-    resend: Resend,
+    notices: BTreeMap<Route, Notice>,
+    /// How long the last outage has lasted, and whether any route has delivered its summary.
+    last: (Duration, bool),
 }
 
 impl Outage {
-    pub(super) fn new(timing: Timing, now: Instant) -> Self {
+    pub(super) const fn new(timing: Timing, now: Instant) -> Self {
         Self {
             timing,
             access: Access::Works,
             changed_at: now,
             span: None,
+            inherited: None,
             was_reported: false,
-            was_delivered: false,
             is_summary_wanted: false,
-            resend: Resend::default(),
+            notices: BTreeMap::new(),
+            last: (Duration::ZERO, false),
         }
     }
 
+    /// Continues an outage that an earlier process has reported.
+    pub(super) fn inherit(&mut self, lasted: Duration, now: Instant) {
+        self.inherited = Some(lasted);
+        self.span.get_or_insert((now, now));
+        self.changed_at = now;
+    }
+
+    const fn owes_summary(&self) -> bool {
+        self.was_reported || self.is_summary_wanted || self.inherited.is_some()
+    }
+
     pub(super) fn observe(&mut self, access: Access, now: Instant) {
-        let owes_summary = self.was_reported || self.is_summary_wanted;
+        let owes_summary = self.owes_summary();
         if access != self.access {
             // A store that returns for a moment has one outage.
             self.span.take_if(|_| self.access == Access::Works && !owes_summary);
             self.access = access;
             self.changed_at = now;
-            self.resend = Resend::default();
         }
 
         if access != Access::Works {
@@ -79,13 +104,21 @@ impl Outage {
         }
     }
 
-    /// Whether a summary can follow as soon as the store works.
-    pub(super) fn expects_summary(&self) -> bool {
-        self.span.is_some() && self.access != Access::Unreadable && !self.resend.has_failed()
+    /// How long the present outage has lasted, or else the last one.
+    pub(super) fn lasted(&self) -> Duration {
+        let Some((began, ended)) = self.span else { return self.last.0 };
+        ended.saturating_since(began).max(self.inherited.unwrap_or_default())
+    }
+
+    /// How long ago the store may have failed, if a summary can follow as soon as it works. A node notices
+    /// that only when a renewal is overdue.
+    pub(super) fn age(&self, now: Instant) -> Option<Duration> {
+        let (_, ended) = self.span.filter(|_| self.access != Access::Unreadable)?;
+        Some(now.saturating_since(ended) + self.lasted() + self.timing.renew() * 2)
     }
 
     pub(super) fn want_summary(&mut self, now: Instant) {
-        if self.span.is_some() && !self.is_summary_wanted && !self.was_reported {
+        if self.span.is_some() && !self.owes_summary() {
             self.is_summary_wanted = true;
             self.changed_at = now;
         }
@@ -93,30 +126,74 @@ impl Outage {
 
     /// The summary waits for a renew interval, in which the jobs catch up, unless the process `is_exiting`.
     pub(super) fn owed(&self, is_exiting: bool, now: Instant) -> Option<Owed> {
-        let (began, ended) = self.span.filter(|_| self.resend.is_due(now))?;
-        let lasted = ended.saturating_since(began);
-        let was_reported = self.was_reported;
+        let is_retry_due = |owed| self.notices.keys().any(|route| self.needs(*route, owed, now));
 
-        if self.access == Access::Works {
-            let has_settled = is_exiting || now.saturating_since(self.changed_at) >= self.timing.renew();
-            let is_owed = has_settled && (was_reported || self.is_summary_wanted);
-            return is_owed.then_some(Owed::Summary { lasted, was_reported });
+        if self.access != Access::Works {
+            let (began, ended) = self.span?;
+            let is_long = self.access == Access::Unreadable
+                || ended.saturating_since(began) >= LONGEST_UNREPORTED.min(self.timing.lease() / 3);
+
+            let owed = Owed::Beginning(self.access);
+            return (is_long && (!self.was_reported || is_retry_due(owed))).then_some(owed);
         }
 
-        let is_long =
-            self.access == Access::Unreadable || lasted >= LONGEST_UNREPORTED.min(self.timing.lease() / 3);
-        (is_long && !self.was_delivered).then_some(Owed::Beginning(self.access, lasted))
+        if self.owes_summary() {
+            let has_settled = is_exiting || now.saturating_since(self.changed_at) >= self.timing.renew();
+            let was_reported = self.was_reported || self.inherited.is_some();
+            return has_settled.then_some(Owed::Summary { was_reported });
+        }
+        is_retry_due(Owed::Repetition).then_some(Owed::Repetition)
     }
 
-    pub(super) fn sent(&mut self, owed: Owed, is_delivered: bool, now: Instant) {
-        self.resend.attempted(is_delivered, now);
+    /// Whether this route gets the alert now.
+    pub(super) fn needs(&self, route: Route, owed: Owed, now: Instant) -> bool {
+        match (owed, self.notices.get(&route)) {
+            (Owed::Beginning(_), Some(Notice::HasBeginning)) => false,
+            (Owed::Beginning(_), Some(Notice::LacksBeginning(resend))) => resend.is_due(now),
+            (Owed::Beginning(_), _) => true,
+            (Owed::Summary { was_reported }, _) => was_reported,
+            (Owed::Repetition, Some(Notice::LacksSummary(resend))) => resend.is_due(now),
+            (Owed::Repetition, _) => false,
+        }
+    }
+
+    /// Takes whether each route that was tried has delivered the alert. Other routes stay if they `exist`.
+    pub(super) fn sent(
+        &mut self,
+        owed: Owed,
+        results: &[(Route, bool)],
+        exists: impl Fn(&Route) -> bool,
+        now: Instant,
+    ) {
+        self.notices.retain(|route, _| exists(route));
         match owed {
-            Owed::Beginning(..) => {
-                self.was_reported = true;
-                self.was_delivered = is_delivered;
+            Owed::Beginning(_) => self.was_reported = true,
+            Owed::Summary { was_reported } => {
+                let notices = if was_reported { BTreeMap::new() } else { std::mem::take(&mut self.notices) };
+                *self = Self { notices, last: (self.lasted(), false), ..Self::new(self.timing, now) };
             }
-            Owed::Summary { .. } if is_delivered => *self = Self::new(self.timing, now),
-            Owed::Summary { .. } => {}
+            Owed::Repetition => {}
+        }
+
+        let is_beginning = matches!(owed, Owed::Beginning(_));
+        self.last.1 |= !is_beginning && results.iter().any(|(_, is_delivered)| *is_delivered);
+
+        for &(route, is_delivered) in results {
+            let mut resend = match self.notices.remove(&route) {
+                Some(Notice::LacksBeginning(resend)) => resend,
+                Some(Notice::LacksSummary(resend)) if !is_beginning => resend,
+                _ => Resend::default(),
+            };
+            resend.failed(now);
+
+            let notice = match (is_beginning, is_delivered) {
+                (true, true) => Notice::HasBeginning,
+                (true, false) => Notice::LacksBeginning(resend),
+                (false, true) => continue,
+                (false, false) if resend.is_exhausted() && self.last.1 => continue,
+                (false, false) => Notice::LacksSummary(resend),
+            };
+            self.notices.insert(route, notice);
         }
     }
 }

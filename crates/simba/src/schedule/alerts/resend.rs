@@ -1,4 +1,4 @@
-//! When an alert that has reached nobody is sent again.
+//! When an alert is sent again on a route that has failed.
 
 use std::time::Duration;
 
@@ -17,15 +17,14 @@ impl Resend {
         self.0.is_none_or(|(failed_at, delay)| now.saturating_since(failed_at) >= delay)
     }
 
-    pub(super) const fn has_failed(self) -> bool {
-        self.0.is_some()
+    /// Whether the route has failed for about an hour.
+    pub(super) fn is_exhausted(self) -> bool {
+        self.0.is_some_and(|(_, delay)| delay >= LONGEST_DELAY)
     }
 
     /// Only a repetition doubles the delay. A new alert is sent without waiting for it.
-    pub(super) fn attempted(&mut self, is_delivered: bool, now: Instant) {
-        if is_delivered {
-            self.0 = None;
-        } else if self.is_due(now) {
+    pub(super) fn failed(&mut self, now: Instant) {
+        if self.is_due(now) {
             let delay = self.0.map_or(FIRST_DELAY, |(_, delay)| delay * 2);
             self.0 = Some((now, delay.min(LONGEST_DELAY)));
         }

@@ -59,7 +59,7 @@ pub struct ScheduleRecord {
     /// The processes that have a priority for it, or balance it. Only [`Inspector::schedules`] reads them.
     pub candidates: Vec<Candidate>,
     /// The token of the leader.
-    pub(super) token: Option<FencingToken>,
+    pub(crate) token: Option<FencingToken>,
     pub(super) last_claim: Option<Claim>,
 }
 

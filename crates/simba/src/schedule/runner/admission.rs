@@ -9,10 +9,13 @@ use simba_backend::{LeaseName, PlannedInstant, Roughly};
 use simba_core::{FailureStreak, local_validity, schedule::Waiting};
 use simba_schedule::ScheduleError;
 
-use super::{Lead, Over};
+use super::{
+    Lead, Over,
+    pace::{LOOK_INTERVAL, Pace},
+};
 use crate::{
     election::{Flow, RunGuard, Term},
-    job_status::between,
+    job_status::{between, usual_duration},
     lock::{LockError, LockTerm},
     schedule::{queue::QueueStage, stored::journal::Change},
     wait::lock,
@@ -72,6 +75,7 @@ impl Turn<'_> {
 impl Drop for Turn<'_> {
     fn drop(&mut self) {
         self.lock = None;
+        self.lead.plan.member.end_turn();
         // Its next missed time may still come before the runs that wait.
         self.lead.plan.member.set(QueueStage::Idle, self.time);
     }
@@ -190,10 +194,12 @@ impl Lead<'_> {
             biased;
             () = self.plan.replaced.cancelled() => return Err(Over(Flow::Again)),
             lock = Box::pin(self.take_place_and_lock(time, reported_time)) => lock?,
-            unwanted = Box::pin(self.show_wait(purpose, reported_time)) => return unwanted.map(|()| None),
+            unwanted = Box::pin(self.show_wait(time, purpose, reported_time)) => return unwanted.map(|()| None),
         };
 
-        turn.waited = Some(self.shared.clock.now().saturating_since(begun));
+        let now = self.shared.clock.now();
+        self.plan.member.begin_turn(now.saturating_add(usual_duration(&self.journal.history())));
+        turn.waited = Some(now.saturating_since(begun));
         Ok(Some(turn))
     }
 
@@ -264,9 +270,15 @@ impl Lead<'_> {
     }
 
     /// Shows operators what the run waits for, until it is not wanted any more.
-    async fn show_wait(&self, purpose: Purpose, reported_time: Option<PlannedInstant>) -> Result<(), Over> {
+    async fn show_wait(
+        &self,
+        time: PlannedInstant,
+        purpose: Purpose,
+        reported_time: Option<PlannedInstant>,
+    ) -> Result<(), Over> {
         let since = self.now();
         let mut shown = ShownWait { lead: self, waiting: None };
+        let mut pace = Pace::new(self, time < self.began_at);
         self.sleep(NOTICEABLE_WAIT).await?;
 
         while self.is_wanted(purpose, reported_time).await? {
@@ -279,6 +291,7 @@ impl Lead<'_> {
             let mut waiting = Waiting::new(since, self.options.lock.clone().filter(|_| !needs_place));
             waiting.scheduled = reported_time;
             waiting.behind = self.plan.member.retry_ahead();
+            waiting.is_moving = pace.is_moving(waiting.lock.as_ref()).await;
             if shown.waiting.is_none() {
                 match self.plan.member.count_wait() {
                     ..LOGGED_WAITS => self.notice(reported_time, &waiting.to_string()),
@@ -288,7 +301,7 @@ impl Lead<'_> {
             }
             shown.set(Some(waiting));
 
-            self.sleep(self.shared.timing.renew()).await?;
+            self.sleep(self.shared.timing.renew().min(LOOK_INTERVAL)).await?;
         }
         Ok(())
     }

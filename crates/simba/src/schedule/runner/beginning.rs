@@ -96,7 +96,7 @@ impl Lead<'_> {
 
     /// Takes over a schedule with a fixed delay, which has no ledger. Returns the rest of a delay that
     /// continues.
-    pub(super) async fn take_over_delay(&self) -> Result<Option<Duration>, Over> {
+    pub(super) async fn take_over_delay(&self, delay: Duration) -> Result<Option<Duration>, Over> {
         let mut history = self.read_history(None).await?;
 
         // Only the history says that a run has finished, and a handover may overtake that write.
@@ -113,7 +113,7 @@ impl Lead<'_> {
         let rest = takeover.rest_of_delay();
         let mut plan = self.recorded_plan(takeover.switched_off_until());
         plan.gave_up = takeover.given_up_by_delay();
-        plan.first_run = rest.and_then(|rest| later(self.now(), rest));
+        plan.first_run = later(self.now(), rest.or(self.options.initial_delay).unwrap_or(delay));
         self.journal.change(Change::Leads(self.term.clone(), Box::new(plan), None));
         Ok(rest)
     }
@@ -180,6 +180,9 @@ impl Lead<'_> {
         plan.initial_delay = self.options.initial_delay;
         plan.timeout = self.options.timeout.or(self.plan.extras.recorded_timeout);
         plan.max_restarts = self.options.max_restarts;
+        plan.restarts = Some(self.options.at_least_once && self.plan.when.delay().is_none());
+        plan.overdue_after = self.options.overdue_after;
+        plan.elected = Some(self.began_at);
         plan.node = Some(self.shared.node.clone());
         plan.definition.clone_from(&self.plan.extras.definition_hash);
         plan

@@ -22,6 +22,7 @@ mod beginning;
 mod ledger;
 mod manual;
 mod moves;
+mod pace;
 mod supervisor;
 
 use simba_backend::{Claim, PlannedInstant, Roughly};
@@ -116,7 +117,7 @@ impl Drop for Lead<'_> {
 
 impl Lead<'_> {
     async fn run_with_delay(&self, delay: Duration) -> Endless {
-        let mut rest_of_delay = self.take_over_delay().await?;
+        let mut rest_of_delay = self.take_over_delay(delay).await?;
 
         // The runs that the current pause has skipped.
         let mut skipped: Option<Span> = None;

@@ -204,11 +204,11 @@ impl Journal {
         lock(&self.state).history()
     }
 
-    /// Adds the ends of runs and waits that are not written yet to a history from the store.
+    /// Adds the waits and the ends of runs that are not written yet to a history from the store.
     pub(crate) fn add_unsaved_runs(&self, history: &mut History) {
         for (_, change) in &lock(&self.state).pending {
             let ends_run = matches!(change, Change::Run(run) if run.outcome != RunOutcome::Running);
-            if ends_run || matches!(change, Change::Waits(_, None)) {
+            if ends_run || matches!(change, Change::Waits(..)) {
                 change.apply(history);
             }
         }

@@ -4,7 +4,11 @@ use std::time::Duration;
 
 use simba::{
     Interrupt, LeaseName,
-    schedule::{Missed, ScheduleOptions, When, alerts::Rules, up_to},
+    schedule::{
+        Missed, ScheduleOptions, When,
+        alerts::{Route, Rules},
+        up_to,
+    },
 };
 
 use super::evidence::Settings;
@@ -14,6 +18,13 @@ pub(super) const LOCKS: [&str; 2] = ["ledger", "archive"];
 
 /// The number of slots that all users give each of the [`LOCKS`].
 pub(super) type Slots = [Option<u32>; 2];
+
+/// The route to each recipient of alerts. Two teams have a mailbox and a pager each.
+pub(super) const RECIPIENTS: [&str; 4] = ["mail", "mail", "pager", "pager"];
+
+pub(super) fn route_to(recipient: usize) -> Route {
+    Route::new(RECIPIENTS[recipient], (), recipient)
+}
 
 /// A world begins at midnight UTC on the first of January.
 const CRON_EXPRESSIONS: &[(&str, &str)] = &[
@@ -31,6 +42,8 @@ pub(super) struct Definition {
     pub(super) name: LeaseName,
     pub(super) settings: Settings,
     pub(super) interrupt: Interrupt,
+    /// Indices of [`RECIPIENTS`].
+    pub(super) recipients: Vec<usize>,
     /// So many of a thousand attempts fail.
     pub(super) failure_rate: u64,
     /// The longest usual run.
@@ -39,6 +52,11 @@ pub(super) struct Definition {
 
 fn seconds(rng: &mut Rng, chance: u64, of: &[u64]) -> Option<Duration> {
     rng.chance(chance).then(|| ms(rng.pick(of) * 1_000))
+}
+
+/// Random numbers whose use changes no other choice of a world.
+pub(super) fn side_stream(rng: &Rng) -> Rng {
+    Rng::new(!rng.clone().next())
 }
 
 fn draw_interval(rng: &mut Rng, period: u64) -> When {
@@ -84,11 +102,14 @@ pub(super) fn draw_options(rng: &mut Rng, slots: Slots) -> ScheduleOptions {
     options.balance = rng.chance(150);
     options.priority = rng.chance(200).then_some(1);
     options.preempt_delay = seconds(rng, 700, &[5, 20]);
+    options.overdue_after = seconds(&mut side_stream(rng), 150, &[10, 150]);
     options
 }
 
 impl Definition {
     pub(super) fn draw(rng: &mut Rng, number: u64, slots: Slots) -> Self {
+        let recipients =
+            side_stream(rng).pick(&[&[0][..], &[2], &[0, 2], &[0, 2], &[0, 3], &[1, 3]]).to_vec();
         let settings = Settings {
             when: draw_when(rng),
             options: draw_options(rng, slots),
@@ -98,6 +119,7 @@ impl Definition {
         Self {
             name: LeaseName::new(&format!("job-{number}")).unwrap(),
             settings,
+            recipients,
             interrupt: rng.pick(&[
                 Interrupt::Cooperative,
                 Interrupt::Cooperative,
@@ -111,7 +133,15 @@ impl Definition {
 
     pub(super) fn rules(&self) -> Rules {
         let Settings { when, options, remind_after } = &self.settings;
-        Rules { restarts: options.at_least_once && when.delay().is_none(), remind_after: *remind_after }
+        Rules {
+            restarts: options.at_least_once && when.delay().is_none(),
+            remind_after: *remind_after,
+            ..Rules::default()
+        }
+    }
+
+    pub(super) fn routes(&self) -> Vec<Route> {
+        self.recipients.iter().copied().map(route_to).collect()
     }
 
     /// Draws some of the options again, or all of them.

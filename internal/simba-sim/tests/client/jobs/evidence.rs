@@ -21,6 +21,8 @@ pub(crate) struct Evidence {
     pub(crate) nodes: Vec<NodeEvidence>,
     /// When an operator held a lock or one of its slots, or waited for it.
     pub(crate) held_locks: Vec<(LeaseName, Span)>,
+    /// When no node could reach a recipient of alerts.
+    pub(crate) recipient_faults: Vec<(usize, Span)>,
     /// From then on everything works, and nobody interferes.
     pub(crate) calm_from: u64,
     pub(crate) end: u64,
@@ -60,8 +62,10 @@ pub(crate) struct JobEvidence {
     pub(crate) attempts: Vec<Attempt>,
     pub(crate) views: Vec<View>,
     pub(crate) alerts: Vec<Alert>,
-    /// When a node tried to deliver an alert, and failed or was gone before the end.
-    pub(crate) failed_deliveries: Vec<Span>,
+    /// The recipients that its routes reach.
+    pub(crate) recipients: Vec<usize>,
+    /// When a node tried to deliver an alert to a recipient, and failed or was gone before the end.
+    pub(crate) failed_deliveries: Vec<(usize, Span)>,
     pub(crate) pauses: Vec<Pause>,
     pub(crate) triggers: Vec<Trigger>,
     pub(crate) marks: Vec<Mark>,
@@ -231,12 +235,23 @@ pub(crate) struct Entry {
 }
 
 /// A delivered alert that names the job.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Default)]
 pub(crate) struct Alert {
     pub(crate) at: u64,
     pub(crate) node: usize,
+    pub(crate) recipient: usize,
     /// The value of `SIMBA_ALERT`.
     pub(crate) kind: String,
     /// The time that it offers to trigger, and whether it says to check the work first.
     pub(crate) offer: Option<(u64, bool)>,
+    /// Whether its run is a manual one, or may restart.
+    pub(crate) is_mild: bool,
+    /// The token and the scheduled time of its run. The trial with real processes lacks this and the rest.
+    pub(crate) run: Option<(u64, u64)>,
+    /// Since when the job is overdue, or when the outage began.
+    pub(crate) since: Option<u64>,
+    /// Since when the run has been waiting, and whether for its lock.
+    pub(crate) wait: Option<(u64, bool)>,
+    /// Two copies of an alert have the same.
+    pub(crate) identity: Option<String>,
 }

@@ -6,7 +6,7 @@ use simba::{
     Election, Interrupt, PlannedInstant, Simba, Timing,
     schedule::{
         Missed, PauseOptions, Schedule, State, Tick,
-        alerts::{Advice, Alerts, Condition, JobAlert, Rules},
+        alerts::{Advice, Alerts, Condition, JobAlert, Route, Rules},
     },
 };
 use tokio::time::sleep;
@@ -65,18 +65,19 @@ impl Runs {
 async fn alerts(site: &Site, simba: &Simba, rules: Rules, second: u64, mailer_works: bool) -> Vec<JobAlert> {
     let alerts = Alerts::new(Arc::new(site.time), *simba.timing());
     alerts.connected(simba);
-    let job = alerts.watch(&simba::LeaseName::new("payroll").unwrap(), rules);
+    let job =
+        alerts.watch(&simba::LeaseName::new("payroll").unwrap(), rules, vec![Route::new("mail", (), ())]);
 
-    let mut sent = Vec::new();
+    let sent = Mutex::new(Vec::new());
     while site.time.elapsed() < second * 1_000 {
         sleep(alerts.time_until_check(&job)).await;
-        let deliver = async |alert: &JobAlert| {
-            sent.push(alert.clone());
+        let deliver = async |_, alert: &JobAlert| {
+            sent.lock().unwrap().push(alert.clone());
             mailer_works
         };
         alerts.check(&job, deliver).await;
     }
-    sent
+    sent.into_inner().unwrap()
 }
 
 fn conditions(alerts: &[JobAlert]) -> Vec<Condition> {
@@ -436,5 +437,99 @@ fn a_second_takeover_keeps_a_time_that_came_while_another_host_had_the_job() {
 
         until(site, 80).await;
         assert_eq!(runs.seconds(), [10]);
+    });
+}
+
+#[test]
+fn a_job_that_hangs_sends_reminders() {
+    run(async |site| {
+        let simba = node(site);
+        let _job = Runs::default().start(job(&simba, "every 100s"), 10_000, |_| false);
+
+        let rules = Rules { remind_after: Some(ms(200_000)), ..Rules::default() };
+        let sent = alerts(site, &simba, rules, 850, true).await;
+        assert_eq!(conditions(&sent), [Condition::Hung; 3]);
+    });
+}
+
+#[test]
+fn one_deploy_may_postpone_a_delay_but_many_may_not() {
+    for (deploys, expected) in [(1, &[][..]), (4, &[Condition::Overdue])] {
+        run(async |site| {
+            let simba = node(site);
+            let deploy = async {
+                let mut leader = Runs::default().start(job(&node(site), "200s after each run"), 1, |_| false);
+                for number in 1..=deploys {
+                    until(site, number * 190).await;
+                    leader.stop().await;
+                    leader = Runs::default().start(job(&node(site), "200s after each run"), 1, |_| false);
+                }
+                leader
+            };
+
+            let (sent, _leader) = tokio::join!(alerts(site, &simba, Rules::default(), 800, true), deploy);
+            assert_eq!(conditions(&sent), expected);
+            assert!(sent.iter().all(|alert| matches!(alert.advice, Advice::Postponed(_))));
+        });
+    }
+}
+
+#[test]
+fn a_run_is_overdue_once_its_queue_stands_still_or_after_an_hour() {
+    for (moves_until, ok_at, overdue_at) in [(600, 610, 650), (5_000, 3_600, 3_640)] {
+        run(async |site| {
+            let simba = node(site);
+            simba.set_max_running(std::num::NonZeroU32::new(1));
+            let mut jobs = Vec::new();
+            for number in 0..moves_until / 50 {
+                let ahead = simba
+                    .schedule(&format!("ahead-{number:03}"), "every 86400s at 9s".parse().unwrap())
+                    .unwrap();
+                let takes = if number == moves_until / 50 - 1 { 10_000 } else { 50 };
+                jobs.push(Runs::default().start(ahead, takes, |_| false));
+            }
+            let _job = Runs::default().start(job(&simba, "every 86400s at 10s"), 1, |_| false);
+
+            until(site, ok_at).await;
+            assert_eq!(state(site, &simba).await, State::Waiting);
+            until(site, overdue_at).await;
+            assert_eq!(state(site, &simba).await, State::Overdue);
+        });
+    }
+}
+
+#[test]
+fn overdue_after_says_how_late_a_run_may_start() {
+    for allowed in [10, 600] {
+        run(async |site| {
+            let _held = node(site).lock("db").unwrap().acquire().await.unwrap();
+            let simba = node(site);
+            let schedule = job(&simba, "every 3600s at 30s").overdue_after(ms(allowed * 1_000));
+            let _job = Runs::default().start(schedule.lock("db").unwrap(), 1, |_| false);
+
+            let states = async {
+                until(site, 30 + allowed - 1).await;
+                let before = state(site, &simba).await;
+                until(site, 30 + allowed + 1).await;
+                [before, state(site, &simba).await]
+            };
+            let (sent, states) =
+                tokio::join!(alerts(site, &simba, Rules::default(), 30 + allowed + 30, true), states);
+
+            assert_eq!(states, [State::Waiting, State::Overdue]);
+            assert_eq!(conditions(&sent), [Condition::Overdue]);
+        });
+    }
+}
+
+#[test]
+fn the_advice_is_about_the_run_that_the_alert_names() {
+    run(async |site| {
+        let simba = node(site);
+        let _job = Runs::default().start(job(&simba, "every 100s"), 1, |_| true);
+        alerts(site, &simba, Rules::default(), 320, false).await;
+
+        let sent = alerts(site, &simba, Rules::default(), 390, true).await;
+        assert_eq!(sent[0].advice, Advice::Trigger { at: at(100), had_started: true });
     });
 }

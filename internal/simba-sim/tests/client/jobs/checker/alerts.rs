@@ -1,8 +1,10 @@
-//! An alert follows each spell of trouble, only once, and its advice is safe.
+//! Each of a job's routes hears of each spell of trouble.
+
+use std::ops::Deref;
 
 use super::{
     Exemption, GRACE, LAG, Verdict, ensure,
-    evidence::{Alert, Attempt, Cause, Entry, Outcome, View},
+    evidence::{Alert, Attempt, Cause, Entry, Outcome, Span, View},
     millis,
     spans::Spans,
     timeline::Job,
@@ -12,15 +14,61 @@ use super::{
 const PROMPT_ALERT: u64 = 120_000;
 
 /// How long a delivery takes at most.
-const LONGEST_DELIVERY: u64 = 10_000 + LAG;
+pub(super) const LONGEST_DELIVERY: u64 = 10_000 + LAG;
+
+/// A job as one of its recipients sees it.
+pub(super) struct Inbox<'a> {
+    job: &'a Job<'a>,
+    pub(super) recipient: usize,
+    pub(super) alerts: Vec<Alert>,
+    pub(super) failed_deliveries: Vec<Span>,
+}
+
+impl<'a> Deref for Inbox<'a> {
+    type Target = Job<'a>;
+
+    fn deref(&self) -> &Job<'a> {
+        self.job
+    }
+}
 
 impl Job<'_> {
-    fn retired_at(&self) -> u64 {
+    /// Those of its routes, and of anybody else who has got one of its alerts.
+    pub(super) fn inboxes(&self) -> Vec<Inbox<'_>> {
+        let mut recipients: Vec<_> = self.alerts.iter().map(|alert| alert.recipient).collect();
+        recipients.extend(&self.recipients);
+        recipients.sort_unstable();
+        recipients.dedup();
+
+        let inbox = |recipient| {
+            let failed = self.failed_deliveries.iter().filter(|(to, _)| *to == recipient);
+            Inbox {
+                job: self,
+                recipient,
+                alerts: self.alerts.iter().filter(|alert| alert.recipient == recipient).cloned().collect(),
+                failed_deliveries: failed.map(|(_, span)| span.clone()).collect(),
+            }
+        };
+        recipients.into_iter().map(inbox).collect()
+    }
+
+    /// How late a run may be under each definition, unless it waits in a queue.
+    pub(super) fn graces(&self) -> impl Iterator<Item = u64> {
+        self.reigns.iter().map(|reign| reign.settings.options.overdue_after.map_or(GRACE, millis))
+    }
+
+    pub(super) fn longest_grace(&self) -> u64 {
+        self.graces().fold(GRACE, u64::max)
+    }
+}
+
+impl Inbox<'_> {
+    pub(super) fn retired_at(&self) -> u64 {
         self.retirements.last().copied().unwrap_or(0)
     }
 
     /// When the spell of trouble at this time began at the earliest.
-    fn last_recovery(&self, time: u64) -> u64 {
+    pub(super) fn last_recovery(&self, time: u64) -> u64 {
         let successes = self
             .attempts
             .iter()
@@ -33,11 +81,24 @@ impl Job<'_> {
         successes.filter(|run| run.end < time).rfind(is_recorded).map_or(0, |run| run.end)
     }
 
-    /// When this node had the job, the store and a mailer.
+    /// When this node had the job in its file. A disabled one counts until any leader's host switches it off.
+    fn known_on(&self, node: usize) -> Spans {
+        let host = |node: usize| self.world.nodes[node].host;
+        let has_led = |node| self.terms.iter().any(|term| host(term.node) == host(node));
+        let off = self.loads.iter().find(|load| load.settings.is_none() && has_led(load.node));
+
+        let first_load = self.loads.iter().find(|load| load.node == node).map_or(u64::MAX, |load| load.at);
+        let end =
+            self.world.nodes[node].life.end.min(self.world.end).min(off.map_or(u64::MAX, |load| load.at));
+        self.enabled_on(node, self.world).and(&Spans::of(first_load..end))
+    }
+
+    /// When this node had the job, the store and a working route.
     fn can_alert(&self, node: usize) -> Spans {
         let broken =
             Spans::prolonged(&self.world.nodes[node].mailer_faults, 0).and(&self.health[node].unrecorded);
-        self.enabled_on(node, self.world).without(&broken)
+        let down = self.world.recipient_faults.iter().filter(|(recipient, _)| *recipient == self.recipient);
+        self.known_on(node).without(&broken).without(&down.map(|(_, span)| span.clone()).collect())
     }
 
     /// Whether the leaders could alert all the time, and no other node has tried in vain.
@@ -62,8 +123,10 @@ impl Job<'_> {
     }
 
     fn is_reported_since(&self, began: u64, time: u64, kinds: &[&str]) -> bool {
-        let mut alerts =
-            self.alerts.iter().filter(|alert| alert.at >= began && kinds.contains(&alert.kind.as_str()));
+        let is_meant = |alert: &&Alert| {
+            kinds.contains(&alert.kind.as_str()) && !(kinds == ["failing"] && self.is_about_manual_run(alert))
+        };
+        let mut alerts = self.alerts.iter().filter(|alert| alert.at >= began).filter(is_meant);
         let Some(first) = alerts.next() else { return false };
 
         let prompt = time + PROMPT_ALERT + self.skew;
@@ -75,13 +138,22 @@ impl Job<'_> {
     }
 
     /// What can make an alert about this span disappear, or come twice.
-    fn alert_exemptions(&self, from: u64, to: u64) -> [(Exemption, bool); 2] {
-        [(Exemption::STORE_FORGOT, self.has_lost_write(from, to)), (Exemption::ALERT_CLOCKS, self.skew > LAG)]
+    pub(super) fn alert_exemptions(&self, from: u64, to: u64) -> [(Exemption, bool); 1] {
+        [(Exemption::STORE_FORGOT, self.has_lost_write(from, to))]
     }
 
-    /// Whether the other nodes may not know of this alert.
-    fn is_unrecorded(&self, alert: &Alert) -> bool {
-        self.health[alert.node].unrecorded.touches(alert.at - LONGEST_DELIVERY, alert.at + LAG)
+    fn is_about_manual_run(&self, alert: &Alert) -> bool {
+        self.attempts
+            .iter()
+            .any(|run| run.cause != Cause::Schedule && alert.run == Some((run.token, run.scheduled)))
+            && !self.scheduled().any(|run| alert.run == Some((run.token, run.scheduled)))
+    }
+
+    /// Whether the other nodes may not know of this alert. It may have been the last of three.
+    pub(super) fn is_unrecorded(&self, alert: &Alert) -> bool {
+        self.health[alert.node]
+            .unrecorded
+            .touches(alert.at - 3 * LONGEST_DELIVERY, alert.at + 2 * LONGEST_DELIVERY)
     }
 
     /// The last attempts of the scheduled runs that did not succeed.
@@ -109,8 +181,8 @@ impl Job<'_> {
 
 const TROUBLE: &[&str] = &["failing", "overdue", "hung", "store_up"];
 
-/// An earlier alert that the run is only late does not report its failure.
-pub(super) fn failures_are_delivered(job: &Job<'_>) -> Verdict {
+/// Neither an alert that the run is late, nor one about a manual run, reports its failure.
+pub(super) fn failures_are_delivered(job: &Inbox<'_>) -> Verdict {
     for attempt in job.final_failures() {
         let at = job.given_up_at(attempt);
         let began = job.last_recovery(attempt.end);
@@ -143,17 +215,17 @@ pub(super) fn failures_are_delivered(job: &Job<'_>) -> Verdict {
             .is_some_and(|view| view.history.iter().any(|entry| entry.scheduled == attempt.scheduled));
         let is_unrecorded = job.health[attempt.node].unrecorded.touches(attempt.start, attempt.end)
             && (!job.entries.iter().any(|entry| entry.scheduled == attempt.scheduled) || !is_listed);
-        let has_milder_alert = job.alerts.iter().any(|alert| alert.at >= began && alert.kind != "recovered");
-        let is_superseded =
-            job.failed_deliveries.iter().any(|failed| failed.end >= began) && has_milder_alert;
+        let is_new_spell =
+            |alert: &Alert| alert.kind != "recovered" && job.last_recovery(alert.at) > attempt.end;
+        let recovery = job.alerts.iter().find(|alert| alert.at >= began && alert.kind == "recovered");
+        let is_recovery_unknown = recovery.is_some_and(|alert| alert.at < at && job.is_unrecorded(alert));
+        let is_superseded = job.failed_deliveries.iter().any(|failed| failed.end >= began)
+            && job.alerts.iter().any(is_new_spell);
 
         let exemptions = [
             (Exemption::UNRECORDED, is_unrecorded),
-            (Exemption::DELAYED_ALERT, is_superseded),
-            (
-                Exemption::MUTED_FAILURE,
-                job.alerts.iter().any(|alert| alert.at >= began && alert.kind == "store_up"),
-            ),
+            (Exemption::SUPERSEDED, is_superseded),
+            (Exemption::UNRECORDED_ALERT, is_recovery_unknown),
         ];
         ensure!(
             job.is_excused(at, &exemptions)
@@ -164,7 +236,7 @@ pub(super) fn failures_are_delivered(job: &Job<'_>) -> Verdict {
     Ok(())
 }
 
-pub(super) fn shown_trouble_is_delivered(job: &Job<'_>) -> Verdict {
+pub(super) fn shown_trouble_is_delivered(job: &Inbox<'_>) -> Verdict {
     let is_trouble = |view: &View| matches!(view.state, "overdue" | "failing") && !view.is_running;
 
     for spell in job.views.split(|view| !is_trouble(view)) {
@@ -211,7 +283,7 @@ fn shows_cancelled_restart(view: &View) -> bool {
 }
 
 /// A leader that finds an overdue time missed says so before the next run can hide it.
-pub(super) fn missed_times_are_delivered(job: &Job<'_>) -> Verdict {
+pub(super) fn missed_times_are_delivered(job: &Inbox<'_>) -> Verdict {
     for views in job.views.windows(2) {
         let [before, view] = views else { continue };
         let Some(missed) = view.history.first().filter(|entry| entry.outcome == "missed") else { continue };
@@ -254,7 +326,7 @@ pub(super) fn missed_times_are_delivered(job: &Job<'_>) -> Verdict {
 }
 
 /// Otherwise an incident stays open for a job that works.
-pub(super) fn recoveries_are_delivered(job: &Job<'_>) -> Verdict {
+pub(super) fn recoveries_are_delivered(job: &Inbox<'_>) -> Verdict {
     let own_alerts = job.alerts.iter().filter(|alert| alert.kind != "store_up");
     let Some(last) = own_alerts.clone().next_back() else { return Ok(()) };
 
@@ -287,7 +359,7 @@ pub(super) fn recoveries_are_delivered(job: &Job<'_>) -> Verdict {
     Ok(())
 }
 
-pub(super) fn reminders_come(job: &Job<'_>) -> Verdict {
+pub(super) fn reminders_come(job: &Inbox<'_>) -> Verdict {
     for attempt in job.final_failures().filter(|run| run.has_failed() && job.retry_deadline(run).is_none()) {
         let Some(last) = job.alerts.iter().rfind(|alert| alert.at < attempt.end) else { continue };
         let prompt = attempt.end + PROMPT_ALERT;
@@ -311,89 +383,6 @@ pub(super) fn reminders_come(job: &Job<'_>) -> Verdict {
                 || job.is_excused(attempt.end, &job.alert_exemptions(last.at, prompt)),
             "no reminder follows {attempt:?}"
         );
-    }
-    Ok(())
-}
-
-/// Each duplicate needs a fault of its own.
-pub(super) fn alerts_have_a_reason(job: &Job<'_>) -> Verdict {
-    for (index, alert) in job.alerts.iter().enumerate() {
-        let previous = job.alerts[..index].last();
-        let since = previous.map_or(0, |previous| previous.at - LONGEST_DELIVERY);
-        let previous_kind = previous.map_or("recovered", |previous| &previous.kind);
-
-        let mut settings = job.loads.iter().filter_map(|load| load.settings.as_ref());
-        let may_remind = settings.any(|settings| settings.remind_after.is_some());
-        let is_repeated = previous_kind == alert.kind
-            && (alert.kind == "recovered" || (alert.kind == "failing" && !may_remind));
-
-        // The alert between them may have reached nobody.
-        let has_failed_delivery =
-            job.failed_deliveries.iter().any(|failed| failed.start <= alert.at && since <= failed.end);
-        let exemptions = [
-            (
-                Exemption::UNRECORDED_ALERT,
-                job.is_unrecorded(alert) || previous.is_some_and(|previous| job.is_unrecorded(previous)),
-            ),
-            (Exemption::DELAYED_ALERT, has_failed_delivery),
-            (Exemption::RETIRED, since <= job.retired_at() && job.retired_at() > 0),
-        ];
-        ensure!(
-            !is_repeated
-                || job.is_excused(alert.at, &exemptions)
-                || job.is_excused(alert.at, &job.alert_exemptions(since, alert.at)),
-            "{alert:?} repeats the last alert"
-        );
-
-        // A run is interrupted if its term ends between its claim and the record of its end.
-        let has_failed =
-            job.attempts.iter().any(|run| run.start <= alert.at && run.outcome != Outcome::Succeeded)
-                || job
-                    .entries
-                    .iter()
-                    .any(|entry| entry.outcome == "interrupted" && entry.scheduled <= alert.at + job.skew)
-                || job.loads.iter().any(|load| !job.world.nodes[load.node].missing_programs.is_empty());
-        let is_cut_off = job.terms.iter().any(|term| {
-            let is_faulty = job.health[term.node].unrecorded.touches(term.span.end, term.span.end);
-            term.span.end <= alert.at
-                && (is_faulty
-                    || job
-                        .attempts
-                        .iter()
-                        .any(|run| run.start <= term.span.end && term.span.end <= run.end + LAG))
-        });
-        ensure!(
-            alert.kind != "failing"
-                || has_failed
-                || job.is_excused(
-                    alert.at,
-                    &[
-                        (Exemption::UNRECORDED, is_cut_off),
-                        (Exemption::STORE_FORGOT, job.has_lost_write(0, alert.at))
-                    ]
-                ),
-            "nothing has failed before {alert:?}"
-        );
-    }
-    Ok(())
-}
-
-/// Simba never runs a time that an alert has offered to trigger.
-pub(super) fn advice_is_safe(job: &Job<'_>) -> Verdict {
-    for alert in &job.alerts {
-        let Some((time, says_to_check)) = alert.offer else { continue };
-
-        for run in job.scheduled().filter(|run| run.scheduled == time) {
-            let exemptions = [
-                (Exemption::STORE_FORGOT, job.has_lost_write(time - job.skew, run.start.max(alert.at))),
-                (Exemption::CLOCK_WAS_WRONG, job.clock_of(run.node, alert.at) < time),
-                job.has_come_again(run),
-            ];
-            ensure!(
-                (run.start < alert.at && says_to_check) || job.is_excused(alert.at, &exemptions),
-                "{alert:?} repeats {run:?}"
-            );
-        }
     }
     Ok(())
 }

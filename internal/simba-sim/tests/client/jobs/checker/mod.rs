@@ -8,7 +8,8 @@
 //! | `limits` | runs keep to their locks, slots, `max_running` and time limits |
 //! | `views` | the state and the history tell the truth |
 //! | `account` | so do the list of owed times, `mark-done` and the plan of an edit |
-//! | `alerts` | an alert follows each spell of trouble, only once, and its advice is safe |
+//! | `alerts` | each route hears of each spell of trouble |
+//! | `noise` | an alert is true, comes only once, and its advice is safe |
 //!
 //! `timeline` and `obstacles` work out who led a job, and when nothing kept it from running. A fault excuses
 //! only the node that it hit, and only for as long as it did.
@@ -19,6 +20,7 @@ mod due;
 mod exemptions;
 mod expectation;
 mod limits;
+mod noise;
 mod obstacles;
 mod progress;
 mod spans;
@@ -30,7 +32,7 @@ use std::{cell::RefCell, collections::BTreeMap, time::Duration};
 
 use simba::PlannedInstant;
 
-use self::{exemptions::Exemption, obstacles::Health, timeline::Job};
+use self::{alerts::Inbox, exemptions::Exemption, obstacles::Health, timeline::Job};
 use super::evidence::{self, Evidence};
 
 /// How late a run may be before the views must show it.
@@ -90,13 +92,25 @@ const RULES: &[Rule] = rules![
     account::marks_are_refused_for_a_reason,
     account::plans_come_true,
     account::waits_name_the_retry_ahead,
+];
+
+type InboxRule = (&'static str, fn(&Inbox<'_>) -> Verdict);
+
+/// They hold for each of a job's routes.
+const INBOX_RULES: &[InboxRule] = rules![
     alerts::failures_are_delivered,
     alerts::shown_trouble_is_delivered,
     alerts::missed_times_are_delivered,
     alerts::recoveries_are_delivered,
     alerts::reminders_come,
-    alerts::alerts_have_a_reason,
-    alerts::advice_is_safe,
+    noise::alerts_have_a_reason,
+    noise::each_duplicate_has_a_fault,
+    noise::hung_runs_are_long,
+    noise::overdue_runs_are_late,
+    noise::moving_queues_are_quiet,
+    noise::one_deploy_may_restart_a_delay,
+    noise::summaries_name_affected_jobs,
+    noise::advice_is_safe,
 ];
 
 #[derive(Debug, Default)]
@@ -120,6 +134,15 @@ pub(crate) fn judge(evidence: &Evidence) -> Judgement {
         for (name, rule) in RULES {
             if let Err(text) = rule(&job) {
                 judgement.borrow_mut().violations.push(format!("{name}: {text} ({})", job.name));
+            }
+        }
+
+        for inbox in job.inboxes() {
+            for (name, rule) in INBOX_RULES {
+                if let Err(text) = rule(&inbox) {
+                    let text = format!("{name}: {text} ({} to {})", job.name, inbox.recipient);
+                    judgement.borrow_mut().violations.push(text);
+                }
             }
         }
     }

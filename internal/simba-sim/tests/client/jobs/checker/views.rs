@@ -77,7 +77,7 @@ pub(super) fn every_time_is_accounted_for(job: &Job<'_>) -> Verdict {
         let due = earlier.map(|run| run.end).fold(time, u64::max);
         let shown_from = match attempt {
             Some(run) if !job.health[run.node].unrecorded.touches(run.start, run.end) => run.end,
-            _ => due.saturating_add(GRACE + job.own_delays() + 2 * job.skew),
+            _ => due.saturating_add(job.longest_grace() + job.own_delays() + 2 * job.skew),
         };
         let Some(view) =
             job.views_between(shown_from.saturating_add(LAG), served_at).find(|view| view.state == "ok")
@@ -131,7 +131,7 @@ pub(super) fn given_up_times_are_trouble(job: &Job<'_>) -> Verdict {
                 && run.start < view.at
         });
         let is_repaired = job.repairs().any(|repair| repair.time >= time && repair.began < view.at);
-        let is_overdue = view.at > time + GRACE + LAG;
+        let is_overdue = view.at > time + job.longest_grace() + LAG;
         ensure!(
             !is_overdue || is_served || is_repaired || job.is_paused_between(from, view.at),
             "the job is ok at {}, although {time} was given up",

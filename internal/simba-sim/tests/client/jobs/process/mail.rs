@@ -1,18 +1,28 @@
-//! Delivers the alerts of a process to one recipient, through a mailer that is slow and can break.
+//! Delivers the alerts of a process on routes that are slow, and break together or separately.
 
 use std::sync::Arc;
 
 use simba::{
-    Election, LeaseName,
+    Election,
     schedule::{
         Run,
-        alerts::{Advice, Alerts, Condition, JobAlert, NodeAlert, WatchedJob},
+        alerts::{Advice, Alerts, Condition, JobAlert, NodeAlert, Route, WatchedJob},
     },
 };
 use tokio::{sync::mpsc, time::sleep};
 
 use super::Place;
-use crate::{jobs::evidence::Alert, site::ms};
+use crate::{
+    jobs::{
+        definition::{RECIPIENTS, route_to},
+        evidence::Alert,
+    },
+    site::ms,
+};
+
+fn recipient_of(route: Route) -> usize {
+    (0..RECIPIENTS.len()).find(|recipient| route_to(*recipient) == route).unwrap()
+}
 
 impl Place {
     pub(super) async fn report_job(
@@ -23,20 +33,7 @@ impl Place {
         election: Election,
         mut outcomes: mpsc::UnboundedReceiver<Run>,
     ) {
-        let deliver = async |alert: &JobAlert| {
-            let kind = match alert.change.condition {
-                Condition::Healthy => "recovered",
-                Condition::Failing => "failing",
-                Condition::Overdue => "overdue",
-                Condition::Hung => "hung",
-            };
-
-            let is_delivered = self.mail(&[index]).await;
-            if is_delivered {
-                self.record_alert(index, kind, &alert.advice);
-            }
-            is_delivered
-        };
+        let deliver = async |route, alert: &JobAlert| self.mail_job_alert(index, route, alert).await;
 
         loop {
             tokio::select! {
@@ -48,41 +45,88 @@ impl Place {
         }
     }
 
+    pub(super) async fn report_disabled_job(self, index: usize, alerts: Arc<Alerts>, job: Arc<WatchedJob>) {
+        let deliver = async |route, alert: &JobAlert| {
+            self.scene.note("alert about a disabled job", format_args!("job-{index} from n{}", self.node));
+            self.mail_job_alert(index, route, alert).await
+        };
+
+        loop {
+            sleep(alerts.time_until_check(&job).max(ms(1_000))).await;
+            if self.disabled.lock().unwrap().contains(&index) {
+                let _sending = self.sending.read().await;
+                alerts.check(&job, &deliver).await;
+            }
+        }
+    }
+
     pub(super) async fn report_outages(self, alerts: Arc<Alerts>) {
         loop {
             sleep(ms(1_000)).await;
             alerts.observe(false);
-            alerts.report(false, async |alert| self.mail_node_alert(alert).await).await;
+
+            let _sending = self.sending.read().await;
+            alerts.report(false, async |route, _, alert| self.mail_node_alert(route, alert).await).await;
         }
     }
 
-    /// Returns the jobs whose recipients it has reached.
-    pub(super) async fn mail_node_alert(&self, alert: &NodeAlert) -> Vec<LeaseName> {
-        let names: Vec<_> =
-            self.scene.evidence().jobs.iter().map(|job| LeaseName::new(&job.name).unwrap()).collect();
-        let (event, named) = match alert {
-            NodeAlert::Unreachable(_) => ("unreachable", Vec::new()),
-            NodeAlert::Unreadable(_) => ("unreadable", Vec::new()),
-            NodeAlert::Summary { jobs, .. } => ("summary", jobs.iter().flatten().collect()),
+    async fn mail_job_alert(&self, index: usize, route: Route, alert: &JobAlert) -> bool {
+        let recipient = recipient_of(route);
+        if !self.mail(recipient, &[index]).await {
+            return false;
+        }
+
+        let change = &alert.change;
+        let kind = match change.condition {
+            Condition::Healthy => "recovered",
+            Condition::Failing => "failing",
+            Condition::Overdue => "overdue",
+            Condition::Hung => "hung",
         };
-        let indices: Vec<_> =
-            named.iter().map(|job| names.iter().position(|name| *name == job.name).unwrap()).collect();
+        let run = change.run.as_ref().map(|run| (run.token.get(), run.scheduled.as_millis()));
+        let started = change.run.as_ref().and_then(|run| run.started).map(|time| time.as_millis());
 
-        if !self.mail(&indices).await {
-            return Vec::new();
-        }
-
-        self.scene.note(event, format_args!("n{}", self.node));
-        for (index, job) in indices.into_iter().zip(named) {
-            self.record_alert(index, "store_up", &job.advice);
-        }
-        names
+        let seen = Alert {
+            recipient,
+            run,
+            is_mild: kind == "failing" && !change.is_final_failure,
+            since: (kind == "overdue").then(|| change.since.as_millis()),
+            identity: Some(format!("{kind} {run:?} {started:?} {}", change.covers.as_millis())),
+            ..Alert::default()
+        };
+        self.record_alert(index, kind, &alert.advice, seen);
+        true
     }
 
-    /// Sends a mail about these jobs. It takes a while, so that crashes hit deliveries.
-    async fn mail(&self, jobs: &[usize]) -> bool {
+    pub(super) async fn mail_node_alert(&self, route: Route, alert: &NodeAlert) -> bool {
+        let (event, named, since) = match alert {
+            NodeAlert::Unreachable(_) => ("unreachable", Vec::new(), None),
+            NodeAlert::Unreadable { .. } => ("unreadable", Vec::new(), None),
+            NodeAlert::Summary { jobs, lasted } => {
+                let since = self.scene.now() - u64::try_from(lasted.as_millis()).unwrap();
+                ("summary", jobs.iter().flatten().collect(), Some(since))
+            }
+        };
+        let index_of =
+            |name: &str| self.scene.evidence().jobs.iter().position(|job| job.name == name).unwrap();
+        let indices: Vec<_> = named.iter().map(|job| index_of(job.name.as_str())).collect();
+
+        let recipient = recipient_of(route);
+        if !self.mail(recipient, &indices).await {
+            return false;
+        }
+
+        self.scene.note(event, format_args!("n{} to {recipient}", self.node));
+        for (index, job) in indices.into_iter().zip(named) {
+            self.record_alert(index, "store_up", &job.advice, Alert { recipient, since, ..Alert::default() });
+        }
+        true
+    }
+
+    /// Sends a message about these jobs. It takes a while, so that crashes hit deliveries.
+    async fn mail(&self, recipient: usize, jobs: &[usize]) -> bool {
         let duration = self.scene.site.state().rng.pick(&[50, 50, 2_000, 10_000]);
-        let delivery = self.scene.now()..self.scene.now() + duration;
+        let delivery = (recipient, self.scene.now()..self.scene.now() + duration);
 
         // It counts as failed until it has succeeded, because a crash drops this task.
         for job in jobs {
@@ -92,26 +136,36 @@ impl Place {
 
         let now = self.scene.now();
         let mut evidence = self.scene.evidence();
-        if evidence.nodes[self.node].mailer_faults.iter().any(|span| span.contains(&now)) {
-            self.scene.note("failed mail", format_args!("n{}, jobs {jobs:?}", self.node));
+        let is_down =
+            evidence.recipient_faults.iter().any(|(down, span)| *down == recipient && span.contains(&now));
+        let is_broken = evidence.nodes[self.node].mailer_faults.iter().any(|span| span.contains(&now));
+        if is_broken || (is_down && now < evidence.calm_from) {
+            self.scene.note("failed mail", format_args!("n{} to {recipient}, jobs {jobs:?}", self.node));
             return false;
         }
 
         for job in jobs {
             let failed = &mut evidence.jobs[*job].failed_deliveries;
-            failed.remove(failed.iter().position(|span| *span == delivery).unwrap());
+            failed.remove(failed.iter().position(|other| *other == delivery).unwrap());
         }
         true
     }
 
-    fn record_alert(&self, index: usize, kind: &'static str, advice: &Advice) {
-        self.scene.note(kind, format_args!("job-{index} from n{}, {advice:?}", self.node));
-        let offer = match *advice {
-            Advice::Trigger { at, had_started } => Some((at.as_millis(), had_started)),
-            _ => None,
-        };
+    fn record_alert(&self, index: usize, kind: &'static str, advice: &Advice, mut alert: Alert) {
+        let Alert { recipient, run, since, .. } = alert;
+        self.scene.note(
+            kind,
+            format_args!("job-{index} from n{} to {recipient}, {run:?} {since:?}, {advice:?}", self.node),
+        );
 
-        let alert = Alert { at: self.scene.now(), node: self.node, kind: kind.to_owned(), offer };
+        alert.at = self.scene.now();
+        alert.node = self.node;
+        alert.kind = kind.to_owned();
+        match advice {
+            Advice::Trigger { at, had_started } => alert.offer = Some((at.as_millis(), *had_started)),
+            Advice::Waits(waiting) => alert.wait = Some((waiting.since.as_millis(), waiting.lock.is_some())),
+            _ => {}
+        }
         self.scene.evidence().jobs[index].alerts.push(alert);
     }
 }

@@ -3,14 +3,20 @@
 mod mail;
 mod work;
 
-use std::{collections::BTreeMap, sync::Arc};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::{Arc, Mutex},
+};
 
 use simba::{
     Election, Simba, Task, TermEvent,
-    schedule::{Run, alerts::Alerts},
+    schedule::{
+        Run,
+        alerts::{Alerts, Rules},
+    },
 };
 use tokio::{
-    sync::mpsc,
+    sync::{RwLock, mpsc},
     task::{JoinSet, spawn_local},
 };
 
@@ -27,6 +33,10 @@ struct Place {
     scene: Scene,
     host: usize,
     node: usize,
+    /// Held for reading by the tasks that send alerts beside the started jobs. A stop waits for them.
+    sending: Arc<RwLock<()>>,
+    /// The jobs that it has disabled.
+    disabled: Arc<Mutex<BTreeSet<usize>>>,
 }
 
 pub(super) struct Process {
@@ -34,6 +44,8 @@ pub(super) struct Process {
     pub(super) simba: Simba,
     alerts: Arc<Alerts>,
     jobs: BTreeMap<usize, (Election, mpsc::UnboundedSender<Run>)>,
+    /// The jobs that have a task for the times at which they are disabled.
+    watched: BTreeSet<usize>,
     reporters: JoinSet<()>,
     watchers: JoinSet<()>,
 }
@@ -57,10 +69,19 @@ impl Process {
         let alerts = Arc::new(Alerts::new(Arc::<HostClock>::clone(clock), scene.timing));
         alerts.connected(&simba);
 
-        let place = Place { scene: scene.clone(), host, node };
+        let place =
+            Place { scene: scene.clone(), host, node, sending: Arc::default(), disabled: Arc::default() };
         let mut watchers = JoinSet::new();
         watchers.spawn_local(place.run(place.clone().report_outages(Arc::clone(&alerts))));
-        Self { place, simba, alerts, jobs: BTreeMap::new(), reporters: JoinSet::new(), watchers }
+        Self {
+            place,
+            simba,
+            alerts,
+            jobs: BTreeMap::new(),
+            watched: BTreeSet::new(),
+            reporters: JoinSet::new(),
+            watchers,
+        }
     }
 
     pub(super) const fn node(&self) -> usize {
@@ -93,7 +114,8 @@ impl Process {
         let load = self.place.record_load(index, Some(job));
         let state = (self.place.clone(), Arc::new(job.clone()));
         let work = move |tick, (place, job): (Place, Arc<Definition>)| place.work(index, load, job, tick);
-        let watched = self.alerts.watch(&job.name, job.rules());
+        let watched = self.alerts.watch(&job.name, job.rules(), job.routes());
+        self.place.disabled.lock().unwrap().remove(&index);
         if let Some((election, _)) = started {
             return schedule.replace(election, state, work).unwrap();
         }
@@ -111,7 +133,15 @@ impl Process {
     pub(super) fn switch_off(&mut self, index: usize, job: &Definition) -> Option<Election> {
         self.place.record_load(index, None);
         self.simba.local_schedule(&job.name).switch_off();
-        self.alerts.retain(|name| *name != job.name);
+
+        let rules = Rules { is_disabled: true, remind_after: None, ..job.rules() };
+        let watched = self.alerts.watch(&job.name, rules, job.routes());
+        self.place.disabled.lock().unwrap().insert(index);
+        if self.watched.insert(index) {
+            let watcher = self.place.clone().report_disabled_job(index, Arc::clone(&self.alerts), watched);
+            self.watchers.spawn_local(self.place.run(watcher));
+        }
+
         self.jobs.remove(&index).map(|(election, _)| election)
     }
 
@@ -145,8 +175,11 @@ impl Process {
         }
         self.reporters.join_all().await;
 
+        let _idle = self.place.sending.write().await;
         self.watchers.shutdown().await;
-        self.alerts.report(true, async |alert| self.place.mail_node_alert(alert).await).await;
+        self.alerts
+            .report(true, async |route, _, alert| self.place.mail_node_alert(route, alert).await)
+            .await;
         self.simba.close().await;
     }
 }

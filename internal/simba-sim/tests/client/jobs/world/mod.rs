@@ -16,8 +16,8 @@ use tokio::{
 use self::faults::{FAULTS, HostFaults, RARER_FAULTS};
 use super::{
     checker::judge,
-    definition::{Definition, Slots},
-    evidence::{Evidence, JobEvidence, NodeEvidence, View},
+    definition::{Definition, RECIPIENTS, Slots, side_stream},
+    evidence::{Evidence, JobEvidence, NodeEvidence, Span, View},
     process::Process,
     scene::{HostClock, Scene},
 };
@@ -28,8 +28,9 @@ use crate::{
 
 /// How long operators and faults interfere at most.
 const BUSY: u64 = 420_000;
-/// How long everything works afterwards. A node checks each job at least every five minutes.
-const CALM: u64 = 330_000;
+/// How long everything works afterwards. A node checks each job at least every five minutes, and leaves an
+/// alert to a dead sender for one more.
+const CALM: u64 = 390_000;
 const VIEW_INTERVAL: u64 = 10_000;
 
 const OPERATIONS: &[&str] = &[
@@ -122,11 +123,18 @@ impl World {
         let jobs: Vec<_> = (0..job_count).map(|number| Definition::draw(&mut rng, number, slots)).collect();
         let hosts = draw_hosts(&mut rng, site, &jobs);
 
-        let named = |job: &Definition| JobEvidence { name: job.name.to_string(), ..JobEvidence::default() };
+        let named = |job: &Definition| JobEvidence {
+            name: job.name.to_string(),
+            recipients: job.recipients.clone(),
+            ..JobEvidence::default()
+        };
+        let recipient_faults = draw_recipient_faults(&mut side_stream(&rng));
+        let mailer_time = recipient_faults.iter().map(|(_, span)| span.end - span.start).sum();
         let evidence = Evidence {
             jobs: jobs.iter().map(named).collect(),
             // The operator's node runs no job.
             nodes: vec![NodeEvidence::default()],
+            recipient_faults,
             calm_from: u64::MAX,
             lease,
             renew: RENEW,
@@ -139,7 +147,7 @@ impl World {
             scene.note("job", format_args!("{}, lease {lease}, {:?}", job.name, job.interrupt));
         }
         let tasks = JoinSet::new();
-        Self { scene, rng, lease, slots, operator, jobs, hosts, troubled_until: 0, mailer_time: 0, tasks }
+        Self { scene, rng, lease, slots, operator, jobs, hosts, troubled_until: 0, mailer_time, tasks }
     }
 
     async fn run(mut self) {
@@ -309,6 +317,16 @@ impl World {
             state.violate(judgement.violations.join("\n    "));
         }
     }
+}
+
+/// In some worlds a pager or a mailbox is down for a while, unless the calm comes first.
+fn draw_recipient_faults(rng: &mut Rng) -> Vec<(usize, Span)> {
+    let count = rng.pick(&[0, 0, 1, 1, 2]);
+    let draw = |_| {
+        let start = WALL + rng.below(BUSY / 2);
+        (rng.index(RECIPIENTS.len()), start..start + rng.between(20_000, 200_000))
+    };
+    (0..count).map(draw).collect()
 }
 
 /// In some worlds the hosts have different jobs, and in some their clocks differ.

@@ -1,0 +1,127 @@
+//! Which alerts of a job each of its routes still needs.
+
+use std::collections::BTreeSet;
+
+use serde::{Deserialize, Serialize};
+
+use super::{change::Change, route::Route};
+
+/// The alerts of a job's last spell of trouble: at most a final failure, the latest milder trouble, and the
+/// recovery. They stay while the trouble lasts, because another host may have another route.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub(super) struct Deliveries {
+    /// Oldest first.
+    alerts: Vec<Entry>,
+    /// The routes that may have heard of trouble, and so need a recovery. A line in a summary needs none.
+    open: BTreeSet<String>,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+struct Entry {
+    change: Change,
+    /// The names of the routes that have delivered it.
+    reached: BTreeSet<String>,
+}
+
+impl Deliveries {
+    /// What version 0.1.4 has recorded. It counts an alert as delivered once any route has it.
+    pub(super) fn of_undelivered(changes: Vec<Change>, open: &[Route]) -> Self {
+        let alerts = changes.into_iter().map(|change| Entry { change, reached: BTreeSet::new() });
+        Self { alerts: alerts.collect(), open: open.iter().map(|route| route.name.to_owned()).collect() }
+    }
+
+    /// The alerts that have reached nobody.
+    pub(super) fn undelivered(&self) -> impl Iterator<Item = &Change> {
+        self.alerts.iter().filter(|entry| entry.reached.is_empty()).map(|entry| &entry.change)
+    }
+
+    pub(super) fn is_empty(&self) -> bool {
+        self.alerts.is_empty()
+    }
+
+    /// Whether any route waits for a recovery.
+    pub(super) fn is_open(&self) -> bool {
+        !self.open.is_empty()
+    }
+
+    fn recovery(&self) -> Option<&Entry> {
+        self.alerts.last().filter(|entry| !entry.change.is_trouble())
+    }
+
+    fn has_unheard_trouble(&self) -> bool {
+        self.undelivered().any(Change::is_trouble)
+    }
+
+    /// The alerts that this route needs, in their order.
+    pub(super) fn owed(&self, route: Route) -> impl Iterator<Item = &Change> {
+        let is_concerned =
+            self.recovery().is_none() || self.open.contains(route.name) || self.has_unheard_trouble();
+        let owed =
+            self.alerts.iter().filter(move |entry| is_concerned && !entry.reached.contains(route.name));
+        owed.map(|entry| &entry.change)
+    }
+
+    pub(super) fn add(&mut self, change: Change) {
+        if change.is_trouble() {
+            // New trouble replaces the old, but nothing milder replaces a failure that a route may lack.
+            let is_new_spell = self.recovery().is_some();
+            self.alerts.retain(|entry| {
+                let is_graver = entry.change.is_final_failure && !change.is_final_failure;
+                is_graver && (!is_new_spell || entry.reached.is_empty())
+            });
+        } else {
+            // A summary may have called this very run lost.
+            let mistaken = self
+                .alerts
+                .iter()
+                .filter(|entry| entry.change.position.is_same_run(change.position) && entry.change.is_lost());
+            self.open.extend(mistaken.flat_map(|entry| entry.reached.iter().cloned()));
+        }
+
+        self.alerts.push(Entry { change, reached: BTreeSet::new() });
+        self.close();
+    }
+
+    /// Notes that a route is about to get alerts of their own. It may deliver them, and still seem to fail.
+    pub(super) fn open(&mut self, route: Route) {
+        self.open.insert(route.name.to_owned());
+    }
+
+    pub(super) fn delivered(&mut self, route: Route, changes: &[Change]) {
+        for entry in &mut self.alerts {
+            if changes.iter().any(|change| change.is(&entry.change)) {
+                entry.reached.insert(route.name.to_owned());
+            }
+        }
+        self.close();
+    }
+
+    /// Gives a route up, if the job has recovered and another route has said so.
+    pub(super) fn give_up(&mut self, route: Route) {
+        if self.recovery().is_some_and(|recovery| !recovery.reached.is_empty()) {
+            self.open.remove(route.name);
+            self.close();
+        }
+    }
+
+    /// Adds what another copy of the record knows.
+    pub(super) fn learn(&mut self, other: &Self) {
+        self.open.extend(other.open.iter().cloned());
+        for entry in &mut self.alerts {
+            let same = other.alerts.iter().filter(|known| known.change.is(&entry.change));
+            entry.reached.extend(same.flat_map(|known| known.reached.iter().cloned()));
+        }
+        self.close();
+    }
+
+    /// Forgets a spell of trouble once nobody waits for its recovery.
+    fn close(&mut self) {
+        let Some(reached) = self.recovery().map(|recovery| recovery.reached.clone()) else { return };
+
+        self.open.retain(|route| !reached.contains(route));
+        if self.open.is_empty() && !self.has_unheard_trouble() {
+            self.alerts.clear();
+        }
+    }
+}

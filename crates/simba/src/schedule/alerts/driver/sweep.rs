@@ -1,0 +1,85 @@
+//! A check costs eight calls, and nearly always finds nothing. A sweep finds that for a whole batch of jobs
+//! with four. It sends nothing: a job with any news keeps its own check.
+
+use std::{collections::BTreeMap, sync::Arc};
+
+use simba_backend::{FencingToken, Record};
+
+use super::{ALERT, Alerts, WatchedJob};
+use crate::{
+    client::Inspector,
+    error::Error,
+    schedule::alerts::{
+        job::{CHECK_INTERVAL, Occasion},
+        record::AlertRecord,
+    },
+    wait::lock,
+};
+
+impl Alerts {
+    /// Covers the quiet jobs whose checks are due soon, unless a recent sweep has.
+    pub(super) async fn sweep(&self) {
+        let due_at = self.clock.now();
+        let mut swept_at = self.swept_at.lock().await;
+        if swept_at.is_some_and(|at| due_at.saturating_since(at) < CHECK_INTERVAL / 2) {
+            return;
+        }
+        let Some(store) = self.store().filter(|store| store.record_batch() > 1) else { return };
+        *swept_at = Some(self.clock.now());
+
+        let mut jobs: Vec<_> = lock(&self.jobs).values().cloned().collect();
+        jobs.retain(|job| self.time_until_check(job) < CHECK_INTERVAL && lock(&job.state).is_quiet());
+
+        for batch in jobs.chunks(store.record_batch()) {
+            // The checks of the jobs report the failure.
+            let Ok(()) = Box::pin(self.sweep_batch(&store, batch)).await else { break };
+        }
+    }
+
+    async fn sweep_batch(&self, store: &Inspector, jobs: &[Arc<WatchedJob>]) -> Result<(), Error> {
+        let moment = self.moment(Occasion::Timer);
+        let terms: BTreeMap<_, _> =
+            jobs.iter().filter_map(|job| Some((job.name.clone(), self.leader(job)?))).collect();
+
+        let idle = store.idle_schedules(&terms).await?;
+        let names: Vec<_> = idle.iter().map(|found| found.name.clone()).collect();
+        let records = store.records_of(ALERT, &names).await?;
+
+        for found in idle {
+            let Some(job) = jobs.iter().find(|job| job.name == found.name) else { continue };
+            let found = self.with_unsaved_runs(found);
+            let view = self.view(job, &found, moment.wall);
+            let routes = lock(&job.state).routes.clone();
+
+            let mut record = AlertRecord::parse(records.get(&job.name), &routes);
+            if !record.has_begun() {
+                let begin = |stored: Option<&Record>| {
+                    record = AlertRecord::parse(stored, &routes);
+                    let is_new = !record.has_begun();
+                    lock(&job.state).begin(&mut record, &view, moment.now);
+                    if is_new { record.to_text() } else { None }
+                };
+                store.update_record(ALERT, &job.name, None, begin).await?;
+            }
+
+            // A job that is sending has a newer record.
+            let Ok(_sending) = job.sending.try_lock() else { continue };
+
+            // A term that has begun since the read needs its own check.
+            let own_term = self.term(job).filter(|own| *own == terms[&job.name]);
+            let mut state = lock(&job.state);
+            if state.has_no_news(&record, &view, moment) {
+                state.set_record(record, None, true, moment.now);
+                state.checked(Some(&view), own_term, moment.now);
+            }
+        }
+        Ok(())
+    }
+
+    /// This node's term, or else the one that has refused its last attempt. A disabled job makes none.
+    fn leader(&self, job: &WatchedJob) -> Option<FencingToken> {
+        let Some(started) = self.started(job) else { return lock(&job.state).leader };
+        let holder = started.context.contender.get()?.holder().borrow().token;
+        self.term(job).or(holder)
+    }
+}

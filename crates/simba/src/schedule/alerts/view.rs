@@ -1,0 +1,163 @@
+//! What a node knows about a job at one time.
+//!
+//! A standby may have other settings than the leader, and another clock. So a view takes both from the
+//! leader's records wherever it can.
+
+use std::time::Duration;
+
+use simba_backend::PlannedInstant;
+use simba_core::schedule::{Calendar, History, RecordedPlan, Run, RunOutcome};
+use simba_schedule::When;
+
+use super::{change::Position, job::Rules};
+use crate::{
+    clock::millis,
+    job_status::{GRACE, Status, end, later},
+    schedule::ScheduleRecord,
+};
+
+pub(super) struct View<'a> {
+    /// Oldest first, without skipped times.
+    runs: Vec<(Position, &'a Run)>,
+    pub(super) plan: Option<&'a RecordedPlan>,
+    pub(super) when: Option<&'a When>,
+    /// `None` if the runs are from this node's memory.
+    pub(super) stored: Option<(&'a ScheduleRecord, Status)>,
+    pub(super) at: PlannedInstant,
+}
+
+impl<'a> View<'a> {
+    /// The history up to a run that has just ended on this node.
+    pub(super) fn of_outcome(
+        history: &'a History,
+        when: Option<&'a When>,
+        outcome: &'a Run,
+        at: PlannedInstant,
+    ) -> Self {
+        let key = |run: &Run| (run.token, run.scheduled, run.started);
+        let before = history.runs.iter().rev().take_while(|run| key(run) != key(outcome));
+        Self { runs: in_order(before.chain([outcome])), plan: history.plan.as_ref(), when, stored: None, at }
+    }
+
+    /// `wall` is this node's clock, and `leads` says whether it leads the job.
+    pub(super) fn of_store(
+        job: &'a ScheduleRecord,
+        renew: Duration,
+        leads: bool,
+        wall: PlannedInstant,
+    ) -> Self {
+        let plan = job.history.plan.as_ref();
+        // The run of a dead leader is listed until its lease expires.
+        let leader = job.leader.as_ref().filter(|leader| leader.renewed_ago <= renew * 2);
+
+        // The store measures the term, which tells a standby what the leader's clock shows.
+        let mut at = wall;
+        if !leads
+            && job.is_recorded_by_leader()
+            && let Some((leader, elected)) = leader.zip(plan.and_then(|plan| plan.elected))
+        {
+            at = later(elected, leader.held_for).map_or(wall, |leader_time| leader_time.min(wall));
+        }
+
+        let mut status = job.status(at);
+        status.is_hung &= leader.is_some();
+
+        let runs = in_order(job.history.runs.iter().rev());
+        Self { runs, plan, when: job.when.as_ref(), stored: Some((job, status)), at }
+    }
+
+    /// The order of the history counts while it has that run, because a leader's clock may have been set
+    /// back.
+    pub(super) fn runs_after(&self, known: Position) -> impl Iterator<Item = &(Position, &'a Run)> {
+        let found = self.runs.iter().rposition(|(position, _)| position.is_same_run(known));
+        let was_ahead = known.started_ms > self.at.as_millis() + millis(GRACE);
+
+        let runs = self.runs.iter().enumerate().filter(move |(index, (position, _))| match found {
+            Some(found) if found != *index => *index > found,
+            None if was_ahead => position.token >= known.token,
+            _ => *position > known,
+        });
+        runs.map(|(_, run)| run)
+    }
+
+    pub(super) fn last_position(&self, is_meant: impl Fn(&Run) -> bool) -> Position {
+        let runs = self.runs.iter().filter(|(_, run)| is_meant(run));
+        runs.map(|(position, _)| *position).next_back().unwrap_or_default()
+    }
+
+    /// The run that seems to hang.
+    pub(super) fn hung_run(&self) -> Option<&(Position, &'a Run)> {
+        let (_, status) = self.stored?;
+        self.runs.iter().rfind(|(_, run)| status.is_hung && run.outcome == RunOutcome::Running)
+    }
+
+    /// Whether an interrupted run has restarted, or is expected to.
+    pub(super) fn restarts(&self, run: &Run, rules: Rules) -> bool {
+        if run.outcome != RunOutcome::Interrupted || run.manual {
+            return false;
+        }
+
+        let is_restart = |later: &Run| later.scheduled == run.scheduled && later.attempt > run.attempt;
+        let is_given_up = self.plan.is_some_and(|plan| plan.gave_up == Some(run.token));
+        let is_wanted = self.plan.and_then(|plan| plan.restarts).unwrap_or(rules.restarts);
+        self.runs.iter().any(|(_, later)| is_restart(later)) || (is_wanted && !is_given_up)
+    }
+
+    /// A run for a past time is a recovery only if it leaves nothing owed.
+    pub(super) fn is_recovery(&self, run: &Run) -> bool {
+        let is_clear =
+            self.stored.is_some_and(|(_, status)| status.failures == 0 && status.overdue.is_zero());
+        run.outcome == RunOutcome::Succeeded && (!run.backfill || is_clear)
+    }
+
+    /// The latest scheduled times, if they were missed and no run has made up for them.
+    pub(super) fn missed_times(&self) -> Option<&'a Run> {
+        let (job, status) = self.stored?;
+        let latest = job.history.runs.iter().find(|run| !run.manual && run.outcome != RunOutcome::Paused)?;
+
+        let is_owed = job.history.failing_since.is_some() && !status.overdue.is_zero();
+        (latest.outcome == RunOutcome::Missed && is_owed).then_some(latest)
+    }
+
+    /// Whether the latest scheduled time was interrupted or missed since this time, and lacks a success.
+    pub(super) fn has_lost_run_since(&self, time: PlannedInstant) -> bool {
+        let Some((job, _)) = self.stored else { return false };
+        let Some(run) = job.history.runs.iter().find(|run| !run.manual) else { return false };
+
+        let is_lost = matches!(run.outcome, RunOutcome::Interrupted | RunOutcome::Missed);
+        is_lost && job.history.failing_since.is_some() && end(run).max(run.last_time()) >= time
+    }
+
+    /// The latest scheduled time up to this one. Under a fixed delay, any time counts.
+    pub(super) fn last_time_until(&self, time: PlannedInstant) -> PlannedInstant {
+        self.when.and_then(|when| when.last_until(time)).unwrap_or(time)
+    }
+
+    /// Whether an operator has switched the job off on the node that has led it last.
+    pub(super) fn is_switched_off(&self) -> bool {
+        let Some((job, _)) = self.stored else { return false };
+        let last_leader = self.plan.and_then(|plan| plan.node.as_ref());
+        last_leader.is_some_and(|node| job.history.is_switched_off(node))
+    }
+}
+
+fn in_order<'a>(runs: impl Iterator<Item = &'a Run>) -> Vec<(Position, &'a Run)> {
+    let mut ordered: Vec<(Position, &Run)> = Vec::new();
+    for run in runs.filter(|run| !run.outcome.is_skipped()) {
+        // The ledger knows no start, and a late run starts long after its scheduled time.
+        let earliest = ordered.last().map_or(0, |(previous, _)| previous.started_ms + 1);
+        let assumed_start = run.scheduled.as_millis().max(earliest);
+
+        let position = Position {
+            token: run.token.get(),
+            started_ms: run.started.map_or(assumed_start, PlannedInstant::as_millis),
+            stage: match run.outcome {
+                RunOutcome::Running => 0,
+                RunOutcome::Succeeded => 2,
+                _ => 1,
+            },
+        };
+        ordered.push((position, run));
+    }
+    ordered
+}

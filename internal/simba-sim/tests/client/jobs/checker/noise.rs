@@ -1,0 +1,279 @@
+//! An alert is true, comes only once, and its advice is safe.
+
+use super::{
+    Exemption, GRACE, LAG, Verdict,
+    alerts::{Inbox, LONGEST_DELIVERY},
+    ensure,
+    evidence::{Alert, Attempt, Outcome},
+    millis,
+};
+
+/// No shorter run hangs.
+const SHORTEST_HANG: u64 = 15_000;
+
+impl Inbox<'_> {
+    fn of_kind(&self, kind: &str) -> impl Iterator<Item = &Alert> {
+        self.alerts.iter().filter(move |alert| alert.kind == kind)
+    }
+
+    /// Why the records may have looked worse in this span than the job was. A standby's clock excuses nothing
+    /// while the job has a leader that works.
+    fn illusions(&self, from: u64, to: u64) -> [(Exemption, bool); 4] {
+        let is_wrong = |node: usize| self.world.nodes[node].clock.iter().any(|(_, ahead)| *ahead != 0);
+        let is_led = self.terms.iter().any(|term| term.span.start + LAG <= from && to <= term.span.end);
+        let has_wrong_clock = self.reigns_between(0, to).any(|reign| is_wrong(reign.term.node)) || !is_led;
+
+        // A summary names a job that is only seconds late. If it does not arrive, the job says so itself.
+        let is_disturbed = |node: usize| self.health[node].disturbed.touches(from - GRACE, to);
+        let is_cut_short = self.has_failed_delivery(from, to)
+            || self.loads.iter().any(|load| self.health[load.node].unrecorded.touches(from, to));
+        let has_failed_summary = is_cut_short && self.loads.iter().any(|load| is_disturbed(load.node));
+        [
+            (Exemption::UNRECORDED, self.has_faulty_leader(from, to)),
+            (Exemption::STORE_FORGOT, self.has_lost_write(from - GRACE, to)),
+            (Exemption::CLOCK_WAS_WRONG, self.skew > 0 && has_wrong_clock),
+            (Exemption::AFTER_OUTAGE, has_failed_summary),
+        ]
+    }
+
+    fn has_failed_delivery(&self, from: u64, to: u64) -> bool {
+        self.failed_deliveries.iter().any(|failed| failed.start <= to && from <= failed.end)
+    }
+
+    /// Whether this alert may be a late copy, whose advice is much younger than its news.
+    fn may_be_late(&self, from: u64, alert: &Alert) -> bool {
+        let has_crashed = |node: usize| self.health[node].unrecorded.touches(from, alert.at);
+        self.has_failed_delivery(from, alert.at) || self.loads.iter().any(|load| has_crashed(load.node))
+    }
+}
+
+/// Each copy of an alert after the first needs a crash or a lost write of its own.
+pub(super) fn each_duplicate_has_a_fault(job: &Inbox<'_>) -> Verdict {
+    for alert in job.alerts.iter().filter(|alert| alert.identity.is_some()) {
+        let copies: Vec<_> =
+            job.alerts.iter().filter(|copy| copy.identity == alert.identity && copy.at <= alert.at).collect();
+        let [first, _, ..] = copies[..] else { continue };
+
+        let unrecorded = copies.iter().filter(|copy| job.is_unrecorded(copy)).count();
+        let lost =
+            job.lost_writes.iter().filter(|lost| lost.start <= alert.at && first.at - GRACE <= lost.end);
+        let exemptions = [
+            (Exemption::UNRECORDED_ALERT, copies.len() - 1 <= unrecorded),
+            (Exemption::STORE_FORGOT, copies.len() - 1 <= unrecorded + lost.count()),
+        ];
+        ensure!(job.is_excused(alert.at, &exemptions), "{alert:?} comes {} times", copies.len());
+    }
+    Ok(())
+}
+
+/// A run within its time limit does not hang.
+pub(super) fn hung_runs_are_long(job: &Inbox<'_>) -> Verdict {
+    for alert in job.of_kind("hung") {
+        let is_named = |run: &&Attempt| alert.run == Some((run.token, run.scheduled)) && run.start < alert.at;
+        let attempts: Vec<_> = job.attempts.iter().filter(is_named).collect();
+        let Some(first) = attempts.first() else { continue };
+
+        let is_long = attempts.iter().any(|run| {
+            let least =
+                job.settings_of(run).options.timeout.map_or(SHORTEST_HANG, |limit| millis(limit) + GRACE);
+            run.end.min(alert.at) + LAG >= run.start + least
+        });
+        ensure!(
+            is_long || job.is_excused(alert.at, &job.illusions(first.start, alert.at)),
+            "{alert:?} is about {attempts:?}"
+        );
+    }
+    Ok(())
+}
+
+pub(super) fn overdue_runs_are_late(job: &Inbox<'_>) -> Verdict {
+    let grace = job.graces().fold(GRACE, u64::min);
+
+    for alert in job.of_kind("overdue") {
+        let Some(due) = alert.since else { continue };
+        let is_on_time = job.scheduled().any(|run| {
+            run.outcome == Outcome::Succeeded && run.scheduled == due && run.start + LAG < due + grace
+        });
+
+        let is_late = alert.at + job.world.precision >= due + grace && !is_on_time;
+        ensure!(
+            is_late
+                || job.is_excused(alert.at, &job.illusions(due.min(alert.at - LONGEST_DELIVERY), alert.at)),
+            "{alert:?} is about a run that was not late"
+        );
+    }
+    Ok(())
+}
+
+/// A run is not overdue within a minute of the end of a run that it has waited for.
+pub(super) fn moving_queues_are_quiet(job: &Inbox<'_>) -> Verdict {
+    for alert in job.of_kind("overdue") {
+        let Some((since, is_for_lock)) = alert.wait else { continue };
+        let Some(reign) = job.reigns_between(alert.at, alert.at).last() else { continue };
+        let options = &reign.settings.options;
+        let node = reign.term.node;
+
+        // A run that needs both a lock and a place changes between two lines.
+        let has_one_line =
+            if is_for_lock { job.world.nodes[node].limits.is_empty() } else { options.lock.is_none() };
+        if options.overdue_after.is_some() || !has_one_line {
+            continue;
+        }
+
+        let recently =
+            (alert.at - GRACE + LAG).max(since + LAG)..alert.at - LONGEST_DELIVERY - job.world.renew - LAG;
+        let mut ahead = job.world.jobs.iter().flat_map(|other| {
+            let is_in_line =
+                move |run: &&Attempt| !is_for_lock || other.settings_of(run).options.lock == options.lock;
+            other.attempts.iter().filter(is_in_line)
+        });
+        let has_moved = ahead
+            .any(|run| run.node == node && run.outcome != Outcome::Stopped && recently.contains(&run.end));
+
+        ensure!(
+            !has_moved
+                || job.is_excused(alert.at, &job.illusions(since.min(alert.at), alert.at))
+                || job.is_excused(
+                    alert.at,
+                    &[(Exemption::DELAYED_ALERT, job.may_be_late(alert.since.unwrap_or(0), alert))]
+                ),
+            "{alert:?} is about a queue that moves"
+        );
+    }
+    Ok(())
+}
+
+pub(super) fn one_deploy_may_restart_a_delay(job: &Inbox<'_>) -> Verdict {
+    for alert in job.of_kind("overdue") {
+        let Some(last) = job.attempts.iter().rfind(|run| run.start < alert.at) else { continue };
+        let reigns: Vec<_> = job.reigns_between(last.start, alert.at).collect();
+        let [before, after] = reigns[..] else { continue };
+        let Some(delay) = after.settings.when.delay().map(millis) else { continue };
+
+        let is_deploy = before.term.token != after.term.token
+            && before.expression == after.expression
+            && (last.end..last.end.saturating_add(delay)).contains(&after.span.start);
+        let is_restarted = !after.settings.may_move() && after.settings.options.initial_delay.is_none();
+        if last.outcome != Outcome::Succeeded || !is_deploy || !is_restarted || alert.since < Some(last.end) {
+            continue;
+        }
+
+        ensure!(
+            alert.since >= Some(after.span.start + delay - LAG)
+                || job.is_excused(alert.at, &job.illusions(last.start, alert.at)),
+            "{alert:?} ignores that the delay began again at {}",
+            after.span.start
+        );
+    }
+    Ok(())
+}
+
+/// A job whose last time came long before an outage, and was not interrupted, has not suffered from it.
+pub(super) fn summaries_name_affected_jobs(job: &Inbox<'_>) -> Verdict {
+    for alert in job.of_kind("store_up") {
+        let Some(began) = alert.since else { continue };
+        let from = began - 2 * GRACE - job.own_delays() - 2 * job.skew;
+
+        let was_due = job
+            .reigns
+            .iter()
+            .any(|reign| reign.settings.next_after(from).is_none_or(|time| time <= alert.at + job.skew));
+        let was_interrupted = job.entries.iter().any(|entry| entry.outcome == "interrupted")
+            || job.attempts.iter().any(|run| run.outcome == Outcome::Stopped || run.end >= from);
+        ensure!(
+            was_due || was_interrupted || job.is_paused_between(from, alert.at),
+            "{alert:?} names an unaffected job"
+        );
+    }
+    Ok(())
+}
+
+/// A spell of trouble has one alert about its final failures, and one about its end.
+pub(super) fn alerts_have_a_reason(job: &Inbox<'_>) -> Verdict {
+    for (index, alert) in job.alerts.iter().enumerate() {
+        ensure!(job.recipients.contains(&alert.recipient), "{alert:?} has reached another team");
+
+        let previous = job.alerts[..index].last();
+        let since = previous.map_or(0, |previous| previous.at - LONGEST_DELIVERY);
+        let previous_kind = previous.map_or("recovered", |previous| &previous.kind);
+
+        let mut settings = job.loads.iter().filter_map(|load| load.settings.as_ref());
+        let may_remind = settings.any(|settings| settings.remind_after.is_some());
+        let is_graver = previous.is_some_and(|previous| previous.is_mild) && !alert.is_mild;
+        let is_repeated = previous_kind == alert.kind
+            && (alert.kind == "recovered" || (alert.kind == "failing" && !may_remind && !is_graver));
+
+        // The alert between them may have reached nobody.
+        let has_failed_delivery = job.has_failed_delivery(since, alert.at);
+        let exemptions = [
+            (
+                Exemption::UNRECORDED_ALERT,
+                job.is_unrecorded(alert) || previous.is_some_and(|previous| job.is_unrecorded(previous)),
+            ),
+            (Exemption::DELAYED_ALERT, has_failed_delivery),
+            (Exemption::RETIRED, since <= job.retired_at() && job.retired_at() > 0),
+        ];
+        ensure!(
+            !is_repeated
+                || job.is_excused(alert.at, &exemptions)
+                || job.is_excused(alert.at, &job.alert_exemptions(since, alert.at)),
+            "{alert:?} repeats the last alert"
+        );
+
+        // A run is interrupted if its term ends between its claim and the record of its end.
+        let has_failed =
+            job.attempts.iter().any(|run| run.start <= alert.at && run.outcome != Outcome::Succeeded)
+                || job
+                    .entries
+                    .iter()
+                    .any(|entry| entry.outcome == "interrupted" && entry.scheduled <= alert.at + job.skew)
+                || job.loads.iter().any(|load| !job.world.nodes[load.node].missing_programs.is_empty());
+        let has_lost_trigger = job.triggers.iter().any(|trigger| {
+            let taken = trigger.command.start..trigger.command.end.min(alert.at);
+            trigger.has_started != Some(false) && job.terms.iter().any(|term| taken.contains(&term.span.end))
+        });
+        let is_cut_off = job.terms.iter().any(|term| {
+            let is_faulty = job.health[term.node].unrecorded.touches(term.span.end, term.span.end);
+            term.span.end <= alert.at
+                && (is_faulty
+                    || job
+                        .attempts
+                        .iter()
+                        .any(|run| run.start <= term.span.end && term.span.end <= run.end + LAG))
+        });
+        ensure!(
+            alert.kind != "failing"
+                || has_failed
+                || job.is_excused(
+                    alert.at,
+                    &[
+                        (Exemption::UNRECORDED, is_cut_off),
+                        (Exemption::TAKEN_AND_LOST, has_lost_trigger),
+                        (Exemption::STORE_FORGOT, job.has_lost_write(0, alert.at))
+                    ]
+                ),
+            "nothing has failed before {alert:?}"
+        );
+    }
+    Ok(())
+}
+
+/// Simba never runs a time that an alert has offered to trigger.
+pub(super) fn advice_is_safe(job: &Inbox<'_>) -> Verdict {
+    for alert in &job.alerts {
+        let Some((time, says_to_check)) = alert.offer else { continue };
+
+        for run in job.scheduled().filter(|run| run.scheduled == time) {
+            let exemptions = [
+                (Exemption::STORE_FORGOT, job.has_lost_write(time - job.skew, run.start.max(alert.at))),
+                (Exemption::CLOCK_WAS_WRONG, job.clock_of(run.node, alert.at) < time),
+                job.has_come_again(run),
+            ];
+            ensure!(
+                (run.start < alert.at && says_to_check) || job.is_excused(alert.at, &exemptions),
+                "{alert:?} repeats {run:?}"
+            );
+        }
+    }
+    Ok(())
+}
