@@ -6,7 +6,7 @@
 use std::{
     collections::VecDeque,
     io::{self, BufRead, BufReader, PipeReader, PipeWriter, Read, Write},
-    sync::Arc,
+    sync::{Arc, Weak},
     thread,
     time::Duration,
 };
@@ -119,7 +119,8 @@ pub(crate) struct Capture {
     /// Both streams share one pipe.
     is_merged: bool,
     output: Arc<Mutex<Output>>,
-    taps: Vec<Tap>,
+    /// Weak, so that a start which waits for descriptors keeps none open.
+    taps: Vec<Weak<Tap>>,
     closed: Vec<oneshot::Receiver<()>>,
 }
 
@@ -157,13 +158,9 @@ impl Capture {
     fn follow(&mut self, stream: Stream) -> io::Result<PipeWriter> {
         let (reader, writer) = io::pipe()?;
         let (open, closed) = oneshot::channel();
-        let mut tap = Tap {
-            reader: Arc::new(reader),
-            backlog: Arc::default(),
-            stream,
-            output: Arc::clone(&self.output),
-        };
-        self.taps.push(tap.clone());
+        let output = Arc::clone(&self.output);
+        let tap = Arc::new(Tap { reader, backlog: Mutex::default(), stream, output });
+        self.taps.push(Arc::downgrade(&tap));
         let streams = self.streams.clone();
 
         thread::Builder::new().name("simba-output".to_owned()).spawn(move || {
@@ -171,8 +168,8 @@ impl Capture {
             SigSet::from_iter([Signal::SIGTTOU]).thread_block().ok();
 
             let copied = match streams {
-                Streams::Labelled { job, hook } => copy_lines(tap, &job, hook),
-                _ => io::copy(&mut tap, &mut { stream }).map(drop),
+                Streams::Labelled { job, hook } => copy_lines(&tap, &job, hook),
+                _ => io::copy(&mut tap.as_ref(), &mut { stream }).map(drop),
             };
             if let Err(error) = copied {
                 log::warn(format!("cannot read a command's output: {error}"));
@@ -203,7 +200,7 @@ impl Capture {
             drop(tokio::time::timeout(DRAIN_TIMEOUT, closed).await);
         }
 
-        for tap in self.taps {
+        for tap in self.taps.iter().filter_map(Weak::upgrade) {
             if let Err(error) = tap.read_ahead() {
                 log::warn(format!("cannot read a command's output: {error}"));
             }
@@ -212,11 +209,10 @@ impl Capture {
 }
 
 /// Keeps the end of what is read from a pipe.
-#[derive(Clone)]
 struct Tap {
-    reader: Arc<PipeReader>,
+    reader: PipeReader,
     /// What was read ahead, and is not passed on yet. It is locked during each read.
-    backlog: Arc<Mutex<VecDeque<u8>>>,
+    backlog: Mutex<VecDeque<u8>>,
     stream: Stream,
     output: Arc<Mutex<Output>>,
 }
@@ -226,7 +222,7 @@ impl Tap {
     fn read_ahead(&self) -> io::Result<()> {
         let mut backlog = self.backlog.lock();
         let mut rest = Vec::new();
-        self.reader.as_ref().take(ioctl_fionread(&self.reader)?).read_to_end(&mut rest)?;
+        (&self.reader).take(ioctl_fionread(&self.reader)?).read_to_end(&mut rest)?;
 
         self.output.lock().push(self.stream, &rest);
         backlog.extend(rest);
@@ -234,7 +230,7 @@ impl Tap {
     }
 }
 
-impl Read for Tap {
+impl Read for &Tap {
     fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
         // The wait must not hold the lock. Afterwards the pipe is readable, or the backlog has its content.
         if self.backlog.lock().is_empty() {
@@ -246,7 +242,7 @@ impl Read for Tap {
             return backlog.read(buffer);
         }
 
-        let length = self.reader.as_ref().read(buffer)?;
+        let length = (&self.reader).read(buffer)?;
         self.output.lock().push(self.stream, &buffer[..length]);
         Ok(length)
     }
@@ -281,7 +277,7 @@ struct LineJson<'a> {
     line: &'a str,
 }
 
-fn copy_lines(tap: Tap, job: &str, hook: Option<&str>) -> io::Result<()> {
+fn copy_lines(tap: &Tap, job: &str, hook: Option<&str>) -> io::Result<()> {
     let label = hook.map_or_else(|| format!("[{job}] "), |hook| format!("[{job} {hook}] "));
     let mut stream = tap.stream;
     let mut reader = BufReader::new(tap);
