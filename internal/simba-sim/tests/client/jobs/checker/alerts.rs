@@ -101,6 +101,12 @@ impl Inbox<'_> {
         self.known_on(node).without(&broken).without(&down.map(|(_, span)| span.clone()).collect())
     }
 
+    /// Whether any node had the time for an alert.
+    fn could_send_during(&self, span: &Span) -> bool {
+        let could_send = |node| self.can_alert(node).within(span).first_stretch(0, PROMPT_ALERT).is_some();
+        self.loads.iter().any(|load| could_send(load.node))
+    }
+
     /// Whether the leaders could alert all the time, and no other node has tried in vain.
     fn is_delivery_smooth(&self, since: u64, from: u64, to: u64) -> bool {
         let has_failed =
@@ -248,10 +254,7 @@ pub(super) fn shown_trouble_is_delivered(job: &Inbox<'_>) -> Verdict {
         }
 
         // A job that has caught up needs no alert from nodes that could not send one in time.
-        let could_send = |node: usize| {
-            job.can_alert(node).within(&(late_from..last.at)).first_stretch(0, PROMPT_ALERT).is_some()
-        };
-        let has_sender = job.loads.iter().any(|load| could_send(load.node));
+        let has_sender = job.could_send_during(&(late_from..last.at));
         let exemptions = [
             (Exemption::NO_SENDER, !has_sender),
             (Exemption::CANCELLED_RESTART, spell.iter().all(shows_cancelled_restart)),
@@ -261,6 +264,31 @@ pub(super) fn shown_trouble_is_delivered(job: &Inbox<'_>) -> Verdict {
                 || job.is_excused(first.at, &job.alert_exemptions(first.at - GRACE, last.at)),
             "no alert, although the job is {} from {} to {}",
             first.state,
+            first.at,
+            last.at
+        );
+    }
+    Ok(())
+}
+
+/// Any node that knows a job reports that nobody runs it, even one that has it disabled.
+pub(super) fn jobs_without_a_leader_are_reported(job: &Inbox<'_>) -> Verdict {
+    let is_unserved =
+        |view: &View| view.state == "no_leader" && view.owed.last().is_some_and(|(_, is_final)| !is_final);
+
+    for spell in job.views.split(|view| !is_unserved(view)) {
+        let [first, .., last] = spell else { continue };
+        let late_from = first.at + job.longest_grace() + job.own_delays() + job.skew;
+        let has_run = job.attempts.iter().any(|attempt| (first.at..last.at).contains(&attempt.start));
+        if last.at < late_from + PROMPT_ALERT || has_run || job.is_reported(late_from, TROUBLE) {
+            continue;
+        }
+
+        let has_sender = job.could_send_during(&(late_from..last.at));
+        ensure!(
+            job.is_excused(first.at, &[(Exemption::NO_SENDER, !has_sender)])
+                || job.is_excused(first.at, &job.alert_exemptions(first.at - GRACE, last.at)),
+            "no alert, although nobody has run the job from {} to {}",
             first.at,
             last.at
         );

@@ -100,6 +100,7 @@ type InboxRule = (&'static str, fn(&Inbox<'_>) -> Verdict);
 const INBOX_RULES: &[InboxRule] = rules![
     alerts::failures_are_delivered,
     alerts::shown_trouble_is_delivered,
+    alerts::jobs_without_a_leader_are_reported,
     alerts::missed_times_are_delivered,
     alerts::recoveries_are_delivered,
     alerts::reminders_come,

@@ -36,7 +36,7 @@ impl World {
         None
     }
 
-    fn hosts_with(&self, job: usize) -> Vec<usize> {
+    pub(super) fn hosts_with(&self, job: usize) -> Vec<usize> {
         (0..self.hosts.len())
             .filter(|host| matches!(self.hosts[*host].file[job], Listing::Enabled(_)))
             .collect()

@@ -7,7 +7,7 @@ use simba::{
 use simba_memory::Store;
 use tokio::time::sleep;
 
-use super::World;
+use super::{Listing, World};
 use crate::{
     jobs::process::Process,
     site::{LEASE, RENEW, State, WALL, ms},
@@ -145,6 +145,23 @@ impl World {
                     store.force_release(lease.name.as_str(), lease.token).await.unwrap();
                 }
             }
+        }
+    }
+
+    /// In some worlds the only host of a job dies for minutes, while another one has that job disabled.
+    pub(super) async fn lose_only_host(&mut self) {
+        let only_host = |job: usize| {
+            let is_known_elsewhere =
+                self.hosts.iter().any(|host| matches!(host.file[job], Listing::Disabled));
+            let [host] = self.hosts_with(job)[..] else { return None };
+            is_known_elsewhere.then_some(host)
+        };
+
+        if let Some(host) = (0..self.jobs.len()).find_map(only_host)
+            && self.rng.chance(500)
+        {
+            self.scene.note("loss of the only host", format_args!("host {host}"));
+            self.strike("crash", host, 400_000).await;
         }
     }
 

@@ -175,6 +175,7 @@ impl World {
             self.interfere(event).await;
         }
 
+        self.lose_only_host().await;
         self.calm_down().await;
         observer.abort();
         self.judge();
