@@ -77,6 +77,7 @@ fn parse_help(help: &str) -> Flags {
     let mut flags = Flags::new();
     let mut names: Vec<String> = Vec::new();
     let mut listed = false;
+    let mut is_in_prose = false;
     for line in help.lines() {
         let text = line.trim_start();
         let far = line.len() - text.len() >= 8;
@@ -92,12 +93,20 @@ fn parse_help(help: &str) -> Flags {
                 flags.insert(name.clone(), Flag { value: value.to_owned(), ..Flag::default() });
             }
             listed = false;
+            is_in_prose = true;
             continue;
         }
         if !text.is_empty() && !far {
             // The next heading.
             names.clear();
         }
+
+        // A description may name its default too, and only its width decides whether that begins a line.
+        is_in_prose &= !text.is_empty();
+        if is_in_prose {
+            continue;
+        }
+
         let said = |what| text.strip_prefix(what).and_then(|rest: &str| rest.strip_suffix(']'));
         listed |= text == "Possible values:";
         for name in &names {
