@@ -13,6 +13,7 @@ mod bucket;
 mod clients;
 mod clouds;
 mod config;
+mod destination;
 pub mod fence;
 mod http;
 mod keys;

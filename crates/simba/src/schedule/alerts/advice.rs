@@ -3,7 +3,7 @@
 use simba_backend::PlannedInstant;
 use simba_core::schedule::{OwedTime, RunOutcome, Waiting};
 
-use super::{change::Change, job::Rules, view::View};
+use super::{change::Change, rules::Rules, view::View};
 
 /// What will happen to the run that a job owes.
 #[derive(Clone, Debug, PartialEq, Eq)]

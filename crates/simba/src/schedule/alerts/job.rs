@@ -13,6 +13,7 @@ use super::{
     record::{AlertRecord, Sender},
     resend::Resend,
     route::Route,
+    rules::Rules,
     view::View,
 };
 use crate::job_status::{GRACE, between};
@@ -32,19 +33,6 @@ const UNUSED_INTERVAL: Duration = Duration::from_secs(60);
 /// How long other nodes leave an alert to the process that is sending it, at least. That is the default hook
 /// timeout.
 const SENDING_TIME: Duration = Duration::from_secs(60);
-
-/// The settings of a job on this node that its alerts depend on.
-#[derive(Clone, Copy, Debug, Default)]
-pub struct Rules {
-    /// Whether an interrupted run restarts. It counts only if the leader has not recorded that.
-    pub restarts: bool,
-    /// After how long the same trouble is reported again.
-    pub remind_after: Option<Duration>,
-    /// How long a delivery may take.
-    pub delivery_time: Option<Duration>,
-    /// Whether only other hosts run the job. This node's own alerts do not concern it then.
-    pub is_disabled: bool,
-}
 
 /// Why a node looks at a job.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

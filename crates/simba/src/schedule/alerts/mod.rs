@@ -43,10 +43,11 @@ mod outage;
 mod record;
 mod resend;
 mod route;
+mod rules;
 mod view;
 
 pub use advice::Advice;
 pub use change::{Change, Condition};
 pub use driver::{Alerts, JobAlert, JobBehind, NodeAlert, WatchedJob, forget};
-pub use job::Rules;
 pub use route::{Route, node_routes};
+pub use rules::Rules;

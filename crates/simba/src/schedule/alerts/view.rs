@@ -9,7 +9,7 @@ use simba_backend::PlannedInstant;
 use simba_core::schedule::{Calendar, History, RecordedPlan, Run, RunOutcome};
 use simba_schedule::When;
 
-use super::{change::Position, job::Rules};
+use super::{change::Position, rules::Rules};
 use crate::{
     clock::millis,
     job_status::{GRACE, Status, end, later},

@@ -20,10 +20,11 @@ use simba_core::{Instant, SessionStatus, Timing};
 use tokio::sync::Semaphore;
 
 use super::{
-    job::{Action, Delivery, JobState, Moment, Occasion, Rules},
+    job::{Action, Delivery, JobState, Moment, Occasion},
     outage::Outage,
     record::AlertRecord,
     route::Route,
+    rules::Rules,
     view::View,
 };
 use crate::{

@@ -9,8 +9,8 @@ use simba_core::schedule::{Calendar, Run};
 use super::{
     change::{Change, Condition, Position},
     deliveries::Deliveries,
-    job::Rules,
     route::Route,
+    rules::Rules,
     view::View,
 };
 use crate::{

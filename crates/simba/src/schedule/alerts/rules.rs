@@ -1,0 +1,16 @@
+//! What a node's jobs file says about the alerts of a job.
+
+use std::time::Duration;
+
+/// The settings of a job on this node that its alerts depend on.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct Rules {
+    /// Whether an interrupted run restarts. It counts only if the leader has not recorded that.
+    pub restarts: bool,
+    /// After how long the same trouble is reported again.
+    pub remind_after: Option<Duration>,
+    /// How long a delivery may take.
+    pub delivery_time: Option<Duration>,
+    /// Whether only other hosts run the job. This node's own alerts do not concern it then.
+    pub is_disabled: bool,
+}
