@@ -13,14 +13,13 @@ from . import _native, _signals
 from ._jobs import AsyncJobs, Jobs
 from ._locking import AsyncLocking, Locking
 from ._password import connect_with
-from ._process import Session, logger, this_process
+from ._process import Runner, Session, logger, this_process
 from ._schedules import Definition, Schedules
 from ._settings import StoreUrl, read_settings
 from ._sqlalchemy_transaction import watch_sqlalchemy
 from ._term import Duration, Partition, Term, Tick
 from ._wait import Awaiting, wait, wait_async
 from ._work import (
-    Runner,
     Worker,
     check_work,
     logging_mistakes,

@@ -14,21 +14,37 @@ import os
 import threading
 from collections.abc import Callable
 from contextlib import suppress
-from dataclasses import dataclass
-from typing import TYPE_CHECKING
+from dataclasses import dataclass, field
+from typing import Any, TypeAlias
 from weakref import WeakKeyDictionary
 
 from . import _native
+from ._grant import Lease
 from ._hold import Locks
 from ._loops import OwnLoops, SharedLoop
 from ._wait import wait
 from ._workers import Workers
 from .errors import Closed
 
-if TYPE_CHECKING:
-    from ._work import Runner
+Work: TypeAlias = Callable[[Any], object]
 
 logger = logging.getLogger("simba_lease")
+
+
+@dataclass
+class Runner:
+    """A started election, schedule or group, with its function."""
+
+    client: object
+    session: Session
+    native: _native.Worker
+    work: Work
+    graceful: bool
+    """Whether a handover lets async work finish."""
+    loops: OwnLoops | SharedLoop = field(default_factory=OwnLoops)
+    """Where a `Client` runs async work."""
+    timeout: float | None = None
+    lock: Lease | None = None
 
 
 @dataclass

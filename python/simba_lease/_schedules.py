@@ -15,9 +15,9 @@ from . import _native
 from ._decorated import scheduled
 from ._grant import Lease
 from ._loops import OwnLoops
-from ._process import Session, Started, logger, this_process
+from ._process import Runner, Session, Started, Work, logger, this_process
 from ._wait import wait, wait_briefly, warn
-from ._work import Runner, Work, Worker, start_task
+from ._work import Worker, start_task
 
 _RESTART_INTERVAL = 1
 """Seconds between the attempts to start a replacement while a hung run has its name. It is rarely needed."""

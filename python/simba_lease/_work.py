@@ -11,24 +11,19 @@ from collections.abc import Awaitable, Callable, Iterator
 from contextlib import contextmanager, suppress
 from contextvars import ContextVar
 from copy import copy
-from dataclasses import dataclass, field
-from typing import Any, TypeAlias
+from typing import Any
 
 from . import _native
 from ._django import closing_connections, closing_connections_async
-from ._grant import Lease
 from ._hold import JobHold, caller, work_token
 from ._jobs import utc
-from ._loops import OwnLoops, SharedLoop
-from ._process import Session, logger, this_process
+from ._process import Runner, Work, logger, this_process
 from ._run_term import REPLACED, TIMED_OUT, RunTerm
 from ._term import Duration, Partition, Term, Tick
 from ._threads import Threads
 from ._wait import wait, wait_async, warn_if_loop_runs
 from ._workers import Served
 from .errors import Closed, Lost
-
-Work: TypeAlias = Callable[[Any], object]
 
 working_for: ContextVar[object] = ContextVar("simba_lease.working_for", default=None)
 """The client whose work is running. That work must not wait for the client, which waits for it."""
@@ -52,22 +47,6 @@ def check_work(work: Work) -> None:
         signature.bind(None)
     except TypeError:
         raise TypeError(f"{work!r} must take one argument: the term, tick or partition") from None
-
-
-@dataclass
-class Runner:
-    """A started election, schedule or group, with its function."""
-
-    client: object
-    session: Session
-    native: _native.Worker
-    work: Work
-    graceful: bool
-    """Whether a handover lets async work finish."""
-    loops: OwnLoops | SharedLoop = field(default_factory=OwnLoops)
-    """Where a `Client` runs async work."""
-    timeout: float | None = None
-    lock: Lease | None = None
 
 
 class _Call:
