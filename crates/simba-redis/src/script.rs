@@ -42,14 +42,15 @@ pub(crate) struct Scripts {
 impl Scripts {
     pub(crate) fn new() -> Self {
         let prelude = include_str!("scripts/prelude.lua");
+        let keys = include_str!("scripts/keyed.lua");
         let token = include_str!("scripts/token.lua");
         let record = include_str!("scripts/record.lua");
         let claim = include_str!("scripts/claim.lua");
         let acquire = include_str!("scripts/acquire.lua");
         let and_read = include_str!("scripts/acquire_and_read.lua");
 
-        let make = |text: &str| Script::new(&format!("{prelude}\n{text}"));
-        let keyed = |text: &str| make(&format!("{}\n{text}", include_str!("scripts/keyed.lua")));
+        let make = |text: &str| Script::new(&link(prelude, text));
+        let keyed = |text: &str| make(&link(keys, text));
 
         Self {
             open: keyed(include_str!("scripts/open.lua")),
@@ -76,6 +77,29 @@ impl Scripts {
             identify: make(include_str!("scripts/identify.lua")),
         }
     }
+}
+
+/// Puts a library before a script, without the functions that the script never calls. The server would build
+/// them anew for each call. A function counts as called if `name(` follows its definition.
+fn link(library: &str, script: &str) -> String {
+    const BEGIN: &str = "\nlocal function ";
+    const END: &str = "\nend\n";
+
+    let mut rest = library;
+    let mut linked = format!("\n{script}");
+
+    while let Some((before, definition)) = rest.rsplit_once(BEGIN)
+        && let Some((function, after)) = definition.split_once(END)
+        && let Some((name, _)) = function.split_once('(')
+    {
+        linked = format!("\n{after}{linked}");
+        if linked.contains(&format!("{name}(")) {
+            linked = format!("{BEGIN}{function}{END}{linked}");
+        }
+        rest = before;
+    }
+
+    format!("{rest}{linked}")
 }
 
 /// A script and its hash. The library's own type would need the right to `SCRIPT LOAD`, which
@@ -142,5 +166,22 @@ impl Script {
         }
 
         full.query_async(connection).await
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_script_has_the_functions_that_it_calls_and_no_others() {
+        let scripts = Scripts::new();
+        let has = |script: &Script, name: &str| script.text.contains(&format!("local function {name}("));
+
+        assert!(has(&scripts.claim, "live"));
+        assert!(has(&scripts.claim, "with_queues"), "`live` calls it through `publish`");
+        assert!(!has(&scripts.release, "write_terms"));
+        assert!(!has(&scripts.release, "plan_sweep"), "only functions that were left out call it");
+        assert_eq!(scripts.last_claim.text.matches("local function ").count(), 1, "the body alone");
     }
 }

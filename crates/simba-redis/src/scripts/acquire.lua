@@ -4,14 +4,9 @@
 -- text has the version before, and for each name W<token> won, O<token> already its own, H<holder>:<token>
 -- held, K<token> free and kept for a waiter, or X no token left.
 local id, terms = ARGV[1], P .. 'terms'
-local mine, before, life, lease = live(id)
+local mine, before, life, lease, _, won = live(id)
 if not mine then
   return false
-end
-
--- Returns an empty list with room for so many items. Lua would copy a growing one several times.
-local function list(room)
-  return room > 2 and { unpack({}, 1, math.min(room, PART)) } or { nil, nil }
 end
 
 local skipped = 4 + ARGV[4]
@@ -34,26 +29,24 @@ local function holder(owner)
 end
 
 -- Those who wait come in the order of their first refusal.
-local once = {}
-for i = 5, skipped do
-  once[ARGV[i]] = true
-end
--- Removes the places of sessions that are over. Otherwise killed standbys would stay until the next release.
-local function sweep(queue)
-  local fields, first, last = redis.call('HKEYS', queue), nil, nil
-  for i, value in ipairs(read(queue, fields)) do
-    local at, session = #fields[i] < 32 and tonumber(fields[i]), sub(value, 1, 32)
-    local life = at and redis.call('HGET', P .. 's:' .. session, 'life')
-    if life and sub(life, 1, 16) - now > 0 then
-      first, last = math.min(first or at, at), math.max(last or at, at)
-    elseif at then
-      redis.call('HDEL', queue, at, session)
-    end
-  end
-  -- A release walks through all numbers between these two.
-  redis.call('HSET', queue, 'swept', time[1], 'first', (first or 1) - 1, 'last', last or 0)
-end
 local function join(name)
+  -- Removes the places of sessions that are over. Otherwise killed standbys would stay until the next
+  -- release.
+  local function sweep_queue(queue)
+    local fields, first, last = redis.call('HKEYS', queue), nil, nil
+    for i, value in ipairs(read(queue, fields)) do
+      local at, session = #fields[i] < 32 and tonumber(fields[i]), sub(value, 1, 32)
+      local life = at and redis.call('HGET', P .. 's:' .. session, 'life')
+      if life and sub(life, 1, 16) - now > 0 then
+        first, last = math.min(first or at, at), math.max(last or at, at)
+      elseif at then
+        redis.call('HDEL', queue, at, session)
+      end
+    end
+    -- A release walks through all numbers between these two.
+    redis.call('HSET', queue, 'swept', time[1], 'first', (first or 1) - 1, 'last', last or 0)
+  end
+
   local queue = P .. 'q:' .. name
   local place = redis.call('HMGET', queue, id, 'swept')
   if not place[1] then
@@ -61,7 +54,7 @@ local function join(name)
     redis.call('HSET', queue, at, id .. ' ' .. ARGV[3], id, at)
   end
   if math.abs(time[1] - (place[2] or 0)) > 1 then
-    sweep(queue)
+    sweep_queue(queue)
   end
   redis.call('HSET', P .. 'waits', name, 1)
   for _, key in ipairs({ queue, P .. 'waits' }) do
@@ -69,25 +62,27 @@ local function join(name)
   end
 end
 
+-- The names that join no queue.
+local once = {}
+for i = 5, skipped do
+  once[ARGV[i]] = true
+end
+
 -- What the store knows of the last term of each name, and which of the session's own terms still last.
-local names, tokens, lasts = list(count), list(count), {}
+local names, lasts = list(count), {}
 for i = 1, count do
   names[i] = ARGV[skipped + i]
 end
-local owners, keys = read_terms(names)
+local last_terms, keys = read_terms(names)
 local counters = keys > 0 and {}
-for i = 1, count do
-  local term = owners[i]
-  owners[i], tokens[i] = term and sub(term, 1, 32), term and sub(term, 34)
-end
--- How many leases the session ever won. The version is twice that if it holds none.
-local won = tonumber(sub(life, 33))
+-- The version is twice the number of wins if the session holds no lease.
 if before ~= 2 * won then
   local fields, own = list(count), 0
   for i = 1, count do
-    if owners[i] == id then
+    local term = last_terms[i]
+    if term and sub(term, 1, 32) == id then
       own = own + 1
-      fields[own] = '=' .. names[i] .. ' ' .. tokens[i]
+      fields[own] = '=' .. names[i] .. ' ' .. sub(term, 34)
     end
   end
   local held_since = read(mine, fields)
@@ -101,10 +96,13 @@ local queued = with_queues(names)
 
 -- The time as text, and what is written at the end.
 local since = time[1] .. sub('00000' .. time[2], -6)
-local new_terms, new_leases, at, again, floor = list(2 * count), list(2 * count + 2), 1, {}, nil
+local new_terms, new_leases, at, floor = list(2 * count), list(2 * count + 2), 1, nil
+-- The tokens so far, in case a name comes twice.
+local again = count > 1 and {}
 for i = 1, count do
-  local name = names[i]
-  local owner, last, held = owners[i], tokens[i], again[name] and 'O' .. again[name]
+  local name, term = names[i], last_terms[i]
+  local owner, last = term and sub(term, 1, 32), term and sub(term, 34)
+  local held = again and again[name] and 'O' .. again[name]
   local is_key, family = counters and is_keyed(name), nil
   if not owner and not is_key then
     -- The name may be one that was forgotten.
@@ -151,7 +149,10 @@ for i = 1, count do
     won = won + 1
     new_terms[at], new_leases[at] = name, '=' .. name .. ' ' .. token
     new_terms[at + 1], new_leases[at + 1] = id .. ' ' .. token, since
-    at, again[name] = at + 2, token
+    at = at + 2
+    if again then
+      again[name] = token
+    end
     held = 'W' .. token
   elseif held and string.find(held, '^[HK]') and ARGV[3] ~= '' and not once[name] then
     join(name)
@@ -162,10 +163,10 @@ if at > 1 then
   if counters then
     write_terms(new_terms, counters)
   else
-    write(terms, new_terms)
+    write('HSET', terms, new_terms)
   end
   new_leases[at], new_leases[at + 1] = 'life', sub(life, 1, 32) .. won
-  write(mine, new_leases)
+  write('HSET', mine, new_leases)
 end
 answer[1] = table.concat(outcomes, ' ')
 return answer[2] and answer or answer[1]

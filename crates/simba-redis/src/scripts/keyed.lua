@@ -51,38 +51,34 @@ end
 
 -- Writes new terms, each after its name, and the counters from which keys have drawn.
 local function write_terms(terms, counters)
-  local named, keys = {}, {}
+  local named, keys = {}, list(#terms + 2)
   for i = 1, #terms, 2 do
-    local list = is_keyed(terms[i]) and keys or named
-    list[#list + 1] = terms[i]
-    list[#list + 1] = terms[i + 1]
+    local fields = is_keyed(terms[i]) and keys or named
+    fields[#fields + 1] = terms[i]
+    fields[#fields + 1] = terms[i + 1]
   end
   for family, token in pairs(counters) do
     keys[#keys + 1] = family
-    keys[#keys + 1] = string.rep('0', 32) .. ' ' .. (token == '' and '1' or token)
+    keys[#keys + 1] = '00000000000000000000000000000000 ' .. (token == '' and '1' or token)
   end
-  write(P .. 'terms', named)
-  write(KEYED, keys)
-end
-
-local function delete_keys(names)
-  for from = 1, #names, PART do
-    redis.call('HDEL', KEYED, unpack(names, from, math.min(from + PART - 1, #names)))
-  end
+  write('HSET', P .. 'terms', named)
+  write('HSET', KEYED, keys)
 end
 
 -- Deletes the keys of a release that the session owns. Returns them as a list that is also a set.
 local function release_keys(id, first)
-  local names, tokens, freed = {}, {}, {}
+  local room = #ARGV - first + 1
+  local names, tokens, freed = list(room), list(room), list(room)
   for i = first, #ARGV do
     names[#names + 1], tokens[#tokens + 1] = string.match(ARGV[i], '^=(~%S+)( .*)')
   end
-  for i, term in ipairs(read(KEYED, names)) do
-    if term == id .. tokens[i] then
+  local terms = read(KEYED, names)
+  for i = 1, #names do
+    if terms[i] == id .. tokens[i] then
       freed[#freed + 1], freed[names[i]] = names[i], true
     end
   end
-  delete_keys(freed)
+  write('HDEL', KEYED, freed)
   return freed
 end
 
@@ -106,7 +102,7 @@ local function sweep(at_once)
       gone[#gone + 1] = is_over[owner] and names[i] or nil
     end
   end
-  delete_keys(gone)
+  write('HDEL', KEYED, gone)
   -- The queue of a key whose last waiter has crashed expires by itself, and no release follows that would
   -- remove its name.
   for _, name in ipairs(redis.call('HKEYS', P .. 'waits')) do

@@ -36,10 +36,10 @@
 -- so a field that a person deletes changes it too.
 --
 -- Calls of the server, lists in the reply, and numbers that become text make a script slow. That is why
--- `life` is one text.
+-- `life` is one text. Each call also builds all its functions and tables anew. So script.rs leaves out the
+-- functions that a script does not call, and what only one function needs is defined inside it.
 local P = KEYS[1]
--- Lua finds a local name faster than a global one.
-local redis, string, sub, ARGV = redis, string, string.sub, ARGV
+local sub = string.sub
 local time = redis.pcall('TIME')
 if time.err then
   return redis.error_reply('NOTIME ' .. time.err)
@@ -67,11 +67,19 @@ local function read(key, fields)
   return values
 end
 
--- Writes fields, each followed by its value.
-local function write(key, fields)
-  for from = 1, #fields, PART do
-    redis.call('HSET', key, unpack(fields, from, math.min(from + PART - 1, #fields)))
+-- Calls HSET or HDEL with the items of a list, from the `first` on. Returns the sum of the replies.
+local function write(command, key, items, first)
+  local sum, size = 0, #items
+  for from = first or 1, size, PART do
+    local to = from + PART - 1
+    sum = sum + redis.call(command, key, unpack(items, from, to < size and to or size))
   end
+  return sum
+end
+
+-- Returns an empty list with room for so many items. Lua would copy a growing one several times.
+local function list(room)
+  return room > 4 and { unpack({}, 1, math.min(room, PART)) } or { nil, nil, nil, nil }
 end
 
 -- For scripts that need no more memory. A full server refuses HSET only as the first write of a script, and
@@ -97,45 +105,6 @@ local function with_queues(names)
   return read(P .. 'waits', names)
 end
 
--- Calls the first living session in the queue of a free lease, and tells the next one. Returns whether there
--- is one. The server knows who listens, so a process that was killed is passed over at once.
-local function call_next(name)
-  local queue = P .. 'q:' .. name
-  local ends = redis.call('HMGET', queue, 'last', 'first')
-  local function hears(who, rank)
-    local heard = redis.pcall('PUBLISH', P .. 'turn:' .. sub(who, 34), sub(who, 1, 32) .. rank .. name)
-    return type(heard) == 'number' and heard > 0
-  end
-  -- Returns the next place of a living session, and removes those before it. With a rank, the session must
-  -- also hear that call.
-  local function after(place, rank)
-    for at = place + 1, tonumber(ends[1] or 0) do
-      local who = redis.call('HGET', queue, at)
-      if who then
-        local life = redis.call('HGET', P .. 's:' .. sub(who, 1, 32), 'life')
-        if life and sub(life, 1, 16) - now > 0 and (not rank or hears(who, rank)) then
-          return at, who
-        end
-        redis.call('HDEL', queue, at, sub(who, 1, 32))
-      end
-    end
-  end
-  local at, who = after(ends[2] or 0)
-  while at do
-    -- The server writes to its clients in reverse order, so the urgent call comes last.
-    local next_at, next_who = after(at, ' 1 ')
-    redis.call('HDEL', queue, at, sub(who, 1, 32))
-    if hears(who, ' 0 ') then
-      redis.call('HSET', queue, 'first', at, 'turn', sub(who, 1, 33) .. string.format('%.0f', now + TURN))
-      return true
-    end
-    at, who = next_at, next_who
-  end
-  redis.call('UNLINK', queue)
-  redis.call('HDEL', P .. 'waits', name)
-  return false
-end
-
 -- Tells everybody of so many released leases, in one message. A user without the right to the channels can
 -- still use leases.
 local function tell_all(count, names)
@@ -146,6 +115,45 @@ end
 
 -- Calls those who wait for released leases, and tells everybody of the others.
 local function publish(names)
+  -- Calls the first living session in the queue of a free lease, and tells the next one. Returns whether
+  -- there is one. The server knows who listens, so a process that was killed is passed over at once.
+  local function call_next(name)
+    local queue = P .. 'q:' .. name
+    local ends = redis.call('HMGET', queue, 'last', 'first')
+    local function hears(who, rank)
+      local heard = redis.pcall('PUBLISH', P .. 'turn:' .. sub(who, 34), sub(who, 1, 32) .. rank .. name)
+      return type(heard) == 'number' and heard > 0
+    end
+    -- Returns the next place of a living session, and removes those before it. With a rank, the session
+    -- must also hear that call.
+    local function after(place, rank)
+      for at = place + 1, tonumber(ends[1] or 0) do
+        local who = redis.call('HGET', queue, at)
+        if who then
+          local life = redis.call('HGET', P .. 's:' .. sub(who, 1, 32), 'life')
+          if life and sub(life, 1, 16) - now > 0 and (not rank or hears(who, rank)) then
+            return at, who
+          end
+          redis.call('HDEL', queue, at, sub(who, 1, 32))
+        end
+      end
+    end
+    local at, who = after(ends[2] or 0)
+    while at do
+      -- The server writes to its clients in reverse order, so the urgent call comes last.
+      local next_at, next_who = after(at, ' 1 ')
+      redis.call('HDEL', queue, at, sub(who, 1, 32))
+      if hears(who, ' 0 ') then
+        redis.call('HSET', queue, 'first', at, 'turn', sub(who, 1, 33) .. string.format('%.0f', now + TURN))
+        return true
+      end
+      at, who = next_at, next_who
+    end
+    redis.call('UNLINK', queue)
+    redis.call('HDEL', P .. 'waits', name)
+    return false
+  end
+
   local free, queued = {}, with_queues(names)
   for i = 1, #names do
     if not (queued[i] and call_next(names[i])) and not is_keyed(names[i]) then
@@ -155,7 +163,8 @@ local function publish(names)
   tell_all(#free, table.concat(free, ' '))
 end
 
--- Returns a living session: its key, version, life, lease time, and the time left. Deletes an expired one.
+-- Returns a living session: its key, version, life, lease time, the time left, and how many leases it ever
+-- won. Deletes an expired one.
 -- If more than the lease time is left, the clock has stepped back. The session then gets one lease time from
 -- now: otherwise a dead owner would keep its leases for the length of the step.
 local function live(id)
@@ -164,7 +173,7 @@ local function live(id)
   if not life then
     return nil
   end
-  local left, lease = string.sub(life, 1, 16) - now, tonumber(string.sub(life, 17, 32))
+  local left, lease = sub(life, 1, 16) - now, tonumber(sub(life, 17, 32))
   if left <= 0 then
     local names = {}
     -- One message stands for many names, so they need not be read. Seven fields are no leases.
@@ -185,5 +194,6 @@ local function live(id)
     redis.call('HSET', key, 'life', life)
   end
   -- The version counts each lease that was won and each that was lost.
-  return key, 2 * string.sub(life, 33) + 7 - redis.call('HLEN', key), life, lease, left
+  local won = tonumber(sub(life, 33))
+  return key, 2 * won + 7 - redis.call('HLEN', key), life, lease, left, won
 end

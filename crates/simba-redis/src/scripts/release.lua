@@ -5,10 +5,7 @@ local mine, before = live(ARGV[1])
 if not mine then
   return false
 end
-local count, ended = #ARGV - 2, 0
-for from = 3, #ARGV, PART do
-  ended = ended + redis.call('HDEL', mine, unpack(ARGV, from, math.min(from + PART - 1, #ARGV)))
-end
+local count, ended = #ARGV - 2, write('HDEL', mine, ARGV, 3)
 local keys = string.find(ARGV[2], '~', 1, true) and release_keys(ARGV[1], 3)
 local freed = {}
 if ended == count and (not keys or #keys == count) and not has_queues() then

@@ -1,15 +1,12 @@
-local byte = string.byte
-local NEXT_DIGIT = { '1', '2', '3', '4', '5', '6', '7', '8', '9' }
-
 -- The next token, or nothing after the last one. Counts digit by digit, because Lua rounds numbers above
 -- 2^53.
 local function next_token(last)
   if last == '9223372036854775807' then
     return nil
   end
-  local digit = (byte(last, -1) or 48) - 48
+  local digit = (string.byte(last, -1) or 48) - 48
   if digit == 9 then
     return next_token(sub(last, 1, -2)) .. '0'
   end
-  return sub(last, 1, -2) .. NEXT_DIGIT[digit + 1]
+  return sub(last, 1, -2) .. string.char(48 + digit + 1)
 end
