@@ -1,17 +1,22 @@
 #!/usr/bin/env python3
 """Measures how late the last of many jobs starts, if all are due in the same second. Linux only.
 
-    midnight.py cron target/release/simba apscheduler python asyncio
+    midnight.py cron forks target/release/simba apscheduler python asyncio
 
 Each argument is one trial, with one scheduler process:
 
     cron             Debian's cron, in a mount namespace that hides the host's crontabs; needs root
-    a path           that program's `simba cron`
+    forks            a shell that starts all commands in the background, in a plain loop
+    a path           that program's `simba cron`, half a minute after its first start
     apscheduler      APScheduler 3, with its jobs in PostgreSQL
     python, asyncio  a Client with plain functions, or an AsyncClient with coroutines
+    python=DIRECTORY the same with the package in that directory; also for asyncio
 
-All but cron use the same private PostgreSQL. A trial fails unless each job runs exactly once, and each
-renewal is on time. It needs `pip install psycopg 'APScheduler<4' SQLAlchemy ./python`.
+The last column compares the last start with that of an earlier trial: commands with `forks`, and functions
+with `apscheduler`.
+
+Simba and APScheduler use the same private PostgreSQL. A trial fails unless each job runs exactly once, and
+each renewal is on time. It needs `pip install psycopg 'APScheduler<4' SQLAlchemy ./python`.
 """
 
 import argparse
@@ -39,6 +44,14 @@ LONGEST_RENEWAL_GAP = 6
 
 TIME_LIMIT = 55
 """Seconds from the scheduled time."""
+
+IN_PYTHON = ("apscheduler", "python", "asyncio")
+
+SETTLE = {"forks": 2, **dict.fromkeys(IN_PYTHON, 10)}
+"""Seconds from a scheduler's start to the scheduled time. `simba cron` has 30."""
+
+QUIET_CPU = 0.02
+"""A scheduler has recorded its runs if it uses no more CPU seconds than this in half a second."""
 
 PRIVATE_CRON = """
 for directory in /run /var/spool /etc/cron.d; do mount -t tmpfs -o mode=755 none $directory; done
@@ -126,7 +139,7 @@ def serve_functions(kind: str, url: str, due: int, names: list[str]) -> None:
 def prepare(kind: str, directory: Path, url: str, due: int, args: argparse.Namespace) -> list[Any]:
     """Writes a scheduler's file, and returns its command line."""
     names = [f"j{number}" for number in range(args.jobs)]
-    if kind in ("apscheduler", "python", "asyncio"):
+    if kind in IN_PYTHON:
         return [sys.executable, Path(__file__).resolve(), "--serve", kind, url, due, *names]
 
     rest = f"; exec sleep {args.lasting}" if args.lasting else ""
@@ -135,6 +148,11 @@ def prepare(kind: str, directory: Path, url: str, due: int, args: argparse.Names
         lines = (f"{time.gmtime(due).tm_min} * * * * root {command}\n" for command in commands.values())
         (directory / "crontab").write_text('MAILTO=""\n' + "".join(lines))
         return ["unshare", "--mount", "--net", "sh", "-ec", PRIVATE_CRON]
+
+    if kind == "forks":
+        forks = "".join(f"/bin/sh -c '{command}' &\n" for command in commands.values())
+        (directory / "forks.sh").write_text(f"{forks}wait\nexec sleep {TIME_LIMIT}\n")
+        return [sys.executable, Path(__file__).resolve(), "--fork", due]
 
     tables = (f'[jobs.{name}]\ncommand = "{command}"\n' for name, command in commands.items())
     (directory / "jobs.toml").write_text(f'[defaults]\nevery = "{interval(due)}s"\n' + "".join(tables))
@@ -147,16 +165,19 @@ def cpu_seconds(pid: int) -> float:
     return sum(map(int, fields[11:15])) / os.sysconf("SC_CLK_TCK")
 
 
-def trial(kind: str, directory: Path, url: str, args: argparse.Namespace) -> None:
+def trial(scheduler: str, directory: Path, url: str, args: argparse.Namespace) -> tuple[list[str], float]:
+    """Returns the cells of its row, and how late the last job started."""
+    kind, _, package = scheduler.partition("=")
     runs = directory / "runs"
     runs.mkdir(parents=True)
-    has_session = kind not in ("cron", "apscheduler")
+    has_session = kind not in ("cron", "forks", "apscheduler")
 
     now = int(time.time())
-    due = (now + 62) // 60 * 60 if kind == "cron" else next(filter(interval, count(now + args.settle)))
+    settle = args.settle or SETTLE.get(kind, 30)
+    due = (now + 62) // 60 * 60 if kind == "cron" else next(filter(interval, count(now + settle)))
     command = prepare(kind, directory, url, due, args)
     env = {"PATH": os.defpath, "TZ": "UTC", "SIMBA_RUN_DIR": f"{directory}/run"}
-    env["PYTHONPATH"] = os.environ.get("PYTHONPATH", "")
+    env["PYTHONPATH"] = os.path.abspath(package) if package else os.environ.get("PYTHONPATH", "")
 
     with (
         running(command, directory, signal.SIGKILL, env=env) as pid,
@@ -166,15 +187,19 @@ def trial(kind: str, directory: Path, url: str, args: argparse.Namespace) -> Non
         cpu_before = cpu_seconds(pid)
 
         renewals: set[float] = set()
-        end = due + TIME_LIMIT
-        while time.time() < end:
+        cpu_so_far = [cpu_before] * 2
+        last_exit = due + TIME_LIMIT
+        while (end := time.time()) < due + TIME_LIMIT:
             if has_session:
                 renewals.update(
                     us / 1e6 for (us,) in database.execute("select renewed_us from simba_session")
                 )
             if len(os.listdir(runs)) == args.jobs:
-                # The runs still have to be recorded.
-                end = min(end, time.time() + args.lasting + LONGEST_RENEWAL_GAP)
+                last_exit = min(last_exit, end + args.lasting)
+
+            cpu_so_far.append(cpu_seconds(pid))
+            if end > last_exit + 0.5 and cpu_so_far[-1] - cpu_so_far[-3] <= QUIET_CPU:
+                break
             time.sleep(0.25)
 
         if kind == "cron":
@@ -191,8 +216,8 @@ def trial(kind: str, directory: Path, url: str, args: argparse.Namespace) -> Non
     gap = max((later - earlier for earlier, later in pairwise(sorted({*renewals, end}))), default=0)
     cells = [f"{delays[index]:.2f} s" for index in (0, args.jobs // 2, -1)]
     cells += [f"{cpu_per_run * 1000:.1f} ms", f"{gap:.1f} s" if has_session else "-"]
-    print(f"| {kind} | {' | '.join(cells)} |", flush=True)
-    assert gap < LONGEST_RENEWAL_GAP, f"{kind}: a renewal was late"
+    assert gap < LONGEST_RENEWAL_GAP, f"{kind}: a renewal was late: {cells}"
+    return cells, delays[-1]
 
 
 def main() -> None:
@@ -201,7 +226,7 @@ def main() -> None:
     )
     parser.add_argument("schedulers", nargs="+")
     parser.add_argument("--jobs", type=int, default=1000)
-    parser.add_argument("--settle", type=int, default=15, help="seconds that a scheduler has to start")
+    parser.add_argument("--settle", type=int, help="seconds that a scheduler has to start: 30, or 10 in Python")
     parser.add_argument("--lasting", type=int, default=0, help="seconds that each command sleeps")
     args = parser.parse_args()
 
@@ -211,13 +236,18 @@ def main() -> None:
     home.chmod(0o755)
 
     print(f"{args.jobs} jobs; a failure leaves the logs in {home}\n")
-    print("| scheduler | first start | median | last start | CPU per run | longest time between renewals |")
-    print("|---|--:|--:|--:|--:|--:|")
+    print("| scheduler | first start | median | last start | CPU per run | longest time between renewals | ratio |")
+    print("|---|--:|--:|--:|--:|--:|--:|")
+    last_starts: dict[str, float] = {}
     with postgres(home) as server, psycopg.connect(f"{server}/postgres", autocommit=True) as admin:
-        for number, kind in enumerate(args.schedulers):
+        for number, scheduler in enumerate(args.schedulers):
             name = f"trial{number}"
             admin.execute(f"create database {name}")
-            trial(kind, home / name, f"{server}/{name}", args)
+            cells, last_starts[scheduler] = trial(scheduler, home / name, f"{server}/{name}", args)
+
+            baseline = last_starts.get("apscheduler" if scheduler.partition("=")[0] in IN_PYTHON else "forks")
+            ratio = f"{last_starts[scheduler] / baseline:.2f}" if baseline else "-"
+            print(f"| {scheduler} | {' | '.join(cells)} | {ratio} |", flush=True)
     shutil.rmtree(home)
 
 
@@ -225,5 +255,8 @@ if __name__ == "__main__":
     match sys.argv[1:]:
         case ["--serve", kind, url, due, *names]:
             serve_functions(kind, url, int(due), names)
+        case ["--fork", due]:
+            time.sleep(int(due) - time.time())
+            os.execv("/bin/sh", ["sh", "forks.sh"])
         case _:
             main()

@@ -10,6 +10,7 @@ use crate::{
     clock::{median, wall},
     link::delayed,
     load::{HOLD, hot_turns, new_key, pairs, runtime},
+    lock_table,
     outside::Program,
     peers::{self, Peer},
     stage::Stage,
@@ -136,23 +137,28 @@ pub(crate) fn beside_peers(rows: &mut Vec<Row>, wanted: &Wanted) -> Result<()> {
     for store in ["redis", "postgres"].into_iter().filter(|store| wanted.has_on("peers", store)) {
         let runtime = runtime()?;
         let stage = Stage::start(store)?;
+        if let Stage::Postgres(server) = &stage {
+            lock_table::create_on(server);
+        }
 
         for round_trip_ms in [1, 20] {
             let url: String = delayed(&stage.url(), round_trip_ms)?;
             let client = Simba::builder_from_url(&url)?.build()?;
-            let peer: (&str, Peer) = match stage {
-                Stage::Redis(_) => ("rslock", Program::rslock(&url)?.load("keys")),
-                _ => ("advisory locks, pool of 16", peers::advisory_locks(&runtime, &url)?),
-            };
-            let loads =
-                [("**Simba**", keys(&client, true)), ("Simba, guard dropped", keys(&client, false)), peer];
+            let mut loads: Vec<(&str, Peer)> =
+                vec![("**Simba**", keys(&client, true)), ("Simba, guard dropped", keys(&client, false))];
+            if let Stage::Redis(_) = stage {
+                loads.push(("rslock", Program::rslock(&url)?.load("keys")));
+            } else {
+                loads.push(("advisory locks, pool of 16", peers::advisory_locks(&runtime, &url)?));
+                loads.push((lock_table::NAME, lock_table::on_postgres(&runtime, &url)?));
+            }
             loads[0].1(&runtime, 1);
 
-            let round = |tasks| loads.each_ref().map(|(_, load)| load(&runtime, tasks));
+            let round = |tasks| -> Vec<f64> { loads.iter().map(|(_, load)| load(&runtime, tasks)).collect() };
             let columns = [1, 16, 64].map(|tasks| [tasks; 3].map(round));
             for (index, (what, _)) in loads.iter().enumerate() {
-                let rates =
-                    columns.map(|rounds| format!("{:.0}", median(&mut rounds.map(|round| round[index]))));
+                let rate = |rounds: &[Vec<f64>; 3]| median(&mut rounds.each_ref().map(|round| round[index]));
+                let rates = columns.iter().map(|rounds| format!("{:.0}", rate(rounds)));
                 rows.push(Row::new(&format!("{}, {round_trip_ms} ms: {what}", stage.name()), rates));
             }
             runtime.block_on(client.close());

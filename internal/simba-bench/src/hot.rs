@@ -11,6 +11,7 @@ use crate::{
     Wanted,
     link::delayed,
     load::{hot_process, new_key, runtime},
+    lock_table::{self, PolledLock},
     outside::Program,
     peers::AdvisoryLock,
     stage::Stage,
@@ -32,6 +33,9 @@ type Contender = (String, Vec<String>);
 pub(crate) fn all(rows: &mut Vec<Row>, wanted: &Wanted) -> Result<()> {
     for store in ["redis", "postgres"].into_iter().filter(|store| wanted.has_on("hot", store)) {
         let stage = Stage::start(store)?;
+        if let Stage::Postgres(server) = &stage {
+            lock_table::create_on(server);
+        }
 
         for round_trip_ms in [1, 20] {
             let contenders = contenders(&stage, &delayed(&stage.url(), round_trip_ms)?)?;
@@ -62,6 +66,7 @@ fn contenders(stage: &Stage, url: &str) -> Result<Vec<Contender>> {
         );
     } else {
         all.push(("advisory locks, 16 connections".to_owned(), own("advisory")));
+        all.push((format!("lock table, retry within {} ms", PolledLock::RETRY_MS), own("table")));
     }
     Ok(all)
 }
@@ -124,6 +129,12 @@ pub(crate) fn process(lock: &str, url: &str, key: &str, tasks: usize) -> Result<
 
     if lock == "advisory" {
         let connect = |_| AdvisoryLock::connect(&runtime, url, key.parse()?);
+        let rivals = (0..tasks).map(connect).collect::<Result<Vec<_>>>()?;
+        return Ok(hot_process(&runtime, rivals)?);
+    }
+
+    if lock == "table" {
+        let connect = |_| PolledLock::connect(&runtime, url, key.parse()?);
         let rivals = (0..tasks).map(connect).collect::<Result<Vec<_>>>()?;
         return Ok(hot_process(&runtime, rivals)?);
     }

@@ -17,11 +17,13 @@ mod engine;
 mod hot;
 mod link;
 mod load;
+mod lock_table;
 mod outside;
 mod peers;
 mod postgres_cost;
 mod processes;
 mod quorum;
+mod redis_cost;
 mod rush;
 mod servers;
 mod short;
@@ -90,6 +92,7 @@ pub const STORE_SECTIONS: &[Section] = &[
     Section("Calls to the stores", stores),
     Section("Waiting for many leases", contended::all),
     Section("Handover between processes", processes::all),
+    Section("Cost of a lock on Redis", redis_cost::all),
 ];
 
 fn engine(rows: &mut Vec<Row>, wanted: &Wanted) -> Result<()> {
@@ -112,7 +115,7 @@ fn stores(rows: &mut Vec<Row>, wanted: &Wanted) -> Result<()> {
 
 const FILE: &str = "docs/contributing/benchmarks.md";
 const STORES: [&str; 7] = ["memory", "sqlite", "redis", "postgres", "mariadb", "zookeeper", "etcd"];
-const PARTS: [&str; 12] = [
+const PARTS: [&str; 13] = [
     "engine",
     "calls",
     "locks",
@@ -120,6 +123,7 @@ const PARTS: [&str; 12] = [
     "peers",
     "hot",
     "cost",
+    "instructions",
     "standbys",
     "burst",
     "contention",

@@ -25,7 +25,7 @@ use crate::{
 };
 
 /// The connections of a usual pool.
-const CONNECTIONS: usize = 16;
+pub(crate) const CONNECTIONS: usize = 16;
 
 /// Measures the pairs a second of so many tasks.
 pub(crate) type Peer = Box<dyn Fn(&Runtime, usize) -> f64>;

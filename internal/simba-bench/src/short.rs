@@ -12,6 +12,7 @@ use crate::{
     STORES, Wanted,
     clock::median,
     load::{pairs, runtime},
+    lock_table,
     outside::Program,
     peers::{self, Peer},
     stage::Stage,
@@ -72,7 +73,9 @@ fn others(runtime: &Runtime, stage: &Stage, client: &Simba) -> Result<Vec<(&'sta
     let keyed = ("Simba, keyed, with a time limit", limited(true)?);
     Ok(match stage {
         Stage::Memory => vec![named, keyed],
-        Stage::Sqlite(_) => Vec::new(),
+        Stage::Sqlite(directory) => {
+            vec![("lock table, one connection", lock_table::on_sqlite(&directory.path().join("peer.db"))?)]
+        }
         Stage::Redis(_) => vec![
             named,
             keyed,
@@ -80,8 +83,17 @@ fn others(runtime: &Runtime, stage: &Stage, client: &Simba) -> Result<Vec<(&'sta
             ("Simba, keyed, with a time limit, guard dropped", dropped(locks(client, true)?)),
             ("rslock", Program::rslock(&url)?.load("pairs")),
         ],
-        Stage::Postgres(_) => vec![("advisory locks, pool of 16", peers::advisory_locks(runtime, &url)?)],
-        Stage::MariaDb(_) => vec![("`GET_LOCK`, pool of 16", peers::named_locks(runtime, &url)?)],
+        Stage::Postgres(server) => {
+            lock_table::create_on(server);
+            vec![
+                ("advisory locks, pool of 16", peers::advisory_locks(runtime, &url)?),
+                (lock_table::NAME, lock_table::on_postgres(runtime, &url)?),
+            ]
+        }
+        Stage::MariaDb(_) => vec![
+            ("`GET_LOCK`, pool of 16", peers::named_locks(runtime, &url)?),
+            (lock_table::NAME, lock_table::on_mariadb(runtime, &url)?),
+        ],
         Stage::ZooKeeper(server) => {
             vec![("kazoo", Program::kazoo(&server.addr().to_string())?.load("pairs"))]
         }
