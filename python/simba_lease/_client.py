@@ -56,6 +56,7 @@ class BaseClient:
         advertise: str | None = None,
         store_id: str | None = None,
         drainable: bool | None = None,
+        metric_set: str | None = None,
         create: bool = True,
         share_sqlite_file: bool = False,
     ) -> None:
@@ -82,6 +83,8 @@ class BaseClient:
             advertise: The address that `leader` returns while this client leads.
             store_id: Rejects every store with another ID than this, which `simba status` prints.
             drainable: Whether `simba drain` reaches this process. The default is `SIMBA_DRAINABLE`.
+            metric_set: With `"alerts"`, `metrics` returns only the time series that the alert rules need.
+                The default is `"all"`.
             create: Whether the first session creates missing tables or a missing file.
             share_sqlite_file: Accepts a SQLite file that holds other tables. Set it only if this process
                 never opens the file itself, because that corrupts it.

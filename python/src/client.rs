@@ -41,6 +41,7 @@ struct Arguments {
     advertise: Option<String>,
     store_id: Option<String>,
     drainable: Option<bool>,
+    metric_set: Option<String>,
     create: bool,
     share_sqlite_file: bool,
 }
@@ -62,6 +63,7 @@ impl Arguments {
             ("node", &self.node),
             ("namespace", &self.namespace),
             ("password_command", &self.password_command),
+            ("metric_set", &self.metric_set),
         ];
 
         let mut reader = if env { SettingsReader::default().env() } else { SettingsReader::default() };

@@ -69,11 +69,12 @@ use axum::{
     response::Response,
     routing::{get, post},
 };
-use simba::{Events, Inspector, Simba, blocking::wait};
+use simba::{Events, Inspector, MetricSet, Simba, blocking::wait};
 
 pub use crate::actions::Operator;
 use crate::{
     journal::{Journal, Level, Note},
+    metrics::Scrapes,
     store::Store,
 };
 
@@ -86,6 +87,7 @@ struct App {
     place: Arc<str>,
     store: Arc<Store>,
     journal: Arc<Journal>,
+    scrapes: Arc<Scrapes>,
 }
 
 /// Returns a router for this node and its store; see the [list of endpoints](self). The router keeps the
@@ -94,7 +96,7 @@ pub fn router<S: Clone + Send + Sync + 'static>(simba: &Simba) -> Router<S> {
     let journal = Arc::new(Journal::default());
     record(simba.events(), Arc::downgrade(&journal));
     let store = Store::new(simba.inspect(), Arc::clone(&journal), Some(simba.node().clone()));
-    routes(App { node: Some(simba.clone()), place: "".into(), store, journal })
+    routes(App { node: Some(simba.clone()), place: "".into(), store, journal, scrapes: Scrapes::new(None) })
 }
 
 /// Returns a router that monitors a store without being a node, as `simba serve` does. `place` is the store's
@@ -107,10 +109,27 @@ pub fn router<S: Clone + Send + Sync + 'static>(simba: &Simba) -> Router<S> {
 /// Panics outside a tokio runtime. It spawns a task that polls the store, so that the web UI can show changes
 /// from before it was opened.
 pub fn store_router<S: Clone + Send + Sync + 'static>(inspector: &Inspector, place: &str) -> Router<S> {
+    routes(store_app(inspector, place, None))
+}
+
+/// Like [`store_router`], with this set of time series at `/metrics`. A node's router uses the
+/// [set of its client](simba::Builder::metric_set).
+///
+/// # Panics
+/// As [`store_router`].
+pub fn store_router_with<S: Clone + Send + Sync + 'static>(
+    inspector: &Inspector,
+    place: &str,
+    metric_set: MetricSet,
+) -> Router<S> {
+    routes(store_app(inspector, place, Some(metric_set)))
+}
+
+fn store_app(inspector: &Inspector, place: &str, metric_set: Option<MetricSet>) -> App {
     let journal = Arc::new(Journal::default());
     let store = Store::new(inspector.clone(), Arc::clone(&journal), None);
     store.keep_looking();
-    routes(App { node: None, place: place.into(), store, journal })
+    App { node: None, place: place.into(), store, journal, scrapes: Scrapes::new(metric_set) }
 }
 
 fn routes<S: Clone + Send + Sync + 'static>(app: App) -> Router<S> {

@@ -1,6 +1,10 @@
 //! Metrics as text for Prometheus: those of the node that answers, or those of a store.
 
-use std::fmt::{Display, Write};
+use std::{
+    fmt::{Display, Write},
+    sync::{Arc, Once},
+    thread,
+};
 
 use axum::{
     extract::State,
@@ -8,34 +12,108 @@ use axum::{
     response::{IntoResponse, Response},
 };
 use simba::{
-    PlannedInstant,
+    MetricSet, PlannedInstant,
     schedule::{State as JobState, Status},
 };
+use tokio::sync::{Mutex, oneshot};
 
 use crate::{
     App,
     api::PATIENCE,
-    journal::Terms,
+    journal::{Journal, Level, Note},
+    lease_series::lease_series,
     scan::Scan,
+    store::Seen,
     view::{last_run, sessions},
 };
 
-pub(crate) async fn metrics(State(app): State<App>) -> Response {
-    let text = match &app.node {
-        Some(simba) => simba.metrics(),
+/// What the rules in `monitoring/alerts.yml` read of a store. A test compares the two.
+const FAMILIES_FOR_ALERTS: [&str; 6] = [
+    "simba_store_up",
+    "simba_store_group_partitions",
+    "simba_store_group_partitions_owned",
+    "simba_store_job_state",
+    "simba_store_job_overdue_seconds",
+    "simba_store_job_last_failure_timestamp_seconds",
+];
+
+const STATES_FOR_ALERTS: &[JobState] = &[
+    JobState::Paused,
+    JobState::NoLeader,
+    JobState::Overrunning,
+    JobState::Running,
+    JobState::Ok,
+    JobState::Waiting,
+];
+
+/// What the scrapes of a router share.
+pub(crate) struct Scrapes {
+    /// The user's choice for the metrics of a store.
+    set: Option<MetricSet>,
+    advice: Once,
+    /// Held while a text is written, so that many scrapes take only one thread.
+    turn: Arc<Mutex<()>>,
+}
+
+impl Scrapes {
+    pub(crate) fn new(set: Option<MetricSet>) -> Arc<Self> {
+        Arc::new(Self { set, advice: Once::new(), turn: Arc::default() })
+    }
+
+    /// Writes a text on another thread. For 10,000 jobs that takes most of a second, and the server may have
+    /// only one thread for its health checks.
+    async fn write(&self, text: impl Fn() -> String + Clone + Send + 'static) -> String {
+        let turn = Arc::clone(&self.turn).lock_owned().await;
+        let (sender, written) = oneshot::channel();
+        let text_there = text.clone();
+
+        // `spawn_blocking` would panic on a host that is short of threads. Here that drops the sender.
+        drop(thread::Builder::new().name("simba-scrape".to_owned()).spawn(move || {
+            // The scraper may have gone.
+            drop(sender.send(text_there()));
+            drop(turn);
+        }));
+
+        written.await.unwrap_or_else(|_| text())
+    }
+
+    fn advise(&self, jobs: usize, journal: &Journal) {
+        if jobs >= MetricSet::MANY_SCHEDULES && self.set.is_none() {
+            let text = format!(
+                "each scrape exports 14 time series for each of {jobs} jobs; set metric_set to \"alerts\" to \
+                 keep the 8 that the alert rules need, or to \"all\" to silence this warning"
+            );
+            self.advice.call_once(|| journal.add(Note::new("many_metrics", Level::Warning, text)));
+        }
+    }
+}
+
+pub(crate) async fn metrics(State(App { node, store, journal, scrapes, .. }): State<App>) -> Response {
+    let text = match node {
+        Some(simba) => scrapes.write(move || simba.metrics()).await,
         None => {
-            let seen = app.store.seen(PATIENCE).await;
-            app.journal.terms(|terms| of_store(seen.scan.as_deref(), seen.failure.is_none(), terms))
+            let Seen { scan, failure, .. } = store.seen(PATIENCE).await;
+            scrapes.advise(scan.as_ref().map_or(0, |scan| scan.jobs.len()), &journal);
+
+            let set = scrapes.set.unwrap_or_default();
+            scrapes.write(move || of_store(scan.as_deref(), failure.is_none(), &journal, set)).await
         }
     };
+
     ([(header::CONTENT_TYPE, "text/plain; version=0.0.4")], text).into_response()
 }
 
 /// The store's metrics in the Prometheus text format. Label values need no escaping, because names have no
 /// quotes or backslashes.
-fn of_store(scan: Option<&Scan>, is_up: bool, terms: &Terms) -> String {
+fn of_store(scan: Option<&Scan>, is_up: bool, journal: &Journal, set: MetricSet) -> String {
+    let is_for_alerts = set == MetricSet::Alerts;
+
     let mut text = String::new();
     let mut gauge = |name: &str, help: &str, values: Vec<(String, f64)>| {
+        if is_for_alerts && !FAMILIES_FOR_ALERTS.contains(&name) {
+            return;
+        }
+
         // Writing to a `String` cannot fail.
         write!(text, "# HELP {name} {help}\n# TYPE {name} gauge\n").ok();
         for (labels, value) in values {
@@ -56,9 +134,10 @@ fn of_store(scan: Option<&Scan>, is_up: bool, terms: &Terms) -> String {
     gauge("simba_store_group_partitions_owned", "Number of partitions that have an owner.", owned.collect());
 
     let jobs: Vec<_> = scan.jobs.iter().map(|job| (job, job.status(scan.now))).collect();
+    let shown_states = if is_for_alerts { STATES_FOR_ALERTS } else { JobState::ALL };
     let states = jobs.iter().flat_map(|(job, status)| {
         let labels = |state: JobState| format!("{{name=\"{}\",state=\"{}\"}}", job.name, state.as_str());
-        JobState::ALL.iter().map(move |state| (labels(*state), f64::from(*state == status.state)))
+        shown_states.iter().map(move |state| (labels(*state), f64::from(*state == status.state)))
     });
     gauge(
         "simba_store_job_state",
@@ -107,7 +186,7 @@ fn of_store(scan: Option<&Scan>, is_up: bool, terms: &Terms) -> String {
         "Number of processes that hold leases or stand by.",
         one(sessions(&scan.leases).len()),
     );
-    let (held, omitted) = crate::lease_series::lease_series(scan, terms);
+    let (held, omitted) = journal.terms(|terms| lease_series(scan, terms));
     gauge("simba_store_leases_omitted", "Number of free leases omitted to limit cardinality.", one(omitted));
 
     let keys = scan.families.iter().map(|family| (name(&family.name), family.held as f64));

@@ -19,6 +19,7 @@ pub(crate) const REPORTED: &[&str] = &[
     "GroupHeldUp",
     "HistoryNotSaved",
     "LockedOut",
+    "ManyMetrics",
     "NotAdvertised",
     "OpenFailed",
     "PatternCaution",
@@ -85,6 +86,7 @@ impl Reporter {
             | Event::HistoryNotSaved { .. }
             | Event::ScheduleNotice { .. }
             | Event::PlacementUnavailable { .. }
+            | Event::ManyMetrics { .. }
             | Event::Lagged(_) => print(event, log::warn),
             Event::ReleaseFailed { failure, .. } => log::warn(self.failed(
                 "the store did not confirm the release of a lease, which may stay held until it expires",

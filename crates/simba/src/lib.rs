@@ -233,6 +233,7 @@ pub mod jobs;
 #[cfg(feature = "memory")]
 pub mod testing;
 
+pub use self::metrics::MetricSet;
 pub use any_lock::AnyLock;
 pub use client::{
     Builder, GracePeriod, Inspector, ServerStore, Simba, Snapshot, StoreOptions, destination, open_store,

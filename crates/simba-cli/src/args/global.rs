@@ -61,6 +61,10 @@ pub(crate) struct Global {
     /// Format of the log messages on standard error.
     #[arg(long, global = true, help_heading = OUTPUT, value_enum, default_value_t, value_name = "FORMAT")]
     pub(crate) log_format: Format,
+    /// Which time series /metrics exports: all, or alerts for only those that the alert rules need. [env:
+    /// SIMBA_METRIC_SET] [default: all]
+    #[arg(long, global = true, help_heading = OUTPUT, value_name = "SET")]
+    pub(crate) metric_set: Option<String>,
     /// Fail instead of prompting for confirmation.
     #[arg(long, global = true, help_heading = OUTPUT)]
     pub(crate) no_input: bool,

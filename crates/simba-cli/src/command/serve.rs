@@ -35,7 +35,11 @@ pub(crate) fn serve(settings: &Settings, args: &ServeArgs) -> Result<ExitCode, E
             Err(exit) => return Err(exit),
         }
 
-        let routes = simba_axum::store_router(&inspector, &simba::plain_url(&settings.url));
+        let place = simba::plain_url(&settings.url);
+        let routes = match settings.client.metric_set {
+            Some(set) => simba_axum::store_router_with(&inspector, &place, set),
+            None => simba_axum::store_router(&inspector, &place),
+        };
         log::info(format!("serving the web UI at {}", server.url()));
         ready("serving the web UI");
 

@@ -50,6 +50,7 @@ pub(super) const KEYS: &[Key] = &[
     key("node", "SIMBA_NODE", "--node", |g| &g.node),
     key("namespace", "SIMBA_NAMESPACE", "--namespace", |g| &g.namespace),
     key("connect_timeout", "SIMBA_CONNECT_TIMEOUT", "--connect-timeout", |g| &g.connect_timeout),
+    key("metric_set", "SIMBA_METRIC_SET", "--metric-set", |g| &g.metric_set),
     key("session.lease_duration", "SIMBA_SESSION__LEASE_DURATION", "--lease", |g| &g.lease),
     key("session.renew_interval", "SIMBA_SESSION__RENEW_INTERVAL", "--renew", |g| &g.renew),
     key("session.drift", "SIMBA_SESSION__DRIFT", "--drift", |g| &g.drift),

@@ -193,6 +193,7 @@ impl Settings {
             text("listen.password", page_password.as_ref().map_or("-", |_| "***").to_owned()),
             // A command may contain a secret.
             text("password_command", password_command.as_ref().map_or("-", |_| "***").to_owned()),
+            text("metric_set", client.metric_set.unwrap_or_default().to_string()),
         ];
 
         // A pipe can be read once.

@@ -23,6 +23,7 @@ use crate::{
     driver::{Driver, Event, Parts},
     error::Error,
     executor::Executor,
+    metrics::{self, MetricSet},
     platform::host_name,
     runtime,
 };
@@ -53,6 +54,7 @@ pub struct Builder {
     clock: ClientClock,
     ambient: bool,
     feeds_recorder: bool,
+    metric_set: Option<MetricSet>,
     executor: Option<Arc<dyn Executor>>,
     hooks: Vec<Hook>,
     store_id: Option<StoreId>,
@@ -77,6 +79,7 @@ impl Simba {
             clock: ClientClock::Boot,
             ambient: false,
             feeds_recorder: true,
+            metric_set: None,
             executor: None,
             hooks: Vec::new(),
             store_id: None,
@@ -252,6 +255,13 @@ impl Builder {
         self
     }
 
+    /// Chooses the time series of [`Simba::metrics`] and of the `metrics` crate. The default is
+    /// [`MetricSet::All`], and [`Event::ManyMetrics`] advises the smaller set if there are many schedules.
+    pub const fn metric_set(mut self, set: MetricSet) -> Self {
+        self.metric_set = Some(set);
+        self
+    }
+
     /// Seeds the random jitter of waits, so that test runs are reproducible. By default the operating system
     /// provides the seed.
     pub const fn seed(mut self, seed: u64) -> Self {
@@ -315,9 +325,13 @@ impl Builder {
             store_id: self.store_id,
         });
 
+        if let Some(set) = self.metric_set {
+            metrics::choose(&shared, set);
+        }
+
         let observers = Observer::all(&shared, self.hooks);
         #[cfg(feature = "metrics")]
-        let feed = self.feeds_recorder.then(|| crate::metrics::Feed::new(&shared).run());
+        let feed = self.feeds_recorder.then(|| metrics::Feed::new(&shared).run());
         if self.drainable.unwrap_or_else(|| control::is_wanted(&shared)) {
             control::start(&shared, self.location);
         }

@@ -203,7 +203,8 @@ impl Simba {
     /// even right after a process pause.
     ///
     /// An election, schedule or group has its own time series for as long as it is started. Locks are counted
-    /// together, so that single-use names do not increase cardinality.
+    /// together, so that single-use names do not increase cardinality. With thousands of schedules, choose a
+    /// smaller [set](crate::Builder::metric_set).
     ///
     /// ```
     /// # tokio::runtime::Builder::new_current_thread().build()?.block_on(async {

@@ -340,6 +340,12 @@ events! {
              check the term in that work, or move the lock into it"
         ).term(name, token);
     }
+    ManyMetrics = "many_metrics" {
+        { schedules } => WARN(schedules), Warning.says(format!(
+            "each scrape exports 55 time series for each of {schedules} schedules; set metric_set to \"alerts\" \
+             to keep the 10 that the alert rules need, or to \"all\" to silence this warning"
+        ));
+    }
     Lagged = "lagged" {
         (lost) => WARN(lost), Warning.says(format!("{lost} events were dropped, which may include warnings"));
     }

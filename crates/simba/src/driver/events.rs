@@ -392,6 +392,12 @@ pub enum Event {
         /// The token of the term.
         token: FencingToken,
     },
+    /// A scrape has found so many schedules that you should choose a
+    /// [set of metrics](crate::Builder::metric_set). A client reports this once.
+    ManyMetrics {
+        /// The number of schedules.
+        schedules: usize,
+    },
     /// This node steps down for a candidate with a higher [priority](crate::ElectionBuilder::priority), or to
     /// [balance](crate::schedule::Schedule::balance) the schedules.
     Moving {

@@ -8,19 +8,39 @@ use std::{
     time::Duration,
 };
 
-use super::family::{Family, Samples, by_outcome, flag, label, seconds};
+use super::{
+    family::{Family, Labels, Samples, by_outcome, flag, label, seconds},
+    for_alerts,
+    set::{self, MetricSet},
+};
 use crate::{
-    counters::{Counters, RunCounters},
+    counters::{Counters, Histogram, RunCounters},
     driver::{Shared, Use},
     job_status::{Reported, State},
     wait::lock,
 };
 
+/// It has one sample for each schedule, in every set.
+const OVERDUE: &str = "simba_run_overdue_seconds";
+
 pub(super) fn families(client: &Arc<Shared>) -> Vec<Family> {
-    let mut families = InUse::read(client).families();
+    let set = set::chosen(client);
+
+    let mut families = InUse::read(client).families(set);
     families.extend(session(client));
     families.extend(calls(&client.counters));
+
+    if set == MetricSet::Alerts {
+        families.retain(|family| for_alerts::FAMILIES.contains(&family.name));
+    }
     families
+}
+
+pub(super) fn schedules_in(families: &[Family]) -> usize {
+    match families.iter().find(|family| family.name == OVERDUE) {
+        Some(Family { samples: Samples::Gauges(gauges), .. }) => gauges.len(),
+        _ => 0,
+    }
 }
 
 /// The primitives that this client is using now, by their names.
@@ -70,8 +90,7 @@ impl InUse {
         found
     }
 
-    fn families(&self) -> Vec<Family> {
-        let named = |name: &LeaseName| label("name", name.to_string());
+    fn families(&self, set: MetricSet) -> Vec<Family> {
         let leaders = self.leaders.iter().map(|(name, leads)| (named(name), flag(*leads)));
         let schedules = |value: fn(Reported) -> Option<f64>| {
             let schedule = move |(name, schedule): (&LeaseName, &Schedule)| {
@@ -80,14 +99,13 @@ impl InUse {
             Samples::Gauges(self.schedules.iter().map(schedule).collect())
         };
 
+        let shown_states = if set == MetricSet::Alerts { for_alerts::STATES } else { State::ALL };
         let states = self.schedules.iter().flat_map(|(name, schedule)| {
             let current = schedule.reported.status.map(|status| status.state);
             let labels = move |state: State| [named(name), label("state", state.as_str())].concat();
-            State::ALL.iter().map(move |state| (labels(*state), flag(current == Some(*state))))
+            shown_states.iter().map(move |state| (labels(*state), flag(current == Some(*state))))
         });
 
-        let runs =
-            self.schedules.iter().flat_map(|(name, schedule)| by_outcome(&named(name), &schedule.runs.times));
         let groups = |count: fn(&Partitions) -> u32| {
             let group = move |(name, group): (&LeaseName, _)| (named(name), f64::from(count(group)));
             Samples::Gauges(self.groups.iter().map(group).collect())
@@ -99,18 +117,14 @@ impl InUse {
                 help: "Whether this node leads the election or schedule: 1 or 0.",
                 samples: Samples::Gauges(leaders.collect()),
             },
-            Family {
-                name: "simba_run_duration_seconds",
-                help: "Duration of a schedule's runs on this node.",
-                samples: Samples::Histograms(runs.collect()),
-            },
+            if set == MetricSet::Alerts { self.unsuccessful_runs() } else { self.run_durations() },
             Family {
                 name: "simba_run_last_success_timestamp_seconds",
                 help: "Unix time at which the last successful run finished, as known to this node; 0 if unknown.",
                 samples: schedules(|job| Some(seconds(job.last_success?.as_millis()))),
             },
             Family {
-                name: "simba_run_overdue_seconds",
+                name: OVERDUE,
                 help: "Seconds since a run became due without succeeding; 0 on a standby.",
                 samples: schedules(|job| Some(job.status?.overdue.as_secs_f64())),
             },
@@ -153,6 +167,38 @@ impl InUse {
             },
         ]
     }
+
+    fn run_durations(&self) -> Family {
+        let runs =
+            self.schedules.iter().flat_map(|(name, schedule)| by_outcome(&named(name), &schedule.runs.times));
+
+        Family {
+            name: "simba_run_duration_seconds",
+            help: "Duration of a schedule's runs on this node.",
+            samples: Samples::Histograms(runs.collect()),
+        }
+    }
+
+    /// Two series of the histogram above, under the name that they have there.
+    fn unsuccessful_runs(&self) -> Family {
+        let counts = self.schedules.iter().flat_map(|(name, schedule)| {
+            for_alerts::OUTCOMES.map(|outcome| {
+                let buckets = schedule.runs.times.of(outcome).map(Histogram::read).unwrap_or_default();
+                let labels = [named(name), label("outcome", outcome.as_str())].concat();
+                (labels, buckets.iter().map(|bucket| bucket.count).sum())
+            })
+        });
+
+        Family {
+            name: "simba_run_duration_seconds_count",
+            help: "Number of a schedule's runs on this node that did not succeed.",
+            samples: Samples::Counters(counts.collect()),
+        }
+    }
+}
+
+fn named(name: &LeaseName) -> Labels {
+    label("name", name.to_string())
 }
 
 fn session(client: &Shared) -> [Family; 2] {

@@ -7,10 +7,14 @@ mod collect;
 mod family;
 #[cfg(feature = "metrics")]
 mod feed;
+mod for_alerts;
+mod set;
 mod text;
 
 #[cfg(feature = "metrics")]
 pub(crate) use feed::Feed;
+pub use set::MetricSet;
+pub(crate) use set::choose;
 
 use std::sync::Arc;
 
@@ -22,7 +26,11 @@ pub(crate) fn text(client: &Arc<Shared>) -> String {
     loop {
         let deadline = lock(&client.engine).session().deadline;
         let deadline = deadline.filter(|deadline| client.clock.now() < *deadline);
-        let text = Text(&collect::families(client)).to_string();
+
+        let families = collect::families(client);
+        set::advise(client, collect::schedules_in(&families));
+        let text = Text(&families).to_string();
+
         // After a pause in between, the text would show terms that have ended.
         if deadline.is_none_or(|deadline| client.clock.now() < deadline) {
             return text;

@@ -6,7 +6,10 @@ use simba_backend::{Namespace, NodeLabel, StoreId};
 use simba_core::{Timing, TimingBuilder};
 use simba_schedule::text::duration;
 
-use crate::client::{Builder, StoreOptions};
+use crate::{
+    client::{Builder, StoreOptions},
+    metrics::MetricSet,
+};
 
 /// The keys of the table `[session]`.
 pub(super) const SESSION_KEYS: [&str; 6] =
@@ -27,6 +30,8 @@ pub struct ClientSettings {
     pub password_command: Option<String>,
     /// How long to wait for the first session, with [`Simba::ready`](crate::Simba::ready).
     pub connect_timeout: Option<Duration>,
+    /// See [`Builder::metric_set`].
+    pub metric_set: Option<MetricSet>,
     /// The table `[session]`. Building it finds the values that conflict.
     pub timing: TimingBuilder,
 }
@@ -34,7 +39,7 @@ pub struct ClientSettings {
 impl ClientSettings {
     /// Returns the keys as a file has them, such as `node` and `session.margin`.
     pub fn keys() -> impl Iterator<Item = String> {
-        let plain = ["store_id", "node", "namespace", "password_command", "connect_timeout"];
+        let plain = ["store_id", "node", "namespace", "password_command", "connect_timeout", "metric_set"];
         let session = SESSION_KEYS.map(|key| format!("session.{key}"));
         plain.into_iter().map(str::to_owned).chain(session)
     }
@@ -56,6 +61,7 @@ impl ClientSettings {
             "namespace" => self.namespace = Some(Namespace::new(text).map_err(message)?),
             "password_command" => self.password_command = (!text.is_empty()).then(|| text.to_owned()),
             "connect_timeout" => self.connect_timeout = Some(duration(text)?),
+            "metric_set" => self.metric_set = Some(text.parse()?),
             _ => {
                 let key = key.strip_prefix("session.").ok_or_else(|| format!("{key:?} is not a setting"))?;
                 self.timing = set_timing(self.timing, key, text)?;
@@ -76,13 +82,16 @@ impl ClientSettings {
         options
     }
 
-    /// Gives a builder the node's label and the store's ID.
+    /// Gives a builder the node's label, the store's ID and the set of metrics.
     pub fn identify(&self, mut builder: Builder) -> Builder {
         if let Some(node) = &self.node {
             builder = builder.node(node.as_str());
         }
         if let Some(id) = self.store_id {
             builder = builder.store_id(id);
+        }
+        if let Some(set) = self.metric_set {
+            builder = builder.metric_set(set);
         }
         builder
     }
@@ -96,6 +105,7 @@ impl Default for ClientSettings {
             namespace: None,
             password_command: None,
             connect_timeout: None,
+            metric_set: None,
             timing: Timing::builder(),
         }
     }

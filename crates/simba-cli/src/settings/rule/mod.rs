@@ -24,7 +24,7 @@ use super::{finding::Finding, ownership::Ownership, paths::SettingsFile};
 pub(super) const STORE: [&str; 2] = ["url", "url_file"];
 
 /// These have no effect on any lease.
-const HARMLESS: [&str; 2] = ["node", "connect_timeout"];
+const HARMLESS: [&str; 3] = ["node", "connect_timeout", "metric_set"];
 
 /// These can delay or stop work, but never give a lease two owners.
 const TUNING: [&str; 5] = [

@@ -80,7 +80,7 @@ fn values(key: &str) -> [&'static str; 2] {
 /// file, and against a value of the user's file.
 fn row_of(key: &str) -> [Verdict; 3] {
     match key {
-        "node" | "connect_timeout" => [Used, Used, Used],
+        "node" | "connect_timeout" | "metric_set" => [Used, Used, Used],
         "namespace" | "session.drift" | "session.margin" => [Warned, Refused, Refused],
         "listen.password" | "a_future_key" => [Refused, Refused, Refused],
         _ => [Used, Used, Refused],
