@@ -226,7 +226,9 @@ def main() -> None:
     )
     parser.add_argument("schedulers", nargs="+")
     parser.add_argument("--jobs", type=int, default=1000)
-    parser.add_argument("--settle", type=int, help="seconds that a scheduler has to start: 30, or 10 in Python")
+    parser.add_argument(
+        "--settle", type=int, help="seconds that a scheduler has to start: 30, or 10 in Python"
+    )
     parser.add_argument("--lasting", type=int, default=0, help="seconds that each command sleeps")
     args = parser.parse_args()
 
@@ -236,7 +238,7 @@ def main() -> None:
     home.chmod(0o755)
 
     print(f"{args.jobs} jobs; a failure leaves the logs in {home}\n")
-    print("| scheduler | first start | median | last start | CPU per run | longest time between renewals | ratio |")
+    print("| scheduler | first start | median | last start | CPU per run | longest renewal gap | ratio |")
     print("|---|--:|--:|--:|--:|--:|--:|")
     last_starts: dict[str, float] = {}
     with postgres(home) as server, psycopg.connect(f"{server}/postgres", autocommit=True) as admin:

@@ -68,7 +68,12 @@ def measure(port: int) -> list[str]:
 
     series = text.count(b'name="tenant-0"')
     median = sorted(times)[SCRAPES // 2]
-    return [str(series), f"{len(text) / 1e6:.1f} MB", f"{median * 1e3:.0f} ms", f"{slowest_check * 1e3:.0f} ms"]
+    return [
+        str(series),
+        f"{len(text) / 1e6:.1f} MB",
+        f"{median * 1e3:.0f} ms",
+        f"{slowest_check * 1e3:.0f} ms",
+    ]
 
 
 def main() -> None:
