@@ -30,6 +30,13 @@ def test_the_environment_counts_only_on_request_and_an_argument_wins(monkeypatch
         assert client.leader("a").node == "from-env"
 
 
+@pytest.mark.parametrize(("metric_set", "has_locks"), [(None, True), ("all", True), ("alerts", False)])
+def test_the_set_of_metrics_is_chosen(metric_set, has_locks):
+    with simba.Client("memory:", metric_set=metric_set) as client:
+        assert "simba_session_state" in client.metrics()
+        assert ("simba_locks_held" in client.metrics()) == has_locks
+
+
 @pytest.mark.parametrize(
     "variable", ["SIMBA_SESSION__MARGIN", "SIMBA_SESSION__LEASE", "SIMBA_CONNECT_TIMEOUT"]
 )
@@ -49,6 +56,7 @@ def test_a_wrong_environment_variable_is_named(monkeypatch, variable):
         ("spread", 10**9, "spread"),
         ("store_id", "main", "32 hexadecimal digits"),
         ("connect_timeout", -1, "-1 is not a duration"),
+        ("metric_set", "few", "not a set of metrics"),
         ("url_file", "url", "both"),
     ],
 )
