@@ -160,12 +160,12 @@ fn main() -> ExitCode {
             }
             report.check("mutants", || mutants::run(&root, &rest));
         }
-        "bench" if rest.first().is_some_and(|part| part == "idle") => {
+        "bench" if rest.first().is_some_and(|part| part == "idle" || part == "deploy") => {
             report.run("build", cargo(&["build", "--release", "--quiet", "-p", "simba-cli"]));
 
-            let mut command = Command::new("internal/simba-bench/idle_jobs.py");
+            let mut command = Command::new(format!("internal/simba-bench/{}_jobs.py", rest[0]));
             command.arg("target/release/simba").args(&rest[1..]);
-            report.run("idle jobs", command);
+            report.run("jobs", command);
         }
         "bench" => {
             for program in ["engine", "stores"] {
