@@ -152,7 +152,7 @@ impl From<Signal> for Caught {
 }
 
 enum SignalSource {
-    System(Handled),
+    System(Box<Handled>),
     /// From the task that handles the system's signals for several commands.
     Relay(broadcast::Receiver<Caught>),
 }
@@ -186,14 +186,14 @@ impl Signals {
             Signal::CONT,
         ];
         signals.extend(with_stop.then_some(Signal::TSTP));
-        Ok(Self::of(SignalSource::System(Handled::new(&signals)?)))
+        Ok(Self::of(SignalSource::System(Box::new(Handled::new(&signals)?))))
     }
 
     /// For a process that reloads on HUP, and passes no other signal on. USR1 and USR2 would kill it by
     /// default.
     pub(crate) fn without_hangup() -> io::Result<Self> {
         let signals = [Signal::TERM, Signal::INT, Signal::QUIT, Signal::USR1, Signal::USR2];
-        Ok(Self::of(SignalSource::System(Handled::new(&signals)?)))
+        Ok(Self::of(SignalSource::System(Box::new(Handled::new(&signals)?))))
     }
 
     pub(crate) const fn relayed(from: broadcast::Receiver<Caught>) -> Self {

@@ -5,13 +5,14 @@
 
 use std::{process::ExitCode, rc::Rc, time::Duration};
 
+use futures_channel::mpsc;
 use rustix::process::Signal;
 use simba::{
     Interrupt,
     group::{GroupTask, NameTooLong, Partition, groups},
 };
 use tokio::{
-    sync::{broadcast, mpsc, oneshot},
+    sync::{broadcast, oneshot},
     task::{JoinSet, LocalSet},
 };
 
@@ -49,7 +50,7 @@ async fn member(keeper: &Rc<Keeper>, args: &JoinArgs, signals: &mut Signals) -> 
         if let Some(signal) = until_startable(keeper, signals).await {
             return Ok(Exit::by_signal(signal).into());
         }
-        let (to, queue) = mpsc::unbounded_channel();
+        let (to, queue) = mpsc::unbounded();
         let task = start(keeper, args, to)?;
         let ended_by = match stand_by(keeper, &task, signals, queue, &mut absences).await? {
             LeaveReason::Signal(signal) => Some(signal),
@@ -185,7 +186,7 @@ async fn stand_by(
                 }
             }
             work = queue.recv(), if leaving.is_none() => {
-                let (partition, done) = work.ok_or_else(|| Exit::bug("the group stopped unexpectedly"))?;
+                let (partition, done) = work.map_err(|_| Exit::bug("the group stopped unexpectedly"))?;
                 let signals = Signals::relayed(relay.subscribe());
                 commands.spawn_local(run(Rc::clone(keeper), partition, signals, done));
             }

@@ -2,8 +2,8 @@
 
 use std::{ops::ControlFlow, process::ExitCode, time::Duration};
 
+use futures_channel::mpsc;
 use simba::{Election, Error, Interrupt, LockError, RevokeReason, Term};
-use tokio::sync::mpsc;
 
 use crate::{
     args::{LeadArgs, OnExit},
@@ -29,7 +29,7 @@ pub(crate) fn lead(settings: Settings, args: &LeadArgs) -> Result<ExitCode, Exit
 
 async fn stand_by(keeper: &Keeper, args: &LeadArgs, signals: &mut Signals) -> Result<ExitCode, Exit> {
     let name = args.name.as_str();
-    let (to, mut queue) = mpsc::unbounded_channel::<Handoff<Term>>();
+    let (to, mut queue) = mpsc::unbounded::<Handoff<Term>>();
     // The work ends with the last process of the command, and the keeper ends that in time.
     let mut election = keeper.client.election(name)?.interrupt(Interrupt::Cooperative);
     if let Some(timeout) = args.command.progress_timeout {

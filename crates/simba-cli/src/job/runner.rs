@@ -2,14 +2,12 @@
 
 use std::{ops::ControlFlow, process::ExitCode, rc::Rc, sync::Arc, time::Duration};
 
+use futures_channel::mpsc;
 use simba::{
     Election, Interrupt, PlannedInstant, Simba,
     schedule::{Schedule, StopReason, Tick},
 };
-use tokio::{
-    sync::mpsc,
-    task::{JoinHandle, JoinSet, spawn_local},
-};
+use tokio::task::{JoinHandle, JoinSet, spawn_local};
 
 use super::{
     Job,
@@ -29,8 +27,8 @@ use crate::{
 /// How long a stop waits for the schedule to record a run whose retries were cancelled. That takes two calls.
 const LAST_REPORT_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// An attempt that is due, with the definition under which it was claimed. The box keeps each job's empty
-/// queue small.
+/// An attempt that is due, with the definition under which it was claimed. The box keeps the task of an idle
+/// job small.
 type Due<J = Arc<Job>> = Handoff<(Box<Tick>, J)>;
 
 /// Changes a started job.
@@ -72,7 +70,7 @@ impl Runner {
         reporters: &mut JoinSet<()>,
     ) -> Result<Self, Exit> {
         let (outbox, queues) = Outbox::new();
-        let (due, queue) = mpsc::unbounded_channel();
+        let (due, queue) = mpsc::unbounded();
         let election = schedule(&node.client, job, &outbox)?.run((due.clone(), Arc::clone(job)), hand_off)?;
 
         let reporter = Reporter::new(node, outages, &outbox, &election, job);
@@ -105,7 +103,7 @@ impl Runner {
                 biased;
                 signal = signals.ending() => break Ok(Some(Exit::by_signal(signal).into())),
                 () = self.handle.election.ended() => break Ok(None),
-                Some(due) = self.queue.recv() => due,
+                Ok(due) = self.queue.recv() => due,
                 exit = fatal() => break Err(exit),
             };
 
@@ -115,7 +113,7 @@ impl Runner {
             }
         };
 
-        self.stop().await;
+        Box::pin(self.stop()).await;
         result
     }
 
@@ -343,7 +341,7 @@ mod tests {
         let client = Simba::connect("memory:").await.expect("a store in memory");
         let mut runs = Vec::new();
         for _ in 0..2 {
-            let (to, mut queue) = mpsc::unbounded_channel();
+            let (to, mut queue) = mpsc::unbounded();
             let when = When::every(Duration::from_millis(10)).expect("a period");
             let schedule = client.schedule("a", when).expect("a name").at_least_once();
             let election =

@@ -6,8 +6,9 @@
 
 use std::{ops::ControlFlow, process::ExitCode};
 
+use futures_channel::mpsc;
 use simba::Election;
-use tokio::sync::{mpsc, oneshot};
+use tokio::sync::oneshot;
 
 use crate::{exit::Exit, signals::Signals};
 
@@ -28,7 +29,7 @@ pub(crate) async fn try_hand_off<T>(
     to: mpsc::UnboundedSender<Handoff<T>>,
 ) -> Option<Result<(), String>> {
     let (done, result) = oneshot::channel();
-    to.send((work, done)).ok()?;
+    to.unbounded_send((work, done)).ok()?;
     result.await.ok()
 }
 
@@ -46,7 +47,7 @@ pub(crate) async fn next_work<T>(
             Ok(ControlFlow::Break(Exit::by_signal(signal).into()))
         }
         work = queue.recv() => {
-            work.map(ControlFlow::Continue).ok_or_else(|| Exit::bug("the election stopped unexpectedly"))
+            work.map(ControlFlow::Continue).map_err(|_| Exit::bug("the election stopped unexpectedly"))
         }
     }
 }
@@ -73,10 +74,10 @@ mod tests {
     #[tokio::test]
     async fn work_that_nobody_begins_does_not_keep_the_lease() -> Result<(), Box<dyn std::error::Error>> {
         let client = Simba::connect("memory:").await?;
-        let (to, mut queue) = mpsc::unbounded_channel::<Handoff<Term>>();
+        let (to, mut queue) = mpsc::unbounded::<Handoff<Term>>();
         let election = client.election("a")?.interrupt(simba::Interrupt::Cooperative);
-        let election = election.run_while_leader(to, hand_off)?;
-        while queue.is_empty() {
+        let election = election.run_while_leader(to.clone(), hand_off)?;
+        while to.is_empty() {
             tokio::time::sleep(Duration::from_millis(1)).await;
         }
         let (relay, heard) = broadcast::channel(1);

@@ -30,8 +30,8 @@ use std::{
     sync::Arc,
 };
 
+use futures_channel::mpsc;
 use simba::{Election, Term};
-use tokio::sync::mpsc;
 
 use crate::{
     args::{CommandArgs, ListenArgs},

@@ -1,7 +1,11 @@
 //! Durations, counted by their length.
 
 use std::{
-    sync::atomic::{AtomicU64, Ordering},
+    iter::repeat,
+    sync::{
+        OnceLock,
+        atomic::{AtomicU64, Ordering},
+    },
     time::Duration,
 };
 
@@ -18,8 +22,8 @@ pub(super) const RUNS: &[f64] =
 #[derive(Debug)]
 pub(crate) struct Histogram {
     bounds: &'static [f64],
-    /// One more than bounds, for what is longer than all of them.
-    buckets: Box<[AtomicBucket]>,
+    /// One more than bounds, for what is longer than all of them. Most histograms of an idle job never get any.
+    buckets: OnceLock<Box<[AtomicBucket]>>,
 }
 
 #[derive(Debug, Default)]
@@ -43,7 +47,7 @@ pub(crate) type Reading = Vec<Bucket>;
 
 impl Histogram {
     pub(crate) fn new(bounds: &'static [f64]) -> Self {
-        Self { bounds, buckets: (0..=bounds.len()).map(|_| AtomicBucket::default()).collect() }
+        Self { bounds, buckets: OnceLock::new() }
     }
 
     pub(crate) fn observe(&self, time: Duration) {
@@ -55,8 +59,11 @@ impl Histogram {
         let seconds = time.as_secs_f64();
         let at = self.bounds.iter().position(|most| seconds <= *most).unwrap_or(self.bounds.len());
         let nanos = u64::try_from(time.as_nanos()).unwrap_or(u64::MAX);
-        self.buckets[at].count.fetch_add(count, Ordering::Relaxed);
-        self.buckets[at].nanos.fetch_add(nanos.saturating_mul(count), Ordering::Relaxed);
+
+        let buckets =
+            self.buckets.get_or_init(|| (0..=self.bounds.len()).map(|_| AtomicBucket::default()).collect());
+        buckets[at].count.fetch_add(count, Ordering::Relaxed);
+        buckets[at].nanos.fetch_add(nanos.saturating_mul(count), Ordering::Relaxed);
     }
 
     pub(crate) fn read(&self) -> Reading {
@@ -66,7 +73,10 @@ impl Histogram {
             count: bucket.count.load(Ordering::Relaxed),
             sum: Duration::from_nanos(bucket.nanos.load(Ordering::Relaxed)).as_secs_f64(),
         };
-        bounds.zip(&self.buckets).map(bucket).collect()
+
+        let empty = AtomicBucket::default();
+        let buckets = self.buckets.get().into_iter().flatten().chain(repeat(&empty));
+        bounds.zip(buckets).map(bucket).collect()
     }
 }
 

@@ -210,6 +210,7 @@ const TABLE: &[Allowed] = &[
             "clap_complete",
             "clap_mangen",
             "crossterm",
+            "futures-channel",
             "futures-core",
             "getrandom",
             "hyper",

@@ -5,11 +5,12 @@ use std::{
     time::Duration,
 };
 
+use futures_channel::mpsc;
 use simba::schedule::{
     Run,
     alerts::{Condition, JobAlert, Route},
 };
-use tokio::{sync::mpsc, time::sleep};
+use tokio::time::sleep;
 
 use super::{
     hook::Hook,
@@ -30,7 +31,7 @@ struct Sender<'a> {
 }
 
 /// Runs until the election has stopped, and all reports are handled.
-pub(super) async fn serve(reporter: &Reporter, mut reports: mpsc::Receiver<Box<Report>>) {
+pub(super) async fn serve(reporter: &Reporter, mut reports: mpsc::UnboundedReceiver<Box<Report>>) {
     let sender = Sender { reporter, outputs: RefCell::default() };
     loop {
         let watched = reporter.outages.watched(reporter.election.name());

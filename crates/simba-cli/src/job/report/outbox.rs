@@ -3,12 +3,12 @@
 
 use std::{mem::take, sync::Arc};
 
+use futures_channel::mpsc;
 use parking_lot::Mutex;
 use simba::{
     Term,
     schedule::{Run, RunOutcome, Tick},
 };
-use tokio::sync::mpsc;
 
 use super::hook::{Call, Hook, run_variables};
 use crate::{job::Job, keeper::Output, log};
@@ -39,23 +39,23 @@ struct Unreported {
 }
 
 pub(crate) struct Outbox {
-    hooks: mpsc::Sender<(Arc<Job>, Box<Call>)>,
-    reports: mpsc::Sender<Box<Report>>,
+    hooks: mpsc::UnboundedSender<(Arc<Job>, Box<Call>)>,
+    reports: mpsc::UnboundedSender<Box<Report>>,
     running: Mutex<Option<Arc<Mutex<Output>>>>,
     unreported: Mutex<Option<Unreported>>,
 }
 
 /// There are two queues, so that a slow `on_success` delays no alert, and a slow store no hook. Their
-/// items are boxed, because an empty queue has room for 32.
+/// items are boxed, so that the task of an idle job stays small.
 pub(crate) struct Queues {
-    pub(super) hooks: mpsc::Receiver<(Arc<Job>, Box<Call>)>,
-    pub(super) reports: mpsc::Receiver<Box<Report>>,
+    pub(super) hooks: mpsc::UnboundedReceiver<(Arc<Job>, Box<Call>)>,
+    pub(super) reports: mpsc::UnboundedReceiver<Box<Report>>,
 }
 
 impl Outbox {
     pub(crate) fn new() -> (Arc<Self>, Queues) {
-        let (hooks, waiting_hooks) = mpsc::channel(BACKLOG);
-        let (reports, waiting_reports) = mpsc::channel(BACKLOG);
+        let (hooks, waiting_hooks) = mpsc::unbounded();
+        let (reports, waiting_reports) = mpsc::unbounded();
 
         let outbox = Self { hooks, reports, running: Mutex::default(), unreported: Mutex::default() };
         (Arc::new(outbox), Queues { hooks: waiting_hooks, reports: waiting_reports })
@@ -126,19 +126,20 @@ impl Outbox {
 
     fn queue_hook(&self, job: &Arc<Job>, hook: Hook, run: &Run, tail: &str) {
         let Some(call) = Call::hook(job, hook, run_variables(job.name.as_str(), run), tail) else { return };
-        self.hooks
-            .try_send((Arc::clone(job), Box::new(call)))
-            .unwrap_or_else(|_| warn_of_backlog(&hook.to_string(), job));
+        enqueue(&self.hooks, (Arc::clone(job), Box::new(call)), &hook.to_string(), job);
     }
 
     fn queue(&self, report: Report) {
-        self.reports
-            .try_send(Box::new(report))
-            .unwrap_or_else(|full| warn_of_backlog("a mail or alert", &full.into_inner().job));
+        let job = Arc::clone(&report.job);
+        enqueue(&self.reports, Box::new(report), "a mail or alert", &job);
     }
 }
 
-fn warn_of_backlog(what: &str, job: &Job) {
+fn enqueue<T>(queue: &mpsc::UnboundedSender<T>, item: T, what: &str, job: &Job) {
+    if queue.len() < BACKLOG && queue.unbounded_send(item).is_ok() {
+        return;
+    }
+
     log::warn(format!(
         "skipped {what} of \"{}\": {BACKLOG} earlier calls are still waiting; use a shorter hook timeout",
         job.name

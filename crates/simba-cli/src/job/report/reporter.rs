@@ -2,8 +2,9 @@
 
 use std::{cell::RefCell, collections::BTreeMap, rc::Rc, sync::Arc, time::Duration};
 
+use futures_channel::mpsc;
 use simba::{Election, Error, schedule::Warning};
-use tokio::sync::{Notify, Semaphore, mpsc};
+use tokio::sync::{Notify, Semaphore};
 
 use super::{
     hook::{Call, Hook},
@@ -14,8 +15,8 @@ use super::{
 use crate::{job::Job, keeper::Node};
 
 /// Limits the reporters that use the store at the same time. A thousand jobs must not delay each other's
-/// claims.
-static STORE_CALLS: Semaphore = Semaphore::const_new(4);
+/// claims. Their reads share a call.
+static STORE_CALLS: Semaphore = Semaphore::const_new(100);
 
 /// How often a job's programs are looked for. That needs no call, and a repair shows within this time.
 const RECHECK_INTERVAL: Duration = Duration::from_secs(30);
@@ -71,7 +72,7 @@ impl Reporter {
         self.changed.notify_one();
     }
 
-    pub(super) async fn run_hooks(&self, mut calls: mpsc::Receiver<(Arc<Job>, Box<Call>)>) {
+    pub(super) async fn run_hooks(&self, mut calls: mpsc::UnboundedReceiver<(Arc<Job>, Box<Call>)>) {
         while let Some((job, call)) = self.next(&mut calls).await {
             // Boxed, so that an idle job takes little memory.
             Box::pin(self.call(&job, &call)).await;
@@ -79,10 +80,10 @@ impl Reporter {
     }
 
     /// Returns `None` once the election has stopped and the queue is empty.
-    pub(super) async fn next<T>(&self, queue: &mut mpsc::Receiver<T>) -> Option<T> {
+    pub(super) async fn next<T>(&self, queue: &mut mpsc::UnboundedReceiver<T>) -> Option<T> {
         tokio::select! {
             biased;
-            next = queue.recv() => next,
+            next = queue.recv() => next.ok(),
             () = self.election.ended() => {
                 self.outbox.mail_interrupted();
                 queue.try_recv().ok()
@@ -114,12 +115,13 @@ impl Reporter {
         let mut is_routine = false;
 
         loop {
-            let warnings = self.warnings(is_routine).await;
+            // Boxed, so that an idle job takes little memory.
+            let warnings = Box::pin(self.warnings(is_routine)).await;
             let age = self.node.client.now().saturating_since(published_at);
             let is_expiring = !warnings.is_empty() && age > Warning::LIFETIME / 3;
 
             if is_expiring || published.as_ref() != Some(&warnings) {
-                published = self.publish(&warnings).await.then_some(warnings);
+                published = Box::pin(self.publish(&warnings)).await.then_some(warnings);
                 published_at = self.node.client.now();
             }
             is_routine = tokio::time::timeout(RECHECK_INTERVAL, self.changed.notified()).await.is_err();
@@ -141,8 +143,7 @@ impl Reporter {
         let Some(store) = self.outages.alerts.store() else { return false };
 
         let result =
-            Box::pin(store.set_schedule_warnings(self.election.name(), self.node.client.node(), warnings))
-                .await;
+            store.set_schedule_warnings(self.election.name(), self.node.client.node(), warnings).await;
         !matches!(result, Err(Error::Store(_)))
     }
 }

@@ -7,7 +7,10 @@ use std::{collections::BTreeMap, ffi::OsString, path::PathBuf, sync::Arc};
 use tokio::{sync::Mutex, task::spawn_blocking};
 
 use super::hook::{Hook, programs};
-use crate::job::{Job, now};
+use crate::{
+    clock::boot_nanos,
+    job::{Job, now},
+};
 
 /// All that the result of a check depends on, beside the host.
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
@@ -43,14 +46,16 @@ pub(super) struct Unmet {
 /// The results of one second.
 struct Recent {
     second: u64,
-    results: BTreeMap<Requirements, Unmet>,
+    /// Each with the time at which its check began.
+    results: BTreeMap<Requirements, (u64, Unmet)>,
 }
 
 /// Held during a check, so that all of them need only one thread.
 static RECENT: Mutex<Recent> = Mutex::const_new(Recent { second: 0, results: BTreeMap::new() });
 
-/// Only a routine check takes another job's result, because a reload may follow a repair at once.
+/// Only a routine check takes a result from before this call, because a reload may follow a repair at once.
 pub(super) async fn check(job: Arc<Job>, is_routine: bool) -> Unmet {
+    let asked_at = boot_nanos();
     let mut recent = RECENT.lock().await;
     let second = now().as_millis() / 1_000;
     if recent.second != second {
@@ -58,7 +63,9 @@ pub(super) async fn check(job: Arc<Job>, is_routine: bool) -> Unmet {
     }
 
     let requirements = Requirements::of(&job);
-    if let Some(unmet) = recent.results.get(&requirements).filter(|_| is_routine) {
+    if let Some((checked_at, unmet)) = recent.results.get(&requirements)
+        && (is_routine || *checked_at > asked_at)
+    {
         return unmet.clone();
     }
 
@@ -67,8 +74,9 @@ pub(super) async fn check(job: Arc<Job>, is_routine: bool) -> Unmet {
         command: job.plan.program().check().err().map(|exit| exit.message),
         hooks: Hook::ALL.into_iter().filter_map(|hook| Some((hook, hook.check(&job).err()?))).collect(),
     };
+    let checked_at = boot_nanos();
     let unmet = spawn_blocking(look).await.unwrap_or_default();
 
-    recent.results.insert(requirements, unmet.clone());
+    recent.results.insert(requirements, (checked_at, unmet.clone()));
     unmet
 }
