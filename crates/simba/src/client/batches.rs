@@ -6,8 +6,8 @@ use std::collections::BTreeMap;
 
 use simba_backend::{Claims, FailureKind, LeaseName, Record, RecordKind};
 
-use super::{inspect::Inspector, records::RECORD_PAGE};
-use crate::error::Error;
+use super::inspect::Inspector;
+use crate::{driver::RECORD_PAGE, error::Error};
 
 impl Inspector {
     pub(crate) async fn claims_of(&self, names: &[LeaseName]) -> Result<Claims, Error> {

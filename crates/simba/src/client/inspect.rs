@@ -5,7 +5,7 @@ use simba_backend::{
     Forgotten, Identity, InspectQuery, Inspection, LeaseName, LeaseQuery, LeaseRecord, Listing,
     PlannedInstant, SessionId, StoreId,
 };
-use simba_core::{Instant, call_queue::Kind};
+use simba_core::Instant;
 use std::{
     fmt,
     future::Future,
@@ -264,12 +264,7 @@ impl Inspector {
         let list = move |store: Arc<dyn DynBackend>| async move { store.list_leases(&query, limit).await };
         let page = if let Access::Client(client) = &self.access {
             client.shared().check()?;
-            client
-                .shared()
-                .read_store((Kind::Other, key), limit, list)
-                .await
-                .ok_or(Error::Closed)?
-                .map_err(Error::from)
+            client.shared().read_store(key, limit, list).await.ok_or(Error::Closed)?.map_err(Error::from)
         } else {
             self.call(move |store, _| list(store)).await
         };
@@ -458,7 +453,21 @@ impl Inspector {
 
     /// Does not check the store: a claim is read only for a name that a listing has just shown.
     pub(crate) async fn last_claim(&self, name: LeaseName) -> Result<Option<Claim>, Error> {
-        self.call(async move |store, limit| store.last_claim(&name, limit).await).await
+        match self.joining_client()? {
+            Some(client) => Ok(client.shared().last_claim(name).await?),
+            None => self.call(async move |store, limit| store.last_claim(&name, limit).await).await,
+        }
+    }
+
+    /// The client whose reads those of this inspector can join, because they have the same time limit.
+    pub(super) fn joining_client(&self) -> Result<Option<&Simba>, Error> {
+        match &self.access {
+            Access::Client(client) if self.limit == client.timing().renew() => {
+                client.shared().check()?;
+                Ok(Some(client))
+            }
+            _ => Ok(None),
+        }
     }
 
     /// Checks the store before a call, so that no lease of another store is changed.

@@ -28,7 +28,6 @@ pub use destination::destination;
 pub use grace_period::GracePeriod;
 pub use handle::{Simba, Snapshot};
 pub use inspect::Inspector;
-pub(crate) use records::RECORD_PAGE;
 pub use servers::{ServerStore, register_store};
 pub use store::{open_store, store_schema};
 pub use store_options::StoreOptions;

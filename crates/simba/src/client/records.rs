@@ -6,10 +6,8 @@ use simba_backend::{
 };
 
 use super::inspect::Inspector;
-use crate::error::Error;
+use crate::{driver::RECORD_PAGE, error::Error};
 
-/// The number of records in a page.
-pub(crate) const RECORD_PAGE: u32 = 100;
 /// How often an update starts again because another writer came first.
 const ROUNDS: u32 = 100;
 
@@ -22,6 +20,10 @@ impl Inspector {
     /// # Cancel safety
     /// As for [`page`](Self::page).
     pub async fn record(&self, kind: RecordKind, name: &LeaseName) -> Result<Option<Record>, Error> {
+        if let Some(client) = self.joining_client()? {
+            return self.check_listing(client.shared().record(kind, name).await).await;
+        }
+
         let page = self.record_page(RecordQuery::one(kind, name)).await?;
         Ok(page.into_iter().find(|record| record.name == *name))
     }

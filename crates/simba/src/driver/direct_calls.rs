@@ -6,20 +6,19 @@
 //! first, and its time limit starts when it goes out.
 
 use simba_backend::{
-    Claim, Claimed, Claims, DynBackend, Effect, Failure, FailureKind, Grant, GuardedClaim, IfRecords,
-    LeaseName, PlannedInstant, RecordKind, RecordPage, RecordQuery, RecordVersion, RecordWrite, Repeat,
-    SessionId,
+    Claimed, Claims, DynBackend, Effect, Failure, FailureKind, Grant, GuardedClaim, IfRecords, LeaseName,
+    PlannedInstant, RecordKind, RecordPage, RecordVersion, RecordWrite, Repeat, SessionId,
 };
 use simba_core::call_queue::{End, Kind};
-use std::{any::Any, future::Future, sync::Arc, time::Duration};
-use tokio::sync::{broadcast, oneshot};
+use std::{future::Future, sync::Arc, time::Duration};
+use tokio::sync::oneshot;
 
 use super::{
     input::{Access, Input},
     shared::Shared,
     timeout::bounded,
 };
-use crate::{error::Error, wait::lock};
+use crate::error::Error;
 
 impl Shared {
     /// Makes one call within `limit`. It gets the store and the present session. Returns `None` if the driver
@@ -63,56 +62,6 @@ impl Shared {
         result.await.ok()
     }
 
-    /// Makes a read, or joins one with the same `key` that has not gone out yet. So the reply is never older
-    /// than this call.
-    pub(crate) async fn read_store<T: Clone + Send + Sync + 'static, F>(
-        &self,
-        (kind, key): (Kind, String),
-        limit: Duration,
-        read: impl FnOnce(Arc<dyn DynBackend>) -> F + Send + 'static,
-    ) -> Option<Result<T, Failure>>
-    where
-        F: Future<Output = Result<T, Failure>> + Send + 'static,
-    {
-        // A child's copy of the table may be locked for ever.
-        self.check_process().ok()?;
-
-        let waiting = lock(&self.waiting_reads).get(&key).and_then(|reply| {
-            Some(reply.upgrade()?.downcast_ref::<broadcast::Sender<Result<T, Failure>>>()?.subscribe())
-        });
-
-        let mut result = waiting.unwrap_or_else(|| {
-            let (reply, result) = broadcast::channel(1);
-            let reply = Arc::new(reply);
-            let reads = Arc::clone(&self.waiting_reads);
-            lock(&reads)
-                .insert(key.clone(), Arc::downgrade(&(Arc::clone(&reply) as Arc<dyn Any + Send + Sync>)));
-
-            let task = async move |access: Access| {
-                lock(&reads).remove(&key);
-                if reply.receiver_count() == 0 {
-                    return End::Unmeasured;
-                }
-
-                let result = async { bounded(limit, read(access?.0)).await }.await;
-                let end = End::of(&result);
-                drop(reply.send(result));
-                end
-            };
-
-            self.send(Input::Call(kind, Box::new(move |access| Box::pin(task(access)))));
-            result
-        });
-
-        result.recv().await.ok()
-    }
-
-    pub(crate) async fn last_claim(&self, name: LeaseName) -> Result<Option<Claim>, Failure> {
-        let limit = self.timing.renew();
-        let key = (Kind::ReadClaim, name.to_string());
-        or_closed(self.read_store(key, limit, async move |store| store.last_claim(&name, limit).await).await)
-    }
-
     pub(crate) async fn claim(
         &self,
         grant: Grant,
@@ -149,13 +98,6 @@ impl Shared {
         or_closed(reply.await)
     }
 
-    pub(crate) async fn read_records(&self, query: RecordQuery) -> Result<IfRecords<RecordPage>, Error> {
-        let limit = self.timing.renew();
-        let reply = self
-            .call_as(Kind::ReadRecords, limit, async move |store, _| store.read_records(&query, limit).await);
-        Ok(reply.await.ok_or(Error::Closed)??)
-    }
-
     pub(crate) async fn claims_of(&self, names: Vec<LeaseName>) -> Result<Claims, Failure> {
         let limit = self.timing.renew();
         let reply =
@@ -187,7 +129,7 @@ impl Shared {
 }
 
 /// A call to the ledger may have had an effect although the driver has gone.
-fn or_closed<T>(reply: Option<Result<T, Failure>>) -> Result<T, Failure> {
+pub(super) fn or_closed<T>(reply: Option<Result<T, Failure>>) -> Result<T, Failure> {
     let closed = || Failure::new(FailureKind::Unreachable, Effect::Unknown, "the client has closed");
     reply.ok_or_else(closed)?
 }

@@ -66,7 +66,7 @@ pub(crate) struct Shared {
     pub(super) extensions: Mutex<HashMap<TypeId, Arc<dyn Any + Send + Sync>>>,
     /// The number of slots that some semaphores had when this client last read it. It only saves a read.
     pub(crate) slot_counts: Mutex<HashMap<LeaseName, u32>>,
-    /// The reply channels of the reads that have not gone out yet, by what they read.
+    /// The reads that have not gone out yet, by what they read.
     pub(super) waiting_reads: Arc<Mutex<HashMap<String, Weak<dyn Any + Send + Sync>>>>,
     /// The preemptible semaphores in use.
     pub(super) standbys: Mutex<Vec<Weak<LeaseName>>>,

@@ -7,16 +7,18 @@
 //! It makes a round in each renew interval until nothing is left to do. Then the [poller](super::poller)
 //! takes over.
 
-use std::{future::pending, sync::Arc, time::Duration};
+use std::{future::poll_fn, sync::Arc, task::Poll, time::Duration};
 
+use futures_util::{FutureExt, future::Either};
 use simba_backend::{FencingToken, Held, LeaseName, PlannedInstant, RecordKind, RecordVersion};
-use simba_core::schedule::Calendar;
+use simba_core::schedule::{Calendar, History};
 use simba_schedule::When;
+use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 
 use super::{
     plan::{Context, Plan},
-    poller::{Poller, rounds_per_poll},
+    poller::{Changed, Poller, rounds_per_poll},
     stored::{
         definition,
         history::HISTORY,
@@ -24,6 +26,7 @@ use super::{
         last_seen::LastSeen,
         patterns::{self, Compared},
     },
+    throttle,
 };
 use crate::{
     driver::Event,
@@ -90,23 +93,21 @@ struct Idle {
 }
 
 impl Idle {
-    async fn ended(&self, poller: Poller<'_>, name: &LeaseName) {
-        let register = async {
-            let Some((lease, number)) = &self.register else { return pending().await };
-            poller.claim_changed(lease, *number).await;
-        };
-        let record = |kind, version| async move {
-            let Some(version) = version else { return pending().await };
-            poller.record_changed(kind, name, version).await;
-        };
-
-        tokio::select! {
-            biased;
-            () = register => {}
-            () = record(RecordKind::PAUSE, self.pause) => {}
-            () = record(HISTORY, self.history) => {}
-        }
+    /// Asks the poller to watch these values.
+    fn watch(self, poller: Poller<'_>, name: &LeaseName) -> [Option<Changed>; 3] {
+        [
+            self.register.map(|(lease, number)| poller.claim_changed(&lease, number)),
+            self.pause.map(|version| poller.record_changed(RecordKind::PAUSE, name, version)),
+            self.history.map(|version| poller.record_changed(HISTORY, name, version)),
+        ]
     }
+}
+
+fn any_changed(mut watched: [Option<Changed>; 3]) -> impl Future<Output = ()> {
+    poll_fn(move |context| {
+        let has_changed = watched.iter_mut().flatten().any(|changed| changed.poll_unpin(context).is_ready());
+        if has_changed { Poll::Ready(()) } else { Poll::Pending }
+    })
 }
 
 impl Companion {
@@ -158,41 +159,48 @@ impl Companion {
 
         for round in 0_usize.. {
             let changed = contender.changed();
-            let leadership = contender.leadership();
-            let held = holder.borrow().clone();
+            let token = holder.borrow().token;
             let is_poll_due = was_idle || round.is_multiple_of(rounds_per_poll(LastSeen::count(shared)));
 
-            // A failed call is repeated in the next round. An outage is reported by the session. The rounds
-            // are boxed, so that an idle schedule takes little memory.
-            let idle = match leadership.term() {
-                Some(term) => Box::pin(self.round_as_leader(term.token(), is_poll_due)).await,
-                None => Box::pin(self.round_as_standby(&held, &leadership, is_poll_due)).await,
-            };
+            // Boxed, so that an idle schedule takes little memory.
+            let idle = Box::pin(self.round(&holder, is_poll_due)).await;
 
-            let idle = idle.zip(Poller::of(shared));
-            was_idle = idle.is_some();
-            let next_round = async {
-                match &idle {
-                    Some((idle, poller)) => idle.ended(*poller, &contender.name).await,
-                    None => shared.rest(shared.timing.renew()).await,
-                }
+            let watched =
+                idle.zip(Poller::of(shared)).map(|(idle, poller)| idle.watch(poller, &contender.name));
+            was_idle = watched.is_some();
+            let next_round = match watched {
+                Some(watched) => Either::Left(any_changed(watched)),
+                None => Either::Right(shared.rest(shared.timing.renew())),
             };
 
             let follows_holder = was_idle || self.definition_hash.is_some();
             tokio::select! {
                 biased;
                 () = changed => {}
-                _ = holder.wait_for(|now| now.token != held.token), if follows_holder => {}
+                _ = holder.wait_for(|now| now.token != token), if follows_holder => {}
                 () = next_round => {}
             }
         }
     }
 
+    /// A failed call is repeated in the next round. An outage is reported by the session.
+    async fn round(&mut self, holder: &watch::Receiver<Held>, is_poll_due: bool) -> Option<Idle> {
+        let leadership = self.contender.leadership();
+        let held = holder.borrow().clone();
+
+        match leadership.term() {
+            Some(term) => self.round_as_leader(term.token(), is_poll_due).await,
+            None => self.round_as_standby(&held, &leadership, is_poll_due).await,
+        }
+    }
+
     /// Returns `None` if something is left for the next round.
     async fn round_as_leader(&mut self, term: FencingToken, is_poll_due: bool) -> Option<Idle> {
-        let has_request = self.leads(term).await;
+        let has_request = self.leads().await;
+        self.context.metrics.refresh_as_leader(term, is_poll_due).await;
+        drop(self.announce(term).await);
+
         let Context { metrics, journal, requests, .. } = &*self.context;
-        metrics.refresh_as_leader(term, is_poll_due).await;
 
         let is_announced = self.lease.is_none() || self.announced == Some(term);
         if has_request != Ok(false) || !is_announced || !journal.is_saved_by(term) {
@@ -216,7 +224,9 @@ impl Companion {
         let read = self.read_history(holder, is_poll_due).await;
         drop(self.compare_patterns(holder, leadership).await);
         let store = self.context.client.inspect_unchecked();
-        self.context.metrics.refresh_as_standby(&store, &self.contender.name).await;
+        let rounds = rounds_per_poll(LastSeen::count(&self.contender.shared));
+        Box::pin(self.context.metrics.refresh_as_standby(&store, &self.contender.name, holder.token, rounds))
+            .await;
 
         let is_compared = match self.leader.filter(|leader| Some(leader.token) == holder.token)?.pattern {
             LeaderPattern::Unknown { comparisons } => comparisons >= MOST_COMPARISONS,
@@ -259,13 +269,14 @@ impl Companion {
         self.agreed_history = (!differs).then(|| self.context.journal.version());
         self.definition_sign.take_if(|sign| !differs || !sign.is_valid());
         if differs && self.definition_sign.is_none() {
-            self.definition_sign = definition::show(&self.context.client, &self.contender.name).await?;
+            self.definition_sign =
+                Box::pin(definition::show(&self.context.client, &self.contender.name)).await?;
         }
         Ok(())
     }
 
     /// Returns whether a manual run is requested.
-    async fn leads(&mut self, token: FencingToken) -> Result<bool, LockError> {
+    async fn leads(&mut self) -> Result<bool, LockError> {
         self.leader = None;
         self.definition_sign = None;
         // The store may have got its table for records.
@@ -274,14 +285,64 @@ impl Companion {
             sign.release().await?;
         }
 
-        if let Some(lease) = self.lease.as_ref().filter(|_| self.announced != Some(token)) {
-            let is_written = patterns::announce(&self.context.client, lease, token).await?;
-            if is_written {
-                self.announced = Some(token);
-            }
+        Ok(self.context.requests.poll().await?)
+    }
+
+    /// Announces the pattern once in a term. It waits for the [throttle] only until the next poll is due.
+    async fn announce(&mut self, token: FencingToken) -> Result<(), LockError> {
+        let Some(lease) = &self.lease else { return Ok(()) };
+        if self.announced == Some(token) {
+            return Ok(());
         }
 
-        Ok(self.context.requests.poll().await?)
+        let shared = &self.contender.shared;
+        let _turn = tokio::select! {
+            biased;
+            turn = throttle::turn(shared) => turn,
+            () = async { shared.rest(shared.timing.renew()).await } => return Ok(()),
+        };
+        if self.contender.leadership().term().is_none_or(|term| term.token() != token) {
+            return Ok(());
+        }
+
+        // Boxed, so that the schedules that wait for their turn take little memory.
+        let is_written = Box::pin(patterns::announce(&self.context.client, lease, token)).await?;
+        if is_written {
+            self.announced = Some(token);
+        }
+        Ok(())
+    }
+
+    /// Compares this node's pattern with that of the leader with this token.
+    async fn compare(
+        &self,
+        lease: &LeaseName,
+        leader: FencingToken,
+        comparisons: u32,
+    ) -> Result<Compared, LockError> {
+        let Context { client, journal, .. } = &*self.context;
+
+        // A leader of an older version records no plan, and neither does one that may not write records.
+        if let Ok(History { plan: Some(plan), .. }) = journal.reload().await
+            && plan.token == leader
+        {
+            return Ok(if plan.pattern == self.pattern {
+                Compared::Same
+            } else {
+                Compared::Other(plan.pattern)
+            });
+        }
+        if patterns::is_announced_by(client, lease, leader).await? {
+            return Ok(Compared::Same);
+        }
+
+        // A leader of many schedules needs some rounds to record them all. Listings cannot share a call, and on
+        // some stores each reads the leases of all schedules.
+        let rounds = rounds_per_poll(LastSeen::count(client.shared())).min(MOST_COMPARISONS as usize);
+        if (comparisons as usize) < rounds {
+            return Ok(Compared::Unknown);
+        }
+        patterns::compare(client, &self.contender.name, lease, leader).await
     }
 
     async fn compare_patterns(&mut self, holder: &Held, leadership: &Leadership) -> Result<(), LockError> {
@@ -302,7 +363,7 @@ impl Companion {
                     // Another node with this pattern may have shown it until now.
                     if self.sign.as_ref().is_none_or(|sign| !sign.is_valid()) {
                         self.sign = None;
-                        self.sign = patterns::show(&self.context.client, lease).await?;
+                        self.sign = Box::pin(patterns::show(&self.context.client, lease)).await?;
                     }
                     return Ok(());
                 }
@@ -319,7 +380,7 @@ impl Companion {
 
         self.leader =
             Some(Leader { token, pattern: LeaderPattern::Unknown { comparisons: comparisons + 1 } });
-        match patterns::compare(&self.context.client, &self.contender.name, lease, token).await? {
+        match Box::pin(self.compare(lease, token, comparisons + 1)).await? {
             Compared::Unknown => {}
             Compared::Same => self.leader = Some(Leader { token, pattern: LeaderPattern::Same }),
             Compared::Other(theirs) => {
@@ -331,7 +392,7 @@ impl Companion {
                     theirs: theirs.into(),
                     ours: self.pattern.as_str().into(),
                 });
-                self.sign = patterns::show(&self.context.client, lease).await?;
+                self.sign = Box::pin(patterns::show(&self.context.client, lease)).await?;
             }
         }
         Ok(())
@@ -358,7 +419,7 @@ async fn follow_ledger(contender: &Contender, when: &When, journal: &Journal) {
             if let Some((last, poller)) = read.zip(Poller::of(shared)).filter(|_| is_behind()) {
                 tokio::select! {
                     biased;
-                    () = poller.claim_changed(&contender.name, last.map(|claim| claim.planned)) => continue,
+                    _ = poller.claim_changed(&contender.name, last.map(|claim| claim.planned)) => continue,
                     () = shared.rest(between(shared.clock.wall(), next)) => continue,
                 }
             }

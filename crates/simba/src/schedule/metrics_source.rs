@@ -4,7 +4,10 @@
 //! leads, so that a lone node's alerts do not resolve while it steps down.
 
 use std::{
-    sync::{Arc, Mutex},
+    sync::{
+        Arc, Mutex,
+        atomic::{AtomicUsize, Ordering},
+    },
     time::Duration,
 };
 
@@ -14,7 +17,8 @@ use simba_schedule::When;
 
 use super::stored::{history, journal::Journal};
 use crate::{
-    client::Inspector,
+    client::{Inspector, or_none},
+    error::Error,
     job_status::{Facts, Reported, Reports},
     wait::lock,
 };
@@ -28,6 +32,8 @@ pub(super) struct MetricsSource {
     pause_version: Mutex<Option<RecordVersion>>,
     /// This node's latest term, until another node has led.
     last_term: Mutex<Option<FencingToken>>,
+    /// The rounds that this node has stood by since that term.
+    rounds: AtomicUsize,
 }
 
 impl MetricsSource {
@@ -38,6 +44,7 @@ impl MetricsSource {
             pause: Mutex::default(),
             pause_version: Mutex::default(),
             last_term: Mutex::default(),
+            rounds: AtomicUsize::new(0),
         })
     }
 
@@ -47,6 +54,7 @@ impl MetricsSource {
 
     /// Reads what others may have changed: in a new term, or if a poll is due.
     pub(super) async fn refresh_as_leader(&self, term: FencingToken, is_poll_due: bool) {
+        self.rounds.store(0, Ordering::Relaxed);
         let previous_term = lock(&self.last_term).replace(term);
         if previous_term == Some(term) && !is_poll_due {
             return;
@@ -81,18 +89,37 @@ impl MetricsSource {
         lock(&self.last_term).is_some()
     }
 
-    /// Stops reporting once another node has led.
-    pub(super) async fn refresh_as_standby(&self, store: &Inspector, name: &LeaseName) {
+    /// Stops reporting once another node has led. `holder` is the token that has refused this node's last
+    /// attempt.
+    pub(super) async fn refresh_as_standby(
+        &self,
+        store: &Inspector,
+        name: &LeaseName,
+        holder: Option<FencingToken>,
+        rounds_per_poll: usize,
+    ) {
         let Some(own) = *lock(&self.last_term) else { return };
+        let round = self.rounds.fetch_add(1, Ordering::Relaxed);
+
+        let refresh = async || -> Result<bool, Error> {
+            if holder > Some(own) || self.journal.reload().await?.plan.is_none_or(|plan| plan.token != own) {
+                return Ok(false);
+            }
+            let pause = or_none(self.journal.read(RecordKind::PAUSE).await)?;
+            *lock(&self.pause) = history::pause(pause.as_ref());
+
+            // A drained node makes no attempts, and a leader may record no plan. This read cannot share its
+            // call with others, so it is rare, and a successor first gets time to record one.
+            if round == 0 || !round.is_multiple_of(rounds_per_poll) {
+                return Ok(true);
+            }
+            let lease = store.who(name.as_str()).await?;
+            Ok(lease.is_none_or(|lease| lease.held.is_none() || lease.token == own))
+        };
 
         // A node that cannot read the store must assume that another one leads.
-        let found = store.schedule(name.as_str()).await.ok().flatten().filter(|found| {
-            found.history.plan.as_ref().is_some_and(|plan| plan.token == own)
-                && (found.leader.is_none() || found.is_recorded_by_leader())
-        });
-        match found {
-            Some(found) => *lock(&self.pause) = found.pause,
-            None => *lock(&self.last_term) = None,
+        if refresh().await != Ok(true) {
+            *lock(&self.last_term) = None;
         }
     }
 }

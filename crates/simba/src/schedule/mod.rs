@@ -70,6 +70,7 @@ mod runner;
 mod started;
 mod stored;
 mod takeover;
+mod throttle;
 mod tick;
 mod work;
 

@@ -27,7 +27,11 @@ use std::{
 use simba_backend::{LeaseName, PlannedInstant, RecordKind, RecordVersion};
 use tokio::sync::oneshot;
 
-use crate::{client::RECORD_PAGE, driver::Shared, error::Error, wait::lock};
+use crate::{
+    driver::{RECORD_PAGE, Shared},
+    error::Error,
+    wait::lock,
+};
 
 /// Only views and metrics need a leader to poll the pause, and a standby the leader's definition. A client
 /// polls about this many records of a kind in a renew interval.
@@ -55,6 +59,9 @@ struct Waiter {
     wake: oneshot::Sender<()>,
 }
 
+/// Resolves, with an error, when the schedule should read again. Not an `async` block, which would be far larger.
+pub(super) type Changed = oneshot::Receiver<()>;
+
 /// The waiters of one client, in the order of their next polls. A source has an entry while its task runs.
 type Waiters = Mutex<BTreeMap<Source, VecDeque<Waiter>>>;
 
@@ -71,16 +78,16 @@ impl<'a> Poller<'a> {
     }
 
     /// Resolves when the last claim may have another time, within a renew interval.
-    pub(super) async fn claim_changed(self, name: &LeaseName, known: Option<PlannedInstant>) {
-        self.changed(Source::Claims, name, known.map(PlannedInstant::as_millis)).await;
+    pub(super) fn claim_changed(self, name: &LeaseName, known: Option<PlannedInstant>) -> Changed {
+        self.changed(Source::Claims, name, known.map(PlannedInstant::as_millis))
     }
 
     /// Resolves when the record may have another version, within [`rounds_per_poll`].
-    pub(super) async fn record_changed(self, kind: RecordKind, name: &LeaseName, known: RecordVersion) {
-        self.changed(Source::Records(kind), name, (known != RecordVersion::NONE).then_some(known.0)).await;
+    pub(super) fn record_changed(self, kind: RecordKind, name: &LeaseName, known: RecordVersion) -> Changed {
+        self.changed(Source::Records(kind), name, (known != RecordVersion::NONE).then_some(known.0))
     }
 
-    async fn changed(self, source: Source, name: &LeaseName, known: Option<u64>) {
+    fn changed(self, source: Source, name: &LeaseName, known: Option<u64>) -> Changed {
         let Self { shared, read_batch } = self;
         let waiters = shared.extension::<Waiters>();
         let start = || {
@@ -94,7 +101,7 @@ impl<'a> Poller<'a> {
             known,
             wake,
         });
-        drop(woken.await);
+        woken
     }
 }
 

@@ -38,6 +38,8 @@ pub(crate) enum Mode {
     RecordsDenied,
     /// The claim of a scheduled run fails; all else is done.
     Unclaimed,
+    /// A read of several names fails, as if one value were unreadable; all else is done.
+    Unbatched,
     /// It is done, with a timer of the runtime's, as the driver of a server does it.
     Timed,
 }
@@ -130,6 +132,13 @@ impl FaultStore {
         self.cut.send_replace(cut);
     }
 
+    fn check_batch(&self, names: &[LeaseName]) -> Result<(), Failure> {
+        if self.mode() == Mode::Unbatched && names.len() > 1 {
+            return Err(Failure::new(FailureKind::Unsuitable, Effect::None, "a value is unreadable"));
+        }
+        Ok(())
+    }
+
     async fn through<T>(&self, call: impl Future<Output = Result<T, Failure>>) -> Result<T, Failure> {
         self.calls.fetch_add(1, Ordering::SeqCst);
         let failure = |effect| Failure::new(FailureKind::Unreachable, effect, "the wire is cut");
@@ -140,6 +149,7 @@ impl FaultStore {
             | Mode::Unrecorded
             | Mode::RecordedLate
             | Mode::RecordsDenied
+            | Mode::Unbatched
             | Mode::Unclaimed => call.await,
             Mode::Timed => {
                 tokio::time::sleep(millis(1)).await;
@@ -258,6 +268,7 @@ impl Backend for FaultStore {
     }
 
     async fn claims_of(&self, names: &[LeaseName], limit: Duration) -> Result<Claims, Failure> {
+        self.check_batch(names)?;
         self.through(self.inner.claims_of(names, limit)).await
     }
 
@@ -267,6 +278,7 @@ impl Backend for FaultStore {
         names: &[LeaseName],
         limit: Duration,
     ) -> Result<IfRecords<RecordPage>, Failure> {
+        self.check_batch(names)?;
         self.through(self.inner.records_of(kind, names, limit)).await
     }
 

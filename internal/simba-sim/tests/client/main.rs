@@ -3,6 +3,7 @@
 //! `docs/contributing/simulator.md` is the manual.
 
 mod account;
+mod deploys;
 mod groups;
 #[cfg(unix)]
 mod idle_jobs;

@@ -14,8 +14,10 @@ use crate::{
     driver::Event,
     job_status::later,
     schedule::{
+        queue::QueueStage,
         stored::journal::Change,
         takeover::{Predecessor, Start, Takeover},
+        throttle::{self, Turn},
     },
     wait::lock,
 };
@@ -69,11 +71,31 @@ impl Lead<'_> {
         // A schedule begins before the initial delay, or what passes in it would have been before its time.
         let first_step = last.is_none().then(|| agenda.step(self.now()));
         if let Some(Step::Begin(mark)) = first_step {
+            let _turn = self.wait_to_begin(mark).await?;
             self.begin(&mut agenda, mark).await?;
         }
 
         self.apply_pause(&mut agenda, pause);
         Ok((agenda, initial_delay))
+    }
+
+    /// Waits for the [throttle], but only until the first scheduled time after `mark`.
+    async fn wait_to_begin(&self, mark: PlannedInstant) -> Result<Option<Turn>, Over> {
+        let first = self.plan.when.next_after(mark).unwrap_or(PlannedInstant::MAX);
+        let due = async {
+            // A new schedule has missed nothing, so the runs of others need not wait for it.
+            self.plan.member.set(QueueStage::Idle, first);
+            while self.now() < first {
+                self.sleep(self.time_until(first)).await?;
+            }
+            Ok(None)
+        };
+
+        tokio::select! {
+            biased;
+            turn = throttle::turn(self.shared) => Ok(Some(turn)),
+            due = due => due,
+        }
     }
 
     /// An operator may have cancelled the run of a leader that was dead already.

@@ -117,7 +117,7 @@ impl Drop for Lead<'_> {
 
 impl Lead<'_> {
     async fn run_with_delay(&self, delay: Duration) -> Endless {
-        let mut rest_of_delay = self.take_over_delay(delay).await?;
+        let mut rest_of_delay = Box::pin(self.take_over_delay(delay)).await?;
 
         // The runs that the current pause has skipped.
         let mut skipped: Option<Span> = None;
@@ -149,12 +149,12 @@ impl Lead<'_> {
     async fn run_by_calendar(&self) -> Endless {
         // Until it has read the ledger, this schedule may have missed any time.
         self.plan.member.set(QueueStage::Idle, PlannedInstant::default());
-        let (mut agenda, initial_delay) = self.take_over().await?;
+        let (mut agenda, initial_delay) = Box::pin(self.take_over()).await?;
         if let Some(delay) = initial_delay {
             // A handover during the delay must know which run it delays. The delay awaits no scheduled time.
             self.step(&mut agenda);
             agenda.end_wait(self.now());
-            self.sleep_and_serve(Some(&mut agenda), delay).await?;
+            Box::pin(self.sleep_and_serve(Some(&mut agenda), delay)).await?;
         }
 
         let mut has_reported_skew = false;
@@ -164,14 +164,14 @@ impl Lead<'_> {
         loop {
             if check_ledger_at.is_some_and(|at| at <= self.shared.clock.now()) {
                 check_ledger_at = None;
-                self.restore_ledger().await?;
+                Box::pin(self.restore_ledger()).await?;
             }
             if agenda.is_paused() {
-                self.learn_pause(&mut agenda).await?;
+                Box::pin(self.learn_pause(&mut agenda)).await?;
             }
 
             match self.step(&mut agenda) {
-                Step::Begin(mark) => self.begin(&mut agenda, mark).await?,
+                Step::Begin(mark) => Box::pin(self.begin(&mut agenda, mark)).await?,
                 Step::Claim { planned, missed } => {
                     Box::pin(self.run_scheduled(&mut agenda, planned, missed)).await?;
                     check_ledger_at =

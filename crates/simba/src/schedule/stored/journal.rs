@@ -30,6 +30,7 @@ use crate::{
     driver::{Event, Shared},
     election::Term,
     error::Error,
+    schedule::throttle::{self, Turn},
     wait::lock,
 };
 
@@ -113,6 +114,8 @@ pub(crate) struct Journal {
     state: Mutex<State>,
     /// Not a `watch`, which wakes its waiters in a random order: a simulation could not be replayed.
     writing_ended: Notify,
+    /// Notified when a write becomes urgent.
+    hurried: Notify,
 }
 
 #[derive(Debug, Default)]
@@ -127,6 +130,8 @@ struct State {
     /// The last plan that this node has written, and its term.
     written_plan: Option<(Term, Box<RecordedPlan>)>,
     is_writing: bool,
+    /// Whether somebody waits for the pending changes, or they are about a run.
+    is_urgent: bool,
     /// Whether a write was tried in this term. The first one may add the table for records.
     has_tried: bool,
     /// Whether a task repeats the failed write.
@@ -175,6 +180,7 @@ impl State {
             }
         }
         self.pending.shrink_to_fit();
+        self.is_urgent &= !self.pending.is_empty();
     }
 }
 
@@ -194,6 +200,7 @@ impl Journal {
             last_seen: LastSeen::of(shared, name),
             state: Mutex::default(),
             writing_ended: Notify::new(),
+            hurried: Notify::new(),
         });
         journals.insert(name.clone(), Arc::downgrade(&journal));
         journal
@@ -285,9 +292,10 @@ impl Journal {
         let mut state = lock(&self.state);
         if let Change::Leads(term, ..) = &change {
             state.token = Some(term.token());
-            state.is_current = false;
             state.has_tried = false;
+
             // The leader has just read the history, so an operator may have restored the privileges.
+            state.is_current = true;
             state.backoff = None;
         }
 
@@ -297,11 +305,37 @@ impl Journal {
             state.pending.remove(oldest_run.unwrap_or(0));
         }
 
+        let is_urgent = !matches!(change, Change::Leads(..) | Change::StandsBy(..));
         state.count += 1;
         let number = state.count;
         state.pending.push_back((number, change));
         drop(state);
+
+        if is_urgent {
+            self.hurry();
+        }
         self.flush();
+    }
+
+    /// Lets the pending changes pass the [throttle].
+    fn hurry(&self) {
+        let mut state = lock(&self.state);
+        state.is_urgent = !state.pending.is_empty();
+        drop(state);
+        self.hurried.notify_waiters();
+    }
+
+    async fn wait_for_turn(&self) -> Option<Turn> {
+        let hurried = self.hurried.notified();
+        if lock(&self.state).is_urgent {
+            return None;
+        }
+
+        tokio::select! {
+            biased;
+            turn = throttle::turn(&self.shared) => Some(turn),
+            () = hurried => None,
+        }
     }
 
     /// Starts an attempt to write the pending changes, unless one was denied recently.
@@ -325,6 +359,7 @@ impl Journal {
 
     /// Waits until the pending changes are written, or an attempt has failed.
     pub(crate) async fn saved(self: &Arc<Self>) -> Result<(), Error> {
+        self.hurry();
         self.flush_now();
         tokio::select! {
             biased;
@@ -345,8 +380,11 @@ impl Journal {
     }
 
     async fn write_all(self: Arc<Self>) {
+        let _turn = self.wait_for_turn().await;
+
         loop {
-            let failure = self.write().await.err();
+            // Boxed, so that the journals that wait for their turn take little memory.
+            let failure = Box::pin(self.write()).await.err();
             let mut state = lock(&self.state);
             let before = std::mem::replace(&mut state.failure, failure.clone());
             state.update_backoff(self.shared.clock.now(), self.shared.timing.renew());
@@ -398,13 +436,24 @@ impl Journal {
             let read = self.read(HISTORY).await;
             let mut state = lock(&self.state);
             state.stored = if state.has_tried { read? } else { or_none(read)? };
-            state.has_tried = true;
         }
 
         let (write, count) = {
-            let state = lock(&self.state);
+            let mut state = lock(&self.state);
+            state.has_tried = true;
+            let mut text = history::to_text(&mut state.history());
+            text.shrink_to_fit();
+
+            // Only a fresh read proves that the store needs no write. Otherwise the next attempt makes one.
+            if state.stored.as_ref().is_some_and(|record| record.text == text) {
+                if !was_current {
+                    let count = state.count;
+                    state.mark_written(count);
+                }
+                return Ok(());
+            }
+
             let found = state.stored.as_ref();
-            let text = history::to_text(&mut state.history());
             // A former leader may still report the end of its own run.
             let writer = state.token.max(found.and_then(|record| record.token));
             (RecordWrite::new(HISTORY, self.name.clone(), found, writer, text)?, state.count)

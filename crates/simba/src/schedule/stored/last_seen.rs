@@ -9,9 +9,7 @@ use std::{
     sync::{Arc, Mutex, atomic::AtomicBool},
 };
 
-use simba_backend::{
-    Claim, FencingToken, LeaseName, PlannedInstant, Record, RecordKind, RecordQuery, RecordVersion,
-};
+use simba_backend::{Claim, FencingToken, LeaseName, PlannedInstant, Record, RecordKind, RecordVersion};
 
 use crate::{
     driver::{Event, Shared},
@@ -71,8 +69,7 @@ impl LastSeen {
         name: &LeaseName,
     ) -> Result<Option<Record>, Error> {
         let known = lock(&self.versions).get(&kind).copied();
-        let page = shared.read_records(RecordQuery::one(kind, name)).await??;
-        let record = page.into_iter().find(|record| record.name == *name);
+        let record = shared.record(kind, name).await?;
         let version = RecordVersion::of(record.as_ref());
 
         // Of two concurrent reads, only the one that forgets the version warns.

@@ -139,7 +139,7 @@ pub(crate) async fn announce(
 }
 
 async fn write(client: &Simba, held: &LockTerm, token: FencingToken) -> Result<bool, LockError> {
-    let last = register::read(client, held.name()).await?.map(LedBy::read);
+    let last = led_by(client, held.name()).await?;
     let now = client.shared().clock.unix_millis() / 1_000;
     let Some(LedBy(number)) = LedBy::after(last, now, token) else { return Ok(false) };
     match register::write(held, number).await {
@@ -160,28 +160,34 @@ pub(crate) enum Compared {
     Unknown,
 }
 
-/// Compares the pattern of this lease with that of the term with this token.
+/// Whether the term with this token has announced the pattern of this lease.
+pub(crate) async fn is_announced_by(
+    client: &Simba,
+    lease: &LeaseName,
+    leader: FencingToken,
+) -> Result<bool, LockError> {
+    Ok(led_by(client, lease).await?.is_some_and(|term| term.is(leader)))
+}
+
+async fn led_by(client: &Simba, lease: &LeaseName) -> Result<Option<LedBy>, LockError> {
+    Ok(register::read(client, lease).await?.map(LedBy::read))
+}
+
+/// Compares the pattern of this lease with that of the term with this token, among all of the schedule.
 pub(crate) async fn compare(
     client: &Simba,
     schedule: &LeaseName,
     lease: &LeaseName,
     leader: FencingToken,
 ) -> Result<Compared, LockError> {
-    let led_by = async |lease: &LeaseName| -> Result<Option<LedBy>, LockError> {
-        Ok(register::read(client, lease).await?.map(LedBy::read))
-    };
-    let mut in_force = led_by(lease).await?.map(|term| (term, Compared::Same));
-    // The usual case needs no listing, which on some stores reads the leases of all schedules.
-    if in_force.as_ref().is_some_and(|(term, _)| term.is(leader)) {
-        return Ok(Compared::Same);
-    }
-    for other in client.inspect_unchecked().leases(&prefix(schedule)).await? {
-        if other.name != *lease
-            && let Some((_, pattern)) = read(&other.name)
-            && let Some(term) = led_by(&other.name).await?
+    let mut in_force: Option<(LedBy, Compared)> = None;
+    for found in client.inspect_unchecked().leases(&prefix(schedule)).await? {
+        if let Some((_, pattern)) = read(&found.name)
+            && let Some(term) = led_by(client, &found.name).await?
             && in_force.as_ref().is_none_or(|(latest, _)| *latest < term)
         {
-            in_force = Some((term, Compared::Other(pattern)));
+            let compared = if found.name == *lease { Compared::Same } else { Compared::Other(pattern) };
+            in_force = Some((term, compared));
         }
     }
     Ok(in_force.filter(|(term, _)| term.is(leader)).map_or(Compared::Unknown, |(_, compared)| compared))

@@ -225,7 +225,7 @@ impl Requests {
             return Ok(false);
         }
 
-        let backfill = self.backfills.next().await?;
+        let backfill = Box::pin(self.backfills.next()).await?;
         if backfill.is_none() {
             *lock(&self.without_backfills) = last;
         }

@@ -116,7 +116,8 @@ async fn a_store_that_goes_back_makes_no_survivor_repeat_a_run() {
         let log = Log::default();
         let start = |simba: &Simba| log.start(job(simba, EARLY), Duration::ZERO);
         let first = start(&a);
-        let mut events = if next == "standby" { b.events() } else { a.events() };
+        let survivor = if next == "standby" { &b } else { &a };
+        let [mut events, mut same_events] = [survivor.events(), survivor.events()];
         led(&first).await;
         let _standby = (next == "standby").then(|| start(&b));
 
@@ -133,7 +134,7 @@ async fn a_store_that_goes_back_makes_no_survivor_repeat_a_run() {
         assert_eq!(log.seen(), [Some(30)], "{next}");
         notice(&mut events, "ledger went back").await;
         if lost_after == 30 {
-            notice(&mut events, "history record went back").await;
+            notice(&mut same_events, "history record went back").await;
         }
 
         // The ledger is restored for new processes too.

@@ -133,3 +133,20 @@ async fn an_instant_runs_once() {
     soon("closed", a.close()).await;
     soon("closed", b.close()).await;
 }
+
+#[tokio::test(start_paused = true)]
+async fn schedules_read_alone_if_their_shared_read_fails() {
+    let lab = Lab::new();
+    lab.store.set(Mode::Unbatched);
+    let simba = lab.node("a");
+    let runs = Runs::default();
+
+    for number in 0..5 {
+        let schedule = simba.schedule(&format!("job-{number}"), each_minute()).unwrap();
+        schedule.run(runs.clone(), |tick, runs| async move { runs.note("a", &tick) }).unwrap().detach();
+    }
+
+    lab.run_for(PERIOD + secs(1)).await;
+    assert_eq!(runs.seconds(), [60; 5]);
+    soon("closed", simba.close()).await;
+}

@@ -3,15 +3,20 @@
 
 use std::{collections::BTreeMap, sync::Arc};
 
+use futures_util::future::join_all;
 use simba_backend::{FencingToken, Record};
 
 use super::{ALERT, Alerts, WatchedJob};
 use crate::{
-    client::Inspector,
+    client::{Inspector, Simba},
     error::Error,
-    schedule::alerts::{
-        job::{CHECK_INTERVAL, Occasion},
-        record::AlertRecord,
+    schedule::{
+        ScheduleRecord,
+        alerts::{
+            job::{CHECK_INTERVAL, Occasion},
+            record::AlertRecord,
+        },
+        throttle,
     },
     wait::lock,
 };
@@ -25,14 +30,30 @@ impl Alerts {
             return;
         }
         let Some(store) = self.store().filter(|store| store.record_batch() > 1) else { return };
+        self.wait_for_plans().await;
         *swept_at = Some(self.clock.now());
 
         let mut jobs: Vec<_> = lock(&self.jobs).values().cloned().collect();
         jobs.retain(|job| self.time_until_check(job) < CHECK_INTERVAL && lock(&job.state).is_quiet());
 
+        // The leader and a standby that begin the same new records together would each try every write.
+        let (mut jobs, others): (Vec<_>, Vec<_>) = jobs.into_iter().partition(|job| self.term(job).is_some());
+        jobs.extend(others.into_iter().rev());
+
         for batch in jobs.chunks(store.record_batch()) {
             // The checks of the jobs report the failure.
             let Ok(()) = Box::pin(self.sweep_batch(&store, batch)).await else { break };
+        }
+    }
+
+    /// A sweep covers no job whose new leader has yet to record its plan.
+    async fn wait_for_plans(&self) {
+        let Some(shared) = self.client().map(Simba::shared) else { return };
+
+        tokio::select! {
+            biased;
+            _turn = throttle::turn(shared) => {}
+            () = async { shared.rest(CHECK_INTERVAL).await } => {}
         }
     }
 
@@ -45,8 +66,8 @@ impl Alerts {
         let names: Vec<_> = idle.iter().map(|found| found.name.clone()).collect();
         let records = store.records_of(ALERT, &names).await?;
 
-        for found in idle {
-            let Some(job) = jobs.iter().find(|job| job.name == found.name) else { continue };
+        let sweep_job = async |found: ScheduleRecord| -> Result<(), Error> {
+            let Some(job) = jobs.iter().find(|job| job.name == found.name) else { return Ok(()) };
             let found = self.with_unsaved_runs(found);
             let view = self.view(job, &found, moment.wall);
             let routes = lock(&job.state).routes.clone();
@@ -63,7 +84,7 @@ impl Alerts {
             }
 
             // A job that is sending has a newer record.
-            let Ok(_sending) = job.sending.try_lock() else { continue };
+            let Ok(_sending) = job.sending.try_lock() else { return Ok(()) };
 
             // A term that has begun since the read needs its own check.
             let own_term = self.term(job).filter(|own| *own == terms[&job.name]);
@@ -72,8 +93,11 @@ impl Alerts {
                 state.set_record(record, None, true, moment.now);
                 state.checked(Some(&view), own_term, moment.now);
             }
-        }
-        Ok(())
+            Ok(())
+        };
+
+        // At once, so that the reads before the first writes share a call.
+        join_all(idle.into_iter().map(&sweep_job)).await.into_iter().collect()
     }
 
     /// This node's term, or else the one that has refused its last attempt. A disabled job makes none.
