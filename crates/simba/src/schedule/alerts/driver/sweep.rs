@@ -13,7 +13,7 @@ use crate::{
     schedule::{
         ScheduleRecord,
         alerts::{
-            job::{CHECK_INTERVAL, Occasion},
+            job::{CHECK_INTERVAL, Moment, Occasion},
             record::AlertRecord,
         },
         throttle,
@@ -66,38 +66,52 @@ impl Alerts {
         let names: Vec<_> = idle.iter().map(|found| found.name.clone()).collect();
         let records = store.records_of(ALERT, &names).await?;
 
-        let sweep_job = async |found: ScheduleRecord| -> Result<(), Error> {
-            let Some(job) = jobs.iter().find(|job| job.name == found.name) else { return Ok(()) };
-            let found = self.with_unsaved_runs(found);
-            let view = self.view(job, &found, moment.wall);
-            let routes = lock(&job.state).routes.clone();
-
-            let mut record = AlertRecord::parse(records.get(&job.name), &routes);
-            if !record.has_begun() {
-                let begin = |stored: Option<&Record>| {
-                    record = AlertRecord::parse(stored, &routes);
-                    let is_new = !record.has_begun();
-                    lock(&job.state).begin(&mut record, &view, moment.now);
-                    if is_new { record.to_text() } else { None }
-                };
-                store.update_record(ALERT, &job.name, None, begin).await?;
-            }
-
-            // A job that is sending has a newer record.
-            let Ok(_sending) = job.sending.try_lock() else { return Ok(()) };
-
-            // A term that has begun since the read needs its own check.
-            let own_term = self.term(job).filter(|own| *own == terms[&job.name]);
-            let mut state = lock(&job.state);
-            if state.has_no_news(&record, &view, moment) {
-                state.set_record(record, None, true, moment.now);
-                state.checked(Some(&view), own_term, moment.now);
-            }
-            Ok(())
-        };
+        let mut sweeps = Vec::new();
+        for found in idle {
+            let Some(job) = jobs.iter().find(|job| job.name == found.name) else { continue };
+            sweeps.push(self.sweep_job(store, job, found, records.get(&job.name), terms[&job.name], moment));
+        }
 
         // At once, so that the reads before the first writes share a call.
-        join_all(idle.into_iter().map(&sweep_job)).await.into_iter().collect()
+        join_all(sweeps).await.into_iter().collect()
+    }
+
+    /// `found` and the `stored` alert record were read after `moment`, when the term `leader` had the job.
+    async fn sweep_job(
+        &self,
+        store: &Inspector,
+        job: &WatchedJob,
+        found: ScheduleRecord,
+        stored: Option<&Record>,
+        leader: FencingToken,
+        moment: Moment,
+    ) -> Result<(), Error> {
+        let found = self.with_unsaved_runs(found);
+        let view = self.view(job, &found, moment.wall);
+        let routes = lock(&job.state).routes.clone();
+
+        let mut record = AlertRecord::parse(stored, &routes);
+        if !record.has_begun() {
+            let begin = |stored: Option<&Record>| {
+                record = AlertRecord::parse(stored, &routes);
+                let is_new = !record.has_begun();
+                lock(&job.state).begin(&mut record, &view, moment.now);
+                if is_new { record.to_text() } else { None }
+            };
+            store.update_record(ALERT, &job.name, None, begin).await?;
+        }
+
+        // A job that is sending has a newer record.
+        let Ok(_sending) = job.sending.try_lock() else { return Ok(()) };
+
+        // A term that has begun since the read needs its own check.
+        let own_term = self.term(job).filter(|own| *own == leader);
+        let mut state = lock(&job.state);
+        if state.has_no_news(&record, &view, moment) {
+            state.set_record(record, None, true, moment.now);
+            state.checked(Some(&view), own_term, moment.now);
+        }
+        Ok(())
     }
 
     /// This node's term, or else the one that has refused its last attempt. A disabled job makes none.
