@@ -298,7 +298,8 @@ class Hold:
         suspect = None if is_limited else self._check_blocks(slots, is_blocking) or self._check_jobs(slots)
         suspect = suspect or self.find_kept()
         if suspect:
-            suspicion.set(*suspect)
+            held, text = suspect
+            held.suspect(text, suspicion)
         return suspicion
 
     def _tell_a_waiter(self) -> None:
@@ -308,7 +309,8 @@ class Hold:
         for waiter in self.locks.holds.copy():
             suspicion = waiter._suspicion
             if suspicion and not leases.isdisjoint(waiter.leases) and (suspect := waiter.find_kept()):
-                suspicion.set(*suspect)
+                held, text = suspect
+                held.suspect(text, suspicion)
                 return
 
     def _occupied(self, lease: Lease) -> int:

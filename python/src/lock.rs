@@ -174,15 +174,6 @@ impl Held {
             is_limited: Arc::default(),
         }
     }
-
-    pub(crate) fn suspect(&self, text: String) -> Option<Suspect> {
-        Some(Suspect {
-            term: self.term.get().ok()?.clone(),
-            is_reported: Arc::clone(&self.is_reported),
-            is_limited: Arc::clone(&self.is_limited),
-            text,
-        })
-    }
 }
 
 #[pymethods]
@@ -215,6 +206,17 @@ impl Held {
         let names: Vec<_> = spellings.into_iter().filter_map(|key| keyed::name(family, key).ok()).collect();
         let term = joint.latest_of(&names).ok_or_else(|| invalid("this lock does not have that key"))?;
         Ok(Term::part_of(term, joint.clone()))
+    }
+
+    /// Has the log show `text` if that wait lasts behind this holder.
+    fn suspect(&self, text: String, suspicion: &Suspicion) {
+        let suspect = self.term.get().ok().map(|term| Suspect {
+            term: term.clone(),
+            is_reported: Arc::clone(&self.is_reported),
+            is_limited: Arc::clone(&self.is_limited),
+            text,
+        });
+        suspicion.set(suspect);
     }
 
     /// The operation raises `Lost` if the store no longer has these leases under their tokens. It returns

@@ -13,12 +13,10 @@ use std::{
 use pyo3::prelude::*;
 use tokio::sync::watch;
 
-use crate::lock::Held;
-
 /// Most blocks are over by then.
 const DEADLOCK_WARNING_AFTER: Duration = Duration::from_secs(3);
 
-/// A holder, and the warning about it. It shares the flags with its [`Held`].
+/// A holder, and the warning about it. It shares the flags with the held lock.
 #[derive(Clone)]
 pub(crate) struct Suspect {
     pub(crate) term: simba::Term,
@@ -51,13 +49,13 @@ impl Suspicion {
     fn new() -> Self {
         Self(watch::Sender::new(None))
     }
-
-    fn set(&self, holder: &Held, text: String) {
-        self.0.send_replace(holder.suspect(text));
-    }
 }
 
 impl Suspicion {
+    pub(crate) fn set(&self, suspect: Option<Suspect>) {
+        self.0.send_replace(suspect);
+    }
+
     pub(crate) fn warn_if_it_lasts(&self) -> impl Future<Output = Infallible> + use<> {
         let mut suspects = self.0.subscribe();
 
