@@ -28,13 +28,17 @@ def until(condition):
     return result
 
 
+def restart_limit():
+    signal.alarm(5 * PATIENCE)
+
+
 @pytest.fixture(autouse=True)
 def limit():
     def hangs(*_):
         pytest.fail("the test hangs")
 
     signal.signal(signal.SIGALRM, hangs)
-    signal.alarm(5 * PATIENCE)
+    restart_limit()
     yield
     signal.alarm(0)
 

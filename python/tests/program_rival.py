@@ -34,7 +34,9 @@ class Rival:
         self.waiting = {}
         """The future of the latest deposit on a thread, for each key."""
         self.blocked = set()
-        """The keys whose lease it has got while their row was locked."""
+        """The keys whose lease its latest deposit has got while their row was locked."""
+        self.were_blocked = set()
+        """The same for all its deposits during the owner's request."""
 
     def lock(self, key, wait):
         return self.program.lock_of(self.client, key, wait=wait)
@@ -111,6 +113,7 @@ class Rival:
             if self.program.rival_reads_first:
                 db.scalar(sa.select(sa.func.count(Account.id)))
             if self.is_row_locked(key):
+                self.were_blocked.add(key)
                 self.blocked.add(key)
 
             accounts.admit(db, key, term)

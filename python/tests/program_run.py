@@ -142,6 +142,7 @@ class RequestRun:
         self.locks._warnings.clear()
         self.rival.client._session().locks._warnings.clear()
         self.rival.blocked.clear()
+        self.rival.were_blocked.clear()
 
         try:
             self.serve()
@@ -451,7 +452,7 @@ class RequestRun:
         if not (self.whole.keeps_snapshots and self.program.rival_reads_first):
             assert not self.warnings_of(self.rival.client, ""), "a sound rival gets a warning"
 
-    def reason_for_loss(self):
+    def reason_for_loss(self, key):
         """Returns the limit in "Data from before the lock" of the rules that applies, if Simba has warned."""
         owner = self.whole.store.owner
         if not self.is_sound and self.warnings_of(owner, "loaded before its lock"):
@@ -462,7 +463,7 @@ class RequestRun:
             return None
         if not self.is_sound and self.warnings_of(owner, "REPEATABLE READ"):
             return "the owner's old snapshot"
-        if self.rival.blocked and self.warnings_of(self.rival.client, "REPEATABLE READ"):
+        if key in self.rival.were_blocked and self.warnings_of(self.rival.client, "REPEATABLE READ"):
             return "the rival's old snapshot"
         return None
 
@@ -479,7 +480,7 @@ class RequestRun:
 
             lost = confirmed[key] + self.rival.confirmed[key] - balance
             if lost:
-                reason = self.reason_for_loss()
+                reason = self.reason_for_loss(key)
                 assert lost > 0 and reason, "a confirmed deposit is lost"
                 self.whole.counts[f"waived: {reason}"] += 1
 

@@ -20,7 +20,7 @@ from typing import NamedTuple
 import django.db
 import pytest
 import sqlalchemy as sa
-from conftest import PATIENCE, TIMING
+from conftest import PATIENCE, TIMING, restart_limit
 from hypothesis import HealthCheck, given, seed, settings
 from hypothesis import strategies as st
 from program_frameworks import (
@@ -144,6 +144,7 @@ def test_a_program_keeps_the_invariants(engines, framework, is_fresh):
     counts = Counter()
 
     def check(program):
+        restart_limit()
         with store_of(program.store) as store:
             Run(program, framework, engines[program.isolation], store, counts).run()
 
