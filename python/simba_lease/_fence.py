@@ -5,7 +5,7 @@ from __future__ import annotations
 import json
 import logging
 import sys
-from collections.abc import Iterable, Iterator, Mapping
+from collections.abc import Iterable, Mapping
 from functools import cache
 from typing import Any
 from uuid import UUID
@@ -16,7 +16,8 @@ from ._hold import Hold, holds_with
 from ._keeping import check_reuse, follow, keep, may_have_snapshot, outdated_changes, watch_table
 from ._models import DjangoModel, SqlAlchemyModel, model_of, models_that_convert
 from ._native import Statements
-from ._outdated import loaded_values, outdated_classes, warn_of_outdated
+from ._outdated import MappedRow, loaded_values, outdated_classes, warn_of_outdated
+from ._sqlalchemy_transaction import SessionTransaction
 from ._term import Term
 from ._transaction import Protection
 from ._wait import warn
@@ -52,6 +53,7 @@ class _Row:
         self.key = model.stored_key(database, key) if model else self.adapt(self.key_column, key)
         self.identity = getattr(database.connection, "alias", None), self.name, str(self.key)
         self.id_in_orm = self.table.rpartition(".")[2], str(self.key if database.is_django else key)
+        self.mapped = MappedRow(self.table, self.key_column, str(key))
 
         if database.is_django:
             watch_token_column(self.name, self.token_column)
@@ -108,24 +110,16 @@ class _Row:
         lossy = self.database.select(self.statements.sqlite_lossy_column()) if is_sqlite else []
         self.statements.refuse(highest, token, lossy[0][0] if lossy else None)
 
-    def objects(self, key: object) -> Iterator[Any]:
-        """Yields the states of the row's objects in a SQLAlchemy session."""
+    def objects(self) -> list[Any]:
+        """Returns the states of the row's objects in a SQLAlchemy session."""
         session = self.database.session
-        for state in session.identity_map.all_states() if session and not self.database.is_flushing else ():
-            loaded = [one for one in state.mapper.column_attrs if one.key in state.dict]
-            keys = [state.dict[one.key] for one in loaded if any(map(self._is_key, one.columns))]
-            if str(key) in map(str, keys):
-                yield state
+        return self.mapped.states(session) if session and not self.database.is_flushing else []
 
-    def refresh(self, key: object) -> None:
+    def refresh(self) -> None:
         """Reloads those objects. An async session could not read expired ones."""
-        for state in self.objects(key):
+        for state in self.objects():
             loaded = [one.key for one in state.mapper.column_attrs if one.key in state.dict]
             self.database.session.refresh(state.obj(), loaded)
-
-    def _is_key(self, column: Any) -> bool:
-        table = getattr(getattr(column, "table", None), "name", None)
-        return table == self.table and column.name == self.key_column
 
 
 class FencedTable:
@@ -236,7 +230,7 @@ class FencedTable:
         follows_read = protection is Protection.FENCE and may_have_snapshot(database, transaction)
 
         if holds and values:
-            loaded = {state: loaded_values(state, values) for state in row.objects(key)}
+            loaded = {state: loaded_values(state, values) for state in row.objects()}
             outdated |= outdated_classes(database.session, loaded)
 
         try:
@@ -256,12 +250,14 @@ class FencedTable:
             transaction.record_write(row.id_in_orm, is_fenced=True)
             if not holds and isinstance(token, Term) and protection is Protection.FENCE:
                 transaction.record_fence_after_block(token._id)
+            if values and database.session:
+                SessionTransaction.of(database.session).expire_on_rollback(row.mapped)
 
         if holds and (transaction or database.is_bare) and database.is_in_transaction():
             for hold in holds:
                 keep(database, hold, hold.sources_of(token), protection, row.identity)
 
-        row.refresh(key)
+        row.refresh()
         return database
 
     def _update(self, row: _Row, key: object, token: int, values: Mapping[str, object]) -> None:

@@ -5,11 +5,30 @@ from __future__ import annotations
 import sys
 from collections import defaultdict
 from collections.abc import Container, Iterable, Mapping
-from typing import Any
+from typing import Any, NamedTuple
 
 from ._hold import Locks
 
 _ROWS_PER_QUERY = 500
+
+
+class MappedRow(NamedTuple):
+    table: str
+    key_column: str
+    key: str
+
+    def states(self, session: Any) -> list[Any]:
+        """Returns those of the session's objects that have loaded this row."""
+        return [state for state in session.identity_map.all_states() if self._is_loaded_in(state)]
+
+    def _is_loaded_in(self, state: Any) -> bool:
+        loaded = (one for one in state.mapper.column_attrs if one.key in state.dict)
+        keys = (state.dict[one.key] for one in loaded if any(map(self._is_key, one.columns)))
+        return self.key in map(str, keys)
+
+    def _is_key(self, column: Any) -> bool:
+        table = getattr(getattr(column, "table", None), "name", None)
+        return table == self.table and column.name == self.key_column
 
 
 def changed_states(session: Any) -> list[Any]:

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import sys
 import time
-from collections.abc import Iterable
+from collections.abc import Iterable, Iterator
 from contextlib import suppress
 from functools import cache, partial
 from typing import Any
@@ -17,7 +17,7 @@ from weakref import WeakKeyDictionary
 from . import _native
 from ._grant import Block, Flow, Grant
 from ._hold import Hold, Locks
-from ._outdated import changed_states, loaded_values, outdated_classes, warn_of_outdated
+from ._outdated import MappedRow, changed_states, loaded_values, outdated_classes, warn_of_outdated
 from ._sql import takes_snapshot
 from ._transaction import Method, Protection, T, Transaction, Unsupported, key_columns, require
 from ._wait import wait_async
@@ -67,6 +67,8 @@ class ConnectionTransaction(_SqlAlchemyTransaction):
             self._wrap(commit, partial(self._around_commit, rollback))
             self._wrap(rollback, self._around_end)
         self._wrap("close", self._around_end)
+        self._wrap("commit", self._around_empty_end)
+        self._wrap("rollback", self._around_empty_end)
 
         self._listen(
             before_cursor_execute=lambda _connection, _cursor, sql, *_: self._before_statement(sql),
@@ -123,6 +125,13 @@ class ConnectionTransaction(_SqlAlchemyTransaction):
 
         return self._around_end(commit, *args, **kwargs)
 
+    def _around_empty_end(self, end: Method) -> object:
+        """A lock may be kept for a transaction that has not begun. SQLAlchemy then has nothing to end."""
+        are_blocks_over = self._grants and all(grant.left_by for grant in self._grants.copy())
+        if are_blocks_over and self._handle().get_transaction() is None:
+            return self._around_end(end)
+        return end()
+
     def _reset(self) -> list[_native.Operation[object]]:
         releases = super()._reset()
 
@@ -169,8 +178,10 @@ class SessionTransaction(_SqlAlchemyTransaction):
 
         self.connections: set[ConnectionTransaction] = set()
         self._loaded_earlier: WeakKeyDictionary[Any, frozenset[str]] = WeakKeyDictionary()
-        """The states of the objects that may be older than a lock, with the attributes that were checked."""
+        """The states of the objects that may be older than a lock, with the attributes that need no check."""
         self._locks: Locks | None = None
+        self._written_in: WeakKeyDictionary[Any, set[MappedRow]] = WeakKeyDictionary()
+        """The rows that fenced writes have changed in each savepoint."""
 
         self._listen(
             after_begin=lambda _session, _transaction, connection: self._add(connection),
@@ -190,7 +201,15 @@ class SessionTransaction(_SqlAlchemyTransaction):
     def watch_reads(self, hold: Hold) -> None:
         super().watch_reads(hold)
         self._locks = hold.locks
-        self._loaded_earlier.update(dict.fromkeys(self._handle().identity_map.all_states(), frozenset()))
+
+        # What a commit has expired will be loaded under the lock.
+        for state in self._handle().identity_map.all_states():
+            self._loaded_earlier[state] = frozenset(state.unloaded)
+
+    def expire_on_rollback(self, row: MappedRow) -> None:
+        """The rollback of a savepoint expires only the objects that the session has changed itself."""
+        for savepoint in _savepoints_of(self._handle().get_nested_transaction()):
+            self._written_in.setdefault(savepoint, set()).add(row)
 
     def _has_only_read(self) -> bool:
         session = self._handle()
@@ -209,9 +228,15 @@ class SessionTransaction(_SqlAlchemyTransaction):
         if transaction.nested:
             self._begin_savepoint(id(transaction))
 
-    def _after_rollback(self, _: object, transaction: Any) -> None:
+    def _after_rollback(self, session: Any, transaction: Any) -> None:
         if transaction.nested:
             self._roll_back_to(id(transaction))
+
+        # A flush that fails rolls back the savepoint around it.
+        savepoint = next(_savepoints_of(transaction), None)
+        for row in self._written_in.pop(savepoint, ()) if savepoint else ():
+            for state in row.states(session):
+                session.expire(state.obj())
 
     def _after_end(self, _: object, transaction: Any) -> None:
         if transaction.parent is not None:
@@ -264,6 +289,14 @@ def _require_connection() -> None:
     methods = *_ROLLBACK_OF_COMMIT, *_ROLLBACK_OF_COMMIT.values(), "_is_autocommit_isolation"
     require("SQLAlchemy", sqlalchemy.engine.Connection, *methods)
     require("SQLAlchemy", sqlalchemy.util, _name_of_await())
+
+
+def _savepoints_of(transaction: Any) -> Iterator[Any]:
+    """Yields a session's transaction and those around it, as far as they are savepoints."""
+    while transaction is not None:
+        if transaction.nested:
+            yield transaction
+        transaction = transaction.parent
 
 
 def _connections_of(transaction: Any) -> set[Any]:

@@ -6,7 +6,7 @@ import gc
 import time
 import uuid
 from concurrent.futures import ThreadPoolExecutor
-from contextlib import closing, suppress
+from contextlib import closing, nullcontext, suppress
 
 import pytest
 import sqlalchemy as sa
@@ -275,6 +275,20 @@ def test_the_write_of_an_outdated_object_warns(bank, fresh_reads, caplog, is_out
             bank.accounts.admit(session, "a", term)
 
     assert ("loaded before its lock" in caplog.text) == is_outdated
+
+
+def test_an_object_that_is_reloaded_inside_the_lock_is_not_outdated(bank, fresh_reads, caplog):
+    with Session(fresh_reads) as session:
+        account = session.get(bank.model(), "a")
+        session.commit()
+
+        with bank.lock(transaction=session):
+            account.balance += 1
+            with bank.engine.begin() as other:
+                other.execute(bank.table.update().values(balance=100))
+            session.flush()
+
+    assert "loaded before its lock" not in caplog.text
 
 
 def test_many_objects_are_checked_with_few_queries(bank, fresh_reads, caplog):
@@ -554,12 +568,51 @@ def test_a_savepoint_releases_nothing_and_its_rollback_undoes_a_loss(bank, db):
     assert [bank.balance(key) for key in "ab"] == [1, 0]
 
 
+@pytest.mark.parametrize("case", ["loaded before", "loaded after", "inner savepoint", "failed flush"])
+def test_the_rollback_of_a_savepoint_undoes_a_fenced_write_in_the_objects(bank, case):
+    model = bank.model()
+
+    with Session(bank.engine) as db, bank.lock() as term:
+        # SQLite's driver begins a transaction only for a write.
+        bank.accounts.admit(db, "a", term)
+        other = db.get(model, "b")
+        account = None if case == "loaded after" else db.get(model, "a")
+
+        with pytest.raises((ZeroDivisionError, sa.exc.IntegrityError)), db.begin_nested():
+            with db.begin_nested() if case == "inner savepoint" else nullcontext():
+                bank.accounts.write(db, "a", term, {"balance": 100})
+            account = db.get(model, "a")
+            assert account.balance == 100
+
+            if case == "failed flush":
+                duplicate = model()
+                duplicate.id = "c"
+                db.add(duplicate)
+                db.flush()
+            raise ZeroDivisionError
+
+        assert not sa.inspect(other).expired
+        account.balance += 1
+        db.commit()
+    assert bank.balance() == 1
+
+
 def test_a_lock_without_a_fence_is_kept_on_request(bank, db):
     with bank.lock() as term:
         term.keep_until_commit(db)
     assert term.is_valid
 
     db.close()
+    assert not bank.lock().locked()
+
+
+@pytest.mark.parametrize("end", ["commit", "rollback"])
+def test_a_transaction_without_a_statement_frees_its_lock(bank, db, end):
+    with bank.lock() as term:
+        term.keep_until_commit(db)
+    assert term.is_valid
+
+    getattr(db, end)()
     assert not bank.lock().locked()
 
 
