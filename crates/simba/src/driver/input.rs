@@ -60,6 +60,8 @@ pub(crate) enum Input {
         id: RequestId,
         until: Option<Instant>,
     },
+    /// An abandoned election is over, so a lock may use its name.
+    NameFreed(LeaseName),
     Close,
     /// A release has found that the session did not own these.
     LostGrants(Vec<Grant>),

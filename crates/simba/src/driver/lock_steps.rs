@@ -145,13 +145,29 @@ impl LockSteps<'_> {
         }
     }
 
+    /// Starts the request that has waited for the end of an abandoned election.
+    pub(super) fn name_freed(&mut self, name: &LeaseName) {
+        if self.table.first(name).is_some_and(|first| first.election.is_none()) {
+            self.start_first(self.table.queues.get(name).map(|queue| queue.first));
+        }
+    }
+
+    /// Behind an abandoned election, the request stays first without an election of its own.
     fn start(&mut self, id: RequestId) -> Result<(), Error> {
         let shared = self.shared;
         let table = &mut *self.table;
         let request = table.requests.get_mut(&id).ok_or(Error::Closed)?;
         let Demand { name, kind, wait, rechecks, gives_up_at, .. } = &request.demand;
         if lock(&shared.names).contains_key(name) {
-            return Err(Error::AlreadyStarted(name.clone()));
+            // The caller of a cancelled `lead` has no handle with which to wait for its release.
+            if shared.abandoned(name).is_some() {
+                return Ok(());
+            }
+
+            // It may have ended meanwhile.
+            if lock(&shared.names).contains_key(name) {
+                return Err(Error::AlreadyStarted(name.clone()));
+            }
         }
 
         // A drain begins before it reads the table. So either it finds this request, or this request finds

@@ -405,6 +405,7 @@ impl Driver {
             Input::LockAll(requests) => self.shared.lock_steps().join_all(requests),
             Input::Unlock { id, .. } => self.shared.lock_steps().leave(id),
             Input::HoldLimit { id, until } => self.shared.locks.table().set_hold_limit(id, until),
+            Input::NameFreed(name) => self.shared.lock_steps().name_freed(&name),
             Input::LostGrants(lost) => self.with_engine(|engine, _| engine.handle_lost_grants(&lost)),
             Input::Close => {
                 let ticket = self.with_engine(|engine, now| engine.close(now));

@@ -225,7 +225,8 @@ impl ElectionBuilder {
     ///
     /// # Cancel safety
     /// Dropping the future drops the work and stops the election. The client releases the lease in the
-    /// background. The next `lead` of the same name waits for that, so you can call it in a `select!` loop.
+    /// background. The next `lead` or lock of the same name waits for that, so you can call it in a `select!`
+    /// loop.
     pub async fn lead<T, E, F, Fut>(self, mut work: F) -> Result<T, LeadError<E>>
     where
         F: FnMut(Term) -> Fut,

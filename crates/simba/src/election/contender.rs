@@ -402,6 +402,10 @@ impl Drop for EndGuard {
         let contender = &self.contender;
         lock(&contender.shared.names).remove(&contender.name);
 
+        if contender.abandoned().is_some() {
+            contender.shared.send(Input::NameFreed(contender.name.clone()));
+        }
+
         contender.set_leadership(Leadership::Over, Vec::clear);
         contender.over.cancel();
     }

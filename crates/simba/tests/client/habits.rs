@@ -116,3 +116,38 @@ async fn a_lead_follows_a_cancelled_one_but_not_a_running_one() {
         second = second => assert_eq!(second, Err(LeadError::Simba(Error::AlreadyStarted(name("job"))))),
     }
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_lock_follows_a_cancelled_lead() {
+    let lab = Lab::new();
+    let simba = lab.node("a");
+    let lock = simba.lock("job").unwrap();
+    let cancel_lead = async || {
+        let lead = simba.election("job").unwrap().lead(|_| pending::<Result<Flow<()>, String>>());
+        assert!(tokio::time::timeout(secs(10), lead).await.is_err());
+    };
+
+    cancel_lead().await;
+    let held = soon("a wait", lock.acquire().into_future()).await.unwrap();
+    held.release().await.unwrap();
+
+    cancel_lead().await;
+    let held = soon("a single try", lock.try_acquire()).await.unwrap().unwrap();
+    held.release().await.unwrap();
+
+    // A release that hangs does not extend a wait, and the next in the queue outlasts it.
+    cancel_lead().await;
+    lab.store.set(Mode::Hang);
+    let impatient = async {
+        let (result, took) = lab.timed("a limited wait", lock.acquire().wait(millis(300))).await;
+        assert!(result.unwrap_err().is_store_unavailable());
+        assert_eq!(took, millis(300));
+        lab.store.set(Mode::Pass);
+    };
+    let patient = async {
+        lab.run_for(millis(100)).await;
+        lab.run("the next wait", lock.acquire()).await
+    };
+    let ((), held) = tokio::join!(impatient, patient);
+    assert!(held.unwrap().is_valid());
+}
