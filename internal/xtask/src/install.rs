@@ -23,6 +23,24 @@ impl Skips {
         self.reasons.push(reason);
     }
 
+    #[cfg(unix)]
+    fn install_packages(&mut self, packages: &[&str]) {
+        let is_wanted = |package: &str| packages.contains(&package);
+
+        if let Err(why) = simba_services::install(is_wanted) {
+            let mut missing = simba_services::missing();
+            missing.retain(|package| is_wanted(package));
+            self.add_packages(&missing, &why);
+        }
+    }
+
+    #[cfg(unix)]
+    fn install_mysql(&mut self) {
+        if let Err(why) = simba_services::install_mysql() {
+            self.add(&["on_mysql"], format!("the tests on MySQL ({why}); install micromamba"));
+        }
+    }
+
     fn add_packages(&mut self, missing: &[&str], why: &str) {
         let parts = PARTS.iter().filter(|part| part.packages.iter().any(|package| missing.contains(package)));
         let proxy = missing.contains(&"haproxy").then_some("haproxy");
@@ -39,13 +57,7 @@ impl Skips {
 #[cfg(unix)]
 pub(crate) fn install(tier: Tier) -> Skips {
     let mut skips = Skips::default();
-    let packages = tier.packages();
-    let is_wanted = |package: &str| packages.contains(&package);
-    if let Err(why) = simba_services::install(is_wanted) {
-        let mut missing = simba_services::missing();
-        missing.retain(|package| is_wanted(package));
-        skips.add_packages(&missing, &why);
-    }
+    skips.install_packages(&tier.packages());
 
     if tier.covers("python")
         && let Err(why) = python::install_tools()
@@ -64,10 +76,8 @@ pub(crate) fn install(tier: Tier) -> Skips {
     {
         skips.add(&["valkey"], format!("the tests on Valkey ({why}); install micromamba"));
     }
-    if matches!(tier, Tier::Thorough)
-        && let Err(why) = simba_services::install_mysql()
-    {
-        skips.add(&["on_mysql"], format!("the tests on MySQL ({why}); install micromamba"));
+    if matches!(tier, Tier::Thorough) {
+        skips.install_mysql();
     }
 
     if matches!(tier, Tier::Thorough) && is_missing("curl") {
@@ -84,6 +94,15 @@ pub(crate) fn install(tier: Tier) -> Skips {
     skips
 }
 
+/// Installs PostgreSQL, MariaDB and MySQL, and returns what remains.
+#[cfg(unix)]
+pub(crate) fn install_sql_servers() -> Skips {
+    let mut skips = Skips::default();
+    skips.install_packages(&["postgresql", "mariadb-server"]);
+    skips.install_mysql();
+    skips
+}
+
 pub(crate) fn is_missing(program: &str) -> bool {
     Command::new(program).arg("--version").output().is_err()
 }
@@ -93,6 +112,11 @@ pub(crate) use simba_services::conda_programs;
 
 #[cfg(windows)]
 pub(crate) fn install(_: Tier) -> Skips {
+    Skips::default()
+}
+
+#[cfg(windows)]
+pub(crate) fn install_sql_servers() -> Skips {
     Skips::default()
 }
 

@@ -286,6 +286,11 @@ fn deny() -> Result<Command, String> {
 /// The fenced writers for sqlx. To build sqlx takes half a minute of processor time, which is too much for
 /// every change.
 fn sqlx(report: &mut Report) {
+    report.check("sqlx: servers", || {
+        let reasons = install::install_sql_servers().reasons;
+        reasons.iter().map(|reason| format!("cannot run {reason}")).collect()
+    });
+
     let mut command = cargo(&["test", "--quiet", "-p", "simba-sqlx", "--all-features"]);
     suites::lint(&mut command);
     report.run("sqlx", command);

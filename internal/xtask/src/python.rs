@@ -36,7 +36,10 @@ pub(crate) fn lint(report: &mut Report) {
          ruff format --check --quiet --no-cache
          ruff check --quiet --no-cache
          mypy --strict --cache-dir=target/python/mypy python/simba_lease examples/django examples/fastapi examples/python internal/simba-docs
-         cd target/python && stubtest simba_lease._native",
+         cd target/python
+         # stubtest accepts a module that is not installed.
+         python -c 'import simba_lease._native'
+         stubtest simba_lease._native",
     );
     report.run("Python lints", lints);
 }

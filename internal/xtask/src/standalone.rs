@@ -5,7 +5,7 @@
 
 use crate::{
     package,
-    steps::{Report, cargo},
+    steps::{Report, cargo, say},
     suites,
 };
 
@@ -39,12 +39,22 @@ pub(crate) fn check_features(report: &mut Report) {
         let mut faults = Vec::new();
         for package in &crates {
             faults.extend(check(&package.name, &["--no-default-features"]).err());
-            for feature in package.features.keys() {
+            for feature in package.features.keys().filter(|feature| needs_check(&package.name, feature)) {
                 faults.extend(check(&package.name, &["--no-default-features", "--features", feature]).err());
             }
         }
         faults
     });
+}
+
+/// Whether a feature selects code that no other check compiles.
+fn needs_check(package: &str, feature: &str) -> bool {
+    if package == "simba-cli" {
+        // Its other features select tests, or stores of the library, which have their own turn.
+        return feature == "sqlite";
+    }
+
+    feature != "default"
 }
 
 fn check(package: &str, features: &[&str]) -> Result<(), String> {
@@ -62,12 +72,14 @@ fn check(package: &str, features: &[&str]) -> Result<(), String> {
         command.env("K8S_OPENAPI_ENABLED_VERSION", "1.33");
     }
 
+    let arguments = [&[package], features].concat().join(" ");
+    say!("checking {arguments}");
+
     let output = command.output().map_err(|error| format!("cannot run cargo: {error}"))?;
     if output.status.success() {
         return Ok(());
     }
 
     let errors = String::from_utf8_lossy(&output.stderr);
-    let arguments = [&[package], features].concat().join(" ");
     Err(format!("{errors}{package} does not compile by itself; to repeat: cargo check -p {arguments}"))
 }
