@@ -39,6 +39,34 @@ tests:
               description: "Its processes are down, or cannot be scraped. If you removed them deliberately, this alert resolves within an hour."
       - {eval_time: 80m, alertname: SimbaNoCandidate}
 
+  - name: a tenant leaves, and so does a second one, but only on one replica before both crash
+    interval: 1m
+    input_series:
+      # With `simba.metrics()`.
+      - {series: 'simba_leader{job="shop", instance="a", name="invoices.acme"}', values: '1x10 stale'}
+      - {series: 'simba_leader{job="shop", instance="b", name="invoices.acme"}', values: '0x10 1 stale'}
+      - {series: 'simba_job_removed{job="shop", instance="a", name="invoices.acme"}', values: '_x11 1x9 stale'}
+      - {series: 'simba_job_removed{job="shop", instance="b", name="invoices.acme"}', values: '_x12 1x9 stale'}
+      # With the `metrics` crate.
+      - {series: 'simba_leader{job="stock", instance="c", name="invoices.acme"}', values: '1x10 NaN+0x90'}
+      - {series: 'simba_job_removed{job="stock", instance="c", name="invoices.acme"}', values: '_x11 1x9 NaN+0x80'}
+      - {series: 'simba_run_duration_seconds_count{job="stock", instance="c", name="invoices.acme", outcome="failed"}', values: '0x5 1x95'}
+      - {series: 'simba_leader{job="mail", instance="d", name="invoices.globex"}', values: '1x10 stale'}
+      - {series: 'simba_leader{job="mail", instance="e", name="invoices.globex"}', values: '0x10 1x19 stale'}
+      - {series: 'simba_job_removed{job="mail", instance="d", name="invoices.globex"}', values: '_x11 1x9 stale'}
+    alert_rule_test:
+      - {eval_time: 14m, alertname: SimbaNoLeader}
+      - {eval_time: 14m, alertname: SimbaRunsFail}
+      - {eval_time: 25m, alertname: SimbaNoCandidate}
+      - eval_time: 70m
+        alertname: SimbaNoCandidate
+        exp_alerts:
+          - exp_labels: {severity: critical, job: mail, name: invoices.globex}
+            exp_annotations:
+              summary: "No process competes for invoices.globex any more"
+              description: "Its processes are down, or cannot be scraped. If you removed them deliberately, this alert resolves within an hour."
+      - {eval_time: 99m, alertname: SimbaNoCandidate}
+
   - name: the holder of a semaphore changes its slot, later stands by, and then stops
     interval: 15s
     input_series:
@@ -68,6 +96,7 @@ tests:
     input_series:
       - {series: 'simba_leader{job="shop", instance="a", name="report"}', values: '1x40'}
       - {series: 'simba_leader{job="shop", instance="b", name="report"}', values: '1x40'}
+      - {series: 'simba_leader{job="shop", instance="stopped", name="report"}', values: 'NaN+0x40'}
       - {series: 'simba_leader{job="stock", instance="c", name="report"}', values: '1x40'}
     alert_rule_test:
       - eval_time: 5m

@@ -2,6 +2,8 @@
 #
 # Scrape the nodes of one store, and its `simba serve`, as one Prometheus job. If several environments share a job, add their label to
 # each `by (job, ..)` and `on (job, ..)`.
+#
+# Through Rust's `metrics` crate, the gauges of a stopped election stay, as NaN. `>= 0` leaves those out.
 
 groups:
   - name: simba
@@ -19,11 +21,17 @@ groups:
 
       - alert: SimbaNoCandidate
         # Jobs and groups that `simba serve` knows have alerts of their own, which `simba pause` and `simba retire` resolve.
+        # The last line is for a job that a running process has dropped or retired, while no other one had it.
         expr: |
-          group by (job, name) (last_over_time({__name__=~"simba_leader|simba_partitions|simba_permits_held", name!~".+[.]s:[0-9]+"}[1h]))
-          unless on (job, name) group by (job, name) ({__name__=~"simba_leader|simba_partitions|simba_permits_held"})
+          group by (job, name) (
+            max_over_time(simba_leader{name!~".+[.]s:[0-9]+"}[1h]) >= 0
+            or max_over_time(simba_partitions[1h]) >= 0
+            or max_over_time(simba_permits_held[1h]) >= 0
+          )
+          unless on (job, name) {__name__=~"simba_leader|simba_partitions|simba_permits_held"} >= 0
           unless on (job, name) last_over_time({__name__=~"simba_store_job_state|simba_store_group_partitions"}[1h])
           unless on (job, name) last_over_time(simba_job_state{state="paused"}[1h]) == 1
+          unless on (job, name) max_over_time((simba_job_removed == 1 unless on (job, name) simba_leader >= 0)[1h:1m])
         for: 5m
         labels: {severity: critical}
         annotations:
@@ -31,7 +39,7 @@ groups:
           description: "Its processes are down, or cannot be scraped. If you removed them deliberately, this alert resolves within an hour."
 
       - alert: SimbaTwoLeaders
-        expr: sum by (job, name) (simba_leader) > 1
+        expr: sum by (job, name) (simba_leader >= 0) > 1
         for: 2m
         labels: {severity: critical}
         annotations:
@@ -83,7 +91,7 @@ groups:
         expr: |
           (
             time() - max by (job, name) ({__name__=~"simba_(store_)?job_last_failure_timestamp_seconds"}) < 3600
-            or sum by (job, name) (increase(simba_run_duration_seconds_count{outcome!="succeeded"}[1h])) > 0 and on (job, name) simba_leader
+            or sum by (job, name) (increase(simba_run_duration_seconds_count{outcome!="succeeded"}[1h])) > 0 and on (job, name) simba_leader >= 0
           )
           unless on (job, name) {__name__=~"simba_(store_)?job_state", state="paused"} == 1
         labels: {severity: warning}
@@ -110,7 +118,7 @@ groups:
       - alert: SimbaPartitionsWithoutOwner
         expr: |
           max by (job, name) (simba_store_group_partitions) > max by (job, name) (simba_store_group_partitions_owned)
-          or max by (job, name) (simba_partitions) > sum by (job, name) (simba_partitions_owned)
+          or max by (job, name) (simba_partitions) > sum by (job, name) (simba_partitions_owned >= 0)
         for: 5m
         labels: {severity: critical}
         annotations:

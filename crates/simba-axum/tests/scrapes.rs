@@ -90,6 +90,13 @@ async fn series(set: MetricSet) -> Result<BTreeSet<String>, Box<dyn Error>> {
     let pool = simba.semaphore("pool", 1)?.preemptible();
     let _permit = pool.acquire().await?;
 
+    let removed = start_job(&simba, "removed")?;
+    while !simba.inspect().is_schedule("removed").await? {
+        tokio::time::sleep(Duration::from_millis(10)).await;
+    }
+    removed.stop().await;
+    simba.inspect().retire_schedule("removed").await?;
+
     let store = simba_axum::store_router_with(&simba.inspect(), "memory", set);
     scrape_with(&store, "simba_store_group_partitions_owned{name=\"billing\"} 1").await;
     let of_store = scrape_with(&store, "simba_store_job_state{name=\"report\",state=\"ok\"} 1").await;

@@ -2,21 +2,13 @@
 
 use std::borrow::Cow;
 
+pub(crate) use simba::schedule::alerts::list;
+
 /// The most characters of a line.
 const LINE: usize = 1_200;
 
 /// How much of the end of a long line is kept, because the advice is there.
 const END: usize = 300;
-
-/// Names the first few.
-pub(crate) fn list(names: &[String]) -> String {
-    const MOST: usize = 5;
-    let more = match names.len().saturating_sub(MOST) {
-        0 => String::new(),
-        more => format!(" and {more} more"),
-    };
-    format!("{}{more}", names[..names.len().min(MOST)].join(", "))
-}
 
 /// Leaves out the middle of each line that is too long to read.
 pub(crate) fn shorten(text: &str) -> Cow<'_, str> {

@@ -236,6 +236,13 @@ pub(crate) enum ClientClock {
 }
 
 impl ClientClock {
+    pub(crate) fn to_dyn(&self) -> Arc<dyn Clock> {
+        match self {
+            Self::Boot => Arc::new(BootClock),
+            Self::Other(clock) => Arc::clone(clock),
+        }
+    }
+
     #[inline]
     pub(crate) fn now(&self) -> Instant {
         match self {

@@ -125,9 +125,12 @@ fn main() -> ExitCode {
         "tidy" => report.check("tidy", tidy::run),
         "deny" => report.try_run("dependencies", deny()),
         "size" => return size::run(rest.first().map(String::as_str)),
-        "sim" if rest.first().is_some_and(|word| word == "client" || word == "jobs") => {
-            let mut command =
-                client_simulation(if rest[0] == "jobs" { "no_run_vanishes" } else { "clients_are" });
+        "sim" if rest.first().is_some_and(|word| matches!(word.as_str(), "client" | "jobs" | "sets")) => {
+            let mut command = client_simulation(match rest[0].as_str() {
+                "jobs" => "no_run_vanishes",
+                "sets" => "replicas_that_disagree",
+                _ => "clients_are",
+            });
             command.args(["--", "--nocapture"]);
             command.env("SIMBA_SEEDS", rest.get(1).map_or("0..10000", String::as_str));
             report.run("simulation", command);

@@ -110,7 +110,10 @@ impl<'a> JobPlan<'a> {
             notices.map(|(time, what)| format!("{} is {what}", self.time(*time))).collect();
 
         if let Some(time) = self.preview.cancelled_retry {
-            notes.push(format!("the run for {} waits for a retry, which is cancelled", self.time(time)));
+            notes.push(format!(
+                "the run for {} waits for a retry, which is cancelled unless only hooks or mail change",
+                self.time(time)
+            ));
         }
         if self.is_paused {
             notes.push("the job is paused".to_owned());

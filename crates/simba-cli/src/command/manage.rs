@@ -250,8 +250,7 @@ pub(crate) fn retire(settings: &Settings, args: &ScheduleArgs, format: Format) -
     let name = args.name.as_str();
     with_schedule(settings, &args.name, async |store| match store.retire_schedule(name).await {
         Err(Error::NoSchedule(_)) if store.retire_group(name).await? => Ok(()),
-        Ok(()) => simba::schedule::alerts::forget(store, &args.name).await,
-        failed => failed,
+        retired => retired,
     })?;
     match format {
         Format::Json => output::json(&json!({ "v": 1, "name": name, "retired": true })),

@@ -58,6 +58,10 @@ const PROCESS_KEYS: [&str; 3] = ["lease", "renew", "max_running"];
 /// The keys in which the hosts of a job may differ.
 const HOST_KEYS: [&str; 3] = ["enabled", "priority", "preempt_delay"];
 
+/// The keys that say who hears of a run, and not how it runs.
+const REPORT_KEYS: [&str; 7] =
+    ["on_failure", "on_success", "on_alert", "hook_timeout", "remind_after", "mail_to", "mail_from"];
+
 /// Flags of `simba every` whose keys have other names.
 const ALIASES: [(&str, &str); 3] = [("offset", "at"), ("after", "delay"), ("spread", "jitter")];
 
@@ -135,9 +139,9 @@ impl Table<'_> {
     }
 
     /// Hosts compare this text, so its form must stay the same between versions.
-    fn definition(&self) -> String {
+    fn definition(&self, without: &[&str]) -> String {
         let mut values: BTreeMap<_, _> = self.values.iter().map(|(key, (value, _))| (*key, value)).collect();
-        values.retain(|key, _| !HOST_KEYS.contains(key));
+        values.retain(|key, _| !HOST_KEYS.contains(key) && !without.contains(key));
         serde_json::to_string(&(values, &self.env)).unwrap_or_default()
     }
 
@@ -400,7 +404,8 @@ impl Reader<'_> {
             remind_after,
             mail_to,
             mail_from: mail_from.flatten(),
-            definition: Some(table.definition()),
+            definition: Some(table.definition(&[])),
+            run_definition: Some(table.definition(&REPORT_KEYS)),
         })
     }
 

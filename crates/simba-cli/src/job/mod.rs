@@ -46,6 +46,8 @@ pub(crate) struct Job {
     pub(crate) mail_from: Option<Address>,
     /// The keys and values of a job of a file, in a form that does not depend on their order or on the host.
     pub(crate) definition: Option<String>,
+    /// The same without the hooks and the mail.
+    pub(crate) run_definition: Option<String>,
 }
 
 impl Job {
@@ -61,7 +63,12 @@ impl Job {
 
     /// Whether a reload leaves the job as it is.
     fn is_same_as(&self, other: &Self) -> bool {
-        self.definition == other.definition
+        self.definition == other.definition && self.runs_like(other)
+    }
+
+    /// Whether the two differ at most in their hooks and their mail.
+    fn runs_like(&self, other: &Self) -> bool {
+        self.run_definition == other.run_definition
             && self.options == other.options
             && self.launch() == other.launch()
     }

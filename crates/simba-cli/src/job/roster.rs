@@ -1,11 +1,11 @@
 //! The jobs that `simba cron` runs, through reloads and a stop.
-//!
-//! A changed job keeps its lease, or a host with the old file would take it. Its run finishes before the new
-//! definition applies, so two definitions of one job never run together.
 
 use std::{collections::BTreeMap, future::pending, rc::Rc, sync::Arc};
 
-use simba::{LeaseName, PlannedInstant};
+use simba::{
+    LeaseName, PlannedInstant,
+    schedule::roster::{self, Starter},
+};
 use tokio::{
     sync::broadcast,
     task::{JoinSet, spawn_local},
@@ -27,18 +27,53 @@ use crate::{
 
 /// Must be used within a `LocalSet`.
 pub(crate) struct Roster {
-    node: Rc<Node>,
-    outages: Rc<Outages>,
-    /// The enabled jobs of the last valid file.
-    wanted: Jobs,
-    started: BTreeMap<LeaseName, Started>,
+    jobs: roster::Roster<Runners>,
     /// The role of each name in any version of the jobs file so far. A run from an earlier version may still
     /// use it.
     roles: BTreeMap<LeaseName, Role>,
+}
+
+/// The tasks of the started jobs.
+struct Runners {
+    node: Rc<Node>,
+    outages: Rc<Outages>,
     runners: JoinSet<LeaseName>,
     /// They may outlast their runners.
     reporters: JoinSet<()>,
     signals: broadcast::Sender<Caught>,
+}
+
+impl Starter for Runners {
+    type Job = Arc<Job>;
+    type Handle = JobHandle;
+    type Error = Exit;
+
+    fn is_same(former: &Arc<Job>, job: &Arc<Job>) -> bool {
+        former.is_same_as(job)
+    }
+
+    fn start(&mut self, job: &Arc<Job>) -> Result<JobHandle, Exit> {
+        let runner = Runner::start(&self.node, &self.outages, job, &mut self.reporters)?;
+        let handle = runner.handle.clone();
+
+        let name = job.name.clone();
+        let mut signals = Signals::relayed(self.signals.subscribe());
+        self.runners.spawn_local(async move {
+            // The process has one exit code for all its jobs.
+            drop(runner.serve(&mut signals, pending).await);
+            name
+        });
+        Ok(handle)
+    }
+
+    fn replace(&self, handle: &JobHandle, former: &Arc<Job>, job: &Arc<Job>) -> Result<(), Exit> {
+        handle.replace(job, former.runs_like(job))
+    }
+
+    fn stop_after_run(&self, handle: &JobHandle) {
+        let election = handle.election.clone();
+        spawn_local(async move { election.stop_after_run().await });
+    }
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -54,51 +89,34 @@ fn roles_in(file: &JobsFile) -> impl Iterator<Item = (LeaseName, Role)> {
     })
 }
 
-struct Started {
-    handle: JobHandle,
-    is_stopping: bool,
-}
-
-impl Started {
-    fn stop_after_run(&mut self) {
-        self.is_stopping = true;
-        let election = self.handle.election.clone();
-        spawn_local(async move { election.stop_after_run().await });
-    }
-}
-
 impl Roster {
     pub(crate) fn new(node: Rc<Node>, outages: Rc<Outages>) -> Self {
-        Self {
-            node,
-            outages,
-            wanted: Jobs::new(),
-            started: BTreeMap::new(),
-            roles: BTreeMap::new(),
-            runners: JoinSet::new(),
-            reporters: JoinSet::new(),
-            signals: broadcast::Sender::new(4),
-        }
+        let client = node.client.clone();
+        let signals = broadcast::Sender::new(4);
+        let runners = Runners { node, outages, runners: JoinSet::new(), reporters: JoinSet::new(), signals };
+        Self { jobs: roster::Roster::new(&client, runners), roles: BTreeMap::new() }
     }
 
     pub(crate) fn enabled(&self) -> usize {
-        self.wanted.len()
+        self.jobs.wanted().len()
     }
 
     /// The number of jobs that this process leads.
     pub(crate) fn leading(&self) -> usize {
-        self.started.values().filter(|started| started.handle.election.leadership().is_leader()).count()
+        self.jobs.started().filter(|(_, handle)| handle.election.leadership().is_leader()).count()
     }
 
     /// Logs `status` with the job that runs next. A standby has to ask the store for its leader.
     pub(crate) fn log_outlook(&self, status: String) {
-        let next = self.wanted.values().min_by_key(|job| job.next_run().unwrap_or(PlannedInstant::MAX));
-        let Some((job, started)) = next.and_then(|job| Some((job, self.started.get(&job.name)?))) else {
+        let next =
+            self.jobs.wanted().values().min_by_key(|job| job.next_run().unwrap_or(PlannedInstant::MAX));
+        let started = next.and_then(|job| self.jobs.started().find(|(name, _)| **name == job.name));
+        let Some((job, (_, handle))) = next.zip(started) else {
             return log::info(status);
         };
 
         let job = Arc::clone(job);
-        let election = started.handle.election.clone();
+        let election = handle.election.clone();
         spawn_local(async move {
             let outlook = outlook::describe(&job, &election).await;
             log::info(format!("{status}; \"{}\" is due first: {outlook}", job.name));
@@ -110,7 +128,7 @@ impl Roster {
     pub(crate) fn check(&self, file: JobsFile) -> Result<JobsFile, Exit> {
         let is_placed =
             |job: &Arc<Job>| job.enabled && (job.options.balance || job.options.priority.is_some());
-        if file.jobs.values().any(is_placed) && !self.node.client.supports_placement() {
+        if file.jobs.values().any(is_placed) && !self.jobs.starter.node.client.supports_placement() {
             return Err(simba::Error::NoPlacement.into());
         }
 
@@ -130,99 +148,62 @@ impl Roster {
         self.roles.extend(roles_in(&file));
 
         let (enabled, disabled): (Jobs, Jobs) = file.jobs.into_iter().partition(|(_, job)| job.enabled);
-        let before = std::mem::replace(&mut self.wanted, enabled.clone());
-        self.node.client.set_max_running(file.max_running);
-        self.outages.set_jobs(enabled.values().chain(disabled.values()));
+        self.jobs.starter.node.client.set_max_running(file.max_running);
+        self.jobs.starter.outages.set_jobs(enabled.values().chain(disabled.values()));
 
-        let removed: Vec<_> = before.keys().filter(|name| !enabled.contains_key(*name)).collect();
-        for name in removed.iter().filter(|name| !disabled.contains_key(**name)) {
+        let mut changes =
+            self.jobs.reconcile(enabled.into_iter().map(|(name, job)| (name, Ok(job))).collect());
+        for name in changes.removed.iter().filter(|name| !disabled.contains_key(*name)) {
             log::notice(format!(
                 "\"{name}\" was removed; once no host runs it, take it off the listings and alerts with: simba retire {name}"
             ));
-            self.switch_off(name);
         }
-        disabled.keys().for_each(|name| self.switch_off(name));
+        disabled.keys().for_each(|name| self.jobs.switch_off(name));
 
-        let mut added = 0;
-        let mut changed = 0;
-        for (name, job) in &enabled {
-            match before.get(name) {
-                Some(old) if old.is_same_as(job) => continue,
-                Some(_) => changed += 1,
-                None => added += 1,
-            }
-
-            match self.started.get(name) {
-                // An earlier reload removed it. It starts again when its run has finished.
-                Some(started) if started.is_stopping => {}
-                Some(started) => started.handle.replace(job)?,
-                None => self.start(job)?,
-            }
+        match changes.refused.pop() {
+            Some((_, exit)) => Err(exit),
+            None => Ok(changes.to_string()),
         }
-
-        let unchanged = enabled.len() - added - changed;
-        Ok(format!("{added} added, {changed} changed, {} removed, {unchanged} unchanged", removed.len()))
-    }
-
-    fn switch_off(&mut self, name: &LeaseName) {
-        self.node.client.local_schedule(name).switch_off();
-        if let Some(started) = self.started.get_mut(name) {
-            started.stop_after_run();
-        }
-    }
-
-    fn start(&mut self, job: &Arc<Job>) -> Result<(), Exit> {
-        let runner = Runner::start(&self.node, &self.outages, job, &mut self.reporters)?;
-        self.started.insert(job.name.clone(), Started { handle: runner.handle.clone(), is_stopping: false });
-
-        let name = job.name.clone();
-        let mut signals = Signals::relayed(self.signals.subscribe());
-        self.runners.spawn_local(async move {
-            // The process has one exit code for all its jobs.
-            drop(runner.serve(&mut signals, pending).await);
-            name
-        });
-        Ok(())
     }
 
     /// Stops each job once its run has finished.
     pub(crate) fn stop(&mut self) {
-        self.wanted.clear();
-        self.started.values_mut().for_each(Started::stop_after_run);
+        self.jobs.stop_after_runs();
     }
 
     /// Passes a signal that asks to end to the running commands. If only hooks are left, it cancels them.
     pub(crate) fn interrupt(&mut self, caught: Caught) {
-        let reached = self.signals.send(caught);
+        let reached = self.jobs.starter.signals.send(caught);
         if reached.is_err() {
-            self.reporters.abort_all();
+            self.jobs.starter.reporters.abort_all();
         }
     }
 
     /// The jobs that have not stopped yet.
     pub(crate) fn unfinished(&self) -> Vec<String> {
-        self.started.keys().map(ToString::to_string).collect()
+        self.jobs.started().map(|(name, _)| name.to_string()).collect()
     }
 
     pub(crate) fn is_done(&self) -> bool {
-        self.runners.is_empty() && self.reporters.is_empty()
+        self.jobs.starter.runners.is_empty() && self.jobs.starter.reporters.is_empty()
     }
 
     /// Waits until a job or its hooks have stopped, and starts the job's successor. Nothing is lost if the
     /// future is dropped.
     pub(crate) async fn advance(&mut self) -> Result<(), Exit> {
+        let Runners { runners, reporters, .. } = &mut self.jobs.starter;
         let name = tokio::select! {
             biased;
-            Some(name) = self.runners.join_next() => name.map_err(Exit::bug)?,
-            Some(_) = self.reporters.join_next() => return Ok(()),
+            Some(name) = runners.join_next() => name.map_err(Exit::bug)?,
+            Some(_) = reporters.join_next() => return Ok(()),
             else => pending().await,
         };
 
-        let was_stopping = self.started.remove(&name).is_some_and(|started| started.is_stopping);
-        match self.wanted.get(&name).cloned() {
-            Some(job) if was_stopping => self.start(&job),
-            Some(_) => Err(Exit::bug(format!("the schedule \"{name}\" stopped unexpectedly"))),
-            None => Ok(()),
+        let was_expected = self.jobs.ended(&name)?;
+        if was_expected {
+            Ok(())
+        } else {
+            Err(Exit::bug(format!("the schedule \"{name}\" stopped unexpectedly")))
         }
     }
 }

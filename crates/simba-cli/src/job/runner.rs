@@ -42,9 +42,10 @@ pub(super) struct JobHandle {
 
 impl JobHandle {
     /// Replaces the definition, and keeps the lease. An attempt in progress finishes first.
-    pub(super) fn replace(&self, job: &Arc<Job>) -> Result<(), Exit> {
+    pub(super) fn replace(&self, job: &Arc<Job>, keeps_retries: bool) -> Result<(), Exit> {
         let state = (self.due.clone(), Arc::clone(job));
-        schedule(self.election.client(), job, &self.outbox)?.replace(&self.election, state, hand_off)?;
+        let schedule = schedule(self.election.client(), job, &self.outbox)?;
+        schedule.keep_retries(keeps_retries).replace(&self.election, state, hand_off)?;
         self.reporter.set_job(job);
         Ok(())
     }

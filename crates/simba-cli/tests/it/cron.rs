@@ -182,6 +182,25 @@ fn a_run_that_waits_for_its_retry_is_reported_when_its_job_is_removed_or_stopped
 }
 
 #[test]
+fn an_edit_of_the_hooks_keeps_a_pending_retry() {
+    let stage = Stage::new();
+    let job = "[jobs.a]\ncron = '@yearly'\ncommand = '[ -e go ] && echo done >>ran'\nretries = 1000\nretry_delay = '300ms'\n";
+    write(&stage, job);
+    let cron = start(&stage, &[]);
+    until("the run", || (stage.run(&["trigger", "a"]).code == Some(0)).then_some(()));
+    cron.until_it_says("retry 1 of 1000");
+
+    write(&stage, &format!("{job}on_success = 'echo new >>told'"));
+    cron.signal(Signal::HUP);
+    cron.until_it_says("1 changed");
+    fs::write(stage.path("go"), "").unwrap();
+    until_in(&stage, "ran", "done\n");
+
+    assert_eq!(trigger(&stage, "a"), 0);
+    until_in(&stage, "told", "new\n");
+}
+
+#[test]
 fn background_work_finishes_or_shows_in_the_history() {
     let stage = Stage::new();
     let jobs = "[defaults]\ncron = '@yearly'\n[jobs.cut]\ncommand = 'sleep 600 &'\n\

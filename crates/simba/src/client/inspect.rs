@@ -442,6 +442,14 @@ impl Inspector {
         }
     }
 
+    /// The client whose connections it uses.
+    pub(crate) const fn own_client(&self) -> Option<&Simba> {
+        match &self.access {
+            Access::Client(client) => Some(client),
+            Access::Store(..) => None,
+        }
+    }
+
     /// The most names that the store reads in one call.
     pub(crate) fn read_batch(&self) -> usize {
         let batch = match &self.access {

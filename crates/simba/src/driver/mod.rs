@@ -30,6 +30,7 @@ mod measured;
 mod process;
 mod registration;
 mod registry;
+mod removals;
 mod renewals;
 mod shared;
 mod slot_counts;

@@ -51,6 +51,7 @@ struct InUse {
     groups: BTreeMap<LeaseName, Partitions>,
     permits: BTreeMap<LeaseName, u32>,
     locks_held: u32,
+    removed: Vec<LeaseName>,
 }
 
 struct Schedule {
@@ -87,6 +88,8 @@ impl InUse {
             }
         }
 
+        found.removed = client.recent_removals();
+        found.removed.retain(|name| !found.leaders.contains_key(name));
         found
     }
 
@@ -142,6 +145,11 @@ impl InUse {
                 name: "simba_job_last_failure_timestamp_seconds",
                 help: "Unix time at which the last failed run finished; 0 if no recent run failed, and on a standby.",
                 samples: schedules(|job| Some(seconds(job.status?.last_failure?.as_millis()))),
+            },
+            Family {
+                name: "simba_job_removed",
+                help: "1 for ten minutes after this node has dropped the job from its set or jobs file, or has retired it.",
+                samples: Samples::Gauges(self.removed.iter().map(|name| (named(name), 1.0)).collect()),
             },
             Family {
                 name: "simba_partitions",

@@ -77,9 +77,9 @@ impl Feed {
                 describe(recorder, family);
                 self.family(recorder, family);
             }
-            // An election that was stopped has no gauge any more, and leads nothing.
+            // A recorder cannot remove a gauge, and 0 would look like an election that lacks a leader.
             for key in before.difference(&self.gauges) {
-                recorder.register_gauge(key, &METADATA).set(0.0);
+                recorder.register_gauge(key, &METADATA).set(f64::NAN);
             }
         });
     }
@@ -232,7 +232,10 @@ mod tests {
 
         terms.election().stop().await;
         hand_over();
-        assert_eq!(kept.get("simba_leader name=job"), Some(0.0), "not for ever the last value");
+        assert!(
+            kept.get("simba_leader name=job").is_some_and(f64::is_nan),
+            "neither led nor without a leader"
+        );
         simba.close().await;
     }
 

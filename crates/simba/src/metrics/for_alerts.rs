@@ -2,10 +2,11 @@
 
 use crate::{counters::Outcome, job_status::State};
 
-pub(super) const FAMILIES: [&str; 11] = [
+pub(super) const FAMILIES: [&str; 12] = [
     "simba_leader",
     "simba_job_state",
     "simba_job_last_failure_timestamp_seconds",
+    "simba_job_removed",
     "simba_run_duration_seconds_count",
     "simba_run_overdue_seconds",
     "simba_partitions",

@@ -13,6 +13,7 @@ use std::{
 use tokio_util::sync::CancellationToken;
 
 use super::{
+    alerts::callback,
     metrics_source::MetricsSource,
     plan::{Context, Extras, Plan},
     queue::Member,
@@ -220,6 +221,14 @@ impl Schedule {
         self
     }
 
+    /// Says that this definition runs the same work with the same options as the one that it
+    /// [replaces](Self::replace). So a run in progress keeps its retries.
+    #[doc(hidden)]
+    pub const fn keep_retries(mut self, keeps: bool) -> Self {
+        self.extras.keeps_retries = keeps;
+        self
+    }
+
     /// Delays each run by a random time below `jitter`, so that many schedules do not start at the same
     /// moment. A run always starts before the next scheduled time.
     ///
@@ -387,7 +396,12 @@ impl Schedule {
             .ok_or_else(|| Error::Schedule(ScheduleError::NotReplaceable(self.name.clone())))?;
 
         let work = Work::new(move |tick| work(tick, state.clone()));
-        started.replace(contender, self.into_plan(work)?);
+        let former = started.plan().ending.clone();
+        let is_continued = self.extras.keeps_retries && !former.is_cancelled();
+        let ending = if is_continued { former } else { CancellationToken::new() };
+
+        started.replace(contender, self.into_plan(work, ending)?);
+        callback::watch(&started);
         Ok(())
     }
 
@@ -406,6 +420,7 @@ impl Schedule {
             journal,
             failure_streak: Mutex::default(),
             started_at: self.client.shared().clock.wall(),
+            for_alerts: OnceLock::new(),
             next_run: Mutex::default(),
             runs: Arc::default(),
             requests: Requests::new(&self.client, &self.name),
@@ -420,21 +435,21 @@ impl Schedule {
             election = election.progress_timeout(timeout);
         }
 
-        let plan = self.into_plan(work)?;
+        let plan = self.into_plan(work, CancellationToken::new())?;
         let started = Started::new(context, plan, is_blocking);
         let election = run(election, Arc::clone(&started))?;
         started.attach(election.contender());
+        callback::watch(&started);
         Ok(election)
     }
 
-    fn into_plan(self, work: Work) -> Result<Plan, Error> {
+    fn into_plan(self, work: Work, ending: CancellationToken) -> Result<Plan, Error> {
         let Self { client, name, when, options, extras, .. } = self;
         options.check().map_err(Error::Schedule)?;
         placement::check_store(&client, options.balance || options.priority.is_some())?;
 
         let shared = client.shared();
         let replaced = CancellationToken::new();
-        let ending = replaced.child_token();
         let last_seen = LastSeen::of(shared, &name);
         let member = Member::join(shared.extension(), name, &when, &options, last_seen, ending.clone())
             .map_err(Error::Schedule)?;

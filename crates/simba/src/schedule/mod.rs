@@ -66,7 +66,11 @@ mod plan;
 mod poller;
 mod progress;
 mod queue;
+mod retire;
+#[doc(hidden)]
+pub mod roster;
 mod runner;
+mod set;
 mod started;
 mod stored;
 mod takeover;
@@ -75,6 +79,7 @@ mod tick;
 mod work;
 
 pub use crate::job_status::{State, Status};
+pub use alerts::{Alert, AlertKind};
 pub use builder::{Schedule, up_to};
 pub use local::LocalSchedule;
 pub use operator::{
@@ -85,6 +90,7 @@ pub use operator::{
     preview::{DefinitionChange, Preview},
     trigger::{NotStarted, Trigger, TriggerError, TriggeredRun},
 };
+pub use set::{ScheduleEach, ScheduleSet, SetEntry};
 pub use simba_core::schedule::{
     Calendar, History, LastRun, Missed, Moved, OwedTime, Pause, RecordedPlan, Run, RunEnd, RunOutcome,
     Waiting,

@@ -34,6 +34,7 @@ pub(super) struct Extras {
     /// How long before the deadline the work stops itself.
     pub(super) stop_margin: Duration,
     pub(super) definition_hash: Option<String>,
+    pub(super) keeps_retries: bool,
     pub(super) check: Check,
     pub(super) on_outcome: Option<OnOutcome>,
 }
@@ -49,7 +50,8 @@ pub(super) struct Plan {
     pub(super) member: Member,
     /// Cancelled when there is a newer definition.
     pub(super) replaced: CancellationToken,
-    /// Cancelled when it is replaced, switched off or about to stop. It retries nothing then.
+    /// Cancelled when it is replaced, switched off or about to stop. It retries nothing then. A successor
+    /// that keeps the retries shares it.
     pub(super) ending: CancellationToken,
 }
 
@@ -88,6 +90,8 @@ pub(super) struct Context {
     pub(super) runs: Arc<Runs>,
     pub(super) requests: Requests,
     pub(super) started_at: PlannedInstant,
+    /// Set if the client has a callback for alerts.
+    pub(super) for_alerts: OnceLock<OnOutcome>,
     /// Of the latest term.
     pub(super) next_run: Mutex<Option<Arc<NextRun>>>,
 }

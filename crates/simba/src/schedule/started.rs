@@ -51,6 +51,10 @@ impl Started {
         lock(&shared.extension::<Registry>()).get(name)?.upgrade()
     }
 
+    pub(super) fn all(shared: &Shared) -> Vec<Arc<Self>> {
+        lock(&shared.extension::<Registry>()).values().filter_map(Weak::upgrade).collect()
+    }
+
     /// Connects the schedule to its election, which has just started.
     pub(super) fn attach(self: &Arc<Self>, contender: &Arc<Contender>) {
         self.context.contender.get_or_init(|| Arc::clone(contender));
@@ -77,6 +81,9 @@ impl Started {
     pub(super) fn replace(&self, contender: &Arc<Contender>, plan: Plan) {
         let plan = Arc::new(plan);
         let former = std::mem::replace(&mut *lock(&self.plan), Arc::clone(&plan));
+        if !plan.extras.keeps_retries {
+            former.ending.cancel();
+        }
         former.replaced.cancel();
 
         // The new definition may have fixed what failed.

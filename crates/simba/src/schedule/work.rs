@@ -2,14 +2,17 @@
 //! panics become errors here.
 
 use futures_util::FutureExt;
-use simba_backend::BoxFuture;
+use simba_backend::{BoxFuture, Roughly};
 use simba_core::schedule::Run;
-use std::{fmt, future::Future, sync::Arc};
+use std::{fmt, future::Future, sync::Arc, time::Duration};
+use tokio::sync::oneshot;
 
 use super::tick::Tick;
 use crate::{
+    driver::Shared,
     election::{Flow, WorkOutput},
-    user_code::{caught, caught_sync, panic_text},
+    executor::{Executor, Task},
+    user_code::{caught, caught_sync, panic_text, within},
 };
 
 /// Returns why this node cannot do the work.
@@ -73,5 +76,38 @@ impl Work {
         // Cloning the state, calling the work and formatting its error are user code too, and may panic.
         let run = caught_sync(|| (self.0)(tick)).map_err(|panic| panic_text(&panic))?;
         caught(run).await.map_err(|panic| panic_text(&panic))?.map(drop)
+    }
+}
+
+/// Calls async user code on a task of its own, so that the time limit holds even if that code blocks its
+/// thread. The code is dropped at the limit, or with this future.
+pub(super) async fn call_within<T, F>(
+    shared: &Shared,
+    executor: &dyn Executor,
+    limit: Duration,
+    call: impl FnOnce() -> F + Send + 'static,
+) -> Result<T, String>
+where
+    T: Send + 'static,
+    F: Future<Output = Result<T, String>> + Send,
+{
+    let (mut reply, result) = oneshot::channel();
+    executor.spawn(Task::callbacks(within(shared.id, async move {
+        tokio::select! {
+            biased;
+            () = reply.closed() => {}
+            outcome = caught(async { call().await }) => {
+                drop(reply.send(outcome.unwrap_or_else(|panic| Err(panic_text(&panic)))));
+            }
+        }
+    })));
+
+    tokio::select! {
+        biased;
+        result = result => result.map_err(|_| "the executor has dropped its task")?,
+        () = shared.rest(limit) => {
+            shared.check().map_err(|_| "the client has closed")?;
+            Err(format!("it has not returned within {}", Roughly(limit)))
+        }
     }
 }

@@ -1,9 +1,11 @@
 //! Run history, pauses, retired schedules and the limit on restarts.
 
 mod account;
+mod alerts;
 mod changes;
 mod outcomes;
 mod reloads;
+mod sets;
 mod stopping;
 mod turns;
 

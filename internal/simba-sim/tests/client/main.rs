@@ -15,6 +15,7 @@ mod placement;
 #[path = "../../src/rng.rs"]
 mod rng;
 mod round_trips;
+mod sets;
 mod site;
 mod topologies;
 mod world;

@@ -14,7 +14,7 @@ use tokio::time::sleep;
 
 use super::{
     hook::Hook,
-    message::{Alert, output_mail},
+    message::{Message, output_mail},
     outbox::Report,
     reporter::Reporter,
     routes,
@@ -61,12 +61,12 @@ impl Sender<'_> {
         let unused = Cell::new(Some(report));
         let is_mailed = Cell::new(false);
         if let Some((watched, run)) = reporter.watched().zip(run) {
-            let deliver = async |route, alert: &JobAlert| {
-                if is_about(alert, Some(&run)) {
+            let deliver = async |route, alert: JobAlert| {
+                if is_about(&alert, Some(&run)) {
                     self.outputs.borrow_mut().extend(unused.take());
                     is_mailed.set(is_mailed.get() || routes::hook(route) == Hook::Mailer);
                 }
-                self.send(&watched.job, route, alert).await
+                self.send(&watched.job, route, &alert).await
             };
             reporter.outages.alerts.on_outcome(&watched.state, &run, deliver).await;
         }
@@ -89,7 +89,7 @@ impl Sender<'_> {
         reporter.outbox.mail_interrupted();
 
         if let Some(watched) = reporter.outages.watched(reporter.election.name()) {
-            let deliver = async |route, alert: &JobAlert| self.send(&watched.job, route, alert).await;
+            let deliver = async |route, alert: JobAlert| self.send(&watched.job, route, &alert).await;
             reporter.outages.alerts.check(&watched.state, deliver).await;
         }
         self.forget_delivered();
@@ -112,7 +112,7 @@ impl Sender<'_> {
                 || self.reporter.outbox.running_tail().filter(|_| alert.change.condition == Condition::Hung);
             let tail = report.map(|report| report.tail.clone()).or_else(running_tail).unwrap_or_default();
 
-            let message = Alert::of_job(job, self.reporter.node.client.node(), alert, &tail);
+            let message = Message::of_job(job, self.reporter.node.client.node(), alert, &tail);
             message.call(route, job, report.map_or(&[], |report| &report.mail_body))
         };
 

@@ -20,6 +20,8 @@ pub(super) use reporter::Reporter;
 
 use std::{process::ExitCode, rc::Rc, sync::Arc};
 
+use simba::schedule::{AlertKind, alerts::of_node};
+
 use super::Job;
 use crate::{
     duration::show,
@@ -29,7 +31,7 @@ use crate::{
     settings::Settings,
 };
 use hook::{DEFAULT_TIMEOUT, Hook};
-use message::Alert;
+use message::Message;
 
 /// Reports until the job's election has stopped. The calls that are left by then share one more timeout.
 pub(super) async fn serve(reporter: Rc<Reporter>, queues: Queues) {
@@ -64,7 +66,8 @@ pub(crate) fn broken_hooks(job: &Job) -> Vec<String> {
 /// Sends one alert to everybody who gets alerts from these jobs.
 pub(crate) fn send_test_alert(jobs: &[Arc<Job>], settings: &Settings) -> Result<ExitCode, Exit> {
     let details = "Somebody ran simba with --test-alert. Nothing is wrong.".to_owned();
-    let alert = Alert::of_node("test", format!("test alert from {}", settings.node), details);
+    let subject = format!("test alert from {}", settings.node);
+    let alert = Message::from(of_node(AlertKind::Test, &settings.node, subject, details));
     let routes = routes::of_node(jobs);
     if routes.is_empty() {
         return Err(Exit::new(USAGE, "there is nobody to alert; set on_alert or mail_to"));

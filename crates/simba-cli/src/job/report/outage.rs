@@ -9,30 +9,26 @@ use std::{
 };
 
 use simba::{
-    LeaseName, PlannedInstant, Simba,
+    LeaseName, Simba,
     clock::BootClock,
-    schedule::alerts::{Alerts, JobAlert, JobBehind, NodeAlert, Route, Rules, WatchedJob},
+    schedule::{
+        AlertKind,
+        alerts::{Alerts, JobAlert, NodeAlert, NodeWording, Route, Rules, WatchedJob, of_node},
+    },
 };
 use tokio::{
     sync::{Mutex, RwLock},
     task::{JoinSet, spawn_local},
 };
 
-use super::{
-    hook::wait_for_leftovers,
-    marker::Marker,
-    message::{Alert, advice},
-    routes,
-};
+use super::{hook::wait_for_leftovers, marker::Marker, message::Message, routes};
 use crate::{
-    duration::show,
     exit::{DENIED, Exit, UNAVAILABLE},
     job::{Job, now},
     keeper::{Node, Start},
-    output, sd_notify,
+    sd_notify,
     secret::hide_in_text,
     settings::Settings,
-    shorten::list,
     signals::Signals,
 };
 
@@ -125,8 +121,8 @@ impl Outages {
     /// Reports a job that only other hosts run, because all of them may be down.
     async fn watch_disabled(self: Rc<Self>, name: LeaseName) {
         while let Some(Watched { job, state }) = self.watched(&name).filter(|watched| !watched.job.enabled) {
-            let deliver = async |route, alert: &JobAlert| {
-                self.call(&Alert::of_job(&job, &self.settings.node, alert, ""), route, &job).await
+            let deliver = async |route, alert: JobAlert| {
+                self.call(&Message::of_job(&job, &self.settings.node, &alert, ""), route, &job).await
             };
 
             let check = self.checks.read().await;
@@ -192,11 +188,9 @@ impl Outages {
              Cause:     {}\nDiagnose:  simba doctor",
             hide_in_text(&exit.message)
         );
-        let alert = Rc::new(Alert::of_node(
-            "store_down",
-            format!("the store refuses {}", self.settings.node),
-            details,
-        ));
+        let node = &self.settings.node;
+        let alert = of_node(AlertKind::StoreDown, node, format!("the store refuses {node}"), details);
+        let alert = Rc::new(Message::from(alert));
 
         let mut calls = JoinSet::new();
         for (route, job) in routes {
@@ -228,93 +222,39 @@ impl Outages {
 
     async fn send_due(&self, is_exiting: bool) {
         let _turn = self.sending.lock().await;
-        self.alerts.report(is_exiting, async |route, jobs, alert| self.send(route, jobs, alert).await).await;
+        self.alerts
+            .report(is_exiting, async |route, jobs, alert| self.send(route, &jobs, &alert).await)
+            .await;
     }
 
     /// Returns whether the route, which these jobs have, has delivered the alert.
     async fn send(&self, route: Route, jobs: &[LeaseName], alert: &NodeAlert) -> bool {
+        let wording = NodeWording { node: &self.settings.node, lease: self.settings.timing.lease() };
         let message = match alert {
             NodeAlert::Unreachable(since) => {
                 self.marker.set(*since);
-                self.unreachable(*since)
+                wording
+                    .unreachable(*since, sd_notify::current_trouble().as_deref().map(hide_in_text).as_deref())
             }
             NodeAlert::Unreadable { jobs, cause } => {
                 self.marker.set(now());
-                self.unreadable(jobs, cause)
+                wording.unreadable(jobs, &hide_in_text(cause))
             }
-            NodeAlert::Summary { lasted, jobs } => self.summary(*lasted, jobs.as_deref()),
+            NodeAlert::Summary { lasted, jobs } => wording.summary(*lasted, jobs.as_deref()),
         };
 
         let jobs = jobs.iter().filter_map(|name| Some(self.watched(name)?.job));
         let Some(job) = routes::sender(route, jobs) else { return false };
 
-        let is_delivered = self.call(&message, route, &job).await;
+        let is_delivered = self.call(&message.into(), route, &job).await;
         if is_delivered && matches!(alert, NodeAlert::Summary { .. }) {
             self.marker.clear();
         }
         is_delivered
     }
 
-    async fn call(&self, alert: &Alert, route: Route, job: &Job) -> bool {
+    async fn call(&self, alert: &Message, route: Route, job: &Job) -> bool {
         let Some(call) = alert.call(route, job, &[]) else { return false };
         call.run(job, &self.settings).await.is_ok()
-    }
-
-    fn unreachable(&self, since: PlannedInstant) -> Alert {
-        let details = format!(
-            "No job starts on this node until the store is back. Running jobs are terminated before their\n\
-             lease of {} expires; set a longer lease to let them survive longer outages.\n\n\
-             Since:     {}\nCause:     {}\nDiagnose:  simba doctor",
-            show(self.settings.timing.lease()),
-            output::instant(since),
-            hide_in_text(&sd_notify::current_trouble().unwrap_or_else(|| "it does not respond".to_owned())),
-        );
-        Alert::of_node("store_down", format!("{} cannot reach the store", self.settings.node), details)
-    }
-
-    fn unreadable(&self, jobs: &[LeaseName], cause: &str) -> Alert {
-        let names: Vec<_> = jobs.iter().map(ToString::to_string).collect();
-        let details = format!(
-            "The store renews this node's leases, but refuses other calls. Its jobs may not start, and it\n\
-             cannot tell whether they are overdue.\n\n\
-             Seen for:  {}\nCause:     {}\nDiagnose:  simba doctor",
-            if names.is_empty() { "other jobs".to_owned() } else { list(&names) },
-            hide_in_text(cause),
-        );
-        Alert::of_node(
-            "store_down",
-            format!("{} cannot read the state of its jobs", self.settings.node),
-            details,
-        )
-    }
-
-    fn summary(&self, lasted: Duration, jobs: Option<&[JobBehind]>) -> Alert {
-        // A webhook may post nothing but the subject.
-        let mut subject = format!("{} can reach the store again", self.settings.node);
-        for (has_lost_run, label) in [(true, "runs were lost"), (false, "still behind")] {
-            let named = jobs.into_iter().flatten().filter(|job| job.has_lost_run == has_lost_run);
-            let names: Vec<_> = named.map(|job| job.name.to_string()).collect();
-            if !names.is_empty() {
-                subject += &format!("; {label}: {}", names.join(", "));
-            }
-        }
-
-        let line = |job: &JobBehind| format!("{}: {}\n", job.name, advice(&job.name, &job.advice, &[]));
-        let aftermath = match jobs {
-            Some([]) => "So far, this node has found none of your jobs affected.".to_owned(),
-            Some(jobs) => format!(
-                "If it has terminated runs, set a longer lease than {}.\n\n{}\n\
-                 `simba history NAME --owed` lists all times of a job that lack a success.",
-                show(self.settings.timing.lease()),
-                jobs.iter().map(line).collect::<String>()
-            ),
-            None => "This node does not know which jobs it has affected.".to_owned(),
-        };
-
-        let details = format!(
-            "The outage lasted about {}.\n{aftermath}\nAny other job that turns out to be affected sends an alert of its own.",
-            show(lasted)
-        );
-        Alert::of_node("store_up", subject, details)
     }
 }

@@ -1,5 +1,5 @@
-//! Decides which alerts are owed, and to whom, for `simba cron` and `simba every`. This module is not a
-//! stable API.
+//! Decides which alerts are owed, and to whom, for the CLI and for a program's callback. This module is not
+//! a stable API.
 //!
 //! # The problem
 //! Each of a job's [routes](Route) must hear once of each spell of trouble, whichever process crashes, and
@@ -27,18 +27,21 @@
 //! | `outage.rs` | when the node reports trouble with the store |
 //! | `route.rs` | which routes the node's own alerts take |
 //! | `advice.rs` | what an operator can safely do |
+//! | `message.rs` | what an alert says |
 //!
 //! `driver` calls the store. The caller only delivers one message on one route, and says whether that has
-//! worked. So a new kind of recipient is just another route.
+//! worked. So a new kind of recipient is just another route, as `callback.rs` shows.
 //!
 //! # Limits
 //! A node that cannot write the record decides by its own copy, so several nodes may send the same alert.
 
 mod advice;
+pub(super) mod callback;
 mod change;
 mod deliveries;
 mod driver;
 mod job;
+mod message;
 mod outage;
 mod record;
 mod resend;
@@ -48,6 +51,8 @@ mod view;
 
 pub use advice::Advice;
 pub use change::{Change, Condition};
-pub use driver::{Alerts, JobAlert, JobBehind, NodeAlert, WatchedJob, forget};
+pub(super) use driver::forget;
+pub use driver::{Alerts, JobAlert, JobBehind, NodeAlert, WatchedJob};
+pub use message::{Alert, AlertKind, JobWording, NodeWording, list, of_node};
 pub use route::{Route, node_routes};
 pub use rules::Rules;

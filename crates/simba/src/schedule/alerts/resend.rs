@@ -17,6 +17,11 @@ impl Resend {
         self.0.is_none_or(|(failed_at, delay)| now.saturating_since(failed_at) >= delay)
     }
 
+    /// The time from the last failure to the next attempt.
+    pub(super) fn delay(self) -> Duration {
+        self.0.map_or(Duration::ZERO, |(_, delay)| delay)
+    }
+
     /// Whether the route has failed for about an hour.
     pub(super) fn is_exhausted(self) -> bool {
         self.0.is_some_and(|(_, delay)| delay >= LONGEST_DELAY)

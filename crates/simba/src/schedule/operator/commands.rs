@@ -1,13 +1,13 @@
-//! What operators do with a schedule: read its history, pause, resume and retire it.
+//! What operators do with a schedule: read its history, pause and resume it.
 
 use std::time::Duration;
 
-use simba_backend::{FencingToken, LeaseName, Owner, PlannedInstant, RecordKind};
+use simba_backend::{LeaseName, Owner, PlannedInstant, RecordKind};
 use simba_core::schedule::{History, Pause};
 
 use super::listing::ScheduleRecord;
 use crate::{
-    client::{Inspector, READS_PAUSES, or_none},
+    client::{Inspector, READS_PAUSES},
     error::Error,
     job_status::later,
     schedule::stored::history::{self, HISTORY},
@@ -183,42 +183,6 @@ impl Inspector {
         })
         .await?;
         Ok(was_paused)
-    }
-
-    /// Removes a schedule that no node runs any more from [`schedules`](Self::schedules), and deletes its
-    /// history. Its token, its last claim and its pause stay: a node that has only stepped down may still run
-    /// it. If a node leads it again, it is listed again.
-    ///
-    /// # Errors
-    /// [`Error::StillLed`], and those of [`history`](Self::history).
-    ///
-    /// # Cancel safety
-    /// If you drop the future, the schedule may be retired. You can safely repeat the call.
-    pub async fn retire_schedule(&self, name: &str) -> Result<(), Error> {
-        let name = LeaseName::new(name)?;
-        let found = or_none(self.record(HISTORY, &name).await)?;
-        let schedule = self.schedule(name.as_str()).await?;
-        let lease = self.who(name.as_str()).await?;
-        if schedule.is_none() && history::parse(found.as_ref()).retired.is_none() {
-            return Err(Error::NoSchedule(name));
-        }
-
-        let token = lease.as_ref().map_or(FencingToken::FIRST, |lease| lease.token);
-        if let Some(held) = lease.and_then(|lease| lease.held).filter(|_| schedule.is_some()) {
-            return Err(Error::StillLed { name, leader: Box::new((*held.owner).clone()) });
-        }
-
-        self.update_record(HISTORY, &name, None, |now| {
-            let has_returned =
-                history::parse(now).plan.is_some_and(|plan| plan.token > token) && now != found.as_ref();
-            (!has_returned).then(|| history::to_text(&mut History::retired_after(token)))
-        })
-        .await?;
-
-        if let Some(held) = self.schedule(name.as_str()).await?.and_then(|schedule| schedule.leader) {
-            return Err(Error::StillLed { name, leader: Box::new((*held.owner).clone()) });
-        }
-        Ok(())
     }
 
     /// The holders of any lease whose version lacks this mark of a feature.

@@ -184,7 +184,8 @@ impl Lead<'_> {
         }
 
         // A drain waits for the retries of a run, so it must let them take their lock.
-        let needs_lock = matches!(purpose, Purpose::Retry { .. }) && self.options.lock.is_some();
+        let is_retry = matches!(purpose, Purpose::Retry { .. });
+        let needs_lock = is_retry && self.options.lock.is_some();
         let _exemption = needs_lock.then(|| Arc::clone(&self.shared.retries_that_wait));
 
         let begun = self.shared.clock.now();
@@ -192,7 +193,7 @@ impl Lead<'_> {
         // Boxed, so that a schedule without a lock takes little memory.
         turn.lock = tokio::select! {
             biased;
-            () = self.plan.replaced.cancelled() => return Err(Over(Flow::Again)),
+            () = self.plan.replaced.cancelled(), if !is_retry => return Err(Over(Flow::Again)),
             lock = Box::pin(self.take_place_and_lock(time, reported_time)) => lock?,
             unwanted = Box::pin(self.show_wait(time, purpose, reported_time)) => return unwanted.map(|()| None),
         };

@@ -20,6 +20,7 @@ use crate::{
         queue::QueueStage,
         stored::journal::{Change, OpenRun},
         tick::{StopReason, Tick},
+        work::OnOutcome,
     },
     wait::lock,
 };
@@ -173,7 +174,7 @@ impl Lead<'_> {
             biased;
             reason = tick.stopped(), if may_drop => return Err(reason.error().to_owned()),
             result = self.plan.work.run(tick.clone()) => result?,
-            () = report_hang, if self.plan.extras.on_outcome.is_some() => {}
+            () = report_hang, if self.has_listener() => {}
         }
 
         match tick.stop_reason() {
@@ -329,9 +330,19 @@ impl Lead<'_> {
         }
     }
 
-    /// Passes a final outcome to the user's callback.
+    fn listeners(&self) -> impl Iterator<Item = &OnOutcome> {
+        self.plan.extras.on_outcome.iter().chain(self.context.for_alerts.get())
+    }
+
+    pub(super) fn has_listener(&self) -> bool {
+        self.listeners().next().is_some()
+    }
+
+    /// Passes a final outcome to the user's callback, and to the alerts.
     pub(super) fn report(&self, run: &Run) {
-        let Some(callback) = &self.plan.extras.on_outcome else { return };
+        if !self.has_listener() {
+            return;
+        }
 
         let mut run = run.clone();
         if !run.manual {
@@ -339,7 +350,7 @@ impl Lead<'_> {
             run.attempt = run.attempt.max(self.journal.history().attempts(run.scheduled));
         }
 
-        if let Err(error) = callback.call(&run) {
+        for error in self.listeners().filter_map(|listener| listener.call(&run).err()) {
             self.publish(Event::ListenerPanicked { name: self.term.name().clone(), error: error.into() });
         }
     }

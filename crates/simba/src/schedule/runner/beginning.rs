@@ -123,7 +123,7 @@ impl Lead<'_> {
 
         // Only the history says that a run has finished, and a handover may overtake that write.
         let seems_running = history.runs.iter().any(|run| run.outcome == RunOutcome::Running);
-        if seems_running && self.plan.extras.on_outcome.is_some() {
+        if seems_running && self.has_listener() {
             self.sleep(self.short_wait() * 2).await?;
             history = self.read_history(None).await?;
         }

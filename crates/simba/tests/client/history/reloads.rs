@@ -58,6 +58,23 @@ async fn a_replacement_does_not_restart_the_same_delay() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_replacement_that_keeps_the_retries_leaves_them_to_a_later_one() {
+    let lab = Lab::new();
+    let a = lab.node("a");
+    let schedule = || job(&a, "every 120s").retries(5).retry_delay(secs(10)).lock("db").unwrap();
+    let log = Log::default();
+    let election = log.start(schedule(), Duration::ZERO);
+
+    lab.run_for(secs(125)).await;
+    replace(schedule().keep_retries(true), &election);
+    lab.run_for(secs(20)).await;
+    replace(schedule(), &election);
+    lab.run_for(secs(50)).await;
+    assert_eq!(log.seen(), [Some(120); 3]);
+    assert_eq!(outcomes(&a).await, [(120, "failed"); 3]);
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_replacement_takes_over_the_run_that_waits() {
     let lab = Lab::new();
     let a = lab.node("a");

@@ -71,8 +71,8 @@ async fn alerts(site: &Site, simba: &Simba, rules: Rules, second: u64, mailer_wo
     let sent = Mutex::new(Vec::new());
     while site.time.elapsed() < second * 1_000 {
         sleep(alerts.time_until_check(&job)).await;
-        let deliver = async |_, alert: &JobAlert| {
-            sent.lock().unwrap().push(alert.clone());
+        let deliver = async |_, alert: JobAlert| {
+            sent.lock().unwrap().push(alert);
             mailer_works
         };
         alerts.check(&job, deliver).await;

@@ -22,7 +22,7 @@ use crate::{
         alerts::{
             advice::Advice,
             change::Change,
-            job::{CHECK_INTERVAL, Delivery, Occasion, just_overdue},
+            job::{CHECK_INTERVAL, Occasion, just_overdue},
             record::AlertRecord,
             route::Route,
             view::View,
@@ -75,7 +75,12 @@ impl Alerts {
 
     /// Reads the job's state if that is due, and sends what is owed. `deliver` returns whether the route has
     /// delivered the alert. It is called for several routes at once, and must have a time limit.
-    pub async fn check(&self, job: &WatchedJob, deliver: impl AsyncFn(Route, &JobAlert) -> bool) {
+    /// It is no `AsyncFn`, because the compiler cannot tell whether the future of one is `Send`.
+    pub async fn check<F: Future<Output = bool>>(
+        &self,
+        job: &WatchedJob,
+        deliver: impl Fn(Route, JobAlert) -> F,
+    ) {
         // `mark_done` rewrites the pause, which the leader polls.
         if let Some(client) = self.client() {
             let version = LastSeen::of(client.shared(), &job.name).version(RecordKind::PAUSE);
@@ -96,11 +101,11 @@ impl Alerts {
     }
 
     /// Takes what [`on_outcome`](crate::schedule::Schedule::on_outcome) has reported, and sends what is owed.
-    pub async fn on_outcome(
+    pub async fn on_outcome<F: Future<Output = bool>>(
         &self,
         job: &WatchedJob,
         run: &Run,
-        deliver: impl AsyncFn(Route, &JobAlert) -> bool,
+        deliver: impl Fn(Route, JobAlert) -> F,
     ) {
         let Some(client) = self.client() else { return };
         if run.outcome == RunOutcome::Missed {
@@ -143,11 +148,11 @@ impl Alerts {
             && started.plan().when.last_until(now) <= installed.max(Some(missed.last_time()))
     }
 
-    async fn read_and_send(
+    async fn read_and_send<F: Future<Output = bool>>(
         &self,
         job: &WatchedJob,
         occasion: Occasion,
-        deliver: impl AsyncFn(Route, &JobAlert) -> bool,
+        deliver: impl Fn(Route, JobAlert) -> F,
     ) {
         let _sending = job.sending.lock().await;
         let moment = self.moment(occasion);
@@ -160,12 +165,12 @@ impl Alerts {
         self.send_owed(job, view.as_ref(), occasion, deliver).await;
     }
 
-    async fn send_owed(
+    async fn send_owed<F: Future<Output = bool>>(
         &self,
         job: &WatchedJob,
         view: Option<&View<'_>>,
         occasion: Occasion,
-        deliver: impl AsyncFn(Route, &JobAlert) -> bool,
+        deliver: impl Fn(Route, JobAlert) -> F,
     ) {
         loop {
             let (deliveries, store_error) = self.take_owed(job, view, occasion).await;
@@ -183,34 +188,54 @@ impl Alerts {
             let holders = self.holders(&advise(None)).await.unwrap_or_default();
 
             let unfinished = AtomicUsize::new(deliveries.len());
-            let send = async |(route, changes): &Delivery| {
-                let mut delivered = 0;
-                for change in changes {
-                    let alert = JobAlert {
-                        change: change.clone(),
-                        advice: advise(Some(change)),
-                        holders: holders.clone(),
-                        store_error: store_error.clone(),
-                    };
-                    // A recovery must not overtake its trouble.
-                    if !deliver(*route, &alert).await {
-                        break;
-                    }
-                    delivered += 1;
-                }
-
-                let is_hopeless =
-                    lock(&job.state).attempted(*route, delivered == changes.len(), self.clock.now());
-                let note = |record: &mut AlertRecord| {
-                    record.deliveries.delivered(*route, &changes[..delivered]);
-                    if is_hopeless {
-                        record.deliveries.give_up(*route);
-                    }
+            let mut sends = Vec::new();
+            for (route, changes) in &deliveries {
+                let alert = |change: &Change| JobAlert {
+                    change: change.clone(),
+                    advice: advise(Some(change)),
+                    holders: holders.clone(),
+                    store_error: store_error.clone(),
                 };
-                self.sent(job, unfinished.fetch_sub(1, Ordering::SeqCst) == 1, note).await;
-            };
-            join_all(deliveries.iter().map(&send)).await;
+                sends.push(self.send_on(
+                    job,
+                    *route,
+                    changes.iter().map(alert).collect(),
+                    &unfinished,
+                    &deliver,
+                ));
+            }
+            join_all(sends).await;
         }
+    }
+
+    /// Sends the alerts that one route needs, and records the result. `unfinished` counts the routes at work.
+    async fn send_on<F: Future<Output = bool>>(
+        &self,
+        job: &WatchedJob,
+        route: Route,
+        alerts: Vec<JobAlert>,
+        unfinished: &AtomicUsize,
+        deliver: &impl Fn(Route, JobAlert) -> F,
+    ) {
+        let owed = alerts.len();
+        let mut delivered = Vec::new();
+        for alert in alerts {
+            let change = alert.change.clone();
+            // A recovery must not overtake its trouble.
+            if !deliver(route, alert).await {
+                break;
+            }
+            delivered.push(change);
+        }
+
+        let is_hopeless = lock(&job.state).attempted(route, delivered.len() == owed, self.clock.now());
+        let note = |record: &mut AlertRecord| {
+            record.deliveries.delivered(route, &delivered);
+            if is_hopeless {
+                record.deliveries.give_up(route);
+            }
+        };
+        self.sent(job, unfinished.fetch_sub(1, Ordering::SeqCst) == 1, note).await;
     }
 
     pub(super) fn advice(&self, job: &WatchedJob, view: &View<'_>, about: Option<&Change>) -> Advice {

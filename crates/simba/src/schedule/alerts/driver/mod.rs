@@ -16,7 +16,7 @@ use std::{
 };
 
 use simba_backend::{FencingToken, LeaseName, PlannedInstant, RecordKind};
-use simba_core::{Instant, SessionStatus, Timing};
+use simba_core::{Instant, SessionStatus, Timing, group::key_hash};
 use tokio::sync::Semaphore;
 
 use super::{
@@ -94,7 +94,10 @@ impl Alerts {
 
     /// Takes the client that runs the jobs. They get some time to catch up before their first checks.
     pub fn connected(&self, client: &Simba) {
-        self.client.get_or_init(|| (client.clone(), client.shared().random()));
+        // The nodes of a test may have one seed.
+        let process = || client.shared().random() ^ key_hash(client.node().as_str().as_bytes());
+        self.client.get_or_init(|| (client.clone(), process()));
+
         for job in lock(&self.jobs).values() {
             lock(&job.state).checked_at = self.clock.now();
         }
@@ -119,6 +122,11 @@ impl Alerts {
     /// Leaves the other jobs out of the node's alerts.
     pub fn retain(&self, is_watched: impl Fn(&LeaseName) -> bool) {
         lock(&self.jobs).retain(|name, _| is_watched(name));
+    }
+
+    /// Leaves this job out of the node's alerts.
+    pub(super) fn unwatch(&self, name: &LeaseName) {
+        lock(&self.jobs).remove(name);
     }
 
     /// The store, unless a call would only wait for its time limit.
@@ -255,10 +263,7 @@ impl Alerts {
 }
 
 /// Forgets the alerts about a retired job, so that a new job of that name reports its first failure.
-///
-/// # Errors
-/// As for [`Inspector::update_record`].
-pub async fn forget(store: &Inspector, name: &LeaseName) -> Result<(), Error> {
+pub(in crate::schedule) async fn forget(store: &Inspector, name: &LeaseName) -> Result<(), Error> {
     // A node may still be reporting the last run, and would take it for news beside an empty record.
     let last_token = store.who(name.as_str()).await?.map_or(FencingToken::FIRST, |lease| lease.token);
 

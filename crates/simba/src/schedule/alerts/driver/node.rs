@@ -6,7 +6,7 @@ use std::{
     time::Duration,
 };
 
-use futures_util::{StreamExt, stream};
+use futures_util::{FutureExt, StreamExt, stream};
 use simba_backend::{LeaseName, PlannedInstant};
 use simba_core::SessionStatus;
 
@@ -126,28 +126,28 @@ impl Alerts {
 
     /// Sends the node's alert, if one is owed. `deliver` gets a route with the jobs that have it, and returns
     /// whether it has delivered the alert. Two calls must not overlap.
-    pub async fn report(
+    pub async fn report<F: Future<Output = bool>>(
         &self,
         is_exiting: bool,
-        deliver: impl AsyncFn(Route, &[LeaseName], &NodeAlert) -> bool,
+        deliver: impl Fn(Route, Vec<LeaseName>, NodeAlert) -> F,
     ) {
         let Some(owed) = lock(&self.outage).owed(is_exiting, self.clock.now()) else { return };
         let lasted = lock(&self.outage).lasted();
         let routes = self.routes();
 
-        let send = async |alerts: Vec<(Route, NodeAlert)>| {
-            let send_one = async |(route, alert): (Route, NodeAlert)| {
-                (route, deliver(route, &routes[&route], &alert).await)
-            };
-            stream::iter(alerts).map(&send_one).buffer_unordered(CONCURRENT_ROUTES).collect::<Vec<_>>().await
+        let send_one = |(route, alert): (Route, NodeAlert)| {
+            deliver(route, routes[&route].clone(), alert).map(move |is_delivered| (route, is_delivered))
+        };
+        let send = |alerts: Vec<(Route, NodeAlert)>| {
+            stream::iter(alerts).map(send_one).buffer_unordered(CONCURRENT_ROUTES).collect::<Vec<_>>()
         };
 
         let mut results = BTreeMap::new();
         let mut affected = None;
         if matches!(owed, Owed::Summary { .. }) && !routes.is_empty() {
             affected = self.affected_jobs(&routes).await;
-            for jobs in affected.iter().flat_map(|jobs| jobs.chunks(JOBS_PER_SUMMARY)) {
-                self.summarize(jobs, &routes, &mut results, &send).await;
+            for jobs in affected.as_deref().unwrap_or_default().chunks(JOBS_PER_SUMMARY) {
+                self.summarize(jobs, &routes, &mut results, send).await;
             }
         }
 
@@ -209,12 +209,12 @@ impl Alerts {
 
     /// Sends each route a summary that names its jobs among these, unless that route has just failed. On
     /// every other route, a job then sends its own alert.
-    async fn summarize(
+    async fn summarize<F: Future<Output = Vec<(Route, bool)>>>(
         &self,
         jobs: &[Arc<WatchedJob>],
         routes: &Routes,
         results: &mut BTreeMap<Route, bool>,
-        send: impl AsyncFn(Vec<(Route, NodeAlert)>) -> Vec<(Route, bool)>,
+        send: impl Fn(Vec<(Route, NodeAlert)>) -> F,
     ) {
         let mut named: BTreeMap<Route, Vec<JobBehind>> = BTreeMap::new();
         let mut covered = Vec::new();

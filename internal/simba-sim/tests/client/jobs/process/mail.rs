@@ -33,7 +33,7 @@ impl Place {
         election: Election,
         mut outcomes: mpsc::UnboundedReceiver<Run>,
     ) {
-        let deliver = async |route, alert: &JobAlert| self.mail_job_alert(index, route, alert).await;
+        let deliver = async |route, alert: JobAlert| self.mail_job_alert(index, route, &alert).await;
 
         loop {
             tokio::select! {
@@ -46,9 +46,9 @@ impl Place {
     }
 
     pub(super) async fn report_disabled_job(self, index: usize, alerts: Arc<Alerts>, job: Arc<WatchedJob>) {
-        let deliver = async |route, alert: &JobAlert| {
+        let deliver = async |route, alert: JobAlert| {
             self.scene.note("alert about a disabled job", format_args!("job-{index} from n{}", self.node));
-            self.mail_job_alert(index, route, alert).await
+            self.mail_job_alert(index, route, &alert).await
         };
 
         loop {
@@ -66,7 +66,7 @@ impl Place {
             alerts.observe(false);
 
             let _sending = self.sending.read().await;
-            alerts.report(false, async |route, _, alert| self.mail_node_alert(route, alert).await).await;
+            alerts.report(false, async |route, _, alert| self.mail_node_alert(route, &alert).await).await;
         }
     }
 

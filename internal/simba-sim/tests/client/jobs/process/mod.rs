@@ -178,7 +178,7 @@ impl Process {
         let _idle = self.place.sending.write().await;
         self.watchers.shutdown().await;
         self.alerts
-            .report(true, async |route, _, alert| self.place.mail_node_alert(route, alert).await)
+            .report(true, async |route, _, alert| self.place.mail_node_alert(route, &alert).await)
             .await;
         self.simba.close().await;
     }

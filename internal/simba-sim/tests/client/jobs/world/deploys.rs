@@ -2,7 +2,7 @@
 
 use std::num::NonZeroU32;
 
-use simba::{Election, control, schedule::alerts};
+use simba::{Election, control};
 use tokio::task::JoinSet;
 
 use super::{Listing, World};
@@ -96,7 +96,6 @@ impl World {
         let store = self.operator.inspect();
         let name = &self.jobs[job].name;
         if self.rng.chance(150) && store.retire_schedule(name.as_str()).await.is_ok() {
-            alerts::forget(&store, name).await.unwrap();
             self.scene.note("retirement", format_args!("{name}"));
 
             // It returns as a new job, which owes nothing.

@@ -1,0 +1,400 @@
+//! Delivers the alerts of a program's jobs to its `on_alert` callback, which is their one route.
+
+use std::{
+    collections::BTreeMap,
+    sync::{Arc, Mutex, Weak},
+    time::Duration,
+};
+
+use futures_util::FutureExt;
+use simba_backend::{BoxFuture, LeaseName};
+use simba_core::schedule::Run;
+use simba_schedule::When;
+use tokio::sync::{Semaphore, mpsc, oneshot};
+use tokio_util::sync::{CancellationToken, DropGuard};
+
+use super::{
+    driver::{Alerts, JobAlert, NodeAlert, WatchedJob},
+    message::{Alert, JobWording, NodeWording},
+    resend::Resend,
+    route::Route,
+    rules::Rules,
+};
+use crate::{
+    client::Simba,
+    driver::Shared,
+    election::WorkOutput,
+    error::Error,
+    executor::Executor,
+    offer::{Idle, Offer},
+    runtime,
+    schedule::{
+        started::Started,
+        work::{OnOutcome, call_within},
+    },
+    user_code::{caught_sync, panic_text, within_sync},
+    wait::lock,
+};
+
+/// How long one call may take. That is the default of the CLI's `hook_timeout`.
+const CALL_TIMEOUT: Duration = Duration::from_secs(60);
+
+/// If a thousand tenants fail together, their alerts must not take all connections or threads.
+const CONCURRENT_ALERTS: usize = 16;
+
+/// How long an alert waits for one of those places, before it is left to a retry.
+const PLACE_TIMEOUT: Duration = Duration::from_secs(30);
+
+/// How many outcomes of a job wait behind a slow callback. The next check finds the others in the history.
+const BACKLOG: usize = 100;
+
+/// How often the session's status is read. That needs no call.
+const POLL_INTERVAL: Duration = Duration::from_millis(500);
+
+impl Simba {
+    /// Calls `callback` when a schedule of this client fails, is overdue, hangs or recovers, and when the
+    /// store fails or returns. It replaces an earlier callback, and also covers the schedules that run
+    /// already.
+    ///
+    /// Set it on every node. They share a record in the store, so that one of them reports each spell of
+    /// trouble, even if the job's leader has crashed. Without a callback a client makes none of those calls.
+    ///
+    /// If the callback returns an error, panics or takes longer than a minute, Simba drops it and sends the
+    /// alert again: after a minute, and then at doubling intervals of up to an hour. A crash or a close
+    /// during a call can repeat an alert too. The alerts of one job come in order, and those of up to 16 jobs
+    /// at once.
+    ///
+    /// It runs on the caller's runtime or the client's [executor](crate::Builder::executor), under no lease.
+    /// A close waits for it, for a renew interval at most.
+    ///
+    /// ```
+    /// use simba::{Simba, schedule::{Alert, AlertKind, When}};
+    /// use std::time::Duration;
+    ///
+    /// # tokio::runtime::Builder::new_current_thread().build()?.block_on(async {
+    /// let simba = Simba::connect("memory:").await?;
+    /// let (pager, mut pages) = tokio::sync::mpsc::unbounded_channel();
+    /// simba.on_alert(move |alert: Alert| std::future::ready(pager.send(alert)))?;
+    ///
+    /// let schedule = simba.schedule("backup", When::every(Duration::from_millis(50))?)?;
+    /// schedule.run_fn(async |_| Err::<(), _>("the disk is full"))?.detach();
+    ///
+    /// let alert = pages.recv().await.expect("the client is open");
+    /// assert_eq!(alert.kind, AlertKind::Failing);
+    /// assert!(alert.to_string().contains("the disk is full"));
+    /// # simba.close().await;
+    /// # Ok::<(), Box<dyn std::error::Error>>(())
+    /// # })?;
+    /// # Ok::<(), Box<dyn std::error::Error>>(())
+    /// ```
+    ///
+    /// # Errors
+    /// [`Error::Closed`], [`Error::Forked`], [`Error::NoRuntime`].
+    pub fn on_alert<F, Fut>(&self, callback: F) -> Result<(), Error>
+    where
+        F: Fn(Alert) -> Fut + Send + Sync + 'static,
+        Fut: Future<Output: WorkOutput> + Send + 'static,
+    {
+        self.shared().check()?;
+
+        let call = move |alert| callback(alert).map(|output| output.into_flow().map(drop)).boxed();
+        self.set_callback(self.executor("on_alert")?, Arc::new(call));
+        Ok(())
+    }
+
+    /// Like [`on_alert`](Self::on_alert), for a callback that blocks. Each call has a dedicated thread, and
+    /// the caller needs no runtime. Simba cannot interrupt a call that takes too long.
+    ///
+    /// # Errors
+    /// [`Error::Closed`], [`Error::Forked`], and [`Error::System`] if the system refuses a thread.
+    pub fn on_alert_blocking<R: WorkOutput>(
+        &self,
+        callback: impl Fn(Alert) -> R + Send + Sync + 'static,
+    ) -> Result<(), Error> {
+        self.shared().check()?;
+
+        let client = self.shared().id;
+        let callback = Arc::new(callback);
+        let call = move |alert| {
+            let callback = Arc::clone(&callback);
+            let (reply, result) = oneshot::channel();
+            let started = runtime::spawn("simba-alert", move || {
+                let run = || within_sync(client, || callback(alert)).into_flow().map(drop);
+                drop(reply.send(caught_sync(run).map_err(|panic| panic_text(&panic))));
+            });
+
+            async move {
+                started.map_err(|error| error.to_string())?;
+                result.await.map_err(|_| "its thread has exited")??
+            }
+            .boxed()
+        };
+
+        let own = runtime::spawn_with_own("simba-alerts", self.shared().closed.clone().cancelled_owned())?;
+        self.set_callback(Arc::new(own), Arc::new(call));
+        Ok(())
+    }
+
+    fn set_callback(&self, executor: Arc<dyn Executor>, call: Arc<Call>) {
+        let callback = Arc::new(Callback { executor, call, places: Semaphore::new(CONCURRENT_ALERTS) });
+        // Dropping it runs user code.
+        let _former = lock(&self.shared().extension::<State>()).callback.replace(callback);
+
+        Started::all(self.shared()).iter().for_each(|started| watch(started));
+    }
+}
+
+type Call = dyn Fn(Alert) -> BoxFuture<'static, Result<(), String>> + Send + Sync;
+
+struct Callback {
+    executor: Arc<dyn Executor>,
+    call: Arc<Call>,
+    places: Semaphore,
+}
+
+type State = Mutex<Watching>;
+
+/// The callback of one client, and the jobs that it covers.
+#[derive(Default)]
+struct Watching {
+    callback: Option<Arc<Callback>>,
+    /// Weak, because it keeps the client open. The tasks have it while there are jobs.
+    alerts: Weak<Alerts>,
+    jobs: BTreeMap<LeaseName, Job>,
+}
+
+struct Job {
+    when: When,
+    has_time_limit: bool,
+    /// That of a stopped schedule may outlast the start of the next one.
+    tasks: usize,
+}
+
+/// Delivers alerts that no record keeps, each until the callback has it. The client may get one only later.
+pub(in crate::schedule) async fn deliver_in_order(
+    shared: &Arc<Shared>,
+    mut alerts: mpsc::UnboundedReceiver<Alert>,
+) {
+    while let Some(mut alert) = alerts.recv().await {
+        let mut resend = Resend::default();
+
+        while !deliver(shared, alert.clone()).await && shared.check().is_ok() {
+            resend.failed(shared.clock.now());
+            shared.rest(resend.delay()).await;
+
+            // Like any route that was down, it gets only the latest trouble and its end.
+            while alerts.len() > 1
+                && let Ok(newer) = alerts.try_recv()
+            {
+                alert = newer;
+            }
+        }
+    }
+}
+
+/// Passes an alert to the client's callback. Returns whether that has delivered it.
+async fn deliver(shared: &Arc<Shared>, alert: Alert) -> bool {
+    let Some(callback) = lock(&shared.extension::<State>()).callback.clone() else { return false };
+    let subject = alert.subject.clone();
+
+    let _open = delay_close(shared);
+    let place = tokio::select! {
+        biased;
+        place = callback.places.acquire() => place.ok(),
+        () = shared.rest(PLACE_TIMEOUT) => None,
+    };
+
+    let call = Arc::clone(&callback.call);
+    let result = match place {
+        Some(_) => call_within(shared, &*callback.executor, CALL_TIMEOUT, move || call(alert)).await,
+        None => Err(format!("{CONCURRENT_ALERTS} earlier calls have not returned yet")),
+    };
+
+    if let Err(why) = &result {
+        tracing::error!(node = %shared.node, "on_alert has not delivered {subject:?}, and gets it again: {why}");
+    }
+    result.is_ok()
+}
+
+/// A close waits until this is dropped. After a renew interval the client's timers end, and so does each
+/// call.
+struct DelayedClose {
+    _engine: oneshot::Sender<()>,
+    _open: Option<Arc<DropGuard>>,
+}
+
+fn delay_close(shared: &Arc<Shared>) -> DelayedClose {
+    let (engine, dropped) = oneshot::channel();
+    shared.finish_before_close(dropped.map(drop));
+    DelayedClose { _engine: engine, _open: lock(&shared.open).clone() }
+}
+
+/// Covers a schedule that has started or has a new definition, if its client has a callback.
+pub(in crate::schedule) fn watch(started: &Started) {
+    let client = &started.context.client;
+    let shared = client.shared();
+    let Some(contender) = started.context.contender.get() else { return };
+    let name = &contender.name;
+
+    let state = shared.extension::<State>();
+    let mut watching = lock(&state);
+    let Some(executor) = watching.callback.as_ref().map(|callback| Arc::clone(&callback.executor)) else {
+        return;
+    };
+
+    let (sender, outcomes) = mpsc::channel(BACKLOG);
+    let closing = Arc::clone(shared);
+    let report = move |run: &Run| drop(sender.try_send(Box::new((run.clone(), delay_close(&closing)))));
+    let is_new = started.context.for_alerts.set(OnOutcome(Box::new(report))).is_ok();
+    if !is_new && !watching.jobs.contains_key(name) {
+        return;
+    }
+
+    let running = watching.alerts.upgrade();
+    let is_first = running.is_none();
+    let alerts = running.unwrap_or_else(|| Arc::new(Alerts::new(shared.clock.to_dyn(), shared.timing)));
+    if is_first {
+        alerts.connected(client);
+        watching.alerts = Arc::downgrade(&alerts);
+    }
+
+    let plan = started.plan();
+    let rules = Rules {
+        restarts: plan.options.at_least_once && plan.when.delay().is_none(),
+        delivery_time: Some(PLACE_TIMEOUT + CALL_TIMEOUT),
+        ..Rules::default()
+    };
+    let job = alerts.watch(name, rules, vec![Route::new("on_alert", (), ())]);
+
+    let tasks = watching.jobs.get(name).map_or(0, |job| job.tasks) + usize::from(is_new);
+    let has_time_limit = plan.options.timeout.or(plan.extras.recorded_timeout).is_some();
+    watching.jobs.insert(name.clone(), Job { when: plan.when.clone(), has_time_limit, tasks });
+    drop(watching);
+
+    let spawn = |task, stopped| {
+        Offer::new(Arc::clone(&executor), shared, name).spawn(Box::new(Idle { task, stopped }))
+    };
+    if is_first {
+        spawn(watch_store(Arc::clone(shared), Arc::clone(&alerts)).boxed(), shared.closed.clone());
+    }
+    if is_new {
+        let watcher = JobWatcher { shared: Arc::clone(shared), alerts, name: name.clone(), job };
+        spawn(watcher.run(outcomes, contender.over.clone()).boxed(), contender.over.clone());
+    }
+}
+
+struct JobWatcher {
+    shared: Arc<Shared>,
+    alerts: Arc<Alerts>,
+    name: LeaseName,
+    job: Arc<WatchedJob>,
+}
+
+impl JobWatcher {
+    /// Runs until the schedule is `over`, and its last outcome is handled.
+    async fn run(self, mut outcomes: mpsc::Receiver<Box<(Run, DelayedClose)>>, over: CancellationToken) {
+        let send = |_: Route, alert: JobAlert| {
+            let alert = self.word(&alert);
+            let shared = Arc::clone(&self.shared);
+            async move { deliver(&shared, alert).await }
+        };
+
+        loop {
+            let is_open = self.shared.check().is_ok();
+
+            // Boxed, so that an idle job takes little memory.
+            tokio::select! {
+                biased;
+                Some(outcome) = outcomes.recv() => {
+                    Box::pin(self.alerts.on_outcome(&self.job, &outcome.0, send)).await;
+                }
+                () = over.cancelled() => return,
+                () = self.shared.rest(self.alerts.time_until_check(&self.job)), if is_open => {
+                    Box::pin(self.alerts.check(&self.job, send)).await;
+                }
+            }
+        }
+    }
+
+    fn word(&self, alert: &JobAlert) -> Alert {
+        let state = self.shared.extension::<State>();
+        let watching = lock(&state);
+        let job = &watching.jobs[&self.name];
+
+        let wording = JobWording {
+            node: &self.shared.node,
+            name: &self.name,
+            when: &job.when,
+            remind_after: None,
+            is_command: false,
+            has_time_limit: job.has_time_limit,
+            now: self.shared.clock.wall(),
+        };
+        wording.alert(alert)
+    }
+}
+
+impl Drop for JobWatcher {
+    fn drop(&mut self) {
+        let state = self.shared.extension::<State>();
+        let mut watching = lock(&state);
+        let Some(job) = watching.jobs.get_mut(&self.name) else { return };
+
+        job.tasks -= 1;
+        if job.tasks == 0 {
+            watching.jobs.remove(&self.name);
+            self.alerts.unwatch(&self.name);
+        }
+    }
+}
+
+/// Reports outages for as long as the client has jobs.
+async fn watch_store(shared: Arc<Shared>, alerts: Arc<Alerts>) {
+    let has_jobs = || {
+        let state = shared.extension::<State>();
+        let mut watching = lock(&state);
+        if watching.jobs.is_empty() {
+            watching.alerts = Weak::new();
+        }
+        !watching.jobs.is_empty()
+    };
+
+    // Apart from the alerts, so that a slow callback does not falsify the times.
+    let follow_session = async {
+        while has_jobs() && shared.check().is_ok() {
+            alerts.observe(false);
+            shared.rest(POLL_INTERVAL).await;
+        }
+    };
+
+    let send = |_: Route, _: Vec<LeaseName>, alert: NodeAlert| {
+        let alert = word_node_alert(&shared, &alert);
+        let shared = Arc::clone(&shared);
+        async move { deliver(&shared, alert).await }
+    };
+    let report = async {
+        while shared.check().is_ok() {
+            shared.rest(POLL_INTERVAL).await;
+            alerts.report(false, send).await;
+        }
+    };
+
+    tokio::select! {
+        biased;
+        () = follow_session => {}
+        () = report => {}
+    }
+}
+
+fn word_node_alert(shared: &Shared, alert: &NodeAlert) -> Alert {
+    let wording = NodeWording { node: &shared.node, lease: shared.timing.lease() };
+
+    match alert {
+        NodeAlert::Unreachable(since) => {
+            let cause = shared.session.borrow().last_failure.as_ref().map(ToString::to_string);
+            wording.unreachable(*since, cause.as_deref())
+        }
+        NodeAlert::Unreadable { jobs, cause } => wording.unreadable(jobs, cause),
+        NodeAlert::Summary { lasted, jobs } => wording.summary(*lasted, jobs.as_deref()),
+    }
+}

@@ -1,0 +1,353 @@
+//! What alerts say. Hooks, mail and callbacks all get these texts.
+
+use std::{fmt, sync::Arc, time::Duration};
+
+use jiff::Timestamp;
+use simba_backend::{LeaseName, NodeLabel, Owner, PlannedInstant, Roughly};
+use simba_core::schedule::{Run, RunOutcome};
+use simba_schedule::When;
+
+use super::{
+    advice::Advice,
+    change::Condition,
+    driver::{JobAlert, JobBehind},
+};
+
+/// What an [`Alert`] reports.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+#[non_exhaustive]
+pub enum AlertKind {
+    /// A run has failed its last attempt, timed out or was interrupted.
+    Failing,
+    /// A run has not started in time.
+    Overdue,
+    /// A run takes unusually long, and blocks the next ones.
+    Hung,
+    /// A run has succeeded after one of these.
+    Recovered,
+    /// This node cannot use the store.
+    StoreDown,
+    /// It can again.
+    StoreUp,
+    /// The loader of a [set](crate::Simba::schedule_each) has failed on this node, has returned a bad entry,
+    /// or has dropped every key.
+    SetFailing,
+    /// It works again.
+    SetRecovered,
+    /// Somebody has passed `--test-alert` to the CLI.
+    Test,
+}
+
+impl AlertKind {
+    /// The name in snake case, as in the CLI's `SIMBA_ALERT`.
+    #[must_use]
+    pub const fn as_str(self) -> &'static str {
+        match self {
+            Self::Failing => "failing",
+            Self::Overdue => "overdue",
+            Self::Hung => "hung",
+            Self::Recovered => "recovered",
+            Self::StoreDown => "store_down",
+            Self::StoreUp => "store_up",
+            Self::SetFailing => "set_failing",
+            Self::SetRecovered => "set_recovered",
+            Self::Test => "test",
+        }
+    }
+}
+
+impl fmt::Display for AlertKind {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(self.as_str())
+    }
+}
+
+/// The argument of [`Simba::on_alert`](crate::Simba::on_alert). It prints as a complete message for a person.
+#[derive(Clone, Debug)]
+#[non_exhaustive]
+pub struct Alert {
+    /// What has happened.
+    pub kind: AlertKind,
+    /// The job or the set that it concerns. `None` if it concerns the whole node.
+    pub job: Option<LeaseName>,
+    /// The node that sends it.
+    pub node: NodeLabel,
+    /// One line, without quotes, backslashes or any of the run's error.
+    pub subject: String,
+    /// The rest of the message: the cause, and what to do.
+    pub details: String,
+    /// The run that it is about, if there is one.
+    pub run: Option<Run>,
+    /// The jobs that a [`StoreUp`](AlertKind::StoreUp) names. They send no alert of their own for that
+    /// outage.
+    pub affected: Vec<LeaseName>,
+}
+
+impl fmt::Display for Alert {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{}\n\n{}", self.subject, self.details)
+    }
+}
+
+/// Words the alerts about a job.
+#[derive(Debug)]
+pub struct JobWording<'a> {
+    /// The node that sends them.
+    pub node: &'a NodeLabel,
+    /// The job.
+    pub name: &'a LeaseName,
+    /// Its schedule, for the time zone.
+    pub when: &'a When,
+    /// As in its [`Rules`](super::Rules).
+    pub remind_after: Option<Duration>,
+    /// Whether it is a job of the CLI.
+    pub is_command: bool,
+    /// Whether its runs have a time limit.
+    pub has_time_limit: bool,
+    /// The wall clock.
+    pub now: PlannedInstant,
+}
+
+impl JobWording<'_> {
+    /// The message for this alert.
+    #[must_use]
+    pub fn alert(&self, alert: &JobAlert) -> Alert {
+        let JobAlert { change, holders, store_error, .. } = alert;
+        let mut message = match (change.condition, &change.run) {
+            (Condition::Healthy, Some(run)) => return self.recovered(run, change.since),
+            (Condition::Hung, Some(run)) => self.hung(run, alert.advice == Advice::Running),
+            (Condition::Failing, Some(run)) => self.failing(run, change.is_final_failure),
+            (_, missed) => self.overdue(change.since, missed.is_some()),
+        };
+
+        if self.when.delay().is_none() {
+            message.details += &format!("\nOwed:      simba history {} --owed", self.name);
+        }
+        if let Some(error) = store_error {
+            message.details += &format!("\nStore:     {error}");
+        }
+        message.details += &format!("\n\n{}", advice(self.name, &alert.advice, holders));
+        message
+    }
+
+    fn of_job(&self, kind: AlertKind, summary: &str, details: String) -> Alert {
+        let alert = of_node(kind, self.node, format!("{} {summary}", self.name), details);
+        Alert { job: Some(self.name.clone()), ..alert }
+    }
+
+    fn of_run(&self, kind: AlertKind, run: &Run, summary: &str, why: &str) -> Alert {
+        let place = run.node.as_ref().map_or_else(String::new, |node| format!(" on {node}"));
+
+        let mut details = format!("{why}\n\nScheduled: {}", self.local(run.scheduled));
+        if run.manual && !is_mark(run) {
+            details += " (triggered manually)";
+        }
+        if let Some(duration) = run.duration
+            && !is_mark(run)
+        {
+            details += &format!("\nDuration:  {}", Roughly(duration));
+        }
+        if run.attempt > 1 {
+            details += &format!("\nAttempts:  {}", run.attempt);
+        }
+        if let Some(note) = &run.note {
+            details += &format!("\nNote:      {note}");
+        }
+        details += &format!("\nHistory:   simba history {}", self.name);
+
+        Alert { run: Some(run.clone()), ..self.of_job(kind, &format!("{summary}{place}"), details) }
+    }
+
+    fn failing(&self, run: &Run, is_final: bool) -> Alert {
+        let summary = match run.outcome {
+            RunOutcome::TimedOut => "timed out",
+            RunOutcome::Interrupted => "was interrupted",
+            RunOutcome::Abandoned => "was abandoned",
+            _ => "failed",
+        };
+        let cause = match (&run.error, run.outcome) {
+            // The error of a command continues the sentence. That of a program may be any text.
+            (Some(error), _) if self.is_command => error.clone(),
+            (Some(error), _) => format!("{summary}: {}", error.trim_end_matches('.')),
+            (None, RunOutcome::Abandoned) => "was interrupted more often than max_restarts allows".to_owned(),
+            (None, _) => "has no recorded result: its host stopped, or lost the store".to_owned(),
+        };
+
+        let reminder =
+            self.remind_after.map_or_else(String::new, |after| format!(", or {} has passed", Roughly(after)));
+        let outlook = if is_final {
+            format!("Further failures send no alert until a run has succeeded{reminder}.")
+        } else {
+            "If a scheduled run is the first to fail for good, it sends an alert of its own.".to_owned()
+        };
+        self.of_run(AlertKind::Failing, run, summary, &format!("The job {cause}.\n{outlook}"))
+    }
+
+    fn hung(&self, run: &Run, is_running: bool) -> Alert {
+        if !is_running {
+            return self.of_run(AlertKind::Hung, run, "seems to hang", "The run took unusually long.");
+        }
+
+        let option = if self.is_command { "max_run" } else { "a timeout" };
+        let limit =
+            if self.has_time_limit { String::new() } else { format!(", or set {option} to limit all runs") };
+        let why = format!(
+            "The run has lasted {}, and no other run starts before it ends.\n\
+             Stop it with `simba cancel {}`{limit}.",
+            Roughly(self.now.saturating_since(run.started.unwrap_or(run.scheduled))),
+            self.name
+        );
+        self.of_run(AlertKind::Hung, run, "seems to hang", &why)
+    }
+
+    fn recovered(&self, run: &Run, since: PlannedInstant) -> Alert {
+        let event =
+            if is_mark(run) { "An operator has marked the run as done" } else { "A run has succeeded" };
+        let why = format!("{event}, {} after the last alert.", Roughly(self.now.saturating_since(since)));
+        self.of_run(AlertKind::Recovered, run, "recovered", &why)
+    }
+
+    fn overdue(&self, since: PlannedInstant, was_missed: bool) -> Alert {
+        let Self { name, node, .. } = self;
+        let cause = if was_missed { ": its time was missed, and is not caught up" } else { "" };
+        let details = format!(
+            "A successful run has been due since {}{cause}.\n\nSeen by:   {node}\nHistory:   simba history {name}",
+            self.local(since)
+        );
+        self.of_job(AlertKind::Overdue, "is overdue", details)
+    }
+
+    fn local(&self, time: PlannedInstant) -> String {
+        self.when.local(time).filter(|local| !local.ends_with("+00:00")).unwrap_or_else(|| utc(time))
+    }
+}
+
+/// Words the alerts about a whole node.
+#[derive(Debug)]
+pub struct NodeWording<'a> {
+    /// The node.
+    pub node: &'a NodeLabel,
+    /// Its lease duration.
+    pub lease: Duration,
+}
+
+impl NodeWording<'_> {
+    /// For [`NodeAlert::Unreachable`](super::NodeAlert::Unreachable).
+    #[must_use]
+    pub fn unreachable(&self, since: PlannedInstant, cause: Option<&str>) -> Alert {
+        let details = format!(
+            "No job starts on this node until the store is back. Running jobs are terminated before their\n\
+             lease of {} expires; set a longer lease to let them survive longer outages.\n\n\
+             Since:     {}\nCause:     {}\nDiagnose:  simba doctor",
+            Roughly(self.lease),
+            utc(since),
+            cause.unwrap_or("it does not respond"),
+        );
+        of_node(AlertKind::StoreDown, self.node, format!("{} cannot reach the store", self.node), details)
+    }
+
+    /// For [`NodeAlert::Unreadable`](super::NodeAlert::Unreadable).
+    #[must_use]
+    pub fn unreadable(&self, jobs: &[LeaseName], cause: &str) -> Alert {
+        let details = format!(
+            "The store renews this node's leases, but refuses other calls. Its jobs may not start, and it\n\
+             cannot tell whether they are overdue.\n\n\
+             Seen for:  {}\nCause:     {cause}\nDiagnose:  simba doctor",
+            if jobs.is_empty() { "other jobs".to_owned() } else { list(jobs) },
+        );
+        let subject = format!("{} cannot read the state of its jobs", self.node);
+        of_node(AlertKind::StoreDown, self.node, subject, details)
+    }
+
+    /// For [`NodeAlert::Summary`](super::NodeAlert::Summary).
+    #[must_use]
+    pub fn summary(&self, lasted: Duration, jobs: Option<&[JobBehind]>) -> Alert {
+        // A webhook may post nothing but the subject.
+        let mut subject = format!("{} can reach the store again", self.node);
+        for (has_lost_run, label) in [(true, "runs were lost"), (false, "still behind")] {
+            let named = jobs.into_iter().flatten().filter(|job| job.has_lost_run == has_lost_run);
+            let names: Vec<_> = named.map(|job| job.name.to_string()).collect();
+            if !names.is_empty() {
+                subject += &format!("; {label}: {}", names.join(", "));
+            }
+        }
+
+        let line = |job: &JobBehind| format!("{}: {}\n", job.name, advice(&job.name, &job.advice, &[]));
+        let aftermath = match jobs {
+            Some([]) => "So far, this node has found none of your jobs affected.".to_owned(),
+            Some(jobs) => format!(
+                "If it has terminated runs, set a longer lease than {}.\n\n{}\n\
+                 `simba history NAME --owed` lists all times of a job that lack a success.",
+                Roughly(self.lease),
+                jobs.iter().map(line).collect::<String>()
+            ),
+            None => "This node does not know which jobs it has affected.".to_owned(),
+        };
+
+        let details = format!(
+            "The outage lasted about {}.\n{aftermath}\nAny other job that turns out to be affected sends an alert of its own.",
+            Roughly(lasted)
+        );
+        let affected = jobs.into_iter().flatten().map(|job| job.name.clone()).collect();
+        Alert { affected, ..of_node(AlertKind::StoreUp, self.node, subject, details) }
+    }
+}
+
+/// An alert about a whole node.
+#[must_use]
+pub fn of_node(kind: AlertKind, node: &NodeLabel, subject: String, details: String) -> Alert {
+    Alert { kind, job: None, node: node.clone(), subject, details, run: None, affected: Vec::new() }
+}
+
+/// Whether the entry is that of `simba mark-done`, which has run on no node.
+const fn is_mark(run: &Run) -> bool {
+    run.backfill && run.node.is_none()
+}
+
+/// What happens next, or what the operator can do. `holders` have the lock that the job waits for.
+fn advice(job: &LeaseName, advice: &Advice, holders: &[Arc<Owner>]) -> String {
+    match advice {
+        Advice::CaughtUp => "The job has caught up since.".to_owned(),
+        Advice::Running => "A run is in progress.".to_owned(),
+        Advice::NoLeader => "No node leads the job. Start it on a host, or end the drain.".to_owned(),
+        Advice::Postponed(next) => format!(
+            "Each new leader starts the delay again, and has postponed the run to {}.\n\
+             If leaders change that often, use `every` instead of `after`, or set a short `initial_delay`.",
+            utc(*next)
+        ),
+        Advice::Unknown => {
+            "Simba may still run the job by itself. See `simba jobs` and the leader's log.".to_owned()
+        }
+        Advice::Waits(waiting) => {
+            let held_by =
+                if holders.is_empty() { String::new() } else { format!(", held by {}", list(holders)) };
+            format!(
+                "The run is {waiting}{held_by}. It starts by itself when its turn comes.\n\
+                 If such a wait is normal, set overdue_after."
+            )
+        }
+        Advice::Trigger { at, had_started } => {
+            let why = if *had_started {
+                "The run had started, so check first whether its work was done. To repeat it"
+            } else {
+                "Simba will not run that time. To run it"
+            };
+            format!("{why}:\n  simba trigger {job} --at {}", utc(*at))
+        }
+    }
+}
+
+/// Names the first few.
+pub fn list(all: &[impl fmt::Display]) -> String {
+    const MOST: usize = 5;
+
+    let named: Vec<_> = all.iter().take(MOST).map(ToString::to_string).collect();
+    match all.len() - named.len() {
+        0 => named.join(", "),
+        more => format!("{} and {more} more", named.join(", ")),
+    }
+}
+
+fn utc(time: PlannedInstant) -> String {
+    Timestamp::from_millisecond(time.as_i64()).map_or_else(|_| format!("{time:?}"), |time| time.to_string())
+}

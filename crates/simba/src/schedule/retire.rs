@@ -1,0 +1,55 @@
+//! Retires a schedule, with its alerts.
+
+use simba_backend::{FencingToken, LeaseName};
+use simba_core::schedule::History;
+
+use super::{
+    alerts,
+    stored::history::{self, HISTORY},
+};
+use crate::{
+    client::{Inspector, or_none},
+    error::Error,
+};
+
+impl Inspector {
+    /// Removes a schedule that no node runs any more from [`schedules`](Self::schedules), and deletes its
+    /// history and its alerts. Its token, its last claim and its pause stay: a node that has only stepped
+    /// down may still run it. If a node leads it again, it is listed again.
+    ///
+    /// # Errors
+    /// [`Error::StillLed`], and those of [`history`](Self::history).
+    ///
+    /// # Cancel safety
+    /// If you drop the future, the schedule may be retired. You can safely repeat the call.
+    pub async fn retire_schedule(&self, name: &str) -> Result<(), Error> {
+        let name = LeaseName::new(name)?;
+        let found = or_none(self.record(HISTORY, &name).await)?;
+        let schedule = self.schedule(name.as_str()).await?;
+        let lease = self.who(name.as_str()).await?;
+        if schedule.is_none() && history::parse(found.as_ref()).retired.is_none() {
+            return Err(Error::NoSchedule(name));
+        }
+
+        let token = lease.as_ref().map_or(FencingToken::FIRST, |lease| lease.token);
+        if let Some(held) = lease.and_then(|lease| lease.held).filter(|_| schedule.is_some()) {
+            return Err(Error::StillLed { name, leader: Box::new((*held.owner).clone()) });
+        }
+
+        self.update_record(HISTORY, &name, None, |now| {
+            let has_returned =
+                history::parse(now).plan.is_some_and(|plan| plan.token > token) && now != found.as_ref();
+            (!has_returned).then(|| history::to_text(&mut History::retired_after(token)))
+        })
+        .await?;
+
+        if let Some(held) = self.schedule(name.as_str()).await?.and_then(|schedule| schedule.leader) {
+            return Err(Error::StillLed { name, leader: Box::new((*held.owner).clone()) });
+        }
+
+        if let Some(client) = self.own_client() {
+            client.shared().note_removal(&name);
+        }
+        alerts::forget(self, &name).await
+    }
+}

@@ -1,0 +1,189 @@
+//! The callback for alerts.
+
+use simba::schedule::{Alert, AlertKind};
+
+use super::*;
+
+/// The alerts that a callback was called with.
+#[derive(Clone, Default)]
+pub(super) struct Pager(Arc<Mutex<Vec<Alert>>>);
+
+impl Pager {
+    pub(super) fn of(&self, simba: Simba) -> Simba {
+        let pager = self.clone();
+        simba.on_alert(move |alert| std::future::ready(pager.page(alert))).unwrap();
+        simba
+    }
+
+    /// Returns the number of the call.
+    pub(super) fn page(&self, alert: Alert) -> usize {
+        let mut alerts = self.0.lock().unwrap();
+        alerts.push(alert);
+        alerts.len()
+    }
+
+    pub(super) fn all(&self) -> Vec<Alert> {
+        self.0.lock().unwrap().clone()
+    }
+
+    pub(super) fn subjects(&self) -> Vec<String> {
+        self.all().into_iter().map(|alert| alert.subject).collect()
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn one_node_reports_a_failure_and_its_recovery() {
+    let lab = Lab::new();
+    let pager = Pager::default();
+    let [a, b] = ["a", "b"].map(|label| pager.of(lab.node(label)));
+    let log = Log::default();
+    led(&log.start(job(&a, "every 60s"), secs(1))).await;
+    drop(log.start(job(&b, "every 60s"), secs(1)));
+
+    lab.run_for(secs(500)).await;
+    assert_eq!(pager.subjects(), ["job failed on a", "job recovered on a"]);
+
+    let failing = &pager.all()[0];
+    let run = failing.run.as_ref().unwrap();
+    assert_eq!((failing.kind, failing.job.clone()), (AlertKind::Failing, Some(name("job"))));
+    assert_eq!((run.scheduled, run.outcome), (at(120), RunOutcome::Failed));
+    assert!(failing.to_string().contains("The job failed: no \0 disk."), "{failing}");
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_alert_is_repeated_until_the_callback_has_delivered_it() {
+    let lab = Lab::new();
+    let a = lab.node("a");
+    let pager = Pager::default();
+    drop(job(&a, "every 60s").run_fn(async |_| Err::<(), _>("broken")).unwrap());
+
+    // The schedule runs already.
+    let calls = pager.clone();
+    let callback = move |alert| {
+        let number = calls.page(alert);
+        async move {
+            match number {
+                1 => Err("the pager is down"),
+                2 => panic!("the pager has a bug"),
+                3 => std::future::pending().await,
+                _ => Ok(()),
+            }
+        }
+    };
+    a.on_alert(callback).unwrap();
+
+    lab.run_for(secs(900)).await;
+    assert_eq!(pager.subjects(), ["job failed on a"; 4]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_standby_reports_the_run_that_a_crash_has_interrupted() {
+    let lab = Lab::new();
+    let pager = Pager::default();
+    let a = lab.killable_node("a");
+    let b = pager.of(lab.node("b"));
+    let log = Log::default();
+    led(&log.start(job(&a.simba, "every 200s"), secs(100))).await;
+    drop(log.start(job(&b, "every 200s"), secs(100)));
+
+    lab.run_until("a run", || !log.seen().is_empty()).await;
+    a.kill().await;
+    lab.run_for(secs(100)).await;
+    assert_eq!(pager.subjects(), ["job was interrupted on a"]);
+    assert!(pager.all()[0].details.contains("simba trigger job --at"));
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_outage_is_reported_once_for_all_jobs() {
+    let lab = Lab::new();
+    let pager = Pager::default();
+    let a = pager.of(lab.node("a"));
+    for name in ["one", "two"] {
+        drop(a.schedule(name, "every 86400s".parse().unwrap()).unwrap().run_fn(async |_| ()).unwrap());
+    }
+
+    lab.run_for(secs(10)).await;
+    lab.store.set(Mode::Fail);
+    lab.run_for(secs(100)).await;
+    lab.store.set(Mode::Pass);
+    lab.run_for(secs(100)).await;
+    assert_eq!(pager.subjects(), ["a cannot reach the store", "a can reach the store again"]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_close_waits_for_the_alert_in_progress() {
+    let lab = Lab::new();
+    let a = lab.node("a");
+    let pager = Pager::default();
+
+    let calls = pager.clone();
+    let callback = move |alert| {
+        let calls = calls.clone();
+        async move {
+            tokio::time::sleep(secs(2)).await;
+            calls.page(alert)
+        }
+    };
+    a.on_alert(callback).unwrap();
+
+    let log = Log::default();
+    drop(log.start(job(&a, "every 120s"), Duration::ZERO));
+    lab.run_until("the failure", || log.seen().contains(&Some(120))).await;
+    lab.run("the close", a.close()).await;
+    assert_eq!(pager.subjects(), ["job failed on a"]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_callback_does_not_keep_its_client_open() {
+    let lab = Lab::new();
+    let a = Pager::default().of(lab.node("a"));
+    let election = Log::default().start(job(&a, "every 60s"), secs(1));
+    lab.run_for(secs(70)).await;
+    lab.run("the stop", election.stop()).await;
+
+    let closed = a.closed();
+    drop((a, election));
+    lab.run("the close", closed).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn only_a_client_with_a_callback_keeps_an_alert_record() {
+    let lab = Lab::new();
+    let a = lab.node("a");
+    drop(Log::default().start(job(&a, "every 60s"), secs(1)));
+    let has_record = async || {
+        lab.run_for(secs(400)).await;
+        let kind = simba::backend::RecordKind::new("alert");
+        soon("the record", a.inspect().record(kind, &name("job"))).await.unwrap().is_some()
+    };
+
+    assert!(!has_record().await);
+    Pager::default().of(a.clone());
+    assert!(has_record().await);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_new_job_with_the_name_of_a_retired_one_reports_its_first_failure() {
+    let lab = Lab::new();
+    let pager = Pager::default();
+    let a = pager.of(lab.node("a"));
+
+    for _ in 0..2 {
+        let election = job(&a, "every 60s").run_fn(async |_| Err::<(), _>("broken")).unwrap();
+        lab.run_for(secs(70)).await;
+        lab.run("the stop", election.stop()).await;
+        lab.run("the retirement", a.inspect().retire_schedule("job")).await.unwrap();
+    }
+    assert_eq!(pager.subjects(), ["job failed on a"; 2]);
+}
+
+#[test]
+fn a_blocking_callback_needs_no_runtime() {
+    let simba = real_node();
+    let (pager, pages) = std::sync::mpsc::channel();
+    simba.on_alert_blocking(move |alert| pager.send(alert.kind)).unwrap();
+    drop(job(&simba, "every 50ms").run_blocking_fn(|_| Err::<(), _>("broken")).unwrap());
+
+    assert_eq!(pages.recv_timeout(LONG).unwrap(), AlertKind::Failing);
+    simba::blocking::wait(simba.close()).unwrap();
+}

@@ -1,0 +1,306 @@
+//! Sets of schedules that follow a table.
+
+use simba::schedule::{AlertKind, ScheduleEach, ScheduleSet};
+
+use super::{alerts::Pager, *};
+
+#[derive(Clone, Default)]
+enum Reply {
+    /// Each key with its schedule.
+    Rows(Vec<(&'static str, &'static str)>),
+    #[default]
+    Error,
+    Panic,
+    Hang,
+}
+
+/// What a loader returns, and the runs of its keys with their scheduled seconds.
+#[derive(Clone, Default)]
+struct Table {
+    reply: Arc<Mutex<Reply>>,
+    finished: Arc<Mutex<Vec<(&'static str, u64)>>>,
+}
+
+impl Table {
+    fn with(rows: &[(&'static str, &'static str)]) -> Self {
+        let table = Self::default();
+        table.set(rows);
+        table
+    }
+
+    fn set(&self, rows: &[(&'static str, &'static str)]) {
+        self.reply(Reply::Rows(rows.to_vec()));
+    }
+
+    fn reply(&self, reply: Reply) {
+        *self.reply.lock().unwrap() = reply;
+    }
+
+    fn each(&self, simba: &Simba) -> ScheduleEach<&'static str> {
+        let reply = Arc::clone(&self.reply);
+        let load = move || {
+            let reply = reply.lock().unwrap().clone();
+            async move {
+                match reply {
+                    Reply::Rows(rows) => Ok(rows.into_iter().map(|(key, when)| (key, when.parse::<When>()))),
+                    Reply::Error => Err("no such table"),
+                    Reply::Panic => panic!("no such column"),
+                    Reply::Hang => std::future::pending().await,
+                }
+            }
+        };
+        simba.schedule_each("bills", load).unwrap().refresh(secs(7))
+    }
+
+    /// The runs of the key `broken` fail.
+    fn start(&self, each: ScheduleEach<&'static str>, takes: Duration) -> ScheduleSet {
+        let work = move |tick: Tick, key, table: Self| async move {
+            tokio::time::sleep(takes).await;
+            table.finished.lock().unwrap().push((key, (tick.planned_millis() - ORIGIN) / 1_000));
+            if key == "broken" { Err("no address") } else { Ok(()) }
+        };
+        each.run(self.clone(), work).unwrap()
+    }
+
+    fn runs_of(&self, key: &str) -> Vec<u64> {
+        self.finished.lock().unwrap().iter().filter(|run| run.0 == key).map(|run| run.1).collect()
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_change_or_a_removal_lets_the_run_finish_and_touches_no_other_key() {
+    let lab = Lab::new();
+    let pager = Pager::default();
+    let a = pager.of(lab.node("a"));
+    let table = Table::with(&[("kept", "every 100s"), ("moved", "every 100s"), ("gone", "every 100s")]);
+    table.start(table.each(&a), secs(20));
+
+    lab.run_for(secs(101)).await;
+    let plan = record(&a, "bills.kept").await.history.plan;
+    table.set(&[("kept", "every 100s"), ("moved", "every 150s"), ("new", "every 100s")]);
+    lab.run_for(secs(230)).await;
+
+    assert_eq!(table.runs_of("kept"), [100, 200, 300]);
+    assert_eq!(table.runs_of("moved"), [100, 150, 300]);
+    assert_eq!(table.runs_of("gone"), [100]);
+    assert_eq!(table.runs_of("new"), [200, 300]);
+    assert_eq!(record(&a, "bills.kept").await.history.plan, plan);
+
+    let gone = record(&a, "bills.gone").await;
+    assert_eq!(
+        (gone.leader, gone.history.runs[0].outcome),
+        (None, RunOutcome::Succeeded),
+        "it is not retired"
+    );
+    assert!(a.metrics().contains("simba_job_removed{name=\"bills.gone\"} 1\n"));
+
+    lab.run_for(secs(600)).await;
+    assert!(!a.metrics().contains("bills.gone"));
+    assert_eq!(pager.subjects(), [""; 0]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_key_that_returns_during_its_last_run_starts_again() {
+    let lab = Lab::new();
+    let a = lab.node("a");
+    let table = Table::with(&[("acme", "every 100s")]);
+    table.start(table.each(&a), secs(50));
+
+    lab.run_for(secs(101)).await;
+    table.set(&[]);
+    lab.run_for(secs(10)).await;
+    table.set(&[("acme", "every 100s")]);
+    lab.run_for(secs(10)).await;
+    table.reply(Reply::Error);
+
+    lab.run_for(secs(150)).await;
+    assert_eq!(table.runs_of("acme"), [100, 200]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_node_that_drops_a_key_passes_on_its_waiting_run() {
+    let lab = Lab::new();
+    let [a, b] = ["a", "b"].map(|label| lab.node(label));
+    let held = lab.run("the lock", b.lock("db").unwrap().acquire()).await.unwrap();
+
+    let [fresh, stale] = [&a, &b].map(|_| Table::with(&[("acme", "every 200s")]));
+    for (table, node) in [(&fresh, &a), (&stale, &b)] {
+        table.start(table.each(node).configure(|job| job.missed(Missed::Skip).lock("db")), secs(1));
+        lab.run_for(secs(140)).await;
+    }
+    assert_eq!(lab.holder("bills.acme").unwrap(), "a");
+
+    fresh.set(&[]);
+    lab.run_for(secs(30)).await;
+    drop(held);
+    lab.run_for(secs(30)).await;
+    assert_eq!((fresh.runs_of("acme"), stale.runs_of("acme")), (vec![], vec![200]));
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_edit_that_cancels_a_retry_alerts() {
+    for rows in [&[("broken", "every 400s"), ("acme", "every 1000s")][..], &[("acme", "every 1000s")]] {
+        let lab = Lab::new();
+        let pager = Pager::default();
+        let a = pager.of(lab.node("a"));
+        let table = Table::with(&[("broken", "every 200s"), ("acme", "every 1000s")]);
+        table.start(table.each(&a).configure(|job| Ok(job.retries(3).retry_delay(secs(50)))), secs(1));
+
+        lab.run_for(secs(220)).await;
+        assert_eq!(pager.subjects(), [""; 0]);
+
+        table.set(rows);
+        lab.run_for(secs(10)).await;
+        assert_eq!(pager.subjects(), ["bills.broken failed on a"]);
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_loader_that_fails_changes_nothing_and_is_reported_once() {
+    let replies =
+        [(Reply::Error, "no such table"), (Reply::Panic, "no such column"), (Reply::Hang, "within 30s")];
+
+    for (reply, cause) in replies {
+        let lab = Lab::new();
+        let pager = Pager::default();
+        let a = pager.of(lab.node("a"));
+        let table = Table::with(&[("acme", "every 100s")]);
+        table.start(table.each(&a), secs(1));
+
+        lab.run_for(secs(1)).await;
+        table.reply(reply);
+        lab.run_for(secs(310)).await;
+        assert_eq!(table.runs_of("acme"), [100, 200, 300]);
+
+        table.set(&[("acme", "every 100s")]);
+        lab.run_for(secs(40)).await;
+        assert_eq!(pager.subjects(), ["the set bills cannot be loaded on a", "the set bills recovered on a"]);
+        assert!(pager.all()[0].details.contains(cause), "{}", pager.all()[0]);
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_failed_first_load_is_repeated_soon_and_so_is_its_alert() {
+    let lab = Lab::new();
+    let a = lab.node("a");
+    let pager = Pager::default();
+    let calls = pager.clone();
+    a.on_alert(move |alert| std::future::ready(if calls.page(alert) == 1 { Err("down") } else { Ok(()) }))
+        .unwrap();
+
+    let table = Table::default();
+    table.start(table.each(&a).refresh(HOUR), secs(1));
+    lab.run_for(secs(1)).await;
+    table.set(&[("acme", "every 20s")]);
+    lab.run_for(secs(65)).await;
+
+    assert_eq!(table.runs_of("acme"), [20, 40, 60]);
+    let kinds: Vec<_> = pager.all().iter().map(|alert| alert.kind).collect();
+    assert_eq!(kinds, [AlertKind::SetFailing, AlertKind::SetFailing, AlertKind::SetRecovered]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_bad_entry_keeps_its_last_definition_and_stops_no_other() {
+    let lab = Lab::new();
+    let pager = Pager::default();
+    let a = pager.of(lab.node("a"));
+    let taken = a.election("bills.taken").unwrap().start().unwrap();
+    let table = Table::with(&[("typo", "every 100s"), ("twice", "every 100s")]);
+    table.start(table.each(&a), secs(1));
+    lab.run_for(secs(1)).await;
+
+    let bad_keys = ["", "a b", "münchen", "acme.t:", "s:0", "taken", "x".repeat(200).leak()];
+    let mut rows = vec![("typo", "evry 50s"), ("twice", "every 50s"), ("twice", "every 60s")];
+    rows.extend([("joined", "every 100s"); 2]);
+    rows.extend(bad_keys.map(|key| (key, "every 100s")));
+    table.set(&rows);
+    lab.run_for(secs(110)).await;
+
+    let mut finished = table.finished.lock().unwrap().clone();
+    finished.sort_unstable();
+    assert_eq!(finished, [("joined", 100), ("twice", 100), ("typo", 100)]);
+
+    let [alert] = &pager.all()[..] else { panic!("{:?}", pager.subjects()) };
+    assert_eq!((alert.kind, alert.job.clone()), (AlertKind::SetFailing, Some(name("bills"))));
+    for key in bad_keys.iter().chain(&["typo", "twice"]) {
+        assert!(alert.details.contains(&format!("The key {key:?} ")), "{key}: {alert}");
+    }
+
+    lab.run("the stop", taken.stop()).await;
+    lab.run_for(secs(100)).await;
+    assert_eq!(table.runs_of("taken"), [200]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_result_that_drops_every_key_is_applied_and_reported() {
+    let lab = Lab::new();
+    let pager = Pager::default();
+    let a = pager.of(lab.node("a"));
+    let table = Table::with(&[]);
+    table.start(table.each(&a), secs(1));
+
+    for rows in [&[][..], &[("acme", "every 60s")], &[], &[], &[("acme", "every 60s")]] {
+        table.set(rows);
+        lab.run_for(secs(50)).await;
+    }
+    assert_eq!(table.runs_of("acme"), [60, 240]);
+    assert_eq!(
+        pager.subjects(),
+        ["the set bills has lost all its keys on a", "the set bills recovered on a"]
+    );
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_stop_or_a_close_waits_for_no_load() {
+    let lab = Lab::new();
+    let a = lab.node("a");
+    let table = Table::with(&[("acme", "every 100s")]);
+    let set = table.start(table.each(&a), secs(1));
+    lab.run_for(secs(1)).await;
+    table.reply(Reply::Hang);
+    lab.run_for(secs(10)).await;
+
+    soon("the stop", set.stop()).await;
+    assert!(!lab.is_held("bills.acme"));
+
+    let set = table.start(table.each(&a), secs(1));
+    lab.run_for(secs(1)).await;
+    soon("the close", a.close()).await;
+    soon("the end", set.ended()).await;
+    until("the loader is dropped", || Arc::strong_count(&table.reply) == 1).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 1)]
+async fn a_loader_that_blocks_is_reported_and_keeps_few_threads() {
+    let pager = Pager::default();
+    let simba = pager.of(real_node());
+    let gate = Arc::new(std::sync::RwLock::new(()));
+    let calls = Arc::new(Mutex::new(0));
+
+    let (open, opened) = std::sync::mpsc::channel::<()>();
+    let (closed, is_closed) = std::sync::mpsc::channel();
+    let keeper = Arc::clone(&gate);
+    std::thread::spawn(move || {
+        let _closed = keeper.write();
+        closed.send(()).unwrap();
+        opened.recv().ok();
+    });
+    is_closed.recv().unwrap();
+
+    let counted = Arc::clone(&calls);
+    let load = move || {
+        *counted.lock().unwrap() += 1;
+        drop(gate.read());
+        std::future::ready(Ok::<_, String>([("acme", "every 1000s".parse::<When>())]))
+    };
+    let each = simba.schedule_each("bills", load).unwrap().refresh(millis(1)).load_timeout(millis(20));
+    each.run_fn(async |_, _| ()).unwrap();
+
+    until("three calls", || *calls.lock().unwrap() == 3 && !pager.all().is_empty()).await;
+    tokio::time::sleep(millis(200)).await;
+    assert_eq!(*calls.lock().unwrap(), 3);
+
+    drop(open);
+    until("the job", || simba.snapshot().election("bills.acme").is_some()).await;
+    simba.close().await;
+}

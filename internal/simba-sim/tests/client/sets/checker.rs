@@ -1,0 +1,211 @@
+//! Judges a set by what its loaders, its work and its callbacks have seen. It reads nothing from the store.
+
+use std::{collections::BTreeMap, ops::Range};
+
+use simba::schedule::{Alert, AlertKind};
+
+use super::{KEYS, PERIODS};
+use crate::site::State;
+
+/// The key whose runs all fail.
+pub(super) const BROKEN: &str = "broken";
+
+/// A replica has a key *throughout* a scheduled time if it has it from this long before that time,
+const BEFORE: u64 = 5_000;
+/// until this long after it: enough for a handover and a queue,
+const AFTER: u64 = 25_000;
+/// or for a few leases that expire one after another.
+const AFTER_FAULTS: u64 = 90_000;
+
+/// How long a replica may take to act on a load, or to deliver its alerts.
+const SLACK: u64 = 5_000;
+
+/// Each key with its period.
+pub(super) type Rows = BTreeMap<&'static str, u64>;
+
+#[derive(Default)]
+pub(super) struct Evidence {
+    pub(super) has_faults: bool,
+    /// By node.
+    pub(super) lives: BTreeMap<usize, Life>,
+    pub(super) runs: Vec<Run>,
+    pub(super) pages: Vec<Page>,
+}
+
+pub(super) struct Life {
+    pub(super) loads: Vec<Load>,
+    pub(super) end: u64,
+}
+
+pub(super) struct Load {
+    pub(super) at: u64,
+    /// What the replica has from then on.
+    pub(super) rows: Rows,
+    pub(super) is_trouble: bool,
+}
+
+pub(super) struct Run {
+    pub(super) key: &'static str,
+    pub(super) node: usize,
+    pub(super) planned: u64,
+    pub(super) span: Range<u64>,
+    pub(super) is_finished: bool,
+}
+
+pub(super) struct Page {
+    pub(super) at: u64,
+    pub(super) node: usize,
+    pub(super) alert: Alert,
+}
+
+impl Life {
+    /// The periods that it has had for a key in this span, with `None` if it has also lacked the key.
+    fn periods(&self, key: &str, span: &Range<u64>) -> Vec<Option<u64>> {
+        let mut periods = Vec::new();
+        if self.loads.first().is_none_or(|first| first.at > span.start) || self.end < span.end {
+            periods.push(None);
+        }
+
+        for (index, load) in self.loads.iter().enumerate() {
+            let until = self.loads.get(index + 1).map_or(self.end, |next| next.at.min(self.end));
+            if load.at < span.end && until > span.start {
+                periods.push(load.rows.get(key).copied());
+            }
+        }
+        periods
+    }
+}
+
+impl Evidence {
+    pub(super) fn is_anywhere(&self, key: &str, span: Range<u64>) -> bool {
+        self.lives.values().any(|life| life.periods(key, &span).iter().any(Option::is_some))
+    }
+
+    fn runs_of(&self, key: &str) -> impl Iterator<Item = &Run> {
+        self.runs.iter().filter(move |run| run.key == key)
+    }
+}
+
+pub(super) fn judge(evidence: &Evidence, state: &mut State) {
+    for key in KEYS {
+        runs_are_wanted_and_whole(evidence, key, state);
+        PERIODS.into_iter().for_each(|period| no_time_is_lost(evidence, key, period, state));
+    }
+
+    loads_are_reported(evidence, state);
+    only_trouble_alerts(evidence, state);
+}
+
+fn runs_are_wanted_and_whole(evidence: &Evidence, key: &str, state: &mut State) {
+    let runs: Vec<_> = evidence.runs_of(key).collect();
+
+    for (index, run) in runs.iter().enumerate() {
+        let Run { node, planned, span, .. } = run;
+        let mut violate = |what| state.violate(format!("{key} for {planned} on n{node} {what}"));
+
+        let recently = span.start.saturating_sub(SLACK)..span.start + 1;
+        if evidence.lives[node].periods(key, &recently).iter().all(Option::is_none) {
+            violate("has run, although that replica does not have the key");
+        }
+        if index > 0 && runs[index - 1].span.end > span.start {
+            violate("overlaps the run before it");
+        }
+
+        // `at_least_once` repeats a run whose end a fault has kept from the store.
+        if !evidence.has_faults && runs[..index].iter().any(|earlier| earlier.planned == *planned) {
+            violate("has run twice");
+        }
+        if !evidence.has_faults && !run.is_finished && span.end != u64::MAX {
+            violate("was cut short");
+        }
+    }
+}
+
+/// While replicas disagree about its period, that of the leader applies, so those times are not judged.
+fn no_time_is_lost(evidence: &Evidence, key: &str, period: u64, state: &mut State) {
+    let after = if evidence.has_faults { AFTER_FAULTS } else { AFTER };
+
+    for time in
+        (1..).map(|number| number * period).take_while(|time| time + after < state.now).collect::<Vec<_>>()
+    {
+        let span = time - BEFORE..time + after;
+        let seen: Vec<_> = evidence.lives.values().map(|life| life.periods(key, &span)).collect();
+        let keepers = seen.iter().filter(|periods| periods.iter().all(|seen| *seen == Some(period))).count();
+        if keepers == 0 {
+            continue;
+        }
+
+        // The replica that leads may be one that has just crashed, or finishes its last run.
+        let earlier = time.saturating_sub(after)..span.end;
+        let mut periods = evidence.lives.values().flat_map(|life| life.periods(key, &earlier)).flatten();
+        if periods.any(|other| other != period) {
+            state.count("time under two periods");
+            continue;
+        }
+
+        state.count(if keepers == 1 { "time of one replica" } else { "judged time" });
+        if !evidence.runs_of(key).any(|run| run.planned == time && run.is_finished) {
+            state.violate(format!("{key} has lost its run for {time}, although a replica had it throughout"));
+        }
+    }
+}
+
+/// Each replica's last word about the set is true, and follows each load that has caused trouble.
+fn loads_are_reported(evidence: &Evidence, state: &mut State) {
+    for (node, life) in &evidence.lives {
+        let is_about_set = |page: &&Page| {
+            page.node == *node && page.alert.job.as_ref().is_some_and(|job| job.as_str() == "bills")
+        };
+        let pages: Vec<_> = evidence.pages.iter().filter(is_about_set).collect();
+
+        for Load { at, .. } in life.loads.iter().filter(|load| load.is_trouble && load.at + SLACK < life.end)
+        {
+            let standing = pages.iter().rfind(|page| page.at <= *at).into_iter();
+            let mut words = standing.chain(pages.iter().filter(|page| (*at..at + SLACK).contains(&page.at)));
+            if !words.any(|page| page.alert.kind == AlertKind::SetFailing) {
+                state.violate(format!("n{node} has not reported its load at {at}"));
+            }
+        }
+
+        for page in pages.iter().filter(|page| page.alert.kind == AlertKind::SetFailing) {
+            if !life.loads.iter().any(|load| load.is_trouble && (load.at..load.at + SLACK).contains(&page.at))
+            {
+                state.violate(format!("n{node} has reported a good load at {}", page.at));
+            }
+        }
+
+        let has_keys = life.loads.last().is_some_and(|load| !load.rows.is_empty());
+        let is_failing = pages.last().is_some_and(|page| page.alert.kind == AlertKind::SetFailing);
+        if life.end == u64::MAX && has_keys && is_failing {
+            state.violate(format!("n{node} has not reported that its loader has recovered"));
+        }
+    }
+}
+
+fn only_trouble_alerts(evidence: &Evidence, state: &mut State) {
+    let key_of = |page: &Page| Some(page.alert.job.as_ref()?.as_str().strip_prefix("bills.")?.to_owned());
+
+    for page in &evidence.pages {
+        let Some(key) = key_of(page) else { continue };
+
+        if !evidence.is_anywhere(&key, page.at.saturating_sub(AFTER)..page.at) {
+            state
+                .violate(format!("at {}, a key that no replica has alerts: {}", page.at, page.alert.subject));
+        }
+        if page.alert.kind == AlertKind::Failing && key != BROKEN && !evidence.has_faults {
+            state.violate(format!("at {}, a healthy key alerts: {}", page.at, page.alert.subject));
+        }
+    }
+
+    // After a fault, a replica that has the key must be left to report it.
+    let is_left = !evidence.has_faults || evidence.is_anywhere(BROKEN, state.now - 1..state.now);
+    let has_failed =
+        evidence.runs_of(BROKEN).any(|run| run.is_finished && run.span.end < state.now - AFTER_FAULTS);
+    let is_reported = evidence
+        .pages
+        .iter()
+        .any(|page| page.alert.kind == AlertKind::Failing && key_of(page).is_some_and(|key| key == BROKEN));
+    if has_failed && is_left && !is_reported {
+        state.violate("the failing key has sent no alert".into());
+    }
+}
