@@ -11,7 +11,7 @@ with client.lock("import", wait=5) as term:
 from . import testing
 from ._client import AsyncClient, Client
 from ._fence import FencedTable
-from ._jobs import Job, Run
+from ._jobs import Alert, Job, Run
 from ._keys import Key
 from ._lock import AsyncLock, Lock
 from ._native import VERSION as __version__
@@ -21,6 +21,7 @@ from ._work import Worker
 from .errors import Busy, Closed, Deadlock, FenceError, Lost, Owner, RunFailed, SimbaError, Stale, StoreDown
 
 __all__ = [
+    "Alert",
     "AsyncClient",
     "AsyncLock",
     "Busy",

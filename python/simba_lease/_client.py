@@ -2,19 +2,22 @@
 
 from __future__ import annotations
 
+import operator
 import os
 import threading
 from collections import defaultdict
 from collections.abc import Awaitable, Callable
-from datetime import UTC, tzinfo
-from typing import Self, TypeVar
+from datetime import tzinfo
+from typing import Any, Self, TypeVar
 
 from . import _native, _signals
-from ._jobs import AsyncJobs, Jobs
+from ._callbacks import check_function, serve_alerts
+from ._jobs import Alert, AsyncJobs, Jobs
 from ._locking import AsyncLocking, Locking
 from ._password import connect_with
 from ._process import Runner, Session, logger, this_process
 from ._schedules import Definition, Schedules
+from ._sets import Loader, ScheduleSet, checked_schedule
 from ._settings import StoreUrl, read_settings
 from ._sqlalchemy_transaction import watch_sqlalchemy
 from ._term import Duration, Partition, Term, Tick
@@ -59,6 +62,8 @@ class BaseClient:
         metric_set: str | None = None,
         create: bool = True,
         share_sqlite_file: bool = False,
+        on_alert: Callable[[Alert], object] | None = None,
+        max_running: int | None = None,
     ) -> None:
         """Checks the settings. Each process connects on its first use, with a session of its own.
 
@@ -88,6 +93,9 @@ class BaseClient:
             create: Whether the first session creates missing tables or a missing file.
             share_sqlite_file: Accepts a SQLite file that holds other tables. Set it only if this process
                 never opens the file itself, because that corrupts it.
+            on_alert: A function, also an `async def`, that gets an `Alert` when a job fails, is overdue,
+                hangs or recovers. If it raises or takes longer than a minute, it gets that alert again later.
+            max_running: How many of this client's jobs run at a time in one process. The others wait.
         """
         # The native module reads the keyword arguments by their names.
         self._arguments: dict[str, object] = dict(locals())
@@ -106,6 +114,16 @@ class BaseClient:
                 stores[os.getpid()].connect(settings, test_tokens.is_set()), settings
             )
         self._schedules: dict[str, Definition] = {}
+
+        if on_alert is not None:
+            check_function(on_alert, "on_alert=", "the alert")
+            check_work(on_alert)
+        if max_running is not None and not 0 < operator.index(max_running) < 2**32:
+            raise ValueError(
+                f"max_running={max_running} is out of range; use 1 or more, or None for no limit"
+            )
+        self._on_alert = on_alert
+        self._max_running = max_running
 
         watch_sqlalchemy()
 
@@ -168,19 +186,12 @@ class BaseClient:
         """
         if not isinstance(name, str):
             raise TypeError('the first argument is the name; write @client.schedule("NAME", cron="..")')
-        if max_restarts is not None and not at_least_once:
-            raise ValueError("max_restarts= limits the restarts of at_least_once=True; set that, too")
-        if retries < 0:
-            raise ValueError(f"retries={retries} is negative; use 0 for no retries")
-        if priority is not None and priority < 0:
-            raise ValueError(f"priority={priority} is negative; use 0 for the lowest")
-        zone = _zone_name(tz) if isinstance(tz, tzinfo) else tz
-        schedule = _native.Schedule(
-            name,
-            cron,
-            zone,
-            every,
-            after,
+
+        options = dict(
+            cron=cron,
+            tz=tz,
+            every=every,
+            after=after,
             missed=missed,
             at_least_once=at_least_once,
             max_restarts=max_restarts,
@@ -196,11 +207,53 @@ class BaseClient:
             preempt_delay=preempt_delay,
             overdue_after=overdue_after,
         )
+        schedule = checked_schedule(name, options)
 
         def register(job: JobT) -> JobT:
             check_work(job)
             definition = Definition(schedule, job, graceful, shared_loop, (lock, slots) if lock else None)
             self._own_schedules().add(name, definition, replace)
+            return job
+
+        return register
+
+    def schedule_each(
+        self,
+        name: str,
+        loader: Loader,
+        *,
+        refresh: Duration = 60,
+        load_timeout: Duration = 30,
+        graceful: bool = True,
+        **options: Any,
+    ) -> Callable[[JobT], JobT]:
+        """Registers the decorated function for a set of jobs that follows a table: `NAME.KEY` for each key.
+
+        After `start`, each process calls the loader, and starts, replaces and stops its jobs to match. A run
+        in progress finishes first. `tick.key` is the key of the run. `unschedule(name)` removes the set.
+
+        If the loader raises or hangs, nothing changes. A bad entry keeps its last definition. Both are logged
+        and passed to `on_alert`, and so is a result that drops every key. A set never retires a job.
+
+        Args:
+            loader: A function without arguments, also an `async def`. It returns a dict, or pairs, of keys
+                and entries. A key is a `str`, an `int` or a `UUID`. An entry is a dict of `options`, such as
+                `{"cron": "0 6 * * *", "tz": "Europe/Berlin"}`.
+            refresh: The time from the end of one load to the next. After a failure it is at most 10 seconds.
+            load_timeout: How long a load may take before it counts as failed.
+            graceful: As for `schedule`.
+            options: The keywords of `schedule` for all keys, except `shared_loop` and `replace`. An entry
+                overrides them. In a `Client`, an `async def` always runs on the shared loop.
+        """
+        if not isinstance(name, str):
+            raise TypeError('the first argument is the name; write @client.schedule_each("NAME", loader)')
+        schedules = ScheduleSet(self, name, loader, refresh, load_timeout, options)
+
+        def register(job: JobT) -> JobT:
+            check_work(job)
+            # A loop for each key would take three file descriptors.
+            definition = Definition(schedules, job, graceful, shared_loop=True, lock=None)
+            self._own_schedules().add(name, definition, replace=False)
             return job
 
         return register
@@ -217,6 +270,11 @@ class BaseClient:
                     raise Closed("cannot start this client, because it is shutting down")
                 del this_process().sessions[self]
                 session = self._session()
+
+            if not session.is_started:
+                session.native.set_max_running(self._max_running)
+                if self._on_alert:
+                    serve_alerts(self, session, self._on_alert)
 
             self._own_schedules().start(session)
 
@@ -253,14 +311,6 @@ class BaseClient:
         return self._session().native.metrics()
 
 
-def _zone_name(zone: tzinfo) -> str:
-    # pytz has `zone`.
-    name = "UTC" if zone == UTC else getattr(zone, "key", None) or getattr(zone, "zone", None)
-    if not name:
-        raise ValueError(f"the time zone {zone!r} has no name; give one such as ZoneInfo('Europe/Berlin')")
-    return name
-
-
 class Client(BaseClient, Locking, Jobs):
     """A client for threads. Create one, share it, and keep using it after a fork.
 
@@ -268,7 +318,7 @@ class Client(BaseClient, Locking, Jobs):
     """
 
     def unschedule(self, name: str) -> None:
-        """Removes a schedule from this client, and hands it over to the nodes that still have it.
+        """Removes a schedule or a set from this client, and hands it over to the nodes that still have it.
 
         A run in progress stops as at a shutdown. This waits for it, unless the client's own work calls it.
         """

@@ -68,6 +68,29 @@ class Job:
     """What a run that is due waits for."""
 
 
+@dataclass(frozen=True)
+class Alert:
+    """The argument of `on_alert`. `str(alert)` is a complete message for a person."""
+
+    kind: Literal[
+        "failing", "overdue", "hung", "recovered", "store_down", "store_up", "set_failing", "set_recovered"
+    ]
+    job: str | None
+    """The job or the set that it concerns. `None` if it concerns the whole node."""
+    node: str
+    """The node that sends it."""
+    subject: str
+    """One line, without quotes, backslashes or any of the run's error."""
+    details: str
+    """The rest of the message: the cause, and what to do."""
+    run: Run | None
+    affected: list[str]
+    """The jobs that a `store_up` names. They send no alert of their own for that outage."""
+
+    def __str__(self) -> str:
+        return f"{self.subject}\n\n{self.details}"
+
+
 def utc(milliseconds: int) -> datetime:
     return datetime.fromtimestamp(0, UTC) + timedelta(milliseconds=milliseconds)
 
@@ -88,6 +111,10 @@ def _with_times(fields: dict[str, Any], *names: str) -> dict[str, Any]:
 
 def _run(fields: dict[str, Any]) -> Run:
     return Run(**_with_times(fields, "planned", "started"))
+
+
+def alert_of(fields: dict[str, Any]) -> Alert:
+    return Alert(**fields | {"run": fields["run"] and _run(fields["run"])})
 
 
 def _job(fields: dict[str, Any]) -> Job:

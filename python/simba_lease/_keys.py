@@ -45,3 +45,17 @@ def partition_key(key: Key) -> bytes:
             f"{str(key)!r}; give the .value of an enum, or a plain str, int or UUID"
         )
     return value
+
+
+SET_KEY_TYPES = (str, int, UUID)
+
+
+def set_key(key: object) -> tuple[str, int]:
+    """Returns the text of a key in a set of schedules, and the index of the type that restores it."""
+    if isinstance(key, str):
+        return key.encode(errors="backslashreplace").decode(), 0
+    if isinstance(key, int) and not isinstance(key, bool):
+        return str(int(key)), 1
+    if isinstance(key, UUID):
+        return str(key), 2
+    raise TypeError(f"a {type(key).__name__} is not a key of a set; give a str, an int or a UUID")

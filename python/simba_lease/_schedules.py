@@ -16,6 +16,7 @@ from ._decorated import scheduled
 from ._grant import Lease
 from ._loops import OwnLoops
 from ._process import Runner, Session, Started, Work, logger, this_process
+from ._sets import ScheduleSet
 from ._wait import wait, wait_briefly, warn
 from ._work import Worker, start_task
 
@@ -24,7 +25,7 @@ _RESTART_INTERVAL = 1
 
 
 class Definition(NamedTuple):
-    schedule: _native.Schedule
+    schedule: _native.Schedule | ScheduleSet
     job: Work
     graceful: bool
     shared_loop: bool

@@ -8,7 +8,7 @@ from collections.abc import Callable
 from contextlib import suppress
 from dataclasses import dataclass
 from datetime import datetime, timedelta
-from typing import NoReturn, Self, TypeAlias
+from typing import Any, NoReturn, Self, TypeAlias
 
 from . import _native
 from ._database import Database
@@ -135,6 +135,8 @@ class Tick:
     """0 in the first attempt, 1 in the first retry, and so on."""
     lock: Term | None = None
     """The term of the schedule's `lock`. Fence a row that several jobs share with its token."""
+    key: Any = None
+    """In a set of `schedule_each`, the key that the loader gave: a `str`, an `int` or a `UUID`."""
 
     @property
     def token(self) -> int:

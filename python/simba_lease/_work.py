@@ -17,6 +17,7 @@ from . import _native
 from ._django import closing_connections, closing_connections_async
 from ._hold import JobHold, caller, work_token
 from ._jobs import utc
+from ._keys import SET_KEY_TYPES
 from ._process import Runner, Work, logger, this_process
 from ._run_term import REPLACED, TIMED_OUT, RunTerm
 from ._term import Duration, Partition, Term, Tick
@@ -57,6 +58,11 @@ class _Call:
         with this_process().lock:
             self.runner = copy(runner)
 
+        self.key = None
+        if member := call.member:
+            text, key_type, self.runner.timeout, self.runner.lock = member
+            self.key = SET_KEY_TYPES[key_type](text)
+
         self.call = call
         self.lease = call.term
         self.threads = Threads()
@@ -66,7 +72,7 @@ class _Call:
         if call.tick:
             self.term = RunTerm(self.lease)
             self.term._call = call
-            self.term._time_limit = runner.timeout
+            self.term._time_limit = self.runner.timeout
             runner.session.runs[call] = runner.native
 
     def start_on(self, loop: asyncio.AbstractEventLoop) -> None:
@@ -108,7 +114,7 @@ class _Call:
         if tick := self.call.tick:
             lock = self.call.lock
             return self.runner.work(
-                Tick(self.term, utc(tick[0]), *tick[1:], lock=Term(lock) if lock else None)
+                Tick(self.term, utc(tick[0]), *tick[1:], lock=Term(lock) if lock else None, key=self.key)
             )
 
         partition = self.call.partition

@@ -137,9 +137,9 @@ def lose(term: Term) -> None:
     _native.lose(term)
 
 
-def tick(planned: datetime | None = None) -> Tick:
-    """Returns the argument of a scheduled run, by default for now."""
-    return Tick(term(), planned or datetime.now(UTC))
+def tick(planned: datetime | None = None, *, key: object = None) -> Tick:
+    """Returns the argument of a scheduled run, by default for now. `key` is that of a job in a set."""
+    return Tick(term(), planned or datetime.now(UTC), key=key)
 
 
 def partition(index: int, count: int) -> Partition:

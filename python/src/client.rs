@@ -3,6 +3,7 @@
 use std::{
     fs::File,
     io::{self, BufRead, BufReader, Read},
+    num::NonZeroU32,
     path::{Path, PathBuf},
     sync::Arc,
     time::Duration,
@@ -279,6 +280,10 @@ impl Client {
 
     fn metrics(&self) -> PyResult<String> {
         caught(|| Ok(self.get()?.metrics()))
+    }
+
+    fn set_max_running(&self, limit: Option<NonZeroU32>) -> PyResult<()> {
+        self.get().map(|simba| simba.set_max_running(limit))
     }
 
     /// The handover starts with the call.

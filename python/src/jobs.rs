@@ -6,7 +6,7 @@ use pyo3::prelude::*;
 use simba::{
     Error, Inspector, PlannedInstant, Simba,
     clock::{BootClock, Clock},
-    schedule::{CancelError, PauseOptions, Run, RunOutcome, ScheduleRecord, TriggerError},
+    schedule::{Alert, CancelError, PauseOptions, Run, RunOutcome, ScheduleRecord, TriggerError},
 };
 
 use crate::{
@@ -50,6 +50,32 @@ impl From<Run> for RunFields {
             error: run.error,
             exit_code: run.exit_code,
             note: run.note,
+        }
+    }
+}
+
+/// The fields of `simba_lease.Alert`.
+#[derive(IntoPyObject)]
+pub(crate) struct AlertFields {
+    kind: &'static str,
+    job: Option<String>,
+    node: String,
+    subject: String,
+    details: String,
+    run: Option<RunFields>,
+    affected: Vec<String>,
+}
+
+impl From<Alert> for AlertFields {
+    fn from(alert: Alert) -> Self {
+        Self {
+            kind: alert.kind.as_str(),
+            job: alert.job.map(|job| job.to_string()),
+            node: alert.node.to_string(),
+            subject: alert.subject,
+            details: alert.details,
+            run: alert.run.map(Into::into),
+            affected: alert.affected.iter().map(ToString::to_string).collect(),
         }
     }
 }

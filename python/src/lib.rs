@@ -4,6 +4,7 @@
 //! operations, and wait on a pipe in between. So the GIL cannot deadlock with the client, and the interpreter
 //! can shut down at any time.
 
+mod callbacks;
 mod client;
 mod errors;
 mod fence;
@@ -14,6 +15,7 @@ mod log;
 mod operation;
 mod password;
 mod seconds;
+mod sets;
 mod shutdown;
 mod suspicion;
 mod term;
@@ -24,6 +26,7 @@ mod work;
 mod _native {
     #[pymodule_export]
     use crate::{
+        callbacks::{Request, Requests},
         client::{Client, Settings, read_url},
         fence::Statements,
         jobs::Jobs,
@@ -31,6 +34,7 @@ mod _native {
         log::Log,
         operation::{Notifier, Operation},
         password::{PasswordRequest, PasswordRequests},
+        sets::ScheduleSet,
         shutdown::close_after,
         suspicion::Suspicion,
         term::{Term, partition_of},

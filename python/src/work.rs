@@ -11,7 +11,7 @@ use pyo3::{prelude::*, types::PyDict};
 use simba::{
     Completion, Election, Interrupt, LeaseName, RevokeReason,
     group::GroupTask,
-    schedule::{ScheduleOptions, StopReason, Tick, When},
+    schedule::{ScheduleOptions, ScheduleSet, StopReason, Tick, When},
 };
 use simba_schedule::{Field, text};
 use tokio::sync::{mpsc, oneshot, watch};
@@ -27,10 +27,22 @@ use crate::{
 
 /// Python cannot be interrupted from here. So the library keeps the lease until the function has returned or
 /// the deadline has passed.
-const INTERRUPT: Interrupt = Interrupt::Cooperative;
+pub(crate) const INTERRUPT: Interrupt = Interrupt::Cooperative;
 
 /// Gets the schedule's election when a definition is replaced.
 type Replaced = watch::Receiver<Option<Election>>;
+
+/// A job of a set, as Python needs to know it.
+#[derive(Clone)]
+pub(crate) struct Member {
+    pub(crate) key: String,
+    /// The index of the key's Python type.
+    pub(crate) key_type: u8,
+    /// The time limit in seconds.
+    pub(crate) timeout: Option<f64>,
+    /// With its slots.
+    pub(crate) lock: Option<(String, Option<u32>)>,
+}
 
 /// One call of the user's function.
 #[pyclass(frozen, module = "simba_lease._native")]
@@ -41,11 +53,18 @@ pub(crate) struct Call {
     /// The partition's index, and the number of partitions.
     #[pyo3(get)]
     partition: Option<(u32, u32)>,
+    member: Option<Member>,
     result: Local<Mutex<Option<oneshot::Sender<Option<String>>>>>,
 }
 
 #[pymethods]
 impl Call {
+    #[getter]
+    #[expect(clippy::type_complexity, reason = "the fields of a member")]
+    fn member(&self) -> Option<(String, u8, Option<f64>, Option<(String, Option<u32>)>)> {
+        self.member.clone().map(|Member { key, key_type, timeout, lock }| (key, key_type, timeout, lock))
+    }
+
     #[getter]
     fn term(&self) -> PyResult<Term> {
         Ok(self.term.get()?.into())
@@ -155,9 +174,16 @@ async fn stopped(tick: Option<Tick>) -> StopReason {
 
 /// Where the calls of one definition go.
 #[derive(Clone)]
-struct Calls {
+pub(crate) struct Calls {
+    member: Option<Member>,
     sender: mpsc::UnboundedSender<Call>,
     replaced: Replaced,
+}
+
+impl Calls {
+    pub(crate) fn of(self, member: Member) -> Self {
+        Self { member: Some(member), ..self }
+    }
 }
 
 async fn call(
@@ -174,6 +200,7 @@ async fn call(
         tick: Local::new(tick),
         replaced: Local::new(calls.replaced),
         partition,
+        member: calls.member,
         result: sender,
     }));
     result
@@ -184,7 +211,7 @@ async fn call(
 
 /// A run that a replacement cuts short ends its term. So it counts as interrupted rather than failed, and
 /// `at_least_once` repeats it.
-async fn scheduled_call(tick: Tick, calls: Calls) -> Result<(), String> {
+pub(crate) async fn scheduled_call(tick: Tick, calls: Calls) -> Result<(), String> {
     let term = tick.term().clone();
     let replaced = calls.replaced.clone();
     let result = call(calls, term.clone(), Some(tick), None).await;
@@ -197,9 +224,10 @@ async fn scheduled_call(tick: Tick, calls: Calls) -> Result<(), String> {
     result
 }
 
-enum Handle {
+pub(crate) enum Handle {
     Election(Election),
     Group(GroupTask),
+    Set(ScheduleSet),
 }
 
 /// A started election, schedule or group.
@@ -216,13 +244,13 @@ struct Started {
 }
 
 impl Worker {
-    fn start(start: impl FnOnce(Calls) -> Result<Handle, simba::Error>) -> PyResult<Self> {
+    pub(crate) fn start(start: impl FnOnce(Calls) -> Result<Handle, simba::Error>) -> PyResult<Self> {
         let (sender, calls) = mpsc::unbounded_channel();
         let (definition, replaced) = watch::channel(None);
 
         Ok(Self(Local::new(Started {
             sender: sender.downgrade(),
-            handle: start(Calls { sender, replaced }).map_err(of_client)?,
+            handle: start(Calls { member: None, sender, replaced }).map_err(of_client)?,
             calls: Arc::new(Mutex::new(calls)),
             definition: Mutex::new(definition),
         })))
@@ -232,6 +260,7 @@ impl Worker {
         Ok(match &self.0.get()?.handle {
             Handle::Election(election) => election.stop(),
             Handle::Group(group) => group.stop(),
+            Handle::Set(set) => set.stop(),
         })
     }
 }
@@ -285,6 +314,7 @@ impl Worker {
         let ended = match handle {
             Handle::Election(election) => Some(election.ended()),
             Handle::Group(_) => None,
+            Handle::Set(set) => Some(set.ended()),
         };
         Ok(Operation::new(async move {
             tokio::select! {
@@ -303,7 +333,9 @@ impl Worker {
     fn step_down(&self, cooldown: Seconds) -> PyResult<Operation> {
         match &self.0.get()?.handle {
             Handle::Election(election) => Ok(Operation::until(election.step_down(cooldown.0))),
-            Handle::Group(_) => Err(invalid("a group member cannot step down; stop it instead")),
+            Handle::Group(_) | Handle::Set(_) => {
+                Err(invalid("a group member cannot step down; stop it instead"))
+            }
         }
     }
 
@@ -321,8 +353,8 @@ impl Worker {
 #[pyclass(frozen, module = "simba_lease._native")]
 pub(crate) struct Schedule {
     name: LeaseName,
-    when: When,
-    options: ScheduleOptions,
+    pub(crate) when: When,
+    pub(crate) options: ScheduleOptions,
 }
 
 #[pymethods]
@@ -376,7 +408,8 @@ impl Schedule {
         let Some(sender) = started.sender.upgrade() else { return Ok(false) };
 
         let (definition, replaced) = watch::channel(None);
-        let result = self.on(client)?.replace(election, Calls { sender, replaced }, scheduled_call);
+        let result =
+            self.on(client)?.replace(election, Calls { member: None, sender, replaced }, scheduled_call);
         if result.is_ok() {
             let former = std::mem::replace(&mut *lock(&started.definition), definition);
             former.send_replace(Some(election.clone()));

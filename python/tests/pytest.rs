@@ -54,6 +54,11 @@ fn without_a_server() {
 }
 
 #[test]
+fn sets_and_alerts() {
+    pytest("memory:", &["test_sets.py"]);
+}
+
+#[test]
 fn shutdowns() {
     pytest("memory:", &["test_shutdown.py"]);
 }

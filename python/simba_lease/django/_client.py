@@ -8,6 +8,7 @@ from pathlib import Path
 from typing import Any
 
 from django.conf import settings
+from django.utils.module_loading import import_string
 
 from .._client import Client
 from ._url import refusal, store_url
@@ -15,6 +16,10 @@ from ._url import refusal, store_url
 _OPTIONS: dict[str, Any] = {name.lower(): value for name, value in getattr(settings, "SIMBA", {}).items()}
 _DATABASE = _OPTIONS.pop("database", "default")
 _STORE = {name: _OPTIONS.pop(name, None) for name in ("url", "url_file", "store_id")}
+
+if isinstance(_ON_ALERT := _OPTIONS.get("on_alert"), str):
+    # Its module may import models, which are not ready yet.
+    _OPTIONS["on_alert"] = lambda alert: import_string(_ON_ALERT)(alert)
 
 
 def _is_testing() -> bool:
