@@ -114,7 +114,8 @@ def _run(fields: dict[str, Any]) -> Run:
 
 
 def alert_of(fields: dict[str, Any]) -> Alert:
-    return Alert(**fields | {"run": fields["run"] and _run(fields["run"])})
+    fields |= {"run": fields["run"] and _run(fields["run"])}
+    return Alert(**fields)
 
 
 def _job(fields: dict[str, Any]) -> Job:

@@ -122,3 +122,7 @@ def script(spawn):
         return spawn(sys.executable, "-u", "-c", head + textwrap.dedent(code), **options)
 
     return script
+
+
+def pytest_addoption(parser):
+    parser.addoption("--service", help="the program of pytest.rs, which also serves the example with tenants")

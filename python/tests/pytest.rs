@@ -1,7 +1,11 @@
 //! Starts the servers, and runs pytest against the installed wheels, outside the checkout. The binding has no
 //! store logic, so a file runs on several stores only if it speaks to the database itself.
 
-use std::{path::Path, process::Command};
+#[expect(dead_code, reason = "the example has a main function of its own")]
+#[path = "../../crates/simba/examples/tenants.rs"]
+mod tenants;
+
+use std::{env, path::Path, process::Command};
 
 use simba_services::{MariaDb, Minio, Postgres, Redis};
 
@@ -134,6 +138,37 @@ fn examples_on_sqlite() {
 #[test]
 fn thorough_examples_on_postgres() {
     with_postgres(&["test_examples.py"]);
+}
+
+#[test]
+fn tenants_in_python_on_postgres() {
+    with_postgres(&["test_tenants.py"]);
+}
+
+#[test]
+fn thorough_tenants_in_python_on_postgres() {
+    with_postgres(&["test_tenants.py", "-m", "thorough"]);
+}
+
+/// Cargo builds no example for a test, so the drill starts this very test as its service.
+#[test]
+fn tenants_in_rust_on_postgres() {
+    let arguments: Vec<_> = env::args().skip_while(|word| word != "service").skip(1).collect();
+    if arguments.is_empty() {
+        return drill_in_rust("not thorough");
+    }
+    tokio::runtime::Runtime::new().unwrap().block_on(tenants::run(&arguments)).unwrap();
+}
+
+#[test]
+fn thorough_tenants_in_rust_on_postgres() {
+    drill_in_rust("thorough");
+}
+
+fn drill_in_rust(marker: &str) {
+    let program = env::current_exe().unwrap();
+    let service = format!("--service={}", program.display());
+    with_postgres(&["test_tenants.py", "-m", marker, &service]);
 }
 
 #[test]

@@ -112,15 +112,9 @@ def test_the_worker_leads_and_owns_its_partitions(notes, spawn, connect):
     assert other.leader("reminders") is None
 
 
-def test_each_tenant_has_its_own_schedule(notes, spawn, connect):
-    worker = spawn(sys.executable, "tenants.py")
-    other = connect("other")
-    until(lambda: len(other.jobs("invoices.")) == 2)
-
-    other.trigger("invoices.acme", wait=True)
-    worker.terminate()
-    assert worker.wait(PATIENCE) == 0
-    assert "invoices of acme" in worker.stdout.read()
+def test_the_recipe_for_tenants_is_part_of_the_example():
+    """`test_tenants.py` runs that."""
+    assert SNIPPETS["service.py"] in (ROOT / "examples/tenants/service.py").read_text()
 
 
 def test_gunicorn_runs_each_tick_once_while_workers_are_killed(notes, spawn, listener, command, tmp_path):

@@ -35,7 +35,7 @@ pub(crate) fn lint(report: &mut Report) {
         "PATH=$PWD/target/python/bin:$PATH
          ruff format --check --quiet --no-cache
          ruff check --quiet --no-cache
-         mypy --strict --cache-dir=target/python/mypy python/simba_lease examples/django examples/fastapi examples/python internal/simba-docs
+         mypy --strict --cache-dir=target/python/mypy python/simba_lease examples/django examples/fastapi examples/python examples/tenants internal/simba-docs
          cd target/python
          # stubtest accepts a module that is not installed.
          python -c 'import simba_lease._native'
