@@ -26,6 +26,8 @@ pub(super) type Rows = BTreeMap<&'static str, u64>;
 #[derive(Default)]
 pub(super) struct Evidence {
     pub(super) has_faults: bool,
+    /// Whether its jobs are `at_least_once`.
+    pub(super) restarts: bool,
     /// By node.
     pub(super) lives: BTreeMap<usize, Life>,
     pub(super) runs: Vec<Run>,
@@ -112,7 +114,8 @@ fn runs_are_wanted_and_whole(evidence: &Evidence, key: &str, state: &mut State) 
         }
 
         // `at_least_once` repeats a run whose end a fault has kept from the store.
-        if !evidence.has_faults && runs[..index].iter().any(|earlier| earlier.planned == *planned) {
+        let may_repeat = evidence.has_faults && evidence.restarts;
+        if !may_repeat && runs[..index].iter().any(|earlier| earlier.planned == *planned) {
             violate("has run twice");
         }
         if !evidence.has_faults && !run.is_finished && span.end != u64::MAX {
@@ -121,8 +124,12 @@ fn runs_are_wanted_and_whole(evidence: &Evidence, key: &str, state: &mut State) 
     }
 }
 
-/// While replicas disagree about its period, that of the leader applies, so those times are not judged.
+/// While replicas disagree about its period, that of the leader applies, so those times are not judged. Nor
+/// are any after a fault that may cost a run of an at-most-once job.
 fn no_time_is_lost(evidence: &Evidence, key: &str, period: u64, state: &mut State) {
+    if evidence.has_faults && !evidence.restarts {
+        return;
+    }
     let after = if evidence.has_faults { AFTER_FAULTS } else { AFTER };
 
     for time in

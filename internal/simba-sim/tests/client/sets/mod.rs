@@ -109,7 +109,7 @@ impl World {
         // A fault may cost a run unless the options repeat it. A disagreement must cost none under any.
         let has_faults = rng.chance(500);
         let mut options = ScheduleOptions::default();
-        options.at_least_once = has_faults || rng.chance(300);
+        options.at_least_once = rng.chance(if has_faults { 650 } else { 300 });
         options.missed = if has_faults { up_to(100) } else { rng.pick(&[Missed::Skip, Missed::Once]) };
         options.balance = rng.chance(200);
         if !has_faults && rng.chance(400) {
@@ -121,7 +121,11 @@ impl World {
         let service = Service {
             site: site.clone(),
             table: Arc::new(Mutex::new(table)),
-            evidence: Arc::new(Mutex::new(Evidence { has_faults, ..Evidence::default() })),
+            evidence: Arc::new(Mutex::new(Evidence {
+                has_faults,
+                restarts: options.at_least_once,
+                ..Evidence::default()
+            })),
             options,
             refresh: rng.pick(&[3_000, 11_000, 40_000]),
         };
