@@ -10,6 +10,9 @@
 //! kind with the fewest calls in flight goes next. A kind without any may always send one. So neither a flood
 //! nor a locked table starves the other kinds.
 //!
+//! A run waits for its claim, but not for its record. So while claims wait, only one record is written at a
+//! time. Finishes keep their share, because a crash would report each unmarked run as interrupted.
+//!
 //! A silent store must not keep callers waiting for one timeout after the other. So if a call times out, and
 //! none of its kind has succeeded meanwhile, those that wait behind it fail too.
 
@@ -112,7 +115,12 @@ impl<T> CallQueue<T> {
     /// The next call to make now.
     pub fn next_call(&mut self, now: Instant) -> Option<(T, InFlight)> {
         let ahead: usize = self.lanes.values().map(|lane| lane.in_flight).sum();
-        let waiting = self.lanes.iter_mut().filter(|(_, lane)| !lane.waiting.is_empty());
+        let has_waiting_claims = self.lanes.get(&Kind::Claim).is_some_and(|lane| !lane.waiting.is_empty());
+
+        let waiting = self.lanes.iter_mut().filter(|(kind, lane)| {
+            let yields = **kind == Kind::WriteRecord && lane.in_flight > 0 && has_waiting_claims;
+            !lane.waiting.is_empty() && !yields
+        });
         let (&kind, lane) = waiting.min_by_key(|(_, lane)| lane.in_flight)?;
 
         if lane.in_flight > 0 && ahead >= self.depth.get().max(MIN_DEPTH) {

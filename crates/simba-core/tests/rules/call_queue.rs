@@ -43,6 +43,22 @@ fn blocked_calls_hold_up_no_other_kind() {
 }
 
 #[test]
+fn records_are_written_one_at_a_time_while_claims_wait() {
+    let mut queue = CallQueue::new(Duration::from_secs(5));
+    (0..5).for_each(|claim| queue.add(Kind::Claim, claim));
+    (500..510).for_each(|record| queue.add(Kind::WriteRecord, record));
+
+    let (sent, in_flight) = send(&mut queue, 0);
+    assert_eq!(sent, [0, 500, 1, 2]);
+
+    // The depth doubles, and the last claim leaves the rest of it to the records.
+    for call in in_flight {
+        queue.finish(at(1), call, End::Served);
+    }
+    assert_eq!(send(&mut queue, 1).0, [3, 501, 4, 502, 503, 504, 505, 506]);
+}
+
+#[test]
 fn a_timeout_fails_the_waiting_calls_only_if_the_store_is_silent() {
     for (other, failed) in [(End::Served, 0), (End::Unmeasured, 96)] {
         let (mut queue, mut in_flight) = flooded();
