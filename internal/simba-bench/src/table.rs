@@ -48,13 +48,17 @@ impl Page {
         Ok(first..first + self.0[first..].iter().take_while(|line| line.starts_with('|')).count())
     }
 
-    /// Puts a row in the place of the former one of the same name. A new one comes last.
+    /// Puts a row in the place of the former one of the same name. A new one follows those of its store,
+    /// which is named before a colon, or comes last.
     pub(crate) fn put(&mut self, title: &str, row: &Row) -> Result<()> {
         let rows = self.rows(title)?;
         let name = format!("| {} |", row.0[0]);
+        let store = name.split_inclusive(": ").next().unwrap_or(&name);
+        let last_of_store = rows.clone().rfind(|&at| self.0[at].starts_with(store));
+
         match rows.clone().find(|&at| self.0[at].starts_with(&name)) {
             Some(at) => self.0[at] = row.to_string(),
-            None => self.0.insert(rows.end, row.to_string()),
+            None => self.0.insert(last_of_store.map_or(rows.end, |at| at + 1), row.to_string()),
         }
         Ok(())
     }
@@ -93,5 +97,8 @@ mod tests {
         assert!(page.put("Digits", &row("1", "5")).is_err());
         page.clear("Letters").unwrap();
         assert_eq!(page.to_string(), text(""));
+
+        ["x: 1", "y: 1", "x: 2"].into_iter().for_each(|what| page.put("Letters", &row(what, "0")).unwrap());
+        assert_eq!(page.to_string(), text("| x: 1 | 0 |\n| x: 2 | 0 |\n| y: 1 | 0 |\n"));
     }
 }
