@@ -1,4 +1,4 @@
-//! What a lock costs Redis, in the instructions that callgrind counts. The machine's load does not change them.
+//! What a lock costs Redis, in the instructions that callgrind counts, whatever the machine's load.
 
 use std::{fs, net::TcpStream, path::Path};
 
