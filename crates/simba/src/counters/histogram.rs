@@ -22,7 +22,7 @@ pub(super) const RUNS: &[f64] =
 #[derive(Debug)]
 pub(crate) struct Histogram {
     bounds: &'static [f64],
-    /// One more than bounds, for what is longer than all of them. Most histograms of an idle job never get any.
+    /// One more than bounds, for what is longer than all of them. Allocated with the first duration.
     buckets: OnceLock<Box<[AtomicBucket]>>,
 }
 

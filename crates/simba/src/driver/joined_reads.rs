@@ -8,11 +8,11 @@
 //! * *Collect reads for some milliseconds.* A single schedule would wait for nothing.
 //!
 //! # The idea
-//! A read joins one that still waits in the driver's queue, and adds its name to it. So no reply is older than
-//! its request, a single read goes out at once, and the batches grow when the store falls behind.
+//! A read joins one that still waits in the driver's queue, and adds its name to it. So no reply is older
+//! than its request, a single read goes out at once, and the batches grow when the store falls behind.
 //!
-//! If a batch fails, each of its callers reads alone. So an unreadable value affects no other name, and a link
-//! that is too slow for a batch still works.
+//! If a batch fails, each of its callers reads alone. So an unreadable value affects no other name, and a
+//! link that is too slow for a batch still works.
 
 use simba_backend::{
     Claim, Claims, DynBackend, Failure, IfRecords, LeaseName, Record, RecordKind, RecordPage, RecordQuery,

@@ -336,8 +336,8 @@ impl Companion {
             return Ok(Compared::Same);
         }
 
-        // A leader of many schedules needs some rounds to record them all. Listings cannot share a call, and on
-        // some stores each reads the leases of all schedules.
+        // A leader of many schedules needs some rounds to record them all. Listings cannot share a call, and
+        // on some stores each reads the leases of all schedules.
         let rounds = rounds_per_poll(LastSeen::count(client.shared())).min(MOST_COMPARISONS as usize);
         if (comparisons as usize) < rounds {
             return Ok(Compared::Unknown);

@@ -59,7 +59,7 @@ struct Waiter {
     wake: oneshot::Sender<()>,
 }
 
-/// Resolves, with an error, when the schedule should read again. Not an `async` block, which would be far larger.
+/// Resolves, with an error, when the schedule should read again. An `async` block would be far larger.
 pub(super) type Changed = oneshot::Receiver<()>;
 
 /// The waiters of one client, in the order of their next polls. A source has an entry while its task runs.
