@@ -13,13 +13,12 @@ import simba_lease as simba
 DRILL = Path(__file__).parents[2] / "examples/tenants/drill.py"
 
 
-@pytest.mark.parametrize(
-    ("tenants", "period", "lease"), [(10, 3, "6s"), pytest.param(2000, 90, "30s", marks=pytest.mark.thorough)]
-)
-def test_every_invoice_is_written_and_the_failing_tenant_alerts(
-    pytestconfig, spawn, url, tmp_path, tenants, period, lease
-):
+@pytest.mark.parametrize("tenants", [10, pytest.param(2000, marks=pytest.mark.thorough)])
+def test_every_invoice_is_written_and_the_failing_tenant_alerts(pytestconfig, spawn, url, tmp_path, tenants):
     program = pytestconfig.getoption("service")
+
+    # Python's service has `max_running`. If a round outlasts the period, two times collapse into one run.
+    period, lease = (3, "6s") if tenants == 10 else (60 if program else 150, "30s")
     service = [program, "--nocapture", "--exact", "tenants_in_rust_on_postgres", "service"] if program else []
     environment = {"SIMBA_SESSION__LEASE_DURATION": lease, "TMPDIR": str(tmp_path)}
     drill = spawn(

@@ -8,7 +8,7 @@
 //! ```
 #![expect(clippy::print_stdout, reason = "an example")]
 
-use std::{env, num::NonZeroU32, sync::Arc, time::Duration};
+use std::{env, sync::Arc, time::Duration};
 
 use simba::{
     SettingsReader, Simba,
@@ -42,7 +42,6 @@ pub(crate) async fn run(arguments: &[String]) -> Result<()> {
 
 async fn serve(simba: &Simba, db: Database, refresh: Duration) -> Result<()> {
     let closed = simba.shutdown_on_signal()?;
-    simba.set_max_running(NonZeroU32::new(15));
 
     // Send `alert.to_string()` to your pager here. After an error, Simba sends the alert again.
     simba.on_alert(async |alert: Alert| println!("ALERT {}: {}", alert.kind, alert.subject))?;
