@@ -47,7 +47,7 @@ TIME_LIMIT = 55
 
 IN_PYTHON = ("apscheduler", "python", "asyncio")
 
-SETTLE = {"forks": 2, **dict.fromkeys(IN_PYTHON, 10)}
+SETTLE = {"forks": 5, **dict.fromkeys(IN_PYTHON, 10)}
 """Seconds from a scheduler's start to the scheduled time. `simba cron` has 30."""
 
 QUIET_CPU = 0.02
