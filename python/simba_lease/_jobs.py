@@ -4,9 +4,10 @@ from __future__ import annotations
 
 from abc import ABC, abstractmethod
 from collections.abc import Sequence
+from contextvars import ContextVar
 from dataclasses import dataclass
 from datetime import UTC, datetime, timedelta
-from typing import Any, Literal
+from typing import Any, Literal, TypeVar
 
 from . import _native
 from ._process import Session, logger
@@ -14,6 +15,11 @@ from ._term import Duration
 from ._wait import wait as wait_for
 from ._wait import wait_async
 from .errors import Owner
+
+_T = TypeVar("_T")
+
+current_call: ContextVar[_native.Call | None] = ContextVar("simba_lease.current_call", default=None)
+"""The call of the work that is running."""
 
 
 @dataclass(frozen=True)
@@ -129,6 +135,13 @@ def _report_pause(name: str, ignored_by: Sequence[str]) -> None:
         logger.warning("%s would ignore the pause of %r if it leads it; upgrade or stop it", owner, name)
 
 
+def _of_caller(operation: _native.Operation[_T]) -> _native.Operation[_T]:
+    """Tells the library which run makes a call, so that the call does not wait for that run."""
+    if call := current_call.get():
+        call.adopt(operation)
+    return operation
+
+
 class _Base(ABC):
     _schedules: dict[str, Any]
 
@@ -137,6 +150,11 @@ class _Base(ABC):
 
     def _jobs(self) -> _native.Jobs:
         return _native.Jobs(self._session().native)
+
+    def _trigger(
+        self, name: str, wait: bool, timeout: Duration, at: datetime | None
+    ) -> _native.Operation[None]:
+        return _of_caller(self._jobs().trigger(name, timeout, wait, name in self._schedules, _time_text(at)))
 
 
 class Jobs(_Base):
@@ -158,14 +176,14 @@ class Jobs(_Base):
 
         With `at`, the run gets that past time as `tick.planned`. Scheduled runs are not affected.
         """
-        wait_for(self._jobs().trigger(name, timeout, wait, name in self._schedules, _time_text(at)))
+        wait_for(self._trigger(name, wait, timeout, at))
 
     def cancel(self, name: str, *, timeout: Duration = 60) -> bool:
         """Stops the run that is in progress on any node, as its time limit would, and does not retry it.
 
         Returns whether a run was cancelled. Raises `Busy` if it has not stopped within `timeout`.
         """
-        return wait_for(self._jobs().cancel(name, timeout))
+        return wait_for(_of_caller(self._jobs().cancel(name, timeout)))
 
     def pause(self, name: str, duration: Duration | None = None, *, reason: str | None = None) -> None:
         """Pauses a schedule on all nodes, for `duration` or until `resume`. A run in progress continues."""
@@ -193,11 +211,11 @@ class AsyncJobs(_Base):
         self, name: str, *, wait: bool = False, timeout: Duration = 30, at: datetime | None = None
     ) -> None:
         """Like `Client.trigger`."""
-        await wait_async(self._jobs().trigger(name, timeout, wait, name in self._schedules, _time_text(at)))
+        await wait_async(self._trigger(name, wait, timeout, at))
 
     async def cancel(self, name: str, *, timeout: Duration = 60) -> bool:
         """Like `Client.cancel`."""
-        return await wait_async(self._jobs().cancel(name, timeout))
+        return await wait_async(_of_caller(self._jobs().cancel(name, timeout)))
 
     async def pause(self, name: str, duration: Duration | None = None, *, reason: str | None = None) -> None:
         """Like `Client.pause`."""

@@ -91,7 +91,10 @@ class Session:
     def close(self) -> _native.Operation[None]:
         """Starts the close. Runs in progress may finish first, with their locks."""
         self.is_stopping = True
-        return _native.close_after(self.native, list(self.runs.copy().values()))
+        if self.runs:
+            # The library closes after a handover that has begun.
+            self.native.begin_shutdown()
+        return self.native.close()
 
     def thread_holds_lock(self) -> bool:
         """A close waits until the locks are released. So their holder must not wait for the close."""

@@ -22,7 +22,10 @@ class RunTerm(Term):
 
     def _stopped(self, reason: str) -> Lost:
         if reason == TIMED_OUT:
-            why = f"needs more than its time limit of {self._time_limit:g}s"
+            # A replacement may have removed the limit after the run was claimed.
+            why = "needs more than its time limit" + (
+                f" of {self._time_limit:g}s" if self._time_limit else ""
+            )
         elif reason == REPLACED:
             why = "must stop, because its schedule was replaced"
         else:
@@ -41,6 +44,10 @@ class RunTerm(Term):
     @property
     def is_valid(self) -> bool:
         return super().is_valid and self._call.stop_reason is None
+
+    @property
+    def _is_valid(self) -> bool:
+        return super()._is_valid and not self._call.is_stopped
 
     @property
     def remaining(self) -> float:

@@ -8,7 +8,7 @@ import math
 import threading
 import traceback
 from collections.abc import Awaitable, Callable, Iterator
-from contextlib import contextmanager, suppress
+from contextlib import contextmanager
 from contextvars import ContextVar
 from copy import copy
 from typing import Any
@@ -16,7 +16,7 @@ from typing import Any
 from . import _native
 from ._django import closing_connections, closing_connections_async
 from ._hold import JobHold, caller, work_token
-from ._jobs import utc
+from ._jobs import current_call, utc
 from ._keys import SET_KEY_TYPES
 from ._process import Runner, Work, logger, this_process
 from ._run_term import REPLACED, TIMED_OUT, RunTerm
@@ -28,9 +28,6 @@ from .errors import Closed, Lost
 
 working_for: ContextVar[object] = ContextVar("simba_lease.working_for", default=None)
 """The client whose work is running. That work must not wait for the client, which waits for it."""
-
-_DEADLINE_INTERVAL = 0.25
-"""Seconds between two readings of a graceful task's deadline: short, so that it rarely misses a renewal."""
 
 # An event loop keeps only weak references to its tasks.
 _tasks: set[asyncio.Task[None]] = set()
@@ -64,13 +61,13 @@ class _Call:
             self.key = SET_KEY_TYPES[key_type](text)
 
         self.call = call
-        self.lease = call.term
+        self.lease = call.lease
         self.threads = Threads()
         self.has_started = False
-        self.term = Term(self.lease)
+        self.term = Term(call.term)
 
         if call.tick:
-            self.term = RunTerm(self.lease)
+            self.term = RunTerm(call.term)
             self.term._call = call
             self.term._time_limit = self.runner.timeout
             runner.session.runs[call] = runner.native
@@ -85,6 +82,10 @@ class _Call:
         def run() -> None:
             with self._reported(), closing_connections():
                 self.term.ensure_valid()
+                # Calling an `async def` runs none of its code.
+                if not inspect.iscoroutinefunction(self.runner.work):
+                    self.call.begin()
+
                 result = self._work()
                 # From an `async def`, or from a plain function around one.
                 if isinstance(result, Awaitable):
@@ -122,7 +123,7 @@ class _Call:
 
     def _register_lock(self) -> None:
         """Records which thread or task holds the run's lock, so that its wait for that lock is noticed."""
-        if self.runner.lock and (term := self.call.lock):
+        if self.runner.lock and (term := self.call.lock_lease):
             hold = JobHold(self.term.name, self.runner.lock, _native.Held.of_run(term), caller())
             self.runner.session.locks.jobs[self.call] = hold
 
@@ -131,6 +132,7 @@ class _Call:
         """Reports to the library how the block ended."""
         self.has_started = True
         working_for.set(self.runner.client)
+        current_call.set(self.call)
         work_token.set(self.term.token)
         self._register_lock()
         # A cancellation leaves threads behind. Those of an ended term must not meet the next term's work.
@@ -139,9 +141,6 @@ class _Call:
 
         try:
             yield
-            # A loop over `is_valid` returns, although its work is not done.
-            if isinstance(self.term, RunTerm) and (reason := self.call.stop_reason) and reason != REPLACED:
-                raise self.term._stopped(reason)
         except BaseException as error:
             # As from the `main` of a script.
             if isinstance(error, SystemExit) and error.code in (0, None) and self.call.tick:
@@ -162,7 +161,7 @@ class _Call:
             if not isinstance(error, Exception):
                 raise
         finally:
-            patience = patience if self.term.is_valid else math.inf
+            patience = patience if self.term._is_valid else math.inf
             if self.threads.stop_following(look=patience > 0):
                 self.threads.then(lambda: self._finish(text), patience)
             else:
@@ -179,7 +178,8 @@ class _Call:
         self._register_lock()
         async with closing_connections_async():
             self.term.ensure_valid()
-            watch = loop.create_task(self._cancel(asyncio.current_task(), loop.time() + self.lease.remaining))
+            self.call.begin()
+            watch = loop.create_task(self._cancel(asyncio.current_task()))
             try:
                 if inspect.isawaitable(result := start()):
                     await result
@@ -189,24 +189,8 @@ class _Call:
             finally:
                 watch.cancel()
 
-    async def _cancel(self, task: Any, deadline: float) -> None:
-        """Cancels the task when the library stops its run, after a loss, or when the handover is over."""
-        loop = asyncio.get_running_loop()
-
-        # An ended term no longer tells its deadline.
-        while (remaining := self.lease.remaining) and not self.call.stop_reason:
-            deadline = loop.time() + remaining
-            with suppress(Lost):
-                await wait_async(self.call.sleep(_DEADLINE_INTERVAL if self.runner.graceful else math.inf))
-
-        if not self.call.stop_reason:
-            await wait_async(self.lease._revoked())
-
-        if self.runner.graceful and self.call.is_handed_over:
-            with suppress(TimeoutError):
-                async with asyncio.timeout_at(deadline):
-                    await wait_async(self.call.stopped())
-
+    async def _cancel(self, task: Any) -> None:
+        await wait_async(self.call.must_abort(self.runner.graceful))
         self.threads.before_cancel()
         task.cancel()
 

@@ -5,7 +5,6 @@ use std::{
     io::{self, BufRead, BufReader, Read},
     num::NonZeroU32,
     path::{Path, PathBuf},
-    sync::Arc,
     time::Duration,
 };
 
@@ -182,15 +181,10 @@ impl Settings {
 
         let mut runtime = tokio::runtime::Builder::new_multi_thread();
         let runtime = runtime.worker_threads(1).thread_name("simba-work").enable_time().build()?;
-        let executor = Arc::new(Executor(Some(runtime)));
-        let shared = Arc::clone(&executor);
-        let builder = builder.timing(self.timing).executor(move |task| shared.spawn(task));
+        let executor = Executor(Some(runtime));
+        let builder = builder.timing(self.timing).executor(move |task| executor.spawn(task));
         let simba = builder.build().map_err(of_client)?;
-        Ok(Client {
-            simba: Local::new(simba),
-            executor: Local::new(executor),
-            connect_timeout: self.client.connect_timeout.map(Seconds),
-        })
+        Ok(Client { simba: Local::new(simba), connect_timeout: self.client.connect_timeout.map(Seconds) })
     }
 }
 
@@ -241,18 +235,12 @@ impl Drop for Executor {
 #[pyclass(frozen, module = "simba_lease._native")]
 pub(crate) struct Client {
     simba: Local<Simba>,
-    executor: Local<Arc<Executor>>,
     connect_timeout: Option<Seconds>,
 }
 
 impl Client {
     pub(crate) fn get(&self) -> PyResult<&Simba> {
         self.simba.get()
-    }
-
-    pub(crate) fn spawn(&self, task: impl Future<Output = ()> + Send + 'static) -> PyResult<()> {
-        self.executor.get()?.spawn(task);
-        Ok(())
     }
 
     pub(crate) fn inspect(&self) -> PyResult<Inspector> {
@@ -292,7 +280,7 @@ impl Client {
     }
 
     /// The close starts with the call.
-    pub(crate) fn close(&self) -> PyResult<Operation> {
+    fn close(&self) -> PyResult<Operation> {
         Ok(Operation::until(self.get()?.close()))
     }
 

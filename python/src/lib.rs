@@ -16,7 +16,6 @@ mod operation;
 mod password;
 mod seconds;
 mod sets;
-mod shutdown;
 mod suspicion;
 mod term;
 mod testing;
@@ -35,7 +34,6 @@ mod _native {
         operation::{Notifier, Operation},
         password::{PasswordRequest, PasswordRequests},
         sets::ScheduleSet,
-        shutdown::close_after,
         suspicion::Suspicion,
         term::{Term, partition_of},
         testing::{MemoryStore, lose, new_term, raise_test_tokens},

@@ -77,7 +77,7 @@ impl Wake for Wakeup {
     }
 }
 
-type Pending = Pin<Box<dyn Future<Output = PyResult<Py<PyAny>>> + Send>>;
+pub(crate) type Pending = Pin<Box<dyn Future<Output = PyResult<Py<PyAny>>> + Send>>;
 
 /// The future, and its waker from the first poll on.
 type Running = (Pending, Option<Waker>);
@@ -112,6 +112,13 @@ impl Operation {
             future.await;
             Ok(None::<bool>)
         })
+    }
+
+    /// Replaces the future with one around it.
+    pub(crate) fn wrap(&self, wrap: impl FnOnce(Pending) -> Pending) -> PyResult<()> {
+        let mut state = lock(self.state.get()?);
+        *state = state.take().map(|(future, waker)| (wrap(future), waker));
+        Ok(())
     }
 }
 

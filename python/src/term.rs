@@ -85,6 +85,12 @@ impl Term {
         self.joint.here().is_some_and(JointTerm::is_valid)
     }
 
+    /// The same for the package's own checks, which do not count for the outcome of a run.
+    #[getter]
+    fn _is_valid(&self) -> bool {
+        self.joint.here().is_some_and(|joint| joint.terms().iter().all(|term| term.unobserved().is_valid()))
+    }
+
     /// The seconds until the deadline, or 0 if the term has ended. Each keep-alive extends it.
     #[getter]
     fn remaining(&self) -> f64 {

@@ -4,7 +4,6 @@
 use std::{
     future::{pending, poll_fn},
     sync::{Arc, Mutex},
-    time::Duration,
 };
 
 use pyo3::{prelude::*, types::PyDict};
@@ -14,7 +13,7 @@ use simba::{
     schedule::{ScheduleOptions, ScheduleSet, StopReason, Tick, When},
 };
 use simba_schedule::{Field, text};
-use tokio::sync::{mpsc, oneshot, watch};
+use tokio::sync::{mpsc, oneshot};
 
 use crate::{
     client::Client,
@@ -29,8 +28,8 @@ use crate::{
 /// the deadline has passed.
 pub(crate) const INTERRUPT: Interrupt = Interrupt::Cooperative;
 
-/// Gets the schedule's election when a definition is replaced.
-type Replaced = watch::Receiver<Option<Election>>;
+/// The run of a schedule whose function has been called, and has not returned.
+type Running = Arc<Mutex<Option<Tick>>>;
 
 /// A job of a set, as Python needs to know it.
 #[derive(Clone)]
@@ -49,7 +48,7 @@ pub(crate) struct Member {
 pub(crate) struct Call {
     term: Term,
     tick: Local<Option<Tick>>,
-    replaced: Local<Replaced>,
+    running: Local<Running>,
     /// The partition's index, and the number of partitions.
     #[pyo3(get)]
     partition: Option<(u32, u32)>,
@@ -81,12 +80,16 @@ impl Call {
             .map(|tick| (tick.planned_millis(), tick.missed(), tick.is_by_hand(), tick.retry())))
     }
 
-    /// Whether the lease stays held for work that was told to stop.
+    /// The term for the package's own checks, which do not count for the outcome of a run.
     #[getter]
-    fn is_handed_over(&self) -> PyResult<bool> {
-        let term = self.term.get()?;
-        let is_replaced = self.replaced.get()?.borrow().is_some();
-        Ok(is_handed_over(term) || (is_replaced && term.is_valid()))
+    fn lease(&self) -> PyResult<Term> {
+        Ok((&self.term.get()?.unobserved()).into())
+    }
+
+    /// From now on a replacement interrupts the run. An earlier one lets it run, or nobody would.
+    fn begin(&self) -> PyResult<()> {
+        lock(self.running.get()?).clone_from(self.tick.get()?);
+        Ok(())
     }
 
     /// The seconds until the time limit of a scheduled run, if it has one.
@@ -98,43 +101,46 @@ impl Call {
     /// Why a scheduled run must stop, although its term may be valid.
     #[getter]
     fn stop_reason(&self) -> PyResult<Option<&'static str>> {
-        let reason = self.tick.get()?.as_ref().and_then(Tick::stop_reason).map(StopReason::as_str);
-        let is_replaced = self.replaced.get()?.borrow().is_some();
-        Ok(reason.or(is_replaced.then_some(RevokeReason::Stopped.as_str())))
+        Ok(self.tick.get()?.as_ref().and_then(stop_reason))
     }
 
-    /// The operation returns when even graceful work must stop at once.
-    fn stopped(&self) -> PyResult<Operation> {
+    /// Whether there is such a reason, for the package's own checks.
+    #[getter]
+    fn is_stopped(&self) -> PyResult<bool> {
+        Ok(self.tick.get()?.as_ref().is_some_and(|tick| stop_reason(&tick.unobserved()).is_some()))
+    }
+
+    /// The operation returns when async work must be cancelled.
+    fn must_abort(&self, is_graceful: bool) -> PyResult<Operation> {
         let term = self.term.get()?.clone();
         let tick = self.tick.get()?.clone();
 
-        let lost = async move {
-            term.revoked().await;
-            if is_handed_over(&term) {
-                pending::<()>().await;
-            }
-        };
         Ok(Operation::until(async move {
-            tokio::select! {
-                biased;
-                _ = stopped(tick) => {}
-                () = lost => {}
+            match tick {
+                Some(tick) => tick.must_abort(is_graceful).await,
+                None => term.must_abort(is_graceful).await,
             }
         }))
+    }
+
+    /// Makes an operation that has not been polled a part of this run, so that it does not wait for the run.
+    fn adopt(&self, operation: &Operation) -> PyResult<()> {
+        match self.tick.here() {
+            Some(Some(tick)) => operation.wrap(|future| Box::pin(tick.within(future))),
+            _ => Ok(()),
+        }
     }
 
     /// Like the term's sleep, but it returns early if a scheduled run must stop.
     fn sleep(&self, duration: Seconds) -> PyResult<Operation> {
         let term = self.term.get()?.clone();
         let tick = self.tick.get()?.clone();
-        let mut replaced = self.replaced.get()?.clone();
 
         Ok(Operation::new(async move {
             tokio::select! {
                 biased;
                 slept = term.sleep(duration.0) => slept.map_err(of_term),
-                _ = stopped(tick) => Ok(()),
-                true = async { replaced.wait_for(Option::is_some).await.is_ok() } => Ok(()),
+                () = stopped(tick) => Ok(()),
             }
         }))
     }
@@ -143,6 +149,12 @@ impl Call {
     #[getter]
     fn lock(&self) -> PyResult<Option<Term>> {
         Ok(self.tick.get()?.as_ref().and_then(Tick::lock).map(Term::from))
+    }
+
+    /// The same for the package's own checks.
+    #[getter]
+    fn lock_lease(&self) -> PyResult<Option<Term>> {
+        Ok(self.tick.get()?.as_ref().and_then(Tick::lock).map(|lock| (&lock.unobserved()).into()))
     }
 
     fn set_timed_out(&self) {
@@ -160,24 +172,26 @@ impl Call {
     }
 }
 
-/// Whether this node gave the term up, and not for lack of progress.
-fn is_handed_over(term: &simba::Term) -> bool {
-    matches!(term.end_reason(), Some(RevokeReason::Stopped | RevokeReason::SteppedDown)) && !term.is_stalled()
+fn stop_reason(tick: &Tick) -> Option<&'static str> {
+    let reason = tick.stop_reason().map(StopReason::as_str);
+    reason.or_else(|| tick.is_interrupted().then_some(RevokeReason::Stopped.as_str()))
 }
 
-async fn stopped(tick: Option<Tick>) -> StopReason {
-    match tick {
-        Some(tick) => tick.stopped().await,
-        None => pending().await,
+async fn stopped(tick: Option<Tick>) {
+    let Some(tick) = tick else { return pending().await };
+    tokio::select! {
+        biased;
+        _ = tick.stopped() => {}
+        () = tick.interrupted() => {}
     }
 }
 
-/// Where the calls of one definition go.
+/// Where the calls of a worker go.
 #[derive(Clone)]
 pub(crate) struct Calls {
     member: Option<Member>,
     sender: mpsc::UnboundedSender<Call>,
-    replaced: Replaced,
+    running: Running,
 }
 
 impl Calls {
@@ -198,7 +212,7 @@ async fn call(
     drop(calls.sender.send(Call {
         term: (&term).into(),
         tick: Local::new(tick),
-        replaced: Local::new(calls.replaced),
+        running: Local::new(calls.running),
         partition,
         member: calls.member,
         result: sender,
@@ -209,18 +223,10 @@ async fn call(
         .map_or(Ok(()), Err)
 }
 
-/// A run that a replacement cuts short ends its term. So it counts as interrupted rather than failed, and
-/// `at_least_once` repeats it.
 pub(crate) async fn scheduled_call(tick: Tick, calls: Calls) -> Result<(), String> {
-    let term = tick.term().clone();
-    let replaced = calls.replaced.clone();
-    let result = call(calls, term.clone(), Some(tick), None).await;
-
-    let election = replaced.borrow().clone();
-    if let Some(election) = election.filter(|_| result.is_err() && term.is_valid()) {
-        drop(election.step_down(Duration::ZERO));
-        term.revoked().await;
-    }
+    let running = Arc::clone(&calls.running);
+    let result = call(calls, tick.term().clone(), Some(tick), None).await;
+    *lock(&running) = None;
     result
 }
 
@@ -239,24 +245,24 @@ struct Started {
     calls: Arc<Mutex<mpsc::UnboundedReceiver<Call>>>,
     /// Weak, because a group has stopped when its last sender is gone.
     sender: mpsc::WeakUnboundedSender<Call>,
-    /// Tells the calls of the current definition that it is replaced.
-    definition: Mutex<watch::Sender<Option<Election>>>,
+    running: Running,
 }
 
 impl Worker {
     pub(crate) fn start(start: impl FnOnce(Calls) -> Result<Handle, simba::Error>) -> PyResult<Self> {
         let (sender, calls) = mpsc::unbounded_channel();
-        let (definition, replaced) = watch::channel(None);
+        let running = Running::default();
 
         Ok(Self(Local::new(Started {
             sender: sender.downgrade(),
-            handle: start(Calls { member: None, sender, replaced }).map_err(of_client)?,
+            handle: start(Calls { member: None, sender, running: Arc::clone(&running) })
+                .map_err(of_client)?,
             calls: Arc::new(Mutex::new(calls)),
-            definition: Mutex::new(definition),
+            running,
         })))
     }
 
-    pub(crate) fn begin_stop(&self) -> PyResult<Completion> {
+    fn begin_stop(&self) -> PyResult<Completion> {
         Ok(match &self.0.get()?.handle {
             Handle::Election(election) => election.stop(),
             Handle::Group(group) => group.stop(),
@@ -407,12 +413,10 @@ impl Schedule {
         let Handle::Election(election) = &started.handle else { return Ok(false) };
         let Some(sender) = started.sender.upgrade() else { return Ok(false) };
 
-        let (definition, replaced) = watch::channel(None);
-        let result =
-            self.on(client)?.replace(election, Calls { member: None, sender, replaced }, scheduled_call);
+        let calls = Calls { member: None, sender, running: Arc::clone(&started.running) };
+        let result = self.on(client)?.replace(election, calls, scheduled_call);
         if result.is_ok() {
-            let former = std::mem::replace(&mut *lock(&started.definition), definition);
-            former.send_replace(Some(election.clone()));
+            lock(&started.running).iter().for_each(Tick::interrupt);
         }
         Ok(result.is_ok())
     }

@@ -69,7 +69,7 @@ fn shutdowns() {
 
 #[test]
 fn jobs_and_settings_on_sqlite() {
-    with_sqlite(&["test_jobs.py", "test_job_runs.py", "test_settings.py"]);
+    with_sqlite(&["test_jobs.py", "test_job_runs.py", "test_outcomes.py", "test_settings.py"]);
 }
 
 #[test]

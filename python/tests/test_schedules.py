@@ -84,11 +84,16 @@ def test_a_replaced_run_is_told_to_stop_and_keeps_the_lease(client):
         may_return.wait(PATIENCE)
 
     first = ticks.get(timeout=PATIENCE)
-    client.schedule("job", every=0.02, replace=True)(ticks.put)
+    client.schedule("job", every=1, replace=True)(ticks.put)
     assert first.term.wait(PATIENCE) and first.term.end_reason == "stopped" and ticks.empty()
 
     may_return.set()
-    assert ticks.get(timeout=PATIENCE).token == first.token
+    assert ticks.get(timeout=PATIENCE).token > first.token
+    until(
+        lambda: (
+            (first.planned, "interrupted") in [(run.planned, run.outcome) for run in client.history("job")]
+        )
+    )
 
 
 @pytest.mark.parametrize("is_async", [False, True])

@@ -253,6 +253,14 @@ def finishes(process, *lines, code=0):
     assert (process.returncode, output.split(), errors) == (code, list(lines), "")
 
 
+def finishes_interrupted(process):
+    """The run has read its term as invalid, which is all that the log reports."""
+    output, errors = process.communicate(timeout=PATIENCE)
+    assert (process.returncode, output.split()) == (0, ["finished"])
+    [error] = errors.splitlines()
+    assert "interrupted: returned after it was told to stop" in error
+
+
 def test_an_exit_lets_a_run_finish_that_uses_a_thread_pool(script):
     code = """
         import threading
@@ -270,7 +278,7 @@ def test_an_exit_lets_a_run_finish_that_uses_a_thread_pool(script):
         client.start()
         begun.wait()
     """
-    finishes(script(code, stderr=subprocess.PIPE), "finished")
+    finishes_interrupted(script(code, stderr=subprocess.PIPE))
 
 
 JOB = """
@@ -325,7 +333,7 @@ def test_sigterm_lets_the_work_finish(script, program):
     process = script(PROGRAMS[program], first="import asyncio, signal", stderr=subprocess.PIPE)
     assert process.stdout.readline() == "begun\n"
     process.terminate()
-    finishes(process, "finished")
+    finishes_interrupted(process)
 
 
 def test_a_second_signal_and_a_signal_to_a_child_terminate(script):

@@ -371,6 +371,9 @@ pub(crate) fn outcome_in_words(run: &schedule::Run) -> String {
     let words = match (run.outcome, run.exit_code) {
         (RunOutcome::Succeeded, _) => "ok".to_owned(),
         (RunOutcome::Failed, Some(code)) => format!("failed, code {code}"),
+        (outcome @ (RunOutcome::Cancelled | RunOutcome::Interrupted), Some(code)) => {
+            format!("{} before its retry, code {code}", outcome.as_str())
+        }
         (RunOutcome::Missed, _) if run.missed > 1 => format!("missed {} times", run.missed),
         (RunOutcome::Paused, _) => format!("paused, {} skipped", run.missed),
         _ if run.awaits_retry() => "waiting to retry".to_owned(),

@@ -21,7 +21,9 @@ async fn the_log_warns_once_of_each_thing_and_names_lease_and_token() {
     let election = simba
         .election("job")
         .unwrap()
-        .run_while_leader(Arc::clone(&inside), |_, inside| async move {
+        .run_while_leader(Arc::clone(&inside), |term, inside| async move {
+            term.spawn(async { tracing::info!("a subtask") }).unwrap().await.unwrap();
+            term.spawn_blocking(|| tracing::info!("a blocking subtask")).unwrap().await.unwrap();
             inside.notify_one();
             std::future::pending::<()>().await;
         })
@@ -69,6 +71,7 @@ async fn the_log_warns_once_of_each_thing_and_names_lease_and_token() {
     let has = |parts: &[&str]| log.iter().any(|line| parts.iter().all(|part| line.contains(part)));
     assert!(has(&["SPAN simba.term", "lease=job", "token=1"]), "{log:#?}");
     assert!(has(&["SPAN simba.term", "lease=import", "token=1"]), "{log:#?}");
+    assert!(has(&["a subtask (in a span)"]) && has(&["a blocking subtask (in a span)"]), "{log:#?}");
     let waits: Vec<_> = log.iter().filter_map(|line| line.strip_prefix("SPAN simba.lock.wait ")).collect();
     assert_eq!(waits, ["lease=import", "lease=pool"]);
     assert!(has(&["INFO", "elected", "lease=job", "token=1"]), "{log:#?}");

@@ -178,6 +178,9 @@ fn outcome(run: &Run) -> String {
                 reason.as_ref().map_or_else(String::new, |reason| format!(": {}", printable(reason)));
             format!("paused, {} skipped{reason}", run.missed)
         }
+        (outcome @ (RunOutcome::Cancelled | RunOutcome::Interrupted), Some(code), _) => {
+            format!("{} before its retry, code {code}", outcome.as_str())
+        }
         _ if run.awaits_retry() => "failed, waiting to retry".to_owned(),
         (RunOutcome::Abandoned, ..) => {
             return format!("abandoned, restart limit reached after attempt {}", run.attempt);

@@ -1,11 +1,15 @@
 //! `simba trigger NAME`: asks the leader of a schedule to run its command now.
 
-use std::process::ExitCode;
+use std::{
+    env::{var, var_os},
+    process::ExitCode,
+    time::Duration,
+};
 
 use serde::Serialize;
 use simba::{
     Error, Inspector, Simba,
-    schedule::{RunEnd, TriggerError, TriggeredRun},
+    schedule::{RunEnd, RunOutcome, TriggerError, TriggeredRun},
 };
 
 use super::{leases::store_is_missing, manage::find_schedule};
@@ -19,8 +23,11 @@ use crate::{
     runtime::block_on,
     settings::Settings,
     signals::Signals,
-    store,
+    store, term_socket,
 };
+
+/// How long a request from inside a run of the same job waits for the end of that run.
+const OWN_RUN_PATIENCE: Duration = Duration::from_secs(1);
 
 #[derive(Serialize)]
 struct TriggerJson<'a> {
@@ -60,6 +67,7 @@ pub(crate) fn trigger(settings: &Settings, args: &TriggerArgs, format: Format) -
             job => job?,
         };
 
+        refuse_own_run(&inspector, args).await?;
         if job.is_running() {
             log::info(format!("a run is in progress; waiting up to {} for it to finish", show(args.timeout)));
         }
@@ -67,6 +75,32 @@ pub(crate) fn trigger(settings: &Settings, args: &TriggerArgs, format: Format) -
         let mut signals = Signals::new(false)?;
         client::with(settings, async |client| request(client, args, format, &mut signals).await).await
     })
+}
+
+/// The command of a job would wait for its own end. A process that it leaves behind may trigger the job.
+async fn refuse_own_run(inspector: &Inspector, args: &TriggerArgs) -> Result<(), Exit> {
+    let name = args.name.as_str();
+    let run_id = var("SIMBA_RUN_ID").unwrap_or_default();
+    let Some(scheduled) = run_id.strip_prefix(&format!("{name}@")) else { return Ok(()) };
+    // No run waits for a hook, which has no socket.
+    if var_os(term_socket::VARIABLE).is_none() {
+        return Ok(());
+    }
+
+    tokio::time::sleep(OWN_RUN_PATIENCE.min(args.timeout)).await;
+    let runs = inspector.history(name).await?.runs;
+    if !runs
+        .iter()
+        .any(|run| run.outcome == RunOutcome::Running && run.scheduled.as_millis().to_string() == scheduled)
+    {
+        return Ok(());
+    }
+
+    let message = format!(
+        "a run of {name:?} cannot trigger its own job, because the new run would wait for it, so nothing ran; \
+         repeat the work in a loop, or trigger the job from a hook"
+    );
+    Err(Exit::new(BUSY, message))
 }
 
 async fn request(

@@ -58,6 +58,29 @@ fn cancel_terminates_the_command_without_a_retry_or_a_hook() {
 }
 
 #[test]
+fn a_run_that_is_cancelled_before_its_retry_shows_its_exit_code() {
+    let stage = Stage::new();
+    let job = start(&stage, &["--cron=@yearly", "--retries=1", "--retry-delay=10m", "-c", "exit 3"]);
+    assert_eq!(stage.run(&["trigger", "job"]).code, Some(0));
+    until_shown(&stage, &["history", "job"], "waiting to retry");
+
+    assert_eq!(stage.run(&["cancel", "job"]).code, Some(0));
+    until_shown(&stage, &["history", "job"], "cancelled before its retry, code 3");
+    job.end();
+}
+
+#[test]
+fn a_command_does_not_wait_for_a_run_of_its_own_job() {
+    let stage = Stage::new();
+    let command = format!("'{}' trigger job --timeout=1h 2>said", env!("CARGO_BIN_EXE_simba"));
+    let job = start(&stage, &["--cron=@yearly", "-c", &command]);
+
+    assert_eq!(stage.run(&["trigger", "job", "--wait"]).code, Some(75));
+    assert!(stage.read("said").contains("cannot trigger its own job"));
+    job.end();
+}
+
+#[test]
 fn a_run_for_a_past_time_gets_that_time() {
     let stage = Stage::new();
     let job =

@@ -671,7 +671,10 @@ impl History {
         if let Some(claim) = &claimed
             && let Some(known) = self.runs.iter().find(|known| known.is(claim))
         {
-            let run = Run { outcome: claim.outcome, exit_code: claim.exit_code, ..known.clone() };
+            // An open claim says nothing of an attempt that has failed, and waited for its retry.
+            let exit_code =
+                if claim.outcome == RunOutcome::Running { known.exit_code } else { claim.exit_code };
+            let run = Run { outcome: claim.outcome, exit_code, ..known.clone() };
             // A leader that still leads will write the result.
             let is_news =
                 known.outcome == RunOutcome::Running && (is_over(known) || run.outcome != RunOutcome::Ended);

@@ -150,11 +150,15 @@ impl Simba {
     /// Closes the client: stops every election in the handover order and closes the session, which frees all
     /// its leases at once.
     ///
+    /// The close revokes held locks too. So if a [graceful](crate::Interrupt::Graceful) run is in progress,
+    /// or a [shutdown has begun](Self::begin_shutdown), it first waits for that handover, until the deadline
+    /// at most. Locks keep working meanwhile.
+    ///
     /// The close starts with the call, whether or not you await the result. The result resolves after the
     /// last callback, when the store has replied or its timeout has passed. You may call it again, even after
     /// it has completed.
     pub fn close(&self) -> Completion {
-        self.shared().close();
+        self.shared().close_after_handover();
         self.closed()
     }
 

@@ -45,7 +45,7 @@ impl Simba {
     /// # Errors
     /// [`Error::System`] if the system refuses a thread or the signals. [`Error::Closed`], [`Error::Forked`].
     pub fn shutdown_on_signal(&self) -> Result<Completion, Error> {
-        self.on_signals(|shared, _| shared.close(), |_| {})
+        self.on_signals(|shared, _| shared.close_after_handover(), Shared::close)
     }
 
     /// [Begins the shutdown](Self::begin_shutdown) on SIGTERM or Ctrl-C, from this call on: hands over all

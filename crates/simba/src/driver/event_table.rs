@@ -346,6 +346,12 @@ events! {
              to keep the 10 that the alert rules need, or to \"all\" to silence this warning"
         ));
     }
+    SubtasksOutlivedWork = "subtasks_outlived_work" {
+        { name, token, count } => WARN(lease = %name, %token, count), Warning.says(
+            "the work starts again although subtasks of a failed attempt still run, because `term.spawn` lasts \
+             until the term ends; in a job use `tick.spawn`, and in other work abort them when it fails"
+        ).term(name, token);
+    }
     Lagged = "lagged" {
         (lost) => WARN(lost), Warning.says(format!("{lost} events were dropped, which may include warnings"));
     }

@@ -398,6 +398,15 @@ pub enum Event {
         /// The number of schedules.
         schedules: usize,
     },
+    /// A retry or a restart begins, although [subtasks](crate::Term::spawn) of the failed work still run.
+    SubtasksOutlivedWork {
+        /// The lease.
+        name: LeaseName,
+        /// The token of the term.
+        token: FencingToken,
+        /// The number of those subtasks.
+        count: usize,
+    },
     /// This node steps down for a candidate with a higher [priority](crate::ElectionBuilder::priority), or to
     /// [balance](crate::schedule::Schedule::balance) the schedules.
     Moving {

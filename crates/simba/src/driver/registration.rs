@@ -87,6 +87,11 @@ pub(crate) trait Registration: Send + Sync {
     /// The work that a handover would wait for.
     fn at_work(&self) -> Option<AtWork>;
 
+    /// Whether a scheduled run is in progress that may finish in a handover.
+    fn has_graceful_run(&self) -> bool {
+        false
+    }
+
     /// Gives up what it holds, and takes nothing during the pause. If it `waits`, work that ends by itself
     /// comes to its end first.
     fn hand_over(self: Arc<Self>, pause: Pause, waits: bool) -> BoxFuture<'static, ()>;

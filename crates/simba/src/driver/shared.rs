@@ -245,6 +245,11 @@ impl Shared {
         self.send(Input::LowToken { name: name.clone(), seen });
     }
 
+    /// Resolves when the engine is gone. From then on no timer waits.
+    pub(crate) async fn engine_gone(&self) {
+        self.inputs.closed().await;
+    }
+
     /// Resolves after `time` on the client's clock, or when the engine is gone; on any executor.
     pub(crate) fn rest(&self, time: Duration) -> impl Future<Output = ()> + Send + use<> {
         let (done, over) = oneshot::channel();

@@ -1,7 +1,7 @@
 //! Tracks the tasks that wait for the end of each term, and the work that runs under it.
 
 use foldhash::HashMap;
-use simba_core::{Term, TermId};
+use simba_core::{Instant, Term, TermId};
 use std::sync::Mutex;
 use tokio_util::sync::CancellationToken;
 
@@ -27,6 +27,10 @@ struct Entry {
     has_ended: bool,
     waiting: usize,
     working: usize,
+    /// The deadline as it was when the engine ended the term. The lease is kept no longer for its work.
+    kept_until: Option<Instant>,
+    /// Cancelled when the lease is released or lost, although work still runs. Created on first use.
+    given_up: Option<CancellationToken>,
 }
 
 impl TermTable {
@@ -51,7 +55,7 @@ impl TermTable {
         let ends: Vec<CancellationToken> = {
             let mut table = lock(&self.0);
             table.gone = true;
-            table.entries.drain().filter_map(|(_, entry)| entry.end).collect()
+            table.entries.drain().flat_map(|(_, entry)| [entry.end, entry.given_up]).flatten().collect()
         };
         ends.iter().for_each(CancellationToken::cancel);
     }
@@ -69,9 +73,45 @@ impl TermTable {
         self.with(term, |entry| entry.working += 1).is_some()
     }
 
+    /// Counts one more piece of work under a term, even one that has ended; `false` if no other work runs.
+    pub(crate) fn join(&self, term: TermId) -> bool {
+        self.at_work(term, |entry| entry.working += 1).is_some()
+    }
+
+    /// Changes the entry of a term; `None` if no work runs under it.
+    fn at_work<T>(&self, term: TermId, change: impl FnOnce(&mut Entry) -> T) -> Option<T> {
+        lock(&self.0).entries.get_mut(&term).filter(|entry| entry.working > 0).map(change)
+    }
+
+    /// The term has ended, and its lease is kept for its work until this deadline.
+    pub(crate) fn keep_until(&self, term: TermId, deadline: Option<Instant>) {
+        self.at_work(term, |entry| entry.kept_until = deadline);
+    }
+
+    /// The lease of a term is released or lost.
+    pub(crate) fn give_up(&self, term: TermId) {
+        if let Some((given_up, _)) = self.handover(term) {
+            given_up.cancel();
+        }
+    }
+
+    /// Whether the lease may still be kept for the work of a term that has ended.
+    pub(crate) fn is_kept(&self, term: TermId, now: Instant) -> bool {
+        let is_kept = |entry: &mut Entry| {
+            let is_given_up = entry.given_up.as_ref().is_some_and(CancellationToken::is_cancelled);
+            !is_given_up && entry.kept_until.is_none_or(|until| now < until)
+        };
+        self.at_work(term, is_kept) == Some(true)
+    }
+
+    /// Returns a token that is cancelled when the lease is given up, and the deadline for that.
+    pub(crate) fn handover(&self, term: TermId) -> Option<(CancellationToken, Option<Instant>)> {
+        self.at_work(term, |entry| (entry.given_up.get_or_insert_default().clone(), entry.kept_until))
+    }
+
     /// Whether any work runs under a term.
     pub(super) fn has_work(&self, term: TermId) -> bool {
-        lock(&self.0).entries.get(&term).is_some_and(|entry| entry.working > 0)
+        self.at_work(term, |_| ()).is_some()
     }
 
     /// Work has ended. Returns whether the engine waits to hear of it.

@@ -84,9 +84,6 @@ pub(super) struct State {
     /// Rises with every change.
     pub(super) version: u64,
     streams: Vec<TermStream>,
-    /// The deadline of the last term as it was when the engine ended it. The lease is kept no longer for work
-    /// in a handover.
-    kept_until: Option<Instant>,
     /// Nothing reads the mailbox any more, and the election is stopping.
     is_abandoned: bool,
 }
@@ -118,13 +115,8 @@ impl Contender {
         finishes: Finishes,
     ) -> Result<(Arc<Self>, EndGuard), Error> {
         let open = lock(&shared.open).clone().ok_or(Error::Closed)?;
-        let state = State {
-            leadership: Leadership::Candidate,
-            version: 0,
-            streams: Vec::new(),
-            kept_until: None,
-            is_abandoned: false,
-        };
+        let state =
+            State { leadership: Leadership::Candidate, version: 0, streams: Vec::new(), is_abandoned: false };
         let contender = Arc::new(Self {
             shared: Arc::clone(shared),
             name,
@@ -195,6 +187,19 @@ impl Contender {
                 return Some(held_back);
             }
         }
+    }
+
+    /// Stops a schedule after the run in progress, for a caller that is part of that run.
+    pub(super) fn stop_after_own_run(self: &Arc<Self>) {
+        let Finishes::Run(runs) = &self.finishes else { return };
+        // Now, because the next run could begin before the task does.
+        runs.hold_back_for_good();
+
+        let contender = Arc::clone(self);
+        self.shared.spawn(async move {
+            let _held_back = contender.finish_run().await;
+            contender.stop();
+        });
     }
 
     pub(super) fn resume(&self) {
@@ -269,16 +274,6 @@ impl Contender {
         self.set_leadership(Leadership::Candidate, |_| {});
     }
 
-    /// The lease is kept for work until this deadline of the term that has just ended.
-    pub(super) fn keep_until(&self, deadline: Option<Instant>) {
-        lock(&self.state).kept_until = deadline;
-    }
-
-    /// Whether the lease may still be kept for the work of the term that has ended last.
-    pub(super) fn keeps_lease(&self) -> bool {
-        lock(&self.state).kept_until.is_none_or(|until| self.shared.clock.now() < until)
-    }
-
     /// The end of the term may be reported.
     pub(super) fn revoked(&self, term: &Term, reason: RevokeReason) {
         let mut streams = std::mem::take(&mut lock(&self.state).streams);
@@ -335,6 +330,10 @@ impl Registration for Contender {
             Finishes::Work => self.has_term().then_some(AtWork::Term),
             Finishes::Run(runs) => runs.is_at_work().then_some(AtWork::Run),
         }
+    }
+
+    fn has_graceful_run(&self) -> bool {
+        self.runs().is_some_and(|runs| runs.is_graceful && runs.is_at_work())
     }
 
     fn hand_over(self: Arc<Self>, pause: Pause, waits: bool) -> BoxFuture<'static, ()> {

@@ -26,6 +26,8 @@ pub(crate) struct Runs {
     pub(crate) counters: Arc<RunCounters>,
     /// Notified while the schedule should move to another node.
     pub(crate) move_due: Notify,
+    /// Whether a run may finish in a handover.
+    pub(super) is_graceful: bool,
     state: Mutex<RunState>,
     changed: Notify,
 }
@@ -37,6 +39,8 @@ struct RunState {
     handovers: u32,
     /// How often all handovers were called off.
     recalls: u64,
+    /// The schedule is about to stop, which nobody can call off.
+    is_stopping: bool,
 }
 
 /// A run in progress.
@@ -51,10 +55,14 @@ impl Drop for RunGuard<'_> {
 }
 
 impl Runs {
+    pub(crate) fn new(is_graceful: bool) -> Self {
+        Self { is_graceful, ..Self::default() }
+    }
+
     /// Begins a run, unless runs are held back.
     pub(crate) fn begin(&self) -> Option<RunGuard<'_>> {
         let mut state = lock(&self.state);
-        if state.handovers > 0 {
+        if state.handovers > 0 || state.is_stopping {
             return None;
         }
 
@@ -83,6 +91,10 @@ impl Runs {
         let mut state = lock(&self.state);
         state.handovers += 1;
         HeldBack { runs: self, recalls: state.recalls }
+    }
+
+    pub(super) fn hold_back_for_good(&self) {
+        lock(&self.state).is_stopping = true;
     }
 
     /// Calls off all handovers that have not begun.

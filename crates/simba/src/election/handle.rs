@@ -17,6 +17,7 @@ use tokio::sync::mpsc;
 use super::{
     contender::{Contender, Leadership, TermEvent},
     leader::{LastReply, Leader},
+    scope::AttemptLink,
     term::Term,
 };
 use crate::{
@@ -165,10 +166,17 @@ impl Election {
     /// Like [`stop`](Self::stop), but a schedule first finishes the run in progress, with its retries, and
     /// starts no other. The lease is renewed meanwhile. Nothing happens until you await the result.
     ///
+    /// If that run itself awaits it, it resolves at once, and the schedule stops when the run has finished.
+    ///
     /// # Cancel safety
     /// If you drop the future before the run has finished, the schedule continues.
     pub async fn stop_after_run(&self) {
-        let _held_back = self.0.contender.finish_run().await;
+        let contender = &self.0.contender;
+        if AttemptLink::of_caller_in(contender.shared.id, &contender.name).is_some() {
+            return contender.stop_after_own_run();
+        }
+
+        let _held_back = contender.finish_run().await;
         self.stop().await;
     }
 

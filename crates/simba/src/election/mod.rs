@@ -14,6 +14,8 @@ mod mailbox;
 mod reporter;
 mod run;
 mod runner;
+mod scope;
+mod subtask;
 mod task;
 mod term;
 #[cfg(test)]
@@ -27,5 +29,7 @@ pub(crate) use finish::{RunGuard, Runs};
 pub use handle::{Election, LeadershipWatch, Terms};
 pub use leader::Leader;
 pub use listener::Listener;
+pub(crate) use scope::{AttemptLink, Leftovers, Scope};
+pub(crate) use subtask::Subtask;
 pub use term::{Revoked, Term};
 pub use work::{Flow, Interrupt, OnError, WorkOutput};

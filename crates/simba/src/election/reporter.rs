@@ -105,7 +105,7 @@ impl ElectionObserver for Reporter {
         let Some(term) = self.current.as_ref().filter(|term| term.id() == id) else { return };
 
         let deadline = lock(&self.contender.shared.engine).session().deadline;
-        self.contender.keep_until(deadline);
+        self.contender.shared.terms.keep_until(id, deadline);
         self.contender.ended();
 
         self.publish(Event::Revoked { name: term.name().clone(), token: term.token(), reason });
@@ -123,6 +123,7 @@ impl ElectionObserver for Reporter {
 
         let delivered = self.current.take_if(|term| term.id() == id);
         if let Some(term) = delivered {
+            self.contender.shared.terms.give_up(id);
             self.contender.revoked(&term, reason);
             self.send(Message::Revoked(term, reason));
         }

@@ -1,6 +1,6 @@
 //! The loop that runs leader work under the terms of one election.
 
-use simba_core::{Instant, RevokeReason};
+use simba_core::Instant;
 use std::{
     fmt,
     future::{Future, pending, poll_fn},
@@ -9,13 +9,13 @@ use std::{
     task::Poll,
     time::Duration,
 };
-use tokio_util::sync::WaitForCancellationFutureOwned;
+use tokio_util::sync::{CancellationToken, DropGuard, WaitForCancellationFutureOwned};
 
 use super::{
-    contender::Contender,
     mailbox::Mailbox,
     reporter::Message,
     run::Outcome,
+    scope::{Leftovers, Scope},
     term::{Term, WorkGuard},
     work::{Flow, Interrupt, OnError},
 };
@@ -61,6 +61,8 @@ struct CurrentRun<R> {
     since: Instant,
     work: R,
     ended: Pin<Box<WaitForCancellationFutureOwned>>,
+    /// `None` for a schedule, whose attempts have scopes of their own.
+    scope: Option<(Arc<Scope>, DropGuard)>,
 }
 
 pub(super) struct Runner<W, T, E> {
@@ -69,6 +71,7 @@ pub(super) struct Runner<W, T, E> {
     work: W,
     policy: Policy,
     failures: u32,
+    leftovers: Leftovers,
     /// The present term, while it has not been revoked.
     term: Option<Term>,
     end: WorkEnd<T, E>,
@@ -82,12 +85,12 @@ where
     W: FnMut(Term, WorkGuard) -> R,
     R: Future<Output = Outcome<T, E>> + Unpin,
 {
-    pub(super) const fn new(mailbox: Mailbox, work: W, policy: Policy) -> Self {
-        Self { mailbox, work, policy, failures: 0, term: None, end: WorkEnd::Over }
+    pub(super) fn new(mailbox: Mailbox, work: W, policy: Policy) -> Self {
+        let leftovers = Leftovers::default();
+        Self { mailbox, work, policy, failures: 0, leftovers, term: None, end: WorkEnd::Over }
     }
 
     pub(super) async fn run(mut self) -> WorkEnd<T, E> {
-        let contender = Arc::clone(self.mailbox.contender());
         let mut run: Option<CurrentRun<R>> = None;
         let mut pause: Option<Pause> = None;
 
@@ -110,10 +113,16 @@ where
                     Some(Message::Finished(_)) => {}
                     Some(Message::End(_)) | None => break,
                 },
-                outcome = run_outcome(&mut run, self.policy.interrupt, &contender), if run.is_some() => match outcome {
+                outcome = run_outcome(&mut run, self.policy.interrupt), if run.is_some() => match outcome {
                     None => self.interrupt(&mut run),
                     Some(outcome) => {
-                        let Some(CurrentRun { term, since, .. }) = run.take() else { continue };
+                        let Some(CurrentRun { term, since, scope, .. }) = run.take() else { continue };
+                        if let Some((scope, _returned)) = scope
+                            && !matches!(outcome, Outcome::Flow(_))
+                        {
+                            self.leftovers.add(scope);
+                        }
+
                         self.reset_failures_after_long_run(since);
                         pause = self.after_run(&term, outcome);
                     }
@@ -127,7 +136,7 @@ where
 
         // Only work that may not be dropped is still running. It ends by itself.
         if self.policy.interrupt == Interrupt::Cooperative && run.is_some() {
-            let outcome = run_outcome(&mut run, Interrupt::Cooperative, &contender).await;
+            let outcome = run_outcome(&mut run, Interrupt::Cooperative).await;
             let term = run.take().map(|run| run.term);
             if let Some(outcome) = outcome
                 && let Some(term) = term
@@ -150,10 +159,26 @@ where
         let guard = term.enter()?;
         self.publish(Event::WorkStarted { name: term.name().clone(), token: term.token() });
 
+        let count = self.leftovers.count();
+        if count > 0 {
+            self.publish(Event::SubtasksOutlivedWork {
+                name: term.name().clone(),
+                token: term.token(),
+                count,
+            });
+        }
+
+        let is_schedule = self.mailbox.contender().runs().is_some();
+        let scope = (!is_schedule).then(|| {
+            let returned = CancellationToken::new();
+            (Scope::new(self.policy.interrupt, None, returned.clone()), returned.drop_guard())
+        });
+        let own_term = scope.as_ref().map_or_else(|| term.clone(), |(scope, _)| term.in_scope(scope));
+
         let ended = Box::pin(term.cancelled().cancelled_owned());
         let since = self.mailbox.contender().shared.clock.now();
-        let work = (self.work)(term.clone(), guard);
-        Some(CurrentRun { term, since, work, ended })
+        let work = (self.work)(own_term, guard);
+        Some(CurrentRun { term, since, work, ended, scope })
     }
 
     /// After a run that has lasted longer than the longest pause, the next failure is the first one in a row.
@@ -167,7 +192,7 @@ where
 
     /// Drops a run because its term has ended.
     fn interrupt(&mut self, run: &mut Option<CurrentRun<R>>) {
-        let Some(CurrentRun { term, work, .. }) = run.take() else { return };
+        let Some(CurrentRun { term, work, scope: _scope, .. }) = run.take() else { return };
         let dropped = caught_sync(|| drop(work));
         self.publish(Event::WorkFinished {
             name: term.name().clone(),
@@ -251,14 +276,11 @@ where
 
 /// Whether the work may take a step. After a pause of the whole process it may be woken before the engine
 /// reports the end of its term, or of the handover.
-fn may_step(term: &Term, interrupt: Interrupt, contender: &Contender) -> bool {
-    let is_handed_over =
-        || matches!(term.end_reason(), Some(RevokeReason::Stopped | RevokeReason::SteppedDown));
-
+fn may_step(term: &Term, interrupt: Interrupt) -> bool {
     term.is_valid()
         || match interrupt {
             Interrupt::Drop => false,
-            Interrupt::Graceful => is_handed_over() && contender.keeps_lease(),
+            Interrupt::Graceful => term.is_kept_for_work(),
             Interrupt::Cooperative => true,
         }
 }
@@ -267,13 +289,12 @@ fn may_step(term: &Term, interrupt: Interrupt, contender: &Contender) -> bool {
 async fn run_outcome<R: Future + Unpin>(
     run: &mut Option<CurrentRun<R>>,
     interrupt: Interrupt,
-    contender: &Contender,
 ) -> Option<R::Output> {
     let Some(run) = run else { return pending().await };
 
     poll_fn(|cx| {
         let has_ended = interrupt == Interrupt::Drop && run.ended.as_mut().poll(cx).is_ready();
-        if has_ended || !may_step(&run.term, interrupt, contender) {
+        if has_ended || !may_step(&run.term, interrupt) {
             return Poll::Ready(None);
         }
 

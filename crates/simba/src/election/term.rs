@@ -10,14 +10,15 @@ use std::{
     task::{Context, Poll, ready},
     time::Duration,
 };
-use tokio::task::JoinHandle;
 use tokio_util::sync::{CancellationToken, WaitForCancellationFutureOwned};
 
+use super::scope::Scope;
 use crate::{
     blocking::block_on_while,
     driver::{Input, Shared},
-    error::{Error, TermExpired},
-    runtime, user_code,
+    error::TermExpired,
+    runtime,
+    wait::lock,
 };
 
 /// One period in which this node owns a lease.
@@ -30,16 +31,21 @@ use crate::{
 /// your process may pause after the check. So pass the [`token`](Self::token) with every write, and let the
 /// resource reject a lower one.
 ///
+/// A scheduled run that learns from its term that the term has ended
+/// [counts as interrupted](crate::schedule#the-outcome-of-a-run), even if it returns no error.
+///
 /// Clones are handles to the same term. You can send them anywhere. They do not keep the client open.
 #[derive(Clone)]
 pub struct Term {
     core: simba_core::Term,
     shared: Arc<Shared>,
+    /// The call of the work that got this handle.
+    scope: Option<Arc<Scope>>,
 }
 
 impl Term {
     pub(crate) const fn new(core: simba_core::Term, shared: Arc<Shared>) -> Self {
-        Self { core, shared }
+        Self { core, shared, scope: None }
     }
 
     pub(crate) fn id(&self) -> TermId {
@@ -73,7 +79,9 @@ impl Term {
     #[must_use]
     #[inline]
     pub fn is_valid(&self) -> bool {
-        self.core.is_valid(|| self.shared.clock.now())
+        let is_valid = self.core.is_valid(|| self.shared.clock.now());
+        self.note_end(!is_valid);
+        is_valid
     }
 
     /// Returns the time left until the local deadline, or zero if the term has ended. Each keep-alive extends
@@ -81,7 +89,9 @@ impl Term {
     #[must_use]
     #[inline]
     pub fn remaining(&self) -> Duration {
-        self.core.remaining(|| self.shared.clock.now())
+        let remaining = self.core.remaining(|| self.shared.clock.now());
+        self.note_end(remaining.is_zero());
+        remaining
     }
 
     /// Returns the current deadline on the client's clock, or `None` if the term has ended.
@@ -90,7 +100,9 @@ impl Term {
     /// nanoseconds of `CLOCK_BOOTTIME`, which every process of the host can read.
     #[must_use]
     pub fn deadline(&self) -> Option<Instant> {
-        self.core.deadline(|| self.shared.clock.now())
+        let deadline = self.core.deadline(|| self.shared.clock.now());
+        self.note_end(deadline.is_none());
+        deadline
     }
 
     /// Fails unless the term is valid for *more* than `min`. Call it before each step, with the time that the
@@ -100,6 +112,12 @@ impl Term {
     /// [`TermExpired`].
     pub fn ensure_valid(&self, min: Duration) -> Result<(), TermExpired> {
         let remaining = self.remaining();
+        if !min.is_zero()
+            && let Some(scope) = &self.scope
+        {
+            scope.set_lacks_time(remaining <= min && self.is_renewal_overdue(remaining));
+        }
+
         if remaining > min {
             return Ok(());
         }
@@ -172,7 +190,9 @@ impl Term {
     /// [`RevokeReason::SteppedDown`].
     #[must_use]
     pub fn is_stalled(&self) -> bool {
-        self.core.stalled_since().is_some()
+        let is_stalled = self.core.stalled_since().is_some();
+        self.note_end(is_stalled);
+        is_stalled
     }
 
     /// The time since the last progress, if the term has stalled.
@@ -231,7 +251,9 @@ impl Term {
     /// read invalid before that.
     #[must_use]
     pub fn end_reason(&self) -> Option<RevokeReason> {
-        self.core.end_reason()
+        let reason = self.core.end_reason();
+        self.note_end(reason.is_some());
+        reason
     }
 
     /// Returns how the lease was lost, if that showed only at its release: it was force-released, or the
@@ -258,8 +280,15 @@ impl Term {
 
     /// Returns a cancellation token that is cancelled when the term ends. Pass it to code that accepts one.
     /// Cancelling it yourself does not end the term.
+    ///
+    /// Simba cannot see who reads the token. So a scheduled run that has taken one counts as interrupted if
+    /// its term ends before it returns.
     #[must_use]
     pub fn cancelled(&self) -> CancellationToken {
+        if let Some(scope) = &self.scope {
+            scope.hand_out_token();
+        }
+
         let end = self.shared.terms.wait(&self.core);
         if let Some(end) = end {
             return end.child_token();
@@ -270,61 +299,66 @@ impl Term {
         already_ended
     }
 
-    /// Starts a task that belongs to the term.
-    ///
-    /// When the term ends, the task is dropped at its next await point. The client releases the lease only
-    /// after that, but not later than the deadline. The handle returns `None` if the task was dropped, or if
-    /// the term had ended before the task could start.
-    ///
-    /// Tasks from plain `tokio::spawn` continue after the end of the term. That is the most common mistake in
-    /// leader work.
-    ///
-    /// # Errors
-    /// [`Error::NoRuntime`] outside of a tokio runtime.
-    pub fn spawn<F>(&self, future: F) -> Result<JoinHandle<Option<F::Output>>, Error>
-    where
-        F: Future + Send + 'static,
-        F::Output: Send + 'static,
-    {
-        let runtime = runtime::of_the_caller("Term::spawn")?;
-        let guard = self.enter();
-        let ended = self.cancelled();
-        let client = self.shared.id;
-
-        Ok(runtime.spawn(async move {
-            let guard = guard?;
-            let output = ended.run_until_cancelled_owned(user_code::within(client, future)).await;
-            drop(guard);
-            output
-        }))
+    /// Returns a handle whose checks do not count for the outcome of a run. A binding makes its own checks on
+    /// it.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn unobserved(&self) -> Self {
+        Self::new(self.core.clone(), Arc::clone(&self.shared))
     }
 
-    /// Runs a blocking function as part of the term, on tokio's blocking thread pool.
-    ///
-    /// The function should check [`is_valid`](Self::is_valid) periodically. The client releases the lease
-    /// only after the function has returned, but not later than the deadline. The handle returns `None` if
-    /// the term had ended before the function could start.
-    ///
-    /// If a lock is released while the function still runs, the client reports
-    /// [`Event::WorkOutlivedLock`](crate::Event::WorkOutlivedLock). To keep a lock for work that cannot stop
-    /// early, move its [`LockTerm`](crate::LockTerm) into the function.
-    ///
-    /// # Errors
-    /// [`Error::NoRuntime`] outside of a tokio runtime.
-    pub fn spawn_blocking<T: Send + 'static>(
-        &self,
-        function: impl FnOnce() -> T + Send + 'static,
-    ) -> Result<JoinHandle<Option<T>>, Error> {
-        let runtime = runtime::of_the_caller("Term::spawn_blocking")?;
-        let guard = self.enter();
-        let term = self.clone();
+    /// Resolves when a binding must cancel its async work: at the end of the term, or for graceful work at
+    /// the end of the handover. Work that has stalled gets no grace period.
+    #[doc(hidden)]
+    pub async fn must_abort(&self, is_graceful: bool) {
+        self.unobserved().revoked().await;
+        if is_graceful && self.core.stalled_since().is_none() {
+            self.handover_ended().await;
+        }
+        self.note_end(true);
+    }
 
-        Ok(runtime.spawn_blocking(move || {
-            let guard = guard.filter(|_| term.is_valid())?;
-            let output = user_code::within_sync(term.shared.id, function);
-            drop(guard);
-            Some(output)
-        }))
+    /// The handle that one call of the work gets.
+    pub(crate) fn in_scope(&self, scope: &Arc<Scope>) -> Self {
+        Self { scope: Some(Arc::clone(scope)), ..self.unobserved() }
+    }
+
+    pub(crate) const fn scope(&self) -> Option<&Arc<Scope>> {
+        self.scope.as_ref()
+    }
+
+    /// Records that the work is about to learn of the end.
+    #[inline]
+    pub(crate) fn note_end(&self, has_ended: bool) {
+        if has_ended && let Some(scope) = &self.scope {
+            scope.tell();
+        }
+    }
+
+    /// Whether the deadline is nearer than it ever is while renewals succeed.
+    fn is_renewal_overdue(&self, remaining: Duration) -> bool {
+        let timing = &self.shared.timing;
+        remaining < timing.lease().saturating_sub(timing.renew() * 2).max(timing.renew() / 2)
+    }
+
+    /// Whether this node has given the term up, and still keeps the lease for its work.
+    pub(crate) fn is_kept_for_work(&self) -> bool {
+        let is_handed_over =
+            matches!(self.core.end_reason(), Some(RevokeReason::Stopped | RevokeReason::SteppedDown));
+        is_handed_over && self.shared.terms.is_kept(self.id(), self.shared.clock.now())
+    }
+
+    /// Waits until the lease of this ended term is no longer kept for its work.
+    pub(crate) async fn handover_ended(&self) {
+        if !self.is_kept_for_work() {
+            return;
+        }
+        let Some((given_up, until)) = self.shared.terms.handover(self.id()) else { return };
+
+        // The release may wait for its turn beyond the deadline. The driver may not have recorded that yet.
+        let until = until.or_else(|| lock(&self.shared.engine).session().deadline);
+        let left = until.map_or(Duration::ZERO, |until| until.saturating_since(self.shared.clock.now()));
+        given_up.run_until_cancelled(self.shared.rest(left)).await;
     }
 
     pub(crate) const fn shared(&self) -> &Arc<Shared> {
@@ -339,6 +373,12 @@ impl Term {
     pub(crate) fn enter(&self) -> Option<WorkGuard> {
         let shared = Arc::clone(&self.shared);
         self.shared.terms.enter(&self.core).then(|| WorkGuard { id: self.id(), shared })
+    }
+
+    /// Registers more work with a term that has ended; `None` unless its lease still waits for other work.
+    pub(super) fn join_handover(&self) -> Option<WorkGuard> {
+        let shared = Arc::clone(&self.shared);
+        self.shared.terms.join(self.id()).then(|| WorkGuard { id: self.id(), shared })
     }
 }
 
@@ -372,6 +412,7 @@ impl Future for Revoked {
         }
 
         // No reason is recorded if the engine is gone.
+        term.note_end(true);
         Poll::Ready(term.end_reason().unwrap_or(RevokeReason::Stopped))
     }
 }

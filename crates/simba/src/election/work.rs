@@ -46,7 +46,7 @@ pub enum Interrupt {
     Drop,
     /// If you gave the term up, the work may finish its current step. Simba keeps the lease meanwhile, but
     /// only until the local deadline as it was at that moment, and then drops the work. If the term was lost,
-    /// Simba drops the work at once.
+    /// Simba drops the work at once. Its [subtasks](crate::Term::spawn) have the same grace period.
     Graceful,
     /// Simba never drops the work, not even after a long process pause. The work must check its term before
     /// each step and return when the term has ended. Simba keeps the lease for it until the deadline at most.

@@ -25,7 +25,7 @@ use super::{
 use crate::{
     blocking::block_on,
     client::Simba,
-    election::{Election, ElectionBuilder, Interrupt, OnError, WorkOutput},
+    election::{Election, ElectionBuilder, Interrupt, OnError, Runs, WorkOutput},
     error::Error,
     placement,
 };
@@ -84,8 +84,8 @@ impl Schedule {
     ///
     /// So some work may be done twice, even all of it if the store was unreachable at the end of the run. A
     /// run that returned an error or panicked in a valid term does not run again, except for its
-    /// [`retries`](Self::retries). Work that notices the end of its term and gives up half-way should return
-    /// an error, so that it runs again.
+    /// [`retries`](Self::retries). Work that notices the end of its term
+    /// [runs again](crate::schedule#the-outcome-of-a-run), whatever it returns.
     ///
     /// It has no effect with [`When::after`].
     pub const fn at_least_once(mut self) -> Self {
@@ -422,7 +422,7 @@ impl Schedule {
             started_at: self.client.shared().clock.wall(),
             for_alerts: OnceLock::new(),
             next_run: Mutex::default(),
-            runs: Arc::default(),
+            runs: Arc::new(Runs::new(self.interrupt == Interrupt::Graceful)),
             requests: Requests::new(&self.client, &self.name),
         };
         context.runs.counters.status.get_or_init(|| Arc::<MetricsSource>::downgrade(&context.metrics));

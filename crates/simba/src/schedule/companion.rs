@@ -147,6 +147,8 @@ impl Companion {
             biased;
             () = contender.over.cancelled() => {}
             () = replaced.cancelled() => {}
+            // The election is not over while its work blocks, and the loops would spin without timers.
+            () = contender.shared.engine_gone() => {}
             () = self.accompany(&contender) => {}
             () = follow_ledger(&contender, &when, &journal) => {}
         }

@@ -52,6 +52,19 @@
 //! is lost. It cannot be distinguished from a run that has started.
 //!
 //! [`Tick::token`] is a fencing token. Pass it with every write of the work.
+//!
+//! # The outcome of a run
+//!
+//! Work that is told to stop often returns early without an error. So a run that returns `Ok` still counts as
+//! interrupted, and [`at_least_once`](Schedule::at_least_once) repeats it, in these cases:
+//!
+//! * It has learned from [`Tick::term`] or [`Tick::lock`] that the term has ended: from `is_valid`, `sleep`,
+//!   `revoked` or any other method.
+//! * Its last `ensure_valid` has failed because renewals were overdue.
+//! * Simba has dropped or refused one of its [subtasks](Tick::spawn) before it returned.
+//!
+//! Graceful work that finishes without any of that succeeds, although its term has ended. A run that was
+//! cancelled or has reached its time limit keeps that outcome, whatever it returns.
 
 #[doc(hidden)]
 pub mod alerts;
@@ -62,6 +75,7 @@ mod handover;
 mod local;
 mod metrics_source;
 mod operator;
+mod outcome;
 mod plan;
 mod poller;
 mod progress;
@@ -90,6 +104,7 @@ pub use operator::{
     preview::{DefinitionChange, Preview},
     trigger::{NotStarted, Trigger, TriggerError, TriggeredRun},
 };
+pub use outcome::StopReason;
 pub use set::{ScheduleEach, ScheduleSet, SetEntry};
 pub use simba_core::schedule::{
     Calendar, History, LastRun, Missed, Moved, OwedTime, Pause, RecordedPlan, Run, RunEnd, RunOutcome,
@@ -97,4 +112,4 @@ pub use simba_core::schedule::{
 };
 pub use simba_schedule::{ScheduleError, ScheduleOptions, When};
 pub use stored::{patterns::is_note, warnings::Warning};
-pub use tick::{StopReason, Tick};
+pub use tick::Tick;

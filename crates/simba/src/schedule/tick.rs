@@ -6,49 +6,26 @@ use simba_core::{
     schedule::{Run, RunEnd, RunOutcome},
 };
 use std::{
-    sync::{Arc, Mutex, OnceLock},
+    sync::{Arc, Mutex, OnceLock, Weak},
     time::{Duration, SystemTime, UNIX_EPOCH},
 };
-use tokio_util::sync::CancellationToken;
+use tokio::{sync::watch, task::JoinHandle};
+use tokio_util::sync::{CancellationToken, DropGuard};
 
-use super::stored::{
-    history,
-    journal::{Change, Journal},
+use super::{
+    outcome::{self, Ending, Standing, Stop, StopReason},
+    stored::{
+        history,
+        journal::{Change, Journal},
+    },
 };
-use crate::{election::Term, wait::lock};
-
-/// Why a run must stop although its term may be valid; see [`Tick::stopped`].
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[non_exhaustive]
-pub enum StopReason {
-    /// It has reached its [time limit](super::Schedule::timeout).
-    TimedOut,
-    /// An operator has [cancelled](crate::Inspector::cancel_run) it.
-    Cancelled,
-    /// Its [lock](super::Schedule::lock) was lost, so another job may hold that already.
-    LockLost,
-}
-
-impl StopReason {
-    /// The reason's name: `timed_out`, `cancelled` or `lock_lost`.
-    #[must_use]
-    pub const fn as_str(self) -> &'static str {
-        match self {
-            Self::TimedOut => "timed_out",
-            Self::Cancelled => "cancelled",
-            Self::LockLost => "lock_lost",
-        }
-    }
-
-    /// The error of a run that was stopped for this reason.
-    pub(super) const fn error(self) -> &'static str {
-        match self {
-            Self::TimedOut => "ran longer than its time limit",
-            Self::Cancelled => "was cancelled",
-            Self::LockLost => "lost its lock",
-        }
-    }
-}
+use crate::{
+    election::{AttemptLink, Interrupt, Scope, Subtask, Term},
+    error::Error,
+    lock::LockTerm,
+    runtime,
+    wait::lock,
+};
 
 /// The argument passed to a scheduled run: its term and its scheduled time.
 #[derive(Clone, Debug)]
@@ -60,6 +37,8 @@ pub struct Tick {
     pub(crate) retry: u32,
     pub(super) time_limit: Option<Instant>,
     pub(super) lock: Option<Term>,
+    /// A subtask keeps the lock, even if the attempt is dropped.
+    pub(super) held_lock: Weak<LockTerm>,
     details: Arc<Details>,
 }
 
@@ -72,8 +51,12 @@ struct Details {
     notes: Mutex<Vec<String>>,
     /// The attempt's entry in the history, while it is in progress.
     entry: Mutex<Option<(Arc<Journal>, Run)>>,
-    stop_reason: OnceLock<StopReason>,
+    stop: OnceLock<Stop>,
     stopped: CancellationToken,
+    /// Cancelled by [`Tick::interrupt`].
+    interrupted: CancellationToken,
+    /// Each subtask has a receiver.
+    subtasks: watch::Sender<()>,
 }
 
 impl Tick {
@@ -86,6 +69,7 @@ impl Tick {
             retry: 0,
             time_limit: None,
             lock: None,
+            held_lock: Weak::new(),
             details: Arc::default(),
         }
     }
@@ -95,46 +79,149 @@ impl Tick {
         *lock(&self.details.entry) = Some((Arc::clone(journal), run.clone()));
     }
 
+    /// Gives the work terms that record what it learns. Drop the guard when the attempt is over.
+    pub(super) fn observe(&mut self, interrupt: Interrupt) -> (Arc<Scope>, DropGuard) {
+        let over = CancellationToken::new();
+        let link = AttemptLink {
+            client: self.term.shared().id,
+            name: self.term.name().clone(),
+            token: self.term.token(),
+            stopped: self.details.stopped.clone(),
+            over: over.clone(),
+            cancels_itself: CancellationToken::new(),
+        };
+
+        let scope = Scope::new(interrupt, Some(Arc::new(link)), over.child_token());
+        self.term = self.term.in_scope(&scope);
+        self.lock = self.lock.as_ref().map(|lock| lock.in_scope(&scope));
+        (scope, over.drop_guard())
+    }
+
     /// Asks the work to stop. The first reason counts.
     pub(super) fn stop(&self, reason: StopReason) {
-        self.details.stop_reason.get_or_init(|| reason);
+        self.details.stop.get_or_init(|| Stop { reason, standing: self.standing() });
         self.details.stopped.cancel();
     }
 
-    /// How the run ended that had this tick.
-    pub(super) fn end(&self, failed: bool) -> RunEnd {
-        match self.details.exit_code.get() {
-            Some(code) if failed && *code != 0 => RunEnd::of_code(*code),
-            Some(_) | None => RunEnd::of_result(failed),
+    fn has_term_ended(&self) -> bool {
+        [&self.term].into_iter().chain(&self.lock).any(|term| !term.unobserved().is_valid())
+    }
+
+    fn standing(&self) -> Standing {
+        if !self.term.unobserved().is_valid() && !self.term.is_kept_for_work() {
+            Standing::Lost
+        } else if self.has_term_ended() || self.details.interrupted.is_cancelled() {
+            Standing::Interrupted
+        } else {
+            Standing::Undisturbed
         }
     }
 
-    /// Completes the history's entry of the run that had this tick.
-    pub(super) fn describe(&self, run: &mut Run, result: &Result<(), String>) {
+    /// Waits until the tasks of [`spawn`](Self::spawn) and [`spawn_blocking`](Self::spawn_blocking) have
+    /// ended.
+    pub(super) async fn subtasks_ended(&self) {
+        self.details.subtasks.closed().await;
+    }
+
+    /// Completes the history's entry of the attempt that had this tick. Returns how it ended, and its error.
+    pub(super) fn conclude(
+        &self,
+        run: &mut Run,
+        result: Result<(), String>,
+        timeout: Option<Duration>,
+    ) -> (RunEnd, Option<String>) {
         *lock(&self.details.entry) = None;
 
-        let is_cut_off = !self.term.is_valid() || self.lock.as_ref().is_some_and(|lock| !lock.is_valid());
-        run.outcome = match self.stop_reason() {
-            _ if result.is_ok() => RunOutcome::Succeeded,
-            Some(StopReason::Cancelled) => RunOutcome::Cancelled,
-            _ if is_cut_off => RunOutcome::Interrupted,
-            Some(StopReason::TimedOut) => RunOutcome::TimedOut,
-            _ if self.details.timed_out.get().is_some() => RunOutcome::TimedOut,
-            _ => RunOutcome::Failed,
-        };
+        // The supervisor may not have noticed the time limit yet.
+        let stop = self.stop_reason().and(self.details.stop.get().copied());
+        let (outcome, error) = outcome::decide(Ending {
+            result,
+            stop,
+            standing: self.standing(),
+            is_cut_short: self.term.scope().is_some_and(|scope| scope.is_cut_short(self.has_term_ended())),
+            reports_timeout: self.details.timed_out.get().is_some(),
+            timeout,
+        });
 
         let notes = lock(&self.details.notes).join("; ");
+        let exit_code = self.details.exit_code.get().copied();
+        run.outcome = outcome;
         run.note = (!notes.is_empty()).then(|| history::head(&notes));
-        run.exit_code = self.details.exit_code.get().copied().filter(|_| run.outcome == RunOutcome::Failed);
-        run.error = result.as_ref().err().map(|error| history::head(error));
+        run.exit_code = exit_code.filter(|_| outcome == RunOutcome::Failed);
+        run.error = error.as_deref().map(history::head);
         run.stderr = self.details.stderr.get().filter(|text| !text.is_empty()).cloned();
+
+        let end = match exit_code {
+            Some(code) if error.is_some() && code != 0 => RunEnd::of_code(code),
+            Some(_) | None => RunEnd::of_result(error.is_some()),
+        };
+        (end, error)
+    }
+
+    /// Starts a task that belongs to this attempt. Await its handle if you need its work done.
+    ///
+    /// Simba drops the task when the work returns or must [stop](Self::stopped). So it never runs beside a
+    /// retry, or without the job's [lock](super::Schedule::lock). It is also dropped when the lease is lost.
+    /// In a handover it continues as long as the work does, until the deadline at most.
+    ///
+    /// The handle returns `None` if Simba has dropped or refused the task. Unless the work had returned by
+    /// then, the run is no success.
+    ///
+    /// ```
+    /// use simba::schedule::Tick;
+    ///
+    /// async fn export(tick: Tick) -> Result<(), Box<dyn std::error::Error + Send + Sync>> {
+    ///     let orders = tick.spawn(async { /* export the orders */ })?;
+    ///     let customers = tick.spawn_blocking(|| { /* export the customers */ })?;
+    ///     orders.await?.ok_or("interrupted")?;
+    ///     customers.await?.ok_or("interrupted")?;
+    ///     Ok(())
+    /// }
+    /// ```
+    ///
+    /// # Errors
+    /// [`Error::NoRuntime`] outside of a tokio runtime.
+    pub fn spawn<F>(&self, future: F) -> Result<JoinHandle<Option<F::Output>>, Error>
+    where
+        F: Future + Send + 'static,
+        F::Output: Send + 'static,
+    {
+        let runtime = runtime::of_the_caller("Tick::spawn")?;
+        Ok(self.subtask().spawn(&runtime, future))
+    }
+
+    /// Runs a blocking function as part of this attempt, on tokio's blocking thread pool.
+    ///
+    /// Simba cannot interrupt it, so it is treated as [blocking work](super::Schedule::run_blocking) is:
+    /// check [`term`](Self::term) and [`stop_reason`](Self::stop_reason) before each step. The attempt lasts,
+    /// and keeps the job's lock, until the function has returned.
+    ///
+    /// The handle returns `None` if the run had to stop before the function could start, as for
+    /// [`spawn`](Self::spawn).
+    ///
+    /// # Errors
+    /// [`Error::NoRuntime`] outside of a tokio runtime.
+    pub fn spawn_blocking<T: Send + 'static>(
+        &self,
+        function: impl FnOnce() -> T + Send + 'static,
+    ) -> Result<JoinHandle<Option<T>>, Error> {
+        let runtime = runtime::of_the_caller("Tick::spawn_blocking")?;
+        Ok(self.subtask().spawn_blocking(&runtime, function))
+    }
+
+    fn subtask(&self) -> Subtask {
+        Subtask::new(
+            &self.term,
+            Some(Box::new((self.held_lock.upgrade(), self.details.subtasks.subscribe()))),
+        )
     }
 
     /// Waits until this run must stop. It does not resolve at the end of the [term](Self::term).
     ///
     /// Simba then drops async work, unless it is [cooperative](crate::Interrupt::Cooperative). Cooperative
-    /// and blocking work must return an error. If it has not returned after a lease duration, the node steps
-    /// down. Tasks from [`Term::spawn`] belong to the term, so they continue.
+    /// and blocking work must return. If it has not returned after a lease duration, the node steps
+    /// down. Tasks from [`spawn`](Self::spawn) are dropped. Those from [`Term::spawn`] belong to the term, so
+    /// they continue.
     ///
     /// # Cancel safety
     /// You may drop the future at any time.
@@ -154,7 +241,7 @@ impl Tick {
         if self.time_left() == Some(Duration::ZERO) {
             self.stop(StopReason::TimedOut);
         }
-        self.details.stop_reason.get().copied()
+        self.details.stop.get().map(|stop| stop.reason)
     }
 
     /// Returns the time until the [time limit](super::Schedule::timeout), or `None` without one.
@@ -252,5 +339,61 @@ impl Tick {
     #[must_use]
     pub const fn missed(&self) -> u32 {
         self.missed
+    }
+}
+
+/// For bindings, whose work is [cooperative](Interrupt::Cooperative).
+#[doc(hidden)]
+impl Tick {
+    /// Returns a tick whose checks do not count for the outcome, for the binding's own use.
+    #[must_use]
+    pub fn unobserved(&self) -> Self {
+        Self { term: self.term.unobserved(), lock: self.lock.as_ref().map(Term::unobserved), ..self.clone() }
+    }
+
+    /// Asks the work to stop as in a handover, but keeps the term. If the work notices that or fails, the run
+    /// is interrupted, and the node steps down.
+    pub fn interrupt(&self) {
+        self.details.interrupted.cancel();
+    }
+
+    #[must_use]
+    pub fn is_interrupted(&self) -> bool {
+        let is_interrupted = self.details.interrupted.is_cancelled();
+        self.term.note_end(is_interrupted);
+        is_interrupted
+    }
+
+    pub async fn interrupted(&self) {
+        self.details.interrupted.cancelled().await;
+        self.term.note_end(true);
+    }
+
+    /// Resolves when the binding must cancel its async work.
+    pub async fn must_abort(&self, is_graceful: bool) {
+        let interrupted = async {
+            self.details.interrupted.cancelled().await;
+            if is_graceful {
+                let left = self.term.unobserved().remaining();
+                // A handover has its own deadline.
+                if left.is_zero() {
+                    std::future::pending::<()>().await;
+                }
+                self.term.shared().rest(left).await;
+            }
+        };
+
+        tokio::select! {
+            biased;
+            _ = self.stopped() => {}
+            () = self.term.must_abort(is_graceful) => {}
+            () = interrupted => {}
+        }
+        self.term.note_end(true);
+    }
+
+    /// Runs a call that the work makes, so that the call does not wait for this run.
+    pub fn within<F: Future>(&self, call: F) -> impl Future<Output = F::Output> + use<F> {
+        AttemptLink::within(self.term.scope().and_then(|scope| scope.attempt.clone()), call)
     }
 }

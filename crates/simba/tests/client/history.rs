@@ -3,10 +3,12 @@
 mod account;
 mod alerts;
 mod changes;
+mod cut_short;
 mod outcomes;
 mod reloads;
 mod sets;
 mod stopping;
+mod subtasks;
 mod turns;
 
 use crate::{schedules::ORIGIN, support::*};

@@ -1,8 +1,14 @@
 //! A subscriber that only keeps the text of each span and event.
 
+use std::cell::Cell;
 use std::fmt::{Debug, Write};
 use std::sync::{Arc, Mutex};
 use tracing::{Event, Metadata, Subscriber, field, span};
+
+thread_local! {
+    /// How many spans this thread has entered.
+    static DEPTH: Cell<u32> = const { Cell::new(0) };
+}
 
 #[derive(Clone, Default)]
 pub(crate) struct Capture(pub(crate) Arc<Mutex<Vec<String>>>);
@@ -22,10 +28,17 @@ impl Subscriber for Capture {
     fn event(&self, event: &Event<'_>) {
         let mut text = event.metadata().level().to_string();
         event.record(&mut Fields(&mut text));
+        if DEPTH.get() > 0 {
+            text.push_str(" (in a span)");
+        }
         self.0.lock().unwrap().push(text);
     }
-    fn enter(&self, _: &span::Id) {}
-    fn exit(&self, _: &span::Id) {}
+    fn enter(&self, _: &span::Id) {
+        DEPTH.set(DEPTH.get() + 1);
+    }
+    fn exit(&self, _: &span::Id) {
+        DEPTH.set(DEPTH.get() - 1);
+    }
 }
 
 struct Fields<'a>(&'a mut String);

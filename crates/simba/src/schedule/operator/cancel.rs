@@ -13,6 +13,7 @@ use simba_core::schedule::{Run, RunOutcome};
 use crate::{
     client::{Inspector, READS_CANCELS, or_none},
     driver::Shared,
+    election::AttemptLink,
     error::Error,
     schedule::stored::{history, journal::Journal},
 };
@@ -93,6 +94,8 @@ impl Inspector {
     /// Returns the run's entry in the history. It has another outcome than [`RunOutcome::Cancelled`] if the
     /// run ended first. An inspector without a client needs the caller's tokio runtime.
     ///
+    /// If the run itself calls this, it returns as soon as the run is told to stop.
+    ///
     /// # Errors
     /// See [`CancelError`].
     ///
@@ -120,7 +123,7 @@ impl Inspector {
             shared.rest(HISTORY_LAG).await;
             running = self.cancellable_run(name).await?;
         }
-        let Some(run) = running else { return Err(CancelError::NotRunning(schedule)) };
+        let Some(mut run) = running else { return Err(CancelError::NotRunning(schedule)) };
 
         let request = Cancellation {
             token: run.token,
@@ -131,6 +134,24 @@ impl Inspector {
             manual: run.manual,
         };
         self.update_record(CANCEL, &schedule, None, |_| serde_json::to_string(&request).ok()).await?;
+
+        if let Some(caller) = AttemptLink::of_caller()
+            && caller.name == schedule
+            && caller.token == run.token
+        {
+            caller.cancels_itself.cancel();
+            // A subtask may be the caller, and the attempt may end first.
+            tokio::select! {
+                biased;
+                () = caller.stopped.cancelled() => {}
+                () = caller.over.cancelled() => {}
+                () = shared.rest(limit) => return Err(CancelError::StillRunning { schedule, waited: limit }),
+            }
+            if caller.stopped.is_cancelled() {
+                run.outcome = RunOutcome::Cancelled;
+                return Ok(run);
+            }
+        }
 
         let last_attempt = async || -> Result<Option<Run>, Error> {
             let runs = self.existing(name).await?.history.runs;

@@ -8,6 +8,7 @@ use simba_core::schedule::{RunEnd, Waiting};
 use super::listing::ScheduleRecord;
 use crate::{
     client::{Inspector, READS_CANCELS, Simba},
+    election::AttemptLink,
     error::Error,
     lock::LockError,
     schedule::stored::{
@@ -18,6 +19,10 @@ use crate::{
 
 /// How often the sender reads its request: prompt for a person, and few calls for the store.
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
+
+/// How long a request from inside a run of the same schedule waits for the end of that run. A subtask that
+/// the run starts as its last act does not hold it up.
+const OWN_RUN_PATIENCE: Duration = Duration::from_secs(1);
 
 /// So many polls pass between two checks whether the leader is still there.
 const POLLS_PER_LEADER_CHECK: u32 = 10;
@@ -113,6 +118,9 @@ impl Trigger {
     ///
     /// Two requests at the same time are served by one run, which starts after both.
     ///
+    /// A run cannot wait for another run of its own schedule. So if it or one of its subtasks calls this, and
+    /// it does not end within a second, the call fails without a request.
+    ///
     /// # Errors
     /// [`TriggerError::NotStarted`]: nothing ran for this request. [`TriggerError::Lost`]: the leader has
     /// started it, or was about to, and is gone. [`TriggerError::LeaderTooOld`] for a [past time](Self::at).
@@ -121,6 +129,7 @@ impl Trigger {
     /// If you drop the future, the leader may still run the request within two minutes. Call
     /// [`withdraw`](Self::withdraw) to prevent that.
     pub async fn start(&self, limit: Duration) -> Result<TriggeredRun, TriggerError> {
+        self.refuse_own_run(limit).await?;
         if let Some(backfill) = self.backfill {
             return self.start_backfill(backfill, limit).await;
         }
@@ -189,6 +198,19 @@ impl Trigger {
         };
         self.register.change(self.patience(), withdrawn).await?;
         Ok(was_waiting)
+    }
+
+    async fn refuse_own_run(&self, limit: Duration) -> Result<(), TriggerError> {
+        let shared = self.client.shared();
+        let Some(caller) = AttemptLink::of_caller_in(shared.id, &self.schedule) else { return Ok(()) };
+
+        let waited = limit.min(OWN_RUN_PATIENCE);
+        if caller.over.run_until_cancelled(shared.rest(waited)).await.is_none() {
+            return Ok(());
+        }
+
+        let reason = NotStarted { is_running: true, is_own_run: true, ..self.reason(waited).await? };
+        Err(TriggerError::NotStarted(Box::new(reason)))
     }
 
     fn backfills(&self) -> Backfills {
@@ -359,6 +381,7 @@ impl Trigger {
             waited,
             leader: leader.map(|(_, owner)| owner),
             is_running,
+            is_own_run: false,
             is_schedule: records.is_some(),
             waiting,
         })
@@ -446,6 +469,8 @@ pub struct NotStarted {
     pub leader: Option<Owner>,
     /// Whether an earlier run is still in progress there.
     pub is_running: bool,
+    /// Whether that run has made the request itself.
+    pub is_own_run: bool,
     /// Whether the store knows a schedule of this name.
     pub is_schedule: bool,
     /// What the leader waits for before it can start a run.
@@ -454,7 +479,14 @@ pub struct NotStarted {
 
 impl fmt::Display for NotStarted {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Self { schedule, waited, leader, is_running, is_schedule, waiting } = self;
+        let Self { schedule, waited, leader, is_running, is_own_run, is_schedule, waiting } = self;
+        if *is_own_run {
+            return write!(
+                f,
+                "a run of \"{schedule}\" cannot trigger its own job, because the new run would wait for it, so nothing ran; \
+                 repeat the work in a loop, or trigger the job from outside the run"
+            );
+        }
         if let Some(waiting) = waiting {
             return write!(f, "\"{schedule}\" is {waiting}, so nothing ran; wait longer than {waited:?}");
         }

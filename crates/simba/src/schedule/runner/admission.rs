@@ -14,7 +14,7 @@ use super::{
     pace::{LOOK_INTERVAL, Pace},
 };
 use crate::{
-    election::{Flow, RunGuard, Term},
+    election::{Flow, RunGuard},
     job_status::{between, usual_duration},
     lock::{LockError, LockTerm},
     schedule::{queue::QueueStage, stored::journal::Change},
@@ -44,7 +44,7 @@ pub(super) enum Purpose {
 pub(super) struct Turn<'a> {
     lead: &'a Lead<'a>,
     time: PlannedInstant,
-    lock: Option<LockTerm>,
+    lock: Option<Arc<LockTerm>>,
     /// `None` if nothing restricts the schedule.
     waited: Option<Duration>,
     /// How many scheduled times have collapsed into this run during the wait.
@@ -56,8 +56,8 @@ impl Turn<'_> {
         self.waited.is_some()
     }
 
-    pub(super) fn lock(&self) -> Option<&Term> {
-        self.lock.as_deref()
+    pub(super) const fn lock(&self) -> Option<&Arc<LockTerm>> {
+        self.lock.as_ref()
     }
 
     /// What the history says about the wait.
@@ -194,7 +194,7 @@ impl Lead<'_> {
         turn.lock = tokio::select! {
             biased;
             () = self.plan.replaced.cancelled(), if !is_retry => return Err(Over(Flow::Again)),
-            lock = Box::pin(self.take_place_and_lock(time, reported_time)) => lock?,
+            lock = Box::pin(self.take_place_and_lock(time, reported_time)) => lock?.map(Arc::new),
             unwanted = Box::pin(self.show_wait(time, purpose, reported_time)) => return unwanted.map(|()| None),
         };
 

@@ -13,13 +13,14 @@ use super::{
 use crate::{
     counters::{Outcome, Timer},
     driver::Event,
-    election::Interrupt,
+    election::{AttemptLink, Interrupt, Leftovers, Scope},
     job_status::{Facts, SHORTEST_HANG, between, later},
     schedule::{
         operator::cancel,
+        outcome::StopReason,
         queue::QueueStage,
         stored::journal::{Change, OpenRun},
-        tick::{StopReason, Tick},
+        tick::Tick,
         work::OnOutcome,
     },
     wait::lock,
@@ -75,9 +76,10 @@ impl Lead<'_> {
         let missed = missed + turn.collapsed;
 
         let mut retry = 0;
+        let mut leftovers = Leftovers::default();
         let (end, returned_at) = loop {
             let tick = self.tick(&first_attempt, &turn, missed, retry);
-            let end = self.attempt(&mut entry, &first_attempt, &tick).await;
+            let (end, scope) = self.attempt(&mut entry, &first_attempt, tick).await;
             let returned_at = self.now();
             // Other jobs may run during the delay.
             drop(turn);
@@ -87,6 +89,13 @@ impl Lead<'_> {
                 None => break (end, returned_at),
             }
             retry += 1;
+
+            leftovers.add(scope);
+            let count = leftovers.count();
+            if count > 0 {
+                let name = self.term.name().clone();
+                self.publish(Event::SubtasksOutlivedWork { name, token: self.term.token(), count });
+            }
 
             // The history tells the attempts of a term apart by their starts.
             let earliest = entry.run.started.and_then(|started| later(started, Duration::from_millis(1)));
@@ -123,7 +132,8 @@ impl Lead<'_> {
         tick.manual = run.manual;
         tick.retry = retry;
         tick.time_limit = self.options.timeout.map(|limit| self.shared.clock.now().saturating_add(limit));
-        tick.lock = turn.lock().cloned();
+        tick.lock = turn.lock().map(|lock| lock.term().clone());
+        tick.held_lock = turn.lock().map(Arc::downgrade).unwrap_or_default();
 
         if let Some(note) = turn.note() {
             tick.add_note(&note);
@@ -131,40 +141,62 @@ impl Lead<'_> {
         tick
     }
 
-    async fn attempt(&self, entry: &mut OpenRun<'_>, first_attempt: &Run, tick: &Tick) -> RunEnd {
+    /// Returns how the attempt ended, and its scope.
+    async fn attempt(
+        &self,
+        entry: &mut OpenRun<'_>,
+        first_attempt: &Run,
+        mut tick: Tick,
+    ) -> (RunEnd, Arc<Scope>) {
         let name = self.term.name().clone();
         let token = self.term.token();
         let planned = entry.run.scheduled;
         self.publish(Event::RunStarted { name: name.clone(), token, planned, missed: tick.missed });
 
+        let (scope, _over) = tick.observe(self.context.interrupt);
         let supervisor = Supervisor {
             context: Arc::clone(self.context),
-            tick: tick.clone(),
+            tick: tick.unobserved(),
+            link: scope.attempt.clone(),
             first_attempt: first_attempt.clone(),
         };
         tick.attach(self.journal, &entry.run);
         let supervision = supervisor.start();
-        let result = self.progress.run(self.term, self.work(tick, &entry.run)).await;
+
+        let work = async {
+            let result = AttemptLink::within(scope.attempt.clone(), self.work(&tick)).await;
+            scope.returned.cancel();
+            tick.subtasks_ended().await;
+            result
+        };
+        let result = self.progress.run(self.term, self.reporting_hang(&entry.run, work)).await;
         drop(supervision);
 
-        tick.describe(&mut entry.run, &result);
+        let (end, error) = tick.conclude(&mut entry.run, result, self.options.timeout);
         entry.stop_clock();
-        let end = tick.end(result.is_err());
 
         let prefix = if entry.run.outcome == RunOutcome::Interrupted { "interrupted: " } else { "" };
-        let error = result.err().map(|why| format!("{prefix}{why}").into());
+        let error = error.map(|why| format!("{prefix}{why}").into());
         self.publish(Event::RunFinished { name, token, planned, error });
-        end
+        (end, scope)
     }
 
     /// Calls the user's work, and drops it if it must stop and may be dropped.
-    async fn work(&self, tick: &Tick, run: &Run) -> Result<(), String> {
+    async fn work(&self, tick: &Tick) -> Result<(), String> {
         // The lock may have been lost during the claim.
-        if tick.lock().is_some_and(|lock| !lock.is_valid()) {
+        if tick.lock().is_some_and(|lock| !lock.unobserved().is_valid()) {
             return Err(StopReason::LockLost.error().to_owned());
         }
 
         let may_drop = self.context.interrupt != Interrupt::Cooperative;
+        tokio::select! {
+            biased;
+            reason = tick.stopped(), if may_drop => Err(reason.error().to_owned()),
+            result = self.plan.work.run(tick.clone()) => result,
+        }
+    }
+
+    async fn reporting_hang<T>(&self, run: &Run, work: impl Future<Output = T>) -> T {
         let report_hang = async {
             // The work notices the end of the term by itself.
             drop(self.report_hang(run).await);
@@ -172,14 +204,8 @@ impl Lead<'_> {
         };
         tokio::select! {
             biased;
-            reason = tick.stopped(), if may_drop => return Err(reason.error().to_owned()),
-            result = self.plan.work.run(tick.clone()) => result?,
-            () = report_hang, if self.has_listener() => {}
-        }
-
-        match tick.stop_reason() {
-            Some(reason @ StopReason::TimedOut) => Err(reason.error().to_owned()),
-            _ => Ok(()),
+            result = work => result,
+            never = report_hang, if self.has_listener() => never,
         }
     }
 

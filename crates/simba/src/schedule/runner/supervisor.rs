@@ -10,11 +10,8 @@ use tokio_util::sync::{CancellationToken, DropGuard};
 
 use crate::{
     driver::Event,
-    schedule::{
-        operator::cancel,
-        plan::Context,
-        tick::{StopReason, Tick},
-    },
+    election::AttemptLink,
+    schedule::{operator::cancel, outcome::StopReason, plan::Context, tick::Tick},
 };
 
 /// The longest timer for a time limit. The driver keeps a timer until it fires, so a frequent job with a
@@ -23,7 +20,9 @@ const LONGEST_TIMER: Duration = Duration::from_secs(10);
 
 pub(super) struct Supervisor {
     pub(super) context: Arc<Context>,
+    /// Its checks do not count for the outcome.
     pub(super) tick: Tick,
+    pub(super) link: Option<Arc<AttemptLink>>,
     pub(super) first_attempt: Run,
 }
 
@@ -65,7 +64,7 @@ impl Supervisor {
         let reason = tokio::select! {
             biased;
             () = self.time_limit() => StopReason::TimedOut,
-            note = cancel::requested(shared, &self.context.journal, &self.first_attempt) => {
+            note = self.cancelled() => {
                 self.tick.add_note(&note);
                 StopReason::Cancelled
             }
@@ -85,6 +84,26 @@ impl Supervisor {
 
         let ignored = if reason == StopReason::TimedOut { "time limit" } else { "cancellation" };
         format!("the run ignores its {ignored}, and has not stopped within {}", Roughly(patience))
+    }
+
+    /// Waits for a request to cancel the run, and returns the note for the history.
+    async fn cancelled(&self) -> String {
+        let journal = &self.context.journal;
+        let by_itself = async {
+            if let Some(link) = &self.link {
+                link.cancels_itself.cancelled().await;
+                if let Ok(Some(note)) = cancel::read(journal, &self.first_attempt).await {
+                    return note;
+                }
+            }
+            pending().await
+        };
+
+        tokio::select! {
+            biased;
+            note = by_itself => note,
+            note = cancel::requested(self.tick.term().shared(), journal, &self.first_attempt) => note,
+        }
     }
 
     async fn time_limit(&self) {

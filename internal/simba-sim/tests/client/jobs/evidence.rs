@@ -126,6 +126,7 @@ pub(crate) enum Cause {
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Outcome {
+    /// It did all its steps, and returned no error.
     Succeeded,
     Failed,
     TimedOut,

@@ -6,6 +6,7 @@
 //! | `progress` | leaders, retries, restarts, manual runs and fixed delays come when they should |
 //! | `unasked` | a settled time stays settled, and pauses, cancellations and limits on restarts hold |
 //! | `limits` | runs keep to their locks, slots, `max_running` and time limits |
+//! | `outcomes` | a run that has succeeded did all its steps |
 //! | `views` | the state and the history tell the truth |
 //! | `account` | so do the list of owed times, `mark-done` and the plan of an edit |
 //! | `alerts` | each route hears of each spell of trouble |
@@ -22,6 +23,7 @@ mod expectation;
 mod limits;
 mod noise;
 mod obstacles;
+mod outcomes;
 mod progress;
 mod spans;
 mod timeline;
@@ -83,6 +85,7 @@ const RULES: &[Rule] = rules![
     limits::max_running_holds,
     limits::a_retry_keeps_its_position,
     limits::time_limits_hold,
+    outcomes::successes_did_all_steps,
     views::every_time_is_accounted_for,
     views::given_up_times_are_trouble,
     views::a_success_ends_trouble,

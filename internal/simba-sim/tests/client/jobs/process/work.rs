@@ -1,21 +1,42 @@
-//! The work of a job. It takes a random time, may fail, and records what it did.
+//! The work of a job. It takes several steps in a random time, may fail, and records what it did.
+//!
+//! What it reads only for the evidence, it reads from an unobserved term, so that Simba does not count it.
 
 use std::{future::pending, sync::Arc};
 
 use simba::{
-    Interrupt,
+    Interrupt, RevokeReason,
     schedule::{StopReason, Tick},
 };
-use tokio::time::sleep;
+use tokio::time::{Instant, sleep_until};
 
 use super::Place;
 use crate::{
     jobs::{
-        definition::Definition,
+        definition::{Definition, side_stream},
         evidence::{Attempt, Cause, Outcome},
     },
     site::ms,
 };
+
+/// Where a step runs.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Step {
+    Inline,
+    TickTask,
+    TermTask,
+}
+
+/// How the code of one attempt is written.
+#[derive(Clone, Copy)]
+struct Style {
+    steps: u64,
+    step: Step,
+    /// Before each step.
+    checks_term: bool,
+    /// It returns no error if it stops early.
+    hides_stop: bool,
+}
 
 /// Records the end of an attempt, also if Simba drops the work.
 struct Running<'a> {
@@ -29,7 +50,7 @@ struct Running<'a> {
 impl Drop for Running<'_> {
     fn drop(&mut self) {
         let Place { scene, node, .. } = self.place;
-        let is_valid = self.tick.term().is_valid();
+        let is_valid = self.tick.term().unobserved().is_valid();
         let is_timed_out =
             self.tick.stop_reason() == Some(StopReason::TimedOut) && is_valid && !self.place.is_dead();
 
@@ -66,32 +87,99 @@ impl Place {
         if self.is_dead() {
             return Err("crashed");
         }
-        if tick.term().is_valid() && tick.term().remaining() <= self.stop_margin() {
+
+        let own_term = tick.term().unobserved();
+        if own_term.is_valid() && own_term.remaining() <= self.stop_margin() {
             self.scene.site.state().violate(format!("admission: {} starts only to be stopped", job.name));
         }
 
         let mut running = self.record_start(index, load, &tick);
+        let style = self.draw_style();
         let (duration, fails) = self.draw_run(&job, &tick);
-        let stopped = async {
-            tick.term().revoked().await;
-            if job.interrupt == Interrupt::Graceful && !self.is_dead() {
+
+        let is_graceful = job.interrupt == Interrupt::Graceful;
+        let term_ended = async {
+            own_term.revoked().await;
+            // Such work learns of the end from its steps, if at all.
+            if (is_graceful || style.step == Step::TermTask) && !self.is_dead() {
                 pending::<()>().await;
             }
+            tick.term().revoked().await;
         };
-        tokio::select! {
+        let steps = tokio::select! {
             biased;
-            () = stopped => return Err("lost its lease"),
-            _ = tick.stopped() => return Err("was stopped"),
-            () = sleep(ms(duration)) => {}
+            () = term_ended => Err("lost its lease"),
+            _ = tick.stopped() => Err("was stopped"),
+            steps = self.take_steps(&tick, style, duration) => steps,
+        };
+
+        if let Err(why) = steps {
+            if !style.hides_stop {
+                return Err(why);
+            }
+            self.scene.note("early return", format_args!("job-{index} {why}"));
+            return Ok(());
         }
 
+        if !own_term.is_valid() {
+            self.scene.note("finish in a handover", format_args!("job-{index}"));
+        }
         running.outcome = match fails {
             _ if self.is_dead() => Outcome::Stopped,
             false => Outcome::Succeeded,
-            true if tick.term().is_valid() => Outcome::Failed,
+            true if own_term.is_valid() => Outcome::Failed,
             true => Outcome::Stopped,
         };
         if fails { Err("failed") } else { Ok(()) }
+    }
+
+    /// Fails unless all steps are done.
+    async fn take_steps(&self, tick: &Tick, style: Style, duration: u64) -> Result<(), &'static str> {
+        let start = Instant::now();
+        for number in 1..=style.steps {
+            if style.checks_term && !tick.term().is_valid() {
+                return Err("found its term ended");
+            }
+
+            let end = start + ms(duration * number / style.steps);
+            let subtask = match style.step {
+                Step::Inline => {
+                    sleep_until(end).await;
+                    continue;
+                }
+                Step::TickTask => tick.spawn(self.subtask(tick, end)),
+                Step::TermTask => tick.term().spawn(self.subtask(tick, end)),
+            };
+
+            if subtask.unwrap().await.unwrap().is_none() {
+                self.scene.site.state().count("refused subtask");
+                return Err("lost a subtask");
+            }
+        }
+        Ok(())
+    }
+
+    fn subtask(&self, tick: &Tick, end: Instant) -> impl Future<Output = ()> + use<> {
+        let site = self.scene.site.clone();
+        let term = tick.term().unobserved();
+        site.state().count("subtask");
+
+        self.run(async move {
+            sleep_until(end).await;
+            if !term.is_valid() && term.end_reason().is_none_or(RevokeReason::is_loss) {
+                site.state().violate(format!("subtasks: one of {} takes a step after a loss", term.name()));
+            }
+        })
+    }
+
+    fn draw_style(&self) -> Style {
+        let rng = &mut side_stream(&self.scene.site.state().rng);
+        Style {
+            steps: rng.between(1, 4),
+            step: rng.pick(&[Step::Inline, Step::Inline, Step::TickTask, Step::TermTask]),
+            checks_term: rng.chance(400),
+            hides_stop: rng.chance(600),
+        }
     }
 
     /// Returns the duration of an attempt, and whether it fails.

@@ -1,0 +1,208 @@
+//! Tasks that belong to a term, or to one attempt of a scheduled run.
+//!
+//! A subtask is polled under the rule of its work: never after a loss, and in a handover only while the lease
+//! is kept for that work.
+
+use std::{
+    future::{Future, poll_fn},
+    pin::pin,
+    sync::Arc,
+    task::Poll,
+};
+
+use tokio::{runtime::Handle, task::JoinHandle};
+use tracing::{Instrument, Span};
+
+use super::{
+    scope::{AttemptLink, Counted, Scope},
+    term::{Term, WorkGuard},
+    work::Interrupt,
+};
+use crate::{error::Error, runtime, user_code};
+
+impl Term {
+    /// Starts a task that belongs to the term. In a scheduled run, use
+    /// [`Tick::spawn`](crate::schedule::Tick::spawn) instead.
+    ///
+    /// When the term ends, the task is dropped at its next await point. The client releases the lease only
+    /// after that, but not later than the deadline. The handle returns `None` if the task was dropped, or if
+    /// the term had ended before the task could start.
+    ///
+    /// On the term that [graceful](Interrupt::Graceful) work was called with, the task has the same grace
+    /// period as that work, until the work returns. The task logs in the caller's span.
+    ///
+    /// Tasks from plain `tokio::spawn` continue after the end of the term. That is the most common mistake in
+    /// leader work.
+    ///
+    /// # Errors
+    /// [`Error::NoRuntime`] outside of a tokio runtime.
+    pub fn spawn<F>(&self, future: F) -> Result<JoinHandle<Option<F::Output>>, Error>
+    where
+        F: Future + Send + 'static,
+        F::Output: Send + 'static,
+    {
+        let runtime = runtime::of_the_caller("Term::spawn")?;
+        Ok(Subtask::new(self, None).spawn(&runtime, future))
+    }
+
+    /// Runs a blocking function as part of the term, on tokio's blocking thread pool. In a scheduled run, use
+    /// [`Tick::spawn_blocking`](crate::schedule::Tick::spawn_blocking) instead.
+    ///
+    /// The function should check [`is_valid`](Self::is_valid) periodically. The client releases the lease
+    /// only after the function has returned, but not later than the deadline. The handle returns `None` if
+    /// the term had ended before the function could start. [Graceful](Interrupt::Graceful) work can still
+    /// start one in its grace period.
+    ///
+    /// If a lock is released while the function still runs, the client reports
+    /// [`Event::WorkOutlivedLock`](crate::Event::WorkOutlivedLock). To keep a lock for work that cannot stop
+    /// early, move its [`LockTerm`](crate::LockTerm) into the function.
+    ///
+    /// # Errors
+    /// [`Error::NoRuntime`] outside of a tokio runtime.
+    pub fn spawn_blocking<T: Send + 'static>(
+        &self,
+        function: impl FnOnce() -> T + Send + 'static,
+    ) -> Result<JoinHandle<Option<T>>, Error> {
+        let runtime = runtime::of_the_caller("Term::spawn_blocking")?;
+        Ok(Subtask::new(self, None).spawn_blocking(&runtime, function))
+    }
+}
+
+/// What a subtask of an attempt holds until it ends, so that the attempt and its lock last as long.
+pub(crate) type Tie = Box<dyn Send + Sync>;
+
+/// The fields are dropped in this order, so that the lease goes last.
+pub(crate) struct Subtask {
+    /// Without the scope, because these checks are Simba's own.
+    term: Term,
+    scope: Option<Arc<Scope>>,
+    attempt: Option<Arc<AttemptLink>>,
+    span: Span,
+    /// Whether it may continue in a handover.
+    has_grace: bool,
+    _counted: Option<Counted>,
+    /// `None` if it belongs to the term.
+    tie: Option<Tie>,
+    /// `None` if it was refused.
+    guard: Option<WorkGuard>,
+}
+
+impl Subtask {
+    pub(crate) fn new(term: &Term, tie: Option<Tie>) -> Self {
+        let scope = term.scope().cloned();
+        let has_returned = scope.as_ref().is_some_and(|scope| scope.returned.is_cancelled());
+        let has_grace = match scope.as_ref().map(|scope| scope.interrupt) {
+            Some(Interrupt::Graceful) => true,
+            Some(Interrupt::Cooperative) => tie.is_some(),
+            Some(Interrupt::Drop) | None => false,
+        };
+
+        let guard = if has_returned && tie.is_some() {
+            None
+        } else if has_grace && !has_returned {
+            term.enter().or_else(|| term.join_handover())
+        } else {
+            term.enter()
+        };
+
+        let span = Span::current();
+        Self {
+            term: term.unobserved(),
+            attempt: scope.as_ref().and_then(|scope| scope.attempt.clone()).or_else(AttemptLink::of_caller),
+            span: if span.is_none() { term.span() } else { span },
+            has_grace,
+            _counted: scope.as_ref().map(Counted::new),
+            scope,
+            tie,
+            guard,
+        }
+    }
+
+    pub(crate) fn spawn<F>(self, runtime: &Handle, future: F) -> JoinHandle<Option<F::Output>>
+    where
+        F: Future + Send + 'static,
+        F::Output: Send + 'static,
+    {
+        let span = self.span.clone();
+        let client = self.term.shared().id;
+        let attempt = self.attempt.clone();
+
+        let task = async move {
+            // The future is dropped before `self`, which keeps the lease.
+            let mut future = pin!(future);
+            let mut ended = pin!(self.ended());
+
+            poll_fn(|cx| {
+                if ended.as_mut().poll(cx).is_ready() || !self.may_step() {
+                    self.scope.iter().for_each(|scope| scope.lose_subtask());
+                    return Poll::Ready(None);
+                }
+                future.as_mut().poll(cx).map(Some)
+            })
+            .await
+        };
+        runtime.spawn(user_code::within(client, AttemptLink::within(attempt, task)).instrument(span))
+    }
+
+    pub(crate) fn spawn_blocking<T: Send + 'static>(
+        self,
+        runtime: &Handle,
+        function: impl FnOnce() -> T + Send + 'static,
+    ) -> JoinHandle<Option<T>> {
+        runtime.spawn_blocking(move || {
+            // Moves all of it here, so that it keeps the lease until the function has returned.
+            let subtask = self;
+
+            // An attempt waits for its blocking subtasks, so they start even if its work has returned.
+            let is_late = subtask.tie.is_none() && subtask.has_returned() && !subtask.term.is_valid();
+            if is_late || !subtask.may_step() {
+                subtask.scope.iter().for_each(|scope| scope.tell());
+                return None;
+            }
+
+            let call =
+                || AttemptLink::within_sync(subtask.attempt.clone(), || subtask.span.in_scope(function));
+            Some(user_code::within_sync(subtask.term.shared().id, call))
+        })
+    }
+
+    fn has_returned(&self) -> bool {
+        self.scope.as_ref().is_some_and(|scope| scope.returned.is_cancelled())
+    }
+
+    /// The attempt with which it ends, unless it belongs to the term.
+    fn owner(&self) -> Option<&AttemptLink> {
+        self.tie.as_ref().and(self.attempt.as_deref())
+    }
+
+    /// After a pause of the whole process it may be woken before the engine reports the end of its term.
+    fn may_step(&self) -> bool {
+        let is_stopped = self.owner().is_some_and(|attempt| attempt.stopped.is_cancelled());
+        let has_lease = self.term.is_valid() || (self.has_grace && self.term.is_kept_for_work());
+        self.guard.is_some() && has_lease && !is_stopped
+    }
+
+    /// Resolves when an async subtask must be dropped.
+    async fn ended(&self) {
+        let Some(scope) = &self.scope else {
+            self.term.revoked().await;
+            return;
+        };
+
+        let term_ended = async {
+            self.term.revoked().await;
+            if self.has_grace {
+                scope.returned.run_until_cancelled(self.term.handover_ended()).await;
+            }
+        };
+        match self.owner() {
+            Some(attempt) => tokio::select! {
+                biased;
+                () = scope.returned.cancelled() => {}
+                () = attempt.stopped.cancelled() => {}
+                () = term_ended => {}
+            },
+            None => term_ended.await,
+        }
+    }
+}

@@ -1,0 +1,149 @@
+"""The outcome of a run that is told to stop, and calls that a run makes about its own job."""
+
+import asyncio
+import queue
+import threading
+from contextlib import suppress
+
+import pytest
+from conftest import PATIENCE, until
+
+import simba_lease as simba
+import simba_lease.testing
+from simba_lease import _work
+
+YEARLY = "0 0 1 1 *"
+
+
+@pytest.fixture
+def cluster():
+    with simba.testing.Cluster() as cluster:
+        yield cluster
+
+
+def outcomes(client):
+    """Waits until no run is in progress. Oldest first."""
+    until(lambda: (runs := client.history("job")) and all(run.outcome != "running" for run in runs))
+    return [run.outcome for run in reversed(client.history("job"))]
+
+
+def swallows_lost(tick):
+    with suppress(simba.Lost):
+        tick.term.ensure_valid()
+
+
+@pytest.mark.parametrize("stop", ["shutdown", "unschedule", "replace"])
+@pytest.mark.parametrize(
+    ("last_step", "outcome"),
+    [
+        (lambda tick: tick.term.is_valid, "interrupted"),
+        (lambda tick: tick.term.remaining, "interrupted"),
+        (lambda tick: tick.term.wait(), "interrupted"),
+        (swallows_lost, "interrupted"),
+        (lambda tick: (tick.token, repr(tick)), "succeeded"),
+    ],
+)
+def test_a_run_is_interrupted_only_if_it_learns_that_it_must_stop(cluster, stop, last_step, outcome):
+    client = cluster.client()
+    operator = cluster.client()
+    triggered = threading.Event()
+    stopping = threading.Event()
+
+    @client.schedule("job", cron=YEARLY)
+    def job(tick):
+        triggered.wait(PATIENCE)
+        # The calls do not wait for this run.
+        if stop == "replace":
+            client.schedule("job", cron=YEARLY, replace=True)(print)
+        else:
+            client.begin_shutdown() if stop == "shutdown" else client.unschedule("job")
+            until(lambda: "ended" in repr(tick.term))
+        stopping.set()
+        last_step(tick)
+
+    client.start()
+    client.trigger("job", timeout=PATIENCE)
+    triggered.set()
+    assert stopping.wait(PATIENCE)
+    assert outcomes(operator) == [outcome]
+
+
+@pytest.mark.parametrize(("graceful", "outcome"), [(True, "succeeded"), (False, "interrupted")])
+def test_an_async_run_that_hides_its_cancellation_is_interrupted(cluster, graceful, outcome):
+    client = cluster.client()
+    operator = cluster.client()
+    begun = threading.Event()
+
+    @client.schedule("job", cron=YEARLY, graceful=graceful)
+    async def job(tick):
+        begun.set()
+        with suppress(asyncio.CancelledError):
+            while not graceful or "ended" not in repr(tick.term):
+                await asyncio.sleep(0.01)
+
+    client.start()
+    client.trigger("job", timeout=PATIENCE)
+    assert begun.wait(PATIENCE)
+    client.close()
+    assert outcomes(operator) == [outcome]
+
+
+@pytest.mark.parametrize("moment", ["__init__", "_register_lock"])
+@pytest.mark.parametrize("is_async", [False, True])
+def test_a_replacement_between_the_claim_and_the_call_drops_no_run(cluster, monkeypatch, moment, is_async):
+    client = cluster.client()
+    calls = queue.Queue()
+
+    def blocking(tick):
+        calls.put(tick.term.is_valid)
+
+    async def awaiting(tick):
+        blocking(tick)
+
+    def define():
+        client.schedule("job", cron=YEARLY, replace=True)(awaiting if is_async else blocking)
+
+    def replacing(*arguments):
+        define()
+        original(*arguments)
+
+    original = getattr(_work._Call, moment)
+    monkeypatch.setattr(_work._Call, moment, replacing)
+    define()
+    client.start()
+
+    client.trigger("job", wait=True, timeout=PATIENCE)
+    assert calls.get_nowait() and outcomes(client) == ["succeeded"]
+
+
+def test_a_run_cancels_itself_and_cannot_trigger_itself(cluster):
+    client = cluster.client()
+    seen = queue.Queue()
+
+    @client.schedule("job", cron=YEARLY, retries=1, retry_delay=0)
+    def job(tick):
+        with pytest.raises(simba.Busy, match="cannot trigger its own job"):
+            client.trigger("job", wait=True, timeout=3600)
+        seen.put((client.cancel("job", timeout=3600), tick.term.end_reason))
+
+    client.start()
+    client.trigger("job", timeout=PATIENCE)
+    assert seen.get(timeout=PATIENCE) == (True, "cancelled")
+    assert outcomes(client) == ["cancelled"]
+
+
+def test_a_subtask_does_not_wait_for_its_run(cluster):
+    async def main():
+        client = cluster.async_client()
+        seen = asyncio.Queue()
+
+        @client.schedule("job", cron=YEARLY)
+        async def job(tick):
+            [error] = await asyncio.gather(client.trigger("job", timeout=3600), return_exceptions=True)
+            seen.put_nowait(error)
+
+        async with client:
+            await client.trigger("job", timeout=PATIENCE)
+            assert "cannot trigger its own job" in str(await asyncio.wait_for(seen.get(), PATIENCE))
+
+    asyncio.run(main())
