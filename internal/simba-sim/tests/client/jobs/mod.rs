@@ -19,7 +19,8 @@ const EVENTS: &str = "trigger, backfill, lost run, mark-done, refused mark, plan
     edit after a repair, cancelled run, paused, resume, drain, end of a drain, step-down, stop, \
     hard stop, reload, new options, new expression, forgotten host, disable, pin, retirement, held lock, max_running, crash, \
     loss of the only host, power cut, outage, partition, failing call, lossy network, missing program, freeze, slow reads, clock step, lost write, \
-    eviction, forced release, retry, subtask, refused subtask, early return, finish in a handover, failed mail, alert about a disabled job, failing, overdue, hung, recovered, unreachable, unreadable, store_up, \
+    eviction, forced release, retry, subtask, refused subtask, early return, finish in a handover, \
+    failed mail, alert about a disabled job, failing, overdue, hung, recovered, unreachable, unreadable, store_up, \
     brief outage";
 
 /// Fails if a world has a violation, or if the checker has exempted too many scheduled times.
