@@ -5,162 +5,16 @@
 //! claim.
 
 use alloc::{string::String, vec::Vec};
-use core::{fmt, time::Duration};
 
-use simba_backend::{FencingToken, LeaseName, NodeLabel, PlannedInstant};
+use simba_backend::{FencingToken, NodeLabel, PlannedInstant};
 
 use super::{
     calendar::{Calendar, Span, contains, times_from},
     moved::Moved,
+    recorded_plan::RecordedPlan,
     run::{Run, RunOutcome},
+    waiting::Waiting,
 };
-
-/// The settings with which the last leader ran a schedule.
-#[derive(Clone, Debug, PartialEq, Eq)]
-#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
-#[non_exhaustive]
-pub struct RecordedPlan {
-    /// The cron expression or interval.
-    pub pattern: String,
-    /// Since when leaders have used this schedule.
-    #[cfg_attr(feature = "serde", serde(rename = "since_ms"))]
-    pub since: PlannedInstant,
-    /// When the schedule [was installed](History::installed). `None` is long ago.
-    #[cfg_attr(feature = "serde", serde(rename = "installed_ms"))]
-    pub installed: Option<PlannedInstant>,
-    /// The token of that leader.
-    pub token: FencingToken,
-    /// The longest random delay of a run.
-    #[cfg_attr(feature = "serde", serde(rename = "spread_ms", default, with = "crate::data::millis"))]
-    pub spread: Option<Duration>,
-    /// How long a new leader waits before its first run.
-    #[cfg_attr(feature = "serde", serde(rename = "initial_delay_ms", default, with = "crate::data::millis"))]
-    pub initial_delay: Option<Duration>,
-    /// The longest duration of a run.
-    #[cfg_attr(feature = "serde", serde(rename = "timeout_ms", default, with = "crate::data::millis"))]
-    pub timeout: Option<Duration>,
-    /// How often an interrupted run restarts at most.
-    pub max_restarts: Option<u32>,
-    /// Whether an interrupted run restarts. `None` under a leader before version 0.1.5.
-    #[cfg_attr(feature = "serde", serde(default, skip_serializing_if = "Option::is_none"))]
-    pub restarts: Option<bool>,
-    /// How late a run may start, if the user has set that.
-    #[cfg_attr(
-        feature = "serde",
-        serde(
-            rename = "overdue_after_ms",
-            default,
-            with = "crate::data::millis",
-            skip_serializing_if = "Option::is_none"
-        )
-    )]
-    pub overdue_after: Option<Duration>,
-    /// When that leader's term began, by its own clock.
-    #[cfg_attr(
-        feature = "serde",
-        serde(rename = "elected_ms", default, skip_serializing_if = "Option::is_none")
-    )]
-    pub elected: Option<PlannedInstant>,
-    /// The node of that leader.
-    pub node: Option<NodeLabel>,
-    /// A short hash of the job's definition on that node, if it has given one.
-    pub definition: Option<String>,
-    /// Set when that leader hands the schedule over to a better node.
-    #[cfg_attr(feature = "serde", serde(default, skip_serializing_if = "Option::is_none"))]
-    pub moved: Option<Moved>,
-    /// Set when that leader gives up its term for any reason, if a run waits or is about to be due.
-    #[cfg_attr(feature = "serde", serde(default, skip_serializing_if = "Option::is_none"))]
-    pub handed_over: Option<Moved>,
-    /// The time of that leader's first run under a fixed delay, without the spread. Version 0.1.4 records it
-    /// only after a move.
-    #[cfg_attr(
-        feature = "serde",
-        serde(rename = "first_run_ms", default, skip_serializing_if = "Option::is_none")
-    )]
-    pub first_run: Option<PlannedInstant>,
-    /// The token of the last claim, if that leader or an earlier one has found its run interrupted, and has
-    /// given it up.
-    #[cfg_attr(feature = "serde", serde(default, skip_serializing_if = "Option::is_none"))]
-    pub gave_up: Option<FencingToken>,
-    /// When an operator switched the job off on that leader's node.
-    #[cfg_attr(
-        feature = "serde",
-        serde(rename = "switched_off_ms", default, skip_serializing_if = "Option::is_none")
-    )]
-    switched_off: Option<PlannedInstant>,
-}
-
-impl RecordedPlan {
-    /// A plan without options.
-    #[must_use]
-    pub const fn new(pattern: String, since: PlannedInstant, token: FencingToken) -> Self {
-        Self {
-            pattern,
-            since,
-            installed: None,
-            token,
-            spread: None,
-            initial_delay: None,
-            timeout: None,
-            max_restarts: None,
-            restarts: None,
-            overdue_after: None,
-            elected: None,
-            node: None,
-            definition: None,
-            moved: None,
-            handed_over: None,
-            first_run: None,
-            gave_up: None,
-            switched_off: None,
-        }
-    }
-}
-
-/// A run that is due, but waits for its turn. It has not been claimed.
-#[derive(Clone, Debug, PartialEq, Eq)]
-#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
-#[non_exhaustive]
-pub struct Waiting {
-    /// When the wait began.
-    #[cfg_attr(feature = "serde", serde(rename = "since_ms"))]
-    pub since: PlannedInstant,
-    /// The lock or semaphore that it waits for. `None` if its node runs as many jobs as it may.
-    pub lock: Option<LeaseName>,
-    /// Its scheduled time. `None` for a manual run or a retry, and under a leader of version 0.1.3.
-    #[cfg_attr(
-        feature = "serde",
-        serde(rename = "scheduled_ms", default, skip_serializing_if = "Option::is_none")
-    )]
-    pub scheduled: Option<PlannedInstant>,
-    /// A job with the same lock that goes first, because its run waits for a retry. Nobody holds the lock
-    /// meanwhile.
-    #[cfg_attr(feature = "serde", serde(default, skip_serializing_if = "Option::is_none"))]
-    pub behind: Option<LeaseName>,
-    /// Whether the runs ahead of it make progress.
-    #[cfg_attr(feature = "serde", serde(default, skip_serializing_if = "core::ops::Not::not"))]
-    pub is_moving: bool,
-}
-
-impl Waiting {
-    /// A wait that began at this time.
-    #[must_use]
-    pub const fn new(since: PlannedInstant, lock: Option<LeaseName>) -> Self {
-        Self { since, lock, scheduled: None, behind: None, is_moving: false }
-    }
-}
-
-impl fmt::Display for Waiting {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match (&self.lock, &self.behind) {
-            (Some(lock), Some(job)) => {
-                write!(f, "waiting for the lock \"{lock}\", behind the retry of \"{job}\"")
-            }
-            (Some(lock), None) => write!(f, "waiting for the lock \"{lock}\""),
-            (None, _) => f.write_str("waiting for other jobs of its node (max_running)"),
-        }
-    }
-}
 
 /// The recent runs of a schedule, and a summary of the earlier ones.
 ///

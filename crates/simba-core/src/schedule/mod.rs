@@ -42,8 +42,10 @@ mod history;
 mod last_run;
 mod moved;
 mod pause;
+mod recorded_plan;
 mod retry;
 mod run;
+mod waiting;
 
 use core::{num::NonZeroU32, time::Duration};
 
@@ -52,12 +54,14 @@ use simba_backend::{Claim, Claimed, FencingToken, PlannedInstant, RecordVersion,
 pub use self::{
     account::{Account, OwedTime},
     calendar::{Calendar, Span},
-    history::{History, RecordedPlan, Waiting},
+    history::History,
     last_run::{LastRun, RunEnd},
     moved::Moved,
     pause::Pause,
+    recorded_plan::RecordedPlan,
     retry::Retries,
     run::{Run, RunOutcome},
+    waiting::Waiting,
 };
 use self::{
     calendar::{contains, counterpart, halfway, just_before, previous},
