@@ -5,7 +5,7 @@ use std::{collections::BTreeMap, process::ExitCode};
 use serde_json::{Value, json};
 use simba::{
     PlannedInstant,
-    schedule::{DefinitionChange, Preview, Run, ScheduleRecord},
+    schedule::{DefinitionChange, Difference, Preview, Run, ScheduleRecord},
 };
 
 use super::leases::inspect;
@@ -52,6 +52,11 @@ pub(crate) fn plan(settings: &Settings, args: &CronArgs, format: Format) -> Resu
     Ok(ExitCode::SUCCESS)
 }
 
+/// The key of a setting in a jobs file.
+fn key(change: &Difference) -> &'static str {
+    if change.setting == "timeout" { "max_run" } else { change.setting }
+}
+
 struct JobPlan<'a> {
     job: &'a Job,
     preview: Preview,
@@ -61,7 +66,11 @@ struct JobPlan<'a> {
 impl<'a> JobPlan<'a> {
     fn new(job: &'a Job, stored: Option<&ScheduleRecord>, now: PlannedInstant) -> Self {
         let definition = job.definition.as_ref().map(String::as_bytes);
-        let mut preview = Preview::of(stored, &job.when, &job.options, definition, now);
+        // The leader records the guard's time limit as its own.
+        let mut options = job.options.clone();
+        options.timeout = job.plan.max_run;
+
+        let mut preview = Preview::of(stored, &job.when, &options, definition, now);
         if !job.enabled {
             preview.disable();
         }
@@ -104,11 +113,36 @@ impl<'a> JobPlan<'a> {
         [self.job.name.to_string(), self.change().to_owned(), cell(runs), cell(skipped), cell(next)]
     }
 
-    fn notes(&self) -> Vec<String> {
-        let notices = self.preview.notices.iter();
-        let mut notes: Vec<_> =
-            notices.map(|(time, what)| format!("{} is {what}", self.time(*time))).collect();
+    fn what_changes(&self) -> Option<String> {
+        if self.preview.change != DefinitionChange::Changed || !self.job.enabled {
+            return None;
+        }
+        if self.preview.differences.is_empty() {
+            return Some(
+                "changes a key whose value the store does not keep, such as command or env".to_owned(),
+            );
+        }
 
+        let value = |value: &Option<String>| {
+            value.as_ref().map_or_else(|| "none".to_owned(), |value| format!("{value:?}"))
+        };
+        let describe = |change: &Difference| {
+            format!("{} from {} to {}", key(change), value(&change.from), value(&change.to))
+        };
+        let changes: Vec<_> = self.preview.differences.iter().map(describe).collect();
+        Some(format!("changes {}", changes.join(", ")))
+    }
+
+    fn notes(&self) -> Vec<String> {
+        let mut notes = Vec::from_iter(self.what_changes());
+
+        let notices = self.preview.notices.iter();
+        notes.extend(notices.map(|(time, what)| format!("{} is {what}", self.time(*time))));
+
+        if let Some((times, run)) = self.preview.collapsed.zip(self.preview.runs.first()) {
+            let times = self.range(times.first, times.last, times.count as usize);
+            notes.push(format!("the run for {} has waited, and also stands for {times}", self.time(*run)));
+        }
         if let Some(time) = self.preview.cancelled_retry {
             notes.push(format!(
                 "the run for {} waits for a retry, which is cancelled unless only hooks or mail change",
@@ -134,10 +168,14 @@ impl<'a> JobPlan<'a> {
             })
         };
 
+        let change =
+            |change: &Difference| json!({ "key": key(change), "from": change.from, "to": change.to });
+
         json!({
             "name": self.job.name,
             "schedule": format!("{:#}", self.job.when),
             "change": self.change(),
+            "changes": Vec::from_iter(self.preview.differences.iter().map(change)),
             "paused": self.is_paused,
             "runs_now": Vec::from_iter(self.preview.runs.iter().map(run)),
             "skipped": Vec::from_iter(self.preview.skipped.iter().map(skipped)),

@@ -5,7 +5,7 @@ use std::process::ExitCode;
 use serde::Serialize;
 use simba::{
     Error, PlannedInstant,
-    schedule::{OwedTime, Run, RunOutcome},
+    schedule::{OwedTime, Preview, Run, RunOutcome},
 };
 
 use super::manage::with_schedule;
@@ -129,7 +129,11 @@ fn owed(settings: &Settings, args: &HistoryArgs, format: Format) -> Result<ExitC
         return Err(Exit::new(UNAVAILABLE, text));
     };
 
-    let times = job.owed(now());
+    let now = now();
+    let times = job.owed(now);
+    let preview = Preview::of_unchanged(&job, now);
+    let fate = |time: &OwedTime| Fate::of(time, preview.as_ref());
+
     let state = |time: &OwedTime| time.outcome.map_or("due", RunOutcome::as_str);
     if format == Format::Json {
         let describe = |time: &OwedTime| {
@@ -138,6 +142,7 @@ fn owed(settings: &Settings, args: &HistoryArgs, format: Format) -> Result<ExitC
                 "scheduled_ms": time.scheduled.as_millis(),
                 "outcome": state(time),
                 "final": time.is_final,
+                "passed_over": matches!(fate(time), Fate::Skipped | Fate::Collapses(_)),
             })
         };
         output::json(
@@ -151,12 +156,14 @@ fn owed(settings: &Settings, args: &HistoryArgs, format: Format) -> Result<ExitC
     }
 
     let row = |time: &OwedTime| {
-        let next = match time.outcome {
-            _ if time.is_final => "will not run by itself",
-            Some(RunOutcome::Running) => "in progress",
-            _ => "may still run by itself",
+        let next = match fate(time) {
+            Fate::Final => "will not run by itself".to_owned(),
+            Fate::Running => "in progress".to_owned(),
+            Fate::Skipped => "will be skipped".to_owned(),
+            Fate::Collapses(run) => format!("the run for {} stands for it", output::local(when, run)),
+            Fate::Open => "may still run by itself".to_owned(),
         };
-        [output::local(when, time.scheduled), state(time).replace('_', " "), next.to_owned()]
+        [output::local(when, time.scheduled), state(time).replace('_', " "), next]
     };
     output::table(["SCHEDULED", "OUTCOME", "DETAIL"], times.iter().map(row), &[]);
 
@@ -166,6 +173,37 @@ fn owed(settings: &Settings, args: &HistoryArgs, format: Format) -> Result<ExitC
         ));
     }
     Ok(ExitCode::SUCCESS)
+}
+
+/// What becomes of an owed time. `simba cron --plan` says the same of an unchanged job.
+enum Fate {
+    Final,
+    Running,
+    Skipped,
+    /// Into the run for this time.
+    Collapses(PlannedInstant),
+    Open,
+}
+
+impl Fate {
+    fn of(time: &OwedTime, preview: Option<&Preview>) -> Self {
+        if time.is_final {
+            return Self::Final;
+        }
+        if time.outcome == Some(RunOutcome::Running) {
+            return Self::Running;
+        }
+        let Some(preview) = preview else { return Self::Open };
+
+        if let Some((times, run)) = preview.collapsed.zip(preview.runs.first())
+            && (times.first..=times.last).contains(&time.scheduled)
+        {
+            return Self::Collapses(*run);
+        }
+
+        let skips_it = |run: &Run| (run.scheduled..=run.last_time()).contains(&time.scheduled);
+        if preview.skipped.iter().any(skips_it) { Self::Skipped } else { Self::Open }
+    }
 }
 
 fn outcome(run: &Run) -> String {

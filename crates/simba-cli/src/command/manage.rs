@@ -136,12 +136,13 @@ pub(crate) fn mark_done(settings: &Settings, args: &MarkDoneArgs, format: Format
             "was_owed": marked.was_owed,
             "ignored_by": ignored_by,
         })),
-        Format::Text => output::line(format!("{name}: marked {scheduled} as done")),
+        Format::Text if marked.was_owed => output::line(format!("{name}: marked {scheduled} as done")),
+        Format::Text => output::line(format!("{name}: {scheduled} was not owed, and will not run")),
     };
 
     if !marked.was_owed {
         log::warn(format!(
-            "{scheduled} was not among the times that lack a success; if you meant another, see `simba history {name} --owed`"
+            "{scheduled} was not among the times that lack a success, so the job's state is unchanged; if you meant another, see `simba history {name} --owed`"
         ));
     }
     if !ignored_by.is_empty() {

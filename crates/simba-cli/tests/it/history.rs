@@ -103,4 +103,35 @@ fn a_plan_and_the_owed_times_follow_a_time_that_is_marked_as_done() {
 
     jobs("cron = \"0 3 1 1 *\"");
     assert_eq!((&plan()["change"], &plan()["runs_now"]), (&"changed".into(), &Value::Array(Vec::new())));
+    assert_eq!(plan()["changes"].as_array().unwrap().len(), 1);
+    assert!(stage.run(&["cron", "--plan", file]).out.contains("job: changes schedule from \"every 1s\" to"));
+}
+
+#[test]
+fn the_owed_times_and_the_plan_agree_on_what_is_skipped() {
+    let stage = Stage::new();
+    let file = stage.path("jobs.toml");
+    let file = file.to_str().unwrap();
+    std::fs::write(file, "[jobs.job]\nevery = \"1s\"\ncommand = \"true\"\n").unwrap();
+
+    let host = stage.spawn(&["cron", file, LONG_LEASE, OFTEN]);
+    stage.until_held("job");
+    last_run(&stage, "succeeded");
+    host.end();
+
+    let due = until("three times that are due", || {
+        let mut owed = stage.run(&["history", "job", "--owed", "--json"]).json()["owed"].as_array()?.clone();
+        owed.retain(|time| time["outcome"] == "due");
+        (owed.len() >= 3).then_some(owed)
+    });
+    let (latest, earlier) = due.split_last().unwrap();
+    assert!(
+        earlier.iter().all(|time| time["passed_over"] == true) && latest["passed_over"] == false,
+        "{due:?}"
+    );
+
+    let plan = stage.run(&["cron", "--plan", file, "--json"]).json();
+    let skipped = plan["jobs"][0]["skipped"].as_array().unwrap().last().unwrap();
+    assert!(skipped["scheduled_ms"].as_u64() <= due[0]["scheduled_ms"].as_u64(), "{plan}");
+    assert!(skipped["until_ms"].as_u64() >= earlier.last().unwrap()["scheduled_ms"].as_u64(), "{plan}");
 }

@@ -115,7 +115,7 @@ impl<C: Calendar> Account<C> {
         if let Some(last) = last {
             account.read_interruption(last, history);
         }
-        if let Some(waiting) = history.waiting_time() {
+        for waiting in plan.and_then(|plan| plan.inherited).into_iter().chain(history.waiting_time()) {
             account.owe(waiting);
         }
         account

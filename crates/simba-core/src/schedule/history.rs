@@ -483,8 +483,9 @@ impl History {
         let is_last_result = later().all(|later| later == RunOutcome::Running || later.is_skipped());
 
         // An operator may have marked a time as done before any leader found the earlier ones missed.
-        let is_missed =
-            run.outcome == RunOutcome::Missed && self.repairs().all(|time| time < run.last_time());
+        let serves_it =
+            |time| time == run.last_time() || (time > run.last_time() && Some(time) <= self.served_until());
+        let is_missed = run.outcome == RunOutcome::Missed && !self.repairs().any(serves_it);
 
         if run.outcome == RunOutcome::Succeeded && is_latest {
             self.served = None;

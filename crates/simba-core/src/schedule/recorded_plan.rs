@@ -36,6 +36,9 @@ pub struct RecordedPlan {
     /// Whether an interrupted run restarts. `None` under a leader before version 0.1.5.
     #[cfg_attr(feature = "serde", serde(default, skip_serializing_if = "Option::is_none"))]
     pub restarts: Option<bool>,
+    /// The policy for missed runs, as a jobs file writes it. `None` under a leader before version 0.1.5.
+    #[cfg_attr(feature = "serde", serde(default, skip_serializing_if = "Option::is_none"))]
+    pub missed: Option<String>,
     /// How late a run may start, if the user has set that.
     #[cfg_attr(
         feature = "serde",
@@ -74,6 +77,12 @@ pub struct RecordedPlan {
     /// given it up.
     #[cfg_attr(feature = "serde", serde(default, skip_serializing_if = "Option::is_none"))]
     pub gave_up: Option<FencingToken>,
+    /// A time of an earlier expression whose run was waiting when that leader began, or got this expression.
+    #[cfg_attr(
+        feature = "serde",
+        serde(rename = "inherited_ms", default, skip_serializing_if = "Option::is_none")
+    )]
+    pub inherited: Option<PlannedInstant>,
     /// When an operator switched the job off on that leader's node.
     #[cfg_attr(
         feature = "serde",
@@ -96,6 +105,7 @@ impl RecordedPlan {
             timeout: None,
             max_restarts: None,
             restarts: None,
+            missed: None,
             overdue_after: None,
             elected: None,
             node: None,
@@ -104,6 +114,7 @@ impl RecordedPlan {
             handed_over: None,
             first_run: None,
             gave_up: None,
+            inherited: None,
             switched_off: None,
         }
     }

@@ -163,6 +163,11 @@ impl Shared {
         Some(until.saturating_since(self.clock.now())).filter(|left| !left.is_zero())
     }
 
+    /// Whether the last drain was ended early, or there has been none.
+    pub(crate) fn is_drain_cancelled(&self) -> bool {
+        self.drain.borrow().is_none()
+    }
+
     /// How long an election that starts now waits for the end of a drain. A task that holds a lock may need
     /// another one to finish.
     pub(super) fn pause_of(&self, name: &LeaseName) -> Option<Duration> {

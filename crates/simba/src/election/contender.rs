@@ -344,6 +344,11 @@ impl Registration for Contender {
                 Finishes::Nothing | Finishes::Work => None,
             };
 
+            // The drain may have ended before this task began, which has lifted no hold.
+            if matches!(pause, Pause::Until(_)) && self.shared.is_drain_cancelled() {
+                return;
+            }
+
             if let Some(held_back) = &held_back
                 && waits
             {

@@ -99,6 +99,7 @@ pub use local::LocalSchedule;
 pub use operator::{
     cancel::CancelError,
     commands::{PauseOptions, Paused},
+    difference::Difference,
     listing::{OtherPattern, ScheduleRecord},
     mark_done::{MarkDoneError, MarkedDone},
     preview::{DefinitionChange, Preview},
@@ -107,7 +108,7 @@ pub use operator::{
 pub use outcome::StopReason;
 pub use set::{ScheduleEach, ScheduleSet, SetEntry};
 pub use simba_core::schedule::{
-    Calendar, History, LastRun, Missed, Moved, OwedTime, Pause, RecordedPlan, Run, RunEnd, RunOutcome,
+    Calendar, History, LastRun, Missed, Moved, OwedTime, Pause, RecordedPlan, Run, RunEnd, RunOutcome, Span,
     Waiting,
 };
 pub use simba_schedule::{ScheduleError, ScheduleOptions, When};

@@ -5,11 +5,11 @@ use std::{
     time::Duration,
 };
 
-use simba_backend::{PlannedInstant, Repeat};
+use simba_backend::{Exactly, PlannedInstant, Repeat};
 use simba_core::{
     FailureStreak,
     placement::Preference,
-    schedule::{Policy, Retries},
+    schedule::{Missed, Policy, Retries},
 };
 use simba_schedule::{ScheduleOptions, When};
 use tokio_util::sync::CancellationToken;
@@ -58,6 +58,21 @@ pub(super) struct Plan {
 pub(super) const fn policy(options: &ScheduleOptions) -> Policy {
     let repeat = if options.at_least_once { Repeat::Unfinished } else { Repeat::Never };
     Policy { missed: options.missed, repeat }
+}
+
+/// Whether an interrupted run restarts. A fixed delay claims no time that could.
+pub(super) fn restarts(options: &ScheduleOptions, when: &When) -> bool {
+    options.at_least_once && when.delay().is_none()
+}
+
+/// The policy as a jobs file writes it.
+pub(super) fn missed_text(missed: Missed) -> String {
+    match missed {
+        Missed::Skip => "skip".to_owned(),
+        Missed::UpTo(most) => format!("last={most}"),
+        Missed::YoungerThan(age) => format!("younger={}", Exactly(age)).replace(' ', ""),
+        _ => "once".to_owned(),
+    }
 }
 
 impl Plan {

@@ -56,6 +56,8 @@ pub(super) struct Start {
     pub(super) installed: Option<PlannedInstant>,
     /// The token of the last claim, if its run was interrupted and never restarts.
     pub(super) gave_up: Option<FencingToken>,
+    /// A time that is owed, although this expression does not count it.
+    pub(super) inherited: Option<PlannedInstant>,
     pub(super) initial_delay: Option<Duration>,
     /// Entries for the times that do not run.
     pub(super) skipped: Vec<Run>,
@@ -69,6 +71,7 @@ impl Takeover<'_> {
             agenda: self.agenda(self.when, last),
             installed: None,
             gave_up: None,
+            inherited: None,
             initial_delay: if is_new_leader { self.initial_delay } else { None },
             skipped: Vec::new(),
             notices: Vec::new(),
@@ -86,6 +89,9 @@ impl Takeover<'_> {
         self.install(&mut start, behind.as_ref());
         self.skip_while_off(&mut start);
         self.enter_owed_runs(&mut start.agenda);
+
+        let is_own = |time| self.when.last_until(time) == Some(time) && Some(time) > start.installed;
+        start.inherited = start.agenda.account().owed().filter(|time| !is_own(*time));
 
         if let Some(former) = behind
             && let Some(missed) = start.agenda.account().left_behind(former.account(), self.now)

@@ -97,10 +97,10 @@ impl Outages {
         let mut watched = BTreeMap::new();
         for job in jobs.into_iter().filter(|job| job.has_alerts()) {
             let rules = Rules {
-                restarts: job.options.at_least_once && job.when.delay().is_none(),
                 remind_after: job.remind_after,
                 delivery_time: job.hook_timeout,
                 is_disabled: !job.enabled,
+                ..Rules::of(&job.options, &job.when)
             };
             let state = self.alerts.watch(&job.name, rules, routes::of(job));
             watched.insert(job.name.clone(), Watched { job: Arc::clone(job), state });

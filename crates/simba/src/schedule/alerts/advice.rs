@@ -1,5 +1,7 @@
 //! What an operator can do about a job without making it run twice.
 
+use std::time::Duration;
+
 use simba_backend::PlannedInstant;
 use simba_core::schedule::{OwedTime, RunOutcome, Waiting};
 
@@ -12,8 +14,8 @@ pub enum Advice {
     CaughtUp,
     /// A run is in progress.
     Running,
-    /// A run waits for its turn, and will start by itself.
-    Waits(Waiting),
+    /// A run waits for its turn, and will start by itself. With the leader's `overdue_after`, if that is set.
+    Waits(Waiting, Option<Duration>),
     /// No node leads the job. The next leader may catch up.
     NoLeader,
     /// Simba will never run this scheduled time, so `trigger --at` repeats nothing that is still to come.
@@ -23,6 +25,8 @@ pub enum Advice {
         /// Whether its run may have done some or all of its work.
         had_started: bool,
     },
+    /// Only a manual run has failed, which Simba never repeats. With its past time, if it was for one.
+    Repeat(Option<PlannedInstant>),
     /// New leaders keep restarting its fixed delay. The present one runs it at this time.
     Postponed(PlannedInstant),
     /// Simba may still run it.
@@ -37,7 +41,7 @@ impl Advice {
             return Self::Running;
         }
         if let Some(waiting) = job.history.waiting() {
-            return Self::Waits(waiting.clone());
+            return Self::Waits(waiting.clone(), view.plan.and_then(|plan| plan.overdue_after));
         }
 
         // A fixed delay has no scheduled times to repeat.
@@ -64,7 +68,12 @@ impl Advice {
             }
             None if job.leader.is_none() => Self::NoLeader,
             None if !is_behind => Self::CaughtUp,
-            None => postponed.map_or(Self::Unknown, Self::Postponed),
+            None => match about.and_then(|change| change.run.as_ref()) {
+                Some(run) if run.manual && run.has_failed() && status.failures > 0 => {
+                    Self::Repeat(run.backfill.then_some(run.scheduled))
+                }
+                _ => postponed.map_or(Self::Unknown, Self::Postponed),
+            },
         }
     }
 }

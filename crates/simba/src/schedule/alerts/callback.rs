@@ -259,11 +259,8 @@ pub(in crate::schedule) fn watch(started: &Started) {
     }
 
     let plan = started.plan();
-    let rules = Rules {
-        restarts: plan.options.at_least_once && plan.when.delay().is_none(),
-        delivery_time: Some(PLACE_TIMEOUT + CALL_TIMEOUT),
-        ..Rules::default()
-    };
+    let rules =
+        Rules { delivery_time: Some(PLACE_TIMEOUT + CALL_TIMEOUT), ..Rules::of(&plan.options, &plan.when) };
     let job = alerts.watch(name, rules, vec![Route::new("on_alert", (), ())]);
 
     let tasks = watching.jobs.get(name).map_or(0, |job| job.tasks) + usize::from(is_new);

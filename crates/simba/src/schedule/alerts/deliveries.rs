@@ -22,12 +22,22 @@ struct Entry {
     change: Change,
     /// The names of the routes that have delivered it.
     reached: BTreeSet<String>,
+    /// Set for a final failure of the present spell that was left to a summary: the routes that have got it
+    /// as an alert of its own instead.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    told: Option<BTreeSet<String>>,
+}
+
+impl Entry {
+    const fn new(change: Change) -> Self {
+        Self { change, reached: BTreeSet::new(), told: None }
+    }
 }
 
 impl Deliveries {
     /// What version 0.1.4 has recorded. It counts an alert as delivered once any route has it.
     pub(super) fn of_undelivered(changes: Vec<Change>, open: &[Route]) -> Self {
-        let alerts = changes.into_iter().map(|change| Entry { change, reached: BTreeSet::new() });
+        let alerts = changes.into_iter().map(Entry::new);
         Self { alerts: alerts.collect(), open: open.iter().map(|route| route.name.to_owned()).collect() }
     }
 
@@ -62,7 +72,21 @@ impl Deliveries {
         owed.map(|entry| &entry.change)
     }
 
-    pub(super) fn add(&mut self, change: Change) {
+    /// The routes among these that need no alert about a further failure. A summary of the first one has not
+    /// reached them, so they have its own alert, or will get that.
+    pub(super) fn knowing_of_failure(&self, routes: &[Route], is_final: bool) -> Vec<Route> {
+        let Some((entry, told)) = self.alerts.iter().find_map(|entry| Some((entry, entry.told.as_ref()?)))
+        else {
+            return Vec::new();
+        };
+
+        // A final failure takes the place of an undelivered one.
+        let knows =
+            |route: &Route| told.contains(route.name) || (!is_final && !entry.reached.contains(route.name));
+        routes.iter().copied().filter(knows).collect()
+    }
+
+    pub(super) fn add(&mut self, change: Change, is_summary: bool) {
         if change.is_trouble() {
             // New trouble replaces the old, but nothing milder replaces a failure that a route may lack.
             let is_new_spell = self.recovery().is_some();
@@ -71,6 +95,8 @@ impl Deliveries {
                 is_graver && (!is_new_spell || entry.reached.is_empty())
             });
         } else {
+            self.alerts.iter_mut().for_each(|entry| entry.told = None);
+
             // A summary may have called this very run lost.
             let mistaken = self
                 .alerts
@@ -79,7 +105,8 @@ impl Deliveries {
             self.open.extend(mistaken.flat_map(|entry| entry.reached.iter().cloned()));
         }
 
-        self.alerts.push(Entry { change, reached: BTreeSet::new() });
+        let told = (is_summary && change.is_final_failure).then(BTreeSet::new);
+        self.alerts.push(Entry { told, ..Entry::new(change) });
         self.close();
     }
 
@@ -88,6 +115,19 @@ impl Deliveries {
         self.open.insert(route.name.to_owned());
     }
 
+    /// Notes that a route has delivered these as alerts of their own.
+    pub(super) fn told(&mut self, route: Route, changes: &[Change]) {
+        for entry in &mut self.alerts {
+            if let Some(told) = &mut entry.told
+                && changes.iter().any(|change| change.is(&entry.change))
+            {
+                told.insert(route.name.to_owned());
+            }
+        }
+        self.delivered(route, changes);
+    }
+
+    /// Notes that a route needs these no more.
     pub(super) fn delivered(&mut self, route: Route, changes: &[Change]) {
         for entry in &mut self.alerts {
             if changes.iter().any(|change| change.is(&entry.change)) {
@@ -105,12 +145,22 @@ impl Deliveries {
         }
     }
 
+    /// Whether it has trouble that this earlier copy lacks.
+    pub(super) fn has_trouble_beyond(&self, earlier: &Self) -> bool {
+        let is_known = |entry: &Entry| earlier.alerts.iter().any(|known| known.change.is(&entry.change));
+        self.alerts.iter().any(|entry| entry.change.is_trouble() && !is_known(entry))
+    }
+
     /// Adds what another copy of the record knows.
     pub(super) fn learn(&mut self, other: &Self) {
         self.open.extend(other.open.iter().cloned());
         for entry in &mut self.alerts {
-            let same = other.alerts.iter().filter(|known| known.change.is(&entry.change));
-            entry.reached.extend(same.flat_map(|known| known.reached.iter().cloned()));
+            for known in other.alerts.iter().filter(|known| known.change.is(&entry.change)) {
+                entry.reached.extend(known.reached.iter().cloned());
+                if let Some(told) = &mut entry.told {
+                    told.extend(known.told.iter().flatten().cloned());
+                }
+            }
         }
         self.close();
     }

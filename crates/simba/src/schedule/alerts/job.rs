@@ -217,8 +217,14 @@ impl JobState {
                 Occasion::Timer | Occasion::Outcome => {}
             }
 
+            let knowing =
+                if is_summary { Vec::new() } else { record.knowing(&change, &self.routes, view, self.rules) };
+            record.apply(change.clone(), is_summary, moment.wall);
+            for route in knowing {
+                record.deliveries.delivered(route, std::slice::from_ref(&change));
+            }
+
             // A job that catches up after an outage needs no alert.
-            record.apply(change, is_summary, moment.wall);
             if self.lacking_routes(record).next().is_some() {
                 return Action::Send;
             }

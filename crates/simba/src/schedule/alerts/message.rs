@@ -120,7 +120,9 @@ impl JobWording<'_> {
             (_, missed) => self.overdue(change.since, missed.is_some()),
         };
 
-        if self.when.delay().is_none() {
+        // That list has only scheduled times.
+        let is_manual = change.run.as_ref().is_some_and(|run| run.manual);
+        if self.when.delay().is_none() && (!is_manual || matches!(alert.advice, Advice::Trigger { .. })) {
             message.details += &format!("\nOwed:      simba history {} --owed", self.name);
         }
         if let Some(error) = store_error {
@@ -178,9 +180,11 @@ impl JobWording<'_> {
         let outlook = if is_final {
             format!("Further failures send no alert until a run has succeeded{reminder}.")
         } else {
-            "If a scheduled run is the first to fail for good, it sends an alert of its own.".to_owned()
+            let next = if run.manual { "The schedule continues" } else { "Simba restarts the run" };
+            format!("{next}. You get another alert when a scheduled run is the first to fail for good.")
         };
-        self.of_run(AlertKind::Failing, run, summary, &format!("The job {cause}.\n{outlook}"))
+        let subject = if run.manual { "A manual run" } else { "The job" };
+        self.of_run(AlertKind::Failing, run, summary, &format!("{subject} {cause}.\n{outlook}"))
     }
 
     fn hung(&self, run: &Run, is_running: bool) -> Alert {
@@ -309,7 +313,15 @@ fn advice(job: &LeaseName, advice: &Advice, holders: &[Arc<Owner>]) -> String {
     match advice {
         Advice::CaughtUp => "The job has caught up since.".to_owned(),
         Advice::Running => "A run is in progress.".to_owned(),
-        Advice::NoLeader => "No node leads the job. Start it on a host, or end the drain.".to_owned(),
+        Advice::NoLeader => {
+            "No node leads the job. Start it on a host, enable it if it is disabled there, or end the drain."
+                .to_owned()
+        }
+        Advice::Repeat(at) => format!(
+            "Simba does not repeat a manual run, and shows the job as failing until a run succeeds.\n\
+             Check first whether its work was done. To repeat it:\n  simba trigger {job}{}",
+            at.map_or_else(String::new, |at| format!(" --at {}", utc(at)))
+        ),
         Advice::Postponed(next) => format!(
             "Each new leader starts the delay again, and has postponed the run to {}.\n\
              If leaders change that often, use `every` instead of `after`, or set a short `initial_delay`.",
@@ -318,12 +330,16 @@ fn advice(job: &LeaseName, advice: &Advice, holders: &[Arc<Owner>]) -> String {
         Advice::Unknown => {
             "Simba may still run the job by itself. See `simba jobs` and the leader's log.".to_owned()
         }
-        Advice::Waits(waiting) => {
+        Advice::Waits(waiting, allowed) => {
             let held_by =
                 if holders.is_empty() { String::new() } else { format!(", held by {}", list(holders)) };
+            let remedy = allowed.map_or_else(
+                || "set overdue_after".to_owned(),
+                |allowed| format!("raise overdue_after, which is {}", Roughly(allowed)),
+            );
             format!(
                 "The run is {waiting}{held_by}. It starts by itself when its turn comes.\n\
-                 If such a wait is normal, set overdue_after."
+                 If such a wait is normal, {remedy}."
             )
         }
         Advice::Trigger { at, had_started } => {

@@ -2,6 +2,10 @@
 
 use std::time::Duration;
 
+use simba_schedule::{ScheduleOptions, When};
+
+use crate::schedule::plan::restarts;
+
 /// The settings of a job on this node that its alerts depend on.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Rules {
@@ -13,4 +17,12 @@ pub struct Rules {
     pub delivery_time: Option<Duration>,
     /// Whether only other hosts run the job. This node's own alerts do not concern it then.
     pub is_disabled: bool,
+}
+
+impl Rules {
+    /// The rules that follow from a job's schedule. The others have their defaults.
+    #[must_use]
+    pub fn of(options: &ScheduleOptions, when: &When) -> Self {
+        Self { restarts: restarts(options, when), ..Self::default() }
+    }
 }

@@ -12,7 +12,7 @@ use simba_schedule::When;
 use super::{change::Position, rules::Rules};
 use crate::{
     clock::millis,
-    job_status::{GRACE, Status, end, later},
+    job_status::{GRACE, State, Status, end, later},
     schedule::ScheduleRecord,
 };
 
@@ -21,6 +21,8 @@ pub(super) struct View<'a> {
     runs: Vec<(Position, &'a Run)>,
     pub(super) plan: Option<&'a RecordedPlan>,
     pub(super) when: Option<&'a When>,
+    /// See [`History::other_pattern`].
+    other_pattern: Option<&'a str>,
     /// `None` if the runs are from this node's memory.
     pub(super) stored: Option<(&'a ScheduleRecord, Status)>,
     pub(super) at: PlannedInstant,
@@ -36,7 +38,14 @@ impl<'a> View<'a> {
     ) -> Self {
         let key = |run: &Run| (run.token, run.scheduled, run.started);
         let before = history.runs.iter().rev().take_while(|run| key(run) != key(outcome));
-        Self { runs: in_order(before.chain([outcome])), plan: history.plan.as_ref(), when, stored: None, at }
+        Self {
+            runs: in_order(before.chain([outcome])),
+            plan: history.plan.as_ref(),
+            when,
+            other_pattern: history.other_pattern(),
+            stored: None,
+            at,
+        }
     }
 
     /// `wall` is this node's clock, and `leads` says whether it leads the job.
@@ -63,7 +72,14 @@ impl<'a> View<'a> {
         status.is_hung &= leader.is_some();
 
         let runs = in_order(job.history.runs.iter().rev());
-        Self { runs, plan, when: job.when.as_ref(), stored: Some((job, status)), at }
+        Self {
+            runs,
+            plan,
+            when: job.when.as_ref(),
+            other_pattern: job.history.other_pattern(),
+            stored: Some((job, status)),
+            at,
+        }
     }
 
     /// The order of the history counts while it has that run, because a leader's clock may have been set
@@ -100,13 +116,25 @@ impl<'a> View<'a> {
         let is_restart = |later: &Run| later.scheduled == run.scheduled && later.attempt > run.attempt;
         let is_given_up = self.plan.is_some_and(|plan| plan.gave_up == Some(run.token));
         let is_wanted = self.plan.and_then(|plan| plan.restarts).unwrap_or(rules.restarts);
-        self.runs.iter().any(|(_, later)| is_restart(later)) || (is_wanted && !is_given_up)
+        self.runs.iter().any(|(_, later)| is_restart(later))
+            || (is_wanted && !is_given_up && !self.had_delay(run))
+    }
+
+    /// Whether this run is from before an edit that has replaced a fixed delay. It has no claim to restart.
+    fn had_delay(&self, run: &Run) -> bool {
+        let former = self.other_pattern.and_then(|pattern| pattern.parse::<When>().ok());
+        let is_scheduled =
+            self.when.is_some_and(|when| when.last_until(run.scheduled) == Some(run.scheduled));
+        former.is_some_and(|former| former.delay().is_some()) && !is_scheduled
     }
 
     /// A run for a past time is a recovery only if it leaves nothing owed.
     pub(super) fn is_recovery(&self, run: &Run) -> bool {
-        let is_clear =
-            self.stored.is_some_and(|(_, status)| status.failures == 0 && status.overdue.is_zero());
+        let is_clear = self.stored.is_some_and(|(job, status)| {
+            // A paused job is never overdue.
+            let hides_lost_time = status.state == State::Paused && job.history.failing_since.is_some();
+            status.failures == 0 && status.overdue.is_zero() && !hides_lost_time
+        });
         run.outcome == RunOutcome::Succeeded && (!run.backfill || is_clear)
     }
 

@@ -3,6 +3,9 @@
 //! The operator writes the entry of a successful run for a past time into the history. That needs no leader,
 //! and no version can take it for a request to run. Then the operator rewrites the pause record unchanged.
 //! Each claim depends on that record's version, so the leader reads the history again before its next run.
+//!
+//! A time that lacks no success is probably a typo, so it gets no entry, and the job's state stays as it is.
+//! The history still lists it as repaired, because an edit that moves the job may make it due.
 
 use std::time::Duration;
 
@@ -23,8 +26,9 @@ use crate::{
 #[derive(Clone, Debug)]
 #[non_exhaustive]
 pub struct MarkedDone {
-    /// Whether the time was among those that [lacked a success](ScheduleRecord::owed). If not, it may be
-    /// mistyped.
+    /// Whether the time was among those that [lacked a success](ScheduleRecord::owed). The time of a
+    /// manual run that has failed counts too. Any other time may be mistyped, so it has changed neither the
+    /// job's state nor its runs in the history.
     pub was_owed: bool,
     /// Processes of an older version, which could still run that time if they lead the schedule. One that
     /// holds no lease is invisible; the services of the `simba` command always hold one.
@@ -70,6 +74,7 @@ impl Inspector {
             return Err(MarkDoneError::Requested(schedule));
         }
 
+        let was_owed = lacks_success(&before, scheduled, now);
         let mut entry = Run::new(scheduled, before.token.unwrap_or(last_token), RunOutcome::Succeeded);
         entry.manual = true;
         entry.backfill = true;
@@ -84,7 +89,11 @@ impl Inspector {
                 before.last.zip(before.last_claim).map(|(last, claim)| Run::of_claim(last, claim.token));
             history.settle(last_run, |term| Some(term) == before.token || term > last_token);
 
-            history.record(entry.clone());
+            if was_owed {
+                history.record(entry.clone());
+            } else {
+                history.add_repair(scheduled);
+            }
             Some(history::to_text(&mut history))
         })
         .await?;
@@ -109,11 +118,36 @@ impl Inspector {
             return Err(MarkDoneError::StartedMeanwhile(schedule));
         }
 
-        Ok(MarkedDone {
-            was_owed: before.owed(now).iter().any(|time| time.scheduled == scheduled),
-            ignored_by: self.processes_without(READS_REPAIRS).await?,
-        })
+        Ok(MarkedDone { was_owed, ignored_by: self.processes_without(READS_REPAIRS).await? })
     }
+}
+
+/// Whether a success for this time would make up for anything.
+fn lacks_success(job: &ScheduleRecord, scheduled: PlannedInstant, now: PlannedInstant) -> bool {
+    // It may also count for its counterpart under another expression.
+    let mut repaired = job.clone();
+    repaired.history.add_repair(scheduled);
+    if repaired.owed(now) != job.owed(now) {
+        return true;
+    }
+
+    // People see only the second of a manual run.
+    let is_meant = |run: &Run| {
+        run.scheduled == scheduled
+            || (run.manual && run.scheduled.as_millis() / 1_000 == scheduled.as_millis() / 1_000)
+    };
+    let mut since_success = job
+        .history
+        .runs
+        .iter()
+        .take_while(|run| run.outcome != RunOutcome::Succeeded || (run.backfill && !is_meant(run)));
+    let has_failed = job.history.failures > 0 && since_success.any(|run| run.has_failed() && is_meant(run));
+
+    // A fixed delay has no scheduled times, so any time counts at which it was due.
+    let is_delay = job.when.as_ref().is_some_and(|when| when.delay().is_some());
+    let was_due = is_delay && job.status(now).due.is_some_and(|due| due <= scheduled);
+
+    has_failed || was_due
 }
 
 /// The entries of this time that stand for a run.

@@ -2,6 +2,7 @@
 
 pub(super) mod cancel;
 pub(super) mod commands;
+pub(super) mod difference;
 pub(super) mod listing;
 pub(super) mod mark_done;
 pub(super) mod preview;

@@ -5,9 +5,9 @@ use std::time::Duration;
 
 use simba_backend::{Claimed, FencingToken, PlannedInstant, RecordVersion};
 use simba_core::schedule::{Agenda, Calendar, Run, RunOutcome, Span, Step};
-use simba_schedule::{ScheduleOptions, When};
+use simba_schedule::{ScheduleOptions, When, text};
 
-use super::listing::ScheduleRecord;
+use super::{difference::Difference, listing::ScheduleRecord};
 use crate::{
     job_status::later,
     schedule::{
@@ -35,12 +35,18 @@ pub enum DefinitionChange {
 pub struct Preview {
     /// How it compares with the last leader's.
     pub change: DefinitionChange,
+    /// The settings that differ from those that the last leader has recorded. Of all others, the store has
+    /// only the hash of the definition.
+    pub differences: Vec<Difference>,
     /// The past times that would run, in this order, as soon as their lock and their delays allow. The list
     /// assumes that no further time passes meanwhile, and has at most 1,000 entries.
     pub runs: Vec<PlannedInstant>,
     /// The past times that would not run: [missed](RunOutcome::Missed) ones, and
     /// [those that you have asked to skip](RunOutcome::Paused) with a pause, a switch or a new expression.
     pub skipped: Vec<Run>,
+    /// The past times that have passed during a wait, and collapse into the first of the
+    /// [`runs`](Self::runs). The history gets no entry for them.
+    pub collapsed: Option<Span>,
     /// Why a time would not run, as the leader would log it.
     pub notices: Vec<(PlannedInstant, String)>,
     /// The time of a run that waits for its retry, which the change would cancel.
@@ -60,10 +66,40 @@ impl Preview {
         definition: Option<&[u8]>,
         now: PlannedInstant,
     ) -> Self {
+        Self::of_hash(job, when, options, definition.map(definition::hash).as_ref(), now)
+    }
+
+    /// Returns what will happen if nobody changes the job. `None` if its last leader has not recorded its
+    /// settings.
+    #[must_use]
+    pub fn of_unchanged(job: &ScheduleRecord, now: PlannedInstant) -> Option<Self> {
+        let plan = job.history.plan.as_ref()?;
+
+        let mut options = ScheduleOptions::default();
+        options.missed = text::missed(plan.missed.as_ref()?).ok()?;
+        options.at_least_once = plan.restarts?;
+        options.max_restarts = plan.max_restarts;
+        options.jitter = plan.spread;
+        options.initial_delay = plan.initial_delay;
+        options.timeout = plan.timeout;
+        options.overdue_after = plan.overdue_after;
+
+        Some(Self::of_hash(Some(job), job.when.as_ref()?, &options, plan.definition.as_ref(), now))
+    }
+
+    fn of_hash(
+        job: Option<&ScheduleRecord>,
+        when: &When,
+        options: &ScheduleOptions,
+        hash: Option<&String>,
+        now: PlannedInstant,
+    ) -> Self {
         let first_delay = when.delay().map(|delay| options.initial_delay.unwrap_or(delay));
         let mut preview = Self {
             change: DefinitionChange::New,
+            differences: Vec::new(),
             runs: Vec::new(),
+            collapsed: None,
             skipped: Vec::new(),
             notices: Vec::new(),
             cancelled_retry: None,
@@ -73,7 +109,8 @@ impl Preview {
 
         let plan = job.history.plan.as_ref();
         let is_same = job.pattern.as_deref() == Some(&when.to_string())
-            && plan.and_then(|plan| plan.definition.clone()) == definition.map(definition::hash);
+            && plan.and_then(|plan| plan.definition.as_ref()) == hash;
+        preview.differences = plan.map(|plan| Difference::list(plan, when, options)).unwrap_or_default();
         preview.change = if is_same { DefinitionChange::Unchanged } else { DefinitionChange::Changed };
         if !is_same {
             preview.cancelled_retry =
@@ -115,6 +152,9 @@ impl Preview {
     pub fn disable(&mut self) {
         let skipped = |time| Run::skipped(Span::single(time), FencingToken::FIRST, RunOutcome::Paused);
         self.skipped.extend(self.runs.drain(..).map(skipped));
+        self.skipped.extend(
+            self.collapsed.take().map(|times| Run::skipped(times, FencingToken::FIRST, RunOutcome::Paused)),
+        );
         self.next = None;
     }
 
@@ -146,7 +186,7 @@ impl Preview {
             if let Some(times) = agenda.account().unclaimed_before(planned)
                 && missed > 0
             {
-                self.skipped.push(Run::skipped(times, token, RunOutcome::Missed));
+                self.pass_over(times, job, takeover);
             }
 
             let is_abandoned = agenda.restarts(planned)
@@ -161,6 +201,21 @@ impl Preview {
             .extend(agenda.account().missed().map(|times| Run::skipped(times, token, RunOutcome::Missed)));
 
         self.skipped.retain(|run| !job.history.covers_skipped(run));
+    }
+
+    /// Enters the times that a later run replaces. They are missed, unless a leader is waiting to run one of
+    /// them, and no new definition ends that wait.
+    fn pass_over(&mut self, times: Span, job: &ScheduleRecord, takeover: &Takeover<'_>) {
+        let mut missed = Some(times);
+        if self.change == DefinitionChange::Unchanged
+            && let Some(waiting) = job.history.waiting().and_then(|waiting| waiting.scheduled)
+            && (times.first..=times.last).contains(&waiting)
+        {
+            missed = Span::before(takeover.when, times.first, waiting);
+            self.collapsed = Span::of(takeover.when, waiting, times.last);
+        }
+
+        self.skipped.extend(missed.map(|times| Run::skipped(times, takeover.token, RunOutcome::Missed)));
     }
 }
 

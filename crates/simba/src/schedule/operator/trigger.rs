@@ -3,7 +3,10 @@
 use std::{fmt, time::Duration};
 
 use simba_backend::{FencingToken, LeaseName, Owner, PlannedInstant};
-use simba_core::schedule::{RunEnd, Waiting};
+use simba_core::{
+    Instant,
+    schedule::{Run, RunEnd, Waiting},
+};
 
 use super::listing::ScheduleRecord;
 use crate::{
@@ -134,7 +137,8 @@ impl Trigger {
             return self.start_backfill(backfill, limit).await;
         }
 
-        let deadline = self.client.now().saturating_add(limit);
+        let began = self.client.now();
+        let deadline = began.saturating_add(limit);
         let left = || deadline.saturating_since(self.client.now());
         let mut asked = None;
         while !left().is_zero() {
@@ -148,7 +152,7 @@ impl Trigger {
                     (Some(first), RequestState::Taken | RequestState::Ended(_))
                         if request.asked_at >= first =>
                     {
-                        return Ok(self.started(Asked::Now(request)).await);
+                        return Ok(self.started(Asked::Now(request), began).await);
                     }
                     (Some(first), RequestState::Lost) if request.asked_at >= first => return Err(self.lost()),
                     // Written again in time, so that it does not expire.
@@ -175,7 +179,7 @@ impl Trigger {
         };
         match taken {
             Some(request) if request.progress == RequestState::Lost => Err(self.lost()),
-            Some(request) => Ok(self.started(Asked::Now(request)).await),
+            Some(request) => Ok(self.started(Asked::Now(request), began).await),
             None => Err(TriggerError::NotStarted(Box::new(self.reason(limit).await?))),
         }
     }
@@ -222,7 +226,8 @@ impl Trigger {
         backfill: Backfill,
         limit: Duration,
     ) -> Result<TriggeredRun, TriggerError> {
-        let deadline = self.client.now().saturating_add(limit);
+        let began = self.client.now();
+        let deadline = began.saturating_add(limit);
         let backfills = self.backfills();
         self.check_leader_version().await?;
         backfills.set(backfill, BackfillState::Waiting(self.register.now())).await?;
@@ -249,7 +254,7 @@ impl Trigger {
 
         match backfills.change_waiting(backfill, BackfillState::Withdrawn).await.map_err(LockError::from)? {
             Some(BackfillState::Taken(_) | BackfillState::Ended(_)) => {
-                Ok(self.started(Asked::Past(backfill)).await)
+                Ok(self.started(Asked::Past(backfill), began).await)
             }
             Some(BackfillState::Waiting(_) | BackfillState::Withdrawn) => {
                 self.check_leader_version().await?;
@@ -355,10 +360,40 @@ impl Trigger {
         self.client.timing().lease() * 2
     }
 
-    async fn started(&self, request: Asked) -> TriggeredRun {
+    async fn started(&self, request: Asked, asked_at: Instant) -> TriggeredRun {
         // It runs, whether the store says where or not.
-        let leader = self.leader().await.ok().flatten();
-        TriggeredRun { trigger: self.clone(), request, leader }
+        let lease = self.client.inspect().who(self.schedule.as_str()).await.ok().flatten();
+        let mut run = TriggeredRun { trigger: self.clone(), request, term: None, leader: None };
+        let Some((token, held)) = lease.and_then(|lease| Some((lease.token, lease.held?))) else {
+            return run;
+        };
+        run.term = Some(token);
+
+        // A leader may hand over right after a quick run.
+        let has_led_all_along = held.held_for >= self.client.now().saturating_since(asked_at);
+        if has_led_all_along || self.has_run_in(token, request).await {
+            run.leader = Some((*held.owner).clone());
+        }
+        run
+    }
+
+    /// Whether the history shows that this term has run such a request.
+    async fn has_run_in(&self, token: FencingToken, request: Asked) -> bool {
+        let is_meant = |run: &Run| match request {
+            Asked::Now(_) => run.manual && !run.backfill,
+            Asked::Past(backfill) => run.backfill && run.scheduled == backfill.scheduled,
+        };
+
+        // The leader records a run in the background.
+        for delay in [Duration::ZERO, POLL_INTERVAL] {
+            self.client.shared().rest(delay).await;
+            let history = self.client.inspect().history(self.schedule.as_str()).await;
+            if history.is_ok_and(|history| history.runs.iter().any(|run| run.token == token && is_meant(run)))
+            {
+                return true;
+            }
+        }
+        false
     }
 
     async fn leader(&self) -> Result<Option<(FencingToken, Owner)>, Error> {
@@ -400,14 +435,16 @@ enum Asked {
 pub struct TriggeredRun {
     trigger: Trigger,
     request: Asked,
-    leader: Option<(FencingToken, Owner)>,
+    /// The run is over once this term is.
+    term: Option<FencingToken>,
+    leader: Option<Owner>,
 }
 
 impl TriggeredRun {
-    /// Returns the process that leads the schedule.
+    /// Returns the leader that has started the run. `None` if that is unknown, or it has handed over already.
     #[must_use]
     pub fn leader(&self) -> Option<&Owner> {
-        self.leader.as_ref().map(|(_, owner)| owner)
+        self.leader.as_ref()
     }
 
     /// Waits until the run has ended, and returns how.
@@ -418,7 +455,7 @@ impl TriggeredRun {
     /// # Cancel safety
     /// You may drop the future at any time. The run continues.
     pub async fn end(&self) -> Result<RunEnd, TriggerError> {
-        let Self { trigger, request, leader } = self;
+        let Self { trigger, request, term, .. } = self;
         let request = match request {
             Asked::Now(request) => request,
             Asked::Past(backfill) => return trigger.backfill_end(*backfill).await,
@@ -441,7 +478,7 @@ impl TriggeredRun {
 
             polls += 1;
             if polls % POLLS_PER_LEADER_CHECK == 0
-                && let Some((token, _)) = leader
+                && let Some(token) = term
                 && let Ok(now) = trigger.leader().await
                 && now.is_none_or(|(now, _)| now != *token)
                 // Its last act may have been the answer.

@@ -179,7 +179,9 @@ impl Lead<'_> {
     ) -> Result<Option<Turn<'_>>, Over> {
         let mut turn = Turn { lead: self, time, lock: None, waited: None, collapsed: 0 };
         if !self.plan.member.is_restricted() {
+            // A limit may come during the run, and then its end moves the queue.
             self.plan.member.set(QueueStage::Running, time);
+            self.plan.member.begin_turn(self.shared.clock.now());
             return Ok(Some(turn));
         }
 

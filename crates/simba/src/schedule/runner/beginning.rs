@@ -14,6 +14,7 @@ use crate::{
     driver::Event,
     job_status::later,
     schedule::{
+        plan::{missed_text, restarts},
         queue::QueueStage,
         stored::journal::Change,
         takeover::{Predecessor, Start, Takeover},
@@ -47,7 +48,7 @@ impl Lead<'_> {
             self.finish_if_cancelled(last, &mut history).await?;
         }
 
-        let Start { mut agenda, installed, gave_up, initial_delay, skipped, notices } =
+        let Start { mut agenda, installed, gave_up, inherited, initial_delay, skipped, notices } =
             self.takeover(&history).by_calendar(last, &pause);
         if let Some(planned) = last.and_then(|last| agenda.cut_off(last)) {
             self.publish(Event::RunCutOff { name: self.term.name().clone(), planned });
@@ -58,6 +59,7 @@ impl Lead<'_> {
         self.next_run.set(agenda.first_owed().or(self.plan.when.next_after(self.now())));
         let mut plan = self.recorded_plan(installed);
         plan.gave_up = gave_up;
+        plan.inherited = inherited;
         self.journal.change(Change::Leads(self.term.clone(), Box::new(plan), claimed));
 
         notices.iter().for_each(|(time, what)| self.notice(Some(*time), what));
@@ -202,7 +204,8 @@ impl Lead<'_> {
         plan.initial_delay = self.options.initial_delay;
         plan.timeout = self.options.timeout.or(self.plan.extras.recorded_timeout);
         plan.max_restarts = self.options.max_restarts;
-        plan.restarts = Some(self.options.at_least_once && self.plan.when.delay().is_none());
+        plan.restarts = Some(restarts(self.options, &self.plan.when));
+        plan.missed = Some(missed_text(self.options.missed));
         plan.overdue_after = self.options.overdue_after;
         plan.elected = Some(self.began_at);
         plan.node = Some(self.shared.node.clone());

@@ -517,3 +517,63 @@ async fn a_preview_names_the_runs_that_then_happen() {
         assert_eq!(paid.seen(), runs);
     }
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_mark_for_a_time_that_was_never_owed_changes_no_state() {
+    let lab = Lab::new();
+    let a = lab.node("a");
+    drop(job(&a, "every 3600s").run_fn(|_| async { Err::<(), _>("no disk") }).unwrap());
+    until(&lab, 50).await;
+    lab.run("the start", a.trigger("job").unwrap().start(secs(30))).await.unwrap();
+    until(&lab, 100).await;
+    let failed = outcomes(&a).await;
+
+    assert_eq!(mark_done(&lab, 20).await, Ok(false));
+    assert_eq!((state(&lab, &a).await, outcomes(&a).await), (State::Failing, failed.clone()));
+
+    assert_eq!(mark_done(&lab, failed[0].0).await, Ok(true));
+    assert_eq!(state(&lab, &a).await, State::Ok);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_time_that_is_marked_before_an_edit_makes_it_due_does_not_run() {
+    for (is_marked, expected) in [(false, vec![30, 200]), (true, vec![30])] {
+        let lab = Lab::new();
+        let paid = Paid::default();
+        let a = lab.node("a");
+        let leader = paid.start(job(&a, EARLY));
+        until(&lab, 210).await;
+        if is_marked {
+            assert_eq!(mark_done(&lab, 200).await, Ok(false));
+        }
+
+        paid.replace(job(&a, "every 200s"), &leader);
+        until(&lab, 300).await;
+        assert_eq!((paid.seen(), state(&lab, &a).await), (expected, State::Ok));
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_preview_names_the_times_that_collapse_and_the_settings_that_differ() {
+    let lab = Lab::new();
+    let paid = Paid::default();
+    let a = lab.node("a");
+    let held = lab.run("the lock", a.lock("db").unwrap().acquire()).await.unwrap();
+    let younger = Missed::YoungerThan(secs(90));
+    drop(paid.start(job(&a, EARLY).missed(younger).lock("db").unwrap()));
+    until(&lab, 440).await;
+
+    let stored = record(&a, "job").await;
+    let preview = Preview::of_unchanged(&stored, now(&lab)).unwrap();
+    assert_eq!(preview.collapsed.map(|times| (times.first, times.last)), Some((at(30), at(230))));
+    assert_eq!((preview.runs, preview.skipped, preview.differences), (vec![at(430)], vec![], vec![]));
+
+    let edit =
+        Preview::of(Some(&stored), &LATE.parse().unwrap(), &ScheduleOptions::default(), None, now(&lab));
+    let settings: Vec<_> = edit.differences.iter().map(|change| change.setting).collect();
+    assert_eq!(settings, ["schedule", "missed"]);
+
+    drop(held);
+    until(&lab, 460).await;
+    assert_eq!((paid.seen(), owed(&lab, &a).await), (vec![430], vec![]));
+}

@@ -187,3 +187,42 @@ fn a_blocking_callback_needs_no_runtime() {
     assert_eq!(pages.recv_timeout(LONG).unwrap(), AlertKind::Failing);
     simba::blocking::wait(simba.close()).unwrap();
 }
+
+#[tokio::test(start_paused = true)]
+async fn the_alert_about_a_manual_run_says_how_to_repeat_it() {
+    let lab = Lab::new();
+    let pager = Pager::default();
+    let a = pager.of(lab.node("a"));
+    led(&job(&a, "every 3600s").run_fn(async |_| Err::<(), _>("broken")).unwrap()).await;
+    lab.run("the start", a.trigger("job").unwrap().start(secs(30))).await.unwrap();
+
+    lab.run_for(secs(30)).await;
+    let text = &pager.all()[0].details;
+    assert!(
+        text.starts_with("A manual run failed: broken.") && text.ends_with("simba trigger job"),
+        "{text}"
+    );
+    assert!(!text.contains("--owed"), "{text}");
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_advice_for_a_wait_knows_whether_overdue_after_is_set() {
+    for (allowed, remedy) in
+        [(None, "set overdue_after."), (Some(secs(20)), "raise overdue_after, which is 20s.")]
+    {
+        let lab = Lab::new();
+        let pager = Pager::default();
+        let a = pager.of(lab.node("a"));
+        let _held = lab.run("the lock", a.lock("db").unwrap().acquire()).await.unwrap();
+
+        let mut options = simba::schedule::ScheduleOptions::default();
+        options.overdue_after = allowed;
+        drop(
+            Log::default().start(job(&a, "every 3600s at 10s").options(options).lock("db").unwrap(), secs(1)),
+        );
+
+        lab.run_for(secs(120)).await;
+        let text = &pager.all()[0].details;
+        assert!(text.ends_with(remedy), "{text}");
+    }
+}

@@ -133,11 +133,7 @@ impl Definition {
 
     pub(super) fn rules(&self) -> Rules {
         let Settings { when, options, remind_after } = &self.settings;
-        Rules {
-            restarts: options.at_least_once && when.delay().is_none(),
-            remind_after: *remind_after,
-            ..Rules::default()
-        }
+        Rules { remind_after: *remind_after, ..Rules::of(options, when) }
     }
 
     pub(super) fn routes(&self) -> Vec<Route> {

@@ -16,38 +16,38 @@ use crate::{
     site::{Setup, Site, WALL, ms},
 };
 
-fn run(world: impl AsyncFnOnce(&Site)) {
+pub(super) fn run(world: impl AsyncFnOnce(&Site)) {
     let setup = Setup { delay: (1, 1), has_token_gaps: true, has_only_jobs: true, ..Setup::default() };
     assert_eq!(Site::run(setup, Rng::new(1), false, world).violation, None);
 }
 
-fn node(site: &Site) -> Simba {
+pub(super) fn node(site: &Site) -> Simba {
     site.add_node().1.build().unwrap()
 }
 
-fn job(simba: &Simba, when: &str) -> Schedule {
+pub(super) fn job(simba: &Simba, when: &str) -> Schedule {
     simba.schedule("payroll", when.parse().unwrap()).unwrap()
 }
 
-fn at(second: u64) -> PlannedInstant {
+pub(super) fn at(second: u64) -> PlannedInstant {
     PlannedInstant::from_millis(WALL + second * 1_000).unwrap()
 }
 
-async fn until(site: &Site, second: u64) {
+pub(super) async fn until(site: &Site, second: u64) {
     site.time.sleep_until(second * 1_000).await;
 }
 
-async fn state(site: &Site, simba: &Simba) -> State {
+pub(super) async fn state(site: &Site, simba: &Simba) -> State {
     let found = simba.inspect().schedule("payroll").await.unwrap().unwrap();
     found.status(at(site.time.elapsed() / 1_000)).state
 }
 
 #[derive(Clone, Default)]
-struct Runs(Arc<Mutex<Vec<Tick>>>);
+pub(super) struct Runs(Arc<Mutex<Vec<Tick>>>);
 
 impl Runs {
     /// Each attempt takes so many seconds.
-    fn start(&self, schedule: Schedule, takes: u64, fails: fn(&Tick) -> bool) -> Election {
+    pub(super) fn start(&self, schedule: Schedule, takes: u64, fails: fn(&Tick) -> bool) -> Election {
         let work = move |tick: Tick, runs: Self| async move {
             runs.0.lock().unwrap().push(tick.clone());
             sleep(ms(takes * 1_000)).await;
@@ -56,13 +56,19 @@ impl Runs {
         schedule.run(self.clone(), work).unwrap()
     }
 
-    fn seconds(&self) -> Vec<u64> {
+    pub(super) fn seconds(&self) -> Vec<u64> {
         self.0.lock().unwrap().iter().map(|tick| (tick.planned_millis() - WALL) / 1_000).collect()
     }
 }
 
 /// The alerts that a new process sends by its checks alone, up to this second.
-async fn alerts(site: &Site, simba: &Simba, rules: Rules, second: u64, mailer_works: bool) -> Vec<JobAlert> {
+pub(super) async fn alerts(
+    site: &Site,
+    simba: &Simba,
+    rules: Rules,
+    second: u64,
+    mailer_works: bool,
+) -> Vec<JobAlert> {
     let alerts = Alerts::new(Arc::new(site.time), *simba.timing());
     alerts.connected(simba);
     let job =
@@ -80,7 +86,7 @@ async fn alerts(site: &Site, simba: &Simba, rules: Rules, second: u64, mailer_wo
     sent.into_inner().unwrap()
 }
 
-fn conditions(alerts: &[JobAlert]) -> Vec<Condition> {
+pub(super) fn conditions(alerts: &[JobAlert]) -> Vec<Condition> {
     alerts.iter().map(|alert| alert.change.condition).collect()
 }
 
@@ -201,7 +207,7 @@ fn an_alert_names_the_holder_of_the_lock_and_a_pause_names_the_waiting_run() {
 
         let sent = alerts(site, &simba, Rules::default(), 200, true).await;
         assert_eq!(conditions(&sent), [Condition::Overdue]);
-        assert!(matches!(sent[0].advice, Advice::Waits(_)));
+        assert!(matches!(sent[0].advice, Advice::Waits(_, None)));
         assert_eq!(sent[0].holders[0].node.as_str(), "n0");
 
         let paused = simba.inspect().pause_schedule("payroll", PauseOptions::default()).await.unwrap();

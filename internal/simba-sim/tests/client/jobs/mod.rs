@@ -5,6 +5,7 @@ mod definition;
 mod evidence;
 mod examples;
 mod process;
+mod races;
 mod scene;
 mod world;
 

@@ -230,7 +230,7 @@ impl Alerts {
 
         let is_hopeless = lock(&job.state).attempted(route, delivered.len() == owed, self.clock.now());
         let note = |record: &mut AlertRecord| {
-            record.deliveries.delivered(route, &delivered);
+            record.deliveries.told(route, &delivered);
             if is_hopeless {
                 record.deliveries.give_up(route);
             }
@@ -244,7 +244,7 @@ impl Alerts {
     }
 
     async fn holders(&self, advice: &Advice) -> Option<Vec<Arc<Owner>>> {
-        let Advice::Waits(waiting) = advice else { return None };
+        let Advice::Waits(waiting, _) = advice else { return None };
         let name = waiting.lock.as_ref()?.as_str();
         let is_meant = |lease: &str| lease == name || slot_of(lease).is_some_and(|(of, _)| of == name);
 

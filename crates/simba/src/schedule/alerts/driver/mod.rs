@@ -267,6 +267,7 @@ pub(in crate::schedule) async fn forget(store: &Inspector, name: &LeaseName) -> 
     // A node may still be reporting the last run, and would take it for news beside an empty record.
     let last_token = store.who(name.as_str()).await?.map_or(FencingToken::FIRST, |lease| lease.token);
 
+    // Even without a record: a node may have a copy that it could not save, which this one must overrule.
     let text = AlertRecord::retired_after(last_token).to_text();
-    store.update_record(ALERT, name, None, |record| record.and(text.clone())).await.map(drop)
+    store.update_record(ALERT, name, None, |_| text.clone()).await.map(drop)
 }

@@ -120,9 +120,20 @@ impl AlertRecord {
             return stored.clone();
         }
 
-        // A copy without alerts knows that all are delivered.
+        // Another node may have begun to send, or have finished.
         let mut merged = self.clone();
-        if self.progress() == stored.progress() && stored.deliveries.is_empty() {
+        if stored.sender != base.sender {
+            merged.sender = stored.sender;
+        }
+
+        // Two nodes may give one recovery different positions, if only the ledger had its run.
+        let is_same_recovery = is_healthy
+            && stored.condition == Condition::Healthy
+            && !base.deliveries.is_empty()
+            && !self.deliveries.has_trouble_beyond(&base.deliveries);
+
+        // A copy without alerts knows that all are delivered.
+        if (self.progress() == stored.progress() || is_same_recovery) && stored.deliveries.is_empty() {
             merged.deliveries = stored.deliveries.clone();
         } else if !self.deliveries.is_empty() {
             merged.deliveries.learn(&stored.deliveries);
@@ -250,6 +261,20 @@ impl AlertRecord {
         time > self.covers && (passed >= after || is_short_day)
     }
 
+    /// The routes among these for which this change is no news, although it is for others.
+    pub(super) fn knowing(
+        &self,
+        change: &Change,
+        routes: &[Route],
+        view: &View<'_>,
+        rules: Rules,
+    ) -> Vec<Route> {
+        if change.condition != Condition::Failing || self.needs_reminder(change.covers, view, rules) {
+            return Vec::new();
+        }
+        self.deliveries.knowing_of_failure(routes, change.is_final_failure)
+    }
+
     /// Moves on to this change, which a summary or an alert of its own is about to report.
     pub(super) fn apply(&mut self, change: Change, is_summary: bool, now: PlannedInstant) {
         // A late run must not bring the next reminder forward.
@@ -261,7 +286,7 @@ impl AlertRecord {
         self.condition = change.condition;
         self.since = now;
         self.position = Some(change.position);
-        self.deliveries.add(change);
+        self.deliveries.add(change, is_summary);
     }
 }
 

@@ -138,3 +138,38 @@ fn an_unsaved_recovery_yields_only_to_an_alert_that_was_sent_since() {
     let retried = AlertRecord { sender: Some((1, at(99))), ..failure.clone() };
     assert_eq!(recovery.merged_with(&retried, &failure).condition, Condition::Healthy);
 }
+
+#[test]
+fn a_route_that_a_summary_has_not_reached_hears_of_only_one_failure() {
+    let [mail, pager] = routes();
+    let mut record = AlertRecord::default();
+    report(&mut record, &run(9, RunOutcome::Interrupted), true);
+    deliver(&mut record, mail);
+    assert_eq!(record.deliveries.knowing_of_failure(&routes(), false), [pager]);
+    assert_eq!(record.deliveries.knowing_of_failure(&routes(), true), []);
+
+    let changes: Vec<_> = record.deliveries.owed(pager).cloned().collect();
+    record.deliveries.open(pager);
+    record.deliveries.told(pager, &changes);
+    assert_eq!(record.deliveries.knowing_of_failure(&routes(), true), [pager]);
+
+    report(&mut record, &run(33, RunOutcome::Succeeded), false);
+    assert_eq!(record.deliveries.knowing_of_failure(&routes(), true), []);
+}
+
+#[test]
+fn an_unsaved_recovery_repeats_nothing_that_another_node_sends_or_has_sent() {
+    let mut base = AlertRecord::default();
+    report(&mut base, &run(9, RunOutcome::Failed), false);
+
+    // The other node knows that run only from the ledger, without its start.
+    let mut success = run(33, RunOutcome::Succeeded);
+    let stored = told(&base, &success);
+    success.started = Some(at(34));
+    let mut unsaved = base.clone();
+    report(&mut unsaved, &success, false);
+    assert!(unsaved.merged_with(&stored, &base).deliveries.is_empty());
+
+    let sending = AlertRecord { sender: Some((1, at(35))), ..base.clone() };
+    assert_eq!(unsaved.merged_with(&sending, &base).sender, sending.sender);
+}

@@ -163,7 +163,9 @@ impl Place {
         alert.kind = kind.to_owned();
         match advice {
             Advice::Trigger { at, had_started } => alert.offer = Some((at.as_millis(), *had_started)),
-            Advice::Waits(waiting) => alert.wait = Some((waiting.since.as_millis(), waiting.lock.is_some())),
+            Advice::Waits(waiting, _) => {
+                alert.wait = Some((waiting.since.as_millis(), waiting.lock.is_some()))
+            }
             _ => {}
         }
         self.scene.evidence().jobs[index].alerts.push(alert);

@@ -1,0 +1,183 @@
+//! Two events that meet too rarely in the random worlds of CI.
+
+use std::{
+    num::NonZeroU32,
+    sync::{Arc, Mutex},
+};
+
+use simba::{
+    LeaseName, control,
+    schedule::{
+        PauseOptions, Preview, ScheduleOptions, State,
+        alerts::{Alerts, Condition, JobAlert, Route, Rules},
+    },
+};
+use tokio::time::sleep;
+
+use super::examples::{Runs, alerts, at, conditions, job, node, run, state, until};
+use crate::site::ms;
+
+#[test]
+fn an_alert_that_was_never_recorded_does_not_mute_a_job_that_returns() {
+    run(async |site| {
+        let simba = node(site);
+        let alerts = Alerts::new(Arc::new(site.time), *simba.timing());
+        alerts.connected(&simba);
+        let routes = vec![Route::new("mail", (), ())];
+        let watched = alerts.watch(&LeaseName::new("payroll").unwrap(), Rules::default(), routes);
+
+        let sent = Mutex::new(Vec::new());
+        let deliver = |_, alert: JobAlert| {
+            sent.lock().unwrap().push(alert);
+            std::future::ready(true)
+        };
+
+        for (when, second) in [("every 3600s at 10s", 15), ("every 3600s at 100s", 105)] {
+            let leader = Runs::default().start(job(&simba, when), 1, |_| true);
+            until(site, second).await;
+            let failure = simba.inspect().history("payroll").await.unwrap().runs.remove(0);
+
+            site.state().nodes[0].failing_call = Some(("write", 20_000));
+            alerts.on_outcome(&watched, &failure, &deliver).await;
+
+            until(site, second + 30).await;
+            leader.stop().await;
+            simba.inspect().retire_schedule("payroll").await.unwrap();
+        }
+        assert_eq!(conditions(&sent.lock().unwrap()), [Condition::Failing; 2]);
+    });
+}
+
+#[test]
+fn a_run_that_was_interrupted_under_a_fixed_delay_alerts_although_the_next_leader_restarts_runs() {
+    run(async |site| {
+        let _dead = Runs::default().start(job(&node(site), "10s after each run"), 60, |_| false);
+        until(site, 15).await;
+        site.state().nodes[0].is_dead = true;
+
+        let simba = node(site);
+        let _job = Runs::default().start(job(&simba, "every 3600s").at_least_once(), 1, |_| false);
+        until(site, 50).await;
+        assert_eq!(
+            conditions(&alerts(site, &simba, Rules::default(), 100, true).await),
+            [Condition::Failing]
+        );
+    });
+}
+
+#[test]
+fn the_views_know_of_a_run_that_waits_since_a_former_expression() {
+    run(async |site| {
+        let start =
+            |when| Runs::default().start(job(&node(site), when).initial_delay(ms(100_000)), 1, |_| false);
+        let first = start("every 60s at 10s");
+        until(site, 20).await;
+        first.stop().await;
+        let _job = start("every 86400s at 40000s");
+
+        until(site, 30).await;
+        let store = node(site).inspect();
+        let found = store.schedule("payroll").await.unwrap().unwrap();
+        let when = "every 86400s at 50000s".parse().unwrap();
+        assert_eq!(
+            Preview::of(Some(&found), &when, &ScheduleOptions::default(), None, at(30)).runs,
+            [at(10)]
+        );
+        assert_eq!(found.owed(at(30))[0].scheduled, at(10));
+        assert_eq!(
+            store.pause_schedule("payroll", PauseOptions::default()).await.unwrap().discarded,
+            Some(at(10))
+        );
+    });
+}
+
+#[test]
+fn a_drain_can_end_before_its_handovers_have_begun() {
+    run(async |site| {
+        let simba = node(site);
+        let runs = Runs::default();
+        let _job = runs.start(job(&simba, "every 60s at 10s"), 20, |_| false);
+        until(site, 15).await;
+
+        // One poll begins the drain, and lets no other task run.
+        tokio::select! {
+            biased;
+            () = control::drain_client(&simba, ms(600_000)) => {}
+            () = std::future::ready(()) => {}
+        }
+        control::resume_client(&simba);
+
+        until(site, 100).await;
+        assert_eq!(runs.seconds(), [10, 70]);
+    });
+}
+
+#[test]
+fn a_run_from_before_the_limit_moves_the_queue() {
+    run(async |site| {
+        let simba = node(site);
+        let ahead = |name, when: &str, takes| {
+            Runs::default().start(simba.schedule(name, when.parse().unwrap()).unwrap(), takes, |_| false)
+        };
+        let _ahead = [ahead("dump", "every 3600s at 5s", 55), ahead("upload", "every 3600s at 15s", 600)];
+        let _job = Runs::default().start(job(&simba, "every 3600s at 20s"), 1, |_| false);
+
+        sleep(ms(10_000)).await;
+        simba.set_max_running(NonZeroU32::new(1));
+
+        until(site, 100).await;
+        assert_eq!(state(site, &simba).await, State::Waiting);
+    });
+}
+
+#[test]
+fn a_repair_during_a_pause_is_no_recovery_while_a_later_time_is_lost() {
+    run(async |site| {
+        let simba = node(site);
+        let start = || {
+            Runs::default().start(
+                job(&simba, "every 200s at 10s").missed(simba::schedule::Missed::Skip),
+                1,
+                |_| false,
+            )
+        };
+        let first = start();
+        until(site, 5).await;
+        first.stop().await;
+
+        until(site, 220).await;
+        let _job = start();
+        assert_eq!(
+            conditions(&alerts(site, &simba, Rules::default(), 260, true).await),
+            [Condition::Overdue]
+        );
+
+        simba.inspect().pause_schedule("payroll", PauseOptions::default()).await.unwrap();
+        simba.trigger("payroll").unwrap().at(at(1)).unwrap().start(ms(20_000)).await.unwrap();
+        assert_eq!(conditions(&alerts(site, &simba, Rules::default(), 380, true).await), []);
+    });
+}
+
+#[test]
+fn a_trigger_never_names_the_successor_of_the_leader_that_ran_it() {
+    run(async |site| {
+        let first = node(site);
+        let leader = Runs::default().start(job(&first, "every 3600s"), 0, |_| false);
+        until(site, 1).await;
+        let _standby = Runs::default().start(job(&node(site), "every 3600s"), 0, |_| false);
+
+        // The operator's reads fail until the standby has taken over.
+        let operator = node(site);
+        let trigger = operator.trigger("payroll").unwrap();
+        let hand_over = async {
+            until(site, 2).await;
+            site.state().nodes[2].failing_call = Some(("last claim", 25_000));
+            until(site, 12).await;
+            leader.stop().await;
+        };
+        let (started, ()) = tokio::join!(trigger.start(ms(60_000)), hand_over);
+
+        assert!(operator.inspect().who("payroll").await.unwrap().unwrap().held.is_some());
+        assert_eq!(started.unwrap().leader(), None);
+    });
+}
