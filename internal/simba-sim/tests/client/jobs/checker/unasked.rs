@@ -28,7 +28,14 @@ impl Job<'_> {
 
         let had_passed = |at: u64| {
             let mut earlier = self.reigns.iter().filter(|reign| reign.span.start < at);
-            earlier.any(|reign| self.clock_of(reign.term.node, reign.span.end.min(at - 1)) >= run.scheduled)
+            earlier.any(|reign| {
+                // That leader's own clock may have been set back during its term.
+                let end = reign.span.end.min(at - 1);
+                let steps = self.world.nodes[reign.term.node].clock.iter().map(|(step, _)| *step);
+                let before_steps =
+                    steps.filter(|step| (reign.span.start + 1..=end).contains(step)).map(|step| step - 1);
+                before_steps.chain([end]).any(|at| self.clock_of(reign.term.node, at) >= run.scheduled)
+            })
         };
         let applies = moments.any(|at| self.clock_of(run.node, at) < run.scheduled && had_passed(at));
         (Exemption::CAME_AGAIN, applies)

@@ -6,6 +6,7 @@ use super::{
     super::{
         Exemption, GRACE, LAG,
         evidence::{Span, TermEnd},
+        obstacles::CLOCK_CHECK,
         spans::Spans,
         timeline::{Job, Reign},
     },
@@ -54,8 +55,21 @@ impl Course<'_> {
                 .map_or(from, |time| from.min(time - self.skew));
             freeze.start <= to && from <= freeze.end && freeze.end + LAG > awaited + GRACE
         };
+
+        // So does one whose clock has jumped that far, until it reads that clock again.
+        let passes_over = |clocks: &[(u64, i64)]| {
+            let step = clocks[1].0;
+            let noticed = step + CLOCK_CHECK;
+            let awaited = reign.settings.next_after(self.job.clock_of(reign.term.node, step - 1));
+            let is_far =
+                awaited.is_some_and(|time| self.job.clock_of(reign.term.node, noticed) > time + GRACE);
+            reign.span.contains(&step) && step <= to && from <= noticed && is_far
+        };
+
         if node.freezes.iter().any(is_long) {
             Branches::either(Exemption::FAULTY_LEADER)
+        } else if node.clock.windows(2).any(passes_over) {
+            Branches::either(Exemption::CLOCKS)
         } else {
             Branches::OWED
         }

@@ -339,7 +339,12 @@ impl<'a> Course<'a> {
             |run: &Attempt| run.end < job.noticed_end(run) && self.around().0 <= job.noticed_end(run);
         let follows_frozen_run =
             job.scheduled().any(|run| run.scheduled < self.time.at && is_outlasting(run));
-        let own_spread = if follows_frozen_run { 0 } else { own_spread };
+        let is_blocking = |run: &Attempt| {
+            let node = &job.world.nodes[run.node];
+            let has_no_end = node.has_crashed && node.life.end <= run.end;
+            run.scheduled < self.time.at && run.span().contains(&self.arrival.start) && !has_no_end
+        };
+        let own_spread = if follows_frozen_run || job.scheduled().any(is_blocking) { 0 } else { own_spread };
         let least = lateness(earliest).saturating_sub(precision);
         let most = lateness(found_by) + precision;
 

@@ -61,7 +61,11 @@ impl Course<'_> {
 
             // A leader that could not record its plan leaves the question to the next one.
             for next in &job.reigns[index + 1..] {
-                off = off.and(&own.within(&(0..job.seems_off_until(next))));
+                // If its clock is ahead, only the order of two writes shows which host was edited first.
+                let until = job.seems_off_until(next);
+                let ahead =
+                    job.clock_of(next.term.node, until).saturating_sub(job.clock_of(reign.term.node, until));
+                off = off.and(&own.within(&(0..until.saturating_add(ahead.min(job.world.precision)))));
 
                 let working = Spans::of(next.span.clone()).without(&job.health[next.term.node].unrecorded);
                 if working.first_stretch(0, job.world.precision).is_some() {
