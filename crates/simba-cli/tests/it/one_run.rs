@@ -73,7 +73,7 @@ fn a_run_that_is_cancelled_before_its_retry_shows_its_exit_code() {
 fn a_command_does_not_wait_for_a_run_of_its_own_job() {
     let stage = Stage::new();
     let command = format!("'{}' trigger job --timeout=1h 2>said", env!("CARGO_BIN_EXE_simba"));
-    let job = start(&stage, &["--cron=@yearly", "-c", &command]);
+    let job = start(&stage, &["--cron=@yearly", "--keep-url", "-c", &command]);
 
     assert_eq!(stage.run(&["trigger", "job", "--wait"]).code, Some(75));
     assert!(stage.read("said").contains("cannot trigger its own job"));
