@@ -88,9 +88,9 @@ impl NextRun {
             self.record(journal, deadline).await;
         }
 
-        // Otherwise the next leader could run a time that this one has reported as missed. The journal
-        // reports a failure.
-        if journal.has_unsaved_miss() {
+        // Otherwise the next leader could run a time that this one has reported as missed, or skip the first
+        // times of a new expression. The journal reports a failure.
+        if journal.has_unsaved_decision() {
             drop(journal.saved().await);
         }
     }

@@ -69,8 +69,8 @@ impl Change {
     fn apply(&self, history: &mut History) {
         match self {
             // The term is checked after the record was read. So if a later leader has written since, this
-            // write is refused.
-            Self::Leads(term, plan, claimed) if term.is_valid() => {
+            // write is refused. A handover keeps the lease for it.
+            Self::Leads(term, plan, claimed) if term.is_valid() || term.is_kept_for_work() => {
                 history.settle(claimed.clone(), |token| token == plan.token);
                 history.lead(RecordedPlan::clone(plan));
             }
@@ -130,7 +130,7 @@ struct State {
     /// The last plan that this node has written, and its term.
     written_plan: Option<(Term, Box<RecordedPlan>)>,
     is_writing: bool,
-    /// Whether somebody waits for the pending changes, or they are about a run.
+    /// Whether somebody waits for the pending changes, or they are more than the plan of a new term.
     is_urgent: bool,
     /// Whether a write was tried in this term. The first one may add the table for records.
     has_tried: bool,
@@ -170,6 +170,18 @@ impl State {
 
         self.pending.iter().for_each(|(_, change)| change.apply(&mut history));
         history
+    }
+
+    /// Whether the next leader would run other times without this change.
+    fn is_decision(&self, change: &Change) -> bool {
+        match change {
+            Change::Run(run) => run.outcome == RunOutcome::Missed,
+            Change::Leads(_, plan, _) => {
+                let former = history::parse(self.stored.as_ref()).plan;
+                plan.gave_up.is_some() || former.is_some_and(|former| former.pattern != plan.pattern)
+            }
+            _ => false,
+        }
     }
 
     /// Takes the changes up to this number off the list.
@@ -232,13 +244,10 @@ impl Journal {
         state.token == Some(term) && state.pending.is_empty()
     }
 
-    /// Whether this node has given up a time, and the store does not say so yet.
-    pub(crate) fn has_unsaved_miss(&self) -> bool {
-        lock(&self.state).pending.iter().any(|(_, change)| match change {
-            Change::Run(run) => run.outcome == RunOutcome::Missed,
-            Change::Leads(_, plan, _) => plan.gave_up.is_some(),
-            _ => false,
-        })
+    /// Whether this node has given up a time or installed an expression, and the store does not say so yet.
+    pub(crate) fn has_unsaved_decision(&self) -> bool {
+        let state = lock(&self.state);
+        state.pending.iter().any(|(_, change)| state.is_decision(change))
     }
 
     /// Whether changes are not written yet, and another attempt may succeed without an operator's help.
@@ -305,7 +314,7 @@ impl Journal {
             state.pending.remove(oldest_run.unwrap_or(0));
         }
 
-        let is_urgent = !matches!(change, Change::Leads(..) | Change::StandsBy(..));
+        let is_urgent = !matches!(change, Change::Leads(..)) || state.is_decision(&change);
         state.count += 1;
         let number = state.count;
         state.pending.push_back((number, change));

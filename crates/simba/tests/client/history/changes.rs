@@ -61,6 +61,26 @@ async fn only_times_after_the_installation_are_caught_up() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn an_edit_right_before_a_stop_counts_from_then_on() {
+    let lab = Lab::new();
+    lab.store.set(Mode::RecordedLate);
+    let a = lab.node("a");
+    let log = Log::default();
+    let election = log.start(job(&a, "every 1000s at 900s"), Duration::ZERO);
+    lab.run_for(millis(50)).await;
+
+    // The first plan is still on its way to the store, so the second one waits.
+    job(&a, "every 10s").replace(&election, (), |_, ()| async {}).unwrap();
+    lab.run_for(millis(50)).await;
+    lab.run("the close", a.close()).await;
+
+    lab.run_for(secs(25)).await;
+    let _successor = log.start(job(&lab.node("b"), "every 10s"), Duration::ZERO);
+    lab.run_for(secs(1)).await;
+    assert_eq!(log.seen(), [Some(20)]);
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_job_that_moves_runs_once_in_each_period() {
     for (what, processes, ran) in [
         ("a standby with a later time", vec![(EARLY, 0, 100), (LATE, 10, 250)], vec![30, 240]),
