@@ -17,8 +17,7 @@ DRILL = Path(__file__).parents[2] / "examples/tenants/drill.py"
 def test_every_invoice_is_written_and_the_failing_tenant_alerts(pytestconfig, spawn, url, tmp_path, tenants):
     program = pytestconfig.getoption("service")
 
-    # In a debug build, the queue of Python's `max_running` makes a round of 2,000 runs much slower.
-    period, lease = (3, "6s") if tenants == 10 else (60 if program else 150, "30s")
+    period, lease = (3, "6s") if tenants == 10 else (60, "30s")
     service = [program, "--nocapture", "--exact", "tenants_in_rust_on_postgres", "service"] if program else []
     environment = {"SIMBA_SESSION__LEASE_DURATION": lease, "TMPDIR": str(tmp_path)}
     drill = spawn(

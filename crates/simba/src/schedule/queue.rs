@@ -69,8 +69,10 @@ pub(super) struct Queue(Mutex<Table>);
 struct Table {
     limit: Option<NonZeroU32>,
     entries: BTreeMap<u64, Entry>,
-    /// Whether the last [`advance`](Self::advance) has left a run waiting.
-    has_waiting: bool,
+    /// The entries of the schedules that this node leads.
+    order: BTreeSet<Position>,
+    /// How many runs wait.
+    waiting: usize,
     /// How many runs have waited noticeably since no run was waiting.
     long_waits: usize,
     /// The names that jobs and their locks have ever had. Without them, each start would search all jobs.
@@ -87,6 +89,22 @@ struct Entry {
     stage: QueueStage,
     /// Its position in the order.
     time: PlannedInstant,
+}
+
+/// The rank of an entry's stage, its time, its job and its id.
+type Position = (u8, PlannedInstant, LeaseName, u64);
+
+impl Entry {
+    /// Runs that have left the line come first, then those with their lock, then all others by time.
+    fn position(&self, id: u64) -> Option<Position> {
+        let rank = match self.stage {
+            QueueStage::Standby => return None,
+            QueueStage::Running | QueueStage::Locking { .. } => 0,
+            QueueStage::Locked => 1,
+            QueueStage::Idle | QueueStage::AwaitsRetry | QueueStage::Queued { .. } => 2,
+        };
+        Some((rank, self.time, self.job.name.clone(), id))
+    }
 }
 
 /// What does not change in an entry.
@@ -151,30 +169,41 @@ impl Table {
         Ok(())
     }
 
+    /// Gives an entry another stage and time.
+    fn update(&mut self, id: u64, stage: QueueStage, time: PlannedInstant) {
+        let Some(entry) = self.entries.get_mut(&id) else { return };
+        if let Some(position) = entry.position(id) {
+            self.order.remove(&position);
+        }
+        self.waiting -= usize::from(entry.stage.is_waiting());
+
+        entry.stage = stage;
+        entry.time = time;
+        self.order.extend(entry.position(id));
+        self.waiting += usize::from(stage.is_waiting());
+    }
+
     /// Moves each run on that may proceed, and wakes it.
     fn advance(&mut self) {
         let mut free_places = self.limit.map_or(u32::MAX, NonZeroU32::get);
         let mut holders = BTreeMap::<&LeaseName, u32>::new();
         // The locks for which an earlier run is in line.
         let mut reserved = BTreeSet::new();
+        let mut moved = Vec::new();
 
-        // Runs that have left the line come first, then those with their lock, then all others by time.
-        let rank = |entry: &Entry| match entry.stage {
-            QueueStage::Running | QueueStage::Locking { .. } => 0,
-            QueueStage::Locked => 1,
-            QueueStage::Standby | QueueStage::Idle | QueueStage::AwaitsRetry | QueueStage::Queued { .. } => 2,
-        };
-        let mut entries: Vec<_> = self.entries.values_mut().collect();
-        entries.sort_by(|a, b| (rank(a), a.time, &a.job.name).cmp(&(rank(b), b.time, &b.job.name)));
+        for (.., id) in &self.order {
+            // Without locks, all later runs just wait for a place. There may be thousands.
+            if free_places == 0 && self.lock_names.is_empty() {
+                break;
+            }
 
-        for Entry { job, stage, .. } in entries {
+            let Entry { job, stage, time } = &self.entries[id];
             let lock = job.options.lock.as_ref();
             let slots = job.options.slots.unwrap_or(1);
             let is_lock_busy =
                 lock.is_some_and(|lock| reserved.contains(lock) || holders.get(lock) >= Some(&slots));
 
             let next = match *stage {
-                QueueStage::Standby => continue,
                 QueueStage::Queued { .. } if is_lock_busy => QueueStage::Queued { needs_place: false },
                 QueueStage::Queued { .. } if free_places == 0 => QueueStage::Queued { needs_place: true },
                 QueueStage::Queued { .. } if lock.is_some() => QueueStage::Locking { has_place: true },
@@ -182,7 +211,7 @@ impl Table {
                 unchanged => unchanged,
             };
             if next != *stage {
-                *stage = next;
+                moved.push((*id, next, *time));
                 job.advanced.notify_one();
             }
 
@@ -202,8 +231,10 @@ impl Table {
             }
         }
 
-        self.has_waiting = self.entries.values().any(|entry| entry.stage.is_waiting());
-        if !self.has_waiting {
+        for (id, stage, time) in moved {
+            self.update(id, stage, time);
+        }
+        if self.waiting == 0 {
             self.long_waits = 0;
         }
     }
@@ -258,17 +289,16 @@ impl Member {
 
     pub(super) fn set(&self, stage: QueueStage, time: PlannedInstant) {
         let mut table = lock(&self.queue.0);
-        let former = table.entries.insert(self.id, Entry { job: Arc::clone(&self.job), stage, time });
+        let former = &table.entries[&self.id];
 
-        // Each idle schedule says so whenever it reads the wall clock, and an advance visits all of them.
-        if stage == QueueStage::Idle
-            && former.is_some_and(|former| former.stage == stage && former.time == time)
-        {
+        // Each idle schedule says so whenever it reads the wall clock, and an advance may visit all of them.
+        if stage == QueueStage::Idle && former.stage == stage && former.time == time {
             return;
         }
 
         // A run may have got here just as the limit was lifted.
-        let affects_others = table.restricts(&self.job) && table.has_waiting;
+        let affects_others = table.restricts(&self.job) && table.waiting > 0;
+        table.update(self.id, stage, time);
         if stage.is_waiting() || affects_others {
             table.advance();
         }
@@ -338,7 +368,7 @@ impl Member {
     /// Counts a noticeable wait, and returns its number among those since no run was waiting.
     pub(super) fn count_wait(&self) -> usize {
         let mut table = lock(&self.queue.0);
-        table.long_waits = if table.has_waiting { table.long_waits + 1 } else { 1 };
+        table.long_waits = if table.waiting > 0 { table.long_waits + 1 } else { 1 };
         table.long_waits
     }
 
@@ -364,6 +394,8 @@ impl Member {
 
 impl Drop for Member {
     fn drop(&mut self) {
-        lock(&self.queue.0).entries.remove(&self.id);
+        let mut table = lock(&self.queue.0);
+        table.update(self.id, QueueStage::Standby, PlannedInstant::MAX);
+        table.entries.remove(&self.id);
     }
 }

@@ -218,7 +218,7 @@ impl Lead<'_> {
         }
 
         loop {
-            member.pass(QueueStage::Queued { needs_place: false }, time).await;
+            member.pass(QueueStage::Queued { needs_place: self.options.lock.is_none() }, time).await;
             let Some(name) = &self.options.lock else { return Ok(None) };
 
             let mut acquire = pin!(self.acquire(name));
