@@ -23,8 +23,11 @@ from job_site import STORES, Process, Site, jobs_of, resident_megabytes, start_n
 
 # Longer than the 20 s until the alerts check the jobs of a new term.
 SETTLING_SECONDS = 25
-# A store is quiet in a second with fewer statements than this share of the jobs.
-QUIET_SHARE = 0.05
+# A store is quiet in a window with fewer statements than this share of the jobs. One batched check of all
+# jobs stays below that.
+QUIET_SHARE = 0.1
+WINDOW_SAMPLES = 4
+SAMPLE_SECONDS = 0.5
 QUIET_SECONDS = 6
 
 # The jobs of --due run once in this period, in its first seconds.
@@ -38,19 +41,18 @@ HEAD = """\
 
 
 def wait_until_quiet(statements: Callable[[], int], jobs: int, at_least: float) -> float:
-    """Returns the seconds until the end of the last busy second."""
+    """Returns the seconds after which no window was busy."""
     began = time.monotonic()
     busy_until = began
-    count = statements()
+    samples = [(began, statements())]
 
     while time.monotonic() < max(began + at_least, busy_until + QUIET_SECONDS):
-        counted_at = time.monotonic()
-        time.sleep(0.5)
-        before = count
-        count = statements()
+        time.sleep(SAMPLE_SECONDS)
+        samples.append((time.monotonic(), statements()))
 
-        if count - before > jobs * QUIET_SHARE * (time.monotonic() - counted_at):
-            busy_until = time.monotonic()
+        window = samples[-WINDOW_SAMPLES - 1 :]
+        if window[-1][1] - window[0][1] > jobs * QUIET_SHARE:
+            busy_until = window[1][0]
     return busy_until - began
 
 

@@ -114,8 +114,14 @@ def test_an_edit_lets_the_run_finish_with_a_valid_term(client, caplog):
     may_finish.set()
 
     until(lambda: "bills.gone" not in led(client) and "Tokyo" in led(client)["bills.moved"])
-    for key in ticks:
-        assert [run.outcome for run in client.history(f"bills.{key}") if run.started] == ["succeeded"]
+
+    # A time that has come due during the run is passed on to the new definition, so "moved" may run again.
+    def outcomes(key):
+        return [run.outcome for run in client.history(f"bills.{key}") if run.started]
+
+    until(lambda: "running" not in outcomes("moved"))
+    assert outcomes("gone") == ["succeeded"]
+    assert outcomes("moved")[-1] == "succeeded" and set(outcomes("moved")) <= {"succeeded", "running"}
 
     client.unschedule("bills")
     assert led(client) == {}
