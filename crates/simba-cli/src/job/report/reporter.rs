@@ -142,8 +142,9 @@ impl Reporter {
         let _turn = STORE_CALLS.acquire().await;
         let Some(store) = self.outages.alerts.store() else { return false };
 
-        let result =
-            store.set_schedule_warnings(self.election.name(), self.node.client.node(), warnings).await;
+        // Boxed, so that the jobs that wait for their turn take little memory.
+        let write = store.set_schedule_warnings(self.election.name(), self.node.client.node(), warnings);
+        let result = Box::pin(write).await;
         !matches!(result, Err(Error::Store(_)))
     }
 }

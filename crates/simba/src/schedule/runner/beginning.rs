@@ -17,15 +17,39 @@ use crate::{
         plan::{missed_text, restarts},
         queue::QueueStage,
         stored::journal::Change,
-        takeover::{Predecessor, Start, Takeover},
+        takeover::{PauseRead, Predecessor, Start, Takeover},
         throttle::{self, Turn},
     },
     wait::lock,
 };
 
+/// What a term makes of the records.
+struct Inherited {
+    agenda: Agenda<When>,
+    initial_delay: Option<Duration>,
+    pause: PauseRead,
+    /// Whether the ledger has no claim yet.
+    is_new: bool,
+}
+
 impl Lead<'_> {
     /// Reports what did not run, and returns this term's agenda and its initial delay.
     pub(super) async fn take_over(&self) -> Result<(Agenda<When>, Option<Duration>), Over> {
+        // Boxed, so that the new schedules that wait for their turn take little memory.
+        let Inherited { mut agenda, initial_delay, pause, is_new } = Box::pin(self.inherit()).await?;
+
+        // A schedule begins before the initial delay, or what passes in it would have been before its time.
+        let first_step = is_new.then(|| agenda.step(self.now()));
+        if let Some(Step::Begin(mark)) = first_step {
+            let _turn = self.wait_to_begin(mark).await?;
+            Box::pin(self.begin(&mut agenda, mark)).await?;
+        }
+
+        self.apply_pause(&mut agenda, pause);
+        Ok((agenda, initial_delay))
+    }
+
+    async fn inherit(&self) -> Result<Inherited, Over> {
         // The term may end during these reads.
         if !self.is_replacement() {
             self.next_run.set(self.plan.when.next_after(self.began_at));
@@ -70,15 +94,7 @@ impl Lead<'_> {
             }
         }
 
-        // A schedule begins before the initial delay, or what passes in it would have been before its time.
-        let first_step = last.is_none().then(|| agenda.step(self.now()));
-        if let Some(Step::Begin(mark)) = first_step {
-            let _turn = self.wait_to_begin(mark).await?;
-            self.begin(&mut agenda, mark).await?;
-        }
-
-        self.apply_pause(&mut agenda, pause);
-        Ok((agenda, initial_delay))
+        Ok(Inherited { agenda, initial_delay, pause, is_new: last.is_none() })
     }
 
     /// Waits for the [throttle], but only until the first scheduled time after `mark`.

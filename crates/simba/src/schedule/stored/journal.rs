@@ -317,6 +317,8 @@ impl Journal {
         let is_urgent = !matches!(change, Change::Leads(..)) || state.is_decision(&change);
         state.count += 1;
         let number = state.count;
+        // Thousands of journals may each wait with one change.
+        state.pending.reserve_exact(1);
         state.pending.push_back((number, change));
         drop(state);
 
