@@ -72,7 +72,7 @@ impl Lead<'_> {
             self.finish_if_cancelled(last, &mut history).await?;
         }
 
-        let Start { mut agenda, installed, gave_up, inherited, initial_delay, skipped, notices } =
+        let Start { agenda, installed, gave_up, inherited, initial_delay, skipped, notices } =
             self.takeover(&history).by_calendar(last, &pause);
         if let Some(planned) = last.and_then(|last| agenda.cut_off(last)) {
             self.publish(Event::RunCutOff { name: self.term.name().clone(), planned });
