@@ -171,7 +171,8 @@ class ZooKeeper:
         site.wait_for("server", lambda: "Received" in site.ask_server(b"srvr"))
 
     def statements(self) -> int:
-        return int(re.findall(r"Received: (\d+)", self.site.ask_server(b"srvr"))[0])
+        """Only the writes. The server counts each name of a batched read as a request."""
+        return int(re.findall(r"Zxid: 0x(\w+)", self.site.ask_server(b"srvr"))[0], 16)
 
 
 STORES: dict[str, type[Postgres | Redis | MariaDb | Etcd | ZooKeeper]] = {
