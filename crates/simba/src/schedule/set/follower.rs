@@ -9,7 +9,7 @@ use tokio_util::sync::CancellationToken;
 
 use super::{
     entries::{Entries, Job},
-    trouble::{Applied, Trouble},
+    trouble::{Applied, BadEntry, Trouble},
 };
 use crate::{
     client::Simba,
@@ -225,7 +225,13 @@ impl<K: Clone + Send + Sync + 'static> Follower<K> {
         self.has_loaded = true;
 
         let key_of = |job: &LeaseName| job.as_str()[self.name.as_str().len() + 1..].to_owned();
-        let refused = changes.refused.into_iter().map(|(job, why)| (key_of(&job), why));
+        let refused = changes.refused.into_iter().map(|(job, why)| BadEntry {
+            key: key_of(&job),
+            why,
+            has_job: self.roster.wanted().contains_key(&job),
+        });
+        let bad_keys = bad_keys.into_iter().map(|(key, why)| BadEntry { key, why, has_job: false });
+
         Applied {
             dropped_all: (before > 0 && changes.removed.len() == before).then_some(before),
             is_empty: self.roster.wanted().is_empty(),
@@ -238,7 +244,7 @@ impl<K: Clone + Send + Sync + 'static> Follower<K> {
             return tracing::info!(node = %self.shared.node, "{}", alert.subject);
         }
 
-        let what = format!("{}. {}", alert.subject, alert.details.replace('\n', " ")).into();
+        let what = format!("{}. {}", alert.subject, alert.details.replace('\n', "; ")).into();
         self.shared.events.publish(Event::ScheduleNotice { name: self.name.clone(), planned: None, what });
     }
 }

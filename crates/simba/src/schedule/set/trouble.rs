@@ -23,8 +23,14 @@ pub(super) struct Applied {
     /// How many keys it has dropped, if none of the earlier ones is left.
     pub(super) dropped_all: Option<usize>,
     pub(super) is_empty: bool,
-    /// Each key with the reason.
-    pub(super) bad_entries: Vec<(String, String)>,
+    pub(super) bad_entries: Vec<BadEntry>,
+}
+
+pub(super) struct BadEntry {
+    pub(super) key: String,
+    pub(super) why: String,
+    /// Whether this node has an earlier definition. One that has just started has none.
+    pub(super) has_job: bool,
 }
 
 pub(super) struct Trouble {
@@ -48,8 +54,13 @@ impl Trouble {
 
     pub(super) fn applied(&mut self, applied: Applied) -> Option<Alert> {
         let mut problems = BTreeMap::new();
-        for (key, why) in applied.bad_entries {
-            let text = format!("The key {key:?} keeps its last definition, if it has one: {why}");
+        for BadEntry { key, why, has_job } in applied.bad_entries {
+            let effect = if has_job {
+                "keeps its last definition, but only until this process restarts"
+            } else {
+                "does not run on this node until its entry is corrected"
+            };
+            let text = format!("The key {key:?} {effect}: {why}");
             problems.insert(Problem::Entry(key), text);
         }
 

@@ -222,8 +222,11 @@ async fn a_bad_entry_keeps_its_last_definition_and_stops_no_other() {
 
     let [alert] = &pager.all()[..] else { panic!("{:?}", pager.subjects()) };
     assert_eq!((alert.kind, alert.job.clone()), (AlertKind::SetFailing, Some(name("bills"))));
-    for key in bad_keys.iter().chain(&["typo", "twice"]) {
-        assert!(alert.details.contains(&format!("The key {key:?} ")), "{key}: {alert}");
+    for key in bad_keys {
+        assert!(alert.details.contains(&format!("The key {key:?} does not run")), "{key}: {alert}");
+    }
+    for key in ["typo", "twice"] {
+        assert!(alert.details.contains(&format!("The key {key:?} keeps")), "{key}: {alert}");
     }
 
     lab.run("the stop", taken.stop()).await;
