@@ -72,9 +72,7 @@ impl Process {
     /// have ended too.
     #[must_use]
     pub fn is_running(&self) -> bool {
-        let pid = self.pid();
-        let threads = || fs::read_dir(format!("/proc/{pid}/task")).map_or(0, Iterator::count);
-        state(pid).is_some_and(|state| !matches!(state, 'Z' | 'X') || threads() > 1)
+        is_running(self.pid())
     }
 
     /// Stops it, and every process of it, where they stand: nothing is answered, no connection ends.
@@ -94,10 +92,11 @@ impl Process {
         self.signal_all(Signal::CONT);
     }
 
-    /// Kills it, as a loss of power would, and waits for its end.
+    /// Kills it, as a loss of power would, and waits until all its processes have exited. PostgreSQL does not
+    /// start again while one of them has its shared memory.
     pub fn kill(&self) {
-        self.signal_all(Signal::KILL);
-        wait_until("the server is gone", || !self.is_running());
+        let killed = self.signal_all(Signal::KILL);
+        wait_until("the server is gone", || !killed.iter().copied().any(is_running));
     }
 
     /// Asks it to end, and waits until it has.
@@ -118,12 +117,13 @@ impl Process {
         lines.into_iter().rev().collect::<Vec<_>>().join("\n")
     }
 
-    fn signal_all(&self, signal: Signal) {
-        for pid in family(self.pid()) {
-            if let Some(pid) = Pid::from_raw(pid) {
-                kill_process(pid, signal).ok();
-            }
+    /// Returns the processes that it has signalled.
+    fn signal_all(&self, signal: Signal) -> Vec<i32> {
+        let family = family(self.pid());
+        for pid in family.iter().copied().filter_map(Pid::from_raw) {
+            kill_process(pid, signal).ok();
         }
+        family
     }
 }
 
@@ -187,6 +187,11 @@ fn parse_stat(text: &str) -> Option<(char, i32)> {
 
 fn state(pid: i32) -> Option<char> {
     stat(pid).map(|stat| stat.0)
+}
+
+fn is_running(pid: i32) -> bool {
+    let threads = || fs::read_dir(format!("/proc/{pid}/task")).map_or(0, Iterator::count);
+    state(pid).is_some_and(|state| !matches!(state, 'Z' | 'X') || threads() > 1)
 }
 
 /// Whether no thread of a process runs any more.
