@@ -82,7 +82,8 @@ def _steps() -> Iterator[tuple[Future[Any] | None, list[object]]]:
                 call = getattr(item, "fn", None) or getattr(item, "task", [None])[0]
                 parts = [getattr(call, "func", call), *getattr(call, "args", ())]
                 yield getattr(item, "future", None), [value for part in parts for value in _captured(part)]
-            elif function == ("anyio._backends._asyncio", "WorkerThread.run"):
+            elif function[0] == "anyio._backends._asyncio" and function[1].startswith("WorkerThread."):
+                # The version of AnyIO decides which method has the context.
                 is_idle = inner.f_code is queue.Queue.get.__code__
                 yield None, [] if is_idle else [frame.f_locals.get("context")]
 

@@ -27,6 +27,7 @@ WAYS = {
     "subtask": in_subtask,
     "executor": in_executor,
     "anyio": anyio.to_thread.run_sync,
+    "anyio, abandoned": lambda step: anyio.to_thread.run_sync(step, abandon_on_cancel=True),
     "asgiref": lambda step: sync_to_async(step, thread_sensitive=False)(),
 }
 
@@ -90,11 +91,15 @@ def test_a_cancelled_block_keeps_its_lock_for_its_thread(way, end):
         task = asyncio.create_task(request())
         await eventually(step.begun.is_set)
         ending = task.cancel() if end == "cancel" else asyncio.create_task(client.close())
-        with pytest.raises(asyncio.CancelledError if end == "cancel" else simba.Lost):
-            await task
+        # Newer versions of AnyIO delay the cancellation until the thread returns.
+        await asyncio.wait([task], timeout=0.3 if way == "anyio" else PATIENCE)
+        assert not step.ended.is_set() and (task.done() or way == "anyio")
+
         threading.Timer(0.2, step.may_end.set).start()
         async with other.lock("job"):
             assert ending and step.ended.is_set()
+        with pytest.raises(asyncio.CancelledError if end == "cancel" else simba.Lost):
+            await task
 
     with simba.testing.Cluster() as cluster:
         asyncio.run(main(cluster))
