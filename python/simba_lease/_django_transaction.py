@@ -74,8 +74,8 @@ class DjangoTransaction(Transaction):
         return super()._reset()
 
     def _around_statement(self, execute: Method, /, sql: object, *args: object, **kwargs: object) -> object:
-        self._before_statement(str(sql))
-        if not self._has_read and self.is_open() and takes_snapshot(str(sql)):
+        self._before_statement(sql)
+        if not self._has_read and self.is_open() and takes_snapshot(sql):
             self._has_read = True
 
         try:

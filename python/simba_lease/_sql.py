@@ -1,4 +1,7 @@
-"""What the text of an application's statement reveals. In doubt, it has read, and it has written."""
+"""What the text of an application's statement reveals. In doubt, it has read, and it has written.
+
+Drivers also accept bytes, and objects such as those of `psycopg.sql`.
+"""
 
 from __future__ import annotations
 
@@ -16,10 +19,10 @@ _EFFECT = re.compile(
 )
 
 
-def takes_snapshot(sql: str) -> bool:
+def takes_snapshot(sql: object) -> bool:
     """At REPEATABLE READ, MySQL takes a transaction's snapshot at its first read that locks nothing."""
-    return bool(_READ.search(sql)) and not _CURRENT_READ.search(sql)
+    return not isinstance(sql, str) or (bool(_READ.search(sql)) and not _CURRENT_READ.search(sql))
 
 
-def only_reads(sql: str) -> bool:
-    return bool(_SELECT.match(sql)) and not _EFFECT.search(sql)
+def only_reads(sql: object) -> bool:
+    return isinstance(sql, str) and bool(_SELECT.match(sql)) and not _EFFECT.search(sql)

@@ -365,7 +365,7 @@ def _record_begin(connection: Any, *_: object) -> None:
     connection._simba_has_read = False
 
 
-def _record_read(connection: Any, _cursor: object, sql: str, *_: object) -> None:
+def _record_read(connection: Any, _cursor: object, sql: object, *_: object) -> None:
     if not getattr(connection, "_simba_has_read", False) and takes_snapshot(sql):
         connection._simba_has_read = True
 

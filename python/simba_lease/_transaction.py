@@ -218,7 +218,7 @@ class Transaction(ABC):
         while len(self._log) > self._savepoints.get(savepoint, 0):
             self._log.popitem()
 
-    def _before_statement(self, sql: str) -> None:
+    def _before_statement(self, sql: object) -> None:
         self._refresh()
         if not self._may_have_written and self.is_open():
             self._may_have_written = not only_reads(sql)

@@ -11,6 +11,7 @@ from contextlib import closing, nullcontext, suppress
 import pytest
 import sqlalchemy as sa
 from conftest import PATIENCE, until
+from psycopg.sql import SQL
 from sqlalchemy.ext.asyncio import AsyncSession, create_async_engine
 from sqlalchemy.orm import DeclarativeBase, Session, mapped_column, registry
 from test_fencing import create, engine  # noqa: F401
@@ -348,6 +349,15 @@ def test_the_first_lock_does_not_fail_the_event_of_another_thread(script, event)
             db.execute(sa.select(1))
         """)
     assert program.wait(PATIENCE) == 0
+
+
+@pytest.mark.parametrize("is_locked", [False, True])
+def test_a_statement_need_not_be_a_string(bank, is_locked):
+    statements = {"postgresql": [SQL("select {}").format(1), b"select 1"], "mysql": [b"select 1"]}
+
+    for statement in statements.get(bank.engine.dialect.name, ()):
+        with bank.engine.begin() as db, bank.lock(transaction=db) if is_locked else nullcontext():
+            assert db.exec_driver_sql(statement).scalar() == 1
 
 
 def test_an_abandoned_session_frees_its_lock(bank):
