@@ -45,6 +45,8 @@ class Runner:
     """Where a `Client` runs async work."""
     timeout: float | None = None
     lock: Lease | None = None
+    replaced: dict[_native.Schedule, Runner] = field(default_factory=dict)
+    """Earlier definitions. A run that was claimed under their options must call their function."""
 
 
 @dataclass

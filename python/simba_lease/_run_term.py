@@ -22,7 +22,6 @@ class RunTerm(Term):
 
     def _stopped(self, reason: str) -> Lost:
         if reason == TIMED_OUT:
-            # A replacement may have removed the limit after the run was claimed.
             why = "needs more than its time limit" + (
                 f" of {self._time_limit:g}s" if self._time_limit else ""
             )

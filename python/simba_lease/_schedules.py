@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import dataclasses
 import os
 import sys
 import threading
@@ -37,6 +38,17 @@ class Definition(NamedTuple):
         runner.loops = this_process().shared_loop if self.shared_loop else own_loops
         runner.timeout = self.schedule.timeout
         runner.lock = self.lock
+
+    def keep_for_claimed_runs(self, runner: Runner, successor: Definition) -> None:
+        assert isinstance(self.schedule, _native.Schedule)
+        replaced = runner.replaced | {self.schedule: dataclasses.replace(runner, replaced={})}
+
+        # A decorator that is applied again brings the same schedule.
+        runner.replaced = {
+            schedule: earlier
+            for schedule, earlier in replaced.items()
+            if schedule.is_in_use and schedule is not successor.schedule
+        }
 
 
 class Schedules:
@@ -135,6 +147,7 @@ class Schedules:
         is_replaced = is_running and definition.schedule.replace(session.native, started.worker)
 
         if is_replaced:
+            self._definitions[name].keep_for_claimed_runs(started.runner, definition)
             definition.apply(started.runner, started.own_loops)
         else:
             self._stop(session, name)

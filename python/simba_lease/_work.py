@@ -53,7 +53,8 @@ class _Call:
     def __init__(self, runner: Runner, call: _native.Call) -> None:
         # A replacement changes the runner under this lock.
         with this_process().lock:
-            self.runner = copy(runner)
+            earlier = (one for schedule, one in runner.replaced.items() if call.is_of(schedule))
+            self.runner = copy(next(earlier, runner))
 
         self.key = None
         if member := call.member:

@@ -31,6 +31,9 @@ pub(crate) const INTERRUPT: Interrupt = Interrupt::Cooperative;
 /// The run of a schedule whose function has been called, and has not returned.
 type Running = Arc<Mutex<Option<Tick>>>;
 
+/// Identifies a [`Schedule`], and counts what may still call its function. Python keeps that function.
+type Definition = Arc<()>;
+
 /// A job of a set, as Python needs to know it.
 #[derive(Clone)]
 pub(crate) struct Member {
@@ -53,11 +56,17 @@ pub(crate) struct Call {
     #[pyo3(get)]
     partition: Option<(u32, u32)>,
     member: Option<Member>,
+    definition: Definition,
     result: Local<Mutex<Option<oneshot::Sender<Option<String>>>>>,
 }
 
 #[pymethods]
 impl Call {
+    /// Whether the library runs this call under the options of that schedule.
+    fn is_of(&self, schedule: &Schedule) -> bool {
+        Arc::ptr_eq(&self.definition, &schedule.definition)
+    }
+
     #[getter]
     #[expect(clippy::type_complexity, reason = "the fields of a member")]
     fn member(&self) -> Option<(String, u8, Option<f64>, Option<(String, Option<u32>)>)> {
@@ -190,11 +199,20 @@ async fn stopped(tick: Option<Tick>) {
 #[derive(Clone)]
 pub(crate) struct Calls {
     member: Option<Member>,
+    definition: Definition,
     sender: mpsc::UnboundedSender<Call>,
     running: Running,
 }
 
 impl Calls {
+    fn new(sender: mpsc::UnboundedSender<Call>, running: &Running) -> Self {
+        Self { member: None, definition: Definition::default(), sender, running: Arc::clone(running) }
+    }
+
+    fn under(self, schedule: &Schedule) -> Self {
+        Self { definition: Arc::clone(&schedule.definition), ..self }
+    }
+
     pub(crate) fn of(self, member: Member) -> Self {
         Self { member: Some(member), ..self }
     }
@@ -215,6 +233,7 @@ async fn call(
         running: Local::new(calls.running),
         partition,
         member: calls.member,
+        definition: calls.definition,
         result: sender,
     }));
     result
@@ -255,8 +274,7 @@ impl Worker {
 
         Ok(Self(Local::new(Started {
             sender: sender.downgrade(),
-            handle: start(Calls { member: None, sender, running: Arc::clone(&running) })
-                .map_err(of_client)?,
+            handle: start(Calls::new(sender, &running)).map_err(of_client)?,
             calls: Arc::new(Mutex::new(calls)),
             running,
         })))
@@ -361,6 +379,7 @@ pub(crate) struct Schedule {
     name: LeaseName,
     pub(crate) when: When,
     pub(crate) options: ScheduleOptions,
+    definition: Definition,
 }
 
 #[pymethods]
@@ -392,7 +411,13 @@ impl Schedule {
         options.check().map_err(invalid)?;
         options.check_lock([name.as_str()]).map_err(invalid)?;
 
-        Ok(Self { name, when, options })
+        Ok(Self { name, when, options, definition: Definition::default() })
+    }
+
+    /// Whether a call under these options exists, or may still come.
+    #[getter]
+    fn is_in_use(&self) -> bool {
+        Arc::strong_count(&self.definition) > 1
     }
 
     /// The time limit of a run in seconds.
@@ -403,7 +428,7 @@ impl Schedule {
 
     fn start(&self, client: &Client) -> PyResult<Worker> {
         let schedule = self.on(client)?;
-        Worker::start(|calls| schedule.run(calls, scheduled_call).map(Handle::Election))
+        Worker::start(|calls| schedule.run(calls.under(self), scheduled_call).map(Handle::Election))
     }
 
     /// Becomes the definition of a started schedule, and tells its run to stop. Returns false if the library
@@ -413,7 +438,7 @@ impl Schedule {
         let Handle::Election(election) = &started.handle else { return Ok(false) };
         let Some(sender) = started.sender.upgrade() else { return Ok(false) };
 
-        let calls = Calls { member: None, sender, running: Arc::clone(&started.running) };
+        let calls = Calls::new(sender, &started.running).under(self);
         let result = self.on(client)?.replace(election, calls, scheduled_call);
         if result.is_ok() {
             lock(&started.running).iter().for_each(Tick::interrupt);

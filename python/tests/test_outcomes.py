@@ -3,6 +3,7 @@
 import asyncio
 import queue
 import threading
+import weakref
 from contextlib import suppress
 
 import pytest
@@ -114,6 +115,42 @@ def test_a_replacement_between_the_claim_and_the_call_drops_no_run(cluster, monk
 
     client.trigger("job", wait=True, timeout=PATIENCE)
     assert calls.get_nowait() and outcomes(client) == ["succeeded"]
+
+
+@pytest.mark.parametrize("locks", [[None, "db"], ["db", None], ["db", "cache", "queue"]])
+def test_a_function_runs_only_under_its_own_options(cluster, monkeypatch, locks):
+    client = cluster.client()
+    calls = []
+
+    def define(lock):
+        @client.schedule("job", cron=YEARLY, lock=lock, replace=True)
+        def job(tick):
+            calls.append((lock, tick.lock and tick.lock.name))
+
+    def replacing(*arguments):
+        monkeypatch.undo()
+        for lock in locks[1:]:
+            define(lock)
+        _work._Call.__init__(*arguments)
+
+    monkeypatch.setattr(_work._Call, "__init__", replacing)
+    define(locks[0])
+    client.start()
+
+    for _ in range(2):
+        client.trigger("job", wait=True, timeout=PATIENCE)
+    assert calls == [(locks[0], locks[0]), (locks[-1], locks[-1])]
+
+
+def test_replaced_functions_do_not_pile_up(cluster):
+    client = cluster.client()
+    client.start()
+
+    def define():
+        return weakref.ref(client.schedule("job", cron=YEARLY, replace=True)(lambda tick: None))
+
+    functions = [define() for _ in range(10)]
+    until(lambda: define() and not any(function() for function in functions))
 
 
 def test_a_run_cancels_itself_and_cannot_trigger_itself(cluster):
