@@ -62,9 +62,9 @@ class Schedules:
     def add(self, name: str, definition: Definition, replace: bool) -> None:
         with this_process().lock:
             if name in self._definitions and not replace:
-                raise ValueError(
-                    f"the schedule {name!r} is registered already; use another name, or replace=True"
-                )
+                is_set = isinstance(definition.schedule, ScheduleSet)
+                way = "call unschedule() first" if is_set else "replace=True"
+                raise ValueError(f"the schedule {name!r} is registered already; use another name, or {way}")
 
             session = this_process().sessions.get(self._client)
             if session and session.is_started and not session.is_stopping:

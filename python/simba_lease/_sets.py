@@ -3,8 +3,9 @@
 from __future__ import annotations
 
 import inspect
-from collections.abc import Awaitable, Callable, Iterable, Mapping
+from collections.abc import Awaitable, Callable, Iterable, Mapping, Sequence
 from datetime import UTC, tzinfo
+from numbers import Real
 from typing import Any, TypeAlias
 
 from . import _native
@@ -27,9 +28,9 @@ def checked_schedule(name: str, options: dict[str, Any]) -> _native.Schedule:
     """`options` are keywords of `Client.schedule`."""
     if options.get("max_restarts") is not None and not options.get("at_least_once"):
         raise ValueError("max_restarts= limits the restarts of at_least_once=True; set that, too")
-    if (retries := options.get("retries")) is not None and retries < 0:
+    if isinstance(retries := options.get("retries"), Real) and retries < 0:
         raise ValueError(f"retries={retries} is negative; use 0 for no retries")
-    if (priority := options.get("priority")) is not None and priority < 0:
+    if isinstance(priority := options.get("priority"), Real) and priority < 0:
         raise ValueError(f"priority={priority} is negative; use 0 for the lowest")
 
     others = dict(options)
@@ -106,7 +107,7 @@ class ScheduleSet:
 
         rows = []
         for pair in result:
-            if not isinstance(pair, tuple | list) or len(pair) != 2:
+            if isinstance(pair, str | bytes) or not isinstance(pair, Sequence) or len(pair) != 2:
                 raise TypeError(f"the loader's result holds {pair!r:.50}; return {expected}")
             rows.append(self._row(*pair))
         return rows

@@ -388,12 +388,24 @@ impl Schedule {
     #[pyo3(signature = (name, cron, tz, every, after, **keywords))]
     fn new(
         name: &str,
-        cron: Option<&str>,
-        tz: Option<&str>,
-        every: Option<Seconds>,
-        after: Option<Seconds>,
+        cron: &Bound<'_, PyAny>,
+        tz: &Bound<'_, PyAny>,
+        every: &Bound<'_, PyAny>,
+        after: &Bound<'_, PyAny>,
         keywords: Option<&Bound<'_, PyDict>>,
     ) -> PyResult<Self> {
+        // First, because a misspelt `every` would otherwise be reported as a missing one.
+        let mut options = ScheduleOptions::default();
+        for (key, value) in keywords.into_iter().flatten() {
+            set_option(&mut options, &key.to_string(), &value)?;
+        }
+
+        let py = cron.py();
+        let cron: Option<&str> = cron.extract().map_err(naming(py, "cron"))?;
+        let tz: Option<&str> = tz.extract().map_err(naming(py, "tz"))?;
+        let every: Option<Seconds> = every.extract().map_err(naming(py, "every"))?;
+        let after: Option<Seconds> = after.extract().map_err(naming(py, "after"))?;
+
         let when = match (cron, every, after) {
             (Some(cron), None, None) => When::cron(cron, tz.unwrap_or("UTC")),
             (None, ..) if tz.is_some() => return Err(invalid("tz= applies only to cron=; leave it out")),
@@ -404,10 +416,6 @@ impl Schedule {
         let name = LeaseName::new(name).map_err(invalid)?;
         let when = when.map_err(invalid)?;
 
-        let mut options = ScheduleOptions::default();
-        for (key, value) in keywords.into_iter().flatten() {
-            set_option(&mut options, &key.to_string(), &value)?;
-        }
         options.check().map_err(invalid)?;
         options.check_lock([name.as_str()]).map_err(invalid)?;
 
@@ -461,10 +469,12 @@ fn set_option(options: &mut ScheduleOptions, key: &str, value: &Bound<'_, PyAny>
         return Ok(());
     }
 
-    assign(field, value).map_err(|error| {
-        let py = value.py();
-        PyErr::from_type(error.get_type(py), format!("{key}: {}", error.value(py)))
-    })
+    assign(field, value).map_err(naming(value.py(), key))
+}
+
+/// Puts the keyword into the text of an error, because the alert about a set's entry has no traceback.
+fn naming(py: Python<'_>, key: &str) -> impl Fn(PyErr) -> PyErr {
+    move |error| PyErr::from_type(error.get_type(py), format!("{key}: {}", error.value(py)))
 }
 
 fn assign(field: Field<'_>, value: &Bound<'_, PyAny>) -> PyResult<()> {

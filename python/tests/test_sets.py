@@ -8,6 +8,7 @@ import uuid
 from zoneinfo import ZoneInfo
 
 import pytest
+import sqlalchemy as sa
 from conftest import PATIENCE, TIMING, until
 
 import simba_lease as simba
@@ -147,8 +148,14 @@ def test_a_run_gets_its_key_and_its_own_options(client):
     ("key", "entry", "why"),
     [
         ("acme", {"cron": "0 6 * * *", "tz": "Berlin"}, "not a known time zone"),
-        ("acme", {"crn": "0 6 * * *"}, "exactly one of"),
-        ("acme", YEARLY | {"retries": "many"}, "TypeError"),
+        ("acme", {"crn": "0 6 * * *"}, "crn= is not an option"),
+        ("acme", {"evry": 60}, "evry= is not an option"),
+        ("acme", {"every": "10m"}, "every: '10m' is not a duration"),
+        ("acme", {"after": -1}, "after: -1 is not a duration"),
+        ("acme", {"cron": 6}, "cron: "),
+        ("acme", YEARLY | {"tz": 1}, "tz: "),
+        ("acme", {}, "exactly one of"),
+        ("acme", YEARLY | {"retries": "many"}, "TypeError: retries: "),
         ("acme", "0 6 * * *", "give a dict"),
         ("acme", None, "give a dict"),
         ("ada@example.com", YEARLY, "ada@example.com"),
@@ -165,6 +172,26 @@ def test_a_bad_entry_is_reported_and_stops_no_other(client, alerts, key, entry, 
     alert = alerts.get(timeout=PATIENCE)
     assert (alert.kind, alert.job) == ("set_failing", "bills") and why in alert.details
     until(lambda: led(client) == before | {"bills.new": before["bills.acme"]})
+
+
+def test_a_loader_may_return_the_rows_of_a_query(client, alerts):
+    with sa.create_engine("sqlite://").connect() as db:
+        rows = db.execute(sa.select(sa.literal("acme"), sa.literal(YEARLY, sa.JSON))).all()
+
+    client.schedule_each("bills", lambda: rows)(print)
+    until(lambda: led(client) or not alerts.empty())
+    assert list(led(client)) == ["bills.acme"]
+
+
+def test_the_advice_for_a_second_set_of_a_name_works(client):
+    client.schedule_each("bills", lambda: {"old": YEARLY})(print)
+    register = client.schedule_each("bills", lambda: {"new": YEARLY})
+    with pytest.raises(ValueError, match="unschedule"):
+        register(print)
+
+    client.unschedule("bills")
+    register(print)
+    until(lambda: list(led(client)) == ["bills.new"])
 
 
 def half_a_table():
