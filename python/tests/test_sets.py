@@ -3,6 +3,7 @@
 import asyncio
 import logging
 import queue
+import subprocess
 import threading
 import uuid
 from zoneinfo import ZoneInfo
@@ -352,6 +353,23 @@ def test_a_loader_uses_djangos_orm_and_leaves_no_connection(script):
     """)
     assert process.stdout.readline() == "7\n"
     assert process.stdout.readline().startswith("backup failed on")
+
+
+@pytest.mark.parametrize("path", ["builtins.print", "builtins.prnt", "os.getpid"])
+def test_a_wrong_path_of_djangos_callback_is_reported_at_the_start(script, path):
+    code = f"""
+        import django
+        from django.conf import settings
+
+        settings.configure(SIMBA=dict(URL="memory:", ON_ALERT="{path}", LEASE=300))
+        django.setup()
+
+        from simba_lease.django import client
+        client.start()
+    """
+    process = script(code, stderr=subprocess.PIPE)
+    _, errors = process.communicate(timeout=PATIENCE)
+    assert process.returncode == 0 and ("ON_ALERT" in errors) == (path != "builtins.print")
 
 
 @pytest.mark.parametrize(

@@ -7,10 +7,13 @@ from functools import cache
 from pathlib import Path
 from typing import Any
 
+from django.apps import apps
 from django.conf import settings
 from django.utils.module_loading import import_string
 
+from .._callbacks import check_function, describe
 from .._client import Client
+from .._process import logger
 from ._url import refusal, store_url
 
 _OPTIONS: dict[str, Any] = {name.lower(): value for name, value in getattr(settings, "SIMBA", {}).items()}
@@ -20,6 +23,18 @@ _STORE = {name: _OPTIONS.pop(name, None) for name in ("url", "url_file", "store_
 if isinstance(_ON_ALERT := _OPTIONS.get("on_alert"), str):
     # Its module may import models, which are not ready yet.
     _OPTIONS["on_alert"] = lambda alert: import_string(_ON_ALERT)(alert)
+
+
+class _ProjectClient(Client):
+    def start(self) -> None:
+        # Otherwise a typo would show only when the first alert reaches nobody.
+        if isinstance(_ON_ALERT, str) and apps.models_ready:
+            try:
+                check_function(import_string(_ON_ALERT), "it", "the alert")
+            except Exception as error:
+                logger.error('cannot send alerts to SIMBA["ON_ALERT"], %r: %s', _ON_ALERT, describe(error))
+
+        super().start()
 
 
 def _is_testing() -> bool:
@@ -49,6 +64,6 @@ def _client_of_store(is_testing: bool) -> Client:
 
 
 # It finds its store at its first use: `collectstatic` needs none, and a test runner may yet start.
-client = Client("memory:", **_OPTIONS)
+client: Client = _ProjectClient("memory:", **_OPTIONS)
 """The project's `Client`, on the store of `settings.SIMBA` or the default database. In tests, in memory."""
 client._connect = lambda: _client_of_store(_is_testing())._connect()
