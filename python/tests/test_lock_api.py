@@ -271,7 +271,7 @@ def test_opposite_transfers_do_not_deadlock(nodes):
 
 def test_several_keys_are_held_together_or_not_at_all(nodes):
     a, b = nodes.client("a"), nodes.client("b")
-    for wait in 0, 0.05:
+    for wait in 0, 1:
         with b.lock("account", key=2), pytest.raises(simba.Busy) as busy:
             a.lock_all("account", [1, 2], wait=wait).acquire()
         assert busy.value.holder.node == "b"
