@@ -273,11 +273,12 @@ impl<C: Calendar> Account<C> {
         Span::before(&self.calendar, self.first_unclaimed()?, time)
     }
 
-    /// The times since the last claim that a pause has skipped.
+    /// The times since the last claim that a pause has skipped. Those that were given up before stay missed.
     #[must_use]
     pub fn paused(&self) -> Option<Span> {
         let until = self.pause.skips_until?;
-        Span::of(&self.calendar, self.calendar.next_after(self.claimed.max(self.installed)?)?, until)
+        let decided = self.claimed.max(self.installed)?.max(self.given_up.unwrap_or_default());
+        Span::of(&self.calendar, self.calendar.next_after(decided)?, until)
     }
 
     /// The first scheduled time that is open. It may be in the future.

@@ -577,3 +577,23 @@ async fn a_preview_names_the_times_that_collapse_and_the_settings_that_differ() 
     until(&lab, 460).await;
     assert_eq!((paid.seen(), owed(&lab, &a).await), (vec![430], vec![]));
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_pause_does_not_count_a_time_that_was_missed_before_it() {
+    for (length, expected) in [(20, vec![(30, "missed")]), (200, vec![(30, "missed"), (230, "paused")])] {
+        let lab = Lab::new();
+        let paid = Paid::default();
+        let a = unled_until(&lab, EARLY, 60).await;
+        let first = paid.start(job(&a, EARLY).missed(Missed::Skip));
+        until(&lab, 70).await;
+
+        pause(&a, PauseOptions::default().duration(secs(length))).await;
+        until(&lab, 80 + length).await;
+        assert_eq!(owed(&lab, &a).await, expected);
+
+        lab.run("the stop", first.stop()).await;
+        drop(paid.start(job(&lab.node("b"), EARLY)));
+        until(&lab, 100 + length).await;
+        assert_eq!((paid.seen(), outcomes(&a).await), (vec![], expected));
+    }
+}
