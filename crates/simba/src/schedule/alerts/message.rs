@@ -114,7 +114,9 @@ impl JobWording<'_> {
     pub fn alert(&self, alert: &JobAlert) -> Alert {
         let JobAlert { change, holders, store_error, .. } = alert;
         let mut message = match (change.condition, &change.run) {
-            (Condition::Healthy, Some(run)) => return self.recovered(run, change.since),
+            (Condition::Healthy, Some(run)) => {
+                return self.recovered(run, change.since, alert.has_lost_times);
+            }
             (Condition::Hung, Some(run)) => self.hung(run, alert.advice == Advice::Running),
             (Condition::Failing, Some(run)) => self.failing(run, change.is_final_failure),
             (_, missed) => self.overdue(change.since, missed.is_some()),
@@ -204,11 +206,20 @@ impl JobWording<'_> {
         self.of_run(AlertKind::Hung, run, "seems to hang", &why)
     }
 
-    fn recovered(&self, run: &Run, since: PlannedInstant) -> Alert {
+    fn recovered(&self, run: &Run, since: PlannedInstant, has_lost_times: bool) -> Alert {
         let event =
             if is_mark(run) { "An operator has marked the run as done" } else { "A run has succeeded" };
         let why = format!("{event}, {} after the last alert.", Roughly(self.now.saturating_since(since)));
-        self.of_run(AlertKind::Recovered, run, "recovered", &why)
+
+        let mut message = self.of_run(AlertKind::Recovered, run, "recovered", &why);
+        if has_lost_times {
+            message.details += &format!(
+                "\n\nOther scheduled times still lack a success, and Simba will not run them. To list them:\n  \
+                 simba history {} --owed",
+                self.name
+            );
+        }
+        message
     }
 
     fn overdue(&self, since: PlannedInstant, was_missed: bool) -> Alert {
@@ -278,7 +289,11 @@ impl NodeWording<'_> {
 
         let line = |job: &JobBehind| format!("{}: {}\n", job.name, advice(&job.name, &job.advice, &[]));
         let aftermath = match jobs {
-            Some([]) => "So far, this node has found none of your jobs affected.".to_owned(),
+            Some([]) => {
+                "So far, this node has found none of your jobs behind. One that has caught up may have\n\
+                 skipped times, which `simba history NAME --owed` lists."
+                    .to_owned()
+            }
             Some(jobs) => format!(
                 "If it has terminated runs, set a longer lease than {}.\n\n{}\n\
                  `simba history NAME --owed` lists all times of a job that lack a success.",

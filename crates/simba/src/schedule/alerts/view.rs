@@ -156,6 +156,13 @@ impl<'a> View<'a> {
         is_lost && job.history.failing_since.is_some() && end(run).max(run.last_time()) >= time
     }
 
+    /// Whether any scheduled time lacks a success, and will not run by itself. A fixed delay has none.
+    pub(super) fn has_lost_times(&self) -> bool {
+        let Some((job, _)) = self.stored else { return false };
+        let has_times = self.when.is_some_and(|when| when.delay().is_none());
+        has_times && job.owed(self.at).iter().any(|time| time.is_final)
+    }
+
     /// The latest scheduled time up to this one. Under a fixed delay, any time counts.
     pub(super) fn last_time_until(&self, time: PlannedInstant) -> PlannedInstant {
         self.when.and_then(|when| when.last_until(time)).unwrap_or(time)

@@ -108,6 +108,7 @@ async fn an_outage_is_reported_once_for_all_jobs() {
     lab.store.set(Mode::Pass);
     lab.run_for(secs(100)).await;
     assert_eq!(pager.subjects(), ["a cannot reach the store", "a can reach the store again"]);
+    assert!(pager.all()[1].details.contains("--owed"), "a job that it does not name may have skipped times");
 }
 
 #[tokio::test(start_paused = true)]
@@ -224,5 +225,24 @@ async fn the_advice_for_a_wait_knows_whether_overdue_after_is_set() {
         lab.run_for(secs(120)).await;
         let text = &pager.all()[0].details;
         assert!(text.ends_with(remedy), "{text}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_recovery_says_whether_earlier_times_are_still_owed() {
+    for is_repaired in [false, true] {
+        let lab = Lab::new();
+        let pager = Pager::default();
+        let a = pager.of(lab.node("a"));
+        drop(Log::default().start(job(&a, "every 60s"), secs(1)));
+        lab.run_for(secs(130)).await;
+        if is_repaired {
+            lab.run("the mark", a.inspect().mark_done("job", at(120), "done", "ops")).await.unwrap();
+        }
+
+        lab.run_for(secs(60)).await;
+        let recovered = &pager.all()[1];
+        assert_eq!(recovered.kind, AlertKind::Recovered);
+        assert_eq!(recovered.details.contains("simba history job --owed"), !is_repaired, "{recovered}");
     }
 }

@@ -39,6 +39,8 @@ pub struct JobAlert {
     pub change: Change,
     /// What applies now.
     pub advice: Advice,
+    /// Whether scheduled times lack a success now, and will not run by themselves.
+    pub has_lost_times: bool,
     /// Who holds the lock that the job waits for.
     pub holders: Vec<Arc<Owner>>,
     /// Why the alert could not be recorded. The same cause may keep the job from running.
@@ -186,6 +188,7 @@ impl Alerts {
                 fresh.as_ref().map_or(Advice::Unknown, |view| self.advice(job, view, about))
             };
             let holders = self.holders(&advise(None)).await.unwrap_or_default();
+            let has_lost_times = fresh.as_ref().is_some_and(View::has_lost_times);
 
             let unfinished = AtomicUsize::new(deliveries.len());
             let mut sends = Vec::new();
@@ -193,6 +196,7 @@ impl Alerts {
                 let alert = |change: &Change| JobAlert {
                     change: change.clone(),
                     advice: advise(Some(change)),
+                    has_lost_times,
                     holders: holders.clone(),
                     store_error: store_error.clone(),
                 };
