@@ -141,7 +141,11 @@ fn of_store(scan: Option<&Scan>, is_up: bool, journal: &Journal, set: MetricSet)
     });
     gauge(
         "simba_store_job_state",
-        "State of the job: 1 for the current state, 0 for the others.",
+        if is_for_alerts {
+            "State of the job: 1 for the current state. All are 0 in a state that this metric set omits, such as failing or overdue."
+        } else {
+            "State of the job: 1 for the current state, 0 for the others."
+        },
         states.collect(),
     );
 

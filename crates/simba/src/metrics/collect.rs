@@ -133,7 +133,15 @@ impl InUse {
             },
             Family {
                 name: "simba_job_state",
-                help: "State of the schedule: 1 for the current state. All are 0 on a standby.",
+                help: match set {
+                    MetricSet::All => {
+                        "State of the schedule: 1 for the current state. All are 0 on a standby."
+                    }
+                    MetricSet::Alerts => {
+                        "State of the schedule: 1 for the current state. All are 0 on a standby, and in a state \
+                         that this metric set omits, such as failing or overdue."
+                    }
+                },
                 samples: Samples::Gauges(states.collect()),
             },
             Family {

@@ -271,3 +271,17 @@ async fn rules_dashboard_and_manual_name_the_metrics_that_exist() {
     let rows: Vec<_> = manual.lines().filter(|line| line.starts_with("| `simba_")).collect();
     assert_eq!(names(&rows.join("\n")), families, "the table of the manual");
 }
+
+#[tokio::test(start_paused = true)]
+async fn the_help_of_the_smaller_set_says_that_it_omits_states() {
+    for (set, omits_states) in [("all", false), ("alerts", true)] {
+        let lab = Lab::new();
+        let simba = lab.builder("a").metric_set(set.parse().unwrap()).build().unwrap();
+        let schedule = simba.schedule("job", When::every(secs(60)).unwrap()).unwrap();
+        led(&schedule.run_fn(async |_| ()).unwrap()).await;
+
+        let text = simba.metrics();
+        let help = text.lines().find(|line| line.starts_with("# HELP simba_job_state ")).unwrap();
+        assert_eq!(help.contains("omits"), omits_states, "{help}");
+    }
+}
