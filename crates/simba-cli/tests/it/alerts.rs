@@ -207,6 +207,10 @@ fn a_login_that_redis_refuses_alerts_once_and_the_next_process_reports_its_end()
     assert_eq!(stage.read("alerts"), "store_down\n");
     assert!(!stage.read("messages").contains("secret"));
 
+    // The same jobs in another namespace are another service.
+    assert_eq!(start(&stage, &["--url", &url, "--namespace", "staging"]).wait().code, Some(77));
+    assert_eq!(stage.read("alerts"), "store_down\nstore_down\n");
+
     let add_user = ["-u", &server.url(), "acl", "setuser", "app", "on", ">secret", "~*", "&*", "+@all"];
     assert!(std::process::Command::new("redis-cli").args(add_user).output().unwrap().status.success());
     let cron = start(&stage, &["--url", &url]);

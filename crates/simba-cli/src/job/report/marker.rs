@@ -15,7 +15,11 @@ pub(super) struct Marker {
 impl Marker {
     /// `service` tells the processes of one host apart. The name survives a new password.
     pub(super) fn new(settings: &Settings, service: &str) -> Self {
-        let key = format!("{} {} {service}", hide_in_url(&settings.url), settings.node);
+        let mut key = format!("{} {} {service}", hide_in_url(&settings.url), settings.node);
+        if let Some(namespace) = &settings.client.namespace {
+            key += &format!(" {namespace}");
+        }
+
         Self { name: format!("outage-{:016x}", key_hash(key.as_bytes())) }
     }
 
