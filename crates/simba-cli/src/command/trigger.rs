@@ -3,13 +3,12 @@
 use std::{
     env::{var, var_os},
     process::ExitCode,
-    time::Duration,
 };
 
 use serde::Serialize;
 use simba::{
     Error, Inspector, Simba,
-    schedule::{RunEnd, RunOutcome, TriggerError, TriggeredRun},
+    schedule::{RunEnd, RunOutcome, Trigger, TriggerError, TriggeredRun},
 };
 
 use super::{leases::store_is_missing, manage::find_schedule};
@@ -25,9 +24,6 @@ use crate::{
     signals::Signals,
     store, term_socket,
 };
-
-/// How long a request from inside a run of the same job waits for the end of that run.
-const OWN_RUN_PATIENCE: Duration = Duration::from_secs(1);
 
 #[derive(Serialize)]
 struct TriggerJson<'a> {
@@ -87,7 +83,7 @@ async fn refuse_own_run(inspector: &Inspector, args: &TriggerArgs) -> Result<(),
         return Ok(());
     }
 
-    tokio::time::sleep(OWN_RUN_PATIENCE.min(args.timeout)).await;
+    tokio::time::sleep(Trigger::OWN_RUN_PATIENCE.min(args.timeout)).await;
     let runs = inspector.history(name).await?.runs;
     if !runs
         .iter()

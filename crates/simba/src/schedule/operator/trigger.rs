@@ -23,10 +23,6 @@ use crate::{
 /// How often the sender reads its request: prompt for a person, and few calls for the store.
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
 
-/// How long a request from inside a run of the same schedule waits for the end of that run. A subtask that
-/// the run starts as its last act does not hold it up.
-const OWN_RUN_PATIENCE: Duration = Duration::from_secs(1);
-
 /// So many polls pass between two checks whether the leader is still there.
 const POLLS_PER_LEADER_CHECK: u32 = 10;
 
@@ -99,6 +95,11 @@ pub struct Trigger {
 }
 
 impl Trigger {
+    /// How long a request from inside a run of the same schedule waits for the end of that run. A subtask
+    /// that the run starts as its last act does not hold it up.
+    #[doc(hidden)]
+    pub const OWN_RUN_PATIENCE: Duration = Duration::from_secs(1);
+
     /// Asks for a run for a past time: [`Tick::planned`](crate::schedule::Tick::planned) is that time. The
     /// ledger does not move, so the time runs even if it has run before, and no scheduled run is skipped for
     /// it. Each such request gets a run of its own.
@@ -208,7 +209,7 @@ impl Trigger {
         let shared = self.client.shared();
         let Some(caller) = AttemptLink::of_caller_in(shared.id, &self.schedule) else { return Ok(()) };
 
-        let waited = limit.min(OWN_RUN_PATIENCE);
+        let waited = limit.min(Self::OWN_RUN_PATIENCE);
         if caller.over.run_until_cancelled(shared.rest(waited)).await.is_none() {
             return Ok(());
         }
