@@ -110,4 +110,10 @@ fn a_record_that_was_edited_manually_hides_no_job_and_can_be_retired() {
     edit("update simba_fire set planned_ms = -1 where name = 'broken'");
     let jobs = stage.run(&["jobs"]);
     assert!(jobs.out.contains("sound") && jobs.err.contains("the last claim of broken"), "{jobs:?}");
+
+    edit("update simba_fire set planned_ms = 1 where name = 'broken'");
+    edit("update simba_fire set planned_ms = -1 where name = 'sound'");
+    let retired = stage.run(&["retire", "sound"]);
+    assert_eq!(retired.code, Some(0), "{retired:?}");
+    assert_eq!(listed(), Some(0));
 }

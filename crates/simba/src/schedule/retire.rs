@@ -1,6 +1,6 @@
 //! Retires a schedule, with its alerts.
 
-use simba_backend::{FencingToken, LeaseName};
+use simba_backend::{Claim, FailureKind, FencingToken, LeaseName};
 use simba_core::schedule::History;
 
 use super::{
@@ -25,7 +25,7 @@ impl Inspector {
     pub async fn retire_schedule(&self, name: &str) -> Result<(), Error> {
         let name = LeaseName::new(name)?;
         let found = or_none(self.record(HISTORY, &name).await)?;
-        let schedule = self.schedule(name.as_str()).await?;
+        let schedule = self.read_schedule(name.as_str(), ignore_unreadable).await?;
         let lease = self.who(name.as_str()).await?;
         if schedule.is_none() && history::parse(found.as_ref()).retired.is_none() {
             return Err(Error::NoSchedule(name));
@@ -43,7 +43,8 @@ impl Inspector {
         })
         .await?;
 
-        if let Some(held) = self.schedule(name.as_str()).await?.and_then(|schedule| schedule.leader) {
+        let returned = self.read_schedule(name.as_str(), ignore_unreadable).await?;
+        if let Some(held) = returned.and_then(|schedule| schedule.leader) {
             return Err(Error::StillLed { name, leader: Box::new((*held.owner).clone()) });
         }
 
@@ -51,5 +52,13 @@ impl Inspector {
             client.shared().note_removal(&name);
         }
         alerts::forget(self, &name).await
+    }
+}
+
+/// A claim that somebody has made unreadable must not keep its job in the listings.
+fn ignore_unreadable(error: Error) -> Result<Option<Claim>, Error> {
+    match error {
+        Error::Store(failure) if failure.kind == FailureKind::Unsuitable => Ok(None),
+        error => Err(error),
     }
 }

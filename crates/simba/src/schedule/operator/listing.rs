@@ -225,6 +225,15 @@ impl Inspector {
     /// # Cancel safety
     /// As for [`page`](Self::page).
     pub async fn schedule(&self, name: &str) -> Result<Option<ScheduleRecord>, Error> {
+        self.read_schedule(name, Err).await
+    }
+
+    /// `recover` gets the error if the last claim cannot be read.
+    pub(crate) async fn read_schedule(
+        &self,
+        name: &str,
+        recover: fn(Error) -> Result<Option<Claim>, Error>,
+    ) -> Result<Option<ScheduleRecord>, Error> {
         let name = LeaseName::new(name)?;
         let lease = self.who(name.as_str()).await?;
         let leases = self.leases(&patterns::prefix(&name)).await?;
@@ -238,7 +247,7 @@ impl Inspector {
             marks = self.leases(&definition::prefix(&name)).await?;
         }
 
-        let claim = self.last_claim(name.clone()).await?;
+        let claim = self.last_claim(name.clone()).await.or_else(recover)?;
         let found = Found {
             other_definitions: marks.into_iter().filter_map(|mark| mark.held).collect(),
             lease: lease.as_ref(),
