@@ -5,7 +5,7 @@ use std::{collections::BTreeMap, process::ExitCode};
 use serde_json::{Value, json};
 use simba::{
     PlannedInstant,
-    schedule::{DefinitionChange, Difference, Preview, Run, ScheduleRecord},
+    schedule::{DefinitionChange, Difference, Pause, Preview, Run, ScheduleRecord},
 };
 
 use super::leases::inspect;
@@ -21,12 +21,16 @@ use crate::{
 
 pub(crate) fn plan(settings: &Settings, args: &CronArgs, format: Format) -> Result<ExitCode, Exit> {
     let file = file::load(&args.file, settings, args.placement, None)?;
-    let stored = inspect(settings, async |store| store.schedules("").await)?;
+    let (stored, pauses) =
+        inspect(settings, async |store| Ok((store.schedules("").await?, store.active_pauses("").await?)))?;
     let stored: BTreeMap<_, _> = stored.iter().map(|job| (&job.name, job)).collect();
 
     let now = now();
-    let plans: Vec<_> =
-        file.jobs.values().map(|job| JobPlan::new(job, stored.get(&job.name).copied(), now)).collect();
+    let plans: Vec<_> = file
+        .jobs
+        .values()
+        .map(|job| JobPlan::new(job, stored.get(&job.name).copied(), pauses.get(&job.name), now))
+        .collect();
 
     // Only the jobs of a file record a definition. They may belong to another file.
     let is_of_a_file =
@@ -64,19 +68,27 @@ struct JobPlan<'a> {
 }
 
 impl<'a> JobPlan<'a> {
-    fn new(job: &'a Job, stored: Option<&ScheduleRecord>, now: PlannedInstant) -> Self {
+    fn new(
+        job: &'a Job,
+        stored: Option<&ScheduleRecord>,
+        pause: Option<&Pause>,
+        now: PlannedInstant,
+    ) -> Self {
         let definition = job.definition.as_ref().map(String::as_bytes);
         // The leader records the guard's time limit as its own.
         let mut options = job.options.clone();
         options.timeout = job.plan.max_run;
 
         let mut preview = Preview::of(stored, &job.when, &options, definition, now);
+        // A retired job returns as a new one, but with its pause.
+        if let Some(pause) = pause.filter(|_| stored.is_none()) {
+            preview.wait_for(pause, &job.when);
+        }
         if !job.enabled {
             preview.disable();
         }
 
-        let is_paused = stored.and_then(|job| job.pause.as_ref()).is_some_and(|pause| pause.is_active(now));
-        Self { job, preview, is_paused }
+        Self { job, preview, is_paused: pause.is_some() }
     }
 
     const fn change(&self) -> &'static str {

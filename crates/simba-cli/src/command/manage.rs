@@ -249,13 +249,23 @@ pub(crate) fn resume(settings: &Settings, args: &ScheduleArgs, format: Format) -
 
 pub(crate) fn retire(settings: &Settings, args: &ScheduleArgs, format: Format) -> Result<ExitCode, Exit> {
     let name = args.name.as_str();
-    with_schedule(settings, &args.name, async |store| match store.retire_schedule(name).await {
-        Err(Error::NoSchedule(_)) if store.retire_group(name).await? => Ok(()),
-        retired => retired,
-    })?;
+    let is_paused =
+        with_schedule(settings, &args.name, async |store| match store.retire_schedule(name).await {
+            // The job is retired even if this read fails.
+            Ok(()) => Ok(store.active_pauses(name).await.is_ok_and(|pauses| pauses.contains_key(&args.name))),
+            Err(Error::NoSchedule(_)) if store.retire_group(name).await? => Ok(false),
+            Err(error) => Err(error),
+        })?;
+
     match format {
         Format::Json => output::json(&json!({ "v": 1, "name": name, "retired": true })),
         Format::Text => output::line(format!("{name}: retired")),
     };
+
+    if is_paused {
+        log::warn(format!(
+            "the pause of {name:?} stays in force; if you start a job with that name again, run `simba resume {name}` then"
+        ));
+    }
     Ok(ExitCode::SUCCESS)
 }

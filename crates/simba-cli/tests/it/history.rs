@@ -135,3 +135,23 @@ fn the_owed_times_and_the_plan_agree_on_what_is_skipped() {
     assert!(skipped["scheduled_ms"].as_u64() <= due[0]["scheduled_ms"].as_u64(), "{plan}");
     assert!(skipped["until_ms"].as_u64() >= earlier.last().unwrap()["scheduled_ms"].as_u64(), "{plan}");
 }
+
+#[test]
+fn retire_and_the_plan_say_that_a_job_would_return_paused() {
+    let stage = Stage::new();
+    let file = stage.path("jobs.toml");
+    let file = file.to_str().unwrap();
+    std::fs::write(file, "[jobs.job]\nevery = \"1s\"\ncommand = \"true\"\n").unwrap();
+
+    let host = stage.spawn(&["cron", file, LONG_LEASE, OFTEN]);
+    stage.until_held("job");
+    last_run(&stage, "succeeded");
+    assert_eq!(stage.run(&["pause", "job"]).code, Some(0));
+    host.end();
+
+    let retired = stage.run(&["retire", "job"]);
+    assert!(retired.code == Some(0) && retired.err.contains("simba resume job"), "{retired:?}");
+
+    let plan = &stage.run(&["cron", "--plan", file, "--json"]).json()["jobs"][0];
+    assert!(plan["change"] == "new" && plan["paused"] == true && plan["next"].is_null(), "{plan}");
+}

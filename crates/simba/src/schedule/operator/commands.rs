@@ -1,13 +1,13 @@
 //! What operators do with a schedule: read its history, pause and resume it.
 
-use std::time::Duration;
+use std::{collections::BTreeMap, time::Duration};
 
 use simba_backend::{LeaseName, Owner, PlannedInstant, RecordKind};
 use simba_core::schedule::{History, Pause};
 
 use super::listing::ScheduleRecord;
 use crate::{
-    client::{Inspector, READS_PAUSES},
+    client::{Inspector, READS_PAUSES, or_none},
     error::Error,
     job_status::later,
     schedule::stored::history::{self, HISTORY},
@@ -183,6 +183,17 @@ impl Inspector {
         })
         .await?;
         Ok(was_paused)
+    }
+
+    /// The pauses in force of the schedules whose names begin with `prefix`, also of retired ones.
+    #[doc(hidden)]
+    pub async fn active_pauses(&self, prefix: &str) -> Result<BTreeMap<LeaseName, Pause>, Error> {
+        let records = or_none(self.records(RecordKind::PAUSE, prefix).await)?;
+        let now = self.wall_clock();
+
+        let pauses =
+            records.iter().filter_map(|record| Some((record.name.clone(), history::pause(Some(record))?)));
+        Ok(pauses.filter(|(_, pause)| pause.is_active(now)).collect())
     }
 
     /// The holders of any lease whose version lacks this mark of a feature.

@@ -4,7 +4,7 @@
 use std::time::Duration;
 
 use simba_backend::{Claimed, FencingToken, PlannedInstant, RecordVersion};
-use simba_core::schedule::{Agenda, Calendar, Run, RunOutcome, Span, Step};
+use simba_core::schedule::{Agenda, Calendar, Pause, Run, RunOutcome, Span, Step};
 use simba_schedule::{ScheduleOptions, When, text};
 
 use super::{difference::Difference, listing::ScheduleRecord};
@@ -143,9 +143,15 @@ impl Preview {
         }
 
         if let Some(pause) = job.pause.as_ref().filter(|pause| pause.is_active(now)) {
-            preview.next = pause.end().and_then(|end| when.next_after(end).or(preview.next.max(Some(end))));
+            preview.wait_for(pause, when);
         }
         preview
+    }
+
+    /// Moves the next run behind a pause that is in force.
+    #[doc(hidden)]
+    pub fn wait_for(&mut self, pause: &Pause, when: &When) {
+        self.next = pause.end().and_then(|end| when.next_after(end).or(self.next.max(Some(end))));
     }
 
     /// Turns it into the preview of a job that all nodes switch off: what would have run is skipped.
