@@ -12,12 +12,14 @@ const TODAY: &str = "\0";
 /// The word after one of these is a file.
 const BEFORE_FILE: &str = "< > >> 2> 2>> -e -f -d -s -r -w -x -L -h -nt -ot -name -iname -path -newer";
 
+/// These test whether a file is there.
+const FILE_TESTS: &str = "-e -f -d -s -r";
+
 /// The word after one of these is a program.
 const BEFORE_PROGRAM: &str = "if elif then else do while until ! { ( -c";
 
 pub(super) fn tests_date(command: &str) -> bool {
-    let command = command.split(" #").next().unwrap_or(command);
-    let command = with_marks(command).replace(['"', '\''], "").replace("&&", ";;").replace("||", ";;");
+    let command = simplified(command);
 
     let mut variables = Vec::new();
     for pipeline in command.split_inclusive(";;").flat_map(split_list) {
@@ -36,6 +38,42 @@ pub(super) fn tests_date(command: &str) -> bool {
         }
     }
     false
+}
+
+/// Whether a file with the current date in its name decides if any work runs. A test after the work only
+/// checks its result.
+pub(super) fn tests_dated_file(command: &str) -> bool {
+    let command = simplified(command);
+
+    let mut variables = Vec::new();
+    let mut is_tested = false;
+    for pipeline in command.split(';') {
+        let text = with_marked_variables(pipeline, &variables);
+        let words: Vec<&str> = text.split_whitespace().collect();
+        if text.contains(TODAY) {
+            variables.extend(assigned_variable(&words).map(str::to_owned));
+        }
+
+        if is_test(&words) {
+            is_tested |= words.windows(2).any(|pair| is_in(FILE_TESTS, pair[0]) && pair[1].contains(TODAY));
+            continue;
+        }
+
+        let program = words.iter().find(|word| !is_in(BEFORE_PROGRAM, word) && !word.contains('='));
+        match program.map(|program| file_name(program)) {
+            None | Some("cd" | "export" | "set" | "umask" | "source" | "." | "fi") => {}
+            // The test only decides whether the directory is created.
+            Some("mkdir") => is_tested = false,
+            Some(_) => return is_tested,
+        }
+    }
+    false
+}
+
+/// The command with marks for the date, and `;;` for `&&` and `||`, but without its comment and its quotes.
+fn simplified(command: &str) -> String {
+    let command = command.split(" #").next().unwrap_or(command);
+    with_marks(command).replace(['"', '\''], "").replace("&&", ";;").replace("||", ";;")
 }
 
 struct Pipeline<'a> {

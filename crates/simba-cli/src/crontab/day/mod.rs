@@ -27,6 +27,10 @@ const LONGEST_COMMAND: usize = 1_000;
 const PROBLEM: &str = "it tests the current date; a late run or `simba trigger --at` checks the wrong day, and may \
                        skip the work and succeed";
 
+/// If only the test changed, the repair of yesterday's run would write today's file, and so skip today's run.
+const REMEDY_FOR_FILE: &str = "name the file after the scheduled time, both in the test and wherever the job uses \
+                               it: date -d \"$SIMBA_SCHEDULED_AT\"";
+
 /// The settings under which a command runs.
 pub(super) struct Setting<'a> {
     pub(super) expression: &'a str,
@@ -41,7 +45,7 @@ pub(super) struct Setting<'a> {
 /// The warning for a command that chooses its day.
 pub(super) fn warning(command: &str, setting: &Setting<'_>) -> Option<String> {
     if !find::tests_date(command) {
-        return None;
+        return find::tests_dated_file(command).then(|| format!("{PROBLEM}; {REMEDY_FOR_FILE}"));
     }
 
     let remedy = offer(command, setting).unwrap_or_else(|| {

@@ -250,14 +250,27 @@ fn a_test_without_an_equal_expression_is_told_to_read_the_scheduled_time() {
 }
 
 #[test]
+fn a_file_of_the_day_that_decides_about_the_work_is_flagged() {
+    for command in [
+        r"[ -f /b/$(date +\%F).done ] || /a",
+        r"cd /b && test -e $(date +\%F) || /a",
+        r"[ -f $(date +/holidays/\%F) ] && exit; /a",
+        r#"F=/in/`date +\%F`.csv; if [ -s "$F" ]; then /a $F; fi"#,
+        r"D=$(date +\%F); mkdir -p /b; [ ! -d /b/$D ] && /a",
+        r"flock /l sh -c 'test -f /b/$(date +\%F) || /a'",
+    ] {
+        assert!(warning(&format!("@daily {command}")).contains("name the file after"), "{command}");
+    }
+}
+
+#[test]
 fn a_date_that_chooses_no_day_is_not_flagged() {
     for command in [
         r"/a > /log/$(date +\%F).log 2>&1",
         r"tar cf /b/`date +\%u`.tar /srv && /upload",
         r"[ -d /srv ] && /a --day $(date -d yesterday +\%F)",
         r"if [ -d /srv ]; then cp a b-$(date +\%d); fi",
-        r"[ -f /b/$(date +\%F).done ] || /a",
-        r"cd /b && test -e $(date +\%F) || /a",
+        r"[ -d /b/$(date +\%F) ] || mkdir /b/$(date +\%F); /a",
         r#"F=/b/$(date +\%F).sql; /a > $F && [ -s "$F" ] && /upload $F"#,
         r#"D=$(date +\%F); [ ! -d /b/$D ] && mkdir "/b/${D}""#,
         r"[ $(wc -l < /log/$(date +\%F).log) -gt 0 ] && /a",
