@@ -242,3 +242,20 @@ fn a_process_that_starts_during_an_outage_of_redis_and_stops_after_it_reports_bo
     every.end();
     assert_eq!(stage.read("alerts"), "store_down\nstore_up\n");
 }
+
+#[test]
+fn a_failure_alerts_if_the_last_one_was_repaired_while_no_host_ran() {
+    let stage = Stage::new();
+    write(&stage, &format!("{DEFAULTS}[jobs.a]\nevery = '1s'\ncommand = 'false'"));
+    let cron = start(&stage, &[LONG_LEASE]);
+    until_in(&stage, "alerts", "failing");
+    cron.end();
+
+    let history = stage.run(&["history", "a", "--json"]).json();
+    let time = history["runs"][0]["scheduled"].as_str().unwrap();
+    assert_eq!(stage.run(&["mark-done", "a", "--at", time, "--reason", "paid by phone"]).code, Some(0));
+
+    let cron = start(&stage, &[LONG_LEASE]);
+    until_in(&stage, "alerts", "failing a\nrecovered a\nfailing a\n");
+    cron.end();
+}

@@ -128,14 +128,27 @@ impl<'a> View<'a> {
         former.is_some_and(|former| former.delay().is_some()) && !is_scheduled
     }
 
-    /// A run for a past time is a recovery only if it leaves nothing owed.
+    /// A run for a past time is a recovery only if it leaves nothing owed, or lies between two spells.
     pub(super) fn is_recovery(&self, run: &Run) -> bool {
         let is_clear = self.stored.is_some_and(|(job, status)| {
             // A paused job is never overdue.
             let hides_lost_time = status.state == State::Paused && job.history.failing_since.is_some();
             status.failures == 0 && status.overdue.is_zero() && !hides_lost_time
         });
-        run.outcome == RunOutcome::Succeeded && (!run.backfill || is_clear)
+        run.outcome == RunOutcome::Succeeded && (!run.backfill || is_clear || self.separates_failures(run))
+    }
+
+    /// Whether this run has repaired the latest scheduled one, and the next has failed too. If no node has
+    /// looked in between, the job's state no longer shows the repair, and that failure would send no alert.
+    fn separates_failures(&self, repair: &Run) -> bool {
+        let Some(at) = self.runs.iter().position(|(_, run)| *run == repair) else { return false };
+
+        let is_result = |run: &&Run| !run.manual && !run.retried;
+        let before = self.runs[..at].iter().map(|(_, run)| *run).rfind(is_result);
+        let after = self.runs[at..].iter().map(|(_, run)| *run).find(is_result);
+
+        before.is_some_and(|run| run.has_failed() && run.scheduled <= repair.scheduled)
+            && after.is_some_and(|run| run.has_failed() && run.scheduled > repair.scheduled)
     }
 
     /// The latest scheduled times, if they were missed and no run has made up for them.
