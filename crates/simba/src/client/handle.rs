@@ -155,8 +155,8 @@ impl Simba {
     /// at most. Locks keep working meanwhile.
     ///
     /// The close starts with the call, whether or not you await the result. The result resolves after the
-    /// last callback, when the store has replied or its timeout has passed. You may call it again, even after
-    /// it has completed.
+    /// last callback, when the store has closed the session and recorded the last runs, or its timeout has
+    /// passed. You may call it again, even after it has completed.
     pub fn close(&self) -> Completion {
         self.shared().close_after_handover();
         self.closed()

@@ -227,7 +227,7 @@ impl Shared {
         self.send(Input::Spawn(Box::pin(task)));
     }
 
-    /// As [`spawn`](Self::spawn), and a close waits for the task, for at most a renew interval.
+    /// As [`spawn`](Self::spawn), and the close of a session waits for the task, within its own time limit.
     pub(crate) fn finish_before_close(self: &Arc<Self>, task: impl Future<Output = ()> + Send + 'static) {
         let shared = Arc::clone(self);
         self.unfinished.fetch_add(1, Ordering::AcqRel);

@@ -90,6 +90,8 @@ pub(crate) struct Driver {
     lockout: Lockout,
     /// When the next turn begins at the latest, unless the process is paused.
     due: Instant,
+    /// When the last call that closes a session times out.
+    close_limit: Instant,
 }
 
 /// The operation that a ticket belongs to.
@@ -174,12 +176,15 @@ impl Driver {
             low_tokens: LowTokens::default(),
             lockout: Lockout::new(&timing),
             due: shared.clock.now(),
+            close_limit: shared.clock.now(),
         };
         (shared, driver)
     }
 
     /// Runs until the client has closed. Must be called on a runtime whose timers are enabled.
     pub(crate) async fn run(mut self) {
+        let open = lock(&self.shared.open).clone();
+
         while !self.is_closed() {
             let woken: usize = self.turn();
 
@@ -195,7 +200,21 @@ impl Driver {
             }
         }
 
-        self.settle_late_calls().await;
+        let has_closed_session = self.shared.session.borrow().status == SessionStatus::Closed;
+        self.mark_closed();
+        let until = self.shared.clock.now().saturating_add(self.shared.timing.renew());
+
+        // The program may exit when its close resolves. The last writes share the time limit of the session's
+        // close, so that a silent store delays that exit only once.
+        if has_closed_session {
+            self.settle(self.close_limit, Shared::has_unfinished_tasks).await;
+        }
+        drop(open);
+
+        // Replies may still come to calls that were given up: a session that was opened late is closed again.
+        let is_busy =
+            |shared: &Shared| lock(&shared.engine).calls_in_flight() > 0 || shared.has_unfinished_tasks();
+        self.settle(until, is_busy).await;
     }
 
     #[cfg(test)]
@@ -356,15 +375,9 @@ impl Driver {
         }
     }
 
-    /// After the close, replies may still come to calls that were given up: a session that was opened late is
-    /// closed again. Nobody waits for this.
-    async fn settle_late_calls(&mut self) {
-        self.mark_closed();
-
-        let until = self.shared.clock.now().saturating_add(self.shared.timing.renew());
-        while (lock(&self.shared.engine).calls_in_flight() > 0 || self.shared.has_unfinished_tasks())
-            && self.shared.clock.now() < until
-        {
+    /// Continues to make calls after the engine has closed.
+    async fn settle(&mut self, until: Instant, is_busy: fn(&Shared) -> bool) {
+        while is_busy(&self.shared) && self.shared.clock.now() < until {
             self.wait_until(Some(until), Precision::Milliseconds).await;
             self.turn();
             self.make_calls();
@@ -475,7 +488,11 @@ impl Driver {
     fn execute(&mut self, output: Output, routine: &Routine) {
         match output {
             Output::Call { id, request, patience } => {
-                self.batches.add(self.shared.clock.now(), Call { id, request, patience });
+                let now = self.shared.clock.now();
+                if matches!(request, Request::Close { .. }) {
+                    self.close_limit = now.saturating_add(patience);
+                }
+                self.batches.add(now, Call { id, request, patience });
             }
             Output::Elected { election, term } => {
                 self.lockout.accepted();

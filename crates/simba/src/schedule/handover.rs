@@ -77,6 +77,9 @@ impl NextRun {
             return;
         }
 
+        // The program may exit before the journal repeats a write that has failed.
+        journal.flush();
+
         // The work may never return, so the first record does not wait for it.
         let deadline = lock(&self.term.shared().engine).session().deadline;
         let was_at_work = runs.is_at_work();

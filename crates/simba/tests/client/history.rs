@@ -4,6 +4,7 @@ mod account;
 mod alerts;
 mod changes;
 mod cut_short;
+mod exits;
 mod outcomes;
 mod reloads;
 mod sets;

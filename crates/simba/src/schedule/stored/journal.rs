@@ -2,7 +2,7 @@
 //!
 //! The runner queues changes. A task on the engine's runtime applies them to the record with compare-and-set,
 //! and retries if that fails, also after the term or the schedule has ended. A client that closes waits for
-//! one attempt.
+//! one attempt, unless it has no session.
 
 use std::{
     collections::{BTreeMap, VecDeque},
