@@ -347,6 +347,17 @@ impl Companion {
         patterns::compare(client, &self.contender.name, lease, leader).await
     }
 
+    /// Whether the leader has replaced its pattern with this node's, within its term.
+    async fn is_adopted_by(&self, leader: FencingToken) -> bool {
+        // With a definition, `read_history` notices that.
+        if self.definition_hash.is_some() {
+            return false;
+        }
+
+        let plan = self.context.journal.reload().await.ok().and_then(|history| history.plan);
+        plan.is_some_and(|plan| plan.token == leader && plan.pattern == self.pattern)
+    }
+
     async fn compare_patterns(&mut self, holder: &Held, leadership: &Leadership) -> Result<(), LockError> {
         let Leadership::Candidate = leadership else { return Ok(()) };
         let Some(token) = holder.token else { return Ok(()) };
@@ -361,6 +372,11 @@ impl Companion {
             Some(Leader { token: known, pattern }) if known == token => match pattern {
                 LeaderPattern::Unknown { comparisons } => comparisons,
                 LeaderPattern::Same => return Ok(()),
+                LeaderPattern::Other if Box::pin(self.is_adopted_by(token)).await => {
+                    self.leader = Some(Leader { token, pattern: LeaderPattern::Same });
+                    self.sign = None;
+                    return Ok(());
+                }
                 LeaderPattern::Other => {
                     // Another node with this pattern may have shown it until now.
                     if self.sign.as_ref().is_none_or(|sign| !sign.is_valid()) {

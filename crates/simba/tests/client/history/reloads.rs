@@ -146,3 +146,19 @@ async fn only_a_time_that_was_switched_off_is_not_caught_up() {
         assert_eq!(runs_of(&processes).await, ran, "{what}");
     }
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_standby_notices_that_the_leader_has_adopted_its_expression() {
+    let lab = Lab::new();
+    let [a, b] = ["a", "b"].map(|label| lab.node(label));
+    let leader = job(&a, "every 200s").run_fn(async |_| ()).unwrap();
+    led(&leader).await;
+
+    let _standby = job(&b, "every 300s").run_fn(async |_| ()).unwrap();
+    lab.run_for(secs(20)).await;
+    assert!(lab.is_held("job.p:every_300s"));
+
+    job(&a, "every 300s").replace(&leader, (), async |_, ()| ()).unwrap();
+    lab.run_for(secs(20)).await;
+    assert!(!lab.is_held("job.p:every_300s"), "the leader would try to announce it for the rest of its term");
+}
