@@ -405,6 +405,11 @@ impl Schedule {
         Ok(())
     }
 
+    pub(super) const fn in_set(mut self) -> Self {
+        self.extras.is_in_set = true;
+        self
+    }
+
     fn start(
         self,
         work: Work,

@@ -52,6 +52,7 @@ pub(super) struct Companion {
     /// The lease of the pattern, if the schedule's name leaves room for one.
     lease: Option<LeaseName>,
     definition_hash: Option<String>,
+    is_in_set: bool,
     ending: CancellationToken,
     /// The leader's token and pattern when this standby last read the history.
     last_read: Option<(FencingToken, Option<String>)>,
@@ -126,6 +127,7 @@ impl Companion {
             pattern,
             started_at: plan.started_at,
             definition_hash: plan.extras.definition_hash.clone(),
+            is_in_set: plan.extras.is_in_set,
             ending: plan.ending.clone(),
             last_read: None,
             agreed_history: None,
@@ -404,12 +406,14 @@ impl Companion {
             Compared::Other(theirs) => {
                 self.leader = Some(Leader { token, pattern: LeaderPattern::Other });
                 self.context.journal.change(Change::StandsBy(self.pattern.clone(), self.started_at));
-                self.context.client.shared().events.publish(Event::PatternsDiffer {
-                    name: self.contender.name.clone(),
-                    leader: holder.holder.clone(),
-                    theirs: theirs.into(),
-                    ours: self.pattern.as_str().into(),
-                });
+                if !self.is_in_set {
+                    self.context.client.shared().events.publish(Event::PatternsDiffer {
+                        name: self.contender.name.clone(),
+                        leader: holder.holder.clone(),
+                        theirs: theirs.into(),
+                        ours: self.pattern.as_str().into(),
+                    });
+                }
                 self.sign = Box::pin(patterns::show(&self.context.client, lease)).await?;
             }
         }

@@ -94,7 +94,7 @@ impl<K: Clone + Send + Sync + 'static> Template<K> {
         begin: impl FnOnce(Schedule, (Arc<Work<K>>, K)) -> Result<T, Error>,
     ) -> Result<T, String> {
         let define = || {
-            let schedule = self.client.schedule(job.name.as_str(), job.when.clone())?;
+            let schedule = self.client.schedule(job.name.as_str(), job.when.clone())?.in_set();
             let schedule = (self.configure)(schedule.options(job.options.clone()))?;
             begin(schedule, (Arc::clone(&self.work), job.key.clone()))
         };

@@ -138,6 +138,27 @@ async fn a_node_that_drops_a_key_passes_on_its_waiting_run() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn an_edit_that_a_standby_loads_first_is_no_warning() {
+    let lab = Lab::new();
+    let [a, b] = ["a", "b"].map(|label| lab.node(label));
+    let [stale, fresh] = [&a, &b].map(|_| Table::with(&[("acme", "every 200s")]));
+    for (table, node) in [(&stale, &a), (&fresh, &b)] {
+        table.start(table.each(node), secs(1));
+        lab.run_for(secs(10)).await;
+    }
+
+    let mut events = b.events();
+    fresh.set(&[("acme", "every 300s")]);
+    lab.run_for(secs(20)).await;
+    assert_eq!(record(&a, "bills.acme").await.others.len(), 1, "the views show the difference");
+
+    lab.run("the close", b.close()).await;
+    while let Some(event) = events.next().await {
+        assert!(!matches!(event, Event::PatternsDiffer { .. }), "{event:?}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
 async fn an_edit_that_cancels_a_retry_alerts() {
     for rows in [&[("broken", "every 400s"), ("acme", "every 1000s")][..], &[("acme", "every 1000s")]] {
         let lab = Lab::new();
