@@ -2,7 +2,7 @@
 //!
 //! No record is shared, so each node reports for itself: each problem once, and the end of the last one.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use simba_backend::{LeaseName, NodeLabel};
 
@@ -10,6 +10,10 @@ use crate::schedule::alerts::{Alert, AlertKind, of_node};
 
 /// How many bad entries one alert explains.
 const MOST_EXPLAINED: usize = 10;
+
+/// How many different mistakes of one entry are reported before it is corrected. The text of an error may
+/// change with each load, for example if it has a timestamp.
+const MOST_MISTAKES: usize = 5;
 
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 enum Problem {
@@ -38,11 +42,13 @@ pub(super) struct Trouble {
     node: NodeLabel,
     /// Each with its explanation.
     problems: BTreeMap<Problem, String>,
+    /// The explanations that were reported for each of them.
+    reported: BTreeMap<Problem, BTreeSet<String>>,
 }
 
 impl Trouble {
     pub(super) const fn new(set: LeaseName, node: NodeLabel) -> Self {
-        Self { set, node, problems: BTreeMap::new() }
+        Self { set, node, problems: BTreeMap::new(), reported: BTreeMap::new() }
     }
 
     /// Takes a failed load. The problems of the last result remain, since that still applies.
@@ -75,13 +81,22 @@ impl Trouble {
 
     fn change_to(&mut self, problems: BTreeMap<Problem, String>) -> Option<Alert> {
         let before = std::mem::replace(&mut self.problems, problems);
+        self.reported.retain(|problem, _| self.problems.contains_key(problem));
+
         if self.problems.is_empty() && !before.is_empty() {
             let details = "The loader works, and all its entries apply.".to_owned();
             return Some(self.alert(AlertKind::SetRecovered, "recovered", details));
         }
 
-        let news: Vec<_> =
-            self.problems.iter().filter(|(problem, _)| !before.contains_key(problem)).collect();
+        let mut news = Vec::new();
+        for (problem, text) in &self.problems {
+            let most = if matches!(problem, Problem::Entry(_)) { MOST_MISTAKES } else { 1 };
+            let reported = self.reported.entry(problem.clone()).or_default();
+            if reported.len() < most && reported.insert(text.clone()) {
+                news.push((problem, text));
+            }
+        }
+
         let summary = match news.first()?.0 {
             Problem::Loader => "cannot be loaded",
             Problem::DroppedAll => "has lost all its keys",

@@ -256,6 +256,32 @@ async fn a_bad_entry_keeps_its_last_definition_and_stops_no_other() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn another_mistake_in_a_bad_entry_is_reported_but_not_without_end() {
+    let lab = Lab::new();
+    let pager = Pager::default();
+    let a = pager.of(lab.node("a"));
+    let table = Table::with(&[]);
+    table.start(table.each(&a), secs(1));
+
+    let alerts_after = async |when| {
+        table.set(&[("acme", when)]);
+        lab.run_for(secs(20)).await;
+        pager.all().len()
+    };
+    assert_eq!(alerts_after("evry 50s").await, 1);
+    assert_eq!(alerts_after("every 50x").await, 2);
+    assert_eq!(alerts_after("evry 50s").await, 2);
+
+    for number in 1..10 {
+        alerts_after(format!("every {number}x").leak()).await;
+    }
+    assert_eq!(pager.all().len(), 5);
+
+    assert_eq!(alerts_after("every 50s").await, 6);
+    assert_eq!(alerts_after("evry 50s").await, 7);
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_result_that_drops_every_key_is_applied_and_reported() {
     let lab = Lab::new();
     let pager = Pager::default();
