@@ -459,3 +459,24 @@ async fn the_pages_and_the_filter_reach_every_job() -> Tested {
     assert!(names.iter().all(|name| json.contains(name)));
     Ok(())
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_job_without_a_leader_says_whether_it_was_removed() -> Tested {
+    for is_removed in [false, true] {
+        let cluster = Cluster::paused();
+        let a = cluster.node("web-1").build()?;
+        let job = a.schedule("invoices.acme", When::every(Duration::from_secs(60))?)?.run_fn(async |_| ())?;
+        cluster.advance(Duration::from_secs(1)).await;
+
+        if is_removed {
+            a.local_schedule(job.name()).switch_off();
+        }
+        job.stop().await;
+        cluster.advance(Duration::from_secs(1)).await;
+
+        let page = get(&simba_axum::router(&a), "/").await.text;
+        assert!(page.contains("is not running on any host"));
+        assert_eq!(page.contains("removed or disabled on web-1"), is_removed);
+    }
+    Ok(())
+}

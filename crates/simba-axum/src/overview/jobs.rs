@@ -99,6 +99,14 @@ fn detail(job: &ScheduleRecord, status: &Status, now: PlannedInstant) -> String 
         parts.push(format!("{} failures in a row", status.failures));
     }
 
+    // It is still a problem, because another host should perhaps have taken the job over.
+    if status.state == State::NoLeader
+        && let Some(last_leader) = job.history.plan.as_ref().and_then(|plan| plan.node.as_ref())
+        && job.history.is_switched_off(last_leader)
+    {
+        parts.push(format!("removed or disabled on {last_leader}"));
+    }
+
     if status.state.is_problem() && status.overdue.as_secs() > 0 {
         parts.push(format!("overdue by {}", show(status.overdue)));
     }
