@@ -6,7 +6,7 @@
 //! # The idea
 //! Each replica calls the loader, and reconciles its [roster](super::roster) with the result. The store knows
 //! nothing of the set. Each key is an ordinary job, so replicas that disagree are like hosts with different
-//! jobs files: the claims prevent a repetition, and whoever has the key can lead it.
+//! jobs files: the claims prevent a repetition, and any replica that has the key can lead it.
 //!
 //! # Wrong answers
 //! * *Take a failed load for an empty table.* An outage of that table would stop every job.
@@ -156,6 +156,9 @@ impl<K: Clone + Send + Sync + 'static> ScheduleEach<K> {
 
     /// Starts the set, and returns before the first load. Each run is as for [`Schedule::run`], and also gets
     /// its key. The loader runs on the same runtime or executor.
+    ///
+    /// Simba compares keys by their text, and keeps the first value while its entry is unchanged. So read a
+    /// tenant's other columns in the run, and not from its key.
     ///
     /// The set continues when you drop the handle, and keeps the client open.
     ///
