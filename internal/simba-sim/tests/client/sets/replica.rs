@@ -74,7 +74,7 @@ impl Replica {
     pub(super) async fn end(self, is_crash: bool) {
         self.service.evidence.lock().unwrap().lives.get_mut(&self.node).unwrap().end = self.service.now();
         if !is_crash {
-            return self.simba.close().await;
+            self.simba.close().await;
         }
 
         self.service.site.state().nodes[self.node].is_dead = true;

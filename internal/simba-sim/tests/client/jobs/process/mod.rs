@@ -181,6 +181,9 @@ impl Process {
             .report(true, async |route, _, alert| self.place.mail_node_alert(route, &alert).await)
             .await;
         self.simba.close().await;
+
+        // The process exits, so a write that the close has not waited for is lost.
+        self.place.scene.site.state().nodes[self.place.node].is_dead = true;
     }
 }
 
