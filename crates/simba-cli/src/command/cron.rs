@@ -1,6 +1,6 @@
 //! `simba cron FILE`: runs all jobs of a file with one session.
 
-use std::{process::ExitCode, rc::Rc, time::Duration};
+use std::{path::Path, process::ExitCode, rc::Rc, time::Duration};
 
 use rustix::process::{Signal, geteuid};
 use serde::Serialize;
@@ -11,7 +11,7 @@ use tokio::{
 };
 
 use crate::{
-    args::CronArgs,
+    args::{CronArgs, PlacementArgs},
     crontab,
     duration::show,
     exit::{CONFIG, DENIED, Exit, USAGE},
@@ -47,7 +47,8 @@ pub(crate) fn cron(mut settings: Settings, args: &CronArgs) -> Result<ExitCode, 
     block_on(LocalSet::new().run_until(async {
         // Also under `nohup`. A reload that comes before the store is reachable waits for it.
         let hangups = unix::signal(SignalKind::hangup())?;
-        let jobs = load(args, &settings, None).await?;
+        // On this thread, so that the jobs reuse the memory that the parser frees.
+        let jobs = load(&args.file, &settings, args.placement, None)?;
         settings.timing = jobs.timing;
 
         http::begin(&args.page, &settings)?;
@@ -107,25 +108,34 @@ pub(crate) fn import(args: &CronArgs) -> Result<ExitCode, Exit> {
     Ok(ExitCode::SUCCESS)
 }
 
+fn load(
+    path: &Path,
+    settings: &Settings,
+    flags: PlacementArgs,
+    running: Option<Timing>,
+) -> Result<JobsFile, Exit> {
+    let file = file::load(path, settings, flags, running)?;
+
+    // `--check` only warns of this, so that anybody can validate a file.
+    if !geteuid().is_root() {
+        for job in file.jobs.values().filter(|job| job.enabled) {
+            if let Some(launch) = &job.plan.launch {
+                launch.account().map_err(|why| Exit::new(DENIED, format!("job \"{}\": {why}", job.name)))?;
+            }
+        }
+    }
+
+    file.mixed_slots().values().for_each(log::warn);
+    Ok(file)
+}
+
 /// Reads the file on another thread, because the running commands need this one.
-async fn load(args: &CronArgs, settings: &Settings, running: Option<Timing>) -> Result<JobsFile, Exit> {
+async fn reload(args: &CronArgs, settings: &Settings) -> Result<JobsFile, Exit> {
     let path = args.file.clone();
     let flags = args.placement;
     let settings = settings.clone();
 
-    let read = move || {
-        let file = file::load(&path, &settings, flags, running)?;
-        // `--check` only warns of this, so that anybody can validate a file.
-        for job in file.jobs.values().filter(|job| job.enabled) {
-            if let Some(launch) = job.plan.launch.as_ref().filter(|_| !geteuid().is_root()) {
-                launch.account().map_err(|why| Exit::new(DENIED, format!("job \"{}\": {why}", job.name)))?;
-            }
-        }
-
-        file.mixed_slots().values().for_each(log::warn);
-        Ok(file)
-    };
-    spawn_blocking(read).await.map_err(Exit::bug)?
+    spawn_blocking(move || load(&path, &settings, flags, Some(settings.timing))).await.map_err(Exit::bug)?
 }
 
 /// Runs the jobs and reloads them. Returns only with an error.
@@ -157,7 +167,7 @@ async fn stand_by(
             biased;
             advanced = roster.advance() => advanced?,
             Some(()) = hangups.recv() => {
-                let loaded = load(args, &node.settings, Some(node.settings.timing)).await;
+                let loaded = reload(args, &node.settings).await;
                 match loaded.and_then(|jobs| roster.check(jobs)) {
                     Ok(jobs) => {
                         log::info(format!("reloaded {file}: {}", roster.replace(jobs)?));

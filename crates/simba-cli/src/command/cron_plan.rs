@@ -81,7 +81,9 @@ impl<'a> JobPlan<'a> {
 
         let mut preview = Preview::of(stored, &job.when, &options, definition, now);
         // A retired job returns as a new one, but with its pause.
-        if let Some(pause) = pause.filter(|_| stored.is_none()) {
+        if stored.is_none()
+            && let Some(pause) = pause
+        {
             preview.wait_for(pause, &job.when);
         }
         if !job.enabled {

@@ -142,7 +142,10 @@ impl Table<'_> {
     fn definition(&self, without: &[&str]) -> String {
         let mut values: BTreeMap<_, _> = self.values.iter().map(|(key, (value, _))| (*key, value)).collect();
         values.retain(|key, _| !HOST_KEYS.contains(key) && !without.contains(key));
-        serde_json::to_string(&(values, &self.env)).unwrap_or_default()
+
+        let mut text = serde_json::to_string(&(values, &self.env)).unwrap_or_default();
+        text.shrink_to_fit();
+        text
     }
 
     /// An empty command is none, so that a job can cancel a default hook.

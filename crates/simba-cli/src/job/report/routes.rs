@@ -8,7 +8,7 @@ use super::hook::Hook;
 use crate::job::Job;
 
 pub(super) fn of(job: &Job) -> Vec<Route> {
-    let mut routes = Vec::new();
+    let mut routes = Vec::with_capacity(2);
     if !job.mail_to.is_empty() {
         routes.push(Route::new(Hook::Mailer.key(), "sendmail", job.mail_to.as_set()));
     }
