@@ -257,8 +257,6 @@ impl GuardHandle {
     /// Reaps the guard after its last report. It may take a second to write a message that nobody reads, and
     /// meanwhile the other commands of this process need the main task.
     pub(crate) async fn finish(mut self) {
-        // Its exit closes the socket, and its status follows a moment later.
-        while self.reports.recv().await.is_some() {}
         while matches!(self.process.try_wait(), Ok(None)) {
             tokio::time::sleep(Duration::from_millis(1)).await;
         }
