@@ -72,6 +72,13 @@ impl NextRun {
         *lock(&self.time) = time;
     }
 
+    /// Notes the first time after a run, unless an earlier one waits or the next leader catches up anyway.
+    pub(super) fn set_after_run(&self, time: Option<PlannedInstant>) {
+        if !self.catches_up.load(Ordering::Relaxed) {
+            self.set(self.get().or(time));
+        }
+    }
+
     async fn pass_on(&self, journal: &Arc<Journal>, runs: &Runs) {
         if self.term.revoked().await.is_loss() {
             return;

@@ -37,6 +37,16 @@ enum Retry<'a> {
     Cancelled(String),
 }
 
+/// Notes the next scheduled time for a handover when a run ends, also if it is dropped with its term.
+struct NextTimeGuard<'a>(&'a Lead<'a>);
+
+impl Drop for NextTimeGuard<'_> {
+    fn drop(&mut self) {
+        let Self(lead) = self;
+        lead.next_run.set_after_run(lead.plan.when.next_after(lead.now()));
+    }
+}
+
 impl Lead<'_> {
     /// The entry of a scheduled run that has not started yet.
     pub(super) fn new_run(&self, planned: PlannedInstant) -> Run {
@@ -69,6 +79,8 @@ impl Lead<'_> {
         let mut entry = self.start(run, admission.is_restart).await?;
         let missed = admission.missed;
         let (mut turn, guard) = admission.into_parts();
+        // It is dropped before `guard`, for which the handover waits.
+        let _next_time = NextTimeGuard(self);
 
         let timer =
             Timer::begin(&self.context.runs.counters.times, &self.shared.clock, self.shared.clock.now());
