@@ -411,6 +411,7 @@ impl History {
         if !run.manual
             && !run.outcome.is_skipped()
             && let Some(before) = self.last_attempt(run.scheduled)
+            && !before.is_retry_of(&run)
         {
             run.attempt = before.attempt.saturating_add(u32::from(run.outcome != RunOutcome::Abandoned));
             run.retries = before.retries.saturating_add(u32::from(before.token == run.token));

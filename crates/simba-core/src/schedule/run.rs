@@ -210,10 +210,18 @@ impl Run {
         self.outcome == RunOutcome::Running && self.error.is_some()
     }
 
-    /// Whether it belongs to a later term. The token alone does not say that, because a store may lose
-    /// tokens.
+    /// Whether it is a retry of the other, or belongs to a later term. The token alone does not say that,
+    /// because a store may lose tokens.
     pub(super) fn follows(&self, other: &Self) -> bool {
-        self.token > other.token && self.ended() >= other.scheduled
+        self.is_retry_of(other) || (self.token > other.token && self.ended() >= other.scheduled)
+    }
+
+    /// A retry is recorded before the end of the failed attempt. So it comes first if the store has lost the
+    /// start of that attempt.
+    pub(super) fn is_retry_of(&self, other: &Self) -> bool {
+        let is_same_run =
+            (self.token, self.scheduled, self.manual) == (other.token, other.scheduled, other.manual);
+        other.retried && is_same_run && self.started > other.started
     }
 
     /// Whether both entries describe one run.
