@@ -6,9 +6,9 @@ use std::{
 };
 
 use simba::{
-    LeaseName, control,
+    Interrupt, LeaseName, control,
     schedule::{
-        PauseOptions, Preview, ScheduleOptions, State,
+        Missed, PauseOptions, Preview, ScheduleOptions, State, Tick,
         alerts::{Alerts, Condition, JobAlert, Route, Rules},
     },
 };
@@ -134,13 +134,8 @@ fn a_run_from_before_the_limit_moves_the_queue() {
 fn a_repair_during_a_pause_is_no_recovery_while_a_later_time_is_lost() {
     run(async |site| {
         let simba = node(site);
-        let start = || {
-            Runs::default().start(
-                job(&simba, "every 200s at 10s").missed(simba::schedule::Missed::Skip),
-                1,
-                |_| false,
-            )
-        };
+        let start =
+            || Runs::default().start(job(&simba, "every 200s at 10s").missed(Missed::Skip), 1, |_| false);
         let first = start();
         until(site, 5).await;
         first.stop().await;
@@ -179,5 +174,45 @@ fn a_trigger_never_names_the_successor_of_the_leader_that_ran_it() {
 
         assert!(operator.inspect().who("payroll").await.unwrap().unwrap().held.is_some());
         assert_eq!(started.unwrap().leader(), None);
+    });
+}
+
+#[test]
+fn a_stop_that_interrupts_a_run_passes_on_a_time_that_comes_during_the_handover() {
+    for interrupt in [Interrupt::Drop, Interrupt::Cooperative] {
+        run(async |site| {
+            let runs = Runs::default();
+            let schedule = || job(&node(site), "every 30s at 2s").missed(Missed::Skip).interrupt(interrupt);
+            let leader = runs.start(schedule(), 59, |_| true);
+            until(site, 1).await;
+            let _standby = runs.start(schedule(), 1, |_| false);
+
+            // The standby takes over only after the time of second 62.
+            until(site, 60).await;
+            site.state().nodes[1].cut_until = 63_000;
+            leader.stop().await;
+
+            until(site, 80).await;
+            assert_eq!(runs.seconds(), [2, 62], "{interrupt:?}");
+        });
+    }
+}
+
+#[test]
+fn a_retry_that_succeeds_ends_the_trouble_although_the_store_has_lost_the_first_attempt() {
+    run(async |site| {
+        let simba = node(site);
+        let fails = |tick: &Tick| tick.planned_millis() == at(10).as_millis() || tick.retry() == 0;
+        let _job = Runs::default().start(job(&simba, "every 60s at 10s").retries(1), 1, fails);
+
+        until(site, 69).await;
+        let records = site.state().store.records().clone();
+        until(site, 75).await;
+        *site.state().store.records() = records;
+
+        until(site, 90).await;
+        assert_eq!(state(site, &simba).await, State::Ok);
+        let history = simba.inspect().history("payroll").await.unwrap();
+        assert_eq!([history.runs[0].attempt, history.runs[1].attempt], [2, 1]);
     });
 }
