@@ -149,9 +149,8 @@ impl Inbox<'_> {
     }
 
     fn is_about_manual_run(&self, alert: &Alert) -> bool {
-        self.attempts
-            .iter()
-            .any(|run| run.cause != Cause::Schedule && alert.run == Some((run.token, run.scheduled)))
+        let mut earlier = self.attempts.iter().filter(|run| run.start <= alert.at);
+        earlier.any(|run| run.cause != Cause::Schedule && alert.run == Some((run.token, run.scheduled)))
             && !self.scheduled().any(|run| alert.run == Some((run.token, run.scheduled)))
     }
 

@@ -115,7 +115,10 @@ pub(super) fn skipped_times_do_not_run(job: &Job<'_>) -> Verdict {
             "the policy skips {run:?}"
         );
         ensure!(expectation != Expectation::Superseded, "a later time stands for {run:?}");
-        ensure!(expectation != Expectation::Off, "the job was paused or off at the time of {run:?}");
+        ensure!(
+            expectation != Expectation::Off || job.is_excused(time, &[job.has_come_again(run)]),
+            "the job was paused or off at the time of {run:?}"
+        );
         if let Expectation::Retired { at } = expectation {
             ensure!(run.start <= at, "the job was retired before {run:?}");
         }

@@ -137,7 +137,9 @@ pub(super) fn given_up_times_stay_settled(job: &Job<'_>) -> Verdict {
         if let Some((at, entry)) =
             views.find_map(|view| Some((view.at, view.history.iter().find(gives_it_up)?)))
         {
-            // A time that only a fast clock has passed over is planned again.
+            // A time that only a fast clock has passed over is planned again. Its run restarts like any other.
+            let is_skipped = matches!(entry.outcome, "missed" | "paused");
+            let first = job.first_attempts().find(|first| is_skipped && first.scheduled == time);
             let exemptions = [
                 (Exemption::STORE_FORGOT, job.has_lost_write(time - job.skew, at)),
                 (
@@ -145,6 +147,7 @@ pub(super) fn given_up_times_stay_settled(job: &Job<'_>) -> Verdict {
                     job.clock_of(run.node, at) < time + super::obstacles::CLOCK_CHECK && job.skew > 0,
                 ),
                 job.has_come_again(run),
+                job.has_come_again(first.unwrap_or(run)),
             ];
             ensure!(
                 job.is_excused(run.start, &exemptions),

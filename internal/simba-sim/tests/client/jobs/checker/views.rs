@@ -31,7 +31,7 @@ impl Job<'_> {
         let Some([_, edited]) = edit else { return false };
 
         let could_record = self.reigns_between(edited.span.start, time).any(|reign| {
-            let working = Spans::of(reign.span.clone()).without(&self.health[reign.term.node].disturbed);
+            let working = Spans::of(reign.span.clone()).without(&self.health[reign.term.node].unrecorded);
             let done = working.first_stretch(edited.span.start, self.world.precision);
             done.is_some_and(|done| done + self.skew <= time)
         });

@@ -61,9 +61,15 @@ impl Drop for Running<'_> {
         }
 
         // Work dies with its process, even if the simulation drops it later. Frozen work does nothing more
-        // if it wakes up without its term.
+        // if it wakes up without its term, or has lost that term when it dies.
         let node = &evidence.nodes[*node];
+        let mut terms = evidence.jobs[self.job].terms.iter();
+        let has_outlived_term =
+            terms.any(|term| term.token == self.tick.token().get() && term.span.end < node.life.end);
         let end = match node.freezes.last() {
+            Some(freeze) if node.has_crashed && has_outlived_term && freeze.contains(&node.life.end) => {
+                freeze.start
+            }
             _ if node.has_crashed => node.life.end,
             Some(freeze) if !is_valid && freeze.end >= scene.now() => freeze.start,
             _ => scene.now(),
