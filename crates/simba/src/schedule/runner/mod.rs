@@ -191,7 +191,11 @@ impl Lead<'_> {
                     }
                     self.idle_until(&mut agenda, next.unwrap_or(PlannedInstant::MAX)).await?;
                 }
-                Step::Superseded(claim) => return Err(self.raise_token(claim)),
+                Step::Superseded(claim) => {
+                    // A process that was frozen during its takeover has only read its successor's claim.
+                    self.still_leads()?;
+                    return Err(self.raise_token(claim));
+                }
                 Step::Never => return Err(Over(Flow::Stop(()))),
             }
         }
