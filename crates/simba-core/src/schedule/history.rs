@@ -240,6 +240,16 @@ impl History {
         }
     }
 
+    /// Records that a node has had the job again `since` some time. It was not off until then if another
+    /// process with that label has taken it over meanwhile.
+    pub fn switch_on(&mut self, node: &NodeLabel, since: PlannedInstant) {
+        let has_kept_it =
+            |plan: &RecordedPlan| plan.node.as_ref() == Some(node) && plan.switched_off.is_none();
+        if self.is_switched_off(node) || !self.plan.as_ref().is_some_and(has_kept_it) {
+            self.switch_off(node, Some(since));
+        }
+    }
+
     /// Whether the job is switched off on this node.
     #[must_use]
     pub fn is_switched_off(&self, node: &NodeLabel) -> bool {

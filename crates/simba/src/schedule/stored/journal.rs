@@ -87,7 +87,7 @@ impl Change {
             Self::HandsOver(token, handover) => history.hand_over(*token, *handover),
             Self::Blocks(first) => history.blocked = Some(*first),
             Self::SwitchesOff(node, since) => history.switch_off_at(node, *since),
-            Self::SwitchesOn(node, since) => history.switch_off(node, Some(*since)),
+            Self::SwitchesOn(node, since) => history.switch_on(node, *since),
             Self::Repairs(time) => history.add_repair(*time),
         }
     }
