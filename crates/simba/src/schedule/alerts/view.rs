@@ -117,7 +117,18 @@ impl<'a> View<'a> {
         let is_given_up = self.plan.is_some_and(|plan| plan.gave_up == Some(run.token));
         let is_wanted = self.plan.and_then(|plan| plan.restarts).unwrap_or(rules.restarts);
         self.runs.iter().any(|(_, later)| is_restart(later))
-            || (is_wanted && !is_given_up && !self.had_delay(run))
+            || (is_wanted && !is_given_up && !self.had_delay(run) && !self.is_passed_over(run))
+    }
+
+    /// Whether a later term has gone on to a later time, and has no entry for that of this run. After a reload,
+    /// the plan no longer says that it was given up.
+    fn is_passed_over(&self, run: &Run) -> bool {
+        let runs = self.runs.iter().map(|(_, other)| *other);
+        let mut later = runs.skip_while(|other| *other != run).skip(1);
+
+        let next = later.clone().find(|other| !other.manual);
+        next.is_some_and(|next| next.token > run.token && next.scheduled > run.scheduled)
+            && later.all(|other| other.scheduled != run.scheduled)
     }
 
     /// Whether this run is from before an edit that has replaced a fixed delay. It has no claim to restart.
