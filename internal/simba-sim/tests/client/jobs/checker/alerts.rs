@@ -81,6 +81,17 @@ impl Inbox<'_> {
         successes.filter(|run| run.end < time).rfind(is_recorded).map_or(0, |run| run.end)
     }
 
+    /// The views do not list a manual run, so only the alert of another route may show its success.
+    fn has_recovered_between(&self, from: u64, to: u64) -> bool {
+        let is_announced = |run: &Attempt| {
+            let mut recoveries = self.job.alerts.iter().filter(|alert| alert.kind == "recovered");
+            recoveries.any(|alert| alert.at < to && alert.run == Some((run.token, run.scheduled)))
+        };
+        let mut triggered = self.attempts.iter().filter(|run| run.cause == Cause::Trigger && run.end > from);
+        self.last_recovery(to) > from
+            || triggered.any(|run| run.outcome == Outcome::Succeeded && is_announced(run))
+    }
+
     /// When this node had the job in its file. A disabled one counts until any leader's host switches it off.
     fn known_on(&self, node: usize) -> Spans {
         let host = |node: usize| self.world.nodes[node].host;
@@ -221,7 +232,7 @@ pub(super) fn failures_are_delivered(job: &Inbox<'_>) -> Verdict {
         let is_unrecorded = job.health[attempt.node].unrecorded.touches(attempt.start, attempt.end)
             && (!job.entries.iter().any(|entry| entry.scheduled == attempt.scheduled) || !is_listed);
         let is_new_spell =
-            |alert: &Alert| alert.kind != "recovered" && job.last_recovery(alert.at) > attempt.end;
+            |alert: &Alert| alert.kind != "recovered" && job.has_recovered_between(attempt.end, alert.at);
         let recovery = job.alerts.iter().find(|alert| alert.at >= began && alert.kind == "recovered");
         let is_recovery_unknown = recovery.is_some_and(|alert| alert.at < at && job.is_unrecorded(alert));
         let is_superseded = job.failed_deliveries.iter().any(|failed| failed.end >= began)
