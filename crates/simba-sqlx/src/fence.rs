@@ -40,8 +40,9 @@ pub(crate) mod sealed {
         /// Fails unless the transaction of `begin` is still open and can commit. A `commit` succeeds even
         /// after the database has rolled back, so work that ignored an error would look committed.
         pub(crate) verify: &'static str,
-        /// Whether statements after such a rollback run without a transaction, and so commit one by one.
-        pub(crate) falls_back_to_autocommit: bool,
+        /// Whether this error of `verify` may mean that the transaction has ended. The work's later
+        /// statements have then committed one by one.
+        pub(crate) has_ended: fn(&dyn sqlx::error::DatabaseError) -> bool,
         /// The error codes that prove that a commit has failed, beside those of violated constraints.
         pub(crate) rejections: &'static [&'static str],
     }

@@ -14,11 +14,12 @@ use crate::{
     values,
 };
 
-/// After an error, every statement fails until the transaction ends.
+/// After an error, every statement fails until the transaction ends. A savepoint fails after that end too.
 const DIALECT: Dialect = Dialect {
     begin: "begin",
-    verify: "select 1",
-    falls_back_to_autocommit: false,
+    verify: "savepoint simba_transaction_is_open",
+    // no_active_sql_transaction
+    has_ended: |error| error.code().as_deref() == Some("25P01"),
     // A serialization failure, a deadlock, and an exception of a deferred trigger.
     rejections: &["40001", "40P01", "P0001"],
 };

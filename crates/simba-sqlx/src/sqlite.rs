@@ -17,7 +17,7 @@ use crate::{
 const DIALECT: Dialect = Dialect {
     begin: "begin immediate; savepoint simba_transaction_is_open",
     verify: "release savepoint simba_transaction_is_open",
-    falls_back_to_autocommit: true,
+    has_ended: |_| true,
     // SQLITE_BUSY: readers have kept the commit from starting.
     rejections: &["5"],
 };

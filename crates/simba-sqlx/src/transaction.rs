@@ -24,8 +24,7 @@ use crate::{Fence, TransactionError, fence::sealed::Dialect};
 ///
 /// The work must not end the transaction, as `create table` does on MySQL and MariaDB, nor continue after an
 /// error that has ended it, such as a deadlock. Its later statements would commit one by one, unfenced. If
-/// such work returns `Ok`, this call fails. But on PostgreSQL, Simba does not notice a `commit` or `rollback`
-/// statement of the work. To roll back, return an error.
+/// such work returns `Ok`, this call fails. To roll back, return an error.
 ///
 /// If the lock is lost before the commit, Simba drops the work and rolls back. Once the commit is sent, Simba
 /// awaits its reply, even beyond a hold limit. **If the commit succeeds, the result is `Ok`,** whatever
@@ -120,7 +119,7 @@ impl<DB: Database> Drop for Lent<DB> {
 
 impl Dialect {
     fn failed_verification<E>(&self, error: sqlx::Error) -> TransactionError<E> {
-        if self.falls_back_to_autocommit && error.as_database_error().is_some() {
+        if error.as_database_error().is_some_and(self.has_ended) {
             TransactionError::Unknown(error)
         } else {
             TransactionError::Database(error)

@@ -462,6 +462,19 @@ mod on_postgres {
     }
 
     #[tokio::test]
+    async fn a_rollback_by_the_work_does_not_look_like_a_commit() {
+        let bank = Bank::open().await;
+
+        let outcome = bank.run(async |tx, _| {
+            deposit(tx).await?;
+            tx.execute("rollback").await
+        });
+
+        assert!(matches!(outcome.await, Err(TransactionError::Unknown(_))));
+        assert_eq!(bank.deposit().await.unwrap(), 1);
+    }
+
+    #[tokio::test]
     async fn a_rejected_commit_is_no_unknown_result() {
         let bank = Bank::open().await;
         let deferred = "create table payment (id int unique deferrable initially deferred)";
