@@ -48,6 +48,8 @@ pub struct Inspector {
     wanted: Option<StoreId>,
     /// When the hosts were last found to have one primary; `None` if they are not compared.
     compared: Option<Arc<Mutex<Option<Instant>>>>,
+    /// Whether it still makes calls while its client closes.
+    outlasts_close: bool,
 }
 
 #[derive(Clone)]
@@ -92,6 +94,11 @@ impl Simba {
         Inspector { wanted: self.shared().store.wanted, ..self.inspect_unchecked() }
     }
 
+    /// For work that a close waits for. Its calls fail only once the engine is gone.
+    pub(crate) fn inspect_through_close(&self) -> Inspector {
+        Inspector { outlasts_close: true, ..self.inspect() }
+    }
+
     /// For frequent reads on which the client acts only through its session, which it opens on no other
     /// store.
     pub(crate) fn inspect_unchecked(&self) -> Inspector {
@@ -100,6 +107,7 @@ impl Simba {
             limit: self.timing().renew(),
             wanted: None,
             compared: None,
+            outlasts_close: false,
         }
     }
 }
@@ -116,6 +124,7 @@ impl Inspector {
             limit: Duration::from_secs(5),
             wanted: None,
             compared: None,
+            outlasts_close: false,
         }
     }
 
@@ -263,7 +272,7 @@ impl Inspector {
         let key = format!("{query:?} {:?}", self.limit);
         let list = move |store: Arc<dyn DynBackend>| async move { store.list_leases(&query, limit).await };
         let page = if let Access::Client(client) = &self.access {
-            client.shared().check()?;
+            self.check_client(client)?;
             client.shared().read_store(key, limit, list).await.ok_or(Error::Closed)?.map_err(Error::from)
         } else {
             self.call(move |store, _| list(store)).await
@@ -471,10 +480,17 @@ impl Inspector {
     pub(super) fn joining_client(&self) -> Result<Option<&Simba>, Error> {
         match &self.access {
             Access::Client(client) if self.limit == client.timing().renew() => {
-                client.shared().check()?;
+                self.check_client(client)?;
                 Ok(Some(client))
             }
             _ => Ok(None),
+        }
+    }
+
+    fn check_client(&self, client: &Simba) -> Result<(), Error> {
+        match client.shared().check() {
+            Err(Error::Closed) if self.outlasts_close => Ok(()),
+            checked => checked,
         }
     }
 
@@ -536,7 +552,7 @@ impl Inspector {
         let limit = self.limit;
         let reply = match &self.access {
             Access::Client(client) => {
-                client.shared().check()?;
+                self.check_client(client)?;
                 client.shared().call_store(limit, move |store, _| call(store, limit)).await
             }
             Access::Store(store, _) if Handle::try_current().is_ok() => {

@@ -60,12 +60,11 @@ impl Simba {
     /// trouble, even if the job's leader has crashed. Without a callback a client makes none of those calls.
     ///
     /// If the callback returns an error, panics or takes longer than a minute, Simba drops it and sends the
-    /// alert again: after a minute, and then at doubling intervals of up to an hour. A crash or a close
-    /// during a call can repeat an alert too. The alerts of one job come in order, and those of up to 16 jobs
-    /// at once.
+    /// alert again: after a minute, and then at doubling intervals of up to an hour. A crash during a
+    /// call can repeat an alert too. The alerts of one job come in order, and those of up to 16 jobs at once.
     ///
     /// It runs on the caller's runtime or the client's [executor](crate::Builder::executor), under no lease.
-    /// A close waits for it, for a renew interval at most.
+    /// A close waits for it, for a renew interval at most. If it takes longer, another node repeats the alert.
     ///
     /// ```
     /// use simba::{Simba, schedule::{Alert, AlertKind, When}};
@@ -290,7 +289,11 @@ struct JobWatcher {
 impl JobWatcher {
     /// Runs until the schedule is `over`, and its last outcome is handled.
     async fn run(self, mut outcomes: mpsc::Receiver<Box<(Run, DelayedClose)>>, over: CancellationToken) {
+        // From a delivery until it is recorded.
+        let unrecorded: Mutex<Option<DelayedClose>> = Mutex::default();
         let send = |_: Route, alert: JobAlert| {
+            lock(&unrecorded).get_or_insert_with(|| delay_close(&self.shared));
+
             let alert = self.word(&alert);
             let shared = Arc::clone(&self.shared);
             async move { deliver(&shared, alert).await }
@@ -310,6 +313,7 @@ impl JobWatcher {
                     Box::pin(self.alerts.check(&self.job, send)).await;
                 }
             }
+            *lock(&unrecorded) = None;
         }
     }
 

@@ -130,7 +130,8 @@ impl JobWording<'_> {
         if let Some(error) = store_error {
             message.details += &format!("\nStore:     {error}");
         }
-        message.details += &format!("\n\n{}", advice(self.name, &alert.advice, holders));
+        message.details +=
+            &format!("\n\n{}", advice(self.name, &alert.advice, holders, alert.has_lost_times));
         message
     }
 
@@ -287,7 +288,9 @@ impl NodeWording<'_> {
             }
         }
 
-        let line = |job: &JobBehind| format!("{}: {}\n", job.name, advice(&job.name, &job.advice, &[]));
+        let line = |job: &JobBehind| {
+            format!("{}: {}\n", job.name, advice(&job.name, &job.advice, &[], job.has_lost_run))
+        };
         let aftermath = match jobs {
             Some([]) => {
                 "So far, this node has found none of your jobs behind. One that has caught up may have\n\
@@ -324,8 +327,14 @@ const fn is_mark(run: &Run) -> bool {
 }
 
 /// What happens next, or what the operator can do. `holders` have the lock that the job waits for.
-fn advice(job: &LeaseName, advice: &Advice, holders: &[Arc<Owner>]) -> String {
+fn advice(job: &LeaseName, advice: &Advice, holders: &[Arc<Owner>], has_lost_run: bool) -> String {
     match advice {
+        Advice::CaughtUp if has_lost_run => {
+            "The job is on schedule again, but that does not make up for a lost run.".to_owned()
+        }
+        Advice::Running if has_lost_run => {
+            "A run is in progress. It does not make up for a lost run of another time.".to_owned()
+        }
         Advice::CaughtUp => "The job has caught up since.".to_owned(),
         Advice::Running => "A run is in progress.".to_owned(),
         Advice::NoLeader => {

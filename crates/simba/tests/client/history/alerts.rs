@@ -135,6 +135,49 @@ async fn a_close_waits_for_the_alert_in_progress() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn an_alert_that_is_delivered_during_a_close_is_not_repeated_and_delays_no_other() {
+    for until_close in [Duration::ZERO, secs(1)] {
+        let lab = Lab::new();
+        let a = lab.node("a");
+        let pager = Pager::default();
+
+        let calls = pager.clone();
+        let callback = move |alert| {
+            calls.page(alert);
+            tokio::time::sleep(secs(2))
+        };
+        a.on_alert(callback).unwrap();
+
+        let log = Log::default();
+        drop(log.start(job(&a, "every 60s"), Duration::ZERO));
+        lab.run_until("the failure", || log.seen().contains(&Some(120))).await;
+        lab.run_for(until_close).await;
+        lab.run("the close", a.close()).await;
+
+        let b = pager.of(lab.node("b"));
+        drop(log.start(job(&b, "every 60s"), Duration::ZERO));
+        lab.run_for(secs(70)).await;
+        assert_eq!(pager.subjects(), ["job failed on a", "job recovered on b"], "{until_close:?}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_late_alert_does_not_call_a_lost_run_caught_up() {
+    let lab = Lab::new();
+    let a = lab.node("a");
+    a.on_alert(async |_| Err::<(), _>("the pager is down")).unwrap();
+    drop(Log::default().start(job(&a, "every 60s"), Duration::ZERO));
+    lab.run_for(secs(190)).await;
+
+    let pager = Pager::default();
+    pager.of(a.clone());
+    lab.run_until("the alert", || !pager.all().is_empty()).await;
+
+    let failing = &pager.all()[0];
+    assert!(failing.details.ends_with("does not make up for a lost run."), "{failing}");
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_callback_does_not_keep_its_client_open() {
     let lab = Lab::new();
     let a = Pager::default().of(lab.node("a"));

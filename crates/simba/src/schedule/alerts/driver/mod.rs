@@ -131,7 +131,14 @@ impl Alerts {
 
     /// The store, unless a call would only wait for its time limit.
     pub fn store(&self) -> Option<Inspector> {
-        self.client().filter(|client| client.status() == SessionStatus::Live).map(Simba::inspect)
+        let client = self.client()?;
+        let is_reachable = match client.status() {
+            SessionStatus::Live => true,
+            // A delivery during a close must be recorded, or the other nodes wait for it, and then repeat it.
+            SessionStatus::Closed => client.shared().session.borrow().last_failure.is_none(),
+            _ => false,
+        };
+        is_reachable.then(|| client.inspect_through_close())
     }
 
     fn client(&self) -> Option<&Simba> {
