@@ -120,8 +120,8 @@ impl<'a> View<'a> {
             || (is_wanted && !is_given_up && !self.had_delay(run) && !self.is_passed_over(run))
     }
 
-    /// Whether a later term has gone on to a later time, and has no entry for that of this run. After a reload,
-    /// the plan no longer says that it was given up.
+    /// Whether a later term has gone on to a later time, and has no entry for that of this run. After a
+    /// reload, the plan no longer says that it was given up.
     fn is_passed_over(&self, run: &Run) -> bool {
         let runs = self.runs.iter().map(|(_, other)| *other);
         let mut later = runs.skip_while(|other| *other != run).skip(1);

@@ -137,7 +137,7 @@ pub(super) fn given_up_times_stay_settled(job: &Job<'_>) -> Verdict {
         if let Some((at, entry)) =
             views.find_map(|view| Some((view.at, view.history.iter().find(gives_it_up)?)))
         {
-            // A time that only a fast clock has passed over is planned again. Its run restarts like any other.
+            // A time that only a fast clock has passed over is planned again. Its run can restart too.
             let is_skipped = matches!(entry.outcome, "missed" | "paused");
             let first = job.first_attempts().find(|first| is_skipped && first.scheduled == time);
             let exemptions = [

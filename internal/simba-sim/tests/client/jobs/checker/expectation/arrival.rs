@@ -96,7 +96,7 @@ impl Course<'_> {
             job.health[last.term.node].disturbed.touches(last.span.end, last.span.end + job.world.precision);
         // If a time was near, the later ones that come during the tries collapse into it.
         let first = last.settings.next_after(last.span.end).unwrap_or(u64::MAX).min(self.time.at);
-        // They also collapse into a run that waited, since the handover does not learn that a pause discards it.
+        // They also collapse into a run that waited: the handover does not learn that a pause discards it.
         let pauses = job.pauses.iter().filter(|pause| (last.span.end..from).contains(&pause.command.end));
         let first = pauses.filter_map(|pause| pause.discarded).fold(first, u64::min);
         let still_tries = job.health[last.term.node].unrecorded.covers(last.span.end + LAG, from);
