@@ -81,6 +81,18 @@ impl Inbox<'_> {
         successes.filter(|run| run.end < time).rfind(is_recorded).map_or(0, |run| run.end)
     }
 
+    /// When the failure of the scheduled time just before this run was repaired. That ends a spell too.
+    fn repair_before(&self, run: &Attempt) -> Option<u64> {
+        let time = self.times.iter().rfind(|time| time.at < run.scheduled)?.at;
+        let failure = self.final_failures().find(|other| other.scheduled == time)?;
+        let repair = self.repair_of(time)?;
+
+        let is_between = self.given_up_at(failure) < repair.began && repair.at + self.skew < run.scheduled;
+        let could_record = |by: &Attempt| !self.health[by.node].unrecorded.touches(by.start, by.end + LAG);
+        let is_recorded = repair.run.is_none_or(could_record) && !self.has_lost_write(time, run.start);
+        (is_between && is_recorded).then_some(repair.began)
+    }
+
     /// The views do not list a manual run, so only the alert of another route may show its success.
     fn has_recovered_between(&self, from: u64, to: u64) -> bool {
         let is_announced = |run: &Attempt| {
@@ -201,7 +213,7 @@ const TROUBLE: &[&str] = &["failing", "overdue", "hung", "store_up"];
 pub(super) fn failures_are_delivered(job: &Inbox<'_>) -> Verdict {
     for attempt in job.final_failures() {
         let at = job.given_up_at(attempt);
-        let began = job.last_recovery(attempt.end);
+        let began = job.last_recovery(attempt.end).max(job.repair_before(attempt).unwrap_or(0));
 
         // A first interruption needs no alert while a restart is to be expected.
         let may_restart = job.reigns_between(attempt.start, u64::MAX).any(|reign| reign.settings.restarts());
