@@ -444,6 +444,9 @@ impl<'a> Trial<'a> {
     }
 
     fn record_term(&mut self, name: &str, token: u64, pid: u32, mut span: Span) {
+        // Each job has a few other leases, whose names begin with its own. `simba trigger` holds one briefly.
+        let Some(job) = self.evidence.jobs.iter_mut().find(|job| job.name == name) else { return };
+
         let node = self.pids.iter().rposition(|known| *known == pid).unwrap();
         let known = &self.evidence.nodes[node];
 
@@ -455,10 +458,7 @@ impl<'a> Trial<'a> {
         let is_outage = self.outages.iter().any(|outage| outage.contains(&(span.end + 1_000)));
         let end = if is_crash || is_outage { TermEnd::Lost } else { TermEnd::Graceful };
 
-        // Each job has a few other leases, whose names begin with its own.
-        if let Some(job) = self.evidence.jobs.iter_mut().find(|job| job.name == name) {
-            job.terms.push(Term { node, token, span, end });
-        }
+        job.terms.push(Term { node, token, span, end });
     }
 
     fn record_alert(&mut self, file: &str, text: &str) {
