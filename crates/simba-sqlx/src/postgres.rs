@@ -14,12 +14,13 @@ use crate::{
     values,
 };
 
-/// After an error, every statement fails until the transaction ends. A savepoint fails after that end too.
+/// After an error, every statement fails until the transaction ends. That end also resets the local setting,
+/// even if the work then begins another transaction. A savepoint would make all work a subtransaction.
 const DIALECT: Dialect = Dialect {
-    begin: "begin",
-    verify: "savepoint simba_transaction_is_open",
-    // no_active_sql_transaction
-    has_ended: |error| error.code().as_deref() == Some("25P01"),
+    begin: "begin; set local simba.transaction_is_open = true",
+    verify: "select current_setting('simba.transaction_is_open')::boolean",
+    // The setting is empty, or a pooler has chosen a connection that does not know it.
+    has_ended: |error| matches!(error.code().as_deref(), Some("22P02" | "42704")),
     // A serialization failure, a deadlock, and an exception of a deferred trigger.
     rejections: &["40001", "40P01", "P0001"],
 };

@@ -465,12 +465,14 @@ mod on_postgres {
     async fn a_rollback_by_the_work_does_not_look_like_a_commit() {
         let bank = Bank::open().await;
 
-        let outcome = bank.run(async |tx, _| {
-            deposit(tx).await?;
-            tx.execute("rollback").await
-        });
+        for end in ["rollback", "rollback; begin", "rollback and chain"] {
+            let outcome = bank.run(async |tx, _| {
+                deposit(tx).await?;
+                tx.execute(end).await
+            });
 
-        assert!(matches!(outcome.await, Err(TransactionError::Unknown(_))));
+            assert!(matches!(outcome.await, Err(TransactionError::Unknown(_))), "{end}");
+        }
         assert_eq!(bank.deposit().await.unwrap(), 1);
     }
 
