@@ -80,7 +80,7 @@ impl Scripts {
 }
 
 /// Puts a library before a script, without the functions that the script never calls. The server would build
-/// them anew for each call. A function counts as called if `name(` follows its definition.
+/// them again for each call. A function counts as called if `name(` follows its definition.
 fn link(library: &str, script: &str) -> String {
     const BEGIN: &str = "\nlocal function ";
     const END: &str = "\nend\n";

@@ -36,7 +36,7 @@
 -- so a field that a person deletes changes it too.
 --
 -- Calls of the server, lists in the reply, and numbers that become text make a script slow. That is why
--- `life` is one text. Each call also builds all its functions and tables anew. So script.rs leaves out the
+-- `life` is one text. Each call also builds all its functions and tables again. So script.rs leaves out the
 -- functions that a script does not call, and what only one function needs is defined inside it.
 local P = KEYS[1]
 local sub = string.sub
