@@ -124,6 +124,8 @@ struct State {
     stored: Option<Record>,
     /// Whether nobody else is known to have written since.
     is_current: bool,
+    /// The version that the last write expected. While the record has it, that write may still arrive.
+    expected: Option<RecordVersion>,
     /// The changes that are not written yet, each with its number.
     pending: VecDeque<(u64, Change)>,
     count: u64,
@@ -455,8 +457,13 @@ impl Journal {
             let mut text = history::to_text(&mut state.history());
             text.shrink_to_fit();
 
+            // A write that has timed out could restore a change that was withdrawn since, such as a move.
+            // Only a new version prevents that.
+            let version = Some(RecordVersion::of(state.stored.as_ref()));
+            let may_be_overwritten = state.expected == version;
+
             // Only a fresh read proves that the store needs no write. Otherwise the next attempt makes one.
-            if state.stored.as_ref().is_some_and(|record| record.text == text) {
+            if !may_be_overwritten && state.stored.as_ref().is_some_and(|record| record.text == text) {
                 if !was_current {
                     let count = state.count;
                     state.mark_written(count);
@@ -464,6 +471,7 @@ impl Journal {
                 return Ok(());
             }
 
+            state.expected = version;
             let found = state.stored.as_ref();
             // A former leader may still report the end of its own run.
             let writer = state.token.max(found.and_then(|record| record.token));
