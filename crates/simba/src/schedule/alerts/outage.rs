@@ -89,14 +89,18 @@ impl Outage {
 
     pub(super) fn observe(&mut self, access: Access, now: Instant) {
         let owes_summary = self.owes_summary();
+
+        // A process that stood still has not seen the end of the outage, so it counts until now.
+        let was_down = self.access != Access::Works;
+
         if access != self.access {
             // A store that returns for a moment has one outage.
-            self.span.take_if(|_| self.access == Access::Works && !owes_summary);
+            self.span.take_if(|_| !was_down && !owes_summary);
             self.access = access;
             self.changed_at = now;
         }
 
-        if access != Access::Works {
+        if access != Access::Works || was_down {
             self.span.get_or_insert((now, now)).1 = now;
         } else if !owes_summary {
             // By then the next leader has reported what a short outage has interrupted.
