@@ -49,6 +49,19 @@ fn more_worlds_reach_every_event_and_lose_no_run() {
     judge_worlds(25..150).assert_reached(EVENTS);
 }
 
+/// Few worlds reach these races. Mutants prove that the seeds still do after a change of the generator.
+#[test]
+fn more_worlds_with_rare_races_lose_no_run() {
+    for (seed, race) in [
+        (2052, "a failure follows a repair that no node has noticed"),
+        (7617, "a process stands still until an outage is over"),
+        (9367, "a restart succeeds after a later time was missed"),
+        (9728, "the write of a move arrives after the move was called off"),
+    ] {
+        assert_eq!(world::simulate(seed, false).violation, None, "seed {seed}: {race}");
+    }
+}
+
 #[test]
 fn thorough_fresh_worlds_lose_no_run() {
     judge_worlds(1_000..11_000).assert_reached(EVENTS);

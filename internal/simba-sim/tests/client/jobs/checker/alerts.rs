@@ -172,6 +172,11 @@ impl Inbox<'_> {
     }
 
     fn is_about_manual_run(&self, alert: &Alert) -> bool {
+        // The term that abandons a time may also run it for `trigger --at`.
+        if !alert.is_mild && alert.run.is_some_and(|(_, time)| self.has_entry(time, "abandoned")) {
+            return false;
+        }
+
         let mut earlier = self.attempts.iter().filter(|run| run.start <= alert.at);
         earlier.any(|run| run.cause != Cause::Schedule && alert.run == Some((run.token, run.scheduled)))
             && !self.scheduled().any(|run| alert.run == Some((run.token, run.scheduled)))
@@ -182,6 +187,32 @@ impl Inbox<'_> {
         self.health[alert.node]
             .unrecorded
             .touches(alert.at - 3 * LONGEST_DELIVERY, alert.at + 2 * LONGEST_DELIVERY)
+    }
+
+    /// Whether the other nodes may not know of the recovery that precedes a failure. It was sent for the last
+    /// success, or for an earlier one, if its node could record nothing in between.
+    fn is_recovery_unknown(&self, succeeded_at: u64, failed_at: u64) -> bool {
+        let is_latest = |alert: &&Alert| {
+            alert.at >= succeeded_at || self.health[alert.node].unrecorded.covers(alert.at, succeeded_at)
+        };
+        let recovery = self.alerts.iter().filter(|alert| alert.kind == "recovered").find(is_latest);
+        recovery.is_some_and(|alert| alert.at < failed_at && self.is_unrecorded(alert))
+    }
+
+    /// When the queue for the job's lock last moved, before it first stood still for a minute.
+    fn queue_moved_until(&self, from: u64) -> u64 {
+        let reign = self.reigns_between(from, from).last();
+        let Some(lock) = reign.and_then(|reign| reign.settings.options.lock.as_ref()) else { return from };
+
+        let mut ends = Vec::new();
+        for other in &self.world.jobs {
+            let has_lock = |run: &&Attempt| other.settings_of(run).options.lock.as_ref() == Some(lock);
+            ends.extend(other.attempts.iter().filter(has_lock).map(|run| run.end));
+        }
+        ends.sort_unstable();
+
+        ends.into_iter()
+            .fold(from, |moved, end| if (moved..moved + GRACE).contains(&end) { end } else { moved })
     }
 
     /// The last attempts of the scheduled runs that did not succeed.
@@ -245,15 +276,13 @@ pub(super) fn failures_are_delivered(job: &Inbox<'_>) -> Verdict {
             && (!job.entries.iter().any(|entry| entry.scheduled == attempt.scheduled) || !is_listed);
         let is_new_spell =
             |alert: &Alert| alert.kind != "recovered" && job.has_recovered_between(attempt.end, alert.at);
-        let recovery = job.alerts.iter().find(|alert| alert.at >= began && alert.kind == "recovered");
-        let is_recovery_unknown = recovery.is_some_and(|alert| alert.at < at && job.is_unrecorded(alert));
         let is_superseded = job.failed_deliveries.iter().any(|failed| failed.end >= began)
             && job.alerts.iter().any(is_new_spell);
 
         let exemptions = [
             (Exemption::UNRECORDED, is_unrecorded),
             (Exemption::SUPERSEDED, is_superseded),
-            (Exemption::UNRECORDED_ALERT, is_recovery_unknown),
+            (Exemption::UNRECORDED_ALERT, job.is_recovery_unknown(began, at)),
         ];
         ensure!(
             job.is_excused(at, &exemptions)
@@ -277,9 +306,14 @@ pub(super) fn shown_trouble_is_delivered(job: &Inbox<'_>) -> Verdict {
 
         // A job that has caught up needs no alert from nodes that could not send one in time.
         let has_sender = job.could_send_during(&(late_from..last.at));
+        let stalled_from = job.queue_moved_until(first.at) + job.own_delays() + job.skew;
+        let is_queued = spell.iter().all(shows_pending_restart)
+            && (last.at < stalled_from + PROMPT_ALERT || job.is_reported(stalled_from, TROUBLE));
+
         let exemptions = [
             (Exemption::NO_SENDER, !has_sender),
             (Exemption::CANCELLED_RESTART, spell.iter().all(shows_cancelled_restart)),
+            (Exemption::QUEUED_RESTART, is_queued),
         ];
         ensure!(
             job.is_excused(first.at, &exemptions)
@@ -318,10 +352,21 @@ pub(super) fn jobs_without_a_leader_are_reported(job: &Inbox<'_>) -> Verdict {
     Ok(())
 }
 
+/// Newest first.
+fn runs_since_success(view: &View) -> Vec<&Entry> {
+    let runs = view.history.iter().filter(|entry| !matches!(entry.outcome, "missed" | "paused"));
+    runs.take_while(|entry| entry.outcome != "succeeded").collect()
+}
+
+/// Whether the job is failing only because of one interruption, whose restart is still to come.
+fn shows_pending_restart(view: &View) -> bool {
+    let [only] = runs_since_success(view)[..] else { return false };
+    view.state == "failing" && only.outcome == "interrupted" && view.owed.contains(&(only.scheduled, false))
+}
+
 /// Whether the job is failing only because of one interruption, whose restart was cancelled.
 fn shows_cancelled_restart(view: &View) -> bool {
-    let runs = view.history.iter().filter(|entry| !matches!(entry.outcome, "missed" | "paused"));
-    let since_success: Vec<_> = runs.take_while(|entry| entry.outcome != "succeeded").collect();
+    let since_success = runs_since_success(view);
     let Some((first, restarts)) = since_success.split_last() else { return false };
 
     // A retry of the restart has an entry of its own.

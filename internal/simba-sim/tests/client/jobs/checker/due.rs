@@ -132,8 +132,13 @@ pub(super) fn no_backlog_runs(job: &Job<'_>) -> Verdict {
         let settings = job.settings_of(run);
         let now = job.clock_of(run.node, run.start);
         let is_stepped = job.world.nodes[run.node].clock.len() > 1;
+
+        // A restart does not wait for a time that a leader with a faster clock has claimed.
+        let (_, has_come) = job.has_come_again(run);
+        let is_clock_wrong = is_stepped || (has_come && job.restarts_a_claim(run));
         ensure!(
-            run.scheduled <= now || job.is_excused(run.start, &[(Exemption::CLOCK_WAS_WRONG, is_stepped)]),
+            run.scheduled <= now
+                || job.is_excused(run.start, &[(Exemption::CLOCK_WAS_WRONG, is_clock_wrong)]),
             "{run:?} starts early"
         );
 

@@ -40,6 +40,19 @@ impl Inbox<'_> {
         self.failed_deliveries.iter().any(|failed| failed.start <= to && from <= failed.end)
     }
 
+    /// Whether the job has recovered between the runs of two alerts, while the first was undeliverable.
+    fn lacks_recovery_between(&self, first: &Alert, second: &Alert) -> bool {
+        let run_of = |alert: &Alert| {
+            self.attempts
+                .iter()
+                .rfind(|run| run.start < alert.at && alert.run == Some((run.token, run.scheduled)))
+        };
+        let Some((before, after)) = run_of(first).zip(run_of(second)) else { return false };
+
+        let mut between = self.attempts.iter().filter(|run| (before.end..after.start).contains(&run.start));
+        between.any(|run| run.outcome == Outcome::Succeeded && self.has_failed_delivery(run.end, first.at))
+    }
+
     /// Whether this alert may be a late copy, whose advice is much younger than its news.
     fn may_be_late(&self, from: u64, alert: &Alert) -> bool {
         let has_crashed = |node: usize| self.health[node].unrecorded.touches(from, alert.at);
@@ -50,8 +63,15 @@ impl Inbox<'_> {
 /// Each copy of an alert after the first needs a crash or a lost write of its own.
 pub(super) fn each_duplicate_has_a_fault(job: &Inbox<'_>) -> Verdict {
     for alert in job.alerts.iter().filter(|alert| alert.identity.is_some()) {
-        let copies: Vec<_> =
-            job.alerts.iter().filter(|copy| copy.identity == alert.identity && copy.at <= alert.at).collect();
+        // After a recovery, the job may be overdue again for the next of the times that the alert covered.
+        let is_earlier_spell = |other: &Alert| {
+            other.since < alert.since
+                && job.of_kind("recovered").any(|recovery| (other.at..alert.at).contains(&recovery.at))
+        };
+        let is_copy =
+            |copy: &&Alert| copy.identity == alert.identity && copy.at <= alert.at && !is_earlier_spell(copy);
+
+        let copies: Vec<_> = job.alerts.iter().filter(is_copy).collect();
         let [first, _, ..] = copies[..] else { continue };
 
         let unrecorded = copies.iter().filter(|copy| job.is_unrecorded(copy)).count();
@@ -211,6 +231,10 @@ pub(super) fn alerts_have_a_reason(job: &Inbox<'_>) -> Verdict {
                 job.is_unrecorded(alert) || previous.is_some_and(|previous| job.is_unrecorded(previous)),
             ),
             (Exemption::DELAYED_ALERT, has_failed_delivery),
+            (
+                Exemption::SUPERSEDED,
+                previous.is_some_and(|previous| job.lacks_recovery_between(previous, alert)),
+            ),
             (Exemption::RETIRED, since <= job.retired_at() && job.retired_at() > 0),
         ];
         ensure!(
