@@ -81,6 +81,11 @@ impl Sweep {
             if let Some(violation) = report.violation {
                 eprintln!("seed {seed} {violation}");
                 sweep.failed += 1;
+
+                // One violation catches a mutant.
+                if std::env::var_os("MUTANT").is_some() {
+                    break;
+                }
             }
         }
 
