@@ -53,6 +53,7 @@ fn more_worlds_reach_every_event_and_lose_no_run() {
 #[test]
 fn more_worlds_with_rare_races_lose_no_run() {
     for (seed, race) in [
+        (162, "a job is enabled on another host while its run waits"),
         (2052, "a failure follows a repair that no node has noticed"),
         (7617, "a process stands still until an outage is over"),
         (9367, "a restart succeeds after a later time was missed"),
