@@ -11,7 +11,10 @@ _READ = re.compile(r"\b(select|call)\b", re.IGNORECASE)
 _CURRENT_READ = re.compile(r"\bfor update\b|\bfrom information_schema\b", re.IGNORECASE)
 
 _SELECT = re.compile(r"[\s(]*select\b", re.IGNORECASE)
-_BEFORE_PARENTHESIS = "select|from|join|on|where|and|or|not|in|exists|count|sum|min|max|avg|coalesce|cast"
+_KEYWORDS = "select|from|join|on|where|and|or|not|in|exists|count|sum|min|max|avg|coalesce|cast"
+# SQLAlchemy may cast a parameter to the type of its column, as in `::VARCHAR(20)`.
+_SIZED_TYPES = "char|varchar|numeric|decimal|float|bit|time|timestamp"
+_BEFORE_PARENTHESIS = f"{_KEYWORDS}|{_SIZED_TYPES}"
 # A row lock, a second statement, or a function that may be the application's own.
 _EFFECT = re.compile(
     rf"""\b(update|share|into)\b|;\s*\S|\b(?!({_BEFORE_PARENTHESIS})\b)\w+["`]?\s*\(|\.\w+\s*\(""",

@@ -183,6 +183,11 @@ def test_a_select_that_locks_or_may_write_is_no_mere_read(sql):
     assert not only_reads(sql)
 
 
+def test_the_size_of_a_type_is_no_call_of_a_function():
+    assert only_reads("select cast(balance as numeric(10, 2)) from t where id = %(id)s::VARCHAR(20)")
+    assert not only_reads("select pay(1)::numeric(10, 2)")
+
+
 def test_a_named_transaction_that_only_reads_keeps_its_lock(bank, db):
     with bank.lock(transaction=db) as term:
         db.scalar(sa.select(bank.table.c.balance))
