@@ -40,16 +40,26 @@ describe() {
 }
 
 broken=()
+tree=$work/tree
+described=
 commits=${*:-$(<internal/simba-promises/commits.txt)}
 for commit in $commits; do
-    tree=$(internal/simba-promises/old.sh tree "$commit")
+    original=$(internal/simba-promises/old.sh tree "$commit")
+    rm -rf "$tree" && mkdir -p "$work" && cp -r "$original" "$tree"
+    # With its own versions, each commit would build most dependencies again.
+    cp Cargo.lock "$tree"
+
     if [ "$commit" = 8cd6a83 ]; then
         # This method was there for a planted bug.
         sed -i 's/^    pub fn alone(/    #[doc(hidden)] pub fn alone(/' "$tree/crates/simba-backend/src/renewal/seated.rs"
     fi
     mapfile -t selected < <(options "$tree")
     describe "$tree" "$work/old" "${selected[@]}"
-    describe . "$work/new" "${selected[@]}"
+    if [ "${selected[*]}" != "$described" ]; then
+        describe . "$work/new" "${selected[@]}"
+        described=${selected[*]}
+    fi
+
     for old in "$work"/old/*.json; do
         name=$(basename "$old")
         cargo semver-checks --release-type minor --baseline-rustdoc "$old" --current-rustdoc "$work/new/$name" >"$work/said" 2>&1 || {
