@@ -64,8 +64,8 @@ impl Simba {
     /// call can repeat an alert too. The alerts of one job come in order, and those of up to 16 jobs at once.
     ///
     /// It runs on the caller's runtime or the client's [executor](crate::Builder::executor), under no lease.
-    /// A close waits for it, for a renew interval at most. After that, another node repeats the alert. A close
-    /// can also repeat the summary of an outage.
+    /// A close waits for it, for a renew interval at most. After that, another node repeats the alert.
+    /// A close can also repeat the summary of an outage.
     ///
     /// ```
     /// use simba::{Simba, schedule::{Alert, AlertKind, When}};
