@@ -5,7 +5,7 @@ use std::{collections::BTreeMap, time::Duration};
 use simba_backend::{FencingToken, PlannedInstant, RecordVersion};
 use simba_core::{
     Instant,
-    schedule::{Calendar, Pause},
+    schedule::{Calendar, Pause, Run},
 };
 
 use super::{
@@ -86,6 +86,8 @@ pub(super) struct JobState {
     term: Option<FencingToken>,
     /// The leader's term at that time.
     pub(super) leader: Option<FencingToken>,
+    /// Whether a success was overdue at that time, even if a run was in progress.
+    was_overdue: bool,
     pause_version: RecordVersion,
 }
 
@@ -106,6 +108,7 @@ impl JobState {
             check_delay: CHECK_INTERVAL,
             term: None,
             leader: None,
+            was_overdue: false,
             pause_version: RecordVersion::NONE,
         }
     }
@@ -282,7 +285,10 @@ impl JobState {
     pub(super) fn checked(&mut self, view: Option<&View<'_>>, term: Option<FencingToken>, now: Instant) {
         self.checked_at = now;
         self.term = term;
-        self.leader = view.and_then(|view| view.stored?.0.token);
+
+        let stored = view.and_then(|view| view.stored);
+        self.leader = stored.and_then(|(job, _)| job.token);
+        self.was_overdue = stored.is_some_and(|(_, status)| status.overdue > status.overdue_after);
 
         let is_unused = self.rules.is_disabled && view.is_none_or(View::is_switched_off);
         self.check_delay = match view {
@@ -320,8 +326,20 @@ impl JobState {
         }
     }
 
+    /// Plans a check if only the job's state can show whether this run has ended its trouble. For example, a
+    /// restart does not serve a later time that was missed meanwhile.
+    pub(super) fn run_ended(&mut self, run: &Run, now: Instant) {
+        if run.backfill {
+            self.hurry();
+        } else if self.was_overdue && !run.has_failed() {
+            // Not at once, because the store may still list the run as running.
+            let soon = now.saturating_since(self.checked_at) + CHECK_INTERVAL;
+            self.check_delay = self.check_delay.min(soon);
+        }
+    }
+
     /// Asks for a check as soon as possible.
-    pub(super) const fn hurry(&mut self) {
+    const fn hurry(&mut self) {
         self.check_delay = Duration::ZERO;
     }
 

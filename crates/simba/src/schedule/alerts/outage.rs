@@ -90,7 +90,7 @@ impl Outage {
     pub(super) fn observe(&mut self, access: Access, now: Instant) {
         let owes_summary = self.owes_summary();
 
-        // A process that stood still has not seen the end of the outage, so it counts until now.
+        // A process that was paused has not seen the end of the outage, so it counts until now.
         let was_down = self.access != Access::Works;
 
         if access != self.access {
@@ -199,5 +199,22 @@ impl Outage {
             };
             self.notices.insert(route, notice);
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_outage_lasts_until_a_paused_process_sees_its_end() {
+        let second = |seconds: u64| Instant::from_nanos(seconds * 1_000_000_000);
+        let mut outage = Outage::new(Timing::default(), second(0));
+
+        outage.observe(Access::Unreachable, second(10));
+        outage.observe(Access::Works, second(190));
+        outage.observe(Access::Works, second(191));
+
+        assert_eq!(outage.lasted(), Duration::from_secs(180));
     }
 }

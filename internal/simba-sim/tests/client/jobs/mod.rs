@@ -54,8 +54,12 @@ fn more_worlds_reach_every_event_and_lose_no_run() {
 fn more_worlds_with_rare_races_lose_no_run() {
     for (seed, race) in [
         (162, "a job is enabled on another host while its run waits"),
+        (168, "a run waits for a lock that another job keeps for its retry"),
+        (185, "a time is given up before its random delay is over"),
+        (313, "only hosts that have a job disabled can report it"),
+        (408, "a run needs a slot while another job waits for its retry"),
+        (2038, "a run waits for over a minute in a queue that moves"),
         (2052, "a failure follows a repair that no node has noticed"),
-        (7617, "a process stands still until an outage is over"),
         (9367, "a restart succeeds after a later time was missed"),
         (9728, "the write of a move arrives after the move was called off"),
     ] {

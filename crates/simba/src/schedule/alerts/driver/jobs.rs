@@ -123,17 +123,9 @@ impl Alerts {
         }
 
         let _sending = job.sending.lock().await;
+        lock(&job.state).run_ended(run, self.clock.now());
+
         let history = Journal::of(client.shared(), &job.name).history();
-
-        // A restart can follow times that were missed meanwhile. As after a backfill, only the job's state
-        // shows whether its trouble is over.
-        let is_later_miss =
-            |other: &Run| other.outcome == RunOutcome::Missed && other.scheduled > run.scheduled;
-        let is_overtaken = run.attempt > 1 && history.runs.iter().any(is_later_miss);
-        if run.backfill || is_overtaken {
-            lock(&job.state).hurry();
-        }
-
         let when = self.started(job).map(|started| started.plan().when.clone());
         let view = View::of_outcome(&history, when.as_ref(), run, self.wall());
         self.send_owed(job, Some(&view), Occasion::Outcome, deliver).await;

@@ -2,6 +2,8 @@
 
 use std::ops::Deref;
 
+use simba::schedule::ScheduleOptions;
+
 use super::{
     Exemption, GRACE, LAG, Verdict, ensure,
     evidence::{Alert, Attempt, Cause, Entry, Outcome, Span, View},
@@ -60,6 +62,16 @@ impl Job<'_> {
     pub(super) fn longest_grace(&self) -> u64 {
         self.graces().fold(GRACE, u64::max)
     }
+
+    /// The runs of all jobs that had such options, for example the same lock.
+    pub(super) fn runs_with(
+        &self,
+        is_meant: impl Fn(&ScheduleOptions) -> bool + Copy,
+    ) -> impl Iterator<Item = &Attempt> {
+        self.world.jobs.iter().flat_map(move |job| {
+            job.attempts.iter().filter(move |run| is_meant(&job.settings_of(run).options))
+        })
+    }
 }
 
 impl Inbox<'_> {
@@ -94,7 +106,7 @@ impl Inbox<'_> {
     }
 
     /// The views do not list a manual run, so only the alert of another route may show its success.
-    fn has_recovered_between(&self, from: u64, to: u64) -> bool {
+    pub(super) fn has_recovered_between(&self, from: u64, to: u64) -> bool {
         let is_announced = |run: &Attempt| {
             let mut recoveries = self.job.alerts.iter().filter(|alert| alert.kind == "recovered");
             recoveries.any(|alert| alert.at < to && alert.run == Some((run.token, run.scheduled)))
@@ -199,16 +211,13 @@ impl Inbox<'_> {
         recovery.is_some_and(|alert| alert.at < failed_at && self.is_unrecorded(alert))
     }
 
-    /// When the queue for the job's lock last moved, before it first stood still for a minute.
+    /// When the queue for the job's lock last moved, before it first stalled for a minute.
     fn queue_moved_until(&self, from: u64) -> u64 {
         let reign = self.reigns_between(from, from).last();
         let Some(lock) = reign.and_then(|reign| reign.settings.options.lock.as_ref()) else { return from };
 
-        let mut ends = Vec::new();
-        for other in &self.world.jobs {
-            let has_lock = |run: &&Attempt| other.settings_of(run).options.lock.as_ref() == Some(lock);
-            ends.extend(other.attempts.iter().filter(has_lock).map(|run| run.end));
-        }
+        let ahead = self.runs_with(|other| other.lock.as_ref() == Some(lock));
+        let mut ends: Vec<_> = ahead.map(|run| run.end).collect();
         ends.sort_unstable();
 
         ends.into_iter()

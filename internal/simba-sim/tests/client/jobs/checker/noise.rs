@@ -49,8 +49,8 @@ impl Inbox<'_> {
         };
         let Some((before, after)) = run_of(first).zip(run_of(second)) else { return false };
 
-        let mut between = self.attempts.iter().filter(|run| (before.end..after.start).contains(&run.start));
-        between.any(|run| run.outcome == Outcome::Succeeded && self.has_failed_delivery(run.end, first.at))
+        let mut failures = self.failed_deliveries.iter().filter(|failed| failed.start <= first.at);
+        failures.any(|failed| self.has_recovered_between(before.end, after.start.min(failed.end)))
     }
 
     /// Whether this alert may be a late copy, whose advice is much younger than its news.
@@ -142,12 +142,8 @@ pub(super) fn moving_queues_are_quiet(job: &Inbox<'_>) -> Verdict {
 
         let recently =
             (alert.at - GRACE + LAG).max(since + LAG)..alert.at - LONGEST_DELIVERY - job.world.renew - LAG;
-        let mut ahead = job.world.jobs.iter().flat_map(|other| {
-            let is_in_line =
-                move |run: &&Attempt| !is_for_lock || other.settings_of(run).options.lock == options.lock;
-            other.attempts.iter().filter(is_in_line)
-        });
-        let has_moved = ahead
+        let has_moved = job
+            .runs_with(|other| !is_for_lock || other.lock == options.lock)
             .any(|run| run.node == node && run.outcome != Outcome::Stopped && recently.contains(&run.end));
 
         ensure!(

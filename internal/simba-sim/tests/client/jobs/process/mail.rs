@@ -61,12 +61,25 @@ impl Place {
     }
 
     pub(super) async fn report_outages(self, alerts: Arc<Alerts>) {
-        loop {
-            sleep(ms(1_000)).await;
-            alerts.observe(false);
+        // As in the product, a slow delivery does not delay the observations.
+        let observe = async {
+            loop {
+                sleep(ms(1_000)).await;
+                alerts.observe(false);
+            }
+        };
+        let report = async {
+            loop {
+                sleep(ms(1_000)).await;
+                let _sending = self.sending.read().await;
+                alerts.report(false, async |route, _, alert| self.mail_node_alert(route, &alert).await).await;
+            }
+        };
 
-            let _sending = self.sending.read().await;
-            alerts.report(false, async |route, _, alert| self.mail_node_alert(route, &alert).await).await;
+        tokio::select! {
+            biased;
+            () = observe => {}
+            () = report => {}
         }
     }
 
