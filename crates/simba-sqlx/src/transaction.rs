@@ -24,7 +24,8 @@ use crate::{Fence, TransactionError, fence::sealed::Dialect};
 ///
 /// The work must not end the transaction, as `create table` does on MySQL and MariaDB, nor continue after an
 /// error that has ended it, such as a deadlock. Its later statements would commit one by one, unfenced. If
-/// such work returns `Ok`, this call fails. To roll back, return an error.
+/// such work returns `Ok`, this call fails. To roll back, return an error. On PostgreSQL, `reset all` fails
+/// the call too, because Simba recognizes its transaction by a local setting. Reset your settings by name.
 ///
 /// If the lock is lost before the commit, Simba drops the work and rolls back. Once the commit is sent, Simba
 /// awaits its reply, even beyond a hold limit. **If the commit succeeds, the result is `Ok`,** whatever

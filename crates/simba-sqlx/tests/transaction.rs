@@ -3,7 +3,7 @@
 use simba::{Builder, Lock, LockError, Simba, StoreOptions, Timing, testing::Cluster};
 use simba_proxy::{Direction, Proxy, Reply};
 use simba_services::{
-    Brand, Mysqld, Postgres,
+    Brand, Mysqld, PgBouncer, Postgres,
     brand::{MariaDb, MySql},
 };
 use simba_sqlx::{FenceError, TransactionError, transaction};
@@ -31,6 +31,12 @@ impl Database {
     fn postgres() -> Self {
         let server = Postgres::start_with(&["fsync=off"]);
         Self { url: server.url("postgres"), port: server.port(), _server: Box::new(server) }
+    }
+
+    fn pgbouncer() -> Self {
+        let server = Postgres::start_with(&["fsync=off"]);
+        let pooler = PgBouncer::start(&server);
+        Self { url: pooler.url("postgres"), port: pooler.port(), _server: Box::new((pooler, server)) }
     }
 
     fn mysqld<B: Brand>() -> Self {
@@ -101,7 +107,10 @@ macro_rules! on_any {
 
         impl Bank {
             async fn open() -> Self {
-                let database = $start;
+                Self::on($start).await
+            }
+
+            async fn on(database: Database) -> Self {
                 let pool = Pool::<$database>::connect(&database.url).await.unwrap();
                 pool.execute(TABLE).await.unwrap();
 
@@ -465,7 +474,7 @@ mod on_postgres {
     async fn a_rollback_by_the_work_does_not_look_like_a_commit() {
         let bank = Bank::open().await;
 
-        for end in ["rollback", "rollback; begin", "rollback and chain"] {
+        for end in ["rollback", "rollback; begin", "rollback and chain", "reset all"] {
             let outcome = bank.run(async |tx, _| {
                 deposit(tx).await?;
                 tx.execute(end).await
@@ -474,6 +483,27 @@ mod on_postgres {
             assert!(matches!(outcome.await, Err(TransactionError::Unknown(_))), "{end}");
         }
         assert_eq!(bank.deposit().await.unwrap(), 1);
+    }
+
+    #[tokio::test]
+    async fn a_commit_by_the_work_does_not_look_like_a_rollback_behind_a_pooler() {
+        let bank = Bank::on(Database::pgbouncer()).await;
+        let mut neighbour = None;
+
+        let outcome = bank.run(async |tx, _| {
+            deposit(tx).await?;
+            tx.execute("commit").await?;
+
+            // It takes the server connection that was used last, so the work continues on another.
+            neighbour = Some(bank.pool.begin().await?);
+            Ok(())
+        });
+
+        let outcome = outcome.await;
+        let Err(TransactionError::Unknown(sqlx::Error::Database(error))) = outcome else {
+            panic!("{outcome:?}")
+        };
+        assert_eq!(error.code().as_deref(), Some("42704"));
     }
 
     #[tokio::test]

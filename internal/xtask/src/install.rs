@@ -94,11 +94,11 @@ pub(crate) fn install(tier: Tier) -> Skips {
     skips
 }
 
-/// Installs PostgreSQL, MariaDB and MySQL, and returns what remains.
+/// Installs PostgreSQL, PgBouncer, MariaDB and MySQL, and returns what remains.
 #[cfg(unix)]
 pub(crate) fn install_sql_servers() -> Skips {
     let mut skips = Skips::default();
-    skips.install_packages(&["postgresql", "mariadb-server"]);
+    skips.install_packages(&["postgresql", "pgbouncer", "mariadb-server"]);
     skips.install_mysql();
     skips
 }
