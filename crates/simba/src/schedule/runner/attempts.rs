@@ -3,7 +3,7 @@
 use std::{future::pending, sync::Arc, time::Duration};
 
 use simba_backend::{PlannedInstant, Roughly};
-use simba_core::schedule::{Calendar, Run, RunEnd, RunOutcome, Span};
+use simba_core::schedule::{Calendar, History, Run, RunEnd, RunOutcome, Span};
 
 use super::{
     EndedRun, Lead, Over,
@@ -361,7 +361,7 @@ impl Lead<'_> {
         let first = run.scheduled;
         let is_continued =
             history.runs.iter().any(|known| known.outcome == run.outcome && known.scheduled == first);
-        if run.outcome == RunOutcome::Missed && Some(first) > history.blocked {
+        if run.outcome == RunOutcome::Missed && !is_covered_by_hang(&run, &history) {
             self.report(&run);
         } else if run.outcome == RunOutcome::Paused && !is_continued {
             self.notice(Some(first), "skipped by a pause, as are all later runs until the pause ends");
@@ -392,4 +392,14 @@ impl Lead<'_> {
             self.publish(Event::ListenerPanicked { name: self.term.name().clone(), error: error.into() });
         }
     }
+}
+
+/// Whether the report of a hung run stands for all these missed times. It does not if more were missed after
+/// that run had ended. A crash records no end, but the next leader reports the interruption.
+fn is_covered_by_hang(missed: &Run, history: &History) -> bool {
+    let Some(first_blocked) = history.blocked else { return false };
+
+    let hung = history.runs.iter().find(|run| run.started.is_some_and(|started| started < first_blocked));
+    let ended = hung.and_then(|run| later(run.started?, run.duration?));
+    missed.scheduled <= first_blocked && ended.is_none_or(|ended| missed.last_time() <= ended)
 }
