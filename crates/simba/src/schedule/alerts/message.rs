@@ -370,7 +370,7 @@ fn advice(job: &LeaseName, advice: &Advice, holders: &[Arc<Owner>], has_lost_run
             let why = if *had_started {
                 "The run had started, so check first whether its work was done. To repeat it"
             } else {
-                "Simba will not run that time. To run it"
+                "Simba will not run the following time. To run it"
             };
             format!("{why}:\n  simba trigger {job} --at {}", utc(*at))
         }
