@@ -139,6 +139,8 @@ impl Schedule {
     /// | missed, because an async run [hangs](super::Status::is_hung) | its node, once, while it hangs |
     /// | failed, without a start | each node whose [`check`](Self::check) fails, once per scheduled time; another node may still run it |
     ///
+    /// If more times are missed after a hung run has ended or crashed, a second report counts them all.
+    ///
     /// Times that a pause skips are not reported. A crash can lose a report. While the history cannot be
     /// written, several leaders may report the same interrupted or missed run.
     pub fn on_outcome(mut self, report: impl Fn(&Run) + Send + Sync + 'static) -> Self {

@@ -14,7 +14,7 @@ use crate::{
     counters::{Outcome, Timer},
     driver::Event,
     election::{AttemptLink, Interrupt, Leftovers, Scope},
-    job_status::{Facts, SHORTEST_HANG, between, later},
+    job_status::{Facts, SHORTEST_HANG, between, end, later},
     schedule::{
         operator::cancel,
         outcome::StopReason,
@@ -229,10 +229,7 @@ impl Lead<'_> {
         let Some(first_blocked) = when.next_after(started) else { return Ok(()) };
         self.sleep(SHORTEST_HANG).await?;
 
-        let history = self.journal.history();
-        let facts =
-            Facts { when: Some(when), history: &history, last_claim: None, pause: None, led_for: None };
-        let report_at = facts.hangs_at(run).max(first_blocked);
+        let report_at = self.hang_report_time(run, first_blocked, &self.journal.history());
         while self.now() < report_at {
             self.sleep(self.time_until(report_at)).await?;
         }
@@ -251,6 +248,34 @@ impl Lead<'_> {
         blocked.error = Some(why);
         self.report(&blocked);
         Ok(())
+    }
+
+    fn hang_report_time(
+        &self,
+        run: &Run,
+        first_blocked: PlannedInstant,
+        history: &History,
+    ) -> PlannedInstant {
+        let when = Some(&self.plan.when);
+        let facts = Facts { when, history, last_claim: None, pause: None, led_for: None };
+        facts.hangs_at(run).max(first_blocked)
+    }
+
+    /// Whether the report of a hung run stands for all these missed times. It does not if more were missed
+    /// after that run had ended.
+    fn is_covered_by_hang(&self, missed: &Run, history: &History) -> bool {
+        let Some(first_blocked) = history.blocked else { return false };
+        let is_earlier = |run: &Run| run.started.is_some_and(|started| started < first_blocked);
+        let Some(index) = history.runs.iter().position(is_earlier) else { return false };
+        let hung = &history.runs[index];
+
+        // Its own success, or that of its restart, would make a long run look usual.
+        let mut before = history.clone();
+        before.runs.drain(..=index);
+
+        // A crash records no end, and may have come right after the report.
+        let ended = end(hung).max(self.hang_report_time(hung, first_blocked, &before));
+        missed.scheduled <= first_blocked && missed.last_time() <= ended
     }
 
     /// Returns the turn of a retry that starts now, after `done` earlier ones.
@@ -361,7 +386,7 @@ impl Lead<'_> {
         let first = run.scheduled;
         let is_continued =
             history.runs.iter().any(|known| known.outcome == run.outcome && known.scheduled == first);
-        if run.outcome == RunOutcome::Missed && !is_covered_by_hang(&run, &history) {
+        if run.outcome == RunOutcome::Missed && !self.is_covered_by_hang(&run, &history) {
             self.report(&run);
         } else if run.outcome == RunOutcome::Paused && !is_continued {
             self.notice(Some(first), "skipped by a pause, as are all later runs until the pause ends");
@@ -392,14 +417,4 @@ impl Lead<'_> {
             self.publish(Event::ListenerPanicked { name: self.term.name().clone(), error: error.into() });
         }
     }
-}
-
-/// Whether the report of a hung run stands for all these missed times. It does not if more were missed after
-/// that run had ended. A crash records no end, but the next leader reports the interruption.
-fn is_covered_by_hang(missed: &Run, history: &History) -> bool {
-    let Some(first_blocked) = history.blocked else { return false };
-
-    let hung = history.runs.iter().find(|run| run.started.is_some_and(|started| started < first_blocked));
-    let ended = hung.and_then(|run| later(run.started?, run.duration?));
-    missed.scheduled <= first_blocked && ended.is_none_or(|ended| missed.last_time() <= ended)
 }

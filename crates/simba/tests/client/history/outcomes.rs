@@ -190,6 +190,56 @@ async fn a_hung_run_is_reported_once_while_it_hangs() {
     assert_eq!(outcomes(&a).await, [(10, "succeeded"), (20, "missed"), (100, "running")]);
 }
 
+#[tokio::test(start_paused = true)]
+async fn the_loss_of_a_hung_leader_is_followed_by_a_report_only_if_more_times_were_missed() {
+    for (without_leader, expected) in [(30, 1), (300, 2)] {
+        let lab = Lab::new();
+        let wire = lab.by_another_wire();
+        let reports = Reports::default();
+        let start = |node: &Simba| {
+            let schedule = job(node, "every 100s").missed(Missed::Skip);
+            drop(Log::default().start(reports.of(schedule), secs(1_000)));
+        };
+        let missed = || reports.seen().into_iter().filter(|report| *report == (200, "missed", 1)).count();
+
+        let a = wire.node("a");
+        start(&a);
+        lab.run_until("the report of the hang", || missed() == 1).await;
+        lab.run_for(secs(2)).await;
+
+        wire.store.set(Mode::Fail);
+        lab.run_for(secs(without_leader)).await;
+        let b = lab.node("b");
+        start(&b);
+        lab.run_for(secs(2)).await;
+
+        assert_eq!(outcomes(&b).await, [(100, "interrupted"), (200, "missed")]);
+        assert_eq!(missed(), expected, "{without_leader} s without a leader");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn times_that_are_missed_soon_after_a_long_hang_are_reported() {
+    let lab = Lab::new();
+    let reports = Reports::default();
+    let start = |node: &Simba| {
+        let schedule = job(node, "every 100s").missed(Missed::Skip);
+        Log::default().start(reports.of(schedule), secs(480))
+    };
+
+    let a = lab.node("a");
+    let first = start(&a);
+    lab.run_for(secs(585)).await;
+    lab.run("the stop", first.stop()).await;
+    assert_eq!(reports.seen(), [(200, "missed", 1), (100, "succeeded", 1)]);
+
+    lab.run_for(secs(190)).await;
+    let b = lab.node("b");
+    drop(start(&b));
+    lab.run_for(secs(2)).await;
+    assert_eq!(reports.seen()[2..], [(200, "missed", 1)]);
+}
+
 // Guarantee: a result that a live node knows reaches the history, whoever leads by then.
 #[tokio::test(start_paused = true)]
 async fn a_former_leader_records_its_result_after_an_outage() {
