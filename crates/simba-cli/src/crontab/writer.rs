@@ -202,7 +202,7 @@ impl<'a> Writer<'a> {
             warnings.push(format!("removed cron's option {option}, {effect}"));
             rest = command;
         }
-        table += &self.date_test(&expression, rest, warnings);
+        table += &self.date_test(rest, warnings);
         table += &self.command(rest, warnings)?;
         table += &self.lock(rest, warnings);
 
@@ -260,18 +260,9 @@ impl<'a> Writer<'a> {
     }
 
     /// The comment for a command that chooses its day with `date`.
-    fn date_test(&self, expression: &str, text: &str, warnings: &mut Vec<String>) -> String {
-        let local_zone = self.settings.get("env.TZ").or(self.host.zone.as_ref());
-        let setting = day::Setting {
-            expression,
-            zone: &self.settings["tz"],
-            local_zone: local_zone.map_or("UTC", String::as_str),
-            shell: &self.settings["env.SHELL"],
-            is_debian: self.host.is_debian,
-        };
-
+    fn date_test(&self, text: &str, warnings: &mut Vec<String>) -> String {
         let (command, _) = split_input(text, self.host.is_debian);
-        let Some(warning) = day::warning(&command, &setting) else { return String::new() };
+        let Some(warning) = day::warning(&command) else { return String::new() };
 
         let comment = commented(&format!("Check this command: {}", warning.replace("; ", ";\n")));
         warnings.push(warning);

@@ -1,10 +1,17 @@
 //! Finds out whether the current date reaches a test. Quoting is ignored, so that it also finds the tests
-//! within `sh -c`.
+//! within `sh -c`. A needless warning costs little, so a doubtful line counts as a test.
 
 use super::super::{
     command::{file_name, is_in},
     exit_code::FILTERS,
 };
+
+/// Cron's own limit for a command.
+const LONGEST_COMMAND: usize = 1_000;
+
+/// How Perl, Python, awk, PHP, Ruby and bash read the clock.
+const OTHER_CLOCKS: &str =
+    "localtime gmtime strftime systime time() today() now() date( Time.now Date.today EPOCHSECONDS %(%";
 
 /// Stands for the output of `date`. A crontab cannot contain it.
 const TODAY: &str = "\0";
@@ -20,6 +27,10 @@ const BEFORE_PROGRAM: &str = "if elif then else do while until ! { ( -c";
 
 pub(super) fn tests_date(command: &str) -> bool {
     let command = simplified(command);
+
+    if has_other_clock(&command) {
+        return true;
+    }
 
     let mut variables = Vec::new();
     for pipeline in command.split_inclusive(";;").flat_map(split_list) {
@@ -38,6 +49,12 @@ pub(super) fn tests_date(command: &str) -> bool {
         }
     }
     false
+}
+
+/// Whether a condition follows code in another language that reads the clock.
+fn has_other_clock(command: &str) -> bool {
+    let first = OTHER_CLOCKS.split(' ').filter_map(|clock| command.find(clock)).min();
+    first.is_some_and(|at| command[at..].contains(";;") || command[at..].contains("then "))
 }
 
 /// Whether a file with the current date in its name decides if any work runs. A test after the work only
@@ -104,7 +121,7 @@ fn with_marks(command: &str) -> String {
             }
             // The opening backtick has no partner any more, so the closing one begins no substitution.
             Some((inside, length)) if rest.starts_with('`') => {
-                marked += &format!("$({})", with_marks(inside));
+                marked += &format!("$({})", with_marks(&inside.replace("\\`", "`")));
                 length
             }
             _ => {
@@ -120,13 +137,14 @@ fn with_marks(command: &str) -> String {
 /// The content and the length of the command substitution at the start of `text`.
 fn substitution(text: &str) -> Option<(&str, usize)> {
     if let Some(rest) = text.strip_prefix('`') {
-        let end = rest.find('`')?;
+        // Nested backticks are escaped.
+        let (end, _) = rest.match_indices('`').find(|(at, _)| !rest[..*at].ends_with('\\'))?;
         return Some((&rest[..end], end + 2));
     }
 
     let rest = text.strip_prefix("$(")?;
     let mut depth = 1;
-    for (at, next) in rest.char_indices().take(super::LONGEST_COMMAND) {
+    for (at, next) in rest.char_indices().take(LONGEST_COMMAND) {
         match next {
             '(' => depth += 1,
             ')' if depth == 1 => return Some((&rest[..at], at + 3)),
@@ -186,7 +204,7 @@ fn is_date(words: &[&str], at: usize) -> bool {
     if !word.contains(TODAY) {
         return false;
     }
-    if word.contains("((") || word.ends_with("))") {
+    if word.contains("((") || word.ends_with("))") || word.contains('%') {
         return true;
     }
 
