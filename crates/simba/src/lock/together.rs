@@ -41,7 +41,13 @@ pub(super) async fn acquire(
 
         let waited = client.now().saturating_since(begun);
         let left = limit.map(|limit| limit.saturating_sub(waited).max(Duration::from_nanos(1)));
-        round(first, later, left, &mut held).await?;
+        if let Err(mut error) = round(first, later, left, &mut held).await {
+            // The caller has also waited for the earlier locks.
+            if let LockError::TimedOut { waited: in_all, .. } = &mut error {
+                *in_all += waited;
+            }
+            return Err(error);
+        }
     }
     Ok(held)
 }

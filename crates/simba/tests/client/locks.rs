@@ -479,6 +479,23 @@ async fn several_locks_are_had_together_or_not_at_all() {
     assert!(["a", "m", "z"].iter().all(|name| !lab.is_held(name)));
 }
 
+#[tokio::test(start_paused = true)]
+async fn a_timeout_of_several_locks_reports_the_whole_wait() {
+    let lab = Lab::new();
+    let a = lab.node("a");
+    let first = take(&a, "x").await;
+    let _second = take(&a, "y").await;
+
+    let both = lab.node("b").lock_all(["x", "y"]).unwrap();
+    let waiting = tokio::spawn(both.acquire().wait(secs(2)).into_future());
+    lab.run_for(secs(1)).await;
+    first.release().await.unwrap();
+
+    let error = waiting.await.unwrap().unwrap_err();
+    let LockError::TimedOut { name, waited, .. } = error else { panic!("{error}") };
+    assert_eq!((name.as_str(), waited), ("y", secs(2)));
+}
+
 /// In opposite orders, by tasks of two clients: nobody waits for ever, and what is counted under both is
 /// exact.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
