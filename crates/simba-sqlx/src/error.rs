@@ -7,12 +7,12 @@ use crate::FenceError;
 
 /// Why a [`transaction`](crate::transaction()) returned no value. `E` is the error of your work.
 ///
-/// Only after [`Unknown`](Self::Unknown) may something have been committed. The message contains the cause,
-/// so there is no `source`: match on the variant to get it.
+/// Only after [`Unknown`](Self::Unknown) may something have been committed. The message contains the cause.
+/// An error of the database outside your work is also the `source`, so that you can find its code in a chain.
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum TransactionError<E = sqlx::Error> {
-    /// The lock was not acquired, or was lost before the commit. [`LockError::kind`] says which.
+    /// The lock was not acquired, or the lease was lost before the commit. [`LockError::kind`] says which.
     #[error("the transaction was not committed: {0}")]
     Lock(LockError),
     /// A row has accepted a higher token.
@@ -36,7 +36,7 @@ pub enum TransactionError<E = sqlx::Error> {
     NoToken,
     /// The database failed before the commit, or rejected the commit.
     #[error("the transaction was not committed: {0}")]
-    Database(sqlx::Error),
+    Database(#[source] sqlx::Error),
     /// Your work returned this error.
     #[error("the transaction was not committed: {0:#}")]
     Work(E),
@@ -45,7 +45,7 @@ pub enum TransactionError<E = sqlx::Error> {
     #[error(
         "the transaction may or may not have been committed: {0}; read the data before you repeat the work"
     )]
-    Unknown(sqlx::Error),
+    Unknown(#[source] sqlx::Error),
 }
 
 /// Lets `?` pass on the error of [`Simba::lock`](simba::Simba::lock) and its siblings.

@@ -1,6 +1,6 @@
 //! What a locked transaction checks before its work runs.
 
-use simba::{LockTerms, Term};
+use simba::{Ownership, Term};
 use simba_backend::BoxFuture;
 use sqlx::{Database, Transaction};
 
@@ -19,7 +19,7 @@ pub trait Fence<DB: Database>: sealed::Check<DB> {}
 impl<DB: Database, F: sealed::Check<DB>> Fence<DB> for F {}
 
 pub(crate) mod sealed {
-    use super::{BoxFuture, Database, LockTerms, Term, Transaction, TransactionError};
+    use super::{BoxFuture, Database, Ownership, Term, Transaction, TransactionError};
 
     pub trait Check<DB: Database>: Send + Sync {
         const DIALECT: Dialect;
@@ -28,7 +28,7 @@ pub(crate) mod sealed {
         fn check<'a, E>(
             &'a self,
             transaction: &'a mut Transaction<'_, DB>,
-            held: &'a LockTerms,
+            held: &'a Ownership,
             highest: &'a Term,
         ) -> BoxFuture<'a, Result<(), TransactionError<E>>>;
     }

@@ -1,6 +1,6 @@
 //! Fenced writes to a table in MariaDB or MySQL.
 
-use simba::{LockTerms, Term};
+use simba::{Ownership, Term};
 use simba_backend::{BoxFuture, FencingToken, LeaseName, Namespace};
 use simba_sql::statements::{lease_key, mysql as statements};
 use sqlx::{AssertSqlSafe, MySql, MySqlConnection, Row, Transaction, mysql::MySqlDatabaseError, query_with};
@@ -122,15 +122,15 @@ impl Check<MySql> for LeaseFence {
     fn check<'a, E>(
         &'a self,
         transaction: &'a mut Transaction<'_, MySql>,
-        held: &'a LockTerms,
+        held: &'a Ownership,
         _highest: &'a Term,
     ) -> BoxFuture<'a, Result<(), TransactionError<E>>> {
         Box::pin(async move {
-            for lock in held.iter() {
+            for term in held.terms() {
                 let found =
-                    check_lease(transaction, self.namespace.as_ref(), lock.name(), lock.token()).await;
+                    check_lease(transaction, self.namespace.as_ref(), term.name(), term.token()).await;
                 if found.map_err(TransactionError::Database)? == LeaseCheck::Over {
-                    return Err(TransactionError::LeaseOver(lock.name().clone()));
+                    return Err(TransactionError::LeaseOver(term.name().clone()));
                 }
             }
             Ok(())

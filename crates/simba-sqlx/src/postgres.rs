@@ -1,6 +1,6 @@
 //! Fenced writes to a table in PostgreSQL.
 
-use simba::{LockTerms, Term};
+use simba::{Ownership, Term};
 use simba_backend::{BoxFuture, FencingToken, LeaseName, Namespace};
 pub use simba_sql::statements::postgres::SchemaName;
 use simba_sql::statements::{lease_key, postgres as statements};
@@ -118,18 +118,18 @@ impl Check<Postgres> for LeaseFence {
     fn check<'a, E>(
         &'a self,
         transaction: &'a mut Transaction<'_, Postgres>,
-        held: &'a LockTerms,
+        held: &'a Ownership,
         _highest: &'a Term,
     ) -> BoxFuture<'a, Result<(), TransactionError<E>>> {
         Box::pin(async move {
             let in_schema = self.schema.as_ref().map(statements::check_lease_in);
             let sql = in_schema.as_deref().unwrap_or(statements::CHECK_LEASE);
 
-            for lock in held.iter() {
+            for term in held.terms() {
                 let found =
-                    check_with(transaction, sql, self.namespace.as_ref(), lock.name(), lock.token()).await;
+                    check_with(transaction, sql, self.namespace.as_ref(), term.name(), term.token()).await;
                 if found.map_err(TransactionError::Database)? == LeaseCheck::Over {
-                    return Err(TransactionError::LeaseOver(lock.name().clone()));
+                    return Err(TransactionError::LeaseOver(term.name().clone()));
                 }
             }
             Ok(())

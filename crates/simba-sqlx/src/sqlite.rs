@@ -1,6 +1,6 @@
 //! Fenced writes to a table in SQLite.
 
-use simba::{LockTerms, Term};
+use simba::{Ownership, Term};
 use simba_backend::{BoxFuture, FencingToken};
 use simba_sql::statements::sqlite as statements;
 use sqlx::{AssertSqlSafe, Row, Sqlite, SqliteConnection, Transaction, query, query_with};

@@ -1,6 +1,6 @@
 //! The parts of a fenced table that are the same for all databases.
 
-use simba::LockTerms;
+use simba::Ownership;
 use sqlx::Database;
 use std::fmt;
 
@@ -21,9 +21,9 @@ impl<Table: fmt::Debug, DB: Database> fmt::Debug for RowFence<'_, Table, DB> {
 /// Whether the highest token lies above that of every earlier owner of any of the locks, and below that of
 /// every later one. That takes one counter, which the keys of a family share, but not the slots of a
 /// semaphore.
-pub(crate) fn share_a_counter(held: &LockTerms) -> bool {
-    match &held[..] {
-        [_] => held.slot().is_none(),
+pub(crate) fn share_a_counter(held: &Ownership) -> bool {
+    match &held.terms()[..] {
+        [_] => !held.is_permit(),
         locks => locks.windows(2).all(|pair| {
             let family = pair[0].name().family();
             family.is_some() && family == pair[1].name().family()
@@ -82,7 +82,7 @@ macro_rules! fenced_table {
             fn check<'a, E>(
                 &'a self,
                 transaction: &'a mut Transaction<'_, $database>,
-                held: &'a LockTerms,
+                held: &'a Ownership,
                 highest: &'a Term,
             ) -> BoxFuture<'a, Result<(), TransactionError<E>>> {
                 Box::pin(async move {

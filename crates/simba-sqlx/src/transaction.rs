@@ -8,7 +8,7 @@
 //! A loss interrupts everything before the commit, and nothing after. That is safe because the fence locks a
 //! row until the transaction ends, so the next owner's fence waits for this commit, and sees its writes.
 
-use simba::{AnyLock, LockTerms, Term};
+use simba::{LockOrTerm, Ownership, Term};
 use sqlx::{
     Connection, Database, Executor, Pool, SqlStr, Transaction, error::ErrorKind, pool::PoolConnection,
 };
@@ -21,6 +21,9 @@ use crate::{Fence, TransactionError, fence::sealed::Dialect};
 ///
 /// `lock` is a lock or several, as from `keyed_lock_all`. The work gets the transaction, and the term with
 /// the highest token. No connection is in use during the wait for the lock.
+///
+/// A leader or a job passes its [`Term`] as `lock`, such as `tick.term()`. Then nothing is acquired or
+/// released, and `limit` has no effect. Graceful work can still commit while a handover waits for it.
 ///
 /// The work must not end the transaction, as `create table` does on MySQL and MariaDB, nor continue after an
 /// error that has ended it, such as a deadlock. Its later statements would commit one by one, unfenced. If
@@ -41,7 +44,7 @@ use crate::{Fence, TransactionError, fence::sealed::Dialect};
 /// # Panics
 /// A panic of the work unwinds to the caller. The rollback and the release happen in the background.
 pub async fn transaction<DB, F, T, E>(
-    lock: impl Into<AnyLock>,
+    lock: impl Into<LockOrTerm>,
     limit: Duration,
     pool: &Pool<DB>,
     fence: F,
@@ -52,16 +55,18 @@ where
     F: Fence<DB>,
     for<'c> &'c mut DB::Connection: Executor<'c, Database = DB>,
 {
-    let held = lock.into().acquire(Some(limit)).await?;
+    let held = lock.into().acquire(limit).await?;
     let result = under_lock(&held, pool, &fence, work).await;
 
     // The client logs a loss, and repeats a release that fails. Neither changes what was committed.
-    drop(held.release().await);
+    if let Ownership::Acquired(locks) = held {
+        drop(locks.release().await);
+    }
     result
 }
 
 async fn under_lock<DB, F, T, E>(
-    held: &LockTerms,
+    held: &Ownership,
     pool: &Pool<DB>,
     fence: &F,
     work: impl AsyncFnOnce(&mut Transaction<'_, DB>, Term) -> Result<T, E>,
@@ -71,7 +76,8 @@ where
     F: Fence<DB>,
     for<'c> &'c mut DB::Connection: Executor<'c, Database = DB>,
 {
-    let highest = held.iter().max_by_key(|lock| lock.token()).ok_or(TransactionError::NoToken)?.term();
+    let highest =
+        held.terms().into_iter().max_by_key(|term| term.token()).ok_or(TransactionError::NoToken)?;
 
     let connection = held.while_held(pool.acquire()).await?.map_err(TransactionError::Database)?;
     let mut lent = Lent { connection, has_begun: false };

@@ -79,3 +79,21 @@ fn the_fenced_write_compiles() {
 
     is_send(|(mut db, term): (PgConnection, Term)| async move { settle(&mut db, &term, 1).await.is_ok() });
 }
+
+#[test]
+fn the_transaction_of_a_job_compiles() {
+    use simba::schedule::Tick;
+    use simba_sqlx::{TransactionError, postgres::LeaseFence};
+    use sqlx::PgPool;
+    use std::time::Duration;
+
+    async fn bill(tick: Tick, pool: PgPool) -> Result<(), TransactionError> {
+        let fence = LeaseFence::new();
+        simba_sqlx::transaction(tick.term(), Duration::ZERO, &pool, fence, async |tx, _term| {
+            sqlx::query("call bill_open_orders()").execute(&mut **tx).await.map(drop)
+        })
+        .await
+    }
+
+    is_send(|(tick, pool): (Tick, PgPool)| bill(tick, pool));
+}

@@ -8,7 +8,7 @@ use simba_services::{
 };
 use simba_sqlx::{FenceError, TransactionError, transaction};
 use sqlx::{AssertSqlSafe, Executor, Pool, Transaction, pool::PoolOptions, query_scalar};
-use std::{future::pending, net::SocketAddr, time::Duration};
+use std::{future::pending, net::SocketAddr, sync::Arc, time::Duration};
 use tokio::sync::{Notify, oneshot};
 
 /// A wait or a lease that no stall of the host exceeds.
@@ -99,7 +99,7 @@ macro_rules! on_any {
 
         #[derive(Clone)]
         struct Bank {
-            database: std::sync::Arc<Database>,
+            database: Arc<Database>,
             pool: Pool<$database>,
             cluster: Cluster,
             simba: Simba,
@@ -145,6 +145,36 @@ macro_rules! on_any {
             let update = format!("update account set balance = {} where id = 'ada'", old + 1);
             tx.execute(AssertSqlSafe(update)).await?;
             Ok(old + 1)
+        }
+
+        #[tokio::test]
+        async fn a_term_is_kept_after_its_transaction_and_its_loss_rolls_back() {
+            let bank = Bank::open().await;
+            let accounts = FencedTable::new("account", "id");
+            let held = ada(&bank.simba).acquire().await.unwrap();
+
+            let first = transaction(held.term(), LONG, &bank.pool, accounts.row(&"ada"), async |tx, _| deposit(tx).await);
+            assert_eq!(first.await.unwrap(), 1);
+            assert!(held.is_valid());
+
+            let second = transaction(held.term(), LONG, &bank.pool, accounts.row(&"ada"), async |tx, _| {
+                deposit(tx).await?;
+                bank.cluster.clock().advance(LONG * 2);
+                pending::<sqlx::Result<()>>().await
+            });
+            assert!(matches!(second.await, Err(TransactionError::Lock(LockError::Lost { .. }))));
+            assert_eq!(bank.other_node().deposit().await.unwrap(), 2);
+        }
+
+        #[tokio::test]
+        async fn the_term_of_a_permit_fences_no_row() {
+            let bank = Bank::open().await;
+            let accounts = FencedTable::new("account", "id");
+            let permit = bank.simba.semaphore("tellers", 2).unwrap().acquire().await.unwrap();
+
+            let outcome = transaction(permit.term(), LONG, &bank.pool, accounts.row(&"ada"), async |tx, _| deposit(tx).await);
+
+            assert!(matches!(outcome.await, Err(TransactionError::NoToken)));
         }
 
         #[tokio::test]
@@ -355,6 +385,31 @@ macro_rules! on_server {
         }
 
         #[tokio::test]
+        async fn a_graceful_leader_commits_under_its_term_after_a_close() {
+            async fn save_at_stop(
+                term: simba::Term,
+                (pool, leads): (Pool<$database>, Arc<Notify>),
+            ) -> Outcome<()> {
+                leads.notify_one();
+                term.revoked().await;
+                transaction(term, LONG, &pool, LeaseFence::new(), async |tx, _| deposit(tx).await.map(drop))
+                    .await
+            }
+
+            let bank = Bank::open().await;
+            let simba = client(Simba::builder_from_url(&bank.database.url).unwrap());
+            let leads = Arc::new(Notify::new());
+            let election = simba.election("count").unwrap().interrupt(simba::Interrupt::Graceful);
+            let _election =
+                election.run_while_leader((bank.pool.clone(), leads.clone()), save_at_stop).unwrap();
+
+            leads.notified().await;
+            simba.close().await;
+
+            assert_eq!(bank.balance().await, 1);
+        }
+
+        #[tokio::test]
         async fn a_commit_whose_reply_is_lost_is_unknown() {
             let bank = Bank::open().await;
 
@@ -455,6 +510,74 @@ macro_rules! on_server {
 mod on_postgres {
     on_any!(postgres, sqlx::Postgres, Database::postgres());
     on_server!(postgres, sqlx::Postgres);
+
+    #[tokio::test]
+    async fn a_restart_after_a_deploy_does_not_bill_beside_the_old_statement() {
+        use simba::schedule::{Tick, When};
+
+        /// The statement takes its snapshot, and then waits for the test.
+        async fn bill(tick: Tick, pool: sqlx::PgPool) -> Outcome<()> {
+            let insert = "insert into bill select 1 from pg_advisory_xact_lock_shared(7) where not exists (select from bill)";
+            transaction(tick.term(), Duration::ZERO, &pool, LeaseFence::new(), async |tx, _| {
+                tx.execute(insert).await.map(drop)
+            })
+            .await
+        }
+
+        let bank = Bank::open().await;
+        bank.pool.execute("create table bill (id int)").await.unwrap();
+        let mut gate = bank.pool.begin().await.unwrap();
+        gate.execute("select pg_advisory_xact_lock(7)").await.unwrap();
+
+        let start = || {
+            let simba = client(Simba::builder_from_url(&bank.database.url).unwrap());
+            let job = simba.schedule("bill", When::every(Duration::from_secs(1)).unwrap()).unwrap();
+            job.at_least_once().run(bank.pool.clone(), bill).unwrap().detach();
+            simba
+        };
+        let first_row = async |sql: String| loop {
+            let found = query_scalar::<_, i32>(AssertSqlSafe(sql.clone())).fetch_optional(&bank.pool).await;
+            match found.unwrap() {
+                Some(value) => break value,
+                None => tokio::time::sleep(POLL).await,
+            }
+        };
+        let waiting = "from pg_locks where objid = 7 and not granted";
+
+        let old = start();
+        let old_statement = first_row(format!("select pid {waiting}")).await;
+        let new = start();
+        old.close().await;
+        first_row(format!("select pid {waiting} and pid <> {old_statement}")).await;
+        assert_eq!(first_row(format!("select count(*)::int {waiting}")).await, 1);
+
+        gate.commit().await.unwrap();
+        first_row("select id from bill".into()).await;
+        new.close().await;
+        assert_eq!(first_row("select count(*)::int from bill".into()).await, 1);
+    }
+
+    #[tokio::test]
+    async fn the_lease_fence_needs_only_the_documented_privileges() {
+        let bank = Bank::open().await;
+        let simba = client(Simba::builder_from_url(&bank.database.url).unwrap());
+        simba.ready(LONG).await.unwrap();
+        let role = "create role teller; grant all on account to teller; grant select on simba_session, simba_lease to teller";
+        bank.pool.execute(role).await.unwrap();
+
+        let options = bank.database.url.parse::<sqlx::postgres::PgConnectOptions>().unwrap();
+        let pool = sqlx::PgPool::connect_with(options.options([("role", "teller")])).await.unwrap();
+        let run = async || {
+            transaction(ada(&simba), LONG, &pool, LeaseFence::new(), async |tx, _| deposit(tx).await).await
+        };
+
+        let denied = run().await.unwrap_err();
+        assert!(std::error::Error::source(&denied).unwrap().is::<sqlx::Error>());
+
+        bank.pool.execute("grant update on simba_lease to teller").await.unwrap();
+        assert_eq!(run().await.unwrap(), 1);
+        simba.close().await;
+    }
 
     #[tokio::test]
     async fn an_ignored_error_does_not_look_like_a_commit() {

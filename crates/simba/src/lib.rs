@@ -222,6 +222,7 @@ pub mod schedule;
 pub mod semaphore;
 
 mod any_lock;
+mod lock_or_term;
 
 #[cfg(feature = "jobs")]
 mod toml_entry;
@@ -248,6 +249,8 @@ pub use error::{Error, ErrorKind, LeadError, TermExpired};
 pub use executor::{Executor, Task};
 pub use fence::{FencedCell, Stale};
 pub use lock::{Acquire, AcquireAll, InTheWay, JointTerm, Lock, LockAll, LockError, LockTerm, LockTerms};
+#[doc(hidden)]
+pub use lock_or_term::{LockOrTerm, Ownership};
 pub use semaphore::{AcquirePermit, Permit, Semaphore};
 #[cfg(feature = "jobs")]
 pub use settings::SessionSettings;
