@@ -98,6 +98,15 @@ def test_a_script_prints_what_the_manual_shows(notes, spawn, file):
     assert script.returncode == 0 and f"{SNIPPETS[file]}```\n\n```text\n{output}```" in MANUAL
 
 
+def test_the_job_of_the_readme_runs(notes, spawn, connect):
+    worker, other = spawn(sys.executable, "invoices.py"), connect("other")
+    until(lambda: other.jobs("invoices"))
+    other.trigger("invoices", wait=True, timeout=PATIENCE)
+
+    worker.terminate()
+    assert "billing for" in worker.communicate(timeout=PATIENCE)[0] and worker.returncode == 0
+
+
 def test_the_example_of_a_test_passes(notes, spawn):
     assert spawn(BIN / "pytest", "test_billing.py").wait(PATIENCE) == 0
 
