@@ -16,6 +16,7 @@ from ._keys import Key
 from ._lock import AsyncLock, Lock
 from ._native import VERSION as __version__
 from ._settings import StoreUrl
+from ._snapshot import ElectionView, Snapshot
 from ._term import Duration, Partition, Permit, Term, Tick, partition_of
 from ._work import Worker
 from .errors import Busy, Closed, Deadlock, FenceError, Lost, Owner, RunFailed, SimbaError, Stale, StoreDown
@@ -29,6 +30,7 @@ __all__ = [
     "Closed",
     "Deadlock",
     "Duration",
+    "ElectionView",
     "FenceError",
     "FencedTable",
     "Job",
@@ -41,6 +43,7 @@ __all__ = [
     "Run",
     "RunFailed",
     "SimbaError",
+    "Snapshot",
     "Stale",
     "StoreDown",
     "StoreUrl",

@@ -19,6 +19,7 @@ from ._process import Runner, Session, logger, this_process
 from ._schedules import Definition, Schedules
 from ._sets import Loader, ScheduleSet, checked_schedule
 from ._settings import StoreUrl, read_settings
+from ._snapshot import Snapshot, snapshot_of
 from ._sqlalchemy_transaction import watch_sqlalchemy
 from ._term import Duration, Partition, Term, Tick
 from ._wait import Awaiting, wait, wait_async
@@ -171,8 +172,8 @@ class BaseClient:
             progress_timeout: Gives up the lease unless a run calls `tick.term.progress()` this often.
             timeout: The time limit of a run. Then a task is cancelled, and a thread's term reads invalid.
             graceful: Whether a shutdown lets an `async def` finish, until the deadline at most.
-            shared_loop: In a `Client`, runs an `async def` on one event loop with all jobs that set this, so
-                that they can share a connection pool. Otherwise each job keeps a loop of its own.
+            shared_loop: In a `Client`, runs an `async def` on one event loop with all jobs that set this,
+                instead of a loop of its own. A connection pool with background tasks needs an `AsyncClient`.
             replace: Replaces a schedule of this name. A run in progress is told to stop, and keeps the lease
                 until it returns.
             retries: How often a run that raises or times out is repeated, until the next scheduled time.
@@ -309,6 +310,10 @@ class BaseClient:
     def metrics(self) -> str:
         """Returns the metrics of this process in the Prometheus text format."""
         return self._session().native.metrics()
+
+    def snapshot(self) -> Snapshot:
+        """Returns the state of this process's session and elections, without waiting for the store."""
+        return snapshot_of(self._session().native)
 
 
 class Client(BaseClient, Locking, Jobs):

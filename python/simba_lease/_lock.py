@@ -23,7 +23,7 @@ from ._keeping import transaction_of, transaction_of_async
 from ._process import Session
 from ._sqlalchemy_transaction import watch_sqlalchemy
 from ._term import Duration, Term
-from ._threads import Threads
+from ._threads import CANCELLATIONS, Threads
 from ._wait import CancelOnLoss, wait, wait_async, wait_briefly, warn, warn_if_loop_runs
 from .errors import Busy, Lost, Owner, StoreDown
 
@@ -309,11 +309,13 @@ class Lock(Generic[TermT]):
 
     async def _release_async(self, hold: Hold, error: BaseException | None) -> None:
         if watch := hold.watch:
-            was_cancelled = error is not None and isinstance(error, (asyncio.CancelledError, TimeoutError))
+            was_cancelled = error is not None and isinstance(error, CANCELLATIONS)
             was_lost = watch.stop()
             if was_lost and isinstance(error, asyncio.CancelledError):
                 error = None
 
+            if was_cancelled:
+                watch.threads.suspect_unknown_calls(only_awaited=False)
             has_threads = watch.threads.stop_following(was_cancelled)
             if has_threads:
                 return self._release_after_threads(hold, watch.threads, error)
@@ -342,7 +344,7 @@ class Lock(Generic[TermT]):
         except Lost as lost:
             self._report(lost, error)
         finally:
-            threads.then(hold.drop, math.inf)
+            threads.then(hold.drop, math.inf, hold.leases[0][0], hold.locks.lease)
 
     def _report(self, lost: Lost, error: BaseException | None) -> None:
         """The block's own exception goes first."""

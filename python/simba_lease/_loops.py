@@ -8,6 +8,8 @@ from __future__ import annotations
 
 import asyncio
 import concurrent.futures
+import inspect
+import logging
 import os
 import threading
 from collections.abc import Callable, Coroutine
@@ -28,6 +30,9 @@ class _Run:
 
 
 _run: ContextVar[_Run | None] = ContextVar("simba_lease.run", default=None)
+
+_reported: set[object] = set()
+"""The code of the dropped tasks that a warning has named. Thousands of tenants may share it."""
 
 
 class _Executor(concurrent.futures.ThreadPoolExecutor):
@@ -56,7 +61,7 @@ def _new_loop() -> asyncio.AbstractEventLoop:
     return loop
 
 
-async def _run_to_end(main: _Main) -> BaseException | None:
+async def _run_to_end(name: str, main: _Main) -> BaseException | None:
     """Returns the exception of `main`. Raised in a task, a `SystemExit` would stop the loop."""
     run = _Run()
     _run.set(run)
@@ -66,6 +71,8 @@ async def _run_to_end(main: _Main) -> BaseException | None:
         await main
     except BaseException as error:
         failure = error
+    else:
+        _warn_of_dropped(name, run.tasks)
 
     while run.tasks or run.steps:
         for task in run.tasks:
@@ -75,6 +82,22 @@ async def _run_to_end(main: _Main) -> BaseException | None:
         await asyncio.sleep(0)
 
     return failure
+
+
+def _warn_of_dropped(name: str, tasks: set[asyncio.Task[Any]]) -> None:
+    for task in tasks:
+        coroutine = task.get_coro()
+        if task.done() or task.cancelling() or not inspect.iscoroutine(coroutine):
+            continue
+
+        if coroutine.cr_code not in _reported:
+            _reported.add(coroutine.cr_code)
+            logging.getLogger("simba_lease").warning(
+                "%r has returned before its task %s(), so Simba cancels that task; await it, as in a "
+                "TaskGroup, or use an AsyncClient if it must outlive the run, as a connection pool's tasks do",
+                name,
+                coroutine.__qualname__,
+            )
 
 
 class OwnLoops:
@@ -93,7 +116,7 @@ class OwnLoops:
         asyncio.set_event_loop(loop)
 
         try:
-            failure = loop.run_until_complete(_run_to_end(main))
+            failure = loop.run_until_complete(_run_to_end(name, main))
         finally:
             _finish_leftovers(loop)
             asyncio.set_event_loop(None)
@@ -140,7 +163,7 @@ class SharedLoop:
                 threading.Thread(target=_serve, args=[loop], name="simba-loop", daemon=True).start()
                 self._loop = loop
 
-        failure = asyncio.run_coroutine_threadsafe(_run_to_end(main), self._loop).result()
+        failure = asyncio.run_coroutine_threadsafe(_run_to_end(name, main), self._loop).result()
         if failure is not None:
             raise failure
 

@@ -12,10 +12,11 @@ from .errors import Lost
 
 TIMED_OUT = "timed_out"
 REPLACED = "stopped"
+FAILED = "failed"
 
 
 class RunTerm(Term):
-    """It also ends when the library stops the run, as at its time limit. The schedule keeps the lease."""
+    """It also ends when its attempt fails or is stopped, as at a timeout. The schedule keeps the lease."""
 
     _call: _native.Call
     _time_limit: float | None
@@ -27,6 +28,8 @@ class RunTerm(Term):
             )
         elif reason == REPLACED:
             why = "must stop, because its schedule was replaced"
+        elif reason == FAILED:
+            why = "has failed, so its remaining tasks and threads must stop"
         else:
             why = "has lost its lock" if reason == "lock_lost" else "was cancelled"
 

@@ -1,36 +1,40 @@
-"""Finds the threads that a cancelled task has left behind.
+"""Keeps a lease for the threads that a cancelled task has left behind.
 
 Cancelling `await asyncio.to_thread(step)` returns at once, and `step` runs on. If the lease were released
-then, the step would run beside the next owner. asyncio has no API that tells, and replacing the executor
-would change the application's event loop. So this reads the stacks of the pool threads, and recognises
-ours by the context that they run in, or that waits for them.
+then, the step would run beside the next owner. We recognise our calls by the context that they run in, or
+that waits for them, and keep the lease until they return.
 
-It knows `ThreadPoolExecutor`, which asyncio and asgiref use, and AnyIO's workers, which FastAPI uses.
+A library can hide that context. So a call that cannot be attributed to anybody keeps the lease too, but for
+one lease duration at most: it may be a loop of the application that never returns.
 """
 
 from __future__ import annotations
 
 import asyncio
-import queue
-import sys
+import logging
 import threading
 import time
-import traceback
-from collections.abc import Callable, Iterator
-from concurrent.futures import Future
-from contextlib import suppress
+from collections.abc import Callable, Hashable, Set
 from contextvars import Context, ContextVar
-from itertools import pairwise
-from types import BuiltinMethodType, FunctionType
-from typing import Any
+
+from ._pool_calls import PoolCall, pool_calls
+
+CANCELLATIONS = asyncio.CancelledError, TimeoutError, BaseExceptionGroup
+"""The exceptions that follow a cancellation. A `TaskGroup` raises the last after it has cancelled tasks."""
 
 _followers: ContextVar[tuple[Threads, ...]] = ContextVar("simba_lease.threads", default=())
+
+_outlasting: set[Hashable] = set()
+"""The calls of unknown origin that have outlasted one wait. Nobody waits for them again."""
 
 
 class Threads:
     """The pool threads that one piece of async work has started, also in its subtasks."""
 
-    _awaited: tuple[Future[Any], ...] = ()
+    was_cancelled = False
+    """Whether Simba has cancelled the work."""
+    _awaited: Set[Hashable] = frozenset()
+    _suspects: Set[Hashable] = frozenset()
     _is_following = False
 
     def follow(self) -> None:
@@ -44,62 +48,70 @@ class Threads:
 
     def before_cancel(self) -> None:
         """`run_in_executor` passes no context on, and a cancellation removes the only other trace."""
-        self._awaited = tuple(future for future, _ in _steps() if future and self._owns(_waiters(future)))
+        self.was_cancelled = True
+        self._awaited = {call.identity for call in pool_calls() if self._owns(call.waiters())}
+
+    def suspect_unknown_calls(self, only_awaited: bool) -> None:
+        """Call it after a cancellation. `only_awaited` leaves out calls that no task has ever awaited."""
+        if not self._is_following:
+            return
+
+        calls = list(pool_calls())
+        _outlasting.intersection_update({call.identity for call in calls})
+
+        if only_awaited:
+            calls = [call for call in calls if not call.was_never_awaited()]
+        self._suspects = {call.identity for call in calls if self._is_unknown(call)}
 
     def stop_following(self, look: bool) -> bool:
         """If `look` is set, returns whether a thread is still running."""
         was_following, self._is_following = self._is_following, False
-        return was_following and look and self._are_running()
+        return was_following and look and bool(self._running())
 
-    def then(self, finish: Callable[[], object], limit: float) -> None:
+    def then(self, finish: Callable[[], object], limit: float, name: str, lease: float) -> None:
         """Calls `finish` on another thread once the threads have returned, or after `limit` seconds."""
-        end = time.monotonic() + limit
+        start = time.monotonic()
 
         def finish_later() -> None:
-            while self._are_running() and time.monotonic() < end:
+            while running := self._running():
+                waited = time.monotonic() - start
+                if waited >= min(lease, limit):
+                    _give_up([call for call in running if not self._is_own(call)], name, waited)
+                if waited >= limit:
+                    break
                 time.sleep(0.02)
+
             finish()
 
         threading.Thread(target=finish_later, name="simba-handover", daemon=True).start()
 
-    def _owns(self, contexts: list[object]) -> bool:
-        # `isinstance` would evaluate a lazy object, such as Django's `request.user`.
-        return any(type(one) is Context and self in one.get(_followers, ()) for one in contexts)
+    def _owns(self, contexts: list[Context]) -> bool:
+        return any(self in context.get(_followers, ()) for context in contexts)
 
-    def _are_running(self) -> bool:
-        is_awaited = not all(future.done() for future in self._awaited)
-        return is_awaited or any(self._owns(contexts) for _, contexts in _steps())
+    def _is_own(self, call: PoolCall) -> bool:
+        return call.identity in self._awaited or self._owns(call.contexts)
 
+    def _is_unknown(self, call: PoolCall) -> bool:
+        # The event loop itself may run in a pool.
+        if call.contexts or call.thread == threading.get_ident():
+            return False
 
-def _steps() -> Iterator[tuple[Future[Any] | None, list[object]]]:
-    """Yields the future of each call that a pool thread is making, and what may be its context."""
-    for top in sys._current_frames().values():
-        for (inner, _), (frame, _) in pairwise(traceback.walk_stack(top)):
-            function = frame.f_globals.get("__name__"), frame.f_code.co_qualname
-            if function == ("concurrent.futures.thread", "_WorkItem.run"):
-                item = frame.f_locals.get("self")
-                # Python 3.14 has `task`.
-                call = getattr(item, "fn", None) or getattr(item, "task", [None])[0]
-                parts = [getattr(call, "func", call), *getattr(call, "args", ())]
-                yield getattr(item, "future", None), [value for part in parts for value in _captured(part)]
-            elif function[0] == "anyio._backends._asyncio" and function[1].startswith("WorkerThread."):
-                # The version of AnyIO decides which method has the context.
-                is_idle = inner.f_code is queue.Queue.get.__code__
-                yield None, [] if is_idle else [frame.f_locals.get("context")]
+        waiters = call.waiters()
+        return not waiters or self._owns(waiters)
+
+    def _running(self) -> list[PoolCall]:
+        suspects = self._suspects - _outlasting
+        return [call for call in pool_calls() if self._is_own(call) or call.identity in suspects]
 
 
-def _waiters(future: Future[Any]) -> list[object]:
-    """Returns the contexts of the tasks that wait for a future of an executor."""
-    callbacks = getattr(future, "_done_callbacks", ())
-    wrappers = [value for callback in callbacks for value in _captured(callback) if asyncio.isfuture(value)]
-    return [context for wrapper in wrappers for _, context in wrapper._callbacks or ()]
-
-
-def _captured(function: object) -> Iterator[object]:
-    """Yields the object of a method such as `Context.run`, or the variables of a closure."""
-    if type(function) is BuiltinMethodType:
-        yield function.__self__
-    for cell in (type(function) is FunctionType and function.__closure__) or ():
-        # A variable may have no value yet.
-        with suppress(ValueError):
-            yield cell.cell_contents
+def _give_up(calls: list[PoolCall], name: str, waited: float) -> None:
+    for call in calls:
+        _outlasting.add(call.identity)
+        thread = next((one.name for one in threading.enumerate() if one.ident == call.thread), call.thread)
+        logging.getLogger("simba_lease").warning(
+            "kept %r for %.0fs after a cancellation, because a call on the thread %r may belong to the "
+            "cancelled work; Simba no longer waits for that call, so if it does, fence its writes",
+            name,
+            waited,
+            thread,
+        )

@@ -21,7 +21,7 @@ from ._keys import SET_KEY_TYPES
 from ._process import Runner, Work, logger, this_process
 from ._run_term import REPLACED, TIMED_OUT, RunTerm
 from ._term import Duration, Partition, Term, Tick
-from ._threads import Threads
+from ._threads import CANCELLATIONS, Threads
 from ._wait import wait, wait_async, warn_if_loop_runs
 from ._workers import Served
 from .errors import Closed, Lost
@@ -153,8 +153,10 @@ class _Call:
             # `ensure_valid` gives up before the limit.
             if isinstance(error, Lost) and error.reason == TIMED_OUT:
                 self.call.set_timed_out()
-            if isinstance(error, asyncio.CancelledError | TimeoutError):
+            if isinstance(error, CANCELLATIONS) or self.threads.was_cancelled:
                 patience = self.lease.remaining
+                # Each deploy cancels a leader, and must not wait for the application's own background loops.
+                self.threads.suspect_unknown_calls(only_awaited=True)
 
             was_ended = not self.lease.is_valid or self.term.end_reason in ("cancelled", REPLACED)
             if not was_ended or not isinstance(error, Lost | Closed | asyncio.CancelledError):
@@ -163,8 +165,12 @@ class _Call:
                 raise
         finally:
             patience = patience if self.term._is_valid else math.inf
+            if text is not None:
+                self.call.set_failed()
+
             if self.threads.stop_following(look=patience > 0):
-                self.threads.then(lambda: self._finish(text), patience)
+                lease = self.runner.session.locks.lease
+                self.threads.then(lambda: self._finish(text), patience, self.term.name, lease)
             else:
                 self._finish(text)
 

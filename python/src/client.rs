@@ -20,6 +20,7 @@ use crate::{
     operation::Operation,
     password::PasswordRequests,
     seconds::Seconds,
+    snapshot::Snapshot,
 };
 
 /// The keyword arguments of `simba_lease.Client`.
@@ -264,6 +265,10 @@ impl Client {
             let address = inspector.address(&lease).await.map_err(of_client)?;
             Ok(lease.held.map(|held| owner(&held.owner, Some(lease.token), address.as_deref())))
         }))
+    }
+
+    fn snapshot(&self) -> PyResult<Snapshot> {
+        caught(|| Ok(self.get()?.snapshot().into()))
     }
 
     fn metrics(&self) -> PyResult<String> {

@@ -16,6 +16,7 @@ mod operation;
 mod password;
 mod seconds;
 mod sets;
+mod snapshot;
 mod suspicion;
 mod term;
 mod testing;

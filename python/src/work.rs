@@ -13,7 +13,7 @@ use simba::{
     schedule::{ScheduleOptions, ScheduleSet, StopReason, Tick, When},
 };
 use simba_schedule::{Field, text};
-use tokio::sync::{mpsc, oneshot};
+use tokio::sync::{mpsc, oneshot, watch};
 
 use crate::{
     client::Client,
@@ -57,6 +57,7 @@ pub(crate) struct Call {
     partition: Option<(u32, u32)>,
     member: Option<Member>,
     definition: Definition,
+    has_failed: Local<watch::Sender<bool>>,
     result: Local<Mutex<Option<oneshot::Sender<Option<String>>>>>,
 }
 
@@ -110,13 +111,16 @@ impl Call {
     /// Why a scheduled run must stop, although its term may be valid.
     #[getter]
     fn stop_reason(&self) -> PyResult<Option<&'static str>> {
-        Ok(self.tick.get()?.as_ref().and_then(stop_reason))
+        let failed = self.has_failed.get()?.borrow().then_some("failed");
+        Ok(self.tick.get()?.as_ref().and_then(stop_reason).or(failed))
     }
 
     /// Whether there is such a reason, for the package's own checks.
     #[getter]
     fn is_stopped(&self) -> PyResult<bool> {
-        Ok(self.tick.get()?.as_ref().is_some_and(|tick| stop_reason(&tick.unobserved()).is_some()))
+        let has_failed = *self.has_failed.get()?.borrow();
+        Ok(has_failed
+            || self.tick.get()?.as_ref().is_some_and(|tick| stop_reason(&tick.unobserved()).is_some()))
     }
 
     /// The operation returns when async work must be cancelled.
@@ -144,12 +148,15 @@ impl Call {
     fn sleep(&self, duration: Seconds) -> PyResult<Operation> {
         let term = self.term.get()?.clone();
         let tick = self.tick.get()?.clone();
+        let mut failure = self.has_failed.get()?.subscribe();
+        let failed = async move { failure.wait_for(|has_failed| *has_failed).await.is_ok() };
 
         Ok(Operation::new(async move {
             tokio::select! {
                 biased;
                 slept = term.sleep(duration.0) => slept.map_err(of_term),
                 () = stopped(tick) => Ok(()),
+                true = failed => Ok(()),
             }
         }))
     }
@@ -164,6 +171,13 @@ impl Call {
     #[getter]
     fn lock_lease(&self) -> PyResult<Option<Term>> {
         Ok(self.tick.get()?.as_ref().and_then(Tick::lock).map(|lock| (&lock.unobserved()).into()))
+    }
+
+    /// The function has raised. Tasks and threads that it has left behind must not continue beside a retry.
+    fn set_failed(&self) {
+        if let Some(has_failed) = self.has_failed.here() {
+            has_failed.send_replace(true);
+        }
     }
 
     fn set_timed_out(&self) {
@@ -234,6 +248,7 @@ async fn call(
         partition,
         member: calls.member,
         definition: calls.definition,
+        has_failed: Local::new(watch::Sender::new(false)),
         result: sender,
     }));
     result

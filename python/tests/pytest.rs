@@ -73,6 +73,11 @@ fn jobs_and_settings_on_sqlite() {
 }
 
 #[test]
+fn leftover_threads_and_tasks() {
+    pytest("memory:", &["test_threads.py", "test_attempts.py"]);
+}
+
+#[test]
 fn on_sqlite() {
     with_sqlite(&[
         "test_locks.py",

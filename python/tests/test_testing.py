@@ -147,3 +147,24 @@ def test_tokens_rise_from_one_store_of_a_test_to_the_next():
 def test_a_mock_raises_an_exception_by_its_class(error):
     with pytest.raises(error):
         Mock(side_effect=error)()
+
+
+def test_a_snapshot_follows_the_session_and_its_elections():
+    with simba.testing.Cluster() as cluster:
+        leader, standby = cluster.client("a"), cluster.client("b")
+        terms = []
+        for client in leader, standby:
+            client.lead("job", lambda term: terms.append(term) or term.wait())
+            until(lambda: terms)
+
+        snapshot = until(lambda: (now := leader.snapshot()).status == "live" and now)
+        assert snapshot.node == "a" and snapshot.session_id and snapshot.remaining > 0
+        assert snapshot.elections == {"job": simba.ElectionView("leader", True, terms[0].token)}
+        waiting = until(lambda: standby.snapshot().elections)
+        assert waiting == {"job": simba.ElectionView("candidate", False, None)}
+
+        with cluster.outage(leader):
+            until(lambda: leader.snapshot().status == "suspended")
+
+        leader.close()
+        assert leader.snapshot() == simba.Snapshot("a", "closed", None, 0, {})

@@ -1,0 +1,106 @@
+"""Lists the calls that pool threads are making, by reading their stacks.
+
+asyncio has no API that tells, and replacing the executor would change the application's event loop. This
+knows `ThreadPoolExecutor`, which asyncio uses, asgiref's executor, and AnyIO's workers, which FastAPI uses.
+It depends on their internals, so a call whose context it cannot find is still listed.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import gc
+import queue
+import sys
+import threading
+from collections.abc import Hashable, Iterator
+from contextvars import Context
+from types import CellType, FrameType, FunctionType
+from typing import Any, NamedTuple
+
+_EXECUTORS = "concurrent.futures.thread", "asgiref.current_thread_executor"
+
+_MOST_OBJECTS = 256
+_LARGEST_CONTAINER = 16
+"""These bound the search for a context, because the arguments of a call can be large."""
+
+
+class PoolCall(NamedTuple):
+    identity: Hashable
+    """The same for as long as the call lasts. In an executor it is the future."""
+    thread: int
+    contexts: list[Context]
+    """It runs in one of these. Empty if that is unknown."""
+
+    def waiters(self) -> list[Context]:
+        """Returns the contexts of the tasks that wait for it. A cancellation removes this trace."""
+        callbacks = getattr(self.identity, "_done_callbacks", ())
+        futures = [value for value in _wrapped(*callbacks) if issubclass(type(value), asyncio.Future)]
+        return [context for future in futures for _, context in future._callbacks or ()]
+
+    def was_never_awaited(self) -> bool:
+        return getattr(self.identity, "_done_callbacks", None) == []
+
+
+def pool_calls() -> Iterator[PoolCall]:
+    threads = threading.enumerate()
+    of_anyio = {one.ident for one in threads if "anyio" in f"{type(one).__module__} {one.name}".lower()}
+
+    for thread, top in sys._current_frames().items():
+        stack = [top]
+        while outer := stack[-1].f_back:
+            stack.append(outer)
+
+        if thread in of_anyio:
+            yield from _anyio_call(thread, stack)
+
+        for frame in stack:
+            if frame.f_code.co_name == "run" and frame.f_globals.get("__name__") in _EXECUTORS:
+                yield from _executor_call(thread, frame.f_locals.get("self"))
+
+
+def _executor_call(thread: int, item: Any) -> Iterator[PoolCall]:
+    future = getattr(item, "future", None)
+    if future is None or future.done():
+        return
+
+    # `isinstance` would evaluate a lazy object, such as Django's `request.user`.
+    contexts = [value for value in _wrapped(*gc.get_referents(item)) if type(value) is Context]
+    yield PoolCall(future, thread, contexts)
+
+
+def _anyio_call(thread: int, stack: list[FrameType]) -> Iterator[PoolCall]:
+    """It relies on no name of a class, a method or a variable, because those change between versions."""
+    variables: list[object] = []
+
+    for frame in reversed(stack):
+        if str(frame.f_globals.get("__name__")).startswith("anyio."):
+            variables += frame.f_locals.values()
+        elif variables:
+            is_idle = frame.f_code is queue.Queue.get.__code__
+            if not is_idle:
+                yield PoolCall(frame, thread, [value for value in variables if type(value) is Context])
+            return
+
+    # It is in native code. That may be a wait for the next call, and the variables those of the last one.
+    yield PoolCall(stack[0], thread, [])
+
+
+def _wrapped(*values: object) -> Iterator[Any]:
+    """Yields the values and what they wrap, nearest first. It runs none of their code."""
+    found: list[Any] = list(values)
+    seen: set[int] = set()
+
+    for value in found:
+        if id(value) in seen or len(seen) == _MOST_OBJECTS:
+            continue
+        seen.add(id(value))
+        yield value
+
+        kind = type(value)
+        if kind is FunctionType:
+            found += [*(value.__closure__ or ()), value.__defaults__, value.__kwdefaults__]
+        elif kind is tuple or kind is dict:
+            if len(value) <= _LARGEST_CONTAINER:
+                found += gc.get_referents(value)
+        elif kind is CellType or (callable(value) and not issubclass(kind, type)):
+            found += gc.get_referents(value)

@@ -1,0 +1,65 @@
+"""What an attempt has started ends with it."""
+
+import asyncio
+
+import pytest
+from conftest import PATIENCE, TIMING
+
+import simba_lease as simba
+
+YEARLY = "0 0 1 1 *"
+
+
+def test_the_term_of_a_failed_attempt_ends_before_its_retry():
+    client = simba.AsyncClient("memory:", **TIMING)
+    ticks, branches, seen_by_retry = [], [], []
+
+    async def flaky():
+        await asyncio.sleep(0.05)
+        raise ConnectionError("try again")
+
+    @client.schedule("invoices", cron=YEARLY, retries=1, retry_delay=0.01, lock="books")
+    async def invoices(tick):
+        ticks.append(tick)
+        if tick.retry == 0:
+            branches.append(asyncio.create_task(tick.term.ended()))
+            branches.append(asyncio.create_task(asyncio.to_thread(tick.term.wait)))
+            await asyncio.gather(*branches, flaky())
+        seen_by_retry.extend((one.term.is_valid, one.lock.is_valid) for one in ticks)
+
+    async def main():
+        async with client:
+            await client.trigger("invoices", wait=True, timeout=PATIENCE)
+            assert seen_by_retry == [(False, False), (True, True)]
+            assert ticks[0].token == ticks[1].token
+            assert await asyncio.gather(*branches) == ["failed", True]
+
+            with pytest.raises(simba.Lost, match="has failed"):
+                ticks[0].term.ensure_valid()
+            assert ticks[1].term.is_valid
+            assert [run.outcome for run in await client.history("invoices")] == ["succeeded", "failed"]
+
+    asyncio.run(main())
+
+
+def test_a_run_that_returns_before_its_task_is_warned_of_once(caplog):
+    async def send_mail():
+        await asyncio.Event().wait()
+
+    async def heartbeat():
+        await asyncio.Event().wait()
+
+    with simba.Client("memory:", **TIMING) as client:
+        tasks = []
+
+        @client.schedule("invoices", cron=YEARLY, shared_loop=True)
+        async def invoices(tick):
+            tasks.extend(map(asyncio.create_task, [send_mail(), heartbeat()]))
+            await asyncio.sleep(0)
+            tasks[-1].cancel()
+
+        for _ in range(2):
+            client.trigger("invoices", wait=True, timeout=PATIENCE)
+
+    [warning] = [text for text in caplog.messages if "cancels that task" in text]
+    assert "'invoices'" in warning and "send_mail()" in warning and "AsyncClient" in warning

@@ -1,0 +1,171 @@
+"""A cancelled block keeps its lock for its threads, whatever hides them."""
+
+import asyncio
+import operator
+import os
+import threading
+from concurrent.futures import ThreadPoolExecutor
+from functools import partial
+from pathlib import Path
+
+import pytest
+from conftest import PATIENCE
+from test_shutdown import WAYS, Step, eventually
+
+import simba_lease as simba
+
+TRACERS = {
+    "sentry": "import sentry_sdk; sentry_sdk.init(dsn='')",
+    "opentelemetry": "from opentelemetry.instrumentation.threading import ThreadingInstrumentor as T; "
+    "T().instrument()",
+}
+TRACERS["both"] = "\n".join(TRACERS.values())
+
+
+async def cancel_block(client, work, has_begun):
+    async def request():
+        async with client.lock("account"):
+            await work()
+
+    task = asyncio.create_task(request())
+    await eventually(has_begun)
+    task.cancel()
+    await asyncio.wait([task])
+
+
+async def keeps_lock_for_step(way):
+    step = Step()
+
+    with simba.testing.Cluster() as cluster:
+        await cancel_block(cluster.async_client("a"), lambda: WAYS[way](step), step.begun.is_set)
+        threading.Timer(0.3, step.may_end.set).start()
+
+        async with cluster.async_client("b").lock("account"):
+            assert step.ended.is_set(), way
+
+
+async def keeps_lock_for_own_step_only(way):
+    foreign = Step()
+    unrelated = asyncio.create_task(WAYS[way](foreign))
+    await eventually(foreign.begun.is_set)
+
+    try:
+        await keeps_lock_for_step(way)
+        assert not foreign.ended.is_set(), way
+    finally:
+        foreign.may_end.set()
+        await unrelated
+
+
+@pytest.mark.parametrize("tracer", TRACERS)
+def test_a_tracer_does_not_hide_whose_thread_it_is(script, tracer):
+    code = """
+        import asyncio, test_threads
+        from simba_lease._threads import Threads
+
+        # Recognised threads need no fail-safe, which lasts for only one lease duration.
+        Threads.suspect_unknown_calls = lambda *_, **__: None
+        for way in "to_thread", "subtask", "asgiref", "anyio, abandoned":
+            asyncio.run(test_threads.keeps_lock_for_own_step_only(way))
+    """
+    program = script(code, first=TRACERS[tracer], env={"PYTHONPATH": str(Path(__file__).parent)})
+    assert program.wait() == 0
+
+
+@pytest.mark.parametrize("way", ["to_thread", "asgiref", "executor"])
+def test_a_call_that_cannot_be_attributed_keeps_the_lock(monkeypatch, way):
+    submit = ThreadPoolExecutor.submit
+
+    class Opaque:
+        def __init__(self, call):
+            self.call = call
+
+        def run(self):
+            return self.call()
+
+    monkeypatch.setattr(ThreadPoolExecutor, "submit", lambda pool, call: submit(pool, Opaque(call).run))
+    asyncio.run(keeps_lock_for_own_step_only(way))
+
+
+@pytest.mark.parametrize("way", ["to_thread", "anyio, abandoned"])
+def test_a_call_without_a_python_frame_keeps_the_lock(nodes, way):
+    reader, writer = os.pipe()
+    begun = []
+    steps = map(operator.call, [partial(begun.append, True), partial(os.read, reader, 1)])
+
+    async def main():
+        async with nodes.async_client() as client:
+            try:
+                await cancel_block(client, lambda: WAYS[way](partial(list, steps)), lambda: begun)
+                assert await client.lock("account").locked()
+            finally:
+                os.write(writer, b".")
+
+            async with client.lock("account", wait=PATIENCE):
+                pass
+
+    asyncio.run(main())
+
+
+def test_a_failed_task_group_keeps_the_lock_for_the_thread_of_a_cancelled_branch(nodes):
+    step = Step()
+
+    async def main():
+        async with nodes.async_client() as client:
+            with pytest.raises(ExceptionGroup):
+                async with client.lock("account"), asyncio.TaskGroup() as group:
+                    group.create_task(asyncio.to_thread(step))
+                    await eventually(step.begun.is_set)
+                    raise ConnectionError
+
+            is_locked = await client.lock("account").locked()
+            step.may_end.set()
+            assert is_locked
+
+    asyncio.run(main())
+
+
+@pytest.fixture
+def background_loop():
+    step = Step()
+    with ThreadPoolExecutor(thread_name_prefix="consumer") as pool:
+        pool.submit(step)
+        step.begun.wait()
+        yield step
+        step.may_end.set()
+
+
+def test_an_endless_call_is_logged_and_waited_for_only_once(background_loop, caplog):
+    async def time_out(client):
+        with pytest.raises(TimeoutError):
+            async with client.lock("account"), asyncio.timeout(0):
+                await asyncio.Event().wait()
+
+    async def main():
+        async with simba.AsyncClient("memory:", lease=4) as client:
+            await time_out(client)
+            async with client.lock("account", wait=PATIENCE):
+                assert "'consumer_0'" in caplog.text
+
+            await time_out(client)
+            assert not await client.lock("account").locked()
+
+    asyncio.run(main())
+    assert caplog.text.count("no longer waits") == 1 and not background_loop.ended.is_set()
+
+
+def test_a_handover_does_not_wait_for_a_background_loop(nodes, background_loop):
+    async def main():
+        leads = asyncio.Event()
+
+        async def work(term):
+            leads.set()
+            await asyncio.Event().wait()
+
+        async with nodes.async_client() as client:
+            leading = asyncio.create_task(client.lead("job", work))
+            await leads.wait()
+        await leading
+
+    asyncio.run(main())
+    assert not background_loop.ended.is_set()
