@@ -85,6 +85,50 @@ kill -HUP $!
 await '"leader":null' jobs seasonal
 kill $! && wait $! || true
 
+# A failure whose alert has reached the mailbox, but not the hook.
+printf '#!/bin/sh\ncat >> %s\n' "$files/mail" > "$files/sendmail"
+chmod +x "$files/sendmail"
+PATH=$files:$PATH "$program" every export --every 365d --lease 1h --renew 2s --node old-1 --overdue-after 2h \
+    --mail-to ops@example.com --on-alert 'exit 9' -c 'exit 3' &
+await '"leader":{' jobs export
+simba trigger export --wait || true
+await_file Subject mail
+await '"warnings":\[{' jobs export
+kill $! && wait $! || true
+
+# A job that owes times. Four runs fail, of which later entries push the first out of the history. One run is interrupted.
+cat > "$files/invoices" << 'END'
+echo "$SIMBA_SCHEDULED_AT" >> "$0.times"
+case $(wc -l < "$0.times") in
+1 | 14 | 16 | 18) exit 3 ;;
+20) echo hangs > "$0.state" && sleep 3600 ;;
+esac
+END
+time_of_run() { sed -n "$1p" "$files/invoices.times"; }
+invoices=(every invoices --every 2s --missed skip --lease 1h --renew 2s --node old-1 -- sh "$files/invoices")
+"$program" "${invoices[@]}" &
+await_file hangs invoices.state
+kill $! && wait $! || true
+
+# Its next leader gives up that run, and the times that have passed since. One failure is repaired, and one is marked as done.
+sleep 15
+"$program" "${invoices[@]}" &
+await '"leader":{' jobs invoices
+simba trigger invoices --at "$(time_of_run 14)" --wait
+kill $! && wait $! || true
+simba mark-done invoices --at "$(time_of_run 16)" --reason 'sent manually'
+
+# A time that was never owed gets no entry, and is only listed as repaired.
+simba mark-done invoices --at 2020-01-31T03:00:00Z --reason typo
+
+# A resized group, which has a token floor.
+for count in 1 2; do
+    simba resize shards --partitions $count
+    "$program" join shards --partitions $count --lease 1h --renew 2s -c "echo \$SIMBA_PARTITION >> $files/shards; sleep 3600" &
+    await_file $((count - 1)) shards
+    kill $! && wait $! || true
+done
+
 # Buckets have no priorities and no keyed locks.
 if [[ $SIMBA_URL != s3:* ]]; then
     # A move that has begun. A run delays it until the successor is ready, and paused.
@@ -104,7 +148,11 @@ if [[ $SIMBA_URL != s3:* ]]; then
     "$program" run account --key ada@example.com --lease 1h --node old-3 -- sleep 3600 &
     simba wait account --key ada@example.com --held
 fi
-"$program" run api --slots 2 --lease 1h --node old-4 -- sleep 3600 &
+
+# On PostgreSQL, this session records that its releases notify nobody.
+silent=$SIMBA_URL
+[[ $SIMBA_URL != postgres:* ]] || silent+='?broadcast=off'
+SIMBA_URL=$silent "$program" run api --slots 2 --lease 1h --node old-4 -- sleep 3600 &
 simba wait api --held
 
 "$program" lead held --lease 1h --node old-1 --advertise http://old-1.example -- sleep 3600 &

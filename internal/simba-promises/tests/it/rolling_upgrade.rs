@@ -17,6 +17,8 @@ use crate::{
 
 /// The first commit whose leaders hand over a run that waits, and the last one without `mark-done`.
 const V0_1_4: &str = "22cc1831";
+/// The first commit with `mark-done`.
+const V0_1_5: &str = "655664d8";
 
 /// The exit code after a stop by SIGTERM.
 const TERMINATED: i32 = 143;
@@ -378,34 +380,76 @@ fn mark_beside_an_old_host(old: &Path, url: &str) {
     fleet.assert_runs("waits", &[]);
 }
 
-/// Runs a test with the old command, on a new store.
-fn on<S>(start: impl Fn() -> S, url: impl Fn(&S) -> String, test: fn(&Path, &str)) {
-    let old = old::command(V0_1_4);
-    let store = start();
-    test(&old, &url(&store));
+/// Each version marks a run that waits under a leader of the other one. No leader starts such a run.
+fn mark_for_the_other_version(old: &Path, url: &str) {
+    let fleet = Fleet::new(old, url);
+    let names = ["marked-by-new", "marked-by-old"];
+    let jobs = names.map(|job| fleet.single_job(job, &format!("lock = \"gate-{job}\""), "true")).concat();
+    let gates = names.map(|job| fleet.close_gate(&format!("gate-{job}")));
+
+    let mut leader = fleet.start("a", OLD, &jobs);
+    fleet.await_leader(&leader, &jobs);
+    fleet.await_time();
+
+    for ((node, version), gate) in [("b", NEW), ("a", OLD)].into_iter().zip(gates) {
+        let job = format!("marked-by-{version}");
+        let waits = |listed: &Value| listed["name"] == job && listed["state"] == "waiting";
+        until("the run waits", || fleet.jobs().iter().any(waits));
+
+        fleet.shell(version).succeed(&format!("simba mark-done {job} {} --reason paid", at(fleet.time)));
+        fleet.open_gate(&format!("gate-{job}"), gate);
+        fleet.flush(&job);
+
+        let successor = fleet.start(node, version, &jobs);
+        fleet.stop(leader);
+        leader = successor;
+        fleet.await_leader(&leader, &jobs);
+        fleet.flush(&job);
+    }
+    fleet.stop(leader);
+
+    for job in names {
+        fleet.assert_runs(job, &[]);
+    }
 }
 
-fn on_sqlite(test: fn(&Path, &str)) {
+/// Runs a test with the command of each commit, on a new store.
+fn on<S>(commits: &[String], start: impl Fn() -> S, url: impl Fn(&S) -> String, test: fn(&Path, &str)) {
+    for commit in commits {
+        // The harness shows it if the test fails.
+        eprintln!("beside commit {commit}");
+        let old = old::command(commit);
+        let store = start();
+        test(&old, &url(&store));
+    }
+}
+
+fn on_sqlite(commits: &[String], test: fn(&Path, &str)) {
     let directory = || tempfile::tempdir().expect("a temporary directory");
-    on(directory, |directory| format!("sqlite:{}", directory.path().join("simba.db").display()), test);
+    on(
+        commits,
+        directory,
+        |directory| format!("sqlite:{}", directory.path().join("simba.db").display()),
+        test,
+    );
 }
 
-fn on_postgres(test: fn(&Path, &str)) {
+fn on_postgres(commits: &[String], test: fn(&Path, &str)) {
     let url = |server: &Postgres| {
         server.create_database("simba");
         server.url("simba")
     };
-    on(Postgres::start, url, test);
+    on(commits, Postgres::start, url, test);
 }
 
 #[test]
 fn thorough_no_run_is_lost_or_repeated_on_sqlite() {
-    on_sqlite(upgrade_and_return);
+    on_sqlite(&old::since(V0_1_4), upgrade_and_return);
 }
 
 #[test]
 fn thorough_no_run_is_lost_or_repeated_on_postgres() {
-    on_postgres(upgrade_and_return);
+    on_postgres(&old::since(V0_1_4), upgrade_and_return);
 }
 
 #[test]
@@ -414,20 +458,25 @@ fn thorough_no_run_is_lost_or_repeated_on_mariadb() {
         server.create_database("simba");
         server.url("simba")
     };
-    on(MariaDb::start, url, upgrade_and_return);
+    on(&old::since(V0_1_4), MariaDb::start, url, upgrade_and_return);
 }
 
 #[test]
 fn thorough_no_run_is_lost_or_repeated_on_redis() {
-    on(Redis::start, Redis::url, upgrade_and_return);
+    on(&old::since(V0_1_4), Redis::start, Redis::url, upgrade_and_return);
 }
 
 #[test]
 fn thorough_a_mark_starts_no_run_on_sqlite() {
-    on_sqlite(mark_beside_an_old_host);
+    on_sqlite(&[V0_1_4.to_owned()], mark_beside_an_old_host);
 }
 
 #[test]
 fn thorough_a_mark_starts_no_run_on_postgres() {
-    on_postgres(mark_beside_an_old_host);
+    on_postgres(&[V0_1_4.to_owned()], mark_beside_an_old_host);
+}
+
+#[test]
+fn thorough_a_mark_binds_the_other_version_on_sqlite() {
+    on_sqlite(&old::since(V0_1_5), mark_for_the_other_version);
 }

@@ -1,9 +1,11 @@
 //! What the command of an earlier commit stored opens whole: held and free leases with their tokens, the last
 //! claim of a schedule, the size of a partition group and, where the commit has them, the identity, schedule
-//! notes, a queue, records, alerts, a move, a run that was handed over, a keyed lock and a semaphore.
+//! notes, a queue, records, alerts, a move, a run that was handed over, owed and repaired times, a keyed
+//! lock and a semaphore.
 
 mod clockless;
 mod operations;
+mod owed;
 mod servers;
 
 use std::{
@@ -73,6 +75,16 @@ async fn opens_whole(commit: &str, kind: &str, url: &str, is_queued: impl AsyncF
     }
     if let Some(waiting) = stored["handed_over_ms"].as_u64() {
         operations::continues_what_was_left_open(url, waiting);
+    }
+    if stored["schedules"].get("export").is_some() {
+        operations::continues_the_alert_of_each_route(url);
+    }
+    if let Some(expected) = stored.get("invoices") {
+        owed::has_the_account(&inspector, expected).await?;
+        owed::continues_the_account(&inspector, url, expected).await?;
+    }
+    if stored["tokens"].get("shards.m:").is_some() {
+        operations::continues_the_resized_group(url, [last("shards.0"), last("shards.1")]);
     }
     if let Some(expected) = stored.get("moved") {
         operations::has_the_move(&inspector, expected).await?;

@@ -1,4 +1,4 @@
-//! The records of alerts, cancellations, runs for past times, handovers and moves.
+//! The records of alerts, cancellations, runs for past times, handovers, resizes and moves.
 
 use std::fs;
 
@@ -77,6 +77,36 @@ pub(super) fn continues_what_was_left_open(url: &str, waiting: u64) {
     // The times of later years collapse into the run that waits.
     let latest = waiting + (BootClock.unix_millis() - waiting) / YEAR * YEAR;
     assert_eq!(shell.succeed("cat runs"), format!("ledger@{latest}\n"));
+}
+
+/// The failure of `export` has reached its mailbox, so only the hook still gets it. Both get the recovery.
+pub(super) fn continues_the_alert_of_each_route(url: &str) {
+    let shell = Shell::on(today(), url);
+    shell.succeed(
+        "simba every export --every 365d --lease 5m --renew 1s --mail-to ops@example.com \
+           --on-alert 'echo $SIMBA_ALERT >> alerts; echo \"$SIMBA_SUBJECT\" > $SIMBA_ALERT' -- true & \
+         simba wait export --held && simba trigger export --wait --timeout 50s \
+           && await test -s recovered && await grep -sFf recovered mail && kill $! && wait",
+    );
+
+    assert_eq!(shell.succeed("cat alerts"), "failing\nrecovered\n");
+    let mail = shell.succeed("cat mail");
+    assert_eq!(mail.matches("\nSubject: ").count(), 1, "{mail}");
+}
+
+/// `shards` has a token floor. A member works on each partition, with a token above its `last` one.
+pub(super) fn continues_the_resized_group(url: &str, last: [u64; 2]) {
+    let shell = Shell::on(today(), url);
+    shell.succeed(
+        "simba join shards --partitions 2 --lease 5m --renew 1s \
+           -c 'echo $SIMBA_TOKEN > token-$SIMBA_PARTITION; sleep 60' & \
+         await test -s token-0 && await test -s token-1 && kill $! && wait",
+    );
+
+    for (partition, last) in last.into_iter().enumerate() {
+        let token: u64 = shell.succeed(&format!("cat token-{partition}")).trim().parse().expect("a token");
+        assert!(token > last, "shards.{partition}: {token} after {last}");
+    }
 }
 
 /// The leader of `moving` has released it for a candidate with a higher priority.

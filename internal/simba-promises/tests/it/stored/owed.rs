@@ -1,0 +1,78 @@
+//! What the job `invoices` owes: times that have failed, were interrupted or were missed. The history no
+//! longer has an entry for the oldest. Of two further failures, one was repaired and one marked as done.
+
+use serde_json::{Value, json};
+use simba::{
+    Inspector, PlannedInstant,
+    clock::{BootClock, Clock},
+    schedule::RunOutcome,
+};
+
+use super::Done;
+use crate::shell::{Shell, today};
+
+/// It was marked as done although it was never owed, so it has no entry.
+const MISTYPED: u64 = 1_580_439_600_000;
+
+fn entries(list: &Value) -> &[Value] {
+    list.as_array().expect("a list")
+}
+
+fn time(entry: &Value) -> u64 {
+    entry["scheduled_ms"].as_u64().expect("a time")
+}
+
+/// Compares the list up to the last expected time. Later ones have become due since the dump.
+async fn owes(inspector: &Inspector, expected: &[Value]) -> Done {
+    let job = inspector.schedule("invoices").await?.ok_or("the job is lost")?;
+    let now = PlannedInstant::from_millis(BootClock.unix_millis()).ok_or("the current time")?;
+    let last = expected.last().map(time).ok_or("an owed time")?;
+
+    let stored = job.owed(now).into_iter().filter(|owed| owed.scheduled.as_millis() <= last);
+    let found = stored.map(|owed| {
+        json!({
+            "scheduled_ms": owed.scheduled.as_millis(),
+            "outcome": owed.outcome.map(RunOutcome::as_str),
+            "final": owed.is_final,
+        })
+    });
+    assert_eq!(found.collect::<Vec<_>>(), expected);
+    Ok(())
+}
+
+pub(super) async fn has_the_account(inspector: &Inspector, expected: &Value) -> Done {
+    let history = inspector.history("invoices").await?;
+    assert!(history.repairs().any(|time| time.as_millis() == MISTYPED), "{history:?}");
+
+    let repairs = history.runs.iter().filter(|run| run.backfill);
+    let repairs = repairs.map(|run| {
+        json!({ "scheduled_ms": run.scheduled.as_millis(), "outcome": run.outcome.as_str(), "note": run.note })
+    });
+    assert_eq!(repairs.collect::<Value>(), expected["repairs"]);
+
+    owes(inspector, entries(&expected["owed"])).await
+}
+
+/// A leader that would restart and catch up runs only the settled time that an operator asks for. The other
+/// ones are still owed after it has rewritten the history.
+pub(super) async fn continues_the_account(inspector: &Inspector, url: &str, expected: &Value) -> Done {
+    let mut owed = entries(&expected["owed"]).to_vec();
+    let last = owed.last().map(time).ok_or("an owed time")?;
+    let latest_failure = owed.iter().rposition(|entry| entry["outcome"] == "failed").ok_or("a failure")?;
+    let repaired = time(&owed.remove(latest_failure));
+
+    let shell = Shell::on(today(), url);
+    shell.succeed(&format!(
+        "simba every invoices --every 2s --at-least-once --lease 5m --renew 1s \
+           -c 'echo ${{SIMBA_RUN_ID#*@}} >> runs' & \
+         await test -s runs && simba trigger invoices --at $(date -u -d @{} +%FT%TZ) --wait --timeout 50s \
+           && kill $! && wait",
+        repaired / 1_000
+    ));
+
+    let mut runs: Vec<u64> = shell.succeed("cat runs").lines().map(str::parse).collect::<Result<_, _>>()?;
+    runs.retain(|run| *run <= last);
+    assert_eq!(runs, [repaired]);
+
+    owes(inspector, &owed).await
+}
