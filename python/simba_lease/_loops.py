@@ -94,7 +94,7 @@ def _warn_of_dropped(name: str, tasks: set[asyncio.Task[Any]]) -> None:
             _reported.add(coroutine.cr_code)
             logging.getLogger("simba_lease").warning(
                 "%r has returned before its task %s(), so Simba cancels that task; await it, as in a "
-                "TaskGroup, or use an AsyncClient if it must outlive the run, as a connection pool's tasks do",
+                "TaskGroup, or use an AsyncClient if it must outlive the run, like those of a pool",
                 name,
                 coroutine.__qualname__,
             )
