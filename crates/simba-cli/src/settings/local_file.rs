@@ -46,12 +46,8 @@ impl LocalFile {
         // Whether a URL is valid can depend on files, so an invalid one must not get a second chance.
         let Some(destination) = simba::destination(url, None) else {
             let why = simba::store_schema(url).err().map(|why| why.to_string());
-            return Err(why.unwrap_or_else(|| {
-                format!(
-                    "this URL cannot be checked; if you trust its file, pass --config {}",
-                    self.path.display()
-                )
-            }));
+            let unknown = "this URL cannot be checked; if you trust it, set SIMBA_URL to it";
+            return Err(why.unwrap_or_else(|| unknown.to_owned()));
         };
 
         let command = self.password_command.as_ref().filter(|_| destination.takes_password);

@@ -37,12 +37,13 @@ use crate::{
     secret::hide_in_url,
 };
 use environment::foreign_value;
+use finding::Trust;
 pub(crate) use keys::{PAGE_PASSWORD, PARENT_MARKS, PARENT_STORE, PASSWORD_COMMAND};
 use local_file::{LocalFile, PasswordCommand};
 use parent::Parent;
 use paths::{SettingsFile, whole_path, whole_url};
 pub(crate) use paths::{read_jobs_file, read_text};
-use rule::{Kind, Login, SourcedText};
+use rule::{Kind, Login, Source, SourcedText};
 use sources::{FOR_ALL_USERS, Sources};
 
 /// A setting for people, without passwords.
@@ -149,6 +150,11 @@ impl Settings {
             find_url(&mut sources, local_file.as_ref()).unwrap_or_default();
         let destination = simba::destination(&url, None);
 
+        if local_file.as_ref().is_some_and(|file| file.ownership.is_foreign()) {
+            let own = sources.situation.own_source_of("url").and_then(url_of);
+            sources.situation.repeats_own_store =
+                own.is_some_and(|own| own.is_ok_and(|own| is_same_url(&own, &url)));
+        }
         sources.situation.login = login;
         sources.situation.is_sqlite = url.starts_with("sqlite:");
         sources.situation.nesting = parent.nesting(&url, destination.as_ref());
@@ -329,14 +335,25 @@ fn local_file_with_store(sources: &Sources) -> Option<LocalFile> {
     let source = sources.situation.source_of("url").filter(|source| source.kind == Kind::Local)?;
 
     let password_command = sources.situation.source_of("password_command").map(|of_password| {
-        let url = match (of_password.values.get("url"), of_password.values.get("url_file")) {
-            (None, None) => return PasswordCommand::ForAnyStore,
-            (Some(url), _) => Ok(url.text.clone()),
-            (None, Some(file)) => place_of(file).and_then(|path| reload_url(&path, None)),
-        };
+        let Some(url) = url_of(of_password) else { return PasswordCommand::ForAnyStore };
         PasswordCommand::For(url.ok().and_then(|url| simba::destination(&url, None)))
     });
     Some(LocalFile { path: source.path.clone(), ownership: source.ownership, password_command })
+}
+
+/// The URL of a source that need not be the strongest.
+fn url_of(source: &Source) -> Option<Result<String, String>> {
+    if let Some(url) = source.values.get("url") {
+        return Some(whole_url(&url.text, url.file.as_ref()));
+    }
+    Some(place_of(source.values.get("url_file")?).and_then(|path| reload_url(&path, None)))
+}
+
+/// Two paths may lead to one file. But on a server, another user or parameter can select other tables, or
+/// turn off TLS.
+fn is_same_url(one: &str, other: &str) -> bool {
+    let file = |url| SqliteConfig::from_url(url).ok()?.path().canonicalize().ok();
+    one == other || file(one).is_some_and(|path| Some(path) == file(other))
 }
 
 #[derive(Default)]
@@ -383,7 +400,8 @@ fn place_of(file: &SourcedText) -> Result<PathBuf, String> {
 fn reload_url(path: &Path, named_by: Option<&LocalFile>) -> Result<String, String> {
     let (url, login) = read_url(path, named_by)?;
 
-    let refusal = named_by.and_then(|file| rule::judge_login(&login, &file.path, &file.ownership));
+    let trust = Trust::Value { key: "url_file", text: path.display().to_string() };
+    let refusal = named_by.and_then(|file| rule::judge_login(&login, &file.path, &file.ownership, trust));
     refusal.map_or(Ok(url), |finding| Err(finding.to_string()))
 }
 
@@ -456,7 +474,7 @@ impl Settings {
     /// The settings of one file, whatever the environment says.
     pub(crate) fn of_file(text: &str) -> Result<Self, Exit> {
         let mut sources = Sources::default();
-        sources.add_file(rule::Source { path: "simba.toml".into(), ..rule::Source::new(Kind::User) }, text);
+        sources.add_file(Source { path: "simba.toml".into(), ..Source::new(Kind::User) }, text);
         Self::from_sources(sources, &Parent::default())
     }
 }

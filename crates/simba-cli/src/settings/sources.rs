@@ -169,20 +169,50 @@ impl Sources {
             Err(error) => self.refuse_unless_missing(local, &error),
         }
 
-        if let Some(path) = of_this_user() {
-            // With an empty XDG_CONFIG_HOME, for one, this file is in the working directory too.
-            let kind = if path.is_absolute() { Kind::User } else { Kind::Local };
-            match self.read_file(&path, kind) {
-                Ok(()) => {}
-                // The home directory is hidden from this process, as by ProtectHome=yes of systemd.
-                Err(_) if is_hidden(&path) => {}
-                Err(_) if kind == Kind::Local && self.situation.is_directory_closed => {}
-                Err(error) => self.refuse_unless_missing(&path, &error),
-            }
-        }
+        self.add_users_file();
 
         if let Err(error) = self.read_file(Path::new(FOR_ALL_USERS), Kind::Host) {
             self.refuse_unless_missing(Path::new(FOR_ALL_USERS), &error);
+        }
+    }
+
+    /// By the XDG specification, a relative directory is invalid. `sudo` can pass on somebody else's.
+    fn add_users_file(&mut self) {
+        let named = env::var_os("XDG_CONFIG_HOME").map(PathBuf::from);
+        let in_home = env::var_os("HOME").map(|home| Path::new(&home).join(".config"));
+        let Some(first) = named.clone().or(in_home.clone()) else { return };
+
+        let directory = named.filter(|path| is_usable(path)).or(in_home.filter(|path| path.is_absolute()));
+        let path = directory.map(|directory| directory.join(OF_A_USER));
+
+        let real = |path: &Path| path.canonicalize().ok();
+        let has_moved = real(&first.join(OF_A_USER)) != path.as_deref().and_then(real);
+        self.situation.config_home.has_moved = has_moved;
+        self.situation.config_home.is_closed = first.is_absolute() && is_closed(&first) && !is_hidden(&first);
+        if has_moved && first.is_relative() {
+            self.note_former_file(Path::new(".").join(first));
+        }
+
+        // ProtectHome=yes of systemd, for one, hides the home directory.
+        if let Some(path) = path
+            && let Err(error) = self.read_file(&path, Kind::User)
+            && !is_hidden(&path)
+        {
+            self.refuse_unless_missing(&path, &error);
+        }
+    }
+
+    /// Earlier versions looked for the user's file below a relative directory too.
+    fn note_former_file(&mut self, directory: PathBuf) {
+        let mut former = Self::default();
+        if former.read_file(&directory.join(OF_A_USER), Kind::Local).is_err() {
+            return;
+        }
+
+        let keys = former.situation.sources.into_iter().flat_map(|source| source.values.into_keys());
+        let decided: Vec<_> = keys.filter(|key| self.situation.source_of(key).is_none()).collect();
+        if !decided.is_empty() {
+            self.situation.config_home.former = Some((directory, decided));
         }
     }
 
@@ -195,9 +225,10 @@ impl Sources {
     }
 
     fn refuse_unless_missing(&mut self, path: &Path, error: &io::Error) {
-        if error.kind() != ErrorKind::NotFound {
+        if !matches!(error.kind(), ErrorKind::NotFound | ErrorKind::NotADirectory) {
             self.refuse(format!(
-                "cannot read {}: {error}; to read a different file instead, use --config or SIMBA_CONFIG",
+                "cannot read {}: {error}; make it readable, or put the settings of all files into one, and name that with \
+                 --config or SIMBA_CONFIG",
                 path.display()
             ));
         }
@@ -260,9 +291,13 @@ impl Sources {
 /// The file of the host.
 pub(super) const FOR_ALL_USERS: &str = "/etc/simba.toml";
 
-fn of_this_user() -> Option<PathBuf> {
-    let home = || env::var_os("HOME").map(|home| Path::new(&home).join(".config"));
-    Some(env::var_os("XDG_CONFIG_HOME").map(PathBuf::from).or_else(home)?.join("simba/config.toml"))
+/// The file of a user, below the configuration directory.
+const OF_A_USER: &str = "simba/config.toml";
+
+/// A directory that does not exist is usable: it has no settings.
+fn is_usable(directory: &Path) -> bool {
+    let error = directory.join(".").metadata().err().map(|error| error.kind());
+    directory.is_absolute() && !matches!(error, Some(ErrorKind::PermissionDenied | ErrorKind::NotADirectory))
 }
 
 /// Whether this process may not enter the home directory that holds this file. A file that only has the wrong

@@ -34,7 +34,7 @@ fn a_file_that_others_can_write_does_not_move_the_locks_of_the_users_store() {
 
     for (mode, before, code, text) in [
         (0o644, "", 0, ""),
-        (0o666, "", 64, "SIMBA_CONFIG"),
+        (0o666, "", 64, "SIMBA_NAMESPACE=trial"),
         (0o666, "SIMBA_CONFIG=.config/simba/config.toml", 0, ""),
         (0o666, "SIMBA_NAMESPACE=mine", 0, ""),
         (0o666, "SIMBA_URL=sqlite:ci.db", 0, "simba.toml:1: using namespace"),
@@ -45,11 +45,118 @@ fn a_file_that_others_can_write_does_not_move_the_locks_of_the_users_store() {
 }
 
 #[test]
-fn a_users_file_with_a_relative_path_is_a_file_in_the_working_directory() {
+fn a_url_does_not_let_a_foreign_file_override_the_users_settings() {
     let stage = Stage::new();
-    write(&stage, "simba/config.toml", 0o666, "listen.password = 'somebody-else'");
+    let own = "url = 'sqlite:own.db'\nnamespace = 'shop'\nlisten.password = 'mine'\nnode = 'a'";
+    write(&stage, ".config/simba/config.toml", 0o600, own);
+    let same = "url = 'sqlite:.config/simba/own.db'";
+    write(&stage, "same.url", 0o644, "sqlite:.config/simba/own.db");
+    write(&stage, "other.url", 0o644, "sqlite:other.db");
 
-    expect(&stage, "XDG_CONFIG_HOME= $S config check --url sqlite:own.db", 64, "cannot take listen.password");
+    for (url, more, code, text) in [
+        (same, "node = 'b'\nnamespace = 'shop'", 0, ""),
+        ("url_file = 'same.url'", "", 0, ""),
+        (same, "session.drift = '0'", 0, "using session.drift"),
+        (same, "namespace = 'trial'", 64, "cannot take namespace"),
+        (same, "namespace = '$(id)'", 64, "SIMBA_NAMESPACE to the file's namespace"),
+        (same, "listen.password = 'theirs'", 64, "SIMBA_LISTEN__PASSWORD to the file's"),
+        ("url = 'sqlite:own.db'", "", 64, "cannot take url"),
+        ("url = 'postgres://app:secret@db.invalid/app'", "", 64, "SIMBA_URL to the file's url"),
+        ("url_file = 'other.url'", "", 64, "cannot take url_file"),
+    ] {
+        write(&stage, "simba.toml", 0o666, &format!("{url}\n{more}"));
+        expect(&stage, "$S -q config check", code, text);
+    }
+}
+
+#[test]
+fn the_printed_advice_gives_what_the_files_meant_together() {
+    let values = |ran: Ran| -> Vec<serde_json::Value> {
+        ran.json()["settings"].as_array().unwrap().iter().map(|setting| setting["value"].clone()).collect()
+    };
+
+    // `config show` asks it for the store ID, and does without a reply.
+    let server = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
+    let on_server = format!("url = 'postgres://app@{}/app'", server.local_addr().unwrap());
+
+    for (own, local) in [
+        ("url = 'sqlite:own.db'", "namespace = 'shop'\nsession.margin = '1s'"),
+        ("url = 'sqlite:own.db'\nnamespace = 'shop'", "url = 'sqlite:other.db'"),
+        ("url = 'sqlite:own.db'\nnamespace = 'shop'", "url_file = 'url'\nnamespace = 'blog'"),
+        ("namespace = 'shop'", &on_server),
+        ("", &format!("{on_server}\nnamespace = 'shop'")),
+    ] {
+        let stage = Stage::new();
+        let show = |before: &str| {
+            shell(&stage, &format!("PGPASSWORD=a {before} $S config show --json --connect-timeout=100ms"))
+        };
+        write(&stage, "url", 0o644, "sqlite:other.db");
+        write(&stage, ".config/simba/config.toml", 0o600, own);
+        write(&stage, "simba.toml", 0o644, local);
+        let meant = values(show(""));
+
+        write(&stage, "simba.toml", 0o666, local);
+        let refused = show("");
+        assert_eq!(refused.code, Some(64), "{refused:?}");
+
+        let advised: Vec<&str> =
+            refused.err.split_whitespace().filter(|word| word.starts_with("SIMBA_")).collect();
+        assert_eq!(values(show(&advised.join(" "))), meant, "{refused:?}");
+    }
+}
+
+#[test]
+fn the_variable_confirms_the_password_command_of_a_local_file() {
+    let stage = Stage::new();
+    write(&stage, "simba.toml", 0o644, "password_command = 'true'");
+
+    expect(&stage, "$S -q config check", 64, "set SIMBA_PASSWORD_COMMAND");
+    expect(&stage, "SIMBA_PASSWORD_COMMAND=true $S -q config check", 0, "");
+}
+
+#[test]
+fn an_invalid_config_home_means_the_default_one_but_moves_no_store_in_silence() {
+    let stage = Stage::new();
+    expect(&stage, "XDG_CONFIG_HOME= $S -q config check", 0, "");
+    expect(&stage, "HOME=/dev/null $S -q config check --url sqlite:flag.db", 0, "");
+
+    write(&stage, ".config/simba/config.toml", 0o600, "url = 'sqlite:own.db'");
+    expect(&stage, "XDG_CONFIG_HOME=.config $S -q config check", 0, "");
+    for value in ["", "relative", "/dev/null"] {
+        let simba = format!("XDG_CONFIG_HOME={value} $S -q");
+        expect(&stage, &format!("{simba} config show | grep own.db"), 0, "unset XDG_CONFIG_HOME");
+        expect(&stage, &format!("{simba} config check --url sqlite:flag.db"), 0, "");
+    }
+
+    for (former, flags, code, text) in [
+        ("url = 'sqlite:former.db'", "", 64, "no longer reads ./simba/config.toml"),
+        ("url = 'sqlite:former.db'", "--url sqlite:flag.db", 0, ""),
+        ("listen.password = 'a'", "--url sqlite:flag.db", 64, "no longer reads"),
+        ("node = 'a'", "--url sqlite:flag.db", 0, "no longer reads"),
+    ] {
+        write(&stage, "simba/config.toml", 0o644, former);
+        expect(&stage, &format!("XDG_CONFIG_HOME= $S -q config check {flags}"), code, text);
+    }
+}
+
+#[cfg(feature = "server-tests")]
+#[test]
+fn as_root_the_closed_config_home_of_another_user_is_skipped() {
+    let stage = Stage::new();
+    write(&stage, "runner/.config/simba/config.toml", 0o644, "");
+    for (directory, mode) in [("", 0o755), ("runner", 0o700)] {
+        fs::set_permissions(stage.path(directory), fs::Permissions::from_mode(mode)).unwrap();
+    }
+    let simba = format!(
+        "XDG_CONFIG_HOME=$HOME/runner/.config setpriv --reuid 65534 --regid 65534 --clear-groups {} -q",
+        stage.copy_of_simba().display()
+    );
+
+    expect(&stage, &format!("{simba} config show --url sqlite:flag.db"), 0, "");
+    expect(&stage, &format!("{simba} config show"), 0, "may not enter XDG_CONFIG_HOME");
+
+    write(&stage, ".config/simba/config.toml", 0o644, "url = 'sqlite:own.db'");
+    expect(&stage, &format!("{simba} config show | grep own.db"), 0, "unset XDG_CONFIG_HOME");
 }
 
 #[test]

@@ -18,7 +18,11 @@ use std::{
 
 use simba::ClientSettings;
 
-use super::{finding::Finding, ownership::Ownership, paths::SettingsFile};
+use super::{
+    finding::{Finding, Trust},
+    ownership::Ownership,
+    paths::SettingsFile,
+};
 
 /// The settings that name the store. A source that has one of them overrides both in weaker sources.
 pub(super) const STORE: [&str; 2] = ["url", "url_file"];
@@ -89,6 +93,11 @@ impl Source {
         STORE.iter().find_map(|key| self.values.get(key))
     }
 
+    /// The value of a setting, or the one that it would override.
+    fn value(&self, key: &str) -> Option<&SourcedText> {
+        if STORE.contains(&key) { self.store() } else { self.values.get(key) }
+    }
+
     /// Whether this is a file that somebody else controls, and that the user has not chosen.
     fn is_foreign(&self) -> bool {
         self.kind == Kind::Local && self.ownership.is_foreign()
@@ -129,6 +138,16 @@ pub(super) struct Nesting {
     pub(super) has_no_namespace: bool,
 }
 
+/// What follows from an `XDG_CONFIG_HOME` or `HOME` that cannot be used.
+#[derive(Clone, Debug, Default)]
+pub(super) struct ConfigHome {
+    /// Whether the user's file is another one than earlier versions looked for.
+    pub(super) has_moved: bool,
+    pub(super) is_closed: bool,
+    /// The relative directory in which they found one, and the keys that it would decide.
+    pub(super) former: Option<(PathBuf, Vec<&'static str>)>,
+}
+
 /// Everything on which the rule depends.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Situation {
@@ -138,6 +157,9 @@ pub(super) struct Situation {
     pub(super) empty_variables: Vec<&'static str>,
     /// Whether this user may not enter the working directory.
     pub(super) is_directory_closed: bool,
+    pub(super) config_home: ConfigHome,
+    /// Whether a foreign file names the store, with the URL that would be in effect without it.
+    pub(super) repeats_own_store: bool,
     /// Whether the store in effect is a SQLite file.
     pub(super) is_sqlite: bool,
     pub(super) login: Login,
@@ -147,10 +169,16 @@ pub(super) struct Situation {
 impl Situation {
     /// The source that decides a setting.
     pub(super) fn source_of(&self, key: &str) -> Option<&Source> {
-        if STORE.contains(&key) {
-            return self.sources.iter().find(|source| source.store().is_some());
-        }
-        self.sources.iter().find(|source| source.values.contains_key(key))
+        self.sources.iter().find(|source| source.value(key).is_some())
+    }
+
+    /// The source that would decide it without a foreign file.
+    pub(super) fn own_source_of(&self, key: &str) -> Option<&Source> {
+        self.sources.iter().find(|source| !source.is_foreign() && source.value(key).is_some())
+    }
+
+    fn decides(&self, source: &Source, key: &str) -> bool {
+        self.source_of(key).is_some_and(|winner| std::ptr::eq(winner, source))
     }
 }
 
@@ -169,12 +197,17 @@ pub(super) fn judge(situation: &Situation) -> Vec<Finding> {
         findings.push(Finding::ClosedDirectory { is_refused: store.is_none() });
     }
 
-    for source in &situation.sources {
-        findings.extend(judge_password_command(source));
+    if let Some((directory, keys)) = &situation.config_home.former {
+        let is_refused = keys.iter().any(|key| !HARMLESS.contains(key));
+        findings.push(Finding::FormerFile { directory: directory.clone(), is_refused });
+    }
+    findings.extend(judge_config_home(situation));
 
-        let names_store = store.is_some_and(|store| std::ptr::eq(store, source));
-        if names_store && source.kind == Kind::Local {
-            findings.extend(judge_login(&situation.login, &source.path, &source.ownership));
+    for source in &situation.sources {
+        findings.extend(judge_password_command(situation, source));
+
+        if let Some(refusal) = judge_local_store(situation, source) {
+            findings.push(refusal);
         } else if source.is_foreign() {
             findings
                 .extend(source.values.keys().filter_map(|key| judge_foreign_value(situation, source, key)));
@@ -198,15 +231,56 @@ fn judge_empty(name: &'static str, store: Option<Kind>, nesting: Nesting) -> Opt
     (!is_overridden).then_some(Finding::EmptyVariable { name, is_nested: is_withheld || nesting.has_url })
 }
 
-fn judge_password_command(source: &Source) -> Option<Finding> {
+/// A file that is newly read, or newly skipped, must not move the leases in silence.
+fn judge_config_home(situation: &Situation) -> Option<Finding> {
+    let ConfigHome { has_moved, is_closed, .. } = situation.config_home;
+
+    let mut deciding = ["url", "namespace"].into_iter().filter_map(|key| situation.source_of(key));
+    if has_moved && let Some(users) = deciding.find(|source| source.kind == Kind::User) {
+        return Some(Finding::HomeInstead { path: users.path.clone() });
+    }
+
+    let could_name_store = situation.source_of("url").is_none_or(|store| store.kind == Kind::Host);
+    (is_closed && could_name_store).then_some(Finding::ClosedConfigHome)
+}
+
+fn judge_password_command(situation: &Situation, source: &Source) -> Option<Finding> {
     let command = source.values.get("password_command")?;
+    let is_overridden =
+        matches!(situation.source_of("password_command")?.kind, Kind::Flags | Kind::Environment);
     let is_allowed = source.kind != Kind::Local && source.ownership.is_protected();
 
-    (!is_allowed).then(|| Finding::PasswordCommand { origin: command.origin.clone() })
+    (!is_allowed && !is_overridden).then(|| Finding::PasswordCommand { origin: command.origin.clone() })
+}
+
+/// Judges the login, if this is a file in the working directory that names the store.
+fn judge_local_store(situation: &Situation, source: &Source) -> Option<Finding> {
+    if source.kind != Kind::Local || !situation.decides(source, "url") {
+        return None;
+    }
+
+    let is_unwanted = |key: &str| key == "password_command" && situation.login.has_password_of_other_store;
+    let is_needed =
+        |file: &Source| file.values.keys().any(|key| situation.decides(file, key) && !is_unwanted(key));
+    let mut other_files =
+        situation.sources.iter().filter(|other| matches!(other.kind, Kind::User | Kind::Host));
+
+    let trust = if other_files.any(is_needed) {
+        let (key, value) = STORE.iter().find_map(|key| source.values.get_key_value(key))?;
+        Trust::Value { key, text: value.text.clone() }
+    } else {
+        Trust::File(source.path.clone())
+    };
+    judge_login(&situation.login, &source.path, &source.ownership, trust)
 }
 
 /// Judges the URL of a file in the working directory. Each reload of its `url_file` is judged again.
-pub(super) fn judge_login(login: &Login, path: &Path, ownership: &Ownership) -> Option<Finding> {
+pub(super) fn judge_login(
+    login: &Login,
+    path: &Path,
+    ownership: &Ownership,
+    trust: Trust,
+) -> Option<Finding> {
     let why = if login.runs_named_plugin {
         "its kubeconfig would run a credential plugin".to_owned()
     } else if ownership.is_foreign()
@@ -221,31 +295,43 @@ pub(super) fn judge_login(login: &Login, path: &Path, ownership: &Ownership) -> 
         return None;
     };
 
-    Some(Finding::Login { path: path.to_owned(), why })
+    let needs_own_password = login.has_password_of_other_store && matches!(trust, Trust::Value { .. });
+    Some(Finding::Login { path: path.to_owned(), why, trust, needs_own_password })
 }
 
-/// Judges a value of a foreign file, for a store that comes from elsewhere.
+/// Judges a value of a foreign file.
 fn judge_foreign_value(situation: &Situation, source: &Source, key: &'static str) -> Option<Finding> {
-    let is_in_effect = situation.source_of(key).is_some_and(|winner| std::ptr::eq(winner, source));
     // A password command has its own rule.
-    if !is_in_effect || HARMLESS.contains(&key) || key == "password_command" {
+    if !situation.decides(source, key) || HARMLESS.contains(&key) || key == "password_command" {
         return None;
     }
 
     let value = source.values.get(key)?;
-    let mut own_sources = situation.sources.iter().filter(|other| !other.is_foreign());
-    let own = own_sources.find_map(|other| other.values.get(key));
-    if means_the_same(key, &value.text, own.map(|own| own.text.as_str())) {
+    let own = situation.own_source_of(key).and_then(|own| own.value(key));
+    let changes_nothing = if STORE.contains(&key) {
+        situation.repeats_own_store
+    } else {
+        means_the_same(key, &value.text, own.map(|own| own.text.as_str()))
+    };
+    if changes_nothing {
         return None;
     }
 
-    if own.is_none() && TUNING.contains(&key) {
-        return None;
-    }
-
-    let is_store_of_own_file = situation.source_of("url").is_some_and(|store| store.kind.is_only_found());
-    let is_tolerated = own.is_none() && OF_A_PROJECT.contains(&key) && !is_store_of_own_file;
-    Some(Finding::ForeignValue { key, origin: value.origin.clone(), is_refused: !is_tolerated })
+    let is_refused = match situation.source_of("url").map(|store| store.kind) {
+        _ if own.is_some() => true,
+        _ if TUNING.contains(&key) => return None,
+        Some(Kind::Local) if situation.repeats_own_store => false,
+        Some(Kind::Local) => return None,
+        Some(Kind::User | Kind::Host) => true,
+        _ => !OF_A_PROJECT.contains(&key),
+    };
+    Some(Finding::ForeignValue {
+        key,
+        origin: value.origin.clone(),
+        overridden: own.map(|own| own.origin.clone()),
+        trust: Trust::Value { key, text: value.text.clone() },
+        is_refused,
+    })
 }
 
 /// Whether a value has the same effect as another one, or as the default: `1m` is `60s`.

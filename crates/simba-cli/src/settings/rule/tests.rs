@@ -37,6 +37,37 @@ fn verdict(situation: &Situation) -> Verdict {
     }
 }
 
+/// Follows the advice until nothing is refused or warned of.
+fn the_advice_keeps_all_values(meant: &Situation) {
+    let in_effect = |situation: &Situation| -> Vec<Option<String>> {
+        KEYS.iter()
+            .map(|key| Some(situation.source_of(key.name)?.values.get(key.name)?.text.clone()))
+            .collect()
+    };
+    if judge(meant).is_empty() {
+        return;
+    }
+
+    let mut situation = meant.clone();
+    for _ in KEYS {
+        let Some(finding) = judge(&situation).pop() else {
+            return assert_eq!(in_effect(&situation), in_effect(meant), "{meant:#?}");
+        };
+        let (Finding::ForeignValue { trust, .. } | Finding::Login { trust, .. }) = finding else {
+            panic!("{finding}")
+        };
+
+        match trust {
+            Trust::Value { key, text } => set(&mut situation, Kind::Environment, key, &text),
+            Trust::File(_) => {
+                source(&mut situation, Kind::Local).kind = Kind::Named;
+                situation.sources.retain(|source| !source.kind.is_only_found());
+            }
+        }
+    }
+    panic!("the advice does not help: {meant:#?}");
+}
+
 /// All combinations of N facts.
 fn combinations<const N: usize>() -> impl Iterator<Item = [bool; N]> {
     (0..1_u32 << N).map(|bits| std::array::from_fn(|at| bits >> at & 1 == 1))
@@ -60,7 +91,7 @@ fn stores() -> impl Iterator<Item = (Situation, Option<Kind>)> {
                 KINDS.into_iter().zip(names).filter_map(|(kind, is)| is.then_some(kind)).collect();
             let mut situation = nothing_set();
             for kind in &kinds {
-                set(&mut situation, *kind, key, "a store");
+                set(&mut situation, *kind, key, &format!("the store of {kind:?}"));
             }
             (situation, kinds.first().copied())
         })
@@ -88,7 +119,7 @@ fn row_of(key: &str) -> [Verdict; 3] {
 }
 
 #[test]
-fn a_foreign_file_changes_nothing_important_for_a_store_that_it_does_not_name() {
+fn a_foreign_file_changes_nothing_important() {
     let keys =
         KEYS.iter().map(|key| key.name).filter(|key| !key.starts_with("url") && *key != "password_command");
     let stores = [None, Some(Kind::Flags), Some(Kind::Environment), Some(Kind::Inherited)];
@@ -122,8 +153,8 @@ fn a_foreign_file_changes_nothing_important_for_a_store_that_it_does_not_name() 
             let [beside_variable, beside_file, against_file] = row_of(key);
             let if_foreign = match (store, own) {
                 _ if is_in_variable || own == Some(value) => Used,
-                (Some(Kind::Local), _) => Used,
                 (_, Some(_)) => against_file,
+                (Some(Kind::Local), None) => Used,
                 (Some(Kind::User | Kind::Host), None) => beside_file,
                 (_, None) => beside_variable,
             };
@@ -131,6 +162,7 @@ fn a_foreign_file_changes_nothing_important_for_a_store_that_it_does_not_name() 
             for (ownership, is_foreign) in ownerships() {
                 source(&mut situation, Kind::Local).ownership = ownership;
                 assert_eq!(verdict(&situation), if is_foreign { if_foreign } else { Used }, "{situation:#?}");
+                the_advice_keeps_all_values(&situation);
             }
         }
     }
@@ -196,8 +228,20 @@ fn the_store_of_a_local_file_gets_no_more_than_its_author_has() {
 
                 let gets_secret = has_credentials || has_private_password;
                 let is_unsafe = runs_named_plugin || has_password_of_other_store || is_foreign && gets_secret;
-                let expected = if is_unsafe && store == Some(Kind::Local) { Refused } else { Used };
+                let mut has_store = |kind| source(&mut situation, kind).store().is_some();
+                let overrides = is_foreign && (has_store(Kind::User) || has_store(Kind::Host));
+
+                let expected =
+                    if (is_unsafe || overrides) && store == Some(Kind::Local) { Refused } else { Used };
                 assert_eq!(verdict(&situation), expected, "{situation:#?}");
+
+                if expected == Refused {
+                    for kind in [Kind::Local, Kind::User, Kind::Host] {
+                        let mut situation = situation.clone();
+                        set(&mut situation, kind, "namespace", "shop");
+                        the_advice_keeps_all_values(&situation);
+                    }
+                }
             }
         }
     }
