@@ -4,6 +4,8 @@
 //! tables without their triggers. So no single object proves that the schema is whole. The list of objects
 //! comes from the SQL files themselves, so it cannot fall behind them.
 
+pub(crate) mod requirements;
+
 use std::collections::{BTreeMap, BTreeSet};
 
 use simba_backend::{Finding, Level, MissingObjects};

@@ -183,7 +183,7 @@ struct StateJson<'a> {
     state: &'a str,
     found: Option<&'a str>,
     needed: Option<u32>,
-    /// The additions that this user cannot use.
+    /// The additions that this user cannot use, and the flaws of the tables.
     findings: Vec<serde_json::Value>,
     /// The objects that an incomplete schema lacks.
     lacks: &'a [String],
@@ -194,16 +194,23 @@ fn check(settings: &Settings, schema: &Schema, format: Format) -> Result<(), Exi
     let (state, lacks) = survey(settings, Open::Existing)?;
 
     let mut missing = Vec::new();
-    if state == SchemaState::Present {
+    if state == SchemaState::Present || !lacks.is_empty() {
         let store = store::open_unchecked(settings, Open::Existing)?;
         missing = block_on(async { Ok(store.check_additions(settings.connect_timeout).await) })?
             .unwrap_or_else(|failure| {
                 vec![Finding::new(Level::Warn, "cannot check the additions to the schema", failure.message)]
             });
     }
-    // Named leases work without them, so the exit code stays 0.
+
+    // What an incomplete schema says about its additions is only a consequence.
+    let is_unsafe = missing.iter().any(|finding| finding.level == Level::Fail);
+    if !lacks.is_empty() && !is_unsafe {
+        missing.clear();
+    }
+
+    // Named leases work despite a warning, so only the state decides the exit code.
     for Finding { level, text, advice } in &missing {
-        let print = if *level == Level::Warn { log::warn } else { log::info };
+        let print = if *level >= Level::Warn { log::warn } else { log::info };
         print(format!("{text}; {advice}"));
     }
 
@@ -223,7 +230,12 @@ fn check(settings: &Settings, schema: &Schema, format: Format) -> Result<(), Exi
         SchemaState::Present => format!("present, version {needed}, without some additions"),
         SchemaState::NotNeeded => "this store has no tables".to_owned(),
         SchemaState::Missing if !lacks.is_empty() => {
-            let text = format!("the schema lacks {}; repair it with `simba schema apply`", lacks.join(", "));
+            let advice = if is_unsafe {
+                "follow the advice above, then run `simba schema apply`"
+            } else {
+                "repair it with `simba schema apply`"
+            };
+            let text = format!("the schema lacks {}; {advice}", lacks.join(", "));
             return Err(Exit::new(NO, text));
         }
         SchemaState::Missing => {

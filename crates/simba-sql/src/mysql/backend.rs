@@ -28,7 +28,10 @@ use super::{
 use crate::{
     additions::Optional,
     blockers::{self, Searches},
-    inventory::describe,
+    inventory::{
+        describe,
+        requirements::{is_refused, unmet},
+    },
     keyed::KeyedLocks,
     lock_wait::explained,
     names::{READ_BATCH, StoredNames},
@@ -422,13 +425,25 @@ impl Backend for MysqlBackend {
     }
 
     async fn check_additions(&self, limit: Duration) -> Result<simba_backend::MissingAdditions, Failure> {
-        crate::additions::check(&self.0.pool, additions::ALL, Deadline::after(limit)).await
+        let deadline = Deadline::after(limit);
+        let mut findings = repair::check_tables(&self.0.pool, deadline).await?;
+        if is_refused(&findings) {
+            return Ok(findings);
+        }
+
+        findings.extend(crate::additions::check(&self.0.pool, additions::ALL, deadline).await?);
+        Ok(findings)
     }
 
     async fn missing_objects(&self, limit: Duration) -> Result<simba_backend::MissingObjects, Failure> {
         let deadline = Deadline::after(limit);
         let found = repair::inventory(&self.0.pool, deadline).await?;
-        Ok(describe(&repair::missing(&self.0.pool, &found, deadline).await))
+
+        let mut missing = describe(&repair::missing(&self.0.pool, &found, deadline).await);
+        if found.has_part_of(schema::BASE, schema::VERSION) {
+            missing.extend(unmet(&repair::flaws(&self.0.pool, deadline).await?));
+        }
+        Ok(missing)
     }
 
     async fn apply_schema(&self, limit: Duration) -> Result<(), Failure> {

@@ -15,7 +15,7 @@ use super::{
 };
 use crate::{
     additions, blockers,
-    inventory::{describe, incomplete},
+    inventory::{describe, incomplete, requirements::is_refused},
     server::{Facts, examine_schema, examine_unborn, reachable, unread_settings},
 };
 
@@ -26,10 +26,17 @@ pub(crate) async fn examine(pool: &ConnectionPool, limit: Duration) -> Examinati
         Err(failure) => return Examination::failed(failure.message, ""),
     };
 
+    let flaws = match repair::check_tables(pool, deadline).await {
+        Ok(findings) if is_refused(&findings) => return Examination { findings, tokens: None },
+        Ok(findings) => findings,
+        Err(failure) => return Examination::failed(failure.message, ""),
+    };
+
     let mut examination = match incomplete(&describe(&repair::missing(pool, &inventory, deadline).await)) {
         Some(finding) => Examination { findings: vec![finding], tokens: None },
         None => examine_server(pool, deadline).await,
     };
+    examination.findings.extend(flaws);
     examination.findings.extend(inventory.migration_tools(MOVE_AWAY));
     examination
 }

@@ -41,6 +41,7 @@
 mod additions;
 mod admin;
 mod backend;
+mod catalog;
 mod config;
 mod connection;
 mod doctor;

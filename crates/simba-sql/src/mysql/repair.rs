@@ -1,15 +1,16 @@
 //! `simba schema check` and `apply`: compares each object of the schema, which a node's login does not.
 
-use simba_backend::Failure;
+use simba_backend::{Failure, Finding};
 use simba_store::Deadline;
 
 use super::{
     additions::{self, lock_schema, may_create},
+    catalog,
     connection::{Access, ConnectionPool, run},
     tables::{self, LIST_META, MOVE_AWAY, list_objects},
 };
 use crate::{
-    inventory::{Inventory, Object},
+    inventory::{Inventory, Object, requirements::Flaw},
     server::needs_owner,
 };
 
@@ -34,6 +35,28 @@ pub(crate) async fn missing(pool: &ConnectionPool, found: &Inventory, deadline: 
         missing.extend(lost);
     }
     missing
+}
+
+pub(crate) async fn flaws(pool: &ConnectionPool, deadline: Deadline) -> Result<Vec<Flaw>, Failure> {
+    let sql = format!("{}; {}", catalog::keys_and_engines(), catalog::collations());
+    Ok(catalog::flaws(&run(pool, sql, Access::Server, deadline.left()).await?))
+}
+
+/// A finding for each requirement that a table does not meet.
+pub(crate) async fn check_tables(pool: &ConnectionPool, deadline: Deadline) -> Result<Vec<Finding>, Failure> {
+    let as_text = |column: &str| if column == "id" { "hex(id)" } else { column }.to_owned();
+
+    let mut findings = Vec::new();
+    for flaw in flaws(pool, deadline).await? {
+        let results = match flaw.select_duplicates(as_text) {
+            // The finding also stands for a user who may not read the table.
+            Some(sql) => run(pool, sql, Access::Server, deadline.left()).await.unwrap_or_default(),
+            None => Vec::new(),
+        };
+        let duplicates: Vec<String> = results.iter().flatten().map(|row| catalog::text(row, 0)).collect();
+        findings.push(flaw.finding(&duplicates));
+    }
+    Ok(findings)
 }
 
 pub(crate) async fn repair(pool: &ConnectionPool, deadline: Deadline) -> Result<(), Failure> {

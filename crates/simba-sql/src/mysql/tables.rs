@@ -7,13 +7,14 @@ use simba_backend::Failure;
 use simba_store::{Counted, Deadline, Demand, Link, Purpose};
 
 use super::{
+    catalog,
     config::MysqlConfig,
     failure::before,
     login::{log_in, run, unsuitable},
     schema,
 };
 use crate::{
-    inventory::{Inventory, Object, is_relevant},
+    inventory::{Inventory, Object, is_relevant, requirements::require},
     server::not_made,
 };
 
@@ -63,7 +64,7 @@ pub(crate) fn repair(found: &Inventory, missing: &[Object]) -> Vec<String> {
     statements
 }
 
-/// Checks that the tables on one host are those of this version.
+/// Checks that the tables on one host are those of this version, and safe.
 pub(crate) async fn find(
     link: &Link,
     host: &Arc<MysqlConfig>,
@@ -73,6 +74,11 @@ pub(crate) async fn find(
 ) -> Result<(), Failure> {
     let failed = |error: Error| before(host, &error);
     let mut found = version(conn).await.map_err(failed)?;
+    if found.as_ref().is_none_or(|found| *found == schema::VERSION.to_string()) {
+        let facts = run(conn, catalog::keys_and_engines()).await.map_err(failed)?;
+        require(&catalog::flaws(&facts), &host.shown())?;
+    }
+
     if found.is_none() && create {
         let own = log_in(link, host, true, Demand::new(Purpose::Call, deadline.left())).await?;
         create_tables(own.map(|(conn, _)| conn), deadline).await.map_err(|error| not_made(failed(error)))?;

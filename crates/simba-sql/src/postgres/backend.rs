@@ -36,6 +36,7 @@ use super::{
 use crate::{
     additions::Optional,
     blockers::{self, Searches},
+    inventory::requirements::is_refused,
     keyed::KeyedLocks,
     lock_wait::explained,
     names::{READ_BATCH, StoredNames},
@@ -625,7 +626,12 @@ impl Backend for PostgresBackend {
 
     async fn check_additions(&self, limit: Duration) -> Result<simba_backend::MissingAdditions, Failure> {
         let deadline = Deadline::after(limit);
-        let mut findings = crate::additions::check(&self.0.pool, additions::ALL, deadline).await?;
+        let mut findings = repair::check_tables(&self.0.pool, deadline).await?;
+        if is_refused(&findings) {
+            return Ok(findings);
+        }
+
+        findings.extend(crate::additions::check(&self.0.pool, additions::ALL, deadline).await?);
         findings.extend(sequence::went_back(&self.0.pool, deadline).await);
         findings.extend(definers::examine(&self.0.pool, deadline).await);
         Ok(findings)

@@ -15,13 +15,13 @@ use super::{
     login::Listening,
     neighbours,
     pooler::try_listen,
-    repair::Survey,
+    repair::{Survey, check_tables},
     schema, sequence,
     tables::{MOVE_AWAY, why_missing},
 };
 use crate::{
     additions, blockers,
-    inventory::incomplete,
+    inventory::{incomplete, requirements::is_refused},
     server::{Facts, examine_schema, examine_unborn, reachable, unread_settings},
 };
 
@@ -36,10 +36,17 @@ pub(crate) async fn examine(pool: &ConnectionPool, limit: Duration) -> Examinati
         Err(failure) => return Examination::failed(failure.message, ""),
     };
 
+    let flaws = match check_tables(pool, deadline).await {
+        Ok(findings) if is_refused(&findings) => return Examination { findings, tokens: None },
+        Ok(findings) => findings,
+        Err(failure) => return Examination::failed(failure.message, ""),
+    };
+
     let mut examination = match incomplete(&survey.missing()) {
         Some(finding) => Examination { findings: vec![finding], tokens: None },
         None => examine_server(pool, survey.state(), deadline).await,
     };
+    examination.findings.extend(flaws);
     examination.findings.extend(survey.found.migration_tools(MOVE_AWAY));
     examination
 }

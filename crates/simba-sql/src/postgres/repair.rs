@@ -1,12 +1,12 @@
 //! `simba schema check` and `apply`: compares each object of the schema, which a node's login does not.
 
-use simba_backend::{Failure, Finding, MissingObjects, SchemaState};
+use simba_backend::{Failure, Finding, Level, MissingObjects, SchemaState};
 use simba_store::Deadline;
 
 use super::{
     additions,
     calls::MarkedClient,
-    catalog::inventory,
+    catalog::{KEYS, WEAKNESSES, facts, first_column, inventory},
     connection::{ConnectionPool, call, call_server},
     definers,
     error::Error,
@@ -16,7 +16,10 @@ use super::{
     tables::{MOVE_AWAY, is_bound, version},
 };
 use crate::{
-    inventory::{Inventory, Object, describe},
+    inventory::{
+        Inventory, Object, describe,
+        requirements::{Flaw, flaws, require, unmet},
+    },
     server::{needs_owner, not_made},
 };
 
@@ -24,6 +27,7 @@ use crate::{
 pub(crate) struct Survey {
     pub(crate) found: Inventory,
     lost: Vec<Object>,
+    flaws: Vec<Flaw>,
     version: Option<u32>,
     is_bound: bool,
 }
@@ -38,12 +42,14 @@ impl Survey {
         let found = inventory(client).await?;
         let has_part = found.has_part_of(schema::BASE, schema::VERSION);
         if !has_part || version.is_some_and(|version| version != schema::VERSION) {
-            return Ok(Self { found, lost: Vec::new(), version, is_bound: true });
+            return Ok(Self { found, lost: Vec::new(), flaws: Vec::new(), version, is_bound: true });
         }
 
         let mut lost = found.lacks(schema::BASE);
         lost.extend(additions::ALL.iter().flat_map(|addition| addition.lost(&found)));
-        Ok(Self { found, lost, version, is_bound: is_bound(client).await? })
+
+        let flaws = flaws(&facts(client, KEYS).await?.unwrap_or_default(), "key");
+        Ok(Self { found, lost, flaws, version, is_bound: is_bound(client).await? })
     }
 
     pub(crate) fn state(&self) -> SchemaState {
@@ -56,6 +62,7 @@ impl Survey {
 
     pub(crate) fn missing(&self) -> MissingObjects {
         let mut missing = describe(&self.lost);
+        missing.extend(unmet(&self.flaws));
         if !self.is_bound {
             missing.push("the search_path of its functions".to_owned());
         }
@@ -84,6 +91,28 @@ impl Survey {
     }
 }
 
+/// A finding for each requirement that a table does not meet.
+pub(crate) async fn check_tables(pool: &ConnectionPool, deadline: Deadline) -> Result<Vec<Finding>, Failure> {
+    let check = |client| async move {
+        let Some(facts) = facts(&client, &format!("{KEYS} union all {WEAKNESSES}")).await? else {
+            let text = "this user cannot check the keys of Simba's tables, and would not notice an unfinished restore";
+            return Ok(vec![Finding::new(Level::Note, text, "let it read pg_index and pg_attribute")]);
+        };
+
+        let mut findings = Vec::new();
+        for flaw in flaws(&facts, "key") {
+            let duplicates = match flaw.select_duplicates(|column| format!("{column}::text")) {
+                // The finding also stands for a user who may not read the table.
+                Some(sql) => first_column(&client, &sql).await.unwrap_or_default(),
+                None => Vec::new(),
+            };
+            findings.push(flaw.finding(&duplicates));
+        }
+        Ok(findings)
+    };
+    call_server(pool, deadline.left(), check).await
+}
+
 /// Creates the schema, even beside another store, or whatever it lacks.
 pub(crate) async fn apply(pool: &ConnectionPool, deadline: Deadline) -> Result<(), Failure> {
     let change = |condition: &str, statements: &str| {
@@ -91,7 +120,10 @@ pub(crate) async fn apply(pool: &ConnectionPool, deadline: Deadline) -> Result<(
         call_server(pool, deadline.left(), |client| async move { change_and_warn(&client, &sql).await })
     };
 
+    // A restore in progress would fail at each row and object that a repair has added.
     let survey = Survey::of(pool, deadline).await?;
+    require(&survey.flaws, &pool.connector().config().shown())?;
+
     if survey.version.is_none() && survey.lost.is_empty() {
         change(&schema::lacks_table("simba_meta"), schema::BASE).await.map_err(not_made)?;
         survey.found.warn_after_creating(&[], MOVE_AWAY);

@@ -5,7 +5,7 @@ use tokio_postgres::error::SqlState;
 
 use super::{
     calls::MarkedClient,
-    catalog::{first_column, inventory},
+    catalog::{KEYS, facts, first_column, inventory},
     config::PostgresConfig,
     error::Error,
     failure::before,
@@ -13,24 +13,36 @@ use super::{
     publications::change_and_warn,
     schema,
 };
-use crate::{inventory::describe, server::not_made};
+use crate::{
+    inventory::{
+        describe,
+        requirements::{flaws, require},
+    },
+    server::not_made,
+};
 
 pub(crate) const MOVE_AWAY: &str = "give Simba a schema of its own (schema=simba in the URL; the manual's page on PostgreSQL explains the move)";
 
-/// Checks that the functions are those of this version. Returns whether there are queues that the user may
-/// use.
+/// Checks that the functions are those of this version, and that the tables have their keys. Returns whether
+/// there are queues that the user may use.
 pub(crate) async fn find(logins: &Logins, client: &MarkedClient, create: bool) -> Result<bool, Failure> {
     let config = &logins.config;
     let failed = |error: Error| before(config, &error);
 
     // On a direct connection the server gets all of these at once.
-    let (found, is_bound, mut queues, ()) =
-        tokio::join!(version(client), is_bound(client), find_queues(client), logins.cancel_overdue(client));
+    let (found, mut keys, is_bound, mut queues, ()) = tokio::join!(
+        version(client),
+        facts(client, KEYS),
+        is_bound(client),
+        find_queues(client),
+        logins.cancel_overdue(client)
+    );
     let mut found = found.map_err(failed)?;
 
     if found.is_none() && create {
         create_first_store(client).await.map_err(|error| not_made(failed(error)))?;
         found = version(client).await.map_err(failed)?;
+        keys = facts(client, KEYS).await;
     }
 
     let Some(found) = found else {
@@ -43,6 +55,15 @@ pub(crate) async fn find(logins: &Logins, client: &MarkedClient, create: bool) -
             schema::VERSION
         );
         return Err(unsuitable(config, &text));
+    }
+
+    if let Some(keys) = keys.map_err(failed)? {
+        require(&flaws(&keys, "key"), &config.shown())?;
+
+        // A restore may be about to create this table, without its key.
+        if !keys.iter().any(|[table, ..]| table == "simba_lease") {
+            return Err(unsuitable(config, &why_missing(client).await.map_err(failed)?));
+        }
     }
     if !is_bound.map_err(failed)? {
         let text = "Simba's functions were not set up for the parameter `schema`, and could use other tables; run \

@@ -385,6 +385,11 @@ impl Backend for SqliteBackend {
         self.0.leases.call(limit, move |_, limit| doctor::find_schema(&config.followed(), limit)).await
     }
 
+    async fn check_additions(&self, limit: Duration) -> Result<simba_backend::MissingAdditions, Failure> {
+        let config = Arc::clone(&self.0.config);
+        self.0.leases.call(limit, move |_, limit| doctor::check_tables(&config.followed(), limit)).await
+    }
+
     async fn missing_objects(&self, limit: Duration) -> Result<simba_backend::MissingObjects, Failure> {
         let config = Arc::clone(&self.0.config);
         self.0.leases.call(limit, move |_, limit| doctor::missing_objects(&config.followed(), limit)).await

@@ -13,6 +13,7 @@ use rusqlite::{Connection, ErrorCode, OpenFlags, Transaction, TransactionBehavio
 use simba_backend::{Failure, SchemaState};
 
 use super::{
+    catalog,
     clock::{Limit, wait_clock},
     config::SqliteConfig,
     failure::{at_commit, before, denied, timed_out, unsuitable},
@@ -23,6 +24,7 @@ use super::{
     schema,
     sharing::{holds_table, other_table},
 };
+use crate::inventory::requirements::require;
 
 /// Whether a commit is synced to the disk before the store answers.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -273,6 +275,8 @@ fn ensure_schema(
 ) -> Result<(), Failure> {
     let path = config.path();
     let fail = |e: rusqlite::Error| before(path, &e);
+
+    require(&retry_busy(path, limit, || catalog::flaws(conn))?, &path.to_string_lossy())?;
 
     let mut found = retry_busy(path, limit, || schema::find(conn))?;
     if found == SchemaState::Missing && create {

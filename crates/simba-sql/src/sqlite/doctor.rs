@@ -8,6 +8,7 @@ use simba_backend::{
 };
 
 use super::{
+    catalog,
     clock::{Limit, StoreClock, wait_clock},
     config::SqliteConfig,
     connection::{Create, Durability, LazyConnection},
@@ -18,7 +19,10 @@ use super::{
     schema,
     statements::Statements,
 };
-use crate::inventory::{describe, incomplete};
+use crate::inventory::{
+    describe, incomplete,
+    requirements::{is_refused, unmet},
+};
 
 pub(crate) fn find_schema(config: &SqliteConfig, limit: Limit) -> Result<SchemaState, Failure> {
     Ok(read_file(config, limit, schema::find)?.unwrap_or(SchemaState::Missing))
@@ -26,7 +30,12 @@ pub(crate) fn find_schema(config: &SqliteConfig, limit: Limit) -> Result<SchemaS
 
 pub(crate) fn missing_objects(config: &SqliteConfig, limit: Limit) -> Result<MissingObjects, Failure> {
     let found = read_file(config, limit, schema::inventory)?.unwrap_or_default();
-    Ok(describe(&schema::missing(&found)))
+    let flaws = read_file(config, limit, catalog::flaws)?.unwrap_or_default();
+    Ok(describe(&schema::missing(&found)).into_iter().chain(unmet(&flaws)).collect())
+}
+
+pub(crate) fn check_tables(config: &SqliteConfig, limit: Limit) -> Result<Vec<Finding>, Failure> {
+    Ok(read_file(config, limit, catalog::check_tables)?.unwrap_or_default())
 }
 
 /// Reads a file that need not have the tables; `None` if there is no file.
@@ -50,6 +59,12 @@ pub(crate) fn examine(
     connection: &mut LazyConnection,
     limit: Limit,
 ) -> Examination {
+    // The next step explains a file that cannot be read.
+    let flaws = check_tables(config, limit).unwrap_or_default();
+    if is_refused(&flaws) {
+        return Examination { findings: flaws, tokens: None };
+    }
+
     let median = match round_trip(connection, limit) {
         Ok(median) => median.as_secs_f64() * 1e3,
         Err(failure) => return Examination::failed(failure.message, ""),
@@ -73,6 +88,7 @@ pub(crate) fn examine(
         findings.extend(found.migration_tools(schema::MOVE_AWAY));
     }
 
+    findings.extend(flaws);
     findings.extend(counts(statements, connection, limit));
     findings.push(wake_finding(config));
     findings.push(space(config));

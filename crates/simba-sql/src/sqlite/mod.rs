@@ -43,6 +43,7 @@
 
 mod admin;
 mod backend;
+mod catalog;
 mod clock;
 mod config;
 mod connection;
