@@ -27,7 +27,9 @@ use crate::{
     cluster::KnownNodes,
     config::{RedisConfig, Tokens, Topology},
     connection::{self, ConnectionPool, RedisConnector},
-    doctor, forget, identity,
+    doctor,
+    failure::is_redirection,
+    forget, identity,
     replies::{self, Parsed},
     script::{Script, Scripts},
     watch::{self, NotifyChannel},
@@ -232,7 +234,13 @@ impl Backend for RedisBackend {
         let call = &call;
         let renew =
             |pool, limit| async move { connection::call(&pool, limit, |open| script.run(open, call)).await };
-        let answer = self.0.pool.hedged(limit, renew).await?;
+
+        let deadline = Deadline::after(limit);
+        let answer = match self.0.pool.hedged(limit, renew).await {
+            // The old master can name the new one now, and may be retired before the next renewal.
+            Err(failure) if is_redirection(&failure) => self.0.pool.hedged(deadline.left(), renew).await?,
+            answer => answer?,
+        };
         let answer = self.parsed(replies::keep_alive(answer))?;
         Ok(self.doubts_master_if(answer == KeepAlive::Expired, answer))
     }

@@ -74,6 +74,12 @@ pub(crate) fn during(config: &RedisConfig, error: &RedisError) -> Failure {
     Failure::new(kind, effect, format!("{at}: {error}; {advice}"))
 }
 
+const SLOT_HAS_MOVED: &str = "the hash slot has moved; the next call looks for its master";
+
+pub(crate) fn is_redirection(failure: &Failure) -> bool {
+    failure.message.ends_with(SLOT_HAS_MOVED)
+}
+
 /// Whether only a node of a Cluster gives this error.
 fn is_of_a_cluster(error: &RedisError) -> bool {
     let words = ["non local key", "same slot", "in cluster mode"];
@@ -167,7 +173,7 @@ const fn of_server(kind: ServerErrorKind, code: Option<&str>) -> (FailureKind, &
             (FailureKind::Busy, "retrying")
         }
         ServerErrorKind::Moved | ServerErrorKind::Ask | ServerErrorKind::TryAgain => {
-            (FailureKind::Busy, "the hash slot has moved; the next call looks for its master")
+            (FailureKind::Busy, SLOT_HAS_MOVED)
         }
         ServerErrorKind::CrossSlot => {
             (FailureKind::Unsuitable, "use redis+cluster: with a prefix that has one {tag}")

@@ -151,6 +151,7 @@ fn a_cluster_that_fails_over_is_followed() {
             server.cli(&["cluster", "nodes"]).lines().find(is_new).is_some_and(|line| line.contains("master"))
         })
     });
+    node.keep_alive(PLENTY).expect("the first renewal follows the redirection");
     let token = goes_on("after an ordered failover", &node, token);
 
     // A loss of power: the old one takes over.
