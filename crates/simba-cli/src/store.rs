@@ -9,7 +9,9 @@ use std::{
 };
 
 use simba::{
-    Builder, Identity, IdentityState, Inspector, Simba, StoreOptions, backend::DynBackend, control::location,
+    Builder, Identity, IdentityState, Inspector, Simba, StoreOptions,
+    backend::{DynBackend, Owner},
+    control::location,
 };
 use tokio::sync::oneshot;
 
@@ -46,6 +48,12 @@ pub(crate) fn check_id(settings: &Settings, must_answer: bool) -> Result<(), Exi
 pub(crate) fn open_unchecked(settings: &Settings, how: Open) -> Result<Arc<dyn DynBackend>, Exit> {
     let options = options(settings, how)?;
     simba::open_store(&settings.url, &options).map_err(Exit::from)
+}
+
+/// This process, as the owner of a session that it opens without a client.
+pub(crate) fn owner(settings: &Settings) -> Owner {
+    let node = settings.node.clone();
+    Owner { host: node.clone(), node, pid: std::process::id(), version: env!("CARGO_PKG_VERSION").into() }
 }
 
 /// A client on the store that the settings name.

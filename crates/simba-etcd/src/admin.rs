@@ -120,6 +120,9 @@ pub(crate) async fn force_release(
 /// transactions: the first one deletes `h/NAME`, which alone has the old token. In between nobody else can
 /// take the name, as after an operator has deleted the key. If this process ends there, the owner's renewal
 /// puts the key back.
+///
+/// The next token comes from a revision of this cluster. A record that was copied from another one can be far
+/// ahead of that, so its value alone proves nothing.
 pub(crate) async fn raise_token(
     context: &Context,
     mut client: Client,
@@ -133,13 +136,24 @@ pub(crate) async fn raise_token(
 
     loop {
         let last = client.get(&record).await?.as_ref().map(LastTerm::read).transpose()?;
-        if let Some(last) = last.filter(|last| last.token >= above) {
+        if let Some(last) = last
+            && last.token >= above
+            && token(Era::of(last.token), last.written)? >= above
+        {
             return Ok(last.token);
         }
 
         let written = written_at(&record, last.map_or(0, |last| last.written));
         let Some((term, owner)) = present(context, &mut client, name).await? else {
-            let free = era.token(1).ok_or("an era has no token")?;
+            // Joining the era of `above` may be enough. Otherwise each resize of a group would use up one.
+            let free = match last {
+                Some(last)
+                    if Era::of(last.token) < Era::of(above) && last.written > Era::transaction(above) =>
+                {
+                    token(Era::of(above), last.written)?
+                }
+                _ => token(era, 1)?,
+            };
             let success = vec![put(&record, LastTerm::released(free), 0)];
             let request = when(vec![written], success);
             if client.call(request).await?.succeeded {

@@ -224,6 +224,10 @@ pub(crate) async fn raise_token(
             return Ok(present);
         }
 
+        // Joining the era of `above` may be enough. Otherwise each resize of a group would use up one.
+        let may_join = held.is_none() && present.is_some_and(|present| Era::of(present) < Era::of(above));
+        let era = if may_join { Era::of(above) } else { era };
+
         let mut ops = vec![match &lease {
             Some(lease) => Op::Set(layout.lease(name), write_era(era), lease.version),
             None => Op::Create(layout.lease(name), write_era(era)),
@@ -243,7 +247,10 @@ pub(crate) async fn raise_token(
                     Some(held) => era.token(held.czxid),
                     None => set.first().map_or(era.token(1), token_of_lease),
                 };
-                return raised.ok_or(Fault::Unreadable("a transaction has no zxid"));
+                let raised = raised.ok_or(Fault::Unreadable("a transaction has no zxid"))?;
+                if raised > above {
+                    return Ok(raised);
+                }
             }
             // The lease has another owner by now, or its session is over.
             Err(Fault::Node { .. }) => {}

@@ -214,6 +214,8 @@ mod register;
 
 mod count;
 
+mod parts;
+
 pub mod group;
 pub mod keyed;
 pub mod placement;

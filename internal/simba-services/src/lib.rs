@@ -42,7 +42,7 @@ pub use mysqld::{Brand, MariaDb, MySql, Mysqld, brand};
 pub use ports::free_port;
 pub use postgres::{PgBouncer, Postgres, Standby};
 pub use process::{Directory, Process, wait_until};
-pub use programs::{install, missing, packages};
+pub use programs::{install, missing, packages, program};
 pub use redis::{Cluster, Redis, Sentinels};
 pub use server::Server;
 pub use tls::{CertificateKind, Certificates};

@@ -45,7 +45,8 @@ pub(crate) fn find(name: &str) -> Option<PathBuf> {
 ///
 /// # Panics
 /// If it is not installed.
-pub(crate) fn program(name: &str) -> String {
+#[must_use]
+pub fn program(name: &str) -> String {
     let Some(path) = find(name) else {
         panic!("{name} is not installed; run `cargo xtask services install`, or install {}", package(name))
     };

@@ -125,6 +125,9 @@ pub(crate) enum TokensCommand {
     ///
     /// The current owner steps down at its next renewal and reacquires the lease with the new token. A
     /// `simba run` instead terminates its command and exits with 79, so let it finish first.
+    ///
+    /// For a group or a semaphore, this also raises each partition or slot that is free. It names those that
+    /// are held, and leaves them alone.
     Raise(RaiseArgs),
     /// Delete the stored tokens of single-use lease names, such as order.4711.
     ///
@@ -136,7 +139,7 @@ pub(crate) enum TokensCommand {
 
 #[derive(Debug, Args)]
 pub(crate) struct RaiseArgs {
-    /// Name of the lease.
+    /// Name of the lease, group or semaphore.
     pub(crate) name: LeaseName,
     /// Treat NAME as a family of keyed locks, and raise the tokens of all its keys.
     #[arg(long)]

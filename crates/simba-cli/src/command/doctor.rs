@@ -5,9 +5,7 @@ use std::{io::ErrorKind, path::Path, process::ExitCode};
 use rustix::fs::{Access, access};
 use simba::{
     StoreOptions,
-    backend::{
-        DynBackend, Examination, FailureKind, Finding, Level, Owner, SchemaState, Survives, TokenPromise,
-    },
+    backend::{DynBackend, Examination, FailureKind, Finding, Level, SchemaState, Survives, TokenPromise},
     sqlite::SqliteConfig,
 };
 
@@ -137,15 +135,7 @@ async fn rehearse(file: &Path, settings: &Settings) -> Examination {
 /// lost its replicas.
 async fn trial(store: &dyn DynBackend, settings: &Settings, is_absent: bool) -> Finding {
     let limit = settings.connect_timeout;
-    let node = settings.node.clone();
-    let owner = Owner {
-        host: node.clone(),
-        node,
-        pid: std::process::id(),
-        version: env!("CARGO_PKG_VERSION").into(),
-    };
-
-    let tried = match store.open(settings.timing.lease(), &owner, limit).await {
+    let tried = match store.open(settings.timing.lease(), &store::owner(settings), limit).await {
         Ok(opened) => store.close(opened.session, limit).await,
         Err(failure) => Err(failure),
     };

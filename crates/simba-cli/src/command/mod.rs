@@ -10,7 +10,7 @@
 //! | `status`, `who`, `wait`, `watch`, `nodes` | a file each, and `leases.rs` for what they share |
 //! | `groups`, `resize` | `groups.rs`, and `slots.rs` for semaphores |
 //! | `force-release`, `evict`, `schema` | a file each, and `confirm.rs` for their question |
-//! | `tokens` | `tokens.rs` |
+//! | `tokens` | `tokens.rs`, and `raise_parts.rs` for groups and semaphores |
 //! | `doctor`, `config`, `fence-test` | a file each |
 //! | `top` | `top.rs`, and `screen` for its lines |
 //! | `serve` | `serve.rs`, and `http` for the server |
@@ -39,6 +39,7 @@ mod leases;
 pub(crate) mod manage;
 pub(crate) mod manual;
 pub(crate) mod nodes;
+mod raise_parts;
 pub(crate) mod resize;
 pub(crate) mod result_file;
 pub(crate) mod run;

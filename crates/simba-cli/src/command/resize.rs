@@ -38,7 +38,9 @@ pub(crate) fn resize(settings: &Settings, args: &ResizeArgs, format: Format) -> 
 
     let size = if !is_group && count == 1 { "1 slot".to_owned() } else { format!("{count} {field}") };
     log::info(match had {
-        None => format!("created {name} with {size}"),
+        None => format!(
+            "created {name} with {size}, because the store did not know that name; if it should have, check the spelling"
+        ),
         Some(had) if had == count => format!("{name} already has {size}"),
         Some(had) if is_group => format!(
             "{name} now has {size} instead of {had}; restart the members with --partitions {count}, because members with {had} leave the group"

@@ -3,9 +3,12 @@
 
 use std::process::ExitCode;
 
-use simba::{Inspector, LeaseName, backend::FailureKind};
+use simba::{FencingToken, LeaseName, backend::FailureKind};
 
-use super::confirm::Confirm;
+use super::{
+    confirm::Confirm,
+    raise_parts::{self, Parts},
+};
 use crate::{
     args::{ForgetArgs, RaiseArgs, TokensCommand},
     duration::show,
@@ -38,34 +41,57 @@ fn raise(
     let counter =
         if *family { LeaseName::of_family(name.as_str()).map_err(simba::Error::from)? } else { name.clone() };
 
-    let token = block_on(async {
+    let (token, parts, is_known) = block_on(async {
+        let has_keys =
+            inspector.families().await.is_ok_and(|all| all.iter().any(|found| found.name == name.as_str()));
+        // This only decides a warning, so its failure does not prevent the raise.
+        let exists = !matches!(inspector.who(counter.as_str()).await, Ok(None));
+
         let token = inspector.raise_token(counter.as_str(), *above).await?;
-        if !*family {
-            warn_of_namesakes(&inspector, name.as_str()).await;
+        if *family {
+            return Ok((token, Parts::default(), exists || has_keys));
         }
-        Ok(token)
+
+        if has_keys {
+            log::warn(format!("the keyed locks of {name} keep their tokens; add --family to raise them"));
+        }
+        let parts = raise_parts::raise(settings, &inspector, name.as_str(), *above).await?;
+        let is_known = exists || has_keys || !parts.raised.is_empty() || !parts.held.is_empty();
+        Ok((token, parts, is_known))
     })?;
 
     if format == Format::Json {
-        output::json(&serde_json::json!({ "v": 1, "name": name.as_str(), "token": token.to_string() }));
+        output::json(&serde_json::json!({
+            "v": 1, "name": name.as_str(), "token": token.to_string(),
+            "known": is_known, "raised": parts.raised, "held": parts.held,
+        }));
     }
-    log::info(if *family {
-        format!("every future owner of a key in {name} gets a token above {above}")
-    } else {
-        format!("{name} now has token {token}; every future owner gets a token above {above}")
-    });
+    if !is_known {
+        log::warn(format!(
+            "the store did not know {name}; check the spelling. A group or a semaphore first needs `simba resize` with its \
+             size, and keyed locks need --family"
+        ));
+    }
+
+    if *family {
+        log::info(format!("every future owner of a key in {name} gets a token above {above}"));
+    } else if parts.held.is_empty() {
+        log::info(format!("{name} now has token {token}; every future owner gets a token above {above}"));
+    }
+    report_parts(&parts, *above);
     Ok(ExitCode::SUCCESS)
 }
 
-/// The raise stands if this fails.
-async fn warn_of_namesakes(inspector: &Inspector, name: &str) {
-    if matches!(inspector.semaphore(name).await, Ok(Some(_))) {
-        log::warn(format!(
-            "the semaphore {name} keeps its tokens; raise those of each slot, such as {name}.s:0"
-        ));
+fn report_parts(Parts { raised, held }: &Parts, above: FencingToken) {
+    if !raised.is_empty() {
+        log::info(format!("raised above {above}: {}", raised.join(", ")));
     }
-    if inspector.families().await.is_ok_and(|all| all.iter().any(|family| family.name == name)) {
-        log::warn(format!("the keyed locks of {name} keep their tokens; add --family to raise them"));
+    if let Some(first) = held.first() {
+        log::warn(format!(
+            "held, and so not raised: {}; stop their owners or let them finish, and repeat this command. To end their terms \
+             instead, raise each slot or partition by its name: simba tokens raise {first} --above {above}",
+            held.join(", ")
+        ));
     }
 }
 

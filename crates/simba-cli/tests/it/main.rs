@@ -51,6 +51,7 @@ mod page;
 mod password_command;
 mod placement;
 mod progress;
+mod raise;
 #[cfg(feature = "server-tests")]
 mod random_operations;
 mod remedies;

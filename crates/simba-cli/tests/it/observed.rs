@@ -22,6 +22,7 @@ fn single_tries_are_refused_by_a_live_owner_and_take_over_from_a_crashed_one(url
     };
     assert_eq!(run(&["doctor"]).code, Some(0));
     crate::store_id::a_copy_gets_an_id_of_its_own(run);
+    crate::raise::it_reaches_the_free_parts_and_names_the_others(&stage, spawn);
 
     let _live: Running = hold("live", LONG_LEASE);
     let busy: Ran = run(&["run", "live", "--", "true"]);
@@ -39,6 +40,9 @@ fn single_tries_are_refused_by_a_live_owner_and_take_over_from_a_crashed_one(url
             until("the owner looks dead", || Some(run(&["who", name])).filter(|who| who.code == Some(1)));
         assert!(who.out.contains("unconfirmed"), "{who:?}");
     }
+    let raised: Ran = run(&["tokens", "raise", "api", "--above=7000000000000", "--json"]);
+    assert_eq!(raised.json()["raised"][0], "api.s:0", "its owner is dead: {raised:?}");
+
     let slot: Running = spawn(&["run", "api", "--slots=1", "--", "true"]);
     let next = tries.map(|(name, wait)| (name, spawn(&["run", name, wait, "-c", "echo $SIMBA_TOKEN"])));
     for (name, running) in next {

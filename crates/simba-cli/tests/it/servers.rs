@@ -2,7 +2,9 @@
 
 mod blocked;
 mod five_views;
+mod raises;
 mod redis_silence;
+mod restores;
 mod tools;
 mod upgrades;
 mod waiters;

@@ -212,7 +212,7 @@ events! {
 
     TokenRegressed = "token_regressed" {
         { name, seen, given } => ERROR(lease = %name, %seen, %given), Error.says(format!(
-            "the store has lost data, or a token was raised manually: it issued token {given} after {seen}; \
+            "the store has lost data, or a token was raised manually or by a resize: it issued token {given} after {seen}; \
              the next owner gets a higher one"
         )).term(name, given);
     }

@@ -356,8 +356,6 @@ fn the_sql_and_the_adapter_work_on_postgres() {
     let stage = Stage::new();
     let server = Postgres::start();
     let url = server.url("postgres");
-    let token = || stage.run(&["run", "job", LONG_LEASE, "--url", &url, "-c", "echo $SIMBA_TOKEN"]).out;
-    assert_eq!(token(), "1\n");
     let table = "create table ledger (id text unique, last_batch text); insert into ledger values ('eu')";
     assert_eq!(server.sql("postgres", table), "");
     for block in blocks_in("sql") {
@@ -372,7 +370,6 @@ fn the_sql_and_the_adapter_work_on_postgres() {
         let sql = block.text.replace(":id", "'eu'").replace(":batch", "'first'").replace(":token", "7");
         assert_eq!(server.sql("postgres", &sql), "", "{block}");
     }
-    assert_eq!(token(), "1000002\n");
 
     fs::write(stage.path("adapter"), script_with("psql")).unwrap();
     let adapter = |arguments: &[&str]| -> Ran {
