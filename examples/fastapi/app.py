@@ -15,7 +15,7 @@ import simba_lease as simba
 
 # The leases are in the application's database. SQLite needs a separate file for them.
 store = f"sqlite:{engine.url.database}.simba" if engine.dialect.name == "sqlite" else engine.url
-client = simba.AsyncClient(store, env=True)
+client = simba.AsyncClient(store, env=True, grace=60)
 accounts = simba.FencedTable(Account)
 
 

@@ -4,7 +4,7 @@ import os
 
 import simba_lease as simba
 
-client = simba.Client(os.environ.get("SIMBA_URL", "sqlite:example.db"))
+client = simba.Client(os.environ.get("SIMBA_URL", "sqlite:example.db"), grace=60)
 
 
 @client.schedule("report", every=2)  # or cron="0 3 * * *", tz="Europe/Berlin"

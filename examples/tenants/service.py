@@ -24,7 +24,7 @@ def page(alert: simba.Alert) -> None:
     sys.stdout.flush()
 
 
-client = simba.Client(env=True, on_alert=page, max_running=15)
+client = simba.Client(env=True, on_alert=page, max_running=15, grace=60)
 
 
 def tenants() -> dict[str, dict[str, Any]]:

@@ -12,7 +12,7 @@ from typing import Any, Self, TypeVar
 
 from . import _native, _signals
 from ._callbacks import check_function, serve_alerts
-from ._jobs import Alert, AsyncJobs, Jobs
+from ._jobs import Alert, AsyncJobs, Jobs, current_call
 from ._locking import AsyncLocking, Locking
 from ._password import connect_with
 from ._process import Runner, Session, logger, this_process
@@ -65,6 +65,7 @@ class BaseClient:
         share_sqlite_file: bool = False,
         on_alert: Callable[[Alert], object] | None = None,
         max_running: int | None = None,
+        grace: Duration = 0,
     ) -> None:
         """Checks the settings. Each process connects on its first use, with a session of its own.
 
@@ -97,6 +98,8 @@ class BaseClient:
             on_alert: A function, also an `async def`, that gets an `Alert` when a job fails, is overdue,
                 hangs or recovers. If it raises or takes longer than a minute, it gets that alert again later.
             max_running: How many of this client's jobs run at a time in one process. The others wait.
+            grace: How long a running job may continue after a shutdown or `unschedule`, with a valid term.
+                Idle jobs move at once. Let your server wait for this and a lease duration.
         """
         # The native module reads the keyword arguments by their names.
         self._arguments: dict[str, object] = dict(locals())
@@ -297,15 +300,24 @@ class BaseClient:
         If the signal has a handler, such as that of uvicorn or gunicorn, it is called next, and you close
         the client when the server has stopped. Otherwise the client closes after the handover, once no lock
         is held, or one lease duration after the signal. Then `run` returns, and the program should exit. A
-        second signal terminates it.
+        second signal terminates it, except a SIGTERM during the client's `grace`.
         """
         _signals.install(self, self._settings.lease)
 
     @property
     def is_shutting_down(self) -> bool:
-        """Whether a shutdown has begun in this process, or the client is closed."""
+        """Whether a shutdown has begun in this process, or the client is closed.
+
+        In a scheduled run it is true only once the run's term has ended, and counts as a check of that term.
+        """
         session = this_process().sessions.get(self)
-        return session is not None and session.is_stopping
+        if session is None or not session.is_stopping:
+            return False
+
+        call = current_call.get()
+        if call is not None and call in session.runs:
+            return not call.term.is_valid or call.stop_reason is not None
+        return True
 
     def metrics(self) -> str:
         """Returns the metrics of this process in the Prometheus text format."""
@@ -393,14 +405,14 @@ class Client(BaseClient, Locking, Jobs):
             wait(self._session().native.closed())
 
     def begin_shutdown(self) -> None:
-        """Hands over all elections, schedules and groups, and waits for their work until the deadline.
+        """Hands over all elections, schedules and groups, and waits for `grace` and the deadline at most.
 
         Locks keep working. So call this first, let your requests finish, and `close` last.
         """
         wait_unless_working(self, self._session().begin_shutdown())
 
     def close(self) -> None:
-        """Ends all terms of this process, waits for their work until the deadline, and frees the leases."""
+        """Gives jobs their `grace`, ends all terms, waits for work until the deadline, and frees leases."""
         if session := this_process().sessions.get(self):
             closed = session.close()
             if not session.thread_holds_lock():
@@ -499,7 +511,7 @@ class AsyncClient(BaseClient, AsyncLocking, AsyncJobs):
             await wait_async(handed_over)
 
     async def close(self) -> None:
-        """Ends all terms of this process, waits for their work until the deadline, and frees the leases."""
+        """Gives jobs their `grace`, ends all terms, waits for work until the deadline, and frees leases."""
         if session := this_process().sessions.get(self):
             closed = session.close()
             if working_for.get() is not self and not session.task_holds_lock():

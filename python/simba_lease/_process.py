@@ -83,6 +83,9 @@ class Session:
         self.runs: dict[_native.Call, _native.Worker] = {}
         """The scheduled runs in progress."""
         self.is_stopping = self.is_signalled = False
+        self.grace = settings.grace
+        self.grace_ends = 0.0
+        """After a signal, on the monotonic clock."""
         self.was_left = False
         """Whether the end of `with client:` or of `run` has closed it."""
 
@@ -91,11 +94,8 @@ class Session:
         return self.native.begin_shutdown()
 
     def close(self) -> _native.Operation[None]:
-        """Starts the close. Runs in progress may finish first, with their locks."""
+        """Starts the close. Work in progress may finish first, with its locks."""
         self.is_stopping = True
-        if self.runs:
-            # The library closes after a handover that has begun.
-            self.native.begin_shutdown()
         return self.native.close()
 
     def thread_holds_lock(self) -> bool:
@@ -173,7 +173,7 @@ def _finish_runs() -> None:
     # With another thread, the program goes on.
     if all(thread.daemon or thread in ending for thread in threading.enumerate()):
         sessions = list(this_process().sessions.values())
-        stops = [worker.stop() for session in sessions for worker in session.runs.copy().values()]
+        stops = [session.begin_shutdown() for session in sessions if session.schedules]
         for stop in stops:
             wait(stop)
 

@@ -43,9 +43,17 @@ class _Handler:
         self.pid = os.getpid()
         self.lease_durations = {client: lease}
         self.signalled_at = 0.0
+        self.was_called = False
 
     def __call__(self, number: int, frame: FrameType | None) -> None:
         is_handled = time.monotonic() - self.signalled_at < _DUPLICATE_SIGNAL_SECONDS
+
+        # A server's worker can get SIGTERM from both its master and systemd.
+        if number == signal.SIGTERM and self._is_in_grace():
+            if self.was_called:
+                return
+            is_handled = True
+        self.was_called = True
 
         # A forked child has not asked for this handler.
         for client, lease in self.lease_durations.items() if self.pid == os.getpid() else ():
@@ -53,6 +61,7 @@ class _Handler:
             if session and not session.is_signalled and not session.native.is_closed:
                 session.is_signalled = is_handled = True
                 self.signalled_at = time.monotonic()
+                session.grace_ends = self.signalled_at + session.grace
                 session.begin_shutdown()
                 if not callable(self.previous):
                     # `threading` takes locks that the interrupted code may hold.
@@ -63,6 +72,10 @@ class _Handler:
         elif not is_handled:
             signal.signal(number, signal.SIG_DFL)
             signal.raise_signal(number)
+
+    def _is_in_grace(self) -> bool:
+        sessions = (this_process().sessions.get(client) for client in self.lease_durations)
+        return any(one and time.monotonic() < one.grace_ends and not one.native.is_closed for one in sessions)
 
 
 def _close_after_locks(session: Session, latest: float) -> None:

@@ -83,10 +83,6 @@ class _Call:
         def run() -> None:
             with self._reported(), closing_connections():
                 self.term.ensure_valid()
-                # Calling an `async def` runs none of its code.
-                if not inspect.iscoroutinefunction(self.runner.work):
-                    self.call.begin()
-
                 result = self._work()
                 # From an `async def`, or from a plain function around one.
                 if isinstance(result, Awaitable):
@@ -108,6 +104,7 @@ class _Call:
 
         def at_end() -> None:
             if not self.has_started:
+                self.call.interrupt()
                 self._finish("its task was cancelled")
 
         _keep(loop.create_task(run()), at_end)
@@ -115,9 +112,12 @@ class _Call:
     def _work(self) -> object:
         if tick := self.call.tick:
             lock = self.call.lock
-            return self.runner.work(
-                Tick(self.term, utc(tick[0]), *tick[1:], lock=Term(lock) if lock else None, key=self.key)
-            )
+            run = Tick(self.term, utc(tick[0]), *tick[1:], lock=Term(lock) if lock else None, key=self.key)
+
+            # Calling an `async def` runs none of its code.
+            if not inspect.iscoroutinefunction(self.runner.work):
+                self.call.begin()
+            return self.runner.work(run)
 
         partition = self.call.partition
         return self.runner.work(Partition(self.term, *partition) if partition else self.term)
@@ -153,6 +153,9 @@ class _Call:
             # `ensure_valid` gives up before the limit.
             if isinstance(error, Lost) and error.reason == TIMED_OUT:
                 self.call.set_timed_out()
+            # The event loop has not waited for the grace period.
+            if isinstance(error, asyncio.CancelledError) and self.runner.session.is_stopping:
+                self.call.interrupt()
             if isinstance(error, CANCELLATIONS) or self.threads.was_cancelled:
                 patience = self.lease.remaining
                 # Each deploy cancels a leader, and must not wait for the application's own background loops.
@@ -185,10 +188,10 @@ class _Call:
         self._register_lock()
         async with closing_connections_async():
             self.term.ensure_valid()
-            self.call.begin()
             watch = loop.create_task(self._cancel(asyncio.current_task()))
             try:
                 if inspect.isawaitable(result := start()):
+                    self.call.begin()
                     await result
             except asyncio.CancelledError:
                 self.term.ensure_valid()

@@ -44,10 +44,14 @@ class Cluster:
     def attach(self, client: _ClientT, *, lease: Duration = _LEASE) -> _ClientT:
         """Points your own client at this cluster until the end of `with`.
 
-        It keeps its schedules, its node and its address. If it is open, it is closed first, so attach it
-        before you start it.
+        It keeps its schedules, its node, its address and its `grace`. If it is open, it is closed first, so
+        attach it before you start it.
         """
-        kept: dict[str, Any] = {"node": client._settings.node, "advertise": client._arguments["advertise"]}
+        kept: dict[str, Any] = {
+            "node": client._settings.node,
+            "advertise": client._arguments["advertise"],
+            "grace": client._settings.grace,
+        }
         connection = self._connections[client] = _native.MemoryStore(self._store)
 
         def connect() -> Session:

@@ -37,6 +37,7 @@ struct Arguments {
     min_backoff: Option<Seconds>,
     spread: Option<Seconds>,
     connect_timeout: Option<Seconds>,
+    grace: Seconds,
     node: Option<String>,
     namespace: Option<String>,
     advertise: Option<String>,
@@ -134,6 +135,12 @@ impl Settings {
         self.timing.lease().as_secs_f64()
     }
 
+    /// The grace period in seconds.
+    #[getter]
+    fn grace(&self) -> f64 {
+        self.arguments.grace.0.as_secs_f64()
+    }
+
     #[getter]
     fn node(&self) -> Option<&str> {
         self.client.node.as_ref().map(|node| node.as_str())
@@ -185,6 +192,7 @@ impl Settings {
         let executor = Executor(Some(runtime));
         let builder = builder.timing(self.timing).executor(move |task| executor.spawn(task));
         let simba = builder.build().map_err(of_client)?;
+        simba.set_grace(self.arguments.grace.0);
         Ok(Client { simba: Local::new(simba), connect_timeout: self.client.connect_timeout.map(Seconds) })
     }
 }

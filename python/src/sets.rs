@@ -53,7 +53,7 @@ impl ScheduleSet {
             .map_err(of_client)?
             .refresh(self.refresh.0)
             .load_timeout(self.load_timeout.0)
-            .configure(|job| Ok(job.interrupt(INTERRUPT)));
+            .configure(|job| Ok(job.interrupt(INTERRUPT).reports_begin()));
 
         let worker = Worker::start(|calls| {
             set.run(calls, |tick, member, calls| scheduled_call(tick, calls.of(member))).map(Handle::Set)

@@ -96,9 +96,10 @@ impl Call {
         Ok((&self.term.get()?.unobserved()).into())
     }
 
-    /// From now on a replacement interrupts the run. An earlier one lets it run, or nobody would.
+    /// From now on a replacement or a stop interrupts the run. An earlier one lets it run, or nobody would.
     fn begin(&self) -> PyResult<()> {
         lock(self.running.get()?).clone_from(self.tick.get()?);
+        self.tick.get()?.iter().for_each(Tick::begin);
         Ok(())
     }
 
@@ -177,6 +178,13 @@ impl Call {
     fn set_failed(&self) {
         if let Some(has_failed) = self.has_failed.here() {
             has_failed.send_replace(true);
+        }
+    }
+
+    /// Makes an error of a scheduled run count as an interruption.
+    fn interrupt(&self) {
+        if let Some(Some(tick)) = self.tick.here() {
+            tick.interrupt();
         }
     }
 
@@ -259,8 +267,14 @@ async fn call(
 
 pub(crate) async fn scheduled_call(tick: Tick, calls: Calls) -> Result<(), String> {
     let running = Arc::clone(&calls.running);
-    let result = call(calls, tick.term().clone(), Some(tick), None).await;
+    let sender = calls.sender.clone();
+    let result = call(calls, tick.term().clone(), Some(tick.clone()), None).await;
     *lock(&running) = None;
+
+    // Its event loop has stopped, which is no failure of the job. The term may still be valid.
+    if sender.is_closed() {
+        tick.interrupt();
+    }
     result
 }
 
@@ -473,7 +487,7 @@ impl Schedule {
 impl Schedule {
     fn on(&self, client: &Client) -> PyResult<simba::schedule::Schedule> {
         let schedule = client.get()?.schedule(self.name.as_str(), self.when.clone()).map_err(of_client)?;
-        Ok(schedule.interrupt(INTERRUPT).options(self.options.clone()))
+        Ok(schedule.interrupt(INTERRUPT).reports_begin().options(self.options.clone()))
     }
 }
 

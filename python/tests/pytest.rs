@@ -64,7 +64,7 @@ fn sets_and_alerts() {
 
 #[test]
 fn shutdowns() {
-    pytest("memory:", &["test_shutdown.py"]);
+    pytest("memory:", &["test_shutdown.py", "test_grace.py"]);
 }
 
 #[test]

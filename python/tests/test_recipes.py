@@ -129,7 +129,7 @@ def test_the_recipe_for_tenants_is_part_of_the_example():
 def test_gunicorn_runs_each_tick_once_while_workers_are_killed(notes, spawn, listener, command, tmp_path):
     app = tmp_path / "flask_app.py"
     quick = app.read_text().replace('cron="0 3 * * *"', 'every=0.25, missed="last=1000"')
-    app.write_text(quick.replace("simba.Client()", "simba.Client(lease=3)"))
+    app.write_text(quick.replace("simba.Client(", "simba.Client(lease=3, "))
     arguments = ["--workers=4", "--preload", f"--bind=fd://{listener.fileno()}", "--no-control-socket"]
     server = spawn(
         BIN / "gunicorn", "-c", "gunicorn.conf.py", *arguments, "flask_app:app", pass_fds=[listener.fileno()]

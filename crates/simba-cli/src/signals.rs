@@ -231,6 +231,11 @@ impl Signals {
         }
     }
 
+    /// How many signals have asked to end.
+    pub(crate) const fn endings(&self) -> u32 {
+        self.endings
+    }
+
     pub(crate) const fn was_asked_to_end(&self) -> bool {
         self.endings > 0
     }

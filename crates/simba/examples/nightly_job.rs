@@ -15,6 +15,7 @@ use tokio::sync::mpsc;
 /// Runs until this copy has done this many nights, and returns them in milliseconds since 1970.
 pub(crate) async fn run(url: &str, nights: usize) -> Result<Vec<u64>, Box<dyn std::error::Error>> {
     let simba = Simba::connect(url).await?;
+    simba.set_grace(Duration::from_secs(60)); // a stop lets the run in progress finish
     let (told, mut tell) = mpsc::unbounded_channel();
     // With the feature `cron`: When::cron("0 3 * * *", "Europe/Berlin")?
     let schedule = simba.schedule("nightly", When::every(Duration::from_secs(1))?)?;

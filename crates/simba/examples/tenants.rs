@@ -8,7 +8,7 @@
 //! ```
 #![expect(clippy::print_stdout, reason = "an example")]
 
-use std::{env, sync::Arc, time::Duration};
+use std::{env, num::NonZeroU32, sync::Arc, time::Duration};
 
 use simba::{
     SettingsReader, Simba,
@@ -41,6 +41,9 @@ pub(crate) async fn run(arguments: &[String]) -> Result<()> {
 }
 
 async fn serve(simba: &Simba, db: Database, refresh: Duration) -> Result<()> {
+    simba.set_max_running(NonZeroU32::new(15));
+    // With the lease duration after it, this fits into the 90 seconds for which systemd waits.
+    simba.set_grace(Duration::from_secs(60));
     let closed = simba.shutdown_on_signal()?;
 
     // Send `alert.to_string()` to your pager here. After an error, Simba sends the alert again.

@@ -243,10 +243,17 @@ pub struct TermExpired {
     pub needed: Duration,
 }
 
+impl TermExpired {
+    /// How its text begins. The error of leader work may have any type, so only that identifies it there.
+    pub(crate) fn subject(name: &LeaseName, token: FencingToken) -> String {
+        format!("the term of \"{name}\" with token {token} ")
+    }
+}
+
 impl fmt::Display for TermExpired {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let Self { name, token, reason, remaining, needed } = self;
-        write!(f, "the term of \"{name}\" with token {token} ")?;
+        f.write_str(&Self::subject(name, *token))?;
         match reason {
             Some(reason) => write!(f, "has ended ({reason})")?,
             None if remaining.is_zero() => write!(f, "has passed its deadline")?,

@@ -17,8 +17,9 @@ MIDDLEWARE = ["ledger.views.TryAgain"]
 # Simba keeps its leases there too, or in db.sqlite3.simba beside it.
 DATABASES = {"default": dj_database_url.config(default=f"sqlite:///{BASE_DIR / 'db.sqlite3'}?timeout=30")}
 
-# Optional. This lets environment variables such as SIMBA_NAMESPACE configure the client.
-SIMBA = {"ENV": True}
+# Optional. ENV lets environment variables such as SIMBA_NAMESPACE configure the client.
+# A running job has GRACE seconds to finish when `simba_jobs` stops.
+SIMBA = {"ENV": True, "GRACE": 60}
 
 LOGGING = {
     "version": 1,

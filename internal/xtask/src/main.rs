@@ -125,10 +125,15 @@ fn main() -> ExitCode {
         "tidy" => report.check("tidy", tidy::run),
         "deny" => report.try_run("dependencies", deny()),
         "size" => return size::run(rest.first().map(String::as_str)),
-        "sim" if rest.first().is_some_and(|word| matches!(word.as_str(), "client" | "jobs" | "sets")) => {
+        "sim"
+            if rest
+                .first()
+                .is_some_and(|word| matches!(word.as_str(), "client" | "jobs" | "sets" | "rounds")) =>
+        {
             let mut command = client_simulation(match rest[0].as_str() {
                 "jobs" => "no_run_vanishes",
                 "sets" => "replicas_that_disagree",
+                "rounds" => "rounds::deploys_during",
                 _ => "clients_are",
             });
             command.args(["--", "--nocapture"]);

@@ -114,8 +114,24 @@ impl Runner {
             }
         };
 
+        Box::pin(self.finish_claimed_run(signals)).await;
         Box::pin(self.stop()).await;
         result
+    }
+
+    /// No other host would start a run that is being claimed, so the library lets it run before the stop.
+    async fn finish_claimed_run(&mut self, signals: &mut Signals) {
+        let election = self.handle.election.clone();
+        if !election.stop_claiming() {
+            return;
+        }
+
+        tokio::select! {
+            biased;
+            () = election.stop() => {}
+            _ = signals.ending() => drop(election.stop_now()),
+            Ok(due) = self.queue.recv() => drop(self.attempt(signals, due).await),
+        }
     }
 
     async fn stop(&mut self) {
@@ -133,6 +149,9 @@ impl Runner {
     /// Runs one attempt, and reports it to the schedule. After a signal that asks to end, it stops the
     /// election and returns the exit code.
     async fn attempt(&mut self, signals: &mut Signals, ((tick, job), done): Due) -> ControlFlow<ExitCode> {
+        let earlier_endings = signals.endings();
+        tick.begin();
+
         let outcome = self.run(&job, &tick, signals).await;
         if outcome == Outcome::TooLong {
             tick.set_timed_out();
@@ -148,9 +167,9 @@ impl Runner {
         // The guard cuts a run off before the deadline, and a late renewal may keep the term valid. So the
         // term ends first, or the run would count as finished, and --at-least-once would not repeat it.
         let election = &self.handle.election;
-        let asked_to_end = signals.was_asked_to_end();
+        let asked_to_end = signals.endings() > earlier_endings;
         let given_up = if asked_to_end {
-            Some(election.stop())
+            Some(election.stop_now())
         } else {
             is_cut_off.then(|| election.step_down(self.node.client.timing().renew()))
         };
@@ -254,6 +273,7 @@ fn schedule(client: &Simba, job: &Arc<Job>, outbox: &Arc<Outbox>) -> Result<Sche
         .options(job.options.clone())
         .on_outcome(move |run| outbox.report(&reported_job, run))
         .check(move || program.check().map_err(|exit| exit.message))
+        .reports_begin()
         .stop_margin(job.plan.stop_margin())
         // The run ends with the last process of the command, and the keeper ends that in time.
         .interrupt(Interrupt::Cooperative);

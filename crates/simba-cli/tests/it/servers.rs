@@ -3,6 +3,7 @@
 mod blocked;
 mod five_views;
 mod raises;
+mod redis_claims;
 mod redis_silence;
 mod restores;
 mod tools;

@@ -572,7 +572,7 @@ impl History {
         let is_known = self.runs.iter().any(|run| run.is(claimed));
         let is_superseded = self.retired.is_some_and(|token| claimed.token <= token)
             || self.plan.as_ref().is_some_and(|plan| claimed.token < plan.token);
-        let is_repaired = !claimed.manual && self.repairs().any(|time| time == claimed.scheduled);
+        let is_repaired = !claimed.manual && self.successes().any(|time| time == claimed.scheduled);
         !is_known && (is_superseded || is_repaired || self.runs.iter().any(is_later))
     }
 

@@ -14,7 +14,8 @@ pub struct GracePeriod {
 
 impl Simba {
     /// Declares that you stop some work `grace` before its term's deadline, as the CLI does with
-    /// `--kill-after`. It stops nothing itself.
+    /// `--kill-after`. It stops nothing itself. To let jobs finish at a shutdown, use
+    /// [`set_grace`](Self::set_grace).
     ///
     /// In an outage, the client then tries a renewal on a new connection shortly before that time. So the
     /// work survives an outage of the lease duration, less `grace` and two renew intervals.

@@ -150,9 +150,9 @@ impl Simba {
     /// Closes the client: stops every election in the handover order and closes the session, which frees all
     /// its leases at once.
     ///
-    /// The close revokes held locks too. So if a [graceful](crate::Interrupt::Graceful) run is in progress,
-    /// or a [shutdown has begun](Self::begin_shutdown), it first waits for that handover, until the deadline
-    /// at most. Locks keep working meanwhile.
+    /// The close revokes held locks too. So it first waits for the [grace period](Self::set_grace) of the
+    /// runs, and then, until the deadline at most, for all work that a stop
+    /// [does not drop](crate::Interrupt). Locks keep working meanwhile.
     ///
     /// The close starts with the call, whether or not you await the result. The result resolves after the
     /// last callback, when the store has closed the session and recorded the last runs, or its timeout has

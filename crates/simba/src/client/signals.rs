@@ -18,7 +18,8 @@ impl Simba {
     /// The client then [closes](Self::close) in the usual order: it ends all terms, waits until your work has
     /// saved its state (see [`Interrupt::Graceful`](crate::Interrupt::Graceful)), and frees the leases. The
     /// result resolves when the client is closed, for whatever reason. A second signal, half a second later
-    /// or more, resolves it at once: a program that exits then does not wait for its work.
+    /// or more, resolves it at once: a program that exits then does not wait for its work. During the
+    /// [grace period](Self::set_grace), only Ctrl-C counts as a second signal.
     ///
     /// The close revokes held locks too. If requests take locks, use
     /// [`begin_shutdown_on_signal`](Self::begin_shutdown_on_signal) instead.
@@ -53,7 +54,7 @@ impl Simba {
     ///
     /// The result resolves with the signal, or when the client is closed. Stop accepting requests then, let
     /// the running ones finish, and [close](Self::close) the client. A second signal, half a second later or
-    /// more, closes it without waiting for that.
+    /// more, closes it without waiting for that. During the [grace period](Self::set_grace), only Ctrl-C does.
     ///
     /// As with [`shutdown_on_signal`](Self::shutdown_on_signal), the signals no longer terminate the process.
     ///
@@ -107,7 +108,7 @@ impl Simba {
             let listen = async {
                 signals.next().await;
                 first(&shared, &result);
-                signals.later().await;
+                signals.later(shared.grace()).await;
                 second(&shared);
             };
             shared.closed.run_until_cancelled(listen).await;
@@ -134,14 +135,30 @@ impl Signals {
     }
 
     /// Waits for a signal that does not belong to the last one.
-    async fn later(&mut self) {
+    async fn later(&mut self, grace: Duration) {
         let together = async {
             loop {
                 self.next().await
             }
         };
         let _over = tokio::time::timeout(TOGETHER, together).await;
-        self.next().await;
+
+        if grace.is_zero() {
+            return self.next().await;
+        }
+
+        // A server's worker can get TERM from both its master and systemd.
+        let interrupted = async {
+            loop {
+                tokio::select! {
+                    _ = self.terminate.recv() => {}
+                    _ = self.interrupt.recv() => return,
+                }
+            }
+        };
+        if tokio::time::timeout(grace, interrupted).await.is_err() {
+            self.next().await;
+        }
     }
 
     async fn next(&mut self) {

@@ -235,7 +235,8 @@ pub enum Event {
         /// Whether the term ended first.
         interrupted: bool,
     },
-    /// Leader work panicked, or returned an error while its term was valid.
+    /// Leader work panicked, or returned an error while its term was valid or in a handover. The
+    /// [`TermExpired`](crate::TermExpired) that tells it of the handover is no failure.
     WorkFailed {
         /// The lease.
         name: LeaseName,

@@ -33,6 +33,7 @@ mod registry;
 mod removals;
 mod renewals;
 mod shared;
+mod shutdown;
 mod slot_counts;
 mod store_calls;
 mod task;

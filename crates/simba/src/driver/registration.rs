@@ -87,8 +87,11 @@ pub(crate) trait Registration: Send + Sync {
     /// The work that a handover would wait for.
     fn at_work(&self) -> Option<AtWork>;
 
-    /// Whether a scheduled run is in progress that may finish in a handover.
-    fn has_graceful_run(&self) -> bool {
+    /// If it is a schedule, it begins no further run.
+    fn stop_claiming(&self) {}
+
+    /// Whether work is in progress that may finish after a stop.
+    fn has_work_to_finish(&self) -> bool {
         false
     }
 
@@ -99,7 +102,7 @@ pub(crate) trait Registration: Send + Sync {
     /// Competes again, also if it has not handed over yet.
     fn resume(&self);
 
-    /// Stops it for good, unless it belongs to a task. The result is cancelled when it has ended.
+    /// Stops it for good, unless it is a lock. The result is cancelled when it has ended.
     fn shut_down(&self) -> Option<CancellationToken>;
 
     /// If it is stopping because its future was dropped: a token that is cancelled when its name is free.

@@ -5,8 +5,7 @@ use simba_backend::{BoxFuture, FencingToken, LeaseName};
 use simba_core::semaphore::slot_of;
 use std::{
     collections::{BTreeMap, hash_map::Entry},
-    sync::{Arc, Weak, atomic::Ordering},
-    time::Duration,
+    sync::{Arc, Weak},
 };
 use tokio_util::sync::CancellationToken;
 
@@ -89,48 +88,6 @@ impl Shared {
     pub(crate) fn end_drain(self: &Arc<Self>) {
         self.drain.send_replace(None);
         self.registrations().iter().for_each(|(_, registration)| registration.resume());
-    }
-
-    /// Stops all elections, schedules and groups. The result is cancelled when they have ended.
-    pub(crate) fn begin_shutdown(self: &Arc<Self>) -> CancellationToken {
-        let done = CancellationToken::new();
-        let guard = done.clone().drop_guard();
-        if self.check_process().is_ok() {
-            self.shutting_down.store(true, Ordering::SeqCst);
-            let ends: Vec<_> = self.registrations().iter().filter_map(|(_, user)| user.shut_down()).collect();
-            self.spawn(async move {
-                for end in ends {
-                    end.cancelled().await;
-                }
-                drop(guard);
-            });
-        }
-        done
-    }
-
-    /// Closes the client. A handover comes first if one has begun, or if a graceful run is in progress,
-    /// because the close revokes the locks of that work.
-    pub(crate) fn close_after_handover(self: &Arc<Self>) {
-        if self.check().is_err() {
-            return self.close();
-        }
-
-        let users: Vec<_> = lock(&self.names).values().filter_map(Weak::upgrade).collect();
-        let is_handing_over = self.is_shutting_down() && users.iter().any(|user| !user.is_task());
-        if !is_handing_over && !users.iter().any(|user| user.has_graceful_run()) {
-            return self.close();
-        }
-
-        // A handover also waits for callbacks and for the store, which must not keep the session open.
-        let deadline = lock(&self.engine).session().deadline;
-        let left = deadline.map_or(Duration::ZERO, |deadline| deadline.saturating_since(self.clock.now()));
-        let handed_over = self.begin_shutdown();
-
-        let shared = Arc::clone(self);
-        self.spawn(async move {
-            handed_over.run_until_cancelled(shared.rest(left)).await;
-            shared.close();
-        });
     }
 }
 

@@ -4,18 +4,18 @@ use simba_backend::{BoxFuture, FencingToken, Held, LeaseName};
 use simba_core::{ElectionId, Engine, Instant, RevokeReason};
 use std::{
     fmt,
-    sync::{Arc, Mutex, OnceLock},
+    sync::{Arc, Mutex, OnceLock, Weak},
     time::Duration,
 };
 use tokio::sync::{Notify, futures::Notified, mpsc, watch};
 use tokio_util::sync::{CancellationToken, DropGuard};
 
 use super::{
-    finish::{Finishes, HeldBack, Runs},
+    finish::{Finishes, HeldBack, Runs, StopTime},
     term::Term,
 };
 use crate::{
-    driver::{AtWork, FailedAttempt, Input, LateId, Pause, Registration, Shared, Use},
+    driver::{AtWork, Event, FailedAttempt, Input, LateId, Pause, Registration, Shared, Use},
     error::Error,
     wait::{Completion, lock},
 };
@@ -66,6 +66,7 @@ pub enum TermEvent {
 }
 
 pub(crate) struct Contender {
+    this: Weak<Self>,
     pub(crate) shared: Arc<Shared>,
     pub(crate) name: LeaseName,
     pub(crate) id: LateId,
@@ -86,6 +87,10 @@ pub(super) struct State {
     streams: Vec<TermStream>,
     /// Nothing reads the mailbox any more, and the election is stopping.
     is_abandoned: bool,
+    /// Work runs that the end of its term does not drop.
+    pub(super) has_graceful_work: bool,
+    /// How often a cooldown was cancelled.
+    resumes: u32,
 }
 
 struct TermStream {
@@ -115,9 +120,16 @@ impl Contender {
         finishes: Finishes,
     ) -> Result<(Arc<Self>, EndGuard), Error> {
         let open = lock(&shared.open).clone().ok_or(Error::Closed)?;
-        let state =
-            State { leadership: Leadership::Candidate, version: 0, streams: Vec::new(), is_abandoned: false };
-        let contender = Arc::new(Self {
+        let state = State {
+            leadership: Leadership::Candidate,
+            version: 0,
+            streams: Vec::new(),
+            is_abandoned: false,
+            has_graceful_work: false,
+            resumes: 0,
+        };
+        let contender = Arc::new_cyclic(|this| Self {
+            this: Weak::clone(this),
             shared: Arc::clone(shared),
             name,
             id: LateId::default(),
@@ -156,14 +168,64 @@ impl Contender {
         self.changed.notified()
     }
 
+    /// Stops the election. A schedule first gives its run the [time that it may have](super::finish).
     pub(crate) fn stop(&self) {
+        // In a forked child, any mutex may be locked for ever.
+        let (Some(runs), Ok(())) = (self.runs(), self.shared.check()) else { return self.stop_now() };
+        let Some(contender) = self.this.upgrade() else { return };
+
+        // Before the decision, so that a close on another thread does not miss this stop.
+        let delay = self.shared.delay_close();
+        let grace = self.shared.grace();
+
+        match runs.stop(grace) {
+            StopTime::Now => self.stop_now(),
+            StopTime::AfterRun { is_starting } => self.shared.spawn(async move {
+                contender.let_run_finish(grace, is_starting).await;
+                contender.stop_now();
+                drop(delay);
+            }),
+            StopTime::Pending => {}
+        }
+    }
+
+    /// Waits until a schedule's run has finished, or has had its time.
+    async fn let_run_finish(&self, grace: Duration, is_starting: bool) {
+        let Some(runs) = self.runs() else { return };
+
+        let grace_expired = self.shared.rest(grace);
+        let expired = async {
+            if is_starting {
+                runs.late_run_expired(&self.shared).await;
+            }
+            grace_expired.await;
+        };
+
+        tokio::select! {
+            biased;
+            () = runs.nothing_claimed() => return,
+            () = self.term_ended() => return,
+            () = expired => {}
+        }
+
+        if !grace.is_zero() {
+            let what = "interrupting its run; increase the client's grace period to allow more time".into();
+            self.shared.events.publish(Event::ScheduleNotice {
+                name: self.name.clone(),
+                planned: None,
+                what,
+            });
+        }
+    }
+
+    pub(super) fn stop_now(&self) {
         self.shared.send(Input::Stop(Arc::clone(&self.id)));
     }
 
     /// Stops an election whose user code is gone.
     pub(super) fn abandon(&self) {
         lock(&self.state).is_abandoned = true;
-        self.stop();
+        self.stop_now();
     }
 
     /// Gives the engine a command for this election. Returns `None` if the driver has yet to start it.
@@ -178,7 +240,7 @@ impl Contender {
     }
 
     /// Waits for a schedule's run in progress, and holds later runs back.
-    pub(super) async fn finish_run(&self) -> Option<HeldBack<'_>> {
+    pub(super) async fn finish_run(&self) -> Option<HeldBack> {
         let Finishes::Run(runs) = &self.finishes else { return None };
         // Cancelling a drain lifts every hold.
         loop {
@@ -203,6 +265,10 @@ impl Contender {
     }
 
     pub(super) fn resume(&self) {
+        if self.shared.check().is_ok() {
+            let mut state = lock(&self.state);
+            state.resumes = state.resumes.wrapping_add(1);
+        }
         self.shared.send(Input::Resume(Arc::clone(&self.id)));
     }
 
@@ -212,6 +278,35 @@ impl Contender {
         let done = stepped_down.clone().drop_guard();
 
         self.shared.send(Input::StepDown { id: Arc::clone(&self.id), cooldown, done });
+        Completion::new(stepped_down, self.shared.id)
+    }
+
+    /// The same, but a run that is being claimed gets its time first, as at a stop.
+    pub(super) fn step_down_after_claim(self: &Arc<Self>, cooldown: Duration) -> Completion {
+        let (Finishes::Run(runs), Ok(())) = (&self.finishes, self.shared.check()) else {
+            return self.step_down(cooldown);
+        };
+
+        let held_back = runs.hold_back();
+        let at_once = if runs.is_starting() { None } else { Some(self.step_down(cooldown)) };
+        let pause = Pause::Until(self.shared.clock.now().saturating_add(cooldown));
+        let resumes = lock(&self.state).resumes;
+
+        let stepped_down = self.over.child_token();
+        let done = stepped_down.clone().drop_guard();
+        let contender = Arc::clone(self);
+
+        self.shared.spawn(async move {
+            if let Some(step_down) = at_once {
+                step_down.await;
+            } else {
+                contender.let_run_finish(Duration::ZERO, true).await;
+                let is_resumed = lock(&contender.state).resumes != resumes;
+                let left = if is_resumed { Duration::ZERO } else { pause.left(contender.shared.clock.now()) };
+                contender.step_down(left).await;
+            }
+            drop((held_back, done));
+        });
         Completion::new(stepped_down, self.shared.id)
     }
 
@@ -332,8 +427,18 @@ impl Registration for Contender {
         }
     }
 
-    fn has_graceful_run(&self) -> bool {
-        self.runs().is_some_and(|runs| runs.is_graceful && runs.is_at_work())
+    fn stop_claiming(&self) {
+        if let Some(runs) = self.runs() {
+            runs.hold_back_for_good();
+        }
+    }
+
+    fn has_work_to_finish(&self) -> bool {
+        let is_graceful = lock(&self.state).has_graceful_work;
+        match self.runs() {
+            Some(runs) => (is_graceful && runs.is_at_work()) || runs.delays_stop(self.shared.grace()),
+            None => is_graceful,
+        }
     }
 
     fn hand_over(self: Arc<Self>, pause: Pause, waits: bool) -> BoxFuture<'static, ()> {
@@ -361,7 +466,7 @@ impl Registration for Contender {
                 self.term_ended().await;
             }
 
-            self.step_down(pause.left(self.shared.clock.now())).await;
+            self.step_down_after_claim(pause.left(self.shared.clock.now())).await;
             drop(held_back);
         })
     }
@@ -374,10 +479,8 @@ impl Registration for Contender {
     }
 
     fn shut_down(&self) -> Option<CancellationToken> {
-        (!self.is_task()).then(|| {
-            self.stop();
-            self.over.clone()
-        })
+        self.stop();
+        Some(self.over.clone())
     }
 
     fn abandoned(&self) -> Option<CancellationToken> {

@@ -2,11 +2,22 @@
 //!
 //! Most leader work is endless, so a handover ends it at once. A run of a schedule that is interrupted may
 //! never run again, and a lock is held for one task. Both end by themselves, and the handover waits for that.
+//!
+//! A stop does interrupt a run, after the client's grace period. But a run that is being claimed has had no
+//! chance to do anything, and its claim keeps every other node from running it. So that run gets some time
+//! in a valid term, even without a grace period.
 
-use std::sync::{Arc, Mutex};
+use std::{
+    sync::{Arc, Mutex},
+    time::Duration,
+};
 use tokio::sync::Notify;
 
-use crate::{counters::RunCounters, wait::lock};
+use crate::{counters::RunCounters, driver::Shared, wait::lock};
+
+/// How long the term stays valid for work that begins after a stop, unless the lease duration is shorter.
+/// With the default handover after it, that fits into the 30 seconds of Kubernetes and gunicorn.
+const LATE_RUN: Duration = Duration::from_secs(10);
 
 /// What a handover waits for.
 #[derive(Clone, Debug, Default)]
@@ -26,8 +37,6 @@ pub(crate) struct Runs {
     pub(crate) counters: Arc<RunCounters>,
     /// Notified while the schedule should move to another node.
     pub(crate) move_due: Notify,
-    /// Whether a run may finish in a handover.
-    pub(super) is_graceful: bool,
     state: Mutex<RunState>,
     changed: Notify,
 }
@@ -35,12 +44,28 @@ pub(crate) struct Runs {
 #[derive(Debug, Default)]
 struct RunState {
     is_at_work: bool,
+    /// The run may be claimed, and the user's work has not been called yet.
+    is_starting: bool,
+    /// Each try of its claim has failed without an effect, so the next leader can still run it.
+    is_unclaimed: bool,
     /// The handovers that hold runs back.
     handovers: u32,
     /// How often all handovers were called off.
     recalls: u64,
     /// The schedule is about to stop, which nobody can call off.
     is_stopping: bool,
+    /// A stop waits for the run.
+    is_stop_delayed: bool,
+}
+
+/// When a stop ends the term of a schedule.
+pub(super) enum StopTime {
+    Now,
+    AfterRun {
+        is_starting: bool,
+    },
+    /// An earlier stop waits for the run, and its limit applies.
+    Pending,
 }
 
 /// A run in progress.
@@ -49,16 +74,17 @@ pub(crate) struct RunGuard<'a>(&'a Runs);
 
 impl Drop for RunGuard<'_> {
     fn drop(&mut self) {
-        lock(&self.0.state).is_at_work = false;
+        {
+            let mut state = lock(&self.0.state);
+            state.is_at_work = false;
+            state.is_starting = false;
+            state.is_unclaimed = false;
+        }
         self.0.changed.notify_waiters();
     }
 }
 
 impl Runs {
-    pub(crate) fn new(is_graceful: bool) -> Self {
-        Self { is_graceful, ..Self::default() }
-    }
-
     /// Begins a run, unless runs are held back.
     pub(crate) fn begin(&self) -> Option<RunGuard<'_>> {
         let mut state = lock(&self.state);
@@ -67,6 +93,7 @@ impl Runs {
         }
 
         state.is_at_work = true;
+        state.is_starting = true;
         Some(RunGuard(self))
     }
 
@@ -74,12 +101,67 @@ impl Runs {
         lock(&self.state).is_at_work
     }
 
+    pub(super) fn is_starting(&self) -> bool {
+        lock(&self.state).is_starting
+    }
+
+    pub(crate) fn set_unclaimed(&self, is_unclaimed: bool) {
+        lock(&self.state).is_unclaimed = is_unclaimed;
+        self.changed.notify_waiters();
+    }
+
+    /// The user's work is about to be called.
+    pub(crate) fn work_begins(&self) {
+        lock(&self.state).is_starting = false;
+        self.changed.notify_waiters();
+    }
+
+    /// Begins no further run, and decides what becomes of the one in progress.
+    pub(super) fn stop(&self, grace: Duration) -> StopTime {
+        let mut state = lock(&self.state);
+        state.is_stopping = true;
+
+        if state.is_stop_delayed {
+            StopTime::Pending
+        } else if state.is_starting || (state.is_at_work && !grace.is_zero()) {
+            state.is_stop_delayed = true;
+            StopTime::AfterRun { is_starting: state.is_starting }
+        } else {
+            StopTime::Now
+        }
+    }
+
+    /// Whether a stop lets a run continue in its term.
+    pub(super) fn delays_stop(&self, grace: Duration) -> bool {
+        let state = lock(&self.state);
+        state.is_at_work && (state.is_starting || state.is_stop_delayed || !grace.is_zero())
+    }
+
+    /// Resolves when a run that was starting has had its time, or the store has not granted its claim by the
+    /// deadline.
+    pub(super) async fn late_run_expired(&self, shared: &Shared) {
+        tokio::select! {
+            biased;
+            () = self.until(|state| !state.is_starting) => shared.rest(LATE_RUN.min(shared.timing.lease())).await,
+            () = shared.rest(shared.time_to_deadline()) => {}
+        }
+    }
+
     /// Waits until no run is in progress.
     pub(crate) async fn idle(&self) {
+        self.until(|state| !state.is_at_work).await;
+    }
+
+    /// Waits until the end of the term would cost no run.
+    pub(super) async fn nothing_claimed(&self) {
+        self.until(|state| !state.is_at_work || state.is_unclaimed).await;
+    }
+
+    async fn until(&self, holds: fn(&RunState) -> bool) {
         loop {
             // Subscribe before the check, so that no change is missed.
             let changed = self.changed.notified();
-            if !self.is_at_work() {
+            if holds(&lock(&self.state)) {
                 return;
             }
             changed.await;
@@ -87,10 +169,10 @@ impl Runs {
     }
 
     /// From now on no run begins.
-    pub(super) fn hold_back(&self) -> HeldBack<'_> {
+    pub(super) fn hold_back(self: &Arc<Self>) -> HeldBack {
         let mut state = lock(&self.state);
         state.handovers += 1;
-        HeldBack { runs: self, recalls: state.recalls }
+        HeldBack { runs: Arc::clone(self), recalls: state.recalls }
     }
 
     pub(super) fn hold_back_for_good(&self) {
@@ -110,12 +192,12 @@ impl Runs {
 
 /// No run begins while this lives, unless the handover is called off.
 #[derive(Debug)]
-pub(super) struct HeldBack<'a> {
-    runs: &'a Runs,
+pub(super) struct HeldBack {
+    runs: Arc<Runs>,
     recalls: u64,
 }
 
-impl HeldBack<'_> {
+impl HeldBack {
     /// Waits for the end of the present run. Returns `false` if the handover is called off before that.
     pub(super) async fn ended(&self) -> bool {
         loop {
@@ -135,7 +217,7 @@ impl HeldBack<'_> {
     }
 }
 
-impl Drop for HeldBack<'_> {
+impl Drop for HeldBack {
     fn drop(&mut self) {
         let mut state = lock(&self.runs.state);
         if state.recalls == self.recalls {
@@ -150,7 +232,7 @@ mod tests {
 
     #[tokio::test]
     async fn no_run_begins_while_a_handover_waits() {
-        let runs = Runs::default();
+        let runs = Arc::new(Runs::default());
         let run = runs.begin();
         let one = runs.hold_back();
         let other = runs.hold_back();

@@ -16,12 +16,14 @@ use tokio::sync::mpsc;
 
 use super::{
     contender::{Contender, Leadership, TermEvent},
+    finish::Runs,
     leader::{LastReply, Leader},
     scope::AttemptLink,
     term::Term,
 };
 use crate::{
     client::Simba,
+    driver::Registration,
     error::Error,
     placement,
     wait::{Completion, lock},
@@ -156,11 +158,30 @@ impl Election {
     /// Stops the election: revokes its term, waits for its work (until the current deadline at most),
     /// releases the lease, and calls the listener.
     ///
+    /// A schedule first gives its run the client's [grace period](Simba::set_grace). Without one, it waits
+    /// only for a run that is being claimed.
+    ///
     /// The stop starts with the call, whether or not you await the result. The result resolves after the last
     /// callback. Then you can use the name again. You may call `stop` again, even after the end.
     pub fn stop(&self) -> Completion {
         self.0.contender.stop();
         self.ended()
+    }
+
+    /// Like [`stop`](Self::stop), but waits for no run before it revokes the term.
+    #[doc(hidden)]
+    pub fn stop_now(&self) -> Completion {
+        self.0.contender.stop_now();
+        self.ended()
+    }
+
+    /// Makes a schedule begin no further run. Returns whether its work may be called once more, for a run
+    /// that is being claimed.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn stop_claiming(&self) -> bool {
+        self.0.contender.stop_claiming();
+        self.0.contender.runs().is_some_and(Runs::is_starting)
     }
 
     /// Like [`stop`](Self::stop), but a schedule first finishes the run in progress, with its retries, and
@@ -181,9 +202,9 @@ impl Election {
     }
 
     /// Gives up the term in the same order as [`stop`](Self::stop), and competes again only when `cooldown`
-    /// has passed, counted from now. Without a term it only suspends competing.
+    /// has passed, counted from now. Without a term it only suspends competing. A run gets no grace period.
     pub fn step_down(&self, cooldown: Duration) -> Completion {
-        self.0.contender.step_down(cooldown)
+        self.0.contender.step_down_after_claim(cooldown)
     }
 
     /// Cancels the cooldown of a [`step_down`](Self::step_down). The election competes again at once, or as

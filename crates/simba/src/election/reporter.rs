@@ -57,9 +57,9 @@ impl Reporter {
             Self { contender: Arc::clone(&contender), mailbox, wait, end, current: None, refused: None };
         shared.send(Input::Start { name, id: Arc::clone(&contender.id), observer: Box::new(observer) });
 
-        if shared.is_shutting_down() {
+        if shared.is_shutting_down() && !contender.is_task() {
             // The shutdown may have found the name before the driver knew the election.
-            contender.shut_down();
+            contender.stop();
         }
         Ok(contender)
     }

@@ -21,8 +21,9 @@ use super::{
 };
 use crate::{
     driver::Event,
-    error::{Error, LeadError},
+    error::{Error, LeadError, TermExpired},
     user_code::{Panic, caught_sync, panic_text},
+    wait::lock,
 };
 
 /// How often the pause after a failure is doubled.
@@ -95,6 +96,8 @@ where
         let mut pause: Option<Pause> = None;
 
         loop {
+            self.note_work(run.is_some());
+
             tokio::select! {
                 biased;
                 message = self.mailbox.recv() => match message {
@@ -153,10 +156,17 @@ where
         self.mailbox.contender().shared.events.publish(event);
     }
 
+    /// Tells a close whether it must keep the locks for this work.
+    fn note_work(&self, is_running: bool) {
+        let is_graceful = self.policy.interrupt != Interrupt::Drop;
+        lock(&self.mailbox.contender().state).has_graceful_work = is_running && is_graceful;
+    }
+
     /// Starts a run under the present term, if that has not ended.
     fn begin_run(&mut self) -> Option<CurrentRun<R>> {
         let term = self.term.clone().filter(Term::is_valid)?;
         let guard = term.enter()?;
+        self.note_work(true);
         self.publish(Event::WorkStarted { name: term.name().clone(), token: term.token() });
 
         let count = self.leftovers.count();
@@ -207,11 +217,15 @@ where
 
     fn report_failure(&mut self, term: &Term, error: &str) {
         self.failures += 1;
+        self.publish_failure(term, error, self.failures);
+    }
+
+    fn publish_failure(&self, term: &Term, error: &str, failures: u32) {
         self.publish(Event::WorkFailed {
             name: term.name().clone(),
             token: term.token(),
             error: error.into(),
-            failures: self.failures,
+            failures,
         });
     }
 
@@ -231,10 +245,18 @@ where
                     self.after_failure(WorkEnd::Over)
                 }
             }
-            Outcome::Failed(_) | Outcome::Flow(_) if interrupted => None,
+            Outcome::Flow(_) if interrupted => None,
+            // The work could not save its state. That causes no backoff, because the term is over anyway.
+            Outcome::Failed(error) if interrupted => {
+                let text = error_text(&error);
+                let is_handed_over = term.end_reason().is_some_and(|reason| !reason.is_loss());
+                if is_handed_over && !text.contains(&TermExpired::subject(term.name(), term.token())) {
+                    self.publish_failure(term, &text, self.failures + 1);
+                }
+                None
+            }
             Outcome::Failed(error) => {
-                let text = caught_sync(|| error.to_string()).unwrap_or_else(|panic| panic_text(&panic));
-                self.report_failure(term, &text);
+                self.report_failure(term, &error_text(&error));
                 self.after_failure(WorkEnd::Failed(error))
             }
             Outcome::Flow(flow) => {
@@ -272,6 +294,11 @@ where
         drop(self.mailbox.contender().step_down(cooldown));
         None
     }
+}
+
+/// Formatting an error is user code, and may panic.
+fn error_text(error: &impl fmt::Display) -> String {
+    caught_sync(|| error.to_string()).unwrap_or_else(|panic| panic_text(&panic))
 }
 
 /// Whether the work may take a step. After a pause of the whole process it may be woken before the engine

@@ -22,6 +22,7 @@ pub(crate) struct Scope {
     /// `None` unless the work is an attempt of a scheduled run.
     pub(crate) attempt: Option<Arc<AttemptLink>>,
     subtasks: AtomicUsize,
+    left_behind: AtomicUsize,
     was_told: AtomicBool,
     has_token: AtomicBool,
     lacks_time: AtomicBool,
@@ -38,6 +39,7 @@ impl Scope {
             returned,
             attempt,
             subtasks: AtomicUsize::new(0),
+            left_behind: AtomicUsize::new(0),
             was_told: AtomicBool::new(false),
             has_token: AtomicBool::new(false),
             lacks_time: AtomicBool::new(false),
@@ -49,11 +51,18 @@ impl Scope {
         self.was_told.store(true, Ordering::SeqCst);
     }
 
-    /// Simba has dropped or refused a subtask. Work that has returned needs none.
+    /// Simba has dropped or refused a subtask. That does not cut work short that has returned.
     pub(super) fn lose_subtask(&self) {
-        if !self.returned.is_cancelled() {
+        if self.returned.is_cancelled() {
+            self.left_behind.fetch_add(1, Ordering::SeqCst);
+        } else {
             self.tell();
         }
+    }
+
+    /// How many subtasks were dropped after the work had returned.
+    pub(crate) fn left_behind(&self) -> usize {
+        self.left_behind.load(Ordering::SeqCst)
     }
 
     /// The work has a cancellation token, whose readers Simba cannot see.

@@ -25,7 +25,7 @@ use super::{
 use crate::{
     blocking::block_on,
     client::Simba,
-    election::{Election, ElectionBuilder, Interrupt, OnError, Runs, WorkOutput},
+    election::{Election, ElectionBuilder, Interrupt, OnError, WorkOutput},
     error::Error,
     placement,
 };
@@ -220,6 +220,13 @@ impl Schedule {
     #[doc(hidden)]
     pub const fn stop_margin(mut self, margin: Duration) -> Self {
         self.extras.stop_margin = margin;
+        self
+    }
+
+    /// Says that the work passes each run on, and calls [`Tick::begin`] just before the user's code.
+    #[doc(hidden)]
+    pub const fn reports_begin(mut self) -> Self {
+        self.extras.reports_begin = true;
         self
     }
 
@@ -429,7 +436,7 @@ impl Schedule {
             started_at: self.client.shared().clock.wall(),
             for_alerts: OnceLock::new(),
             next_run: Mutex::default(),
-            runs: Arc::new(Runs::new(self.interrupt == Interrupt::Graceful)),
+            runs: Arc::default(),
             requests: Requests::new(&self.client, &self.name),
         };
         context.runs.counters.status.get_or_init(|| Arc::<MetricsSource>::downgrade(&context.metrics));

@@ -1,6 +1,6 @@
 //! What a program does with the schedules of its own node, such as when it reloads its settings.
 
-use std::num::NonZeroU32;
+use std::{num::NonZeroU32, time::Duration};
 
 use simba_backend::LeaseName;
 
@@ -11,8 +11,25 @@ impl Simba {
     /// Limits how many of this client's schedules run at the same time. By default there is no limit.
     ///
     /// Further runs wait as for a [lock](super::Schedule::lock). Lowering the limit interrupts no run.
+    ///
+    /// Work that has outlived both its [time limit](super::Schedule::timeout) and its lease does not count.
+    /// That holds for at most `limit` such runs.
     pub fn set_max_running(&self, limit: Option<NonZeroU32>) {
         self.shared().extension::<Queue>().set_limit(limit);
+    }
+
+    /// Sets the grace period of this client's schedules and sets: how long their runs may continue after a
+    /// [shutdown](Self::begin_shutdown), a [close](Self::close) or a [stop](crate::Election::stop). The
+    /// default is zero.
+    ///
+    /// Idle jobs move to other nodes at once. A run in progress keeps its valid term and its retries, and
+    /// Simba renews its lease. After the grace period it is [interrupted](crate::Interrupt), which can take
+    /// another lease duration. Let your supervisor wait for both.
+    ///
+    /// No other node would start a run that is being claimed at the stop. So that run gets at least 10
+    /// seconds, or a lease duration if that is shorter.
+    pub fn set_grace(&self, period: Duration) {
+        self.shared().set_grace(period);
     }
 
     /// Returns this node's side of a schedule, which need not be started.

@@ -80,6 +80,8 @@ struct Table {
     lock_names: BTreeSet<LeaseName>,
     /// The lock of each run that has its turn, and until when its duration is usual.
     turns: BTreeMap<u64, (Option<LeaseName>, Instant)>,
+    /// Those among them that have outlived their time limit and their lease.
+    hung: BTreeSet<u64>,
     /// How often the line for the places, and that for each lock, has moved.
     moves: BTreeMap<Option<LeaseName>, u64>,
 }
@@ -147,6 +149,13 @@ impl Queue {
 }
 
 impl Table {
+    /// Each hung run adds a place, up to the limit, because it probably keeps a thread and a connection.
+    fn places(&self) -> u32 {
+        let limit = self.limit.map_or(u32::MAX, NonZeroU32::get);
+        let hung = u32::try_from(self.hung.len()).unwrap_or(u32::MAX);
+        limit.saturating_add(hung.min(limit))
+    }
+
     fn restricts(&self, job: &Job) -> bool {
         self.limit.is_some() || job.options.lock.is_some()
     }
@@ -185,7 +194,7 @@ impl Table {
 
     /// Moves each run on that may proceed, and wakes it.
     fn advance(&mut self) {
-        let mut free_places = self.limit.map_or(u32::MAX, NonZeroU32::get);
+        let mut free_places = self.places();
         let mut holders = BTreeMap::<&LeaseName, u32>::new();
         // The locks for which an earlier run is in line.
         let mut reserved = BTreeSet::new();
@@ -240,6 +249,25 @@ impl Table {
     }
 }
 
+/// The place of a run, for its supervisor.
+pub(super) struct Place {
+    queue: Arc<Queue>,
+    id: u64,
+}
+
+impl Place {
+    /// Returns whether another run may take the place, or `None` if there is no limit or the turn is over.
+    pub(super) fn mark_hung(&self) -> Option<bool> {
+        let mut table = lock(&self.queue.0);
+        table.turns.get(&self.id)?;
+
+        let before = table.places();
+        table.hung.insert(self.id);
+        table.advance();
+        table.limit.and(Some(table.places() > before))
+    }
+}
+
 /// The entry of one definition of a schedule. Dropping it leaves the queue.
 pub(super) struct Member {
     queue: Arc<Queue>,
@@ -276,6 +304,10 @@ impl Member {
         drop(table);
 
         Ok(Self { queue, id, job })
+    }
+
+    pub(super) fn place(&self) -> Place {
+        Place { queue: Arc::clone(&self.queue), id: self.id }
     }
 
     /// Whether its runs may have to wait.
@@ -338,6 +370,7 @@ impl Member {
     /// Counts the end of its run as a move of the lines behind it.
     pub(super) fn end_turn(&self) {
         let turn = lock(&self.queue.0).turns.remove(&self.id);
+        lock(&self.queue.0).hung.remove(&self.id);
         if let Some((held, _)) = turn {
             self.count_move(None);
             self.count_move(held);

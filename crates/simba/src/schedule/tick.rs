@@ -20,7 +20,7 @@ use super::{
     },
 };
 use crate::{
-    election::{AttemptLink, Interrupt, Scope, Subtask, Term},
+    election::{AttemptLink, Interrupt, Runs, Scope, Subtask, Term},
     error::Error,
     lock::LockTerm,
     runtime,
@@ -39,6 +39,7 @@ pub struct Tick {
     pub(super) lock: Option<Term>,
     /// A subtask keeps the lock, even if the attempt is dropped.
     pub(super) held_lock: Weak<LockTerm>,
+    pub(super) runs: Weak<Runs>,
     details: Arc<Details>,
 }
 
@@ -70,6 +71,7 @@ impl Tick {
             time_limit: None,
             lock: None,
             held_lock: Weak::new(),
+            runs: Weak::new(),
             details: Arc::default(),
         }
     }
@@ -165,15 +167,18 @@ impl Tick {
     /// In a handover it continues as long as the work does, until the deadline at most.
     ///
     /// The handle returns `None` if Simba has dropped or refused the task. Unless the work had returned by
-    /// then, the run is no success.
+    /// then, the run is no success. If it had, Simba warns; abort a task that you no longer need.
+    ///
+    /// The `Option` hides the task's own `Result` from the compiler's warning. So `.await?;` would discard
+    /// its error in silence. Unwrap all three layers:
     ///
     /// ```
     /// use simba::schedule::Tick;
     ///
     /// async fn export(tick: Tick) -> Result<(), Box<dyn std::error::Error + Send + Sync>> {
-    ///     let orders = tick.spawn(async { /* export the orders */ })?;
+    ///     let orders = tick.spawn(async { std::io::Result::Ok(()) /* export the orders */ })?;
     ///     let customers = tick.spawn_blocking(|| { /* export the customers */ })?;
-    ///     orders.await?.ok_or("interrupted")?;
+    ///     orders.await?.ok_or("interrupted")??;
     ///     customers.await?.ok_or("interrupted")?;
     ///     Ok(())
     /// }
@@ -349,6 +354,13 @@ impl Tick {
     #[must_use]
     pub fn unobserved(&self) -> Self {
         Self { term: self.term.unobserved(), lock: self.lock.as_ref().map(Term::unobserved), ..self.clone() }
+    }
+
+    /// Says that the user's code is about to be called. Until then, a stop keeps the term valid for it.
+    pub fn begin(&self) {
+        if let Some(runs) = self.runs.upgrade() {
+            runs.work_begins();
+        }
     }
 
     /// Asks the work to stop as in a handover, but keeps the term. If the work notices that or fails, the run

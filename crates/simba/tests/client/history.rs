@@ -5,6 +5,7 @@ mod alerts;
 mod changes;
 mod cut_short;
 mod exits;
+mod grace;
 mod outcomes;
 mod reloads;
 mod sets;

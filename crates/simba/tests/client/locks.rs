@@ -558,23 +558,36 @@ async fn a_close_ends_a_lock_and_waits_for_it_no_longer_than_its_deadline() {
     assert!(!lab.is_held("x"));
 }
 
-/// The close waits for the work, so the work must not wait for the close.
 #[tokio::test(start_paused = true)]
-async fn a_close_ends_the_acquires_of_the_work_that_it_waits_for() {
-    let lab = Lab::new();
-    let a = lab.node("a");
-    let b = lab.node("b");
-    let _held = take(&b, "x").await;
-    let (told, mut hears) = tokio::sync::mpsc::unbounded_channel();
-    let election = a.election("job").unwrap().graceful();
-    let work = election.run_while_leader((a.lock("x").unwrap(), told), |_, (lock, told)| async move {
-        let (first, queued) = tokio::join!(lock.acquire().into_future(), lock.acquire().into_future());
-        told.send([first.unwrap_err(), queued.unwrap_err()]).unwrap();
-    });
-    work.unwrap().detach();
-    lab.run_for(secs(1)).await;
-    assert_eq!(lab.timed("closed", a.close()).await, ((), Duration::ZERO));
-    assert_eq!(hears.try_recv(), Ok([Error::Closed, Error::Closed].map(LockError::Simba)));
+async fn a_close_lets_graceful_work_wait_for_a_lock_until_the_deadline() {
+    for is_freed in [true, false] {
+        let lab = Lab::new();
+        let a = lab.node("a");
+        let b = lab.node("b");
+        let held = take(&b, "x").await;
+
+        let (told, mut hears) = tokio::sync::mpsc::unbounded_channel();
+        let election = a.election("job").unwrap().interrupt(simba::Interrupt::Cooperative);
+        let work = election.run_while_leader((a.lock("x").unwrap(), told), |_, (lock, told)| async move {
+            let acquire = || async { lock.acquire().await.map(drop) };
+            told.send(tokio::join!(acquire(), acquire())).unwrap();
+        });
+        let term = led(&work.unwrap()).await;
+        lab.run_for(secs(1)).await;
+
+        let left = term.remaining();
+        let closed = a.close();
+        let expected = if is_freed {
+            held.release().await.unwrap();
+            Ok(())
+        } else {
+            assert_eq!(lab.timed("closed", closed).await, ((), left));
+            Err(LockError::Simba(Error::Closed))
+        };
+
+        let (first, queued) = lab.run("the work", hears.recv()).await.unwrap();
+        assert_eq!([&first, &queued], [&expected; 2]);
+    }
 }
 
 #[tokio::test(start_paused = true)]

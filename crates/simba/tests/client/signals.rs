@@ -80,6 +80,24 @@ async fn a_signal_closes_the_client_after_its_work_and_a_second_one_does_not_wai
     drop(held);
     soon("closed", simba.closed()).await;
 
+    // In a grace period, only Ctrl-C is a second signal.
+    let simba = lab.node("worker");
+    simba.set_grace(HOUR);
+    let signal = simba.begin_shutdown_on_signal().unwrap();
+    kill_process(getpid(), Signal::TERM).unwrap();
+    soon("the signal", signal).await;
+    for _ in 0..10 {
+        kill_process(getpid(), Signal::TERM).unwrap();
+        std::thread::sleep(millis(100));
+    }
+    assert!(simba.lock("request").is_ok());
+    until("Ctrl-C closes", || {
+        kill_process(getpid(), Signal::INT).unwrap();
+        std::thread::sleep(millis(20));
+        simba.lock("request").is_err()
+    })
+    .await;
+
     let simba = lab.node("b");
     let closed = simba.shutdown_on_signal().unwrap();
     soon("closed", simba.close()).await;

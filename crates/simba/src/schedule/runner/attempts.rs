@@ -78,6 +78,7 @@ impl Lead<'_> {
     pub(super) async fn run<'a>(&'a self, admission: Admission<'a>, run: Run) -> Result<EndedRun<'a>, Over> {
         let mut entry = self.start(run, admission.is_restart).await?;
         let missed = admission.missed;
+        let is_restart = admission.is_restart;
         let (mut turn, guard) = admission.into_parts();
         // It is dropped before `guard`, for which the handover waits.
         let _next_time = NextTimeGuard(self);
@@ -96,7 +97,7 @@ impl Lead<'_> {
             // Other jobs may run during the delay.
             drop(turn);
 
-            match self.wait_for_retry(&mut entry.run, &first_attempt, retry).await? {
+            match self.wait_for_retry(&mut entry.run, &first_attempt, retry, is_restart).await? {
                 Some(next_turn) => turn = next_turn,
                 None => break (end, returned_at),
             }
@@ -143,6 +144,7 @@ impl Lead<'_> {
         tick.missed = missed;
         tick.manual = run.manual;
         tick.retry = retry;
+        tick.runs = Arc::downgrade(&self.context.runs);
         tick.time_limit = self.options.timeout.map(|limit| self.shared.clock.now().saturating_add(limit));
         tick.lock = turn.lock().map(|lock| lock.term().clone());
         tick.held_lock = turn.lock().map(Arc::downgrade).unwrap_or_default();
@@ -170,6 +172,7 @@ impl Lead<'_> {
             context: Arc::clone(self.context),
             tick: tick.unobserved(),
             link: scope.attempt.clone(),
+            place: self.plan.member.place(),
             first_attempt: first_attempt.clone(),
         };
         tick.attach(self.journal, &entry.run);
@@ -183,6 +186,16 @@ impl Lead<'_> {
         };
         let result = self.progress.run(self.term, self.reporting_hang(&entry.run, work)).await;
         drop(supervision);
+
+        // An attempt that fails is reported anyway.
+        let count = scope.left_behind();
+        if count > 0 && result.is_ok() {
+            let note = format!(
+                "returned before {count} of its subtasks had finished, so they were dropped; await or abort each handle"
+            );
+            self.notice(Some(planned), &note);
+            tick.add_note(&note);
+        }
 
         let (end, error) = tick.conclude(&mut entry.run, result, self.options.timeout);
         entry.stop_clock();
@@ -198,6 +211,10 @@ impl Lead<'_> {
         // The lock may have been lost during the claim.
         if tick.lock().is_some_and(|lock| !lock.unobserved().is_valid()) {
             return Err(StopReason::LockLost.error().to_owned());
+        }
+
+        if !self.plan.extras.reports_begin {
+            tick.begin();
         }
 
         let may_drop = self.context.interrupt != Interrupt::Cooperative;
@@ -284,6 +301,7 @@ impl Lead<'_> {
         run: &mut Run,
         first_attempt: &Run,
         done: u32,
+        is_restart: bool,
     ) -> Result<Option<Turn<'_>>, Over> {
         let outcome = run.outcome;
         if !matches!(outcome, RunOutcome::Failed | RunOutcome::TimedOut) || done == self.plan.retries().limit
@@ -296,7 +314,7 @@ impl Lead<'_> {
         let retry = tokio::select! {
             biased;
             () = self.plan.ending.cancelled() => Retry::Skip("the job was changed or stopped on this node"),
-            retry = Box::pin(self.prepare_retry(run, first_attempt, done)) => retry?,
+            retry = Box::pin(self.prepare_retry(run, first_attempt, done, is_restart)) => retry?,
             note = cancel::requested(self.shared, self.journal, first_attempt) => Retry::Cancelled(note),
         };
         run.outcome = outcome;
@@ -318,7 +336,13 @@ impl Lead<'_> {
     }
 
     /// Waits for the delay and the turn of a retry.
-    async fn prepare_retry(&self, run: &Run, first_attempt: &Run, done: u32) -> Result<Retry<'_>, Over> {
+    async fn prepare_retry(
+        &self,
+        run: &Run,
+        first_attempt: &Run,
+        done: u32,
+        is_restart: bool,
+    ) -> Result<Retry<'_>, Over> {
         let retries = self.plan.retries();
         // A manual run may be for a time long ago.
         let due = first_attempt.started.filter(|_| run.manual).unwrap_or(run.scheduled);
@@ -346,6 +370,9 @@ impl Lead<'_> {
         // Short attempts and delays end before their first poll.
         if let Some(note) = self.cancellation(first_attempt).await? {
             return Ok(Retry::Cancelled(note));
+        }
+        if is_restart && self.has_succeeded_meanwhile(run.scheduled).await? {
+            return Ok(Retry::Skip("that time has succeeded already"));
         }
         let is_paused = self.active_pause().await?.is_some() && !run.manual;
         self.wait_for_overdue_renewal().await?;

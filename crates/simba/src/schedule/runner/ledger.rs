@@ -1,10 +1,14 @@
 //! The leader's calls to the store: it claims and finishes runs in the ledger, and reads the pause that
 //! guards a claim.
 
-use std::{fmt, future::Future};
+use std::{
+    fmt,
+    future::Future,
+    sync::atomic::{AtomicBool, Ordering},
+};
 
 use simba_backend::{
-    Claim, Claimed, Grant, GuardedClaim, PlannedInstant, RecordKind, RecordVersion, Repeat, Roughly,
+    Claim, Claimed, Effect, Grant, GuardedClaim, PlannedInstant, RecordKind, RecordVersion, Repeat, Roughly,
 };
 use simba_core::{
     FailureStreak,
@@ -194,7 +198,7 @@ impl Lead<'_> {
     ) -> Result<bool, Over> {
         while agenda.is_still_due(planned) {
             let claim = GuardedClaim::new(self.grant(), planned, agenda.repeat(), agenda.pause_version());
-            let reply = self.retried_claim(|| self.shared.claim_unless_paused(claim.clone())).await?;
+            let reply = self.send_claim(&claim).await?;
             if let Some(claimed) = reply {
                 return self.judge(agenda, planned, claimed).await;
             }
@@ -218,6 +222,24 @@ impl Lead<'_> {
             }
         }
         Ok(false)
+    }
+
+    /// Repeats a claim until the store replies. A stop waits for that only if a try may have been written.
+    async fn send_claim(&self, claim: &GuardedClaim) -> Result<Option<Claimed>, Over> {
+        let runs = &self.context.runs;
+        let may_be_written = AtomicBool::new(false);
+
+        let send = || async {
+            runs.set_unclaimed(false);
+            let reply = self.shared.claim_unless_paused(claim.clone()).await;
+
+            if !matches!(&reply, Err(failure) if failure.effect == Effect::None) {
+                may_be_written.store(true, Ordering::Relaxed);
+            }
+            runs.set_unclaimed(!may_be_written.load(Ordering::Relaxed));
+            reply
+        };
+        self.retried_claim(send).await
     }
 
     async fn judge(

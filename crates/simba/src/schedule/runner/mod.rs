@@ -9,7 +9,7 @@
 //!   term's. If a pause has come in between, the store refuses it, and the record shows that the first one
 //!   was granted.
 //! * the term ends between the grant and the start: nothing has run; the record says that it was claimed. At
-//!   most once loses that run, at least once does it in the next term.
+//!   most once loses that run, at least once does it in the next term. So a stop waits for such a run.
 //! * in the run: likewise.
 //! * renewals are overdue: what begins then is ended with the term, and its instant lost. So neither a claim
 //!   nor a run begins before the next renewal; without one the next leader makes up for the instant.
@@ -275,11 +275,9 @@ impl Lead<'_> {
         admission: Admission<'_>,
     ) -> Result<(), Over> {
         if admission.is_restart
-            && let Some(run) = self.refuse_restart(planned).await?
+            && let Some(end) = self.refuse_restart(planned).await?
         {
-            self.report(&run);
-            self.record(run);
-            self.finish_run(agenda, planned, RunEnd::of_result(true)).await?;
+            self.finish_run(agenda, planned, end).await?;
             self.step(agenda);
             return Ok(());
         }
@@ -296,24 +294,38 @@ impl Lead<'_> {
         self.step_down_after(&run)
     }
 
-    /// Returns the entry of an interrupted run that must not start again.
-    async fn refuse_restart(&self, planned: PlannedInstant) -> Result<Option<Run>, Over> {
+    /// Records and returns the end of an interrupted run that must not start again.
+    async fn refuse_restart(&self, planned: PlannedInstant) -> Result<Option<RunEnd>, Over> {
         let mut run = Run::new(planned, self.term.token(), RunOutcome::Cancelled);
         run.note = self.cancellation(&run).await?;
-        if run.note.is_some() {
-            return Ok(Some(run));
+
+        if self.has_succeeded_meanwhile(planned).await? {
+            self.notice(Some(planned), "not restarted, because that time has succeeded already");
+            return Ok(Some(RunEnd::Succeeded));
         }
 
-        let Some(restarts) = self.options.max_restarts else { return Ok(None) };
-        // Reads the earlier attempts. The restart reports a failure.
-        drop(self.journal.saved().await);
-        if self.journal.history().may_restart(planned, restarts) {
-            return Ok(None);
+        if run.note.is_none() {
+            let Some(restarts) = self.options.max_restarts else { return Ok(None) };
+            // Reads the earlier attempts. The restart reports a failure.
+            drop(self.journal.saved().await);
+            if self.journal.history().may_restart(planned, restarts) {
+                return Ok(None);
+            }
+
+            self.publish(Event::RunAbandoned { name: self.term.name().clone(), planned, restarts });
+            run.outcome = RunOutcome::Abandoned;
         }
 
-        self.publish(Event::RunAbandoned { name: self.term.name().clone(), planned, restarts });
-        run.outcome = RunOutcome::Abandoned;
-        Ok(Some(run))
+        self.report(&run);
+        self.record(run);
+        Ok(Some(RunEnd::of_result(true)))
+    }
+
+    /// A former leader that has finished a run in an outage records that whenever it reaches the store again.
+    async fn has_succeeded_meanwhile(&self, planned: PlannedInstant) -> Result<bool, Over> {
+        self.wait_for_overdue_renewal().await?;
+        let history = self.retried(|| self.journal.reload()).await?;
+        Ok(history.successes().any(|time| time == planned))
     }
 
     /// The random delay of a run. It ends before the next scheduled time, which would be missed otherwise.

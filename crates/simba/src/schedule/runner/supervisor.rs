@@ -4,6 +4,7 @@
 
 use std::{future::pending, sync::Arc, time::Duration};
 
+use futures_util::future::join;
 use simba_backend::{Grant, Roughly};
 use simba_core::{RevokeReason, schedule::Run};
 use tokio_util::sync::{CancellationToken, DropGuard};
@@ -11,7 +12,7 @@ use tokio_util::sync::{CancellationToken, DropGuard};
 use crate::{
     driver::Event,
     election::AttemptLink,
-    schedule::{operator::cancel, outcome::StopReason, plan::Context, tick::Tick},
+    schedule::{operator::cancel, outcome::StopReason, plan::Context, queue::Place, tick::Tick},
 };
 
 /// The longest timer for a time limit. The driver keeps a timer until it fires, so a frequent job with a
@@ -24,6 +25,7 @@ pub(super) struct Supervisor {
     pub(super) tick: Tick,
     pub(super) link: Option<Arc<AttemptLink>>,
     pub(super) first_attempt: Run,
+    pub(super) place: Place,
 }
 
 impl Supervisor {
@@ -37,11 +39,41 @@ impl Supervisor {
             tokio::select! {
                 biased;
                 () = returned.cancelled() => {}
-                why = self.lock_lost() => self.step_down(&why),
-                why = self.stop_ignored() => self.step_down(&why),
+                _ = join(self.enforce_stop(), self.free_place_if_hung()) => {}
             }
         });
         guard
+    }
+
+    async fn enforce_stop(&self) {
+        tokio::select! {
+            biased;
+            why = self.lock_lost() => self.step_down(&why),
+            why = self.stop_ignored() => self.step_down(&why),
+        }
+    }
+
+    /// Work that never returns would otherwise stop the other jobs, on one node after another.
+    async fn free_place_if_hung(&self) {
+        let term = self.tick.term();
+        self.time_limit().await;
+        term.revoked().await;
+        term.handover_ended().await;
+
+        let Some(is_free) = self.place.mark_hung() else { return };
+        let effect = if is_free {
+            "it no longer counts toward max_running"
+        } else {
+            "it still counts toward max_running, because that many other runs hang"
+        };
+
+        let what =
+            format!("has outlived its time limit and its lease; {effect}; restart this process to stop it");
+        term.shared().events.publish(Event::ScheduleNotice {
+            name: term.name().clone(),
+            planned: Some(self.tick.planned_instant()),
+            what: what.into(),
+        });
     }
 
     async fn lock_lost(&self) -> String {

@@ -2,6 +2,7 @@
 
 mod checker;
 mod replica;
+mod rounds;
 
 use std::{
     collections::BTreeMap,

@@ -1,0 +1,109 @@
+//! The order in which a client stops: the grace period of its runs, the handover, and then the close.
+//!
+//! The close revokes all locks, so it comes after the work that may still need one.
+
+use std::{
+    sync::{Arc, Mutex, Weak, atomic::Ordering},
+    time::Duration,
+};
+
+use tokio::sync::watch;
+use tokio_util::sync::CancellationToken;
+
+use super::shared::Shared;
+use crate::wait::lock;
+
+#[derive(Default)]
+struct Grace {
+    period: Mutex<Duration>,
+    /// Each stop that waits for a run has a receiver.
+    delayed_stops: watch::Sender<()>,
+}
+
+impl Shared {
+    /// How long a stop lets a scheduled run continue in its term.
+    pub(crate) fn grace(&self) -> Duration {
+        *lock(&self.extension::<Grace>().period)
+    }
+
+    pub(crate) fn set_grace(&self, period: Duration) {
+        *lock(&self.extension::<Grace>().period) = period;
+    }
+
+    /// The time limit of a close begins only when the result is dropped.
+    pub(crate) fn delay_close(&self) -> watch::Receiver<()> {
+        self.extension::<Grace>().delayed_stops.subscribe()
+    }
+
+    /// The time until the session's present deadline.
+    pub(crate) fn time_to_deadline(&self) -> Duration {
+        let deadline = lock(&self.engine).session().deadline;
+        deadline.map_or(Duration::ZERO, |deadline| deadline.saturating_since(self.clock.now()))
+    }
+
+    /// Stops all elections, schedules and groups. The result is cancelled when they have ended.
+    pub(crate) fn begin_shutdown(self: &Arc<Self>) -> CancellationToken {
+        let done = CancellationToken::new();
+        let guard = done.clone().drop_guard();
+
+        if self.check_process().is_ok() {
+            self.shutting_down.store(true, Ordering::SeqCst);
+            let users = self.registrations();
+
+            // First for all, or the stop of one run would let the next in the queue begin.
+            users.iter().for_each(|(_, user)| user.stop_claiming());
+            let others = users.iter().filter(|(_, user)| !user.is_task());
+            let ends = others.filter_map(|(_, user)| user.shut_down()).collect();
+
+            self.spawn(async move {
+                all_ended(ends).await;
+                drop(guard);
+            });
+        }
+        done
+    }
+
+    /// Closes the client. A handover comes first if one has begun, or if any work may finish in it.
+    pub(crate) fn close_after_handover(self: &Arc<Self>) {
+        if self.check().is_err() {
+            return self.close();
+        }
+
+        let mut users: Vec<_> = lock(&self.names).values().filter_map(Weak::upgrade).collect();
+        users.iter().for_each(|user| user.stop_claiming());
+
+        let is_handing_over = self.is_shutting_down() && users.iter().any(|user| !user.is_task());
+        if !is_handing_over && !users.iter().any(|user| user.has_work_to_finish()) {
+            return self.close();
+        }
+
+        let others_ended = self.begin_shutdown();
+        let handover = async move {
+            others_ended.cancelled().await;
+
+            // Last, because other work may use such an election as its lock.
+            users.retain(|user| user.is_task() && user.has_work_to_finish());
+            let ends = users.iter().filter_map(|task| task.shut_down()).collect();
+            all_ended(ends).await;
+        };
+
+        let shared = Arc::clone(self);
+        self.spawn(async move {
+            shared.extension::<Grace>().delayed_stops.closed().await;
+
+            // A handover also waits for callbacks and for the store, which must not keep the session open.
+            tokio::select! {
+                biased;
+                () = handover => {}
+                () = shared.rest(shared.time_to_deadline()) => {}
+            }
+            shared.close();
+        });
+    }
+}
+
+async fn all_ended(ends: Vec<CancellationToken>) {
+    for end in ends {
+        end.cancelled().await;
+    }
+}
