@@ -179,6 +179,7 @@ impl<'a> JobPlan<'a> {
                 "until_ms": run.last_time().as_millis(),
                 "count": run.missed,
                 "outcome": run.outcome.as_str(),
+            "uncertain": run.uncertain,
             })
         };
 

@@ -1,19 +1,18 @@
-//! `simba history NAME`: lists the last runs of a schedule, or the times that lack a success.
+//! `simba history NAME`: lists the last runs of a schedule.
 
-use std::process::ExitCode;
+use std::{collections::BTreeSet, process::ExitCode};
 
 use serde::Serialize;
 use simba::{
-    Error, PlannedInstant,
-    schedule::{OwedTime, Preview, Run, RunOutcome},
+    PlannedInstant,
+    schedule::{Calendar, History, Run, RunOutcome, When},
 };
 
 use super::manage::with_schedule;
 use crate::{
     args::HistoryArgs,
     duration::show,
-    exit::{Exit, UNAVAILABLE},
-    job::now,
+    exit::Exit,
     log,
     output::{self, Format},
     screen::printable,
@@ -38,6 +37,7 @@ struct RunJson<'a> {
     error: Option<&'a str>,
     stderr: Option<&'a str>,
     missed: u32,
+    uncertain: bool,
     note: Option<&'a str>,
 }
 
@@ -59,6 +59,7 @@ impl<'a> RunJson<'a> {
             error: run.error.as_deref(),
             stderr: run.stderr.as_deref(),
             missed: run.missed,
+            uncertain: run.uncertain,
             note: run.note.as_deref(),
         }
     }
@@ -66,7 +67,7 @@ impl<'a> RunJson<'a> {
 
 pub(crate) fn history(settings: &Settings, args: &HistoryArgs, format: Format) -> Result<ExitCode, Exit> {
     if args.owed {
-        return owed(settings, args, format);
+        return super::owed::list(settings, args, format);
     }
 
     let name = args.name.as_str();
@@ -98,7 +99,7 @@ pub(crate) fn history(settings: &Settings, args: &HistoryArgs, format: Format) -
             run.duration.map(show),
             run.node.as_ref().map(ToString::to_string),
             Some(run.token.to_string()).filter(|_| !run.outcome.is_skipped()),
-            Some(outcome(run)),
+            Some(outcome(run) + &repairs(run, &history, when.as_ref())),
         ];
         cells.map(|cell| cell.unwrap_or_else(|| "-".to_owned()))
     };
@@ -115,94 +116,15 @@ pub(crate) fn history(settings: &Settings, args: &HistoryArgs, format: Format) -
     Ok(ExitCode::SUCCESS)
 }
 
-fn owed(settings: &Settings, args: &HistoryArgs, format: Format) -> Result<ExitCode, Exit> {
-    let name = args.name.as_str();
-    let job = with_schedule(settings, &args.name, async |store| {
-        // Fails if the store keeps no history, where an empty list would mislead.
-        store.history(name).await?;
-        store.schedule(name).await?.ok_or_else(|| Error::NoSchedule(args.name.clone()))
-    })?;
-    let Some(when) = &job.when else {
-        let text = format!(
-            "cannot tell which times {name:?} owes: its leader runs an older version of simba, which records no schedule"
-        );
-        return Err(Exit::new(UNAVAILABLE, text));
+/// Says how many of the times that an entry has skipped are done all the same.
+fn repairs(run: &Run, history: &History, when: Option<&When>) -> String {
+    let is_skipped = |time: &PlannedInstant| {
+        let is_scheduled = when.is_some_and(|when| when.last_until(*time) == Some(*time));
+        run.outcome.is_skipped() && run.covers(*time) && (is_scheduled || run.missed == 1)
     };
-
-    let now = now();
-    let times = job.owed(now);
-    let preview = Preview::of_unchanged(&job, now);
-    let fate = |time: &OwedTime| Fate::of(time, preview.as_ref());
-
-    let state = |time: &OwedTime| time.outcome.map_or("due", RunOutcome::as_str);
-    if format == Format::Json {
-        let describe = |time: &OwedTime| {
-            serde_json::json!({
-                "scheduled": output::instant(time.scheduled),
-                "scheduled_ms": time.scheduled.as_millis(),
-                "outcome": state(time),
-                "final": time.is_final,
-                "passed_over": matches!(fate(time), Fate::Skipped | Fate::Collapses(_)),
-            })
-        };
-        output::json(
-            &serde_json::json!({ "v": 1, "name": name, "owed": Vec::from_iter(times.iter().map(describe)) }),
-        );
-        return Ok(ExitCode::SUCCESS);
-    }
-    if times.is_empty() {
-        log::info(format!("no scheduled time in the history of {name:?} lacks a success"));
-        return Ok(ExitCode::SUCCESS);
-    }
-
-    let row = |time: &OwedTime| {
-        let next = match fate(time) {
-            Fate::Final => "will not run by itself".to_owned(),
-            Fate::Running => "in progress".to_owned(),
-            Fate::Skipped => "will be skipped".to_owned(),
-            Fate::Collapses(run) => format!("the run for {} stands for it", output::local(when, run)),
-            Fate::Open => "may still run by itself".to_owned(),
-        };
-        [output::local(when, time.scheduled), state(time).replace('_', " "), next]
-    };
-    output::table(["SCHEDULED", "OUTCOME", "DETAIL"], times.iter().map(row), &[]);
-
-    if times.iter().any(|time| time.is_final) {
-        log::info(format!(
-            "to run a time: simba trigger {name} --at TIME; if its work is done: simba mark-done {name} --at TIME --reason TEXT"
-        ));
-    }
-    Ok(ExitCode::SUCCESS)
-}
-
-/// What becomes of an owed time. `simba cron --plan` says the same of an unchanged job.
-enum Fate {
-    Final,
-    Running,
-    Skipped,
-    /// Into the run for this time.
-    Collapses(PlannedInstant),
-    Open,
-}
-
-impl Fate {
-    fn of(time: &OwedTime, preview: Option<&Preview>) -> Self {
-        if time.is_final {
-            return Self::Final;
-        }
-        if time.outcome == Some(RunOutcome::Running) {
-            return Self::Running;
-        }
-        let Some(preview) = preview else { return Self::Open };
-
-        if let Some((times, run)) = preview.collapsed.zip(preview.runs.first())
-            && (times.first..=times.last).contains(&time.scheduled)
-        {
-            return Self::Collapses(*run);
-        }
-
-        let skips_it = |run: &Run| (run.scheduled..=run.last_time()).contains(&time.scheduled);
-        if preview.skipped.iter().any(skips_it) { Self::Skipped } else { Self::Open }
+    match history.repairs().filter(is_skipped).collect::<BTreeSet<_>>().len() {
+        0 => String::new(),
+        count => format!("; {count} repaired or marked as done"),
     }
 }
 

@@ -39,6 +39,7 @@ mod leases;
 pub(crate) mod manage;
 pub(crate) mod manual;
 pub(crate) mod nodes;
+mod owed;
 mod raise_parts;
 pub(crate) mod resize;
 pub(crate) mod result_file;

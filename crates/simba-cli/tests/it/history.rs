@@ -108,6 +108,31 @@ fn a_plan_and_the_owed_times_follow_a_time_that_is_marked_as_done() {
 }
 
 #[test]
+fn a_time_that_a_trigger_has_cleared_is_still_shown_with_its_latest_attempt() {
+    let stage = Stage::new();
+    let fixed = stage.path("fixed");
+    let command = format!("test -e {}", fixed.display());
+    let host = stage.spawn(&["every", "job", "--every", "2s", LONG_LEASE, OFTEN, "-c", &command]);
+    stage.until_held("job");
+    last_run(&stage, "failed");
+
+    let list = || stage.run(&["history", "job", "--owed", "--json"]).json();
+    let time = list()["owed"][0]["scheduled"].clone();
+    assert_eq!(stage.run(&["trigger", "job", "--at", time.as_str().unwrap(), "--wait"]).code, Some(1));
+
+    std::fs::write(fixed, "").unwrap();
+    assert_eq!(stage.run(&["trigger", "job", "--wait"]).code, Some(0));
+    let cleared = until("a cleared time", || list()["cleared"].get(0).cloned());
+    host.end();
+
+    assert_eq!((&cleared["scheduled"], &cleared["manual"]), (&time, &true.into()));
+    assert_ne!(list()["owed"][0]["scheduled"], time);
+    assert_eq!(list()["cut"], false);
+    let table = stage.run(&["history", "job", "--owed"]).out;
+    assert!(table.contains("failed (triggered manually)  followed by a manual run"), "{table}");
+}
+
+#[test]
 fn the_owed_times_and_the_plan_agree_on_what_is_skipped() {
     let stage = Stage::new();
     let file = stage.path("jobs.toml");

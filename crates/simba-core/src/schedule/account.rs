@@ -1,4 +1,4 @@
-//! The account of a schedule: which scheduled times are settled, and which are owed.
+//! The account of a schedule: which scheduled times are settled, and which are pending.
 //!
 //! # The problem
 //! A leader, its successor, the views and the alerts must agree on whether February's payroll is still to
@@ -15,31 +15,32 @@
 //! A time is **settled** if it was claimed, has succeeded, was given up, or was skipped by a pause or a
 //! change. These are facts in the records, and no option enters them. Every other time is **open**.
 //!
-//! An open time is **owed** if it has arrived while a leader attended to the schedule. It runs however long
-//! it waits. Only the remaining open times are left to the [policy](super::Missed), which the
-//! [`Agenda`](super::Agenda) applies.
+//! An open time is **pending** if it has arrived while a leader attended to the schedule. It runs however
+//! long it waits. Only the remaining open times are left to the [policy](super::Missed), which the
+//! [`Agenda`](super::Agenda) applies. Settled or open, a past time is [owed](super::OwedList) until it
+//! succeeds.
 //!
 //! # Limits
 //! The history is written in the background, and older versions drop the fields that they do not know. So
 //! what was given up just before a crash can be open again. The claim still keeps a scheduled run from
 //! starting twice.
 
-use alloc::{collections::BTreeMap, vec::Vec};
+use alloc::vec::Vec;
 use core::time::Duration;
 
-use simba_backend::{Claim, FencingToken, PlannedInstant, RecordVersion};
+use simba_backend::{Claim, PlannedInstant, RecordVersion};
 
 use super::{
     calendar::{Calendar, Span, contains, counterpart, times_back_from, times_from},
     history::History,
     pause::{KnownPause, Pause},
-    run::{Run, RunOutcome},
+    run::RunOutcome,
 };
 
 /// How far the clock of an earlier leader may have been ahead when it gave up a time.
 const TOLERATED_SKEW: Duration = Duration::from_secs(60);
 
-/// Which scheduled times of a schedule are settled, and which are owed.
+/// Which scheduled times of a schedule are settled, and which are pending.
 #[derive(Clone, Debug)]
 pub struct Account<C> {
     pub(super) calendar: C,
@@ -56,20 +57,8 @@ pub struct Account<C> {
     succeeded: Vec<PlannedInstant>,
     /// The times after this one arrive under a leader that is free to run them.
     pub(super) attended_since: Option<PlannedInstant>,
-    /// The first and the last time that is owed, unless they have been settled since.
-    owed: Option<(PlannedInstant, PlannedInstant)>,
-}
-
-/// A scheduled time that lacks a success.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[non_exhaustive]
-pub struct OwedTime {
-    /// The scheduled time.
-    pub scheduled: PlannedInstant,
-    /// What became of it. `None` while no leader has started it or given it up.
-    pub outcome: Option<RunOutcome>,
-    /// Whether Simba will never start it, or start it again, by itself.
-    pub is_final: bool,
+    /// The first and the last time that is pending, unless they have been settled since.
+    pending: Option<(PlannedInstant, PlannedInstant)>,
 }
 
 /// What the account is made of.
@@ -85,7 +74,7 @@ impl<C: Calendar> Account<C> {
             given_up: None,
             succeeded: Vec::new(),
             attended_since: None,
-            owed: None,
+            pending: None,
         };
         if let Some(last) = last {
             account.read_claim(last);
@@ -164,7 +153,7 @@ impl<C: Calendar> Account<C> {
         }
     }
 
-    /// Makes the times after `since` owed. A leader calls it when it begins, and with the end of each
+    /// Makes the times after `since` pending. A leader calls it when it begins, and with the end of each
     /// scheduled run, because the times that pass during a run are missed.
     pub fn attend(&mut self, since: PlannedInstant, now: PlannedInstant) {
         self.attended_since = Some(since);
@@ -175,7 +164,7 @@ impl<C: Calendar> Account<C> {
     pub fn advance(&mut self, now: PlannedInstant) {
         // A clock that was ahead must neither use up times, nor prolong a pause.
         self.given_up.take_if(|time| *time > now);
-        self.owed.take_if(|(_, last)| *last > now);
+        self.pending.take_if(|(_, last)| *last > now);
         for limit in [&mut self.installed, &mut self.pause.skips_until, &mut self.attended_since] {
             *limit = (*limit).min(Some(now));
         }
@@ -190,9 +179,9 @@ impl<C: Calendar> Account<C> {
         }
     }
 
-    /// Makes a time owed, even if it is not on this calendar.
+    /// Makes a time pending, even if it is not on this calendar.
     pub const fn owe(&mut self, time: PlannedInstant) {
-        self.owed = match self.owed {
+        self.pending = match self.pending {
             Some((first, last)) if time.as_millis() <= last.as_millis() => Some((first, last)),
             Some((first, last)) if self.is_undecided(last) => Some((first, time)),
             _ => Some((time, time)),
@@ -288,10 +277,11 @@ impl<C: Calendar> Account<C> {
         times_from(&self.calendar, first).find(|time| !self.has_succeeded(*time))
     }
 
-    /// The latest time that is owed. Earlier ones collapse into its run.
+    /// The latest time that is pending. Earlier ones collapse into its run. For all times that lack a
+    /// success, see [`without_success`](Self::without_success).
     #[must_use]
     pub fn owed(&self) -> Option<PlannedInstant> {
-        let (first, last) = self.owed?;
+        let (first, last) = self.pending?;
         let mut times = times_back_from(&self.calendar, last).take_while(|time| *time > first).chain([first]);
 
         let time = times.find(|time| !self.has_succeeded(*time))?;
@@ -319,71 +309,11 @@ impl<C: Calendar> Account<C> {
     }
 
     /// The open times up to `now`, latest first.
-    fn open_times(&self, now: PlannedInstant) -> impl Iterator<Item = PlannedInstant> {
+    pub(super) fn open_times(&self, now: PlannedInstant) -> impl Iterator<Item = PlannedInstant> {
         let settled = self.settled_until().unwrap_or(PlannedInstant::MAX);
         let latest = self.calendar.last_until(now);
 
         let times = latest.into_iter().flat_map(|latest| times_back_from(&self.calendar, latest));
         times.take_while(move |time| *time > settled).filter(|time| !self.has_succeeded(*time))
-    }
-
-    /// The times up to `now` that lack a success, oldest first, as far as the history knows them. `restarts`
-    /// says whether the next leader would restart an interrupted run.
-    #[must_use]
-    pub fn without_success(&self, history: &History, restarts: bool, now: PlannedInstant) -> Vec<OwedTime> {
-        let mut times = BTreeMap::new();
-        for scheduled in self.open_times(now).take(Span::COUNTED as usize).chain(self.owed()) {
-            times.insert(scheduled, OwedTime { scheduled, outcome: None, is_final: false });
-        }
-
-        // A leader may not have recorded these yet. Newer entries override older ones.
-        let paused = self.paused().map(|span| Run::skipped(span, FencingToken::FIRST, RunOutcome::Paused));
-        for run in paused.iter().chain(history.scheduled_runs().rev()) {
-            for scheduled in self.times_of(run) {
-                times.insert(scheduled, OwedTime { scheduled, ..self.outcome_of(run, restarts) });
-            }
-        }
-
-        // A run without a recorded result counts as a success. So does a manual run, for all times before it.
-        let served = history.last_trigger().map(|run| run.scheduled).max(history.forgotten_until());
-        let lacks_success = |time: &OwedTime| {
-            let is_served = time.is_final && Some(time.scheduled) <= served;
-            !is_served && time.outcome != Some(RunOutcome::Ended) && !self.has_succeeded(time.scheduled)
-        };
-        times.into_values().filter(lacks_success).collect()
-    }
-
-    /// The latest scheduled time that was decided, if it was missed or has failed for good, and no success
-    /// has made up for it.
-    #[must_use]
-    pub fn last_lost(&self, history: &History, restarts: bool) -> Option<OwedTime> {
-        let run = history.scheduled_runs().find(|run| run.outcome != RunOutcome::Paused)?;
-        let time = self.outcome_of(run, restarts);
-
-        let is_lost = time.is_final && (run.outcome == RunOutcome::Missed || run.has_failed());
-        let is_served = Some(time.scheduled) <= history.served_until() && history.failing_since.is_none();
-        (is_lost && !is_served && !self.has_succeeded(time.scheduled)).then_some(time)
-    }
-
-    /// What an entry says about its last time.
-    fn outcome_of(&self, run: &Run, restarts: bool) -> OwedTime {
-        let may_restart = restarts && self.unfinished == Some(run.scheduled);
-        let is_final = run.outcome != RunOutcome::Running && !run.retried && !may_restart;
-
-        OwedTime { scheduled: run.last_time(), outcome: Some(run.outcome), is_final }
-    }
-
-    /// The scheduled times of an entry. Of times that an earlier calendar has skipped, only the first and the
-    /// last are known.
-    fn times_of(&self, run: &Run) -> Vec<PlannedInstant> {
-        let last = run.last_time();
-        let span = Span::of(&self.calendar, run.scheduled, last);
-        let is_own = span.is_some_and(|span| span.last == last && span.count == run.missed);
-
-        if is_own && contains(&self.calendar, run.scheduled) {
-            times_back_from(&self.calendar, last).take(run.missed as usize).collect()
-        } else {
-            Vec::from([run.scheduled, last])
-        }
     }
 }

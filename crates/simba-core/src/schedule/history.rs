@@ -9,9 +9,10 @@ use alloc::{string::String, vec::Vec};
 use simba_backend::{FencingToken, NodeLabel, PlannedInstant};
 
 use super::{
+    archive::Archive,
     calendar::{Calendar, Span, contains, times_from},
     moved::Moved,
-    recorded_plan::RecordedPlan,
+    recorded_plan::{RecordedPlan, SwitchedOffBy},
     run::{Run, RunOutcome},
     waiting::Waiting,
 };
@@ -56,7 +57,10 @@ pub struct History {
     /// The expression that hosts last had beside or before that of the plan, and when it was installed.
     #[cfg_attr(feature = "serde", serde(skip_serializing_if = "Option::is_none"))]
     other_pattern: Option<(String, Option<PlannedInstant>)>,
-    /// Missed times that begin up to this one were reported while a hung run blocked them.
+    /// The expressions of earlier leaders, newest first. Only they know the times of their skipped entries.
+    #[cfg_attr(feature = "serde", serde(skip_serializing_if = "Vec::is_empty"))]
+    former_patterns: Vec<String>,
+    /// The first of the times that were last reported as missed because a hung run blocked them.
     #[cfg_attr(feature = "serde", serde(rename = "blocked_ms", skip_serializing_if = "Option::is_none"))]
     pub blocked: Option<PlannedInstant>,
     /// The run that waits, and the token of its term.
@@ -74,10 +78,24 @@ pub struct History {
     /// The [repaired](Self::repairs) times that have no entry any more, oldest first.
     #[cfg_attr(feature = "serde", serde(rename = "repaired_ms", skip_serializing_if = "Vec::is_empty"))]
     repaired: Vec<PlannedInstant>,
-    /// Entries that lacked a success when later ones pushed them out, newest first and without details. So a
-    /// long backfill does not hide the times that it has yet to repair.
+    /// `None` if it is empty, or an older version has written the history last.
+    #[cfg_attr(feature = "serde", serde(skip_serializing_if = "Option::is_none"))]
+    archive: Option<Archive>,
+    /// The part of the archive that version 0.1.5 reads and writes.
     #[cfg_attr(feature = "serde", serde(skip_serializing_if = "Vec::is_empty"))]
     unpaid: Vec<Run>,
+}
+
+/// What follows a run whose term has ended first.
+#[doc(hidden)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Restart {
+    /// It restarts, or has restarted.
+    Expected,
+    /// A leader will record it as abandoned.
+    OverLimit,
+    /// It was given up, or the job restarts no runs.
+    Never,
 }
 
 impl History {
@@ -90,8 +108,8 @@ impl History {
     /// The number of repaired times that are remembered besides the entries. They take a fifth of a record.
     const REPAIRS: usize = 250;
 
-    /// The number of older entries that are remembered because they lack a success.
-    const UNPAID: usize = 10;
+    /// The number of earlier expressions that are remembered.
+    const PATTERNS: usize = 4;
 
     /// The history of a schedule that is retired after the term with this token.
     #[must_use]
@@ -107,12 +125,17 @@ impl History {
         }
         match self.plan.take() {
             Some(before) if before.pattern == plan.pattern => plan.since = before.since,
-            Some(before) => self.other_pattern = Some((before.pattern, before.installed)),
+            Some(before) => {
+                self.former_patterns.retain(|known| *known != plan.pattern);
+                self.former_patterns.insert(0, before.pattern.clone());
+                self.former_patterns.truncate(Self::PATTERNS);
+                self.other_pattern = Some((before.pattern, before.installed));
+            }
             None => {}
         }
 
         // This leader has skipped the times at which the job was off. Its next takeover could not tell that
-        // another node had the job then, and would skip a time that is still owed.
+        // another node had the job then, and would skip a time that is still due.
         self.switched_off.retain(|(node, until)| until.is_none() || Some(node) != plan.node.as_ref());
 
         self.plan = Some(plan);
@@ -142,12 +165,18 @@ impl History {
         self.other_pattern.as_ref().map(|(pattern, _)| pattern.as_str())
     }
 
+    /// The other expressions under which entries may have been written.
+    #[doc(hidden)]
+    pub fn former_patterns(&self) -> impl Iterator<Item = &str> {
+        self.former_patterns.iter().map(String::as_str).chain(self.other_pattern())
+    }
+
     /// When the expression of a new leader was installed, if its node has had it since `started`. `None` is
     /// long ago.
     ///
     /// An expression that hosts had earlier is either a rollback, which is a change like any other, or that
     /// of a host which returns during a deploy. It keeps its first installation only if the recorded plan
-    /// `has_missed` a time too, so that a run is owed under either.
+    /// `has_missed` a time too, so that a run is due under either.
     #[must_use]
     pub fn installed(
         &self,
@@ -237,7 +266,35 @@ impl History {
         self.switch_off(node, None);
         if let Some(plan) = self.plan.as_mut().filter(|plan| plan.node.as_ref() == Some(node)) {
             plan.switched_off = Some(now);
+            plan.switched_off_by = Some(SwitchedOffBy::Other);
         }
+    }
+
+    /// Records who has switched the job off on this node, if that has led last, in `term` or before it. The
+    /// leader's own word is final.
+    #[doc(hidden)]
+    pub fn attribute_switch(
+        &mut self,
+        node: &NodeLabel,
+        term: FencingToken,
+        by: SwitchedOffBy,
+        now: PlannedInstant,
+    ) {
+        if let Some(plan) = &mut self.plan
+            && plan.node.as_ref() == Some(node)
+            && plan.token <= term
+            && plan.switched_off_by != Some(SwitchedOffBy::Leader)
+        {
+            plan.switched_off = Some(now);
+            plan.switched_off_by = Some(by);
+        }
+    }
+
+    /// When the first node got the job back after this time.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn switched_on_after(&self, time: PlannedInstant) -> Option<PlannedInstant> {
+        self.switched_off.iter().filter_map(|(_, until)| *until).filter(|until| *until >= time).min()
     }
 
     /// Records that a node has had the job again `since` some time. It was not off until then if another
@@ -257,7 +314,7 @@ impl History {
     }
 
     /// Until when the job was switched off both on a new leader's node and on that of the last leader. No
-    /// time up to then is caught up. If either of them had the job, its run is still owed.
+    /// time up to then is caught up. If either of them had the job, its run is still due.
     #[must_use]
     pub fn switched_off_until(&self, node: &NodeLabel) -> Option<PlannedInstant> {
         let until = |node: &NodeLabel| {
@@ -374,18 +431,52 @@ impl History {
         self.runs.iter().find(|run| run.manual && !run.backfill && run.outcome == RunOutcome::Succeeded)
     }
 
-    /// The entries of scheduled times, newest first. The last failure may be much older than the others, so
-    /// that the success of its time has been dropped. Then it counts only if it is known to lack one.
-    pub(super) fn scheduled_runs(&self) -> impl DoubleEndedIterator<Item = &Run> {
-        let latest = self.runs.iter().position(|run| !run.manual);
-        let is_reliable = move |at: usize, run: &Run| {
-            at < Self::KEPT
-                || Some(at) == latest
-                || self.failing_since.is_some_and(|since| since <= run.scheduled)
-        };
+    /// When the [last trigger](Self::last_trigger) started, even if its entry is gone.
+    pub(super) fn cleared_until(&self) -> Option<PlannedInstant> {
+        let started = self.last_trigger().map(|run| run.started.unwrap_or(run.scheduled));
+        started.max(self.archive.as_ref().and_then(|archive| archive.cleared_until))
+    }
 
-        let runs = self.runs.iter().enumerate().filter(move |(at, run)| !run.manual && is_reliable(*at, run));
-        runs.map(|(_, run)| run).chain(&self.unpaid)
+    pub(super) fn archive(&self) -> Archive {
+        self.archive.clone().unwrap_or_else(|| Archive::of_unpaid(&self.unpaid))
+    }
+
+    fn set_archive(&mut self, archive: Archive) {
+        self.unpaid = archive.to_unpaid();
+        self.archive = (!archive.is_empty()).then_some(archive);
+    }
+
+    /// Makes the history smaller, and records that owed times may be missing. Returns whether it could.
+    #[doc(hidden)]
+    pub fn drop_oldest(&mut self) -> bool {
+        let mut archive = self.archive();
+        if !archive.drop_oldest() {
+            let Some(run) = self.runs.pop() else { return false };
+            archive.cut_until = archive.cut_until.max(Some(run.last_time()));
+            if run.is_repair() {
+                self.add_repair(run.scheduled);
+            }
+        }
+
+        self.set_archive(archive);
+        true
+    }
+
+    /// The entries of scheduled times and of manual runs for them, oldest first, with the archived ones.
+    pub(super) fn entries(&self) -> Vec<Run> {
+        let (recent, older) = self.runs.split_at(self.runs.len().min(Self::KEPT));
+
+        // Version 0.1.4 archives nothing. But the last failure may be so old that the success of its time has
+        // been dropped, so it counts only if it is known to lack one.
+        let latest = self.runs.iter().find(|run| !run.manual);
+        let is_failing = |run: &Run| self.failing_since.is_some_and(|since| since <= run.scheduled);
+        let reliable = older.iter().filter(|run| Some(*run) == latest || is_failing(run));
+
+        let mut entries: Vec<_> = reliable.rev().cloned().collect();
+        entries.extend(self.archive().runs().rev());
+        entries.extend(recent.iter().rev().cloned());
+        entries.retain(|run| !run.manual || run.backfill);
+        entries
     }
 
     /// Adds a run, or replaces what is known about it. Numbers its attempt.
@@ -394,6 +485,7 @@ impl History {
         let known = &self.runs[at];
         run.attempt = known.attempt;
         run.retries = known.retries;
+        run.given_up = known.given_up;
         let is_outdated = match run.outcome {
             RunOutcome::Running => known.outcome != RunOutcome::Running,
             RunOutcome::Interrupted => known.outcome == RunOutcome::Cancelled,
@@ -436,23 +528,24 @@ impl History {
 
         if at <= Self::KEPT
             && let Some(old) = self.runs.get(Self::KEPT)
-            && !old.manual
-            && (old.has_failed() || old.outcome.is_skipped() || old.outcome == RunOutcome::Cancelled)
         {
-            self.unpaid.insert(0, old.without_details());
+            let mut archive = self.archive();
+            archive.add(old);
+            self.set_archive(archive);
         }
         self.trim();
     }
 
     fn trim(&mut self) {
-        let triggered = self.last_trigger().map(|run| run.scheduled);
-        let mut unpaid = core::mem::take(&mut self.unpaid);
-        unpaid.retain(|run| {
-            let has_succeeded = run.missed <= 1 && self.successes().any(|time| time == run.scheduled);
-            !has_succeeded && Some(run.last_time()) > triggered
-        });
-        unpaid.truncate(Self::UNPAID);
-        self.unpaid = unpaid;
+        let mut entries = self.entries();
+        entries.retain(|run| !run.manual);
+
+        let mut archive = self.archive();
+        archive.cleared_until = self.cleared_until();
+        archive.retain(|run| run.missed > 1 || self.successes().all(|time| time != run.scheduled));
+        archive.retain(|run| !run.manual || entries.iter().any(|entry| entry.covers(run.scheduled)));
+        archive.truncate();
+        self.set_archive(archive);
 
         let failure = self.runs.iter().position(Run::has_failed);
         let success = self.runs.iter().position(|run| run.outcome == RunOutcome::Succeeded);
@@ -464,22 +557,13 @@ impl History {
         let kept = [failure, success, claimed, scheduled];
         for at in (Self::KEPT..self.runs.len()).rev().filter(|at| !kept.contains(&Some(*at))) {
             let dropped = self.runs.remove(at);
-            if dropped.is_repair() || self.makes_up_for_skip(&dropped) {
+            if dropped.is_repair() || makes_up_for_skip(&dropped, &entries) {
                 self.add_repair(dropped.scheduled);
             }
         }
 
-        let oldest = self.scheduled_runs().map(|run| run.scheduled).min();
+        let oldest = entries.iter().map(|run| run.scheduled).min();
         self.repaired.retain(|time| Some(*time) >= oldest);
-    }
-
-    /// Whether a scheduled run has succeeded for a time that another entry counts as skipped. That happens if
-    /// a leader with a faster clock has given the time up.
-    fn makes_up_for_skip(&self, run: &Run) -> bool {
-        let skips_it = |other: &Run| {
-            other.outcome.is_skipped() && (other.scheduled..=other.last_time()).contains(&run.scheduled)
-        };
-        run.outcome == RunOutcome::Succeeded && !run.manual && self.scheduled_runs().any(skips_it)
     }
 
     /// Counts the outcome of the entry at this index.
@@ -592,6 +676,46 @@ impl History {
     pub fn may_restart(&self, scheduled: PlannedInstant, max_restarts: u32) -> bool {
         self.last_attempt(scheduled).map_or(1, |run| run.attempt.saturating_sub(run.retries)) <= max_restarts
     }
+
+    /// Records that the term with this token restarts no run of an earlier one, except that for this time.
+    #[doc(hidden)]
+    pub fn give_up_interrupted(&mut self, token: FencingToken, except: Option<PlannedInstant>) {
+        let mut continued: Vec<_> = self.repairs().chain(except).collect();
+        for run in self.runs.iter_mut().filter(|run| !run.manual && !run.outcome.is_skipped()) {
+            let is_interrupted = run.outcome == RunOutcome::Interrupted && run.token < token;
+            run.given_up |= is_interrupted && !continued.contains(&run.scheduled);
+            continued.push(run.scheduled);
+        }
+    }
+
+    /// What leaders have recorded about the restart of this run: their decision, or else their settings.
+    /// `by_default` stands for the setting of a leader that records none.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn restart_of(&self, run: &Run, by_default: bool) -> Restart {
+        if !run.manual && self.attempts(run.scheduled) > run.attempt {
+            return Restart::Expected;
+        }
+
+        let plan = self.plan.as_ref();
+        let is_given_up = run.given_up || plan.is_some_and(|plan| plan.gave_up == Some(run.token));
+        let is_wanted = plan.and_then(|plan| plan.restarts).unwrap_or(by_default);
+        if run.manual || is_given_up || !is_wanted {
+            return Restart::Never;
+        }
+
+        match plan.and_then(|plan| plan.max_restarts) {
+            Some(limit) if !self.may_restart(run.scheduled, limit) => Restart::OverLimit,
+            _ => Restart::Expected,
+        }
+    }
+}
+
+/// Whether a scheduled run has succeeded for a time that another entry counts as skipped. That happens if a
+/// leader with a faster clock has given the time up.
+fn makes_up_for_skip(run: &Run, entries: &[Run]) -> bool {
+    let skips_it = |other: &Run| other.outcome.is_skipped() && other.covers(run.scheduled);
+    run.outcome == RunOutcome::Succeeded && !run.manual && entries.iter().any(skips_it)
 }
 
 /// Whether a run seems to be in progress, although its term has started a `newer` one. A term has one run at

@@ -19,7 +19,7 @@
 //! that claimed it. Each run starts with a claim. The store grants it only to the current owner of the lease,
 //! and only for a later instant than the last. So only one of all nodes that ever believe to lead gets an
 //! instant. A new leader reads the record and continues there. The [`Account`] says which times since then
-//! are settled, and which are owed. The others were missed, and [`Missed`] says what follows.
+//! are settled, and which are pending. The others were missed, and [`Missed`] says what follows.
 //!
 //! The first leader claims the current instant, and runs nothing: the schedule begins there. Otherwise, if
 //! that leader died before the first run, its successor would take everything before the beginning for
@@ -37,10 +37,12 @@
 //! such a clock only passed over are planned again.
 
 mod account;
+mod archive;
 mod calendar;
 mod history;
 mod last_run;
 mod moved;
+mod owed;
 mod pause;
 mod recorded_plan;
 mod retry;
@@ -52,13 +54,14 @@ use core::{num::NonZeroU32, time::Duration};
 use simba_backend::{Claim, Claimed, FencingToken, PlannedInstant, RecordVersion, Repeat};
 
 pub use self::{
-    account::{Account, OwedTime},
+    account::Account,
     calendar::{Calendar, Span},
-    history::History,
+    history::{History, Restart},
     last_run::{LastRun, RunEnd},
     moved::Moved,
+    owed::{OwedList, OwedTime},
     pause::Pause,
-    recorded_plan::RecordedPlan,
+    recorded_plan::{RecordedPlan, SwitchedOffBy},
     retry::Retries,
     run::{Run, RunOutcome},
     waiting::Waiting,
@@ -223,7 +226,7 @@ impl<C: Calendar> Agenda<C> {
         agenda
     }
 
-    /// Which times are settled, and which are owed.
+    /// Which times are settled, and which are pending.
     #[must_use]
     pub const fn account(&self) -> &Account<C> {
         &self.account
@@ -405,14 +408,14 @@ impl<C: Calendar> Agenda<C> {
         last: PlannedInstant,
         now: PlannedInstant,
     ) -> Option<PlannedInstant> {
-        let owed = self.account.owed().filter(|owed| *owed <= last);
+        let pending = self.account.owed().filter(|pending| *pending <= last);
         // The leader's own waits make no time older.
         let age = self.account.attended_since.unwrap_or(now).saturating_since(last);
 
         match self.policy.missed {
             Missed::UpTo(most) => Some(self.back(first, last, most)),
-            _ if self.account.has_succeeded(last) => owed.or(Some(last)),
-            _ if owed.is_some() => Some(last),
+            _ if self.account.has_succeeded(last) => pending.or(Some(last)),
+            _ if pending.is_some() => Some(last),
             Missed::Once => Some(last),
             Missed::Skip => None,
             Missed::YoungerThan(limit) => (age <= limit).then_some(last),

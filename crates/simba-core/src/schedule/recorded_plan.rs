@@ -88,7 +88,26 @@ pub struct RecordedPlan {
         feature = "serde",
         serde(rename = "switched_off_ms", default, skip_serializing_if = "Option::is_none")
     )]
-    pub(super) switched_off: Option<PlannedInstant>,
+    #[doc(hidden)]
+    pub switched_off: Option<PlannedInstant>,
+    /// Which process did that. Version 0.1.5 does not record it.
+    #[cfg_attr(feature = "serde", serde(default, skip_serializing_if = "Option::is_none"))]
+    #[doc(hidden)]
+    pub switched_off_by: Option<SwitchedOffBy>,
+}
+
+/// Which of the processes with the last leader's node label has switched a job off.
+#[doc(hidden)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize), serde(rename_all = "snake_case"))]
+pub enum SwitchedOffBy {
+    /// That leader itself.
+    Leader,
+    /// Another one, while that leader still held the lease.
+    Neighbour,
+    /// Another one, perhaps the same service after a restart.
+    #[cfg_attr(feature = "serde", serde(other))]
+    Other,
 }
 
 impl RecordedPlan {
@@ -116,6 +135,7 @@ impl RecordedPlan {
             gave_up: None,
             inherited: None,
             switched_off: None,
+            switched_off_by: None,
         }
     }
 }

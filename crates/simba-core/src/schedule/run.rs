@@ -123,6 +123,13 @@ pub struct Run {
         serde(rename = "until_ms", default, skip_serializing_if = "Option::is_none")
     )]
     pub(super) until: Option<PlannedInstant>,
+    /// Whether these times were [missed](RunOutcome::Missed) because their leader could not tell whether they
+    /// should run. The [note](Self::note) says why.
+    #[cfg_attr(feature = "serde", serde(default, skip_serializing_if = "core::ops::Not::not"))]
+    pub uncertain: bool,
+    /// Whether a later leader has found it interrupted, and has decided not to restart it.
+    #[cfg_attr(feature = "serde", serde(default, skip_serializing_if = "core::ops::Not::not"))]
+    pub(super) given_up: bool,
     /// What else an operator should know about the run, whatever its outcome.
     #[cfg_attr(feature = "serde", serde(skip_serializing_if = "Option::is_none"))]
     pub note: Option<String>,
@@ -149,6 +156,8 @@ impl Run {
             stderr: None,
             missed: 0,
             until: None,
+            uncertain: false,
+            given_up: false,
             note: None,
         }
     }
@@ -156,12 +165,17 @@ impl Run {
     /// The entry for scheduled times that [did not run](RunOutcome::is_skipped).
     #[must_use]
     pub const fn skipped(times: Span, token: FencingToken, outcome: RunOutcome) -> Self {
-        let mut run = Self::new(times.first, token, outcome);
-        run.missed = times.count;
-        if times.count > 1 {
-            run.until = Some(times.last);
-        }
-        run
+        Self::new(times.first, token, outcome).with_times(times)
+    }
+
+    /// The same entry for other skipped times.
+    #[doc(hidden)]
+    #[must_use]
+    pub const fn with_times(mut self, times: Span) -> Self {
+        self.scheduled = times.first;
+        self.missed = times.count;
+        self.until = if times.count > 1 { Some(times.last) } else { None };
+        self
     }
 
     /// The last scheduled time that the entry stands for.
@@ -170,12 +184,11 @@ impl Run {
         self.until.unwrap_or(self.scheduled)
     }
 
-    /// Only its times and its outcome.
-    pub(super) const fn without_details(&self) -> Self {
-        let mut run = Self::new(self.scheduled, self.token, self.outcome);
-        run.missed = self.missed;
-        run.until = self.until;
-        run
+    /// Whether a time lies between its first and its last one.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn covers(&self, time: PlannedInstant) -> bool {
+        (self.scheduled..=self.last_time()).contains(&time)
     }
 
     /// Whether it is a success for a past time.

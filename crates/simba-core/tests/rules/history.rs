@@ -2,7 +2,8 @@
 
 use simba_backend::{Claim, Claimed, FencingToken, PlannedInstant, RecordVersion, Repeat};
 use simba_core::schedule::{
-    Agenda, Calendar, History, Missed, Pause, Policy, RecordedPlan, Run, RunOutcome, Step,
+    Account, Agenda, Calendar, History, Missed, OwedList, Pause, Policy, RecordedPlan, Restart, Run,
+    RunOutcome, Span, Step,
 };
 
 struct Minutes;
@@ -200,4 +201,70 @@ fn a_failure_counts_although_later_missed_times_were_recorded_first() {
     history.record(Run::new(at(60), token(1), RunOutcome::Failed));
     assert_eq!(history.failures, 1);
     assert_eq!(history.failing_since, Some(at(60)));
+}
+
+fn owed_at(history: &History, minute: u64) -> OwedList {
+    let now = at(minute * 60);
+    Account::of_records(Minutes, None, history, None, now).owed_list(history, &[], true, now)
+}
+
+#[test]
+fn each_failed_time_is_listed_unless_the_list_says_that_it_is_cut_there() {
+    let mut history = History::default();
+    for minute in 1..=150 {
+        history.record(Run::new(at(minute * 60), token(1), RunOutcome::Failed));
+
+        let list = owed_at(&history, minute);
+        let dropped = minute.saturating_sub(120);
+        let listed: Vec<_> = list.times.iter().map(|time| time.scheduled).collect();
+        assert_eq!(listed, Vec::from_iter((dropped + 1..=minute).map(|minute| at(minute * 60))));
+        assert_eq!(list.cut_until, (dropped > 0).then(|| at(dropped * 60)));
+    }
+
+    assert!(history.drop_oldest());
+    assert_eq!(owed_at(&history, 150).cut_until, Some(at(31 * 60)));
+}
+
+#[test]
+fn a_long_outage_and_a_long_backfill_say_that_they_cut_the_list() {
+    let mut history = History::default();
+    history.record(Run::new(at(0), token(1), RunOutcome::Succeeded));
+    assert_eq!(owed_at(&history, 1_000).cut_until, None);
+    assert_eq!(owed_at(&history, 1_005).cut_until, Some(at(300)));
+
+    let missed = Span::of(&Minutes, at(60), at(1_005 * 60)).unwrap();
+    history.record(Run::skipped(missed, token(1), RunOutcome::Missed));
+    assert_eq!(owed_at(&history, 1_005).cut_until, Some(at(300)));
+
+    (10..270).for_each(|minute| history.add_repair(at(minute * 60)));
+    let list = owed_at(&history, 1_005);
+    assert_eq!((list.cut_until, list.times[0].scheduled), (Some(at(19 * 60)), at(270 * 60)));
+}
+
+#[test]
+fn a_time_whose_restart_has_ended_does_not_return_to_the_list() {
+    for outcome in [RunOutcome::Succeeded, RunOutcome::Ended] {
+        let mut history = History::default();
+        history.record(Run::new(at(60), token(1), RunOutcome::Interrupted));
+        history.record(Run::new(at(60), token(2), outcome));
+
+        for minute in 2..30 {
+            history.record(Run::new(at(minute * 60), token(2), RunOutcome::Succeeded));
+            assert_eq!(owed_at(&history, minute), OwedList::default(), "{outcome:?}, {minute}");
+        }
+    }
+}
+
+#[test]
+fn a_run_that_was_given_up_stays_so_under_other_settings() {
+    let interrupted = Run::new(at(60), token(1), RunOutcome::Interrupted);
+    for (restarted, expected) in [(None, Restart::Never), (Some(at(60)), Restart::Expected)] {
+        let mut history = History::default();
+        history.record(interrupted.clone());
+        history.give_up_interrupted(token(2), restarted);
+
+        // Its own leader reports it late.
+        history.record(interrupted.clone());
+        assert_eq!(history.restart_of(&history.runs[0], true), expected);
+    }
 }

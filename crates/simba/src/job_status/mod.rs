@@ -1,14 +1,14 @@
 //! The status of a schedule: one pure function of its records and the time. Every view and every metric shows
 //! its result.
 //!
-//! A schedule *owes* a success from the first scheduled time after its last one, whether that run failed, was
+//! A success is *overdue* from the first scheduled time after the last one, whether that run failed, was
 //! missed, still runs or has no host. Only a success, a pause or a new pattern changes that. A restart, a
 //! failover, a failed manual run and a run for an earlier time do not.
 
 use std::{fmt, time::Duration};
 
 use simba_backend::{Claim, PlannedInstant};
-use simba_core::schedule::{Account, Calendar, History, Pause, Run, RunOutcome};
+use simba_core::schedule::{Account, Calendar, History, OwedList, Pause, Run, RunOutcome};
 use simba_schedule::When;
 
 use crate::clock::millis;
@@ -192,7 +192,17 @@ impl Facts<'_> {
 
     /// `None` if the expression is unknown.
     pub(crate) fn account(self, now: PlannedInstant) -> Option<Account<When>> {
-        Some(Account::of_records(self.when?.clone(), self.last_claim, self.history, self.pause, now))
+        let mut account =
+            Account::of_records(self.when?.clone(), self.last_claim, self.history, self.pause, now);
+        settle_counterparts(&mut account, self.history, now);
+        Some(account)
+    }
+
+    /// Empty if the expression is unknown.
+    pub(crate) fn owed_list(self, now: PlannedInstant) -> OwedList {
+        let Some(account) = self.account(now) else { return OwedList::default() };
+        let former: Vec<When> = self.history.former_patterns().filter_map(|text| text.parse().ok()).collect();
+        account.owed_list(self.history, &former, true, now)
     }
 
     /// The time from which a run in progress [counts as hung](Status::is_hung).
@@ -253,7 +263,7 @@ impl Facts<'_> {
         let History { plan, runs, failing_since, .. } = self.history;
         let when = self.when?;
         // An older leader records only its last run, and perhaps not the result. Unknown runs count as
-        // successes, and a cancelled run is not owed any more.
+        // successes, and a cancelled run is not due any more.
         let is_unrecorded = |run: &Run| plan.as_ref().is_none_or(|plan| run.token > plan.token);
         let assumed = runs.iter().find_map(|run| match run.outcome {
             RunOutcome::Ended => Some(end(run)),
@@ -275,17 +285,17 @@ impl Facts<'_> {
             }
         };
 
-        // Times that passed during a successful run are not owed, unless one is still to be caught up.
+        // Times that passed during a successful run are not late, unless one is still to be caught up.
         let failed = failing_since.filter(|failed| Some(*failed) >= settled);
         let triggered = self.history.last_trigger().map(end);
         let overtaken = account.first_open().filter(|time| Some(*time) <= settled && Some(*time) > triggered);
         let waiting = account.owed().or(overtaken).map(|time| time.max(settled.unwrap_or(time)));
-        let owed =
+        let first =
             expected.into_iter().chain(failed).chain(self.missed_after(settled)).chain(waiting).min()?;
 
         // No random delay is to come for a time that was given up.
-        let spread = if Some(owed) <= account.given_up() { Duration::ZERO } else { self.spread(owed) };
-        later(owed, spread).max(resumed)
+        let spread = if Some(first) <= account.given_up() { Duration::ZERO } else { self.spread(first) };
+        later(first, spread).max(resumed)
     }
 
     /// A new leader starts the delay again. That excuses one more delay, however many leaders there are.
@@ -368,6 +378,23 @@ impl Facts<'_> {
     fn longest_run(self) -> Duration {
         let usual = USUAL_RUN.max(usual_duration(self.history));
         self.timeout().unwrap_or(usual).min(Duration::MAX - GRACE)
+    }
+}
+
+/// A repair also counts for its time under the other expression that the job has had.
+pub(crate) fn settle_counterparts(account: &mut Account<When>, history: &History, now: PlannedInstant) {
+    let Some(plan) = &history.plan else { return };
+    if history.repairs().next().is_none() {
+        return;
+    }
+
+    let (other, changed) = if plan.pattern == account.calendar().to_string() {
+        (history.other_pattern(), plan.since)
+    } else {
+        (Some(plan.pattern.as_str()), now)
+    };
+    if let Some(other) = other.and_then(|pattern| pattern.parse().ok()) {
+        account.read_move(history, &other, changed);
     }
 }
 

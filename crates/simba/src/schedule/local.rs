@@ -1,11 +1,12 @@
 //! What a program does with the schedules of its own node, such as when it reloads its settings.
 
-use std::{num::NonZeroU32, time::Duration};
+use std::{num::NonZeroU32, sync::Arc, time::Duration};
 
 use simba_backend::LeaseName;
+use simba_core::schedule::SwitchedOffBy;
 
 use super::{queue::Queue, started::Started, stored::journal::Journal};
-use crate::client::Simba;
+use crate::{client::Simba, error::Error};
 
 impl Simba {
     /// Limits how many of this client's schedules run at the same time. By default there is no limit.
@@ -63,6 +64,28 @@ impl LocalSchedule {
     /// unless the last leader still had the job. Other nodes catch up as usual.
     pub fn switch_off(&self) {
         self.cancel_retries();
-        Journal::of(self.client.shared(), &self.name).switch_off();
+        let journal = Journal::of(self.client.shared(), &self.name);
+        journal.switch_off();
+
+        // After a failure, the leader's next run shows the conflict.
+        let schedule = self.clone();
+        self.client.shared().spawn(async move { drop(schedule.record_conflict(&journal).await) });
+    }
+
+    /// Records it if another process with this node's label still leads the job.
+    async fn record_conflict(&self, journal: &Arc<Journal>) -> Result<(), Error> {
+        journal.saved().await?;
+        let Some(plan) = journal.history().plan else { return Ok(()) };
+        if plan.node.as_ref() != Some(self.client.node())
+            || plan.switched_off_by != Some(SwitchedOffBy::Other)
+        {
+            return Ok(());
+        }
+
+        let lease = self.client.inspect_unchecked().who(self.name.as_str()).await?;
+        if lease.is_some_and(|lease| lease.token == plan.token && lease.held.is_some()) {
+            journal.change(journal.attribution(plan.token, SwitchedOffBy::Neighbour));
+        }
+        Ok(())
     }
 }

@@ -108,8 +108,8 @@ pub use operator::{
 pub use outcome::StopReason;
 pub use set::{ScheduleEach, ScheduleSet, SetEntry};
 pub use simba_core::schedule::{
-    Calendar, History, LastRun, Missed, Moved, OwedTime, Pause, RecordedPlan, Run, RunEnd, RunOutcome, Span,
-    Waiting,
+    Calendar, History, LastRun, Missed, Moved, OwedList, OwedTime, Pause, RecordedPlan, Run, RunEnd,
+    RunOutcome, Span, Waiting,
 };
 pub use simba_schedule::{ScheduleError, ScheduleOptions, When};
 pub use stored::{patterns::is_note, warnings::Warning};

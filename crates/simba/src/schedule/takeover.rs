@@ -5,10 +5,11 @@ use std::time::Duration;
 use simba_backend::{Claim, FencingToken, NodeLabel, PlannedInstant, RecordVersion};
 use simba_core::schedule::{
     Account, Agenda, Calendar, History, Moved, Pause, Policy, RecordedPlan, Run, RunOutcome, Span,
+    SwitchedOffBy,
 };
 use simba_schedule::When;
 
-use crate::job_status::{between, earlier, end};
+use crate::job_status::{between, earlier, end, settle_counterparts};
 
 /// How long the change from one definition to the next may take on a busy host. It needs no call to the
 /// store.
@@ -39,6 +40,7 @@ pub(super) struct Takeover<'a> {
     pub(super) spread: Option<Duration>,
     /// `None` in a preview that knows of no node.
     pub(super) node: Option<&'a NodeLabel>,
+    pub(super) is_in_set: bool,
     pub(super) token: FencingToken,
     /// Since when this node has had the schedule, and this definition of it.
     pub(super) candidate_since: PlannedInstant,
@@ -56,7 +58,7 @@ pub(super) struct Start {
     pub(super) installed: Option<PlannedInstant>,
     /// The token of the last claim, if its run was interrupted and never restarts.
     pub(super) gave_up: Option<FencingToken>,
-    /// A time that is owed, although this expression does not count it.
+    /// A time that is pending, although this expression does not count it.
     pub(super) inherited: Option<PlannedInstant>,
     pub(super) initial_delay: Option<Duration>,
     /// Entries for the times that do not run.
@@ -86,13 +88,19 @@ impl Takeover<'_> {
 
         let former = self.former_agenda(last, pause, &mut start.skipped);
         let behind = former.filter(|former| former.account().due(self.now).is_some());
+        let has_skipped_former = !start.skipped.is_empty();
         self.install(&mut start, behind.as_ref());
+        let installed = start.installed;
         self.skip_while_off(&mut start);
-        self.enter_owed_runs(&mut start.agenda);
+        self.enter_pending_runs(&mut start.agenda);
 
         let is_own = |time| self.when.last_until(time) == Some(time) && Some(time) > start.installed;
         start.inherited = start.agenda.account().owed().filter(|time| !is_own(*time));
 
+        // Otherwise a time of an earlier expression has arrived since the last run, and runs or is listed.
+        if behind.is_none() && !has_skipped_former && start.inherited.is_none() {
+            self.give_up_after_edits(&mut start, last, installed);
+        }
         if let Some(former) = behind
             && let Some(missed) = start.agenda.account().left_behind(former.account(), self.now)
         {
@@ -142,11 +150,24 @@ impl Takeover<'_> {
     }
 
     pub(super) fn switched_off_until(&self) -> Option<PlannedInstant> {
+        // All nodes of a set load the same keys, so its last leader speaks for them, whatever their labels.
+        if self.is_in_set
+            && let Some(dropped) = self.switched_off_at()
+            && dropped < self.candidate_since
+        {
+            return self.history.switched_on_after(dropped).into_iter().chain([self.candidate_since]).min();
+        }
+
         let node = self.node?;
         if self.history.has_moved_to(node, self.defined_at) {
             return None;
         }
         self.history.switched_off_until(node).min(Some(self.defined_at))
+    }
+
+    /// When the job was switched off on the last leader's node.
+    fn switched_off_at(&self) -> Option<PlannedInstant> {
+        self.history.plan.as_ref()?.switched_off
     }
 
     /// The last leader's plan, if it has another expression.
@@ -171,13 +192,13 @@ impl Takeover<'_> {
     }
 
     /// Enters the run that waited, and the times that only the handover or this takeover has made late.
-    fn enter_owed_runs(&self, agenda: &mut Agenda<When>) {
+    fn enter_pending_runs(&self, agenda: &mut Agenda<When>) {
         if let Some((waiting, handover)) = self.waiting_run().zip(self.handover()) {
             // Later times have collapsed into it. A fixed delay has none, and nothing that could be claimed.
             let former = self.former_plan().and_then(|plan| plan.pattern.parse::<When>().ok());
             if let Some(latest) = former.as_ref().unwrap_or(self.when).last_until(handover.at) {
-                self.owe_handed_over(agenda, waiting);
-                self.owe_handed_over(agenda, latest);
+                self.enter_handed_over(agenda, waiting);
+                self.enter_handed_over(agenda, latest);
             }
         }
 
@@ -204,7 +225,7 @@ impl Takeover<'_> {
 
     /// If the last leader's clock was ahead, a time of this expression is still to come, and runs then. Any
     /// other time would never come, so it runs now.
-    fn owe_handed_over(&self, agenda: &mut Agenda<When>, time: PlannedInstant) {
+    fn enter_handed_over(&self, agenda: &mut Agenda<When>, time: PlannedInstant) {
         let is_to_come = time > self.now && self.when.last_until(time) == Some(time);
         if !is_to_come {
             agenda.account_mut().owe(time.min(self.now));
@@ -239,26 +260,110 @@ impl Takeover<'_> {
         }
     }
 
+    /// After two edits, the last run says nothing about the times until this expression was `installed`.
+    fn give_up_after_edits(&self, start: &mut Start, last: Option<Claim>, installed: Option<PlannedInstant>) {
+        if !self.is_second_edit(last) {
+            return;
+        }
+
+        // The ledger would not do: a manual run moves it, and a fixed delay or a pause does not.
+        let decided = |run: &Run| Claim { planned: run.last_time(), token: run.token, finished: true };
+        let agenda = self.agenda(self.when, self.last_entry().map(decided).or(last));
+        let Some(times) = installed.and_then(|until| open_until(&agenda, until)) else { return };
+
+        let run = self.uncertain(times, "the schedule has changed more than once since the last run");
+        start.notices.retain(|(time, _)| !run.covers(*time));
+        start.notices.extend(run.note.clone().map(|note| (times.first, note)));
+        start.skipped.insert(0, run);
+    }
+
+    /// Whether this expression replaces one that has itself replaced another since the last run.
+    fn is_second_edit(&self, last: Option<Claim>) -> bool {
+        let Some((plan, other)) = self.former_plan().zip(self.history.other_pattern()) else { return false };
+        let Ok(former) = plan.pattern.parse::<When>() else { return false };
+        let Some(entry) = self.last_entry() else {
+            return last.is_some_and(|beginning| beginning.planned < plan.since);
+        };
+
+        let time = entry.last_time();
+        if former.last_until(time) != Some(time) {
+            return time < plan.since;
+        }
+
+        // Leaders may alternate between two expressions during a deploy, which is still one edit.
+        let is_repeated = other == self.when.to_string() && self.when.last_until(time) != Some(time);
+        entry.started.is_some_and(|started| started < plan.since) && !is_repeated
+    }
+
+    /// The entry of the latest scheduled time.
+    fn last_entry(&self) -> Option<&Run> {
+        self.history.runs.iter().rev().filter(|run| !run.manual).max_by_key(|run| run.last_time())
+    }
+
+    fn uncertain(&self, times: Span, why: &str) -> Run {
+        let mut run = Run::skipped(times, self.token, RunOutcome::Missed);
+        run.uncertain = true;
+        run.note = Some(format!("uncertain, and not caught up, because {why}"));
+        run
+    }
+
     /// Skips the times at which the job was switched off, and records them like those of a pause.
     fn skip_while_off(&self, start: &mut Start) {
         let Some(until) = self.switched_off_until().filter(|until| Some(*until) > start.installed) else {
             return;
         };
 
-        if let Some(skipped) = self.times_while_off(&start.agenda) {
-            start.notices.push((skipped.scheduled, "not caught up, because the job was switched off".into()));
+        for skipped in self.times_while_off(&start.agenda) {
+            let what = skipped.note.as_deref().unwrap_or("not caught up, because the job was switched off");
+            start.notices.push((skipped.scheduled, what.into()));
             start.skipped.push(skipped);
         }
         start.set_installed(Some(until));
     }
 
-    fn times_while_off(&self, agenda: &Agenda<When>) -> Option<Run> {
-        let until = self.switched_off_until()?;
-        let times = Span::of(agenda.account().calendar(), agenda.account().first_open()?, until)?;
+    fn times_while_off(&self, agenda: &Agenda<When>) -> Vec<Run> {
+        let Some(times) = self.switched_off_until().and_then(|until| open_until(agenda, until)) else {
+            return Vec::new();
+        };
+        if self.is_switch_disputed(times) {
+            let why = "one process had the job switched off, and another with the same node label had not";
+            return vec![self.uncertain(times, why)];
+        }
 
-        let mut skipped = Run::skipped(times, self.token, RunOutcome::Paused);
-        skipped.error = Some("the job was switched off".to_owned());
-        Some(skipped)
+        // The times that a hung run had blocked before were reported as missed, and stay so.
+        let mut entries = Vec::new();
+        let mut rest = agenda.clone();
+        if self.history.blocked >= Some(times.first)
+            && let Some(blocked) =
+                self.switched_off_at().and_then(|at| open_until(agenda, at.min(times.last)))
+        {
+            entries.push(Run::skipped(blocked, self.token, RunOutcome::Missed));
+            rest.set_installed(Some(blocked.last));
+        }
+
+        if let Some(times) = open_until(&rest, times.last) {
+            let mut skipped = Run::skipped(times, self.token, RunOutcome::Paused);
+            skipped.error = Some("the job was switched off".to_owned());
+            entries.push(skipped);
+        }
+        entries
+    }
+
+    /// Whether the records contradict the note that the last leader's node had the job off at these times.
+    fn is_switch_disputed(&self, times: Span) -> bool {
+        let Some((plan, noted)) = self.history.plan.as_ref().zip(self.switched_off_at()) else {
+            return false;
+        };
+        let has_run_since =
+            self.last_entry().is_some_and(|run| run.started.is_some() && run.scheduled > noted);
+
+        match plan.switched_off_by {
+            Some(SwitchedOffBy::Leader) => false,
+            Some(SwitchedOffBy::Neighbour) => true,
+            // Two services that boot together switch it off and on again, after all these times.
+            Some(SwitchedOffBy::Other) => has_run_since || times.last < noted,
+            None => has_run_since,
+        }
     }
 
     /// The agenda of an earlier leader's expression. The times that an operator has skipped under it are
@@ -293,25 +398,13 @@ impl Start {
     }
 }
 
+/// The scheduled times from the first open one up to this time.
+fn open_until(agenda: &Agenda<When>, until: PlannedInstant) -> Option<Span> {
+    Span::of(agenda.account().calendar(), agenda.account().first_open()?, until)
+}
+
 /// Settles what the history shows.
 pub(super) fn settle_by_history(account: &mut Account<When>, history: &History, now: PlannedInstant) {
     account.read_history(history, now);
     settle_counterparts(account, history, now);
-}
-
-/// A repair also counts for its time under the other expression that the job has had.
-pub(super) fn settle_counterparts(account: &mut Account<When>, history: &History, now: PlannedInstant) {
-    let Some(plan) = &history.plan else { return };
-    if history.repairs().next().is_none() {
-        return;
-    }
-
-    let (other, changed) = if plan.pattern == account.calendar().to_string() {
-        (history.other_pattern(), plan.since)
-    } else {
-        (Some(plan.pattern.as_str()), now)
-    };
-    if let Some(other) = other.and_then(|pattern| pattern.parse().ok()) {
-        account.read_move(history, &other, changed);
-    }
 }

@@ -7,6 +7,7 @@ mod cut_short;
 mod exits;
 mod grace;
 mod outcomes;
+mod owed;
 mod reloads;
 mod sets;
 mod stopping;

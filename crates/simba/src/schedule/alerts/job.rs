@@ -18,7 +18,7 @@ use super::{
 };
 use crate::job_status::{GRACE, between};
 
-/// How often the state is read while a run is owed.
+/// How often the state is read while a run is overdue.
 pub(super) const CHECK_INTERVAL: Duration = Duration::from_secs(20);
 
 /// The longest time between two reads. They find the alerts that other nodes could not deliver.
@@ -150,7 +150,7 @@ impl JobState {
         }
     }
 
-    /// Advances the record to the next alert that is owed. Without a view it only repeats undelivered ones.
+    /// Advances the record to the next alert that is due. Without a view it only repeats undelivered ones.
     ///
     /// `is_fresh` says whether the stored record was read just now.
     pub(super) fn decide(

@@ -119,6 +119,10 @@ impl JobWording<'_> {
             }
             (Condition::Hung, Some(run)) => self.hung(run, alert.advice == Advice::Running),
             (Condition::Failing, Some(run)) => self.failing(run, change.is_final_failure),
+            (_, Some(run)) if run.uncertain => {
+                let why = "Simba cannot tell whether a scheduled time should run, and has given it up.";
+                self.of_run(AlertKind::Overdue, run, "is overdue", why)
+            }
             (_, missed) => self.overdue(change.since, missed.is_some()),
         };
 

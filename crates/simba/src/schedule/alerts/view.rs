@@ -6,7 +6,7 @@
 use std::time::Duration;
 
 use simba_backend::PlannedInstant;
-use simba_core::schedule::{Calendar, History, RecordedPlan, Run, RunOutcome};
+use simba_core::schedule::{Calendar, History, RecordedPlan, Restart, Run, RunOutcome};
 use simba_schedule::When;
 
 use super::{change::Position, rules::Rules};
@@ -21,8 +21,7 @@ pub(super) struct View<'a> {
     runs: Vec<(Position, &'a Run)>,
     pub(super) plan: Option<&'a RecordedPlan>,
     pub(super) when: Option<&'a When>,
-    /// See [`History::other_pattern`].
-    other_pattern: Option<&'a str>,
+    history: &'a History,
     /// `None` if the runs are from this node's memory.
     pub(super) stored: Option<(&'a ScheduleRecord, Status)>,
     pub(super) at: PlannedInstant,
@@ -42,7 +41,7 @@ impl<'a> View<'a> {
             runs: in_order(before.chain([outcome])),
             plan: history.plan.as_ref(),
             when,
-            other_pattern: history.other_pattern(),
+            history,
             stored: None,
             at,
         }
@@ -72,14 +71,7 @@ impl<'a> View<'a> {
         status.is_hung &= leader.is_some();
 
         let runs = in_order(job.history.runs.iter().rev());
-        Self {
-            runs,
-            plan,
-            when: job.when.as_ref(),
-            other_pattern: job.history.other_pattern(),
-            stored: Some((job, status)),
-            at,
-        }
+        Self { runs, plan, when: job.when.as_ref(), history: &job.history, stored: Some((job, status)), at }
     }
 
     /// The order of the history counts while it has that run, because a leader's clock may have been set
@@ -107,39 +99,13 @@ impl<'a> View<'a> {
         self.runs.iter().rfind(|(_, run)| status.is_hung && run.outcome == RunOutcome::Running)
     }
 
-    /// Whether an interrupted run has restarted, or is expected to.
+    /// Whether another entry follows an interrupted run, or is expected to: its restart or its abandonment.
     pub(super) fn restarts(&self, run: &Run, rules: Rules) -> bool {
-        if run.outcome != RunOutcome::Interrupted || run.manual {
-            return false;
-        }
-
-        let is_restart = |later: &Run| later.scheduled == run.scheduled && later.attempt > run.attempt;
-        let is_given_up = self.plan.is_some_and(|plan| plan.gave_up == Some(run.token));
-        let is_wanted = self.plan.and_then(|plan| plan.restarts).unwrap_or(rules.restarts);
-        self.runs.iter().any(|(_, later)| is_restart(later))
-            || (is_wanted && !is_given_up && !self.had_delay(run) && !self.is_passed_over(run))
+        run.outcome == RunOutcome::Interrupted
+            && self.history.restart_of(run, rules.restarts) != Restart::Never
     }
 
-    /// Whether a later term has gone on to a later time, and has no entry for that of this run. After a
-    /// reload, the plan no longer says that it was given up.
-    fn is_passed_over(&self, run: &Run) -> bool {
-        let runs = self.runs.iter().map(|(_, other)| *other);
-        let mut later = runs.skip_while(|other| *other != run).skip(1);
-
-        let next = later.clone().find(|other| !other.manual);
-        next.is_some_and(|next| next.token > run.token && next.scheduled > run.scheduled)
-            && later.all(|other| other.scheduled != run.scheduled)
-    }
-
-    /// Whether this run is from before an edit that has replaced a fixed delay. It has no claim to restart.
-    fn had_delay(&self, run: &Run) -> bool {
-        let former = self.other_pattern.and_then(|pattern| pattern.parse::<When>().ok());
-        let is_scheduled =
-            self.when.is_some_and(|when| when.last_until(run.scheduled) == Some(run.scheduled));
-        former.is_some_and(|former| former.delay().is_some()) && !is_scheduled
-    }
-
-    /// A run for a past time is a recovery only if it leaves nothing owed, or lies between two spells.
+    /// A run for a past time is a recovery only if it leaves nothing overdue, or lies between two spells.
     pub(super) fn is_recovery(&self, run: &Run) -> bool {
         let is_clear = self.stored.is_some_and(|(job, status)| {
             // A paused job is never overdue.
@@ -167,8 +133,8 @@ impl<'a> View<'a> {
         let (job, status) = self.stored?;
         let latest = job.history.runs.iter().find(|run| !run.manual && run.outcome != RunOutcome::Paused)?;
 
-        let is_owed = job.history.failing_since.is_some() && !status.overdue.is_zero();
-        (latest.outcome == RunOutcome::Missed && is_owed).then_some(latest)
+        let is_missed = latest.outcome == RunOutcome::Missed && !status.overdue.is_zero();
+        (is_missed && job.last_lost(true, self.at).is_some()).then_some(latest)
     }
 
     /// Whether the latest scheduled time was interrupted or missed since this time, and lacks a success.

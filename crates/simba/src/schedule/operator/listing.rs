@@ -8,7 +8,7 @@ use std::{
 use simba_backend::{
     Claim, FencingToken, HeldRecord, LeaseName, LeaseRecord, PlannedInstant, Record, RecordKind,
 };
-use simba_core::schedule::{Account, Calendar, History, LastRun, OwedTime, Pause, Run, RunOutcome};
+use simba_core::schedule::{Account, Calendar, History, LastRun, OwedList, OwedTime, Pause, Run, RunOutcome};
 use simba_schedule::When;
 
 use crate::{
@@ -22,7 +22,6 @@ use crate::{
         patterns::{self, LedBy},
         warnings::{self, WARNINGS, Warning},
     },
-    schedule::takeover::settle_counterparts,
 };
 
 /// How many held leases are asked whether they are schedules of an older version, which announces no pattern.
@@ -85,8 +84,14 @@ impl ScheduleRecord {
     /// for the present does.
     #[must_use]
     pub fn owed(&self, now: PlannedInstant) -> Vec<OwedTime> {
-        let account = self.account(now);
-        account.map(|account| account.without_success(&self.history, true, now)).unwrap_or_default()
+        self.owed_list(now).times
+    }
+
+    /// Returns those times, the ones that a trigger has cleared, and whether the list is complete. It is
+    /// empty if the [expression](Self::when) is unknown.
+    #[must_use]
+    pub fn owed_list(&self, now: PlannedInstant) -> OwedList {
+        self.facts().owed_list(now)
     }
 
     /// See [`Account::last_lost`].
@@ -96,9 +101,7 @@ impl ScheduleRecord {
 
     /// `None` if the expression is unknown.
     pub(crate) fn account(&self, now: PlannedInstant) -> Option<Account<When>> {
-        let mut account = self.facts().account(now)?;
-        settle_counterparts(&mut account, &self.history, now);
-        Some(account)
+        self.facts().account(now)
     }
 
     fn facts(&self) -> Facts<'_> {

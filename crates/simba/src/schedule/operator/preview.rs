@@ -1,10 +1,10 @@
 //! What a definition of a schedule would do if all nodes had it now. It is the leader's own
 //! [takeover](crate::schedule::takeover) and agenda, applied to the records without a write.
 
-use std::time::Duration;
+use std::{iter::successors, time::Duration};
 
 use simba_backend::{Claimed, FencingToken, PlannedInstant, RecordVersion};
-use simba_core::schedule::{Agenda, Calendar, Pause, Run, RunOutcome, Span, Step};
+use simba_core::schedule::{Account, Agenda, Calendar, Pause, Run, RunOutcome, Span, Step};
 use simba_schedule::{ScheduleOptions, When, text};
 
 use super::{difference::Difference, listing::ScheduleRecord};
@@ -128,6 +128,7 @@ impl Preview {
             initial_delay: options.initial_delay,
             spread: options.jitter,
             node,
+            is_in_set: false,
             token: job.token.or(next_token).unwrap_or(FencingToken::FIRST),
             candidate_since: now,
             defined_at: now,
@@ -176,7 +177,7 @@ impl Preview {
         // The history has no entry for a time that counts as done under a new expression.
         if let Some(time) = agenda.skipped_by_installation()
             && self.notices.iter().any(|(noticed, _)| *noticed == time)
-            && self.skipped.iter().all(|run| run.scheduled != time)
+            && self.skipped.iter().all(|run| run.scheduled != time && run.last_time() != time)
         {
             self.skipped.push(Run::skipped(Span::single(time), token, RunOutcome::Paused));
         }
@@ -207,6 +208,8 @@ impl Preview {
             .extend(agenda.account().missed().map(|times| Run::skipped(times, token, RunOutcome::Missed)));
 
         self.skipped.retain(|run| !job.history.covers_skipped(run));
+        let skipped = self.skipped.drain(..);
+        self.skipped = skipped.flat_map(|run| without_successes(run, agenda.account(), job)).collect();
     }
 
     /// Enters the times that a later run replaces. They are missed, unless a leader is waiting to run one of
@@ -223,6 +226,26 @@ impl Preview {
 
         self.skipped.extend(missed.map(|times| Run::skipped(times, takeover.token, RunOutcome::Missed)));
     }
+}
+
+/// Splits skipped times around those that have succeeded.
+fn without_successes(run: Run, account: &Account<When>, job: &ScheduleRecord) -> Vec<Run> {
+    let times_of = |when: &When| -> Vec<_> {
+        let times = successors(when.last_until(run.scheduled), |time| when.next_after(*time));
+        times.take(run.missed as usize).collect()
+    };
+    let is_whole =
+        |times: &Vec<_>| times.starts_with(&[run.scheduled]) && times.ends_with(&[run.last_time()]);
+    let Some(times) = [account.calendar()].into_iter().chain(&job.when).map(times_of).find(is_whole) else {
+        return vec![run];
+    };
+
+    let entry_of = |times: &[PlannedInstant]| {
+        let (first, rest) = times.split_first()?;
+        let span = rest.iter().copied().fold(Span::single(*first), Span::extended_to);
+        Some(run.clone().with_times(span))
+    };
+    times.split(|time| account.has_succeeded(*time)).filter_map(entry_of).collect()
 }
 
 /// A leader replaces its definition within its term.

@@ -280,7 +280,7 @@ impl Lead<'_> {
 
     /// Whether the report of a hung run stands for all these missed times. It does not if more were missed
     /// after that run had ended.
-    fn is_covered_by_hang(&self, missed: &Run, history: &History) -> bool {
+    pub(super) fn is_covered_by_hang(&self, missed: &Run, history: &History) -> bool {
         let Some(first_blocked) = history.blocked else { return false };
         let is_earlier = |run: &Run| run.started.is_some_and(|started| started < first_blocked);
         let Some(index) = history.runs.iter().position(is_earlier) else { return false };
@@ -403,7 +403,7 @@ impl Lead<'_> {
 
     /// Records and reports scheduled times that did not run, unless this leader or an earlier one has done
     /// that.
-    pub(super) fn record_skipped(&self, run: Run) {
+    fn record_skipped(&self, run: Run) {
         let history = self.journal.history();
         if history.covers_skipped(&run) {
             return;

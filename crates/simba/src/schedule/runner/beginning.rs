@@ -16,7 +16,6 @@ use crate::{
     schedule::{
         plan::{missed_text, restarts},
         queue::QueueStage,
-        stored::journal::Change,
         takeover::{PauseRead, Predecessor, Start, Takeover},
         throttle::{self, Turn},
     },
@@ -72,7 +71,7 @@ impl Lead<'_> {
             self.finish_if_cancelled(last, &mut history).await?;
         }
 
-        let Start { agenda, installed, gave_up, inherited, initial_delay, skipped, notices } =
+        let Start { agenda, installed, gave_up, inherited, initial_delay, mut skipped, notices } =
             self.takeover(&history).by_calendar(last, &pause);
         if let Some(planned) = last.and_then(|last| agenda.cut_off(last)) {
             self.publish(Event::RunCutOff { name: self.term.name().clone(), planned });
@@ -84,13 +83,13 @@ impl Lead<'_> {
         let mut plan = self.recorded_plan(installed);
         plan.gave_up = gave_up;
         plan.inherited = inherited;
-        self.journal.change(Change::Leads(self.term.clone(), Box::new(plan), claimed));
+        skipped.retain(|run| run.outcome != RunOutcome::Missed || !history.covers_skipped(run));
+        self.journal.lead(self.term, plan, claimed, &skipped);
 
         notices.iter().for_each(|(time, what)| self.notice(Some(*time), what));
-        for run in skipped {
-            match run.outcome {
-                RunOutcome::Missed => self.record_skipped(run),
-                _ => self.record(run),
+        for run in &skipped {
+            if run.outcome == RunOutcome::Missed && !self.is_covered_by_hang(run, &history) {
+                self.report(run);
             }
         }
 
@@ -154,7 +153,7 @@ impl Lead<'_> {
         let mut plan = self.recorded_plan(takeover.switched_off_until());
         plan.gave_up = takeover.given_up_by_delay();
         plan.first_run = later(self.now(), rest.or(self.options.initial_delay).unwrap_or(delay));
-        self.journal.change(Change::Leads(self.term.clone(), Box::new(plan), None));
+        self.journal.lead(self.term, plan, None, &[]);
         Ok(rest)
     }
 
@@ -176,6 +175,7 @@ impl Lead<'_> {
             initial_delay: self.options.initial_delay,
             spread: self.options.jitter,
             node: Some(&self.shared.node),
+            is_in_set: self.plan.extras.is_in_set,
             token: self.term.token(),
             candidate_since: self.context.started_at,
             defined_at: self.plan.started_at,

@@ -26,7 +26,7 @@ pub(crate) fn parse(record: Option<&Record>) -> History {
 }
 
 /// Removes the texts of the oldest runs until the history fits into a record. The last failure keeps its
-/// texts longest. With very long node labels, the oldest runs must go too.
+/// texts longest. With very long node labels, the oldest entries must go too.
 pub(crate) fn to_text(history: &mut History) -> String {
     let failure = history.runs.iter().position(Run::has_failed);
     let order = (0..history.runs.len()).rev().filter(|at| Some(*at) != failure).chain(failure);
@@ -39,7 +39,7 @@ pub(crate) fn to_text(history: &mut History) -> String {
         }
 
         let is_shortened = order.clone().any(|at| history.runs.get_mut(at).is_some_and(shorten));
-        if !is_shortened && history.runs.pop().is_none() {
+        if !is_shortened && !history.drop_oldest() {
             return text;
         }
     }

@@ -17,7 +17,7 @@ use simba_backend::{
 };
 use simba_core::{
     Instant,
-    schedule::{History, Moved, RecordedPlan, Run, RunOutcome, Waiting},
+    schedule::{History, Moved, RecordedPlan, Run, RunOutcome, SwitchedOffBy, Waiting},
 };
 use tokio::sync::Notify;
 
@@ -59,6 +59,8 @@ pub(crate) enum Change {
     Blocks(PlannedInstant),
     /// The job is switched off on this node from this time on.
     SwitchesOff(NodeLabel, PlannedInstant),
+    /// Who has done that, in this term or after it.
+    AttributesSwitch(NodeLabel, FencingToken, SwitchedOffBy, PlannedInstant),
     /// This node has had the job again since this time.
     SwitchesOn(NodeLabel, PlannedInstant),
     /// This time needs no run, because its counterpart under another expression was repaired.
@@ -73,6 +75,14 @@ impl Change {
             Self::Leads(term, plan, claimed) if term.is_valid() || term.is_kept_for_work() => {
                 history.settle(claimed.clone(), |token| token == plan.token);
                 history.lead(RecordedPlan::clone(plan));
+
+                let restart = match claimed {
+                    Some(run) if run.outcome == RunOutcome::Running && plan.gave_up.is_none() => {
+                        Some(run.scheduled)
+                    }
+                    _ => None,
+                };
+                history.give_up_interrupted(plan.token, restart);
             }
             Self::Leads(..) => {}
             Self::StandsBy(pattern, started) => history.stand_by(pattern, *started),
@@ -87,6 +97,7 @@ impl Change {
             Self::HandsOver(token, handover) => history.hand_over(*token, *handover),
             Self::Blocks(first) => history.blocked = Some(*first),
             Self::SwitchesOff(node, since) => history.switch_off_at(node, *since),
+            Self::AttributesSwitch(node, term, by, at) => history.attribute_switch(node, *term, *by, *at),
             Self::SwitchesOn(node, since) => history.switch_on(node, *since),
             Self::Repairs(time) => history.add_repair(*time),
         }
@@ -184,6 +195,28 @@ impl State {
             }
             _ => false,
         }
+    }
+
+    fn push(&mut self, change: Change) {
+        if let Change::Leads(term, ..) = &change {
+            self.token = Some(term.token());
+            self.has_tried = false;
+
+            // The leader has just read the history, so an operator may have restored the privileges.
+            self.is_current = true;
+            self.backoff = None;
+        }
+
+        self.pending.retain(|(_, earlier)| !change.supersedes(earlier));
+        if self.pending.len() >= MOST_PENDING {
+            let oldest_run = self.pending.iter().position(|(_, change)| matches!(change, Change::Run(_)));
+            self.pending.remove(oldest_run.unwrap_or(0));
+        }
+
+        self.count += 1;
+        // Thousands of journals may each wait with one change.
+        self.pending.reserve_exact(1);
+        self.pending.push_back((self.count, change));
     }
 
     /// Takes the changes up to this number off the list.
@@ -287,7 +320,31 @@ impl Journal {
 
     pub(crate) fn switch_off(self: &Arc<Self>) {
         self.last_seen.is_switched_off.store(true, Ordering::Relaxed);
-        self.change(Change::SwitchesOff(self.shared.node.clone(), self.shared.clock.wall()));
+        let switch = Change::SwitchesOff(self.shared.node.clone(), self.shared.clock.wall());
+        let last_term = *lock(&self.last_seen.last_term);
+        let attribution = last_term.map(|term| self.attribution(term, SwitchedOffBy::Leader));
+        self.change_together([switch].into_iter().chain(attribution));
+    }
+
+    pub(crate) fn attribution(&self, term: FencingToken, by: SwitchedOffBy) -> Change {
+        Change::AttributesSwitch(self.shared.node.clone(), term, by, self.shared.clock.wall())
+    }
+
+    /// Records the plan of a term together with the times that it skips, which no successor could find again.
+    pub(crate) fn lead(
+        self: &Arc<Self>,
+        term: &Term,
+        plan: RecordedPlan,
+        claimed: Option<Run>,
+        skipped: &[Run],
+    ) {
+        let leads = Change::Leads(term.clone(), Box::new(plan), claimed);
+        self.change_together([leads].into_iter().chain(skipped.iter().cloned().map(Change::Run)));
+
+        // The job may have been switched off during the takeover.
+        if self.last_seen.is_switched_off.load(Ordering::Relaxed) {
+            self.change(self.attribution(term.token(), SwitchedOffBy::Leader));
+        }
     }
 
     /// Records since when this node has had the job again, if this client has switched it off, or the last
@@ -300,28 +357,17 @@ impl Journal {
     }
 
     pub(crate) fn change(self: &Arc<Self>, change: Change) {
+        self.change_together([change]);
+    }
+
+    /// One write has all of these changes, or none.
+    fn change_together(self: &Arc<Self>, changes: impl IntoIterator<Item = Change>) {
         let mut state = lock(&self.state);
-        if let Change::Leads(term, ..) = &change {
-            state.token = Some(term.token());
-            state.has_tried = false;
-
-            // The leader has just read the history, so an operator may have restored the privileges.
-            state.is_current = true;
-            state.backoff = None;
+        let mut is_urgent = false;
+        for change in changes {
+            is_urgent |= !matches!(change, Change::Leads(..)) || state.is_decision(&change);
+            state.push(change);
         }
-
-        state.pending.retain(|(_, earlier)| !change.supersedes(earlier));
-        if state.pending.len() >= MOST_PENDING {
-            let oldest_run = state.pending.iter().position(|(_, change)| matches!(change, Change::Run(_)));
-            state.pending.remove(oldest_run.unwrap_or(0));
-        }
-
-        let is_urgent = !matches!(change, Change::Leads(..)) || state.is_decision(&change);
-        state.count += 1;
-        let number = state.count;
-        // Thousands of journals may each wait with one change.
-        state.pending.reserve_exact(1);
-        state.pending.push_back((number, change));
         drop(state);
 
         if is_urgent {

@@ -1,4 +1,4 @@
-//! Settled times stay settled, owed times run, and operators see both.
+//! Settled times stay settled, pending times run, and operators see both.
 
 use simba::backend::{Backend, NodeLabel, Owner};
 use simba::schedule::{DefinitionChange, MarkDoneError, Preview, ScheduleOptions, State, up_to};
@@ -31,20 +31,20 @@ impl Paid {
     }
 }
 
-fn second_of(time: simba::PlannedInstant) -> u64 {
+pub(super) fn second_of(time: simba::PlannedInstant) -> u64 {
     (time.as_millis() - ORIGIN) / 1_000
 }
 
-fn now(lab: &Lab) -> simba::PlannedInstant {
+pub(super) fn now(lab: &Lab) -> simba::PlannedInstant {
     simba::PlannedInstant::from_millis(simba::clock::Clock::unix_millis(&lab.clock)).unwrap()
 }
 
-async fn until(lab: &Lab, second: u64) {
+pub(super) async fn until(lab: &Lab, second: u64) {
     lab.run_for(at(second).saturating_since(now(lab))).await;
 }
 
 /// Lets a job begin, and leaves it without a leader until this second.
-async fn unled_until(lab: &Lab, when: &str, second: u64) -> Simba {
+pub(super) async fn unled_until(lab: &Lab, when: &str, second: u64) -> Simba {
     let a = lab.node("a");
     let first = Paid::default().start(job(&a, when));
     lab.run_for(secs(1)).await;
@@ -60,7 +60,7 @@ async fn repair(lab: &Lab, second: u64) {
     assert!(lab.run("the end", run.end()).await.unwrap().is_success());
 }
 
-async fn mark_done(lab: &Lab, second: u64) -> Result<bool, MarkDoneError> {
+pub(super) async fn mark_done(lab: &Lab, second: u64) -> Result<bool, MarkDoneError> {
     let store = lab.node("operator").inspect();
     let marked = lab.run("the mark", store.mark_done("job", at(second), "paid by phone", "ops")).await?;
     Ok(marked.was_owed)

@@ -230,8 +230,11 @@ impl AlertRecord {
         };
         let covers = view.last_time_until(earlier(view.at, allowed.saturating_add(spread))).max(first_owed);
 
+        let is_new_doubt =
+            |run: &Run| run.uncertain && self.covers < run.scheduled && run.scheduled <= covers;
         let is_news = match self.condition {
             Condition::Healthy => true,
+            _ if missed.is_some_and(is_new_doubt) => true,
             // The last alert has promised that the run would still happen.
             Condition::Overdue | Condition::Hung if missed.is_some() && !self.is_lost => true,
             // A cancellation or a pause ends a spell of trouble without a success.

@@ -1,0 +1,155 @@
+//! `simba history NAME --owed`: lists the scheduled times that lack a success.
+
+use std::process::ExitCode;
+
+use serde_json::{Value, json};
+use simba::{
+    Error, PlannedInstant,
+    schedule::{OwedTime, Preview, RunOutcome, ScheduleRecord},
+};
+
+use super::manage::with_schedule;
+use crate::{
+    args::HistoryArgs,
+    exit::{Exit, UNAVAILABLE},
+    job::now,
+    log,
+    output::{self, Format},
+    settings::Settings,
+};
+
+pub(super) fn list(settings: &Settings, args: &HistoryArgs, format: Format) -> Result<ExitCode, Exit> {
+    let name = args.name.as_str();
+    let job = with_schedule(settings, &args.name, async |store| {
+        // Fails if the store keeps no history, where an empty list would mislead.
+        store.history(name).await?;
+        store.schedule(name).await?.ok_or_else(|| Error::NoSchedule(args.name.clone()))
+    })?;
+    if job.when.is_none() {
+        let text = format!(
+            "cannot tell which times {name:?} owes: its leader runs an older version of simba, which records no schedule"
+        );
+        return Err(Exit::new(UNAVAILABLE, text));
+    }
+
+    let now = now();
+    if format == Format::Json {
+        let mut list = to_json(&job, now);
+        list["v"] = 1.into();
+        output::json(&list);
+        return Ok(ExitCode::SUCCESS);
+    }
+
+    let rows = rows(&job, now);
+    if rows.is_empty() {
+        log::info(format!("no scheduled time in the history of {name:?} lacks a success"));
+    } else {
+        output::table(["SCHEDULED", "OUTCOME", "DETAIL"], rows, &[]);
+    }
+
+    warn_if_cut(&job, now);
+    if job.owed(now).iter().any(|time| time.is_final) {
+        log::info(format!(
+            "to run a time: simba trigger {name} --at TIME --owed --wait; if its work is done: simba mark-done {name} --at TIME --reason TEXT"
+        ));
+    }
+    Ok(ExitCode::SUCCESS)
+}
+
+pub(super) fn to_json(job: &ScheduleRecord, now: PlannedInstant) -> Value {
+    let list = job.owed_list(now);
+    let preview = Preview::of_unchanged(job, now);
+
+    let describe = |time: &OwedTime| {
+        let fate = Fate::of(time, preview.as_ref());
+        json!({
+            "scheduled": output::instant(time.scheduled),
+            "scheduled_ms": time.scheduled.as_millis(),
+            "outcome": time.outcome.map_or("due", RunOutcome::as_str),
+            "started": time.started.map(output::instant),
+            "started_ms": time.started.map(PlannedInstant::as_millis),
+            "manual": time.is_manual,
+            "uncertain": time.is_uncertain,
+            "final": time.is_final,
+            "passed_over": matches!(fate, Fate::NoRestart | Fate::Skipped | Fate::Collapses(_)),
+        })
+    };
+    json!({
+        "name": job.name.as_str(),
+        "owed": Vec::from_iter(list.times.iter().map(describe)),
+        "cleared": Vec::from_iter(list.cleared.iter().map(describe)),
+        "cut": list.cut_until.is_some(),
+        "cut_until": list.cut_until.map(output::instant),
+    })
+}
+
+/// Each time, its outcome and what becomes of it, oldest first.
+pub(super) fn rows(job: &ScheduleRecord, now: PlannedInstant) -> Vec<[String; 3]> {
+    let Some(when) = &job.when else { return Vec::new() };
+    let list = job.owed_list(now);
+    let preview = Preview::of_unchanged(job, now);
+
+    let mut times: Vec<_> = list.times.iter().map(|time| (time, Fate::of(time, preview.as_ref()))).collect();
+    times.extend(list.cleared.iter().map(|time| (time, Fate::Cleared)));
+    times.sort_by_key(|(time, _)| time.scheduled);
+
+    let row = |(time, fate): (&OwedTime, Fate)| {
+        let cause = if time.is_manual { " (triggered manually)" } else { "" };
+        let detail = match fate {
+            Fate::Cleared => "followed by a manual run",
+            Fate::Final if time.is_uncertain => "will not run by itself; check whether it should",
+            Fate::Final => "will not run by itself",
+            Fate::Running => "in progress",
+            Fate::NoRestart => "will not run by itself, unless you edit the job",
+            Fate::Skipped => "will be skipped",
+            Fate::Collapses(run) => &format!("the run for {} stands for it", output::local(when, run)),
+            Fate::Open => "may still run by itself",
+        };
+        [output::local(when, time.scheduled), time.state().replace('_', " ") + cause, detail.to_owned()]
+    };
+    times.into_iter().map(row).collect()
+}
+
+pub(super) fn warn_if_cut(job: &ScheduleRecord, now: PlannedInstant) {
+    if let Some((when, until)) = job.when.as_ref().zip(job.owed_list(now).cut_until) {
+        log::warn(format!(
+            "the list of {:?} is cut: it may lack times up to {}, because the history has limited room; check the job's logs for those",
+            job.name.as_str(),
+            output::local(when, until)
+        ));
+    }
+}
+
+/// What becomes of an owed time. `simba cron --plan` says the same of an unchanged job.
+enum Fate {
+    Cleared,
+    Final,
+    Running,
+    NoRestart,
+    Skipped,
+    /// Into the run for this time.
+    Collapses(PlannedInstant),
+    Open,
+}
+
+impl Fate {
+    fn of(time: &OwedTime, preview: Option<&Preview>) -> Self {
+        if time.is_final {
+            return Self::Final;
+        }
+        if time.outcome == Some(RunOutcome::Running) {
+            return Self::Running;
+        }
+        if time.needs_repair {
+            return Self::NoRestart;
+        }
+        let Some(preview) = preview else { return Self::Open };
+
+        if let Some((times, run)) = preview.collapsed.zip(preview.runs.first())
+            && (times.first..=times.last).contains(&time.scheduled)
+        {
+            return Self::Collapses(*run);
+        }
+        if preview.skipped.iter().any(|run| run.covers(time.scheduled)) { Self::Skipped } else { Self::Open }
+    }
+}

@@ -1,0 +1,212 @@
+//! The list of owed times: the scheduled times that have arrived, and lack a success.
+//!
+//! Views, alerts and repairs all read this one list. A repair runs what is on it, so it leaves out a time
+//! whose success the history may have forgotten, and then says that it is cut.
+
+use alloc::{collections::BTreeMap, vec::Vec};
+
+use simba_backend::{FencingToken, PlannedInstant};
+
+use super::{
+    account::Account,
+    calendar::{Calendar, Span, contains, just_before, previous, times_back_from},
+    history::{History, Restart},
+    run::{Run, RunOutcome},
+};
+
+/// A scheduled time that lacks a success.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct OwedTime {
+    /// The scheduled time.
+    pub scheduled: PlannedInstant,
+    /// The outcome of its latest attempt, or else why it was skipped. `None` while no leader has started it
+    /// or given it up.
+    pub outcome: Option<RunOutcome>,
+    /// Whether Simba will never start it, or start it again, by itself, and no attempt is in progress.
+    pub is_final: bool,
+    /// Whether it is left to an operator. Besides a final time, that is one whose repair is in progress, and
+    /// one whose run restarts only if the next leader has other settings than the last.
+    pub needs_repair: bool,
+    /// The start of its latest attempt, if that was recorded.
+    pub started: Option<PlannedInstant>,
+    /// Whether that attempt was triggered manually.
+    pub is_manual: bool,
+    /// Whether it was given up [in doubt](Run::uncertain).
+    pub is_uncertain: bool,
+}
+
+impl OwedTime {
+    const fn due(scheduled: PlannedInstant) -> Self {
+        Self {
+            scheduled,
+            outcome: None,
+            is_final: false,
+            needs_repair: false,
+            started: None,
+            is_manual: false,
+            is_uncertain: false,
+        }
+    }
+
+    /// Whether an attempt may have done some or all of its work.
+    #[must_use]
+    pub fn had_started(&self) -> bool {
+        self.outcome.is_some_and(|outcome| !outcome.is_skipped())
+    }
+
+    /// One word for people: `due`, `uncertain`, or the [outcome](RunOutcome::as_str).
+    #[must_use]
+    pub const fn state(&self) -> &'static str {
+        match self.outcome {
+            None => "due",
+            Some(RunOutcome::Missed) if self.is_uncertain => "uncertain",
+            Some(outcome) => outcome.as_str(),
+        }
+    }
+}
+
+/// What a schedule owes.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct OwedList {
+    /// The owed times, oldest first.
+    pub times: Vec<OwedTime>,
+    /// The times that were owed until a manual run for the present succeeded, oldest first. Simba cannot know
+    /// whether that run has done their work.
+    pub cleared: Vec<OwedTime>,
+    /// Set if the list may lack times up to this one.
+    pub cut_until: Option<PlannedInstant>,
+}
+
+impl OwedList {
+    /// Finds a time, also among the [cleared](Self::cleared) ones.
+    #[must_use]
+    pub fn get(&self, scheduled: PlannedInstant) -> Option<&OwedTime> {
+        self.times.iter().chain(&self.cleared).find(|time| time.scheduled == scheduled)
+    }
+
+    /// The times that [need a repair](OwedTime::needs_repair).
+    pub fn given_up(&self) -> impl Iterator<Item = &OwedTime> {
+        self.times.iter().filter(|time| time.needs_repair)
+    }
+
+    /// Their number. So a run that is merely due or in progress does not count.
+    #[must_use]
+    pub fn count(&self) -> usize {
+        self.given_up().count()
+    }
+}
+
+impl<C: Calendar> Account<C> {
+    /// What is owed `now`. `former` are the calendars of the [earlier expressions](History::former_patterns).
+    /// `may_restart` is false only for a leader that has given up the last run, and may not have recorded it.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn owed_list(
+        &self,
+        history: &History,
+        former: &[C],
+        may_restart: bool,
+        now: PlannedInstant,
+    ) -> OwedList {
+        let mut list = OwedList { cut_until: history.archive().cut_until, ..OwedList::default() };
+
+        let mut open = self.open_times(now);
+        let due = open.by_ref().take(Span::COUNTED as usize).chain(self.owed());
+        let mut times: BTreeMap<_, _> = due.map(|time| (time, OwedTime::due(time))).collect();
+        list.cut_until = list.cut_until.max(open.next());
+
+        // A leader may not have recorded these yet. Newer entries override older ones.
+        let paused = self.paused().map(|span| Run::skipped(span, FencingToken::FIRST, RunOutcome::Paused));
+        let entries = history.entries();
+        for run in paused.iter().chain(&entries).filter(|run| !run.manual) {
+            let (known, cut_until) = self.times_of(run, former);
+            let time = self.decision_of(run, history, may_restart);
+            times.extend(known.into_iter().map(|scheduled| (scheduled, OwedTime { scheduled, ..time })));
+            list.cut_until = list.cut_until.max(cut_until);
+        }
+
+        // A run without a recorded result counts as a success.
+        times
+            .retain(|_, time| time.outcome != Some(RunOutcome::Ended) && !self.has_succeeded(time.scheduled));
+
+        for attempt in entries.iter().filter(|run| !run.outcome.is_skipped()) {
+            let Some(time) = times.get_mut(&attempt.scheduled) else { continue };
+            time.outcome = Some(attempt.outcome);
+            time.started = attempt.started;
+            time.is_manual = attempt.manual;
+            time.is_final &= attempt.outcome != RunOutcome::Running;
+        }
+
+        let cleared_until = history.cleared_until();
+        for time in times.into_values() {
+            if time.is_final && Some(time.scheduled) <= history.forgotten_until() {
+                list.cut_until = list.cut_until.max(Some(time.scheduled));
+            } else if time.is_final && time.started.max(Some(time.scheduled)) <= cleared_until {
+                list.cleared.push(time);
+            } else {
+                list.times.push(time);
+            }
+        }
+        list
+    }
+
+    /// The times up to `now` that lack a success, oldest first, as far as the history knows them. `restarts`
+    /// says whether the next leader would restart an interrupted run.
+    #[must_use]
+    pub fn without_success(&self, history: &History, restarts: bool, now: PlannedInstant) -> Vec<OwedTime> {
+        self.owed_list(history, &[], restarts, now).times
+    }
+
+    /// The latest scheduled time that was decided, if it was missed or has failed for good, and no success
+    /// has made up for it.
+    #[must_use]
+    pub fn last_lost(&self, history: &History, restarts: bool) -> Option<OwedTime> {
+        let mut entries = history.entries();
+        entries.retain(|run| !run.manual && run.outcome != RunOutcome::Paused);
+
+        // After a long backfill, the archive may follow the latest entry.
+        let latest = history.runs.iter().find(|run| !run.manual);
+        let run = latest.filter(|run| run.outcome != RunOutcome::Paused).or(entries.last())?;
+        let time = *self.owed_list(history, &[], restarts, run.last_time()).get(run.last_time())?;
+
+        let is_served = Some(time.scheduled) <= history.served_until() && history.failing_since.is_none();
+        (time.is_final && run.outcome != RunOutcome::Cancelled && !is_served).then_some(time)
+    }
+
+    /// What the entry of a scheduled run, or of skipped times, says about its first time.
+    fn decision_of(&self, run: &Run, history: &History, may_restart: bool) -> OwedTime {
+        let is_over = run.outcome != RunOutcome::Running && !run.retried;
+        let has_open_claim = may_restart && self.unfinished == Some(run.scheduled);
+        let restarts = has_open_claim && history.restart_of(run, true) == Restart::Expected;
+
+        OwedTime {
+            outcome: Some(run.outcome),
+            is_final: is_over && !has_open_claim,
+            needs_repair: is_over && !restarts,
+            is_uncertain: run.uncertain,
+            ..OwedTime::due(run.scheduled)
+        }
+    }
+
+    /// The scheduled times of an entry that are known, and until when others are missing.
+    fn times_of(&self, run: &Run, former: &[C]) -> (Vec<PlannedInstant>, Option<PlannedInstant>) {
+        let span = Span { first: run.scheduled, last: run.last_time(), count: run.missed };
+        let ends = Vec::from([span.first, span.last]);
+        if span.count <= 2 {
+            return (ends, None);
+        }
+
+        let has_them = |calendar: &&C| {
+            contains(*calendar, span.first) && Span::of(*calendar, span.first, span.last) == Some(span)
+        };
+        let Some(calendar) = [&self.calendar].into_iter().chain(former).find(has_them) else {
+            return (ends, just_before(span.last));
+        };
+
+        let times: Vec<_> = times_back_from(calendar, span.last).take(span.count as usize).collect();
+        let earlier = times.last().and_then(|oldest| previous(calendar, *oldest));
+        (times, earlier.filter(|time| *time >= span.first))
+    }
+}

@@ -1,0 +1,168 @@
+//! The list of owed times is true, and no doubtful time vanishes.
+
+use simba::schedule::{OwedList, Preview};
+
+use super::{
+    account::{mark_done, now, second_of, unled_until, until},
+    outcomes::Reports,
+    *,
+};
+
+const USUAL: &str = "every 200s at 30s";
+const LATER: &str = "every 200s at 70s";
+
+async fn list(lab: &Lab) -> OwedList {
+    record(&lab.node("operator"), "job").await.owed_list(now(lab))
+}
+
+async fn states(lab: &Lab) -> Vec<(u64, &'static str)> {
+    list(lab).await.times.iter().map(|time| (second_of(time.scheduled), time.state())).collect()
+}
+
+/// Runs the job in a new process with the label `a`, until this second.
+async fn serve(lab: &Lab, log: &Log, when: &str, second: u64) {
+    let process = lab.node("a");
+    drop(log.start(job(&process, when), Duration::ZERO));
+    until(lab, second).await;
+    lab.run("the close", process.close()).await;
+}
+
+/// Starts a process with that label, which has the job disabled.
+async fn disable(lab: &Lab) {
+    let process = lab.node("a");
+    process.local_schedule(&name("job")).switch_off();
+    lab.run_for(secs(1)).await;
+    lab.run("the close", process.close()).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_time_that_two_edits_skip_is_uncertain() {
+    let rare = "every 1000s at 630s";
+    for (what, releases, ran, uncertain) in [
+        ("a rollback", vec![(USUAL, 220), (LATER, 240), (USUAL, 250)], vec![30], vec![230]),
+        ("a third time", vec![(USUAL, 210), (LATER, 220), ("every 200s", 250)], vec![30], vec![200]),
+        ("a rare time", vec![(USUAL, 220), (rare, 440), (USUAL, 450)], vec![30], vec![230, 430]),
+        ("a delay", vec![(USUAL, 220), ("900s after each run", 240), (USUAL, 250)], vec![30], vec![230]),
+        ("before the first run", vec![(USUAL, 20), (LATER, 40), (USUAL, 50)], vec![], vec![30]),
+        ("forward again", vec![(USUAL, 220), (LATER, 240), (USUAL, 280), (LATER, 290)], vec![30], vec![230]),
+        ("in time", vec![(USUAL, 210), (LATER, 220), (USUAL, 250)], vec![30, 230], vec![]),
+        ("a run in between", vec![(USUAL, 220), (LATER, 280), (USUAL, 290)], vec![30, 270], vec![]),
+        ("leaders alternate", vec![(USUAL, 80), (LATER, 85), (USUAL, 90), (LATER, 95)], vec![30], vec![]),
+    ] {
+        let lab = Lab::new();
+        let log = Log::default();
+        for (when, second) in releases {
+            serve(&lab, &log, when, second).await;
+        }
+
+        assert_eq!(Vec::from_iter(log.seen().into_iter().flatten()), ran, "{what}");
+        assert_eq!(
+            states(&lab).await,
+            Vec::from_iter(uncertain.iter().map(|time| (*time, "uncertain"))),
+            "{what}"
+        );
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_time_is_uncertain_if_two_processes_of_one_label_disagree_on_the_switch() {
+    for (what, disabled_at, expected) in [
+        ("beside the leader", 40, "uncertain"),
+        ("by a restart", 60, "paused"),
+        ("at the boot", 240, "uncertain"),
+    ] {
+        let lab = Lab::new();
+        let log = Log::default();
+        let leader = lab.node("a");
+        drop(log.start(job(&leader, USUAL), Duration::ZERO));
+
+        for second in [40, 50, 60, 240] {
+            until(&lab, second).await;
+            if second == 50 {
+                lab.run("the close", leader.close()).await;
+            } else if second == disabled_at {
+                disable(&lab).await;
+            }
+        }
+
+        serve(&lab, &log, USUAL, 250).await;
+        assert_eq!((log.seen(), states(&lab).await), (vec![Some(30)], vec![(230, expected)]), "{what}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn times_that_a_hung_run_has_blocked_stay_missed_when_the_job_is_switched_off() {
+    let lab = Lab::new();
+    let log = Log::default();
+    let a = lab.node("a");
+    let leader = log.start(Reports::default().of(job(&a, USUAL)), secs(450));
+    until(&lab, 470).await;
+    a.local_schedule(&name("job")).switch_off();
+    lab.run("the stop", leader.stop_after_run()).await;
+
+    until(&lab, 640).await;
+    serve(&lab, &log, USUAL, 650).await;
+    assert_eq!(states(&lab).await, [(230, "missed"), (430, "missed"), (630, "paused")]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_last_leaders_settings_say_whether_an_interrupted_run_needs_a_repair() {
+    for (max_restarts, count) in [(None, 1), (Some(0), 1), (Some(1), 0)] {
+        let lab = Lab::new();
+        let a = lab.killable_node("a");
+        let mut schedule = job(&a.simba, USUAL);
+        if let Some(limit) = max_restarts {
+            schedule = schedule.at_least_once().max_restarts(limit);
+        }
+        drop(Log::default().start(schedule, secs(10)));
+        until(&lab, 35).await;
+        a.kill().await;
+
+        until(&lab, 60).await;
+        assert_eq!(states(&lab).await, [(30, "interrupted")]);
+        assert_eq!(list(&lab).await.count(), count, "{max_restarts:?}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_time_is_not_final_during_its_repair() {
+    let lab = Lab::new();
+    let a = unled_until(&lab, USUAL, 60).await;
+    drop(Log::default().start(job(&a, USUAL).missed(Missed::Skip), secs(20)));
+    lab.run("the start", a.trigger("job").unwrap().at(at(30)).unwrap().start(secs(30))).await.unwrap();
+    lab.run_for(secs(1)).await;
+
+    let time = list(&lab).await.times[0];
+    assert_eq!(
+        (time.state(), time.is_manual, time.is_final, time.needs_repair),
+        ("running", true, false, true)
+    );
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_preview_does_not_call_a_marked_time_missed() {
+    let lab = Lab::new();
+    let a = unled_until(&lab, USUAL, 860).await;
+    mark_done(&lab, 230).await.unwrap();
+
+    let preview = Preview::of_unchanged(&record(&a, "job").await, now(&lab)).unwrap();
+    let skipped: Vec<_> = preview.skipped.iter().map(|run| (run.scheduled, run.missed)).collect();
+    assert_eq!(skipped, [(at(30), 1), (at(430), 2)]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_list_says_that_it_is_cut_after_an_older_version_has_dropped_the_archive() {
+    let lab = Lab::new();
+    let a = lab.node("a");
+    drop(job(&a, "every 10s").run_fn(|_| async { Err::<(), _>("no disk") }).unwrap());
+    until(&lab, 355).await;
+    assert_eq!((list(&lab).await.count(), list(&lab).await.cut_until), (35, None));
+
+    let mut stored = record(&a, "job").await;
+    let mut fields = serde_json::to_value(&stored.history).unwrap();
+    fields.as_object_mut().unwrap().remove("archive").unwrap();
+    stored.history = serde_json::from_value(fields).unwrap();
+
+    let list = stored.owed_list(now(&lab));
+    assert_eq!((list.count(), list.cut_until.map(second_of)), (30, Some(59)));
+}
