@@ -29,6 +29,8 @@ mod first_steps;
 mod foreign_urls;
 mod guard;
 mod guard_lead;
+#[cfg(not(simba_portable))]
+mod guard_search;
 mod hand_over;
 mod history;
 mod identity;

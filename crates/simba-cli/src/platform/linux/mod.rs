@@ -1,5 +1,6 @@
 //! Linux: subreapers, the parent-death signal, `/proc` and abstract sockets.
 
+mod processes;
 mod tree;
 
 use std::{

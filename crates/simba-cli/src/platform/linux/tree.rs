@@ -6,23 +6,20 @@
 //! left. `wait` proves that: a process that loses its parent becomes a child of its subreaper, so a subreaper
 //! without children has no descendants.
 
-use std::{
-    collections::{BTreeMap, BTreeSet},
-    fs, io,
-    sync::OnceLock,
-    thread,
-    time::Duration,
-};
+use std::{collections::BTreeSet, fs, io, sync::OnceLock, thread, time::Duration};
 
 use parking_lot::Mutex;
 use rustix::{
     io::Errno,
     process::{
-        Pid, Signal, WaitId, WaitIdOptions, WaitOptions, WaitStatus, getpgrp, getpid, kill_process,
-        kill_process_group, set_child_subreaper, wait, waitid, waitpid,
+        Pid, Signal, WaitId, WaitOptions, WaitStatus, getpgrp, getpid, kill_process, kill_process_group,
+        set_child_subreaper, wait, waitpid,
     },
 };
 
+use super::processes::{
+    Process, as_pid, children, children_of, descendants, field, has_child, scan_descendants, stat,
+};
 use crate::clock::boot_nanos as now;
 
 /// How long to wait for processes that were killed, or that this user may not kill, in nanoseconds.
@@ -36,30 +33,30 @@ const BEFORE_A_SIGNAL: u64 = 20_000_000;
 /// The descendants that this process had before its first guard. A shell may have started them before it
 /// became `simba` by an `exec`, so they must not end with a command, even if their own parent has ended
 /// since.
-static BEFORE: OnceLock<ProcessSet> = OnceLock::new();
+static BEFORE: OnceLock<Vec<Process>> = OnceLock::new();
 
 /// The daemons that this process has inherited from finished runs.
-static DAEMONS: Mutex<ProcessSet> = Mutex::new(ProcessSet(BTreeMap::new()));
+static DAEMONS: Mutex<Vec<Process>> = Mutex::new(Vec::new());
 
 /// Keeps a daemon from being mistaken for the command of a dead guard.
 pub(crate) fn spare_daemon(pid: u32) {
-    let ProcessSet(daemons) = &mut *DAEMONS.lock();
-    daemons.retain(|pid, start| ProcessSet::start_of(*pid) == Some(*start));
-    daemons.extend(ProcessSet::start_of(pid).map(|start| (pid, start)));
+    let mut daemons = DAEMONS.lock();
+    daemons.retain(Process::exists);
+    daemons.extend(Process::of(pid));
 }
 
 /// Makes this process the parent of all its descendants that lose theirs.
 pub(crate) fn adopt_orphans() -> io::Result<()> {
     fs::metadata("/proc/self")
         .map_err(|error| io::Error::other(format!("/proc is not mounted ({error}); mount it")))?;
-    BEFORE.get_or_init(ProcessSet::descendants);
+    BEFORE.get_or_init(|| steady_descendants(PATIENCE));
     Ok(set_child_subreaper(Some(getpid()))?)
 }
 
 /// Kills what the keeper has inherited from a dead guard. The other guards are `spared`.
 pub(crate) fn kill_abandoned(mut spared: BTreeSet<u32>, _main: impl FnOnce() -> Option<u32>) {
-    spared.extend(BEFORE.get().into_iter().flat_map(ProcessSet::alive));
-    spared.extend(DAEMONS.lock().alive());
+    spared.extend(BEFORE.get().into_iter().flat_map(|before| existing(before)));
+    spared.extend(existing(&DAEMONS.lock()));
     kill_tree(&spared, |_, _| {});
 }
 
@@ -78,7 +75,7 @@ impl Tree {
     /// Signals the command's group. Its first process must not be reaped yet.
     pub(crate) fn signal_group(&self, signal: Signal) {
         if self.foreground {
-            return signal_job(self.main.as_raw_nonzero().get().unsigned_abs(), signal);
+            return signal_job(self.main, signal);
         }
         let sent = kill_process_group(self.main, signal);
         debug_assert!(matches!(sent, Ok(()) | Err(Errno::SRCH | Errno::PERM)), "{sent:?}");
@@ -86,7 +83,7 @@ impl Tree {
 
     /// Signals every descendant once. It may miss some, which the later kill finds.
     pub(crate) fn signal_all(&self, signal: Signal) {
-        steady_descendants(BEFORE_A_SIGNAL).into_iter().for_each(|pid| signal_one(pid, signal));
+        steady_descendants(BEFORE_A_SIGNAL).into_iter().for_each(|process| signal_one(process, signal));
     }
 
     /// Signals the descendants that [`signal_group`](Self::signal_group) does not reach. Returns whether
@@ -96,10 +93,10 @@ impl Tree {
         let group = group.as_raw_nonzero().to_string();
 
         let mut others = steady_descendants(BEFORE_A_SIGNAL);
-        others.retain(|pid| as_pid(*pid) != Some(self.main));
-        others.retain(|pid| stat(*pid).is_some_and(|stat| field(&stat, 2) != Some(&group)));
+        others.retain(|process| as_pid(process.pid) != Some(self.main));
+        others.retain(|process| stat(process.pid).is_some_and(|stat| field(&stat, 2) != Some(&group)));
 
-        others.iter().for_each(|pid| signal_one(*pid, signal));
+        others.iter().for_each(|process| signal_one(*process, signal));
         !others.is_empty()
     }
 
@@ -116,13 +113,13 @@ impl Tree {
         }
 
         // A process that the reading has missed, because its parent exited, is a new child.
-        let all = descendants(&BTreeSet::new());
+        let all: Vec<_> = scan_descendants(&BTreeSet::new()).iter().map(|process| process.pid).collect();
         (!all.is_empty() && all.iter().all(has_left) && children() == children_before).then_some(all)
     }
 
     /// The descendants that have not ended, for people.
     pub(crate) fn running(&self) -> Vec<String> {
-        let name = |pid: u32| {
+        let name = |Process { pid, .. }| {
             let stat = stat(pid).filter(|stat| field(stat, 0) != Some("Z"))?;
             let name = stat.iter().position(|byte| *byte == b'(')? + 1
                 ..stat.iter().rposition(|byte| *byte == b')')?;
@@ -137,98 +134,29 @@ impl Tree {
     }
 
     pub(crate) fn kill(&self, reaped: impl FnMut(u32, WaitStatus)) {
+        // One call stops most commands. The group's ID cannot be reused until its leader is reaped.
+        if !self.foreground && has_child(WaitId::Pid(self.main)) {
+            self.signal_group(Signal::KILL);
+        }
+
         kill_tree(&BTreeSet::new(), reaped);
     }
 }
 
-/// The descendants of this process that `/proc` shows, except `spared` and their descendants. Zombies count:
-/// a process whose first thread has ended looks like one, and may run on.
-fn descendants(spared: &BTreeSet<u32>) -> Vec<u32> {
-    // Scanning /proc costs three system calls per process, and most callers have no child.
-    let only_look = WaitIdOptions::EXITED | WaitIdOptions::NOHANG | WaitIdOptions::NOWAIT;
-    if matches!(waitid(WaitId::All, only_look), Err(Errno::CHILD)) {
-        return Vec::new();
-    }
-
-    let mut children: BTreeMap<u32, Vec<u32>> = BTreeMap::new();
-    // List all pids first: a scan that also picks up new processes might never finish.
-    let entries = fs::read_dir("/proc").into_iter().flatten().flatten();
-    let pids: Vec<u32> = entries.filter_map(|entry| entry.file_name().to_str()?.parse().ok()).collect();
-    for pid in pids {
-        if let Some(parent) = stat(pid).and_then(|stat| parent(&stat)) {
-            children.entry(parent).or_default().push(pid);
-        }
-    }
-
-    let mut found = Vec::new();
-    let mut next = vec![std::process::id()];
-    while let Some(parent) = next.pop() {
-        for &pid in children.get(&parent).into_iter().flatten().filter(|pid| !spared.contains(pid)) {
-            next.push(pid);
-            found.push(pid);
-        }
-    }
-    found
-}
-
-fn stat(pid: u32) -> Option<Vec<u8>> {
-    fs::read(format!("/proc/{pid}/stat")).ok()
-}
-
-/// A field of `/proc/PID/stat`, counted from the name. The name stands in parentheses and may hold any bytes,
-/// such as half a letter. So only the text behind the last parenthesis is parsed.
-fn field(stat: &[u8], at: usize) -> Option<&str> {
-    let behind = stat.iter().rposition(|byte| *byte == b')')? + 1;
-    std::str::from_utf8(&stat[behind..]).ok()?.split_whitespace().nth(at)
-}
-
-fn parent(stat: &[u8]) -> Option<u32> {
-    field(stat, 1)?.parse().ok()
-}
-
-/// Processes by pid and start time, since a pid may be used again.
-#[derive(Debug, Default)]
-struct ProcessSet(BTreeMap<u32, u64>);
-
-impl ProcessSet {
-    fn start_of(pid: u32) -> Option<u64> {
-        field(&stat(pid)?, 19)?.parse().ok()
-    }
-
-    /// The present descendants of this process.
-    fn descendants() -> Self {
-        let found = steady_descendants(PATIENCE).into_iter();
-        Self(found.filter_map(|pid| Some((pid, Self::start_of(pid)?))).collect())
-    }
-
-    /// The processes that are still alive.
-    fn alive(&self) -> impl Iterator<Item = u32> {
-        self.0.iter().filter(|(pid, start)| Self::start_of(**pid) == Some(**start)).map(|(pid, _)| *pid)
-    }
+fn existing(processes: &[Process]) -> impl Iterator<Item = u32> {
+    processes.iter().filter(|process| process.exists()).map(|process| process.pid)
 }
 
 /// Whether a process is stopped, and none of its children runs.
 pub(crate) fn needs_waking(pid: u32) -> bool {
     let state = |pid| stat(pid).and_then(|stat| field(&stat, 0).map(str::to_owned));
     state(pid).as_deref() == Some("T")
-        && children_of(pid)
+        && children_of(pid, pid)
             .is_some_and(|all| all.into_iter().all(|child| state(child).is_none_or(|of| of == "Z")))
 }
 
-/// The children of this process with the zombies. The first thread starts and reaps all of them, so the
-/// kernel's list misses none. `None` if this kernel has no such list.
-fn children() -> Option<Vec<u32>> {
-    children_of(std::process::id())
-}
-
-/// The children of a process's first thread.
-fn children_of(pid: u32) -> Option<Vec<u32>> {
-    let text = fs::read_to_string(format!("/proc/{pid}/task/{pid}/children")).ok()?;
-    Some(text.split_whitespace().filter_map(|pid| pid.parse().ok()).collect())
-}
-
 /// Every descendant: reads `/proc` until two readings agree, 20 times, or for `longest` nanoseconds.
-fn steady_descendants(longest: u64) -> Vec<u32> {
+fn steady_descendants(longest: u64) -> Vec<Process> {
     let until: u64 = now() + longest;
     let none = BTreeSet::new();
     let mut found = descendants(&none);
@@ -243,25 +171,25 @@ fn steady_descendants(longest: u64) -> Vec<u32> {
 
 /// Signals a command that is part of a shell's job: its first process, and its descendants in the group of
 /// this process. The rest of that group belongs to the shell.
-fn signal_job(main: u32, signal: Signal) {
+fn signal_job(main: Pid, signal: Signal) {
     let group = getpgrp().as_raw_nonzero().get().to_string();
-    let is_in_group = |pid: &u32| stat(*pid).is_some_and(|stat| field(&stat, 2) == Some(&group));
-    let others =
-        steady_descendants(BEFORE_A_SIGNAL).into_iter().filter(|pid| *pid != main).filter(is_in_group);
-    std::iter::once(main).chain(others).for_each(|pid| signal_one(pid, signal));
+    let mut others = steady_descendants(BEFORE_A_SIGNAL);
+    others.retain(|process| as_pid(process.pid) != Some(main));
+    others.retain(|process| stat(process.pid).is_some_and(|stat| field(&stat, 2) == Some(&group)));
+
+    // It may belong to another user.
+    kill_process(main, signal).ok();
+    others.into_iter().for_each(|process| signal_one(process, signal));
 }
 
-fn signal_one(pid: u32, signal: Signal) {
-    let sent = send(pid, signal);
+fn signal_one(process: Process, signal: Signal) {
+    let sent = process.signal(signal);
     debug_assert!(matches!(sent, Ok(()) | Err(Errno::SRCH | Errno::PERM)), "{sent:?}");
 }
 
-fn as_pid(pid: u32) -> Option<Pid> {
-    i32::try_from(pid).ok().and_then(Pid::from_raw)
-}
-
-fn send(pid: u32, signal: Signal) -> Result<(), Errno> {
-    kill_process(as_pid(pid).ok_or(Errno::SRCH)?, signal)
+/// The pid of a child cannot be reused until this process has reaped it.
+fn kill_child(pid: u32) -> Result<(), Errno> {
+    kill_process(as_pid(pid).ok_or(Errno::SRCH)?, Signal::KILL)
 }
 
 /// Kills every descendant of this process until none is left, except `spared` and their descendants.
@@ -278,13 +206,19 @@ fn kill_tree(spared: &BTreeSet<u32>, mut reaped: impl FnMut(u32, WaitStatus)) {
     let mut give_up = now() + PATIENCE;
     while !nothing_is_left(spared, &mut reaped) && now() < give_up {
         let mut new = false;
-        let mut kill = |pid| match send(pid, Signal::KILL) {
+        let mut note = |pid, sent: Result<(), Errno>| match sent {
             Ok(()) => new |= killed.insert(pid),
             Err(error) => refused |= error == Errno::PERM,
         };
+
         // The youngest first: the others of a chain have ended.
-        children().into_iter().flatten().rev().filter(|pid| !spared.contains(pid)).for_each(&mut kill);
-        descendants(spared).into_iter().for_each(&mut kill);
+        for pid in children().into_iter().flatten().rev().filter(|pid| !spared.contains(pid)) {
+            note(pid, kill_child(pid));
+        }
+        for process in descendants(spared) {
+            note(process.pid, process.signal(Signal::KILL));
+        }
+
         if !new {
             thread::sleep(Duration::from_millis(1));
         } else if !refused {
@@ -328,25 +262,4 @@ fn nothing_is_left(spared: &BTreeSet<u32>, reaped: &mut impl FnMut(u32, WaitStat
     }
 
     others.is_empty()
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn a_name_of_any_bytes_does_not_confuse() {
-        assert_eq!(parent(b"12 (a) b) S 7 12 12 0"), Some(7));
-        assert_eq!(parent(b"12 (lohnabrechnung\xc3) S 7 12 12 0"), Some(7));
-        assert_eq!(parent(b"12 (x) Z 1 0"), Some(1));
-        assert_eq!(parent(b"garbage"), None);
-    }
-
-    #[test]
-    fn a_process_is_known_by_its_beginning_too() {
-        let me = std::process::id();
-        let start = ProcessSet::start_of(me).expect("it runs");
-        assert_eq!(ProcessSet([(me, start)].into()).alive().collect::<Vec<_>>(), [me]);
-        assert_eq!(ProcessSet([(me, start + 1)].into()).alive().count(), 0, "another one had this number");
-    }
 }
