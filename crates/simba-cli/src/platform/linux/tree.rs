@@ -137,6 +137,9 @@ impl Tree {
         // One call stops most commands. The group's ID cannot be reused until its leader is reaped.
         if !self.foreground && has_child(WaitId::Pid(self.main)) {
             self.signal_group(Signal::KILL);
+
+            // The rest takes far longer, so the other guards with this deadline make their call first.
+            thread::sleep(Duration::from_millis(1));
         }
 
         kill_tree(&BTreeSet::new(), reaped);
