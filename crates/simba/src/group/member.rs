@@ -15,6 +15,7 @@ use simba_core::{
     semaphore::Count,
 };
 use std::{
+    cell::LazyCell,
     collections::{BTreeMap, BTreeSet},
     sync::Arc,
     time::Duration,
@@ -413,10 +414,10 @@ impl Member {
     /// A partition that is assigned to this member, but cannot start because its earlier run has not
     /// returned.
     fn hung(&self) -> Option<u32> {
+        let snapshot = LazyCell::new(|| self.client.snapshot());
         let last = self.assignment.borrow();
         let drains = |index: &u32| {
             let election = self.elections.get(index)?;
-            let snapshot = self.client.snapshot();
             Some(snapshot.election(election.name().as_str())?.role == Role::Draining)
         };
         let mut waiting = last.target.iter().copied().filter(|index| !last.owners.contains_key(index));
