@@ -12,6 +12,7 @@ mod link;
 mod load;
 mod mixed;
 mod placement;
+mod queued_jobs;
 #[path = "../../src/rng.rs"]
 mod rng;
 mod round_trips;

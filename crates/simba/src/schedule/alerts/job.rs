@@ -390,7 +390,9 @@ fn time_until_overdue(view: &View<'_>) -> Duration {
     let now = view.at;
     let first_check = just_overdue(status.overdue_after);
 
-    if !status.overdue.is_zero() && status.overdue < first_check {
+    // A check so soon after a sweep would read each job of a long queue by itself.
+    let may_wait = status.overdue_after > GRACE && job.history.waiting().is_some();
+    if !status.overdue.is_zero() && status.overdue < first_check && !may_wait {
         return first_check - status.overdue;
     }
     // A queue may stop moving at any time.

@@ -265,7 +265,8 @@ impl Inspector {
     }
 
     /// Reads many schedules in batches, but no leases: it assumes that these terms lead them. It returns only
-    /// those whose runs and lateness are the same if that term is over. They have no `leader` or `warnings`.
+    /// those whose runs are the same if that term is over. So is their lateness, unless a run waits. They have
+    /// no `leader` or `warnings`.
     pub(crate) async fn idle_schedules(
         &self,
         terms: &BTreeMap<LeaseName, FencingToken>,
@@ -289,7 +290,7 @@ impl Inspector {
         }
 
         // After a plan or a claim of another term, the pattern is unknown.
-        all.retain(|job| job.when.is_some() && !job.is_running() && job.history.waiting().is_none());
+        all.retain(|job| job.when.is_some() && !job.is_running());
         Ok(all)
     }
 

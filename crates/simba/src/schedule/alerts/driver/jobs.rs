@@ -154,10 +154,13 @@ impl Alerts {
         deliver: impl Fn(Route, JobAlert) -> F,
     ) {
         let _sending = job.sending.lock().await;
+        let turn = self.give_way(occasion).await;
         let moment = self.moment(occasion);
         let term = self.term(job);
 
         let found = self.read(job).await;
+        drop(turn);
+
         let view = found.as_ref().map(|found| self.view(job, found, moment.wall));
         lock(&job.state).checked(view.as_ref(), term, moment.now);
 

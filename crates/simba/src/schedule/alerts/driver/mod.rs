@@ -17,7 +17,7 @@ use std::{
 
 use simba_backend::{FencingToken, LeaseName, PlannedInstant, RecordKind};
 use simba_core::{Instant, SessionStatus, Timing, group::key_hash};
-use tokio::sync::Semaphore;
+use tokio::sync::{Semaphore, SemaphorePermit};
 
 use super::{
     job::{Action, Delivery, JobState, Moment, Occasion},
@@ -71,6 +71,7 @@ pub struct Alerts {
     jobs: Mutex<BTreeMap<LeaseName, Arc<WatchedJob>>>,
     outage: Mutex<Outage>,
     calls: Semaphore,
+    checks: Semaphore,
     /// Whether a job may be unreadable. It saves a look at each job in every second.
     has_failed_reads: AtomicBool,
     /// When the last sweep began. Held during a sweep.
@@ -87,6 +88,7 @@ impl Alerts {
             client: OnceLock::new(),
             jobs: Mutex::default(),
             calls: Semaphore::new(CONCURRENT_CALLS),
+            checks: Semaphore::new(CONCURRENT_CALLS),
             has_failed_reads: AtomicBool::new(false),
             swept_at: tokio::sync::Mutex::default(),
         }
@@ -177,6 +179,11 @@ impl Alerts {
 
 /// The calls to the store.
 impl Alerts {
+    /// Routine checks wait here, so that only a few are ahead of an outcome, a delivery or a summary.
+    async fn give_way(&self, occasion: Occasion) -> Option<SemaphorePermit<'_>> {
+        if occasion == Occasion::Timer { self.checks.acquire().await.ok() } else { None }
+    }
+
     /// Returns the alerts that this node must send now, and why it could not record that.
     async fn take_owed(
         &self,
@@ -184,6 +191,8 @@ impl Alerts {
         view: Option<&View<'_>>,
         occasion: Occasion,
     ) -> (Vec<Delivery>, Option<String>) {
+        let _turn = self.give_way(occasion).await;
+
         let mut action = Action::Rest;
         let decide = |state: &JobState, record: &mut AlertRecord, is_fresh| {
             action = state.decide(record, is_fresh, view, self.moment(occasion));

@@ -1,10 +1,13 @@
 //! A check costs eight calls, and nearly always finds nothing. A sweep finds that for a whole batch of jobs
 //! with four. It sends nothing: a job with any news keeps its own check.
 
-use std::{collections::BTreeMap, sync::Arc};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::Arc,
+};
 
 use futures_util::future::join_all;
-use simba_backend::{FencingToken, Record};
+use simba_backend::{FencingToken, InspectQuery, LeaseName, LeaseRecord, Record};
 
 use super::{ALERT, Alerts, WatchedJob};
 use crate::{
@@ -20,6 +23,9 @@ use crate::{
     },
     wait::lock,
 };
+
+/// A listing also has the leases that announce a job's expression, and those that mark other definitions.
+const LEASES_PER_JOB: usize = 4;
 
 impl Alerts {
     /// Covers the quiet jobs whose checks are due soon, unless a recent sweep has.
@@ -62,13 +68,23 @@ impl Alerts {
         let terms: BTreeMap<_, _> =
             jobs.iter().filter_map(|job| Some((job.name.clone(), self.leader(job)?))).collect();
 
-        let idle = store.idle_schedules(&terms).await?;
+        let jobs: BTreeMap<_, _> = jobs.iter().map(|job| (&job.name, job)).collect();
+        let mut idle = store.idle_schedules(&terms).await?;
+
+        // The wait that a dead leader has recorded would excuse a late run for an hour.
+        let is_in_doubt = |found: &&ScheduleRecord| {
+            found.history.waiting().is_some() && self.term(jobs[&found.name]) != found.token
+        };
+        let in_doubt: BTreeSet<_> = idle.iter().filter(is_in_doubt).map(|found| found.name.clone()).collect();
+        let held = held_terms(store, in_doubt.clone()).await?;
+        idle.retain(|found| !in_doubt.contains(&found.name) || held.get(&found.name) == found.token.as_ref());
+
         let names: Vec<_> = idle.iter().map(|found| found.name.clone()).collect();
         let records = store.records_of(ALERT, &names).await?;
 
         let mut sweeps = Vec::new();
         for found in idle {
-            let Some(job) = jobs.iter().find(|job| job.name == found.name) else { continue };
+            let job = jobs[&found.name];
             sweeps.push(self.sweep_job(store, job, found, records.get(&job.name), terms[&job.name], moment));
         }
 
@@ -114,10 +130,38 @@ impl Alerts {
         Ok(())
     }
 
-    /// This node's term, or else the one that has refused its last attempt. A disabled job makes none.
+    /// This node's term, or else the latest that an attempt or a check has found. A disabled job and a drained
+    /// node make no attempts.
     fn leader(&self, job: &WatchedJob) -> Option<FencingToken> {
-        let Some(started) = self.started(job) else { return lock(&job.state).leader };
+        let checked = lock(&job.state).leader;
+        let Some(started) = self.started(job) else { return checked };
+
         let holder = started.context.contender.get()?.holder().borrow().token;
-        self.term(job).or(holder)
+        self.term(job).or(holder.max(checked))
     }
+}
+
+/// The terms that hold these leases, and some others. Neighbours share a call.
+async fn held_terms(
+    store: &Inspector,
+    mut names: BTreeSet<LeaseName>,
+) -> Result<BTreeMap<LeaseName, FencingToken>, Error> {
+    let mut leases: Vec<LeaseRecord> = Vec::new();
+
+    while let Some(first) = names.pop_first() {
+        leases.extend(store.who(first.as_str()).await?);
+        if names.is_empty() {
+            break;
+        }
+
+        let limit = u32::try_from(names.len() * LEASES_PER_JOB).unwrap_or(u32::MAX);
+        let page = store.page(InspectQuery { prefix: String::new(), after: Some(first), limit }).await?;
+        for lease in page.leases {
+            names.remove(&lease.name);
+            leases.push(lease);
+        }
+    }
+
+    let held = leases.into_iter().filter(|lease| lease.held.is_some());
+    Ok(held.map(|lease| (lease.name, lease.token)).collect())
 }
