@@ -14,6 +14,9 @@
 //! lock is busy, the run gives its place back, and gets the next free one once it has the lock. So every
 //! place becomes free without waiting for a lock, which excludes deadlock.
 //!
+//! Thousands of runs may wait, so no step visits them all. Each lock has a *line*, and only the head of a line
+//! waits for a place.
+//!
 //! # Limits
 //! The runs of different clients get a lock in the store's order.
 
@@ -21,6 +24,7 @@ use std::{
     collections::{BTreeMap, BTreeSet},
     num::NonZeroU32,
     sync::{Arc, Mutex},
+    time::Duration,
 };
 
 use simba_backend::{LeaseName, PlannedInstant};
@@ -34,6 +38,9 @@ use tokio_util::sync::CancellationToken;
 
 use super::stored::last_seen::LastSeen;
 use crate::{job_status::between, wait::lock};
+
+/// How long it counts that a standby has missed no run. This node may read a new claim at any time.
+const STANDBYS_KNOWN_FOR: Duration = Duration::from_secs(1);
 
 /// How far a schedule is from running.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -59,6 +66,15 @@ impl QueueStage {
     const fn is_waiting(self) -> bool {
         matches!(self, Self::Queued { .. } | Self::Locked)
     }
+
+    const fn wants_place(self) -> bool {
+        matches!(self, Self::Queued { needs_place: true } | Self::Locked)
+    }
+
+    /// Whether later runs must leave a place for it. If one of those waits, an idle schedule is about to ask.
+    const fn counts_for_limit(self) -> bool {
+        self.wants_place() || matches!(self, Self::Running | Self::Locking { has_place: true } | Self::Idle)
+    }
 }
 
 /// The schedules of one client.
@@ -69,43 +85,78 @@ pub(super) struct Queue(Mutex<Table>);
 struct Table {
     limit: Option<NonZeroU32>,
     entries: BTreeMap<u64, Entry>,
-    /// The entries of the schedules that this node leads.
+    /// The entries that count for the limit, and then the standbys.
     order: BTreeSet<Position>,
+    /// The runs that wait only for a place.
+    ready: BTreeSet<Position>,
+    /// The line of each lock that a job has ever had.
+    lines: BTreeMap<LeaseName, Line>,
+    /// When the times of the standbys were last reset.
+    standbys_reset_at: PlannedInstant,
     /// How many runs wait.
     waiting: usize,
     /// How many runs have waited noticeably since no run was waiting.
     long_waits: usize,
-    /// The names that jobs and their locks have ever had. Without them, each start would search all jobs.
+    /// The names that jobs have ever had. Without them, each start would search all jobs.
     job_names: BTreeSet<LeaseName>,
-    lock_names: BTreeSet<LeaseName>,
-    /// The lock of each run that has its turn, and until when its duration is usual.
-    turns: BTreeMap<u64, (Option<LeaseName>, Instant)>,
+    /// By its lock and id, each run that has its turn, and until when its duration is usual.
+    turns: BTreeMap<(Option<LeaseName>, u64), Instant>,
     /// Those among them that have outlived their time limit and their lease.
     hung: BTreeSet<u64>,
     /// How often the line for the places, and that for each lock, has moved.
     moves: BTreeMap<Option<LeaseName>, u64>,
 }
 
+/// The schedules that share a lock.
+#[derive(Default)]
+struct Line {
+    order: BTreeSet<Position>,
+    /// The run that has last been first in line.
+    head: Option<u64>,
+    /// The runs that sleep before a retry.
+    retries: BTreeSet<u64>,
+}
+
 struct Entry {
     job: Arc<Job>,
     stage: QueueStage,
-    /// Its position in the order.
+    /// Its position in the order. A standby is known to have missed no earlier time.
     time: PlannedInstant,
 }
 
-/// The rank of an entry's stage, its time, its job and its id.
-type Position = (u8, PlannedInstant, LeaseName, u64);
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum Rank {
+    Admitted,
+    Locked,
+    ByTime,
+    Standby,
+}
+
+/// The rank of an entry's stage, its time, its job and its id. Only the bound of a range has no job.
+type Position = (Rank, PlannedInstant, Option<LeaseName>, u64);
+
+/// The ids of this rank with a time before `time`.
+fn earlier(order: &BTreeSet<Position>, rank: Rank, time: PlannedInstant) -> impl Iterator<Item = u64> {
+    order.range((rank, PlannedInstant::default(), None, 0)..(rank, time, None, 0)).map(|(.., id)| *id)
+}
+
+fn include<T: Clone + Ord>(set: &mut BTreeSet<T>, item: &T, is_included: bool) {
+    if is_included {
+        set.insert(item.clone());
+    } else {
+        set.remove(item);
+    }
+}
 
 impl Entry {
-    /// Runs that have left the line come first, then those with their lock, then all others by time.
-    fn position(&self, id: u64) -> Option<Position> {
+    fn position(&self, id: u64) -> Position {
         let rank = match self.stage {
-            QueueStage::Standby => return None,
-            QueueStage::Running | QueueStage::Locking { .. } => 0,
-            QueueStage::Locked => 1,
-            QueueStage::Idle | QueueStage::AwaitsRetry | QueueStage::Queued { .. } => 2,
+            QueueStage::Running | QueueStage::Locking { .. } => Rank::Admitted,
+            QueueStage::Locked => Rank::Locked,
+            QueueStage::Idle | QueueStage::AwaitsRetry | QueueStage::Queued { .. } => Rank::ByTime,
+            QueueStage::Standby => Rank::Standby,
         };
-        Some((rank, self.time, self.job.name.clone(), id))
+        (rank, self.time, Some(self.job.name.clone()), id)
     }
 }
 
@@ -120,23 +171,23 @@ struct Job {
 }
 
 impl Job {
-    /// Whether its next leader may run a time before `time`, by the last claim that this node has seen.
-    fn may_owe_before(&self, time: PlannedInstant, now: PlannedInstant) -> bool {
-        let Some(latest) = self.when.last_until(now) else { return false };
-        let Some(claim) = self.last_seen.claim() else { return true };
+    /// The first past time that its next leader may run, by the last claim that this node has seen.
+    fn first_missed(&self, now: PlannedInstant) -> Option<PlannedInstant> {
+        let latest = self.when.last_until(now)?;
+        let Some(claim) = self.last_seen.claim() else { return Some(PlannedInstant::default()) };
 
         let is_scheduled = self.when.last_until(claim.planned) == Some(claim.planned);
         if self.options.at_least_once && !claim.finished && is_scheduled {
-            return claim.planned < time;
+            return Some(claim.planned);
         }
 
-        let owed = match self.options.missed {
+        let missed = match self.options.missed {
             Missed::Skip => None,
             Missed::YoungerThan(age) if between(latest, now) > age => None,
             Missed::UpTo(_) => self.when.next_after(claim.planned),
             _ => Some(latest),
         };
-        owed.is_some_and(|owed| claim.planned < owed && owed < time)
+        missed.filter(|missed| claim.planned < *missed)
     }
 }
 
@@ -164,10 +215,9 @@ impl Table {
     fn check_names(&mut self, name: &LeaseName, options: &ScheduleOptions) -> Result<(), ScheduleError> {
         options.check_lock([name.as_str()])?;
         self.job_names.insert(name.clone());
-        self.lock_names.extend(options.lock.clone());
 
         let may_lock_job = options.lock.as_ref().is_some_and(|lock| self.job_names.contains(lock));
-        if !may_lock_job && !self.lock_names.contains(name) {
+        if !may_lock_job && !self.lines.contains_key(name) {
             return Ok(());
         }
 
@@ -178,73 +228,111 @@ impl Table {
         Ok(())
     }
 
+    /// Adds an entry to the sets in which its stage belongs, or removes it from them.
+    fn index(&mut self, id: u64, is_present: bool) {
+        let entry = &self.entries[&id];
+        let Entry { job, stage, .. } = entry;
+        let position = entry.position(id);
+
+        if stage.counts_for_limit() || *stage == QueueStage::Standby {
+            include(&mut self.order, &position, is_present);
+        }
+        if stage.wants_place() {
+            include(&mut self.ready, &position, is_present);
+        }
+
+        let Some(lock) = &job.options.lock else { return };
+        let line = self.lines.entry(lock.clone()).or_default();
+        let awaits_retry = *stage == QueueStage::AwaitsRetry;
+        if awaits_retry {
+            include(&mut line.retries, &id, is_present);
+        }
+
+        let gives_way = awaits_retry && job.options.slots.is_some();
+        if !gives_way {
+            include(&mut line.order, &position, is_present);
+        }
+    }
+
     /// Gives an entry another stage and time.
     fn update(&mut self, id: u64, stage: QueueStage, time: PlannedInstant) {
-        let Some(entry) = self.entries.get_mut(&id) else { return };
-        if let Some(position) = entry.position(id) {
-            self.order.remove(&position);
-        }
-        self.waiting -= usize::from(entry.stage.is_waiting());
+        self.index(id, false);
 
-        entry.stage = stage;
-        entry.time = time;
-        self.order.extend(entry.position(id));
-        self.waiting += usize::from(stage.is_waiting());
+        if let Some(entry) = self.entries.get_mut(&id) {
+            self.waiting -= usize::from(entry.stage.is_waiting());
+            self.waiting += usize::from(stage.is_waiting());
+            entry.stage = stage;
+            entry.time = time;
+        }
+
+        self.index(id, true);
+    }
+
+    fn line_of(&self, job: &Job) -> Option<&Line> {
+        self.lines.get(job.options.lock.as_ref()?)
+    }
+
+    /// Lets the first run in this job's line wait for a place, if the lock has room for it.
+    fn choose_head(&mut self, job: &Job) {
+        let Some(line) = job.options.lock.as_ref().and_then(|lock| self.lines.get_mut(lock)) else { return };
+
+        let holds = |id| matches!(self.entries[id].stage, QueueStage::Running | QueueStage::AwaitsRetry);
+        let first = (0..).zip(&line.order).find(|(_, (.., id))| !holds(id));
+        let head = match first {
+            Some((holders, (.., id))) if holders < self.entries[id].job.options.slots.unwrap_or(1) => {
+                Some(*id)
+            }
+            _ => None,
+        };
+
+        let former = std::mem::replace(&mut line.head, head);
+        for id in former.into_iter().chain(head) {
+            if let Some(Entry { stage: QueueStage::Queued { .. }, time, .. }) = self.entries.get(&id) {
+                self.update(id, QueueStage::Queued { needs_place: Some(id) == head }, *time);
+            }
+        }
+    }
+
+    /// The first run that waits for a place, if there is one for it.
+    fn next_to_proceed(&self) -> Option<u64> {
+        let first @ (.., id) = self.ready.first()?;
+        let is_full = || self.order.range(..first).nth(self.places() as usize - 1).is_some();
+        if self.limit.is_some() && is_full() { None } else { Some(*id) }
     }
 
     /// Moves each run on that may proceed, and wakes it.
     fn advance(&mut self) {
-        let mut free_places = self.places();
-        let mut holders = BTreeMap::<&LeaseName, u32>::new();
-        // The locks for which an earlier run is in line.
-        let mut reserved = BTreeSet::new();
-        let mut moved = Vec::new();
+        while let Some(id) = self.next_to_proceed() {
+            let Entry { job, stage, time } = &self.entries[&id];
+            let job = Arc::clone(job);
+            let needs_lock = job.options.lock.is_some() && *stage != QueueStage::Locked;
+            let next = if needs_lock { QueueStage::Locking { has_place: true } } else { QueueStage::Running };
 
-        for (.., id) in &self.order {
-            // Without locks, all later runs just wait for a place. There may be thousands.
-            if free_places == 0 && self.lock_names.is_empty() {
-                break;
-            }
-
-            let Entry { job, stage, time } = &self.entries[id];
-            let lock = job.options.lock.as_ref();
-            let slots = job.options.slots.unwrap_or(1);
-            let is_lock_busy =
-                lock.is_some_and(|lock| reserved.contains(lock) || holders.get(lock) >= Some(&slots));
-
-            let next = match *stage {
-                QueueStage::Queued { .. } if is_lock_busy => QueueStage::Queued { needs_place: false },
-                QueueStage::Queued { .. } if free_places == 0 => QueueStage::Queued { needs_place: true },
-                QueueStage::Queued { .. } if lock.is_some() => QueueStage::Locking { has_place: true },
-                QueueStage::Queued { .. } | QueueStage::Locked if free_places > 0 => QueueStage::Running,
-                unchanged => unchanged,
-            };
-            if next != *stage {
-                moved.push((*id, next, *time));
-                job.advanced.notify_one();
-            }
-
-            // An idle schedule matters only to later runs. If one of those waits, this one is about to ask.
-            if matches!(
-                next,
-                QueueStage::Running | QueueStage::Locking { has_place: true } | QueueStage::Idle
-            ) {
-                free_places = free_places.saturating_sub(1);
-            }
-            match lock {
-                Some(_) if next == QueueStage::AwaitsRetry && job.options.slots.is_some() => {}
-                Some(lock) if matches!(next, QueueStage::Running | QueueStage::AwaitsRetry) => {
-                    *holders.entry(lock).or_default() += 1
-                }
-                _ => reserved.extend(lock),
-            }
+            self.update(id, next, *time);
+            self.choose_head(&job);
+            job.advanced.notify_one();
         }
 
-        for (id, stage, time) in moved {
-            self.update(id, stage, time);
-        }
         if self.waiting == 0 {
             self.long_waits = 0;
+        }
+    }
+
+    /// A standby that competes with this job, and is not known to be clear until `time`.
+    fn standby_before(&self, job: &Job, time: PlannedInstant) -> Option<u64> {
+        let order = if self.limit.is_some() { &self.order } else { &self.line_of(job)?.order };
+        earlier(order, Rank::Standby, time).next()
+    }
+
+    fn reset_standbys(&mut self, now: PlannedInstant) {
+        let age = between(self.standbys_reset_at, now).max(between(now, self.standbys_reset_at));
+        if age < STANDBYS_KNOWN_FOR {
+            return;
+        }
+
+        self.standbys_reset_at = now;
+        for id in Vec::from_iter(earlier(&self.order, Rank::Standby, PlannedInstant::MAX)) {
+            self.update(id, QueueStage::Standby, PlannedInstant::default());
         }
     }
 }
@@ -259,7 +347,8 @@ impl Place {
     /// Returns whether another run may take the place, or `None` if there is no limit or the turn is over.
     pub(super) fn mark_hung(&self) -> Option<bool> {
         let mut table = lock(&self.queue.0);
-        table.turns.get(&self.id)?;
+        let held = table.entries.get(&self.id)?.job.options.lock.clone();
+        table.turns.get(&(held, self.id))?;
 
         let before = table.places();
         table.hung.insert(self.id);
@@ -299,8 +388,9 @@ impl Member {
         let id = table.entries.last_key_value().map_or(0, |(last, _)| last + 1);
         table.entries.insert(
             id,
-            Entry { job: Arc::clone(&job), stage: QueueStage::Standby, time: PlannedInstant::MAX },
+            Entry { job: Arc::clone(&job), stage: QueueStage::Standby, time: PlannedInstant::default() },
         );
+        table.index(id, true);
         drop(table);
 
         Ok(Self { queue, id, job })
@@ -323,17 +413,19 @@ impl Member {
         let mut table = lock(&self.queue.0);
         let former = &table.entries[&self.id];
 
-        // Each idle schedule says so whenever it reads the wall clock, and an advance may visit all of them.
+        // Each idle schedule says so whenever it reads the wall clock.
         if stage == QueueStage::Idle && former.stage == stage && former.time == time {
             return;
         }
 
-        // A run may have got here just as the limit was lifted.
-        let affects_others = table.restricts(&self.job) && table.waiting > 0;
         table.update(self.id, stage, time);
-        if stage.is_waiting() || affects_others {
-            table.advance();
-        }
+        table.choose_head(&self.job);
+        table.advance();
+    }
+
+    /// Notes that this node no longer leads the schedule.
+    pub(super) fn stand_by(&self) {
+        self.set(QueueStage::Standby, PlannedInstant::default());
     }
 
     /// Lets all other runs go first, while this schedule sleeps for a reason of its own.
@@ -351,27 +443,26 @@ impl Member {
 
     /// The job that keeps this one's lock for its retry.
     pub(super) fn retry_ahead(&self) -> Option<LeaseName> {
-        if self.job.options.lock.is_none() || self.job.options.slots.is_some() {
+        if self.job.options.slots.is_some() {
             return None;
         }
 
         let table = lock(&self.queue.0);
-        let keeps_lock = |entry: &&Entry| {
-            entry.stage == QueueStage::AwaitsRetry && entry.job.options.lock == self.job.options.lock
-        };
-        table.entries.values().find(keeps_lock).map(|entry| entry.job.name.clone())
+        let id = table.line_of(&self.job)?.retries.first()?;
+        Some(table.entries[id].job.name.clone())
     }
 
     /// Notes that its run has its turn, and usually ends before this time.
     pub(super) fn begin_turn(&self, usual_end: Instant) {
-        lock(&self.queue.0).turns.insert(self.id, (self.job.options.lock.clone(), usual_end));
+        lock(&self.queue.0).turns.insert((self.job.options.lock.clone(), self.id), usual_end);
     }
 
     /// Counts the end of its run as a move of the lines behind it.
     pub(super) fn end_turn(&self) {
-        let turn = lock(&self.queue.0).turns.remove(&self.id);
+        let held = self.job.options.lock.clone();
+        let turn = lock(&self.queue.0).turns.remove(&(held.clone(), self.id));
         lock(&self.queue.0).hung.remove(&self.id);
-        if let Some((held, _)) = turn {
+        if turn.is_some() {
             self.count_move(None);
             self.count_move(held);
         }
@@ -392,10 +483,11 @@ impl Member {
     /// Whether a run that has this lock, or else any place, takes no longer than usual so far.
     pub(super) fn is_behind_usual_run(&self, line: Option<&LeaseName>, now: Instant) -> bool {
         let table = lock(&self.queue.0);
-        table
-            .turns
-            .values()
-            .any(|(held, usual_end)| now < *usual_end && (line.is_none() || line == held.as_ref()))
+        let mut turns = match line {
+            Some(_) => table.turns.range((line.cloned(), 0)..=(line.cloned(), u64::MAX)),
+            None => table.turns.range(..),
+        };
+        turns.any(|(_, usual_end)| now < *usual_end)
     }
 
     /// Counts a noticeable wait, and returns its number among those since no run was waiting.
@@ -407,28 +499,37 @@ impl Member {
 
     /// Whether a run before `time` is in line for the same lock, or about to be.
     pub(super) fn has_earlier_rival(&self, time: PlannedInstant) -> bool {
-        lock(&self.queue.0).entries.values().any(|entry| {
-            let is_in_line = matches!(entry.stage, QueueStage::Idle | QueueStage::Queued { .. });
-            is_in_line && entry.time < time && entry.job.options.lock == self.job.options.lock
-        })
+        let table = lock(&self.queue.0);
+        let Some(line) = table.line_of(&self.job) else { return false };
+        earlier(&line.order, Rank::ByTime, time).any(|id| !line.retries.contains(&id))
     }
 
     /// Whether a schedule that this node does not lead, or not yet, may have missed a run that belongs before
     /// this one's at `time`.
     pub(super) fn may_overtake_standby(&self, time: PlannedInstant, now: PlannedInstant) -> bool {
-        let table = lock(&self.queue.0);
-        let standbys = table.entries.values().filter(|entry| entry.stage == QueueStage::Standby);
-        standbys
-            .map(|entry| &entry.job)
-            .filter(|job| table.limit.is_some() || job.options.lock == self.job.options.lock)
-            .any(|job| job.may_owe_before(time, now))
+        let mut table = lock(&self.queue.0);
+        table.reset_standbys(now);
+
+        while let Some(id) = table.standby_before(&self.job, time) {
+            let clear_until = table.entries[&id].job.first_missed(now).unwrap_or(now.max(time));
+            if clear_until < time {
+                return true;
+            }
+            table.update(id, QueueStage::Standby, clear_until);
+        }
+        false
     }
 }
 
 impl Drop for Member {
     fn drop(&mut self) {
+        self.stand_by();
+
         let mut table = lock(&self.queue.0);
-        table.update(self.id, QueueStage::Standby, PlannedInstant::MAX);
+        table.index(self.id, false);
         table.entries.remove(&self.id);
     }
 }
+
+#[cfg(test)]
+mod tests;

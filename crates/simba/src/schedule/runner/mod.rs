@@ -111,7 +111,7 @@ pub(super) async fn lead(context: &Arc<Context>, plan: &Plan, term: &Term) -> Fl
 
 impl Drop for Lead<'_> {
     fn drop(&mut self) {
-        self.plan.member.set(QueueStage::Standby, PlannedInstant::MAX);
+        self.plan.member.stand_by();
     }
 }
 
