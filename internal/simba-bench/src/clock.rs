@@ -1,13 +1,19 @@
 //! Clocks and pairs: the one place of this program that reads a clock.
 
 use rustix::time::{ClockId, clock_gettime};
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 /// One raw reading of the boot-time clock.
 #[inline]
 pub(crate) fn boot_nanos() -> u64 {
     let time = clock_gettime(ClockId::Boottime);
     (time.tv_sec as u64) * 1_000_000_000 + time.tv_nsec as u64
+}
+
+/// The CPU time of all threads of this process.
+pub fn cpu_time() -> Duration {
+    let time = clock_gettime(ClockId::ProcessCPUTime);
+    Duration::new(time.tv_sec as u64, time.tv_nsec as u32)
 }
 
 #[expect(clippy::disallowed_methods, reason = "a benchmark measures real time, and nothing depends on it")]

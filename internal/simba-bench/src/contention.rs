@@ -35,7 +35,7 @@ type Measure<'a> = Box<dyn Fn(usize) -> Result<String> + 'a>;
 
 pub(crate) fn all(rows: &mut Vec<Row>, wanted: &Wanted) -> Result<()> {
     for store in STORES.into_iter().filter(|&store| store != "memory" && wanted.has_on("contention", store)) {
-        measure(rows, &Stage::start(store)?)?;
+        measure(rows, &Stage::for_many_clients(store)?)?;
     }
     Ok(())
 }

@@ -33,6 +33,7 @@ mod standbys;
 mod store;
 mod table;
 
+pub use clock::cpu_time;
 pub use table::Result;
 use table::{Page, Row};
 

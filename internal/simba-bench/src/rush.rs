@@ -21,7 +21,7 @@ const LONGEST: Duration = Duration::from_secs(180);
 pub(crate) fn all(rows: &mut Vec<Row>, wanted: &Wanted) -> Result<()> {
     for store in STORES.into_iter().filter(|&store| store != "memory" && wanted.has_on("rush", store)) {
         let runtime: Runtime = runtime()?;
-        let stage: Stage = Stage::start(store)?;
+        let stage: Stage = Stage::for_many_clients(store)?;
         let cell = |count: usize| measure(&runtime, &stage.url(), count);
         let cells: Vec<String> = CLIENTS.into_iter().map(cell).collect::<Result<_>>()?;
         rows.push(Row::new(stage.name(), cells));

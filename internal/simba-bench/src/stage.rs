@@ -1,4 +1,4 @@
-//! A private store of each kind, with room for the connections of many clients.
+//! A private store of each kind.
 
 use simba_services::{Etcd, MariaDb, Postgres, Redis, ZooKeeper};
 use tempfile::TempDir;
@@ -27,15 +27,22 @@ impl Stage {
             "sqlite" => Self::Sqlite(tempfile::tempdir()?),
             "redis" => Self::Redis(Redis::start()),
             "postgres" => Self::Postgres(Postgres::start_with(&["max_connections=4000"])),
-            "mariadb" => {
-                let server = MariaDb::start_with(&["--max-connections=5000"]);
-                server.create_database("bench");
-                Self::MariaDb(server)
-            }
+            "mariadb" => Self::mariadb(&[]),
             "zookeeper" => Self::ZooKeeper(ZooKeeper::start_with(&format!("tickTime={USUAL_TICK}"))),
             "etcd" => Self::Etcd(Etcd::start()),
             other => return Err(format!("there is no store {other:?}").into()),
         })
+    }
+
+    /// The same with room for a thousand clients. On MariaDB that turns on the throttle, which slows each lock.
+    pub(crate) fn for_many_clients(store: &str) -> Result<Self> {
+        if store == "mariadb" { Ok(Self::mariadb(&["--max-connections=5000"])) } else { Self::start(store) }
+    }
+
+    fn mariadb(settings: &[&str]) -> Self {
+        let server = MariaDb::start_with(settings);
+        server.create_database("bench");
+        Self::MariaDb(server)
     }
 
     pub(crate) const fn name(&self) -> &'static str {

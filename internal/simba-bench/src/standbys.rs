@@ -28,7 +28,7 @@ pub(crate) fn all(rows: &mut Vec<Row>, wanted: &Wanted) -> Result<()> {
 
 fn measure(what: &str, parameters: &str) -> Result<Row> {
     let runtime = runtime()?;
-    let stage = Stage::start("mariadb")?;
+    let stage = Stage::for_many_clients("mariadb")?;
     let Stage::MariaDb(server) = &stage else { return Err("this needs MariaDB".into()) };
     let nodes: Vec<Simba> = clients(&runtime, &(stage.url() + parameters), STANDBYS + 1)?;
 

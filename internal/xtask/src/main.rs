@@ -175,6 +175,12 @@ fn main() -> ExitCode {
             command.arg("target/release/simba").args(&rest[1..]);
             report.run("jobs", command);
         }
+        "bench" if rest.first().is_some_and(|part| part == "growth") => {
+            let mut command =
+                cargo(&["run", "--release", "--quiet", "-p", "simba-bench", "--bin=growth", "--"]);
+            command.args(&rest[1..]);
+            report.run("growth", command);
+        }
         "bench" => {
             for program in ["engine", "stores"] {
                 let mut command = cargo(&[
