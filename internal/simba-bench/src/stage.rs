@@ -34,7 +34,7 @@ impl Stage {
         })
     }
 
-    /// The same with room for a thousand clients. On MariaDB that turns on the throttle, which slows each lock.
+    /// The same with room for a thousand clients. On MariaDB that turns on the throttle, which slows locks.
     pub(crate) fn for_many_clients(store: &str) -> Result<Self> {
         if store == "mariadb" { Ok(Self::mariadb(&["--max-connections=5000"])) } else { Self::start(store) }
     }

@@ -14,7 +14,7 @@
 //! lock is busy, the run gives its place back, and gets the next free one once it has the lock. So every
 //! place becomes free without waiting for a lock, which excludes deadlock.
 //!
-//! Thousands of runs may wait, so no step visits them all. Each lock has a *line*, and only the head of a line
+//! Thousands of runs may wait, so no step visits them all. Each lock has a *line*, and only its head
 //! waits for a place.
 //!
 //! # Limits

@@ -265,8 +265,8 @@ impl Inspector {
     }
 
     /// Reads many schedules in batches, but no leases: it assumes that these terms lead them. It returns only
-    /// those whose runs are the same if that term is over. So is their lateness, unless a run waits. They have
-    /// no `leader` or `warnings`.
+    /// those whose runs are the same if that term is over. So is their lateness, unless a run waits. They
+    /// have no `leader` or `warnings`.
     pub(crate) async fn idle_schedules(
         &self,
         terms: &BTreeMap<LeaseName, FencingToken>,

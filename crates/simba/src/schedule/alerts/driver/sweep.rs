@@ -130,8 +130,8 @@ impl Alerts {
         Ok(())
     }
 
-    /// This node's term, or else the latest that an attempt or a check has found. A disabled job and a drained
-    /// node make no attempts.
+    /// This node's term, or else the latest that an attempt or a check has found. A disabled job and a
+    /// drained node make no attempts.
     fn leader(&self, job: &WatchedJob) -> Option<FencingToken> {
         let checked = lock(&job.state).leader;
         let Some(started) = self.started(job) else { return checked };
