@@ -133,7 +133,9 @@ pub fn line_numbers(text: &str) -> impl Fn(usize) -> usize + use<> {
 /// # Errors
 /// What is wrong, and what to do.
 pub fn time(text: &str) -> Result<PlannedInstant, String> {
-    let parsed = text.trim().parse::<jiff::Timestamp>().ok();
+    // The web UI writes `2026-12-23 03:00 +01:00` and `2026-12-23 02:00 UTC`.
+    let compact = text.trim().replace(" UTC", "Z").replace(" +", "+").replace(" -", "-");
+    let parsed = compact.parse::<jiff::Timestamp>().ok();
     let millis = parsed.and_then(|time| u64::try_from(time.as_millisecond()).ok());
 
     millis.and_then(PlannedInstant::from_millis).ok_or_else(|| {

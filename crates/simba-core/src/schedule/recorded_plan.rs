@@ -3,7 +3,7 @@
 use alloc::string::String;
 use core::time::Duration;
 
-use simba_backend::{FencingToken, NodeLabel, PlannedInstant};
+use simba_backend::{FencingToken, LeaseName, NodeLabel, PlannedInstant};
 
 use super::moved::Moved;
 
@@ -60,6 +60,9 @@ pub struct RecordedPlan {
     pub node: Option<NodeLabel>,
     /// A short hash of the job's definition on that node, if it has given one.
     pub definition: Option<String>,
+    /// The lock or semaphore that its runs hold. Version 0.1.5 and older record none.
+    #[cfg_attr(feature = "serde", serde(default, skip_serializing_if = "Option::is_none"))]
+    pub lock: Option<LeaseName>,
     /// Set when that leader hands the schedule over to a better node.
     #[cfg_attr(feature = "serde", serde(default, skip_serializing_if = "Option::is_none"))]
     pub moved: Option<Moved>,
@@ -129,6 +132,7 @@ impl RecordedPlan {
             elected: None,
             node: None,
             definition: None,
+            lock: None,
             moved: None,
             handed_over: None,
             first_run: None,

@@ -367,6 +367,8 @@ pub(crate) const READS_PAUSES: &str = "+records";
 pub(crate) const READS_CANCELS: &str = ".cancel";
 /// The same for a build that would still run a time that has succeeded manually, or was marked as done.
 pub(crate) const READS_REPAIRS: &str = ".repair";
+/// The same for a build that ignores requests to run a time only if it is owed.
+pub(crate) const READS_OWED: &str = ".owed";
 
 /// This process, as the store and other nodes see it.
 pub(crate) fn process(node: NodeLabel, releases_silently: bool) -> Owner {
@@ -376,7 +378,8 @@ pub(crate) fn process(node: NodeLabel, releases_silently: bool) -> Owner {
         node,
         host: host_name(),
         pid: std::process::id(),
-        version: [env!("CARGO_PKG_VERSION"), READS_PAUSES, READS_CANCELS, READS_REPAIRS, silent].concat(),
+        version: [env!("CARGO_PKG_VERSION"), READS_PAUSES, READS_CANCELS, READS_REPAIRS, READS_OWED, silent]
+            .concat(),
     }
 }
 

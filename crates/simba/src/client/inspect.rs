@@ -444,7 +444,9 @@ impl Inspector {
     }
 
     /// The wall clock of the client, or of this host.
-    pub(crate) fn wall_clock(&self) -> PlannedInstant {
+    #[doc(hidden)]
+    #[must_use]
+    pub fn wall_clock(&self) -> PlannedInstant {
         match &self.access {
             Access::Client(client) => client.shared().clock.wall(),
             Access::Store(..) => ClientClock::Boot.wall(),

@@ -23,7 +23,7 @@ mod usual_url;
 
 pub(crate) use address::or_none;
 pub use builder::Builder;
-pub(crate) use builder::{READS_CANCELS, READS_PAUSES, READS_REPAIRS, process};
+pub(crate) use builder::{READS_CANCELS, READS_OWED, READS_PAUSES, READS_REPAIRS, process};
 pub use destination::destination;
 pub use grace_period::GracePeriod;
 pub use handle::{Simba, Snapshot};

@@ -342,7 +342,7 @@ events! {
     }
     ManyMetrics = "many_metrics" {
         { schedules } => WARN(schedules), Warning.says(format!(
-            "each scrape exports 55 time series for each of {schedules} schedules; set metric_set to \"alerts\" \
+            "each scrape exports 56 time series for each of {schedules} schedules; set metric_set to \"alerts\" \
              to keep the 10 that the alert rules need, or to \"all\" to silence this warning"
         ));
     }

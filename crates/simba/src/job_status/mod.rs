@@ -130,6 +130,8 @@ pub struct Status {
 pub(crate) struct Reported {
     /// `None` if another node has led since this one did.
     pub(crate) status: Option<Status>,
+    /// 0 in that case.
+    pub(crate) owed_times: usize,
     /// As far as this node knows.
     pub(crate) last_success: Option<PlannedInstant>,
 }

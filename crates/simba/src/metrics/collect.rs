@@ -155,6 +155,11 @@ impl InUse {
                 samples: schedules(|job| Some(seconds(job.status?.last_failure?.as_millis()))),
             },
             Family {
+                name: "simba_job_owed_times",
+                help: "Number of scheduled times that lack a success and will not run by themselves; 0 on a standby.",
+                samples: schedules(|job| Some(job.owed_times as f64)),
+            },
+            Family {
                 name: "simba_job_removed",
                 help: "1 for ten minutes after this node has dropped the job from its set or jobs file, or has retired it.",
                 samples: Samples::Gauges(self.removed.iter().map(|name| (named(name), 1.0)).collect()),

@@ -12,7 +12,7 @@ use crate::driver::{Event, Shared};
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum MetricSet {
-    /// All of them: 55 for each schedule.
+    /// All of them: 56 for each schedule.
     #[default]
     All,
     /// Only those that Simba's alert rules for Prometheus need: 10 for each schedule.

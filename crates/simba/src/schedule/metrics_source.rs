@@ -135,6 +135,10 @@ impl Reports for MetricsSource {
             Facts { when: Some(&when), history: &history, last_claim, pause: pause.as_ref(), led_for };
 
         let is_current = leads || self.has_led_last();
-        Reported { status: is_current.then(|| facts.status(now)), last_success: history.last_success }
+        Reported {
+            status: is_current.then(|| facts.status(now)),
+            owed_times: if is_current { facts.owed_list(now).count() } else { 0 },
+            last_success: history.last_success,
+        }
     }
 }

@@ -103,6 +103,7 @@ pub use operator::{
     listing::{OtherPattern, ScheduleRecord},
     mark_done::{MarkDoneError, MarkedDone},
     preview::{DefinitionChange, Preview},
+    repair::Refused,
     trigger::{NotStarted, Trigger, TriggerError, TriggeredRun},
 };
 pub use outcome::StopReason;
@@ -112,5 +113,5 @@ pub use simba_core::schedule::{
     RunOutcome, Span, Waiting,
 };
 pub use simba_schedule::{ScheduleError, ScheduleOptions, When};
-pub use stored::{patterns::is_note, warnings::Warning};
+pub use stored::{patterns::is_note, repair::Refusal, warnings::Warning};
 pub use tick::Tick;

@@ -9,6 +9,7 @@ mod grace;
 mod outcomes;
 mod owed;
 mod reloads;
+mod repairs;
 mod sets;
 mod stopping;
 mod subtasks;

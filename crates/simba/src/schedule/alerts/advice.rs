@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use simba_backend::PlannedInstant;
-use simba_core::schedule::{OwedTime, RunOutcome, Waiting};
+use simba_core::schedule::{OwedTime, Waiting};
 
 use super::{change::Change, rules::Rules, view::View};
 
@@ -25,8 +25,13 @@ pub enum Advice {
         /// Whether its run may have done some or all of its work.
         had_started: bool,
     },
-    /// Only a manual run has failed, which Simba never repeats. With its past time, if it was for one.
-    Repeat(Option<PlannedInstant>),
+    /// Only a manual run has failed, which Simba never repeats.
+    Repeat {
+        /// Its past time, if it was for one.
+        at: Option<PlannedInstant>,
+        /// Whether that time lacks a success.
+        is_owed: bool,
+    },
     /// New leaders keep restarting its fixed delay. The present one runs it at this time.
     Postponed(PlannedInstant),
     /// Simba may still run it.
@@ -63,14 +68,13 @@ impl Advice {
         let postponed = first_run.filter(|time| *time > view.at && status.failures == 0);
 
         match lost {
-            Some(lost) => {
-                Self::Trigger { at: lost.scheduled, had_started: lost.outcome != Some(RunOutcome::Missed) }
-            }
+            Some(lost) => Self::Trigger { at: lost.scheduled, had_started: lost.had_started() },
             None if job.leader.is_none() => Self::NoLeader,
             None if !is_behind => Self::CaughtUp,
             None => match about.and_then(|change| change.run.as_ref()) {
                 Some(run) if run.manual && run.has_failed() && status.failures > 0 => {
-                    Self::Repeat(run.backfill.then_some(run.scheduled))
+                    let is_owed = run.backfill && job.owed_list(view.at).get(run.scheduled).is_some();
+                    Self::Repeat { at: run.backfill.then_some(run.scheduled), is_owed }
                 }
                 _ => postponed.map_or(Self::Unknown, Self::Postponed),
             },

@@ -218,6 +218,8 @@ impl JobWording<'_> {
 
         let mut message = self.of_run(AlertKind::Recovered, run, "recovered", &why);
         if has_lost_times {
+            // A webhook may post nothing but the subject.
+            message.subject += "; other times are still owed";
             message.details += &format!(
                 "\n\nOther scheduled times still lack a success, and Simba will not run them. To list them:\n  \
                  simba history {} --owed",
@@ -345,10 +347,11 @@ fn advice(job: &LeaseName, advice: &Advice, holders: &[Arc<Owner>], has_lost_run
             "No node leads the job. Start it on a host, enable it if it is disabled there, or end the drain."
                 .to_owned()
         }
-        Advice::Repeat(at) => format!(
+        Advice::Repeat { at, is_owed } => format!(
             "Simba does not repeat a manual run, and shows the job as failing until a run succeeds.\n\
-             Check first whether its work was done. To repeat it:\n  simba trigger {job}{}",
-            at.map_or_else(String::new, |at| format!(" --at {}", utc(at)))
+             Check first whether its work was done. To repeat it:\n  simba trigger {job}{}{} --wait",
+            at.map_or_else(String::new, |at| format!(" --at {}", utc(at))),
+            if *is_owed { " --owed" } else { "" }
         ),
         Advice::Postponed(next) => format!(
             "Each new leader starts the delay again, and has postponed the run to {}.\n\
@@ -376,7 +379,7 @@ fn advice(job: &LeaseName, advice: &Advice, holders: &[Arc<Owner>], has_lost_run
             } else {
                 "Simba will not run the following time. To run it"
             };
-            format!("{why}:\n  simba trigger {job} --at {}", utc(*at))
+            format!("{why}:\n  simba trigger {job} --at {} --owed --wait", utc(*at))
         }
     }
 }

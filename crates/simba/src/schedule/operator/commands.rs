@@ -1,9 +1,9 @@
 //! What operators do with a schedule: read its history, pause and resume it.
 
-use std::{collections::BTreeMap, time::Duration};
+use std::{collections::BTreeMap, iter::successors, time::Duration};
 
 use simba_backend::{LeaseName, Owner, PlannedInstant, RecordKind};
-use simba_core::schedule::{History, Pause};
+use simba_core::schedule::{Calendar, History, Pause, Span};
 
 use super::listing::ScheduleRecord;
 use crate::{
@@ -54,6 +54,10 @@ pub struct Paused {
     pub running: bool,
     /// The scheduled time of a run that was due, and had not started. The pause discards that run.
     pub discarded: Option<PlannedInstant>,
+    /// All times that were due and had not started, oldest first.
+    pub discarded_times: Vec<PlannedInstant>,
+    /// The coming scheduled times that a pause with a duration skips, up to 1,000.
+    pub covered_times: Vec<PlannedInstant>,
     /// Processes that would ignore the pause if they lead the schedule: all of an older version that hold any
     /// lease, and a leader that has not used the store's records. An older process that holds no lease is
     /// invisible.
@@ -153,8 +157,13 @@ impl Inspector {
             runs.any(|run| run.scheduled >= *time)
         };
 
+        let is_discarded = |time: &PlannedInstant| !was_claimed(time);
+        let due = before.owed(now).into_iter().filter(|time| time.outcome.is_none());
+
         Ok(Paused {
-            discarded: waiting_time(&before, now).filter(|time| !was_claimed(time)),
+            discarded: waiting_time(&before, now).filter(is_discarded),
+            discarded_times: due.map(|time| time.scheduled).filter(is_discarded).collect(),
+            covered_times: covered_times(&before, longer.as_ref().unwrap_or(&pause), now),
             kept_longer: longer.is_some(),
             pause: longer.unwrap_or(pause),
             running: schedule.is_running(),
@@ -207,10 +216,19 @@ impl Inspector {
         Ok(owners)
     }
 
-    pub(crate) async fn existing(&self, name: &str) -> Result<ScheduleRecord, Error> {
+    /// Like [`schedule`](Self::schedule), but fails with [`Error::NoSchedule`].
+    #[doc(hidden)]
+    pub async fn existing(&self, name: &str) -> Result<ScheduleRecord, Error> {
         let lease = LeaseName::new(name)?;
         self.schedule(name).await?.ok_or(Error::NoSchedule(lease))
     }
+}
+
+fn covered_times(job: &ScheduleRecord, pause: &Pause, now: PlannedInstant) -> Vec<PlannedInstant> {
+    let (Some(when), Some(until)) = (&job.when, pause.until) else { return Vec::new() };
+
+    let coming = successors(when.next_after(now), |time| when.next_after(*time));
+    coming.take_while(|time| *time <= until).take(Span::COUNTED as usize).collect()
 }
 
 /// The scheduled time that waits for its turn, its jitter, the end of another run, or a leader.

@@ -17,7 +17,7 @@ use crate::{
     client::{Inspector, READS_REPAIRS},
     error::Error,
     schedule::stored::{
-        backfill,
+        backfill::RequestList,
         history::{self, HISTORY},
     },
 };
@@ -33,6 +33,11 @@ pub struct MarkedDone {
     /// Processes of an older version, which could still run that time if they lead the schedule. One that
     /// holds no lease is invisible; the services of the `simba` command always hold one.
     pub ignored_by: Vec<Owner>,
+    /// The success or else the latest attempt that this time had before, if the history still has it. If it
+    /// has succeeded, the work may have been done twice.
+    pub earlier_run: Option<Run>,
+    /// For the operator: when and where the time has run, or why else it was not owed.
+    pub remark: Option<String>,
 }
 
 impl Inspector {
@@ -70,7 +75,7 @@ impl Inspector {
         if runs_of(&before, scheduled).any(|run| run.outcome == RunOutcome::Running) {
             return Err(MarkDoneError::Running(schedule));
         }
-        if backfill::is_requested(self, &schedule, scheduled).await? {
+        if RequestList::read(self, &schedule).await?.is_forced(scheduled, now) {
             return Err(MarkDoneError::Requested(schedule));
         }
 
@@ -102,23 +107,42 @@ impl Inspector {
             |found: Option<&Record>| Some(found.map_or_else(String::new, |pause| pause.text.clone()));
         self.update_record(RecordKind::PAUSE, &schedule, None, unchanged).await?;
 
-        // A leader that has claimed the time since may have started it, or may only have passed it.
+        // A leader that has claimed the time since may have started it, or may only have passed it. The same
+        // goes for a repair that it has taken: it reads the history only after that.
+        let mut requests = RequestList::read(self, &schedule).await?;
         let mut after = self.existing(name).await?;
-        if after.last_claim != before.last_claim && after.last.is_some_and(|last| last.at == scheduled) {
+        let is_claimed =
+            after.last_claim != before.last_claim && after.last.is_some_and(|last| last.at == scheduled);
+        if is_claimed || requests.is_repairing(scheduled, after.token) {
             let (client, is_temporary) = self.client()?;
             client.shared().rest(HISTORY_LAG).await;
             if is_temporary {
                 client.close().await;
             }
+            requests = RequestList::read(self, &schedule).await?;
             after = self.existing(name).await?;
         }
         let last_start =
             |job| runs_of(job, scheduled).filter(|run| run.node.is_some()).map(|run| run.started).max();
-        if last_start(&after) > last_start(&before) {
+        if last_start(&after) > last_start(&before)
+            || (was_owed && requests.is_repairing(scheduled, after.token))
+        {
             return Err(MarkDoneError::StartedMeanwhile(schedule));
         }
 
-        Ok(MarkedDone { was_owed, ignored_by: self.processes_without(READS_REPAIRS).await? })
+        let earlier_run = before.run_for(scheduled).cloned();
+        let remark = if was_owed {
+            earlier_run.as_ref().map(|run| before.run_in_words(run))
+        } else {
+            before.why_not_owed(scheduled, now)
+        };
+
+        Ok(MarkedDone {
+            was_owed,
+            ignored_by: self.processes_without(READS_REPAIRS).await?,
+            earlier_run,
+            remark,
+        })
     }
 }
 
@@ -127,7 +151,7 @@ fn lacks_success(job: &ScheduleRecord, scheduled: PlannedInstant, now: PlannedIn
     // It may also count for its counterpart under another expression.
     let mut repaired = job.clone();
     repaired.history.add_repair(scheduled);
-    if repaired.owed(now) != job.owed(now) {
+    if repaired.owed_list(now) != job.owed_list(now) {
         return true;
     }
 

@@ -1,4 +1,4 @@
-//! What operators ask of a schedule, from any node: list, trigger, cancel, pause, resume and retire.
+//! What operators ask of a schedule, from any node: list, trigger, repair, cancel, pause, resume and retire.
 
 pub(super) mod cancel;
 pub(super) mod commands;
@@ -6,4 +6,5 @@ pub(super) mod difference;
 pub(super) mod listing;
 pub(super) mod mark_done;
 pub(super) mod preview;
+pub(super) mod repair;
 pub(super) mod trigger;

@@ -8,14 +8,18 @@ use simba_core::{
     schedule::{Run, RunEnd, Waiting},
 };
 
-use super::listing::ScheduleRecord;
+use super::{
+    listing::ScheduleRecord,
+    repair::{self, Refused},
+};
 use crate::{
-    client::{Inspector, READS_CANCELS, Simba},
+    client::{Inspector, READS_CANCELS, READS_OWED, Simba},
     election::AttemptLink,
     error::Error,
     lock::LockError,
     schedule::stored::{
         backfill::{Backfill, BackfillState, Backfills},
+        repair::{Refusal, Seen},
         trigger_register::{RENEWAL_SECONDS, Request, RequestRegister, RequestState},
     },
 };
@@ -75,8 +79,33 @@ impl Inspector {
     /// # Cancel safety
     /// As for [`Trigger::start`].
     pub async fn trigger_schedule(&self, name: &str, limit: Duration) -> Result<(), TriggerError> {
+        self.start_run(limit, |client| Ok(client.trigger(name)?)).await
+    }
+
+    /// The same for a [repair](Trigger::repair) of an owed time.
+    ///
+    /// # Errors
+    /// As for [`trigger_schedule`](Self::trigger_schedule), and [`Error::NoSchedule`].
+    ///
+    /// # Cancel safety
+    /// As for [`Trigger::start`].
+    pub async fn repair_schedule(
+        &self,
+        name: &str,
+        scheduled: PlannedInstant,
+        limit: Duration,
+    ) -> Result<(), TriggerError> {
+        let job = self.existing(name).await?;
+        self.start_run(limit, |client| client.trigger(name)?.repair(&job, scheduled)).await
+    }
+
+    async fn start_run(
+        &self,
+        limit: Duration,
+        trigger: impl FnOnce(&Simba) -> Result<Trigger, TriggerError>,
+    ) -> Result<(), TriggerError> {
         let (client, is_temporary) = self.client()?;
-        let started = async { client.trigger(name)?.start(limit).await.map(drop) }.await;
+        let started = async { trigger(&client)?.start(limit).await.map(drop) }.await;
         if is_temporary {
             client.close().await;
         }
@@ -102,18 +131,53 @@ impl Trigger {
 
     /// Asks for a run for a past time: [`Tick::planned`](crate::schedule::Tick::planned) is that time. The
     /// ledger does not move, so the time runs even if it has run before, and no scheduled run is skipped for
-    /// it. Each such request gets a run of its own.
+    /// it. Each such request gets a run of its own, so use [`repair`](Self::repair) for a time that has failed.
     ///
     /// # Errors
     /// [`TriggerError::NotPast`], and [`Error::System`] if the system has no random bytes.
-    pub fn at(mut self, scheduled: PlannedInstant) -> Result<Self, TriggerError> {
+    pub fn at(self, scheduled: PlannedInstant) -> Result<Self, TriggerError> {
+        self.for_past_time(scheduled, None)
+    }
+
+    /// Like [`at`](Self::at), but safe to repeat. The leader runs the time only if it is
+    /// [owed](ScheduleRecord::owed_list), will not run by itself, and has had no attempt since you read `job`.
+    /// It decides that just before the start. Otherwise you get [`TriggerError::Refused`].
+    ///
+    /// ```
+    /// use simba::{PlannedInstant, Simba, schedule::{Refusal, TriggerError}};
+    /// use std::time::Duration;
+    ///
+    /// /// Returns whether that month is paid now.
+    /// async fn pay(simba: &Simba, month: PlannedInstant) -> Result<bool, TriggerError> {
+    ///     let Some(job) = simba.inspect().schedule("payroll").await? else { return Ok(false) };
+    ///
+    ///     match simba.trigger("payroll")?.repair(&job, month)?.start(Duration::from_secs(30)).await {
+    ///         Ok(run) => Ok(run.end().await?.is_success()),
+    ///         Err(TriggerError::Refused(refused)) if refused.reason == Refusal::Succeeded => Ok(true),
+    ///         Err(error) => Err(error),
+    ///     }
+    /// }
+    /// ```
+    ///
+    /// # Errors
+    /// As for [`at`](Self::at).
+    pub fn repair(self, job: &ScheduleRecord, scheduled: PlannedInstant) -> Result<Self, TriggerError> {
+        let seen = repair::seen(&job.owed_list(self.client.shared().clock.wall()), scheduled);
+        self.for_past_time(scheduled, Some(seen))
+    }
+
+    fn for_past_time(
+        mut self,
+        scheduled: PlannedInstant,
+        repair: Option<Seen>,
+    ) -> Result<Self, TriggerError> {
         if scheduled > self.client.shared().clock.wall() {
             return Err(TriggerError::NotPast { schedule: self.schedule });
         }
 
         let id = getrandom::u64()
             .map_err(|error| Error::System { what: "random bytes", why: error.to_string().into() })?;
-        self.backfill = Some(Backfill { id, scheduled });
+        self.backfill = Some(Backfill { id, scheduled, repair });
         Ok(self)
     }
 
@@ -128,6 +192,7 @@ impl Trigger {
     /// # Errors
     /// [`TriggerError::NotStarted`]: nothing ran for this request. [`TriggerError::Lost`]: the leader has
     /// started it, or was about to, and is gone. [`TriggerError::LeaderTooOld`] for a [past time](Self::at).
+    /// [`TriggerError::Refused`] for a [repair](Self::repair).
     ///
     /// # Cancel safety
     /// If you drop the future, the leader may still run the request within two minutes. Call
@@ -205,6 +270,34 @@ impl Trigger {
         Ok(was_waiting)
     }
 
+    /// If this repair was refused because another attempt is [running](Refusal::Running), waits for the end
+    /// of that attempt, and returns the reason then. It starts nothing.
+    ///
+    /// # Errors
+    /// [`TriggerError::Simba`], but not for an outage of the store.
+    ///
+    /// # Cancel safety
+    /// You may drop the future at any time.
+    pub async fn wait_for_attempt(&self, mut refused: Box<Refused>) -> Result<Box<Refused>, TriggerError> {
+        while refused.reason == Refusal::Running
+            && let Some(request) = self.backfill
+        {
+            self.client.shared().rest(POLL_INTERVAL * 2).await;
+
+            let error = match self.check_repair(request).await {
+                // A leader has died before it recorded the attempt.
+                Ok(()) => self.refused(request, Refusal::Attempted).await,
+                Err(error) => error,
+            };
+            match error {
+                TriggerError::Refused(latest) => refused = latest,
+                TriggerError::Simba(Error::Store(_)) => {}
+                error => return Err(error),
+            }
+        }
+        Ok(refused)
+    }
+
     async fn refuse_own_run(&self, limit: Duration) -> Result<(), TriggerError> {
         let shared = self.client.shared();
         let Some(caller) = AttemptLink::of_caller_in(shared.id, &self.schedule) else { return Ok(()) };
@@ -230,7 +323,7 @@ impl Trigger {
         let began = self.client.now();
         let deadline = began.saturating_add(limit);
         let backfills = self.backfills();
-        self.check_leader_version().await?;
+        self.check(backfill).await?;
         backfills.set(backfill, BackfillState::Waiting(self.register.now())).await?;
 
         // The request waits on through an outage, so failed calls are repeated.
@@ -258,19 +351,51 @@ impl Trigger {
                 Ok(self.started(Asked::Past(backfill), began).await)
             }
             Some(BackfillState::Waiting(_) | BackfillState::Withdrawn) => {
-                self.check_leader_version().await?;
+                self.check(backfill).await?;
                 Err(TriggerError::NotStarted(Box::new(self.reason(limit).await?)))
             }
+            Some(BackfillState::Refused(reason)) => Err(self.refused(backfill, reason).await),
             None => Err(self.lost()),
         }
     }
 
-    async fn check_leader_version(&self) -> Result<(), TriggerError> {
+    /// Fails if the leader would ignore or refuse this request.
+    async fn check(&self, request: Backfill) -> Result<(), TriggerError> {
+        if request.repair.is_some() {
+            return self.check_repair(request).await;
+        }
+
         match self.leader().await? {
             Some((_, leader)) if !leader.version.contains(READS_CANCELS) => {
                 Err(TriggerError::LeaderTooOld { schedule: self.schedule.clone(), leader: Box::new(leader) })
             }
             _ => Ok(()),
+        }
+    }
+
+    async fn check_repair(&self, request: Backfill) -> Result<(), TriggerError> {
+        let requests = self.backfills().all().await?;
+        let job = self.client.inspect().existing(self.schedule.as_str()).await?;
+        let now = self.client.shared().clock.wall();
+        let is_leader_old = job.leader.as_ref().is_some_and(|held| !held.owner.version.contains(READS_OWED));
+        let is_given_up = job.owed_list(now).given_up().any(|time| time.scheduled == request.scheduled);
+
+        // The advice for an older leader is a plain trigger, which would repeat a time that runs or has run.
+        let reason = match repair::refusal(request, &job, &requests, now) {
+            None | Some(Refusal::NotOwed | Refusal::Unreadable) if is_leader_old => Refusal::LeaderTooOld,
+            // A leader may be about to record that, such as right after its alert.
+            Some(Refusal::Pending) if is_given_up && !is_leader_old => return Ok(()),
+            Some(reason) => reason,
+            None => return Ok(()),
+        };
+        Err(TriggerError::Refused(Box::new(Refused::new(&job, request.scheduled, reason, now))))
+    }
+
+    async fn refused(&self, request: Backfill, reason: Refusal) -> TriggerError {
+        let now = self.client.shared().clock.wall();
+        match self.client.inspect().existing(self.schedule.as_str()).await {
+            Ok(job) => TriggerError::Refused(Box::new(Refused::new(&job, request.scheduled, reason, now))),
+            Err(error) => error.into(),
         }
     }
 
@@ -305,6 +430,7 @@ impl Trigger {
                 Ok(Some(BackfillState::Ended(end))) => {
                     return RunEnd::from_number(end).ok_or_else(|| self.lost());
                 }
+                Ok(Some(BackfillState::Refused(reason))) => return Err(self.refused(backfill, reason).await),
                 // Its last act may be the answer, so one more read follows.
                 Ok(Some(BackfillState::Taken(token))) if !is_leader_gone => {
                     let leader = self.leader().await;
@@ -452,6 +578,7 @@ impl TriggeredRun {
     ///
     /// # Errors
     /// [`TriggerError::Lost`] if the leader has died or lost its lease. [`TriggerError::Simba`].
+    /// [`TriggerError::Refused`] if the time of a repair has succeeded just before the work could begin.
     ///
     /// # Cancel safety
     /// You may drop the future at any time. The run continues.
@@ -590,4 +717,7 @@ pub enum TriggerError {
         /// The schedule.
         schedule: LeaseName,
     },
+    /// A [repair](Trigger::repair) was not needed, or not safe. Nothing ran for this request.
+    #[error("{0}")]
+    Refused(Box<Refused>),
 }

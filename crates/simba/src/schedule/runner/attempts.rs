@@ -375,6 +375,9 @@ impl Lead<'_> {
             return Ok(Retry::Skip("that time has succeeded already"));
         }
         let is_paused = self.active_pause().await?.is_some() && !run.manual;
+        if self.is_needless_repair(run).await? {
+            return Ok(Retry::Skip("that time has succeeded meanwhile"));
+        }
         self.wait_for_overdue_renewal().await?;
 
         Ok(match turn {

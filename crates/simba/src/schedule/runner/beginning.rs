@@ -224,6 +224,7 @@ impl Lead<'_> {
         plan.missed = Some(missed_text(self.options.missed));
         plan.overdue_after = self.options.overdue_after;
         plan.elected = Some(self.began_at);
+        plan.lock.clone_from(&self.options.lock);
         plan.node = Some(self.shared.node.clone());
         plan.definition.clone_from(&self.plan.extras.definition_hash);
         plan

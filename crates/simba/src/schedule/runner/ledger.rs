@@ -326,7 +326,7 @@ impl Lead<'_> {
     }
 
     /// An outage can bring the deadline near between two tries, so each of them waits for a renewal.
-    async fn retried_claim<T, E: fmt::Display, F: Future<Output = Result<T, E>>>(
+    pub(super) async fn retried_claim<T, E: fmt::Display, F: Future<Output = Result<T, E>>>(
         &self,
         claim: impl Fn() -> F,
     ) -> Result<T, Over> {

@@ -7,7 +7,7 @@
 use std::time::Duration;
 
 use simba_backend::PlannedInstant;
-use simba_core::schedule::Agenda;
+use simba_core::schedule::{Agenda, Run};
 use simba_schedule::When;
 
 use super::{
@@ -16,8 +16,14 @@ use super::{
 };
 use crate::{
     election::Flow,
+    error::Error,
     schedule::{
-        stored::{backfill::BackfillState, trigger_register::TakenRequest},
+        operator::repair,
+        stored::{
+            backfill::{Backfill, BackfillState},
+            repair::Refusal,
+            trigger_register::TakenRequest,
+        },
         takeover::settle_by_history,
     },
 };
@@ -126,10 +132,19 @@ impl Lead<'_> {
         // A request that cannot be read now is left for the next poll.
         let Ok(Some(request)) = backfills.next().await else { return Ok(()) };
 
+        if let Some(refusal) = self.check_repair(request).await {
+            self.retried(|| backfills.change_waiting(request, BackfillState::Refused(refusal))).await?;
+            return Ok(());
+        }
+
         let taken = BackfillState::Taken(self.term.token());
         let stage = self.retried(|| backfills.change_waiting(request, taken)).await?;
         if stage != Some(taken) {
             return Ok(());
+        }
+
+        if request.repair.is_some() && self.has_succeeded_meanwhile(request.scheduled).await? {
+            return self.retried(|| backfills.set(request, BackfillState::Refused(Refusal::Succeeded))).await;
         }
 
         let mut run = self.new_run(request.scheduled);
@@ -148,5 +163,46 @@ impl Lead<'_> {
             self.retried(|| backfills.set(request, BackfillState::Ended(run.end.to_number()))).await?;
         }
         self.step_down_after(&run)
+    }
+
+    /// Decides by the records that operators see, and by the runs that this node has yet to write there.
+    async fn check_repair(&self, request: Backfill) -> Option<Refusal> {
+        request.repair?;
+
+        let checked = async {
+            // A repair whose success cannot be recorded would stay owed.
+            self.journal.saved().await?;
+
+            let requests = self.context.requests.backfills.all().await?;
+            let mut job = self.context.client.inspect_unchecked().existing(self.term.name().as_str()).await?;
+            self.journal.add_unsaved_runs(&mut job.history);
+            Ok::<_, Error>(repair::refusal(request, &job, &requests, self.now()))
+        };
+
+        checked.await.unwrap_or_else(|error| {
+            self.notice(
+                Some(request.scheduled),
+                &format!("not repaired, because it may not be owed: {error}"),
+            );
+            Some(Refusal::Unreadable)
+        })
+    }
+
+    /// The last check before an attempt of a repair. During any wait, an operator may mark the time as done,
+    /// or a former leader may report that its run has succeeded after all.
+    async fn has_succeeded_meanwhile(&self, time: PlannedInstant) -> Result<bool, Over> {
+        let history = self.retried_claim(|| self.journal.reload()).await?;
+        Ok(history.successes().any(|success| success == time))
+    }
+
+    /// Whether this run is a repair that needs no further retry.
+    pub(super) async fn is_needless_repair(&self, run: &Run) -> Result<bool, Over> {
+        if !run.backfill {
+            return Ok(false);
+        }
+
+        let requests = self.retried(|| self.context.requests.backfills.all()).await?;
+        Ok(requests.is_repairing(run.scheduled, Some(run.token))
+            && self.has_succeeded_meanwhile(run.scheduled).await?)
     }
 }

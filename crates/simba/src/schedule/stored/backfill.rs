@@ -4,16 +4,21 @@
 //! request for the present. So these requests are a list in a record, which each side changes with
 //! compare-and-set. They pass through the same stages: the leader takes a request before it runs it, so it
 //! runs at most once.
+//!
+//! Repairs are a second such list. An older version would drop their condition, and run them regardless.
 
 use serde::{Deserialize, Serialize};
 use simba_backend::{FencingToken, LeaseName, PlannedInstant, Record, RecordKind};
+use simba_core::schedule::RunEnd;
 
+use super::repair::{Refusal, Seen};
 use crate::{
     client::{Inspector, Simba, or_none},
     error::Error,
 };
 
 const BACKFILL: RecordKind = RecordKind::new("backfill");
+const REPAIR: RecordKind = RecordKind::new("repair");
 
 /// The leader ignores an older request of either kind: whoever asked has gone. It allows for a few missed
 /// renewals of the request, and for clocks that differ by a minute.
@@ -32,6 +37,8 @@ pub(crate) enum BackfillState {
     Withdrawn,
     /// With the [number of its end](simba_core::schedule::RunEnd::to_number).
     Ended(u64),
+    /// Only for a repair.
+    Refused(Refusal),
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -40,6 +47,15 @@ pub(crate) struct Backfill {
     pub(crate) id: u64,
     #[serde(rename = "scheduled_ms")]
     pub(crate) scheduled: PlannedInstant,
+    /// Set if the time must run only while it is owed.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) repair: Option<Seen>,
+}
+
+impl Backfill {
+    const fn kind(self) -> RecordKind {
+        if self.repair.is_some() { REPAIR } else { BACKFILL }
+    }
 }
 
 type List = Vec<(Backfill, BackfillState)>;
@@ -58,12 +74,17 @@ impl Backfills {
 
     /// The waiting request with the earliest scheduled time.
     pub(crate) async fn next(&self) -> Result<Option<Backfill>, Error> {
-        let open = self.read().await?.into_iter().filter(|(_, stage)| self.is_open(*stage));
+        let open = self.all().await?.0.into_iter().filter(|(_, stage)| self.is_open(*stage));
         Ok(open.map(|(request, _)| request).min_by_key(|request| request.scheduled))
     }
 
+    pub(crate) async fn all(&self) -> Result<RequestList, Error> {
+        RequestList::read(&self.client.inspect_unchecked(), &self.schedule).await
+    }
+
     pub(crate) async fn stage(&self, request: Backfill) -> Result<Option<BackfillState>, Error> {
-        Ok(stage_in(&self.read().await?, request))
+        let list = read(&self.client.inspect_unchecked(), request.kind(), &self.schedule).await?;
+        Ok(stage_in(&list, request))
     }
 
     /// Moves a request on if it still waits, and returns its stage then. It can be repeated after a lost
@@ -98,6 +119,9 @@ impl Backfills {
 
             list.retain(|(known, _)| *known != request);
             list.insert(0, (request, next));
+            if request.repair.is_some() && matches!(next, BackfillState::Taken(_)) {
+                refuse_waiting(&mut list, request.scheduled);
+            }
 
             // The newest request that was taken may still be running.
             let running = list.iter().copied().find(|(_, stage)| matches!(stage, BackfillState::Taken(_)));
@@ -107,14 +131,12 @@ impl Backfills {
             serde_json::to_string(&kept).ok()
         };
 
-        let record =
-            self.client.inspect_unchecked().update_record(BACKFILL, &self.schedule, None, change).await?;
+        let record = self
+            .client
+            .inspect_unchecked()
+            .update_record(request.kind(), &self.schedule, None, change)
+            .await?;
         Ok(stage_in(&parse(record.as_ref()), request))
-    }
-
-    async fn read(&self) -> Result<List, Error> {
-        let record = or_none(self.client.inspect_unchecked().record(BACKFILL, &self.schedule).await)?;
-        Ok(parse(record.as_ref()))
     }
 
     fn is_open(&self, stage: BackfillState) -> bool {
@@ -122,16 +144,48 @@ impl Backfills {
     }
 }
 
-/// Whether a request for this time waits for the leader.
-pub(crate) async fn is_requested(
-    store: &Inspector,
-    schedule: &LeaseName,
-    time: PlannedInstant,
-) -> Result<bool, Error> {
-    let list = parse(or_none(store.record(BACKFILL, schedule).await)?.as_ref());
-    Ok(list
-        .into_iter()
-        .any(|(request, stage)| request.scheduled == time && is_open(stage, store.wall_clock())))
+/// The recent requests of both kinds.
+pub(crate) struct RequestList(List);
+
+impl RequestList {
+    pub(crate) async fn read(store: &Inspector, schedule: &LeaseName) -> Result<Self, Error> {
+        let mut list = read(store, BACKFILL, schedule).await?;
+        list.extend(read(store, REPAIR, schedule).await?);
+        Ok(Self(list))
+    }
+
+    /// Whether a request waits that runs this time even if it has succeeded.
+    pub(crate) fn is_forced(&self, time: PlannedInstant, now: PlannedInstant) -> bool {
+        self.of(time).any(|(request, stage)| request.repair.is_none() && is_open(*stage, now))
+    }
+
+    /// Whether this term has taken a repair of this time. The history may not show its run yet.
+    pub(crate) fn is_repairing(&self, time: PlannedInstant, term: Option<FencingToken>) -> bool {
+        let Some(term) = term else { return false };
+        self.of(time).any(|(request, stage)| request.repair.is_some() && *stage == BackfillState::Taken(term))
+    }
+
+    pub(crate) fn has_succeeded(&self, time: PlannedInstant) -> bool {
+        self.of(time).any(|(_, stage)| *stage == BackfillState::Ended(RunEnd::Succeeded.to_number()))
+    }
+
+    fn of(&self, time: PlannedInstant) -> impl Iterator<Item = &(Backfill, BackfillState)> {
+        self.0.iter().filter(move |(request, _)| request.scheduled == time)
+    }
+}
+
+/// The write that takes a repair refuses the others for its time. The next leader would run one of them if
+/// this one died before the history had the attempt.
+fn refuse_waiting(list: &mut List, time: PlannedInstant) {
+    for (request, stage) in list {
+        if request.scheduled == time && matches!(stage, BackfillState::Waiting(_)) {
+            *stage = BackfillState::Refused(Refusal::Running);
+        }
+    }
+}
+
+async fn read(store: &Inspector, kind: RecordKind, schedule: &LeaseName) -> Result<List, Error> {
+    Ok(parse(or_none(store.record(kind, schedule).await)?.as_ref()))
 }
 
 fn is_open(stage: BackfillState, now: PlannedInstant) -> bool {

@@ -8,5 +8,6 @@ pub(super) mod history;
 pub(super) mod journal;
 pub(super) mod last_seen;
 pub(super) mod patterns;
+pub(super) mod repair;
 pub(super) mod trigger_register;
 pub(super) mod warnings;

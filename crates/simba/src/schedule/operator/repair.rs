@@ -1,0 +1,212 @@
+//! Decides whether a repair may run, and says why not.
+//!
+//! # The problem
+//! Two people follow the same alert, at once or days apart. The failed time must run only once.
+//!
+//! # Wrong answers
+//! * *Check the history, then trigger.* The request may wait behind the run that makes it unnecessary.
+//! * *Add a condition to the request for a past time.* An older process drops it when it rewrites the list.
+//! * *Refuse only a time that has succeeded.* The second request would follow a repair that has failed
+//!   halfway, before anybody has looked at it.
+//!
+//! # The idea
+//! The request is in a record that older versions ignore, and says what its sender has [`Seen`]. The leader
+//! calls [`refusal`] when the run has its turn. The sender calls it first, but only to save the wait.
+//!
+//! # Limits
+//! A success counts once the store has it. A leader that dies before that leaves an interrupted run.
+
+use std::fmt;
+
+use jiff::Timestamp;
+use simba_backend::{LeaseName, PlannedInstant};
+use simba_core::schedule::{Calendar, OwedList, Run, RunOutcome};
+
+use super::listing::ScheduleRecord;
+use crate::schedule::stored::{
+    backfill::{Backfill, RequestList},
+    repair::{Refusal, Seen},
+};
+
+/// What the list says about this time.
+pub(super) fn seen(list: &OwedList, time: PlannedInstant) -> Seen {
+    Seen {
+        started: list
+            .get(time)
+            .filter(|owed| owed.outcome != Some(RunOutcome::Running))
+            .and_then(|owed| owed.started),
+        is_cleared: list.cleared.iter().any(|owed| owed.scheduled == time),
+    }
+}
+
+/// Why this request must not run now. Only a repair is ever refused.
+pub(crate) fn refusal(
+    request: Backfill,
+    job: &ScheduleRecord,
+    requests: &RequestList,
+    now: PlannedInstant,
+) -> Option<Refusal> {
+    let before = request.repair?;
+    let time = request.scheduled;
+
+    // The replies to earlier requests outlast a history that had to start again.
+    if job.has_succeeded(time, now) || requests.has_succeeded(time) {
+        return Some(Refusal::Succeeded);
+    }
+    if !job.knows_owed_times() {
+        return Some(Refusal::Unreadable);
+    }
+
+    let list = job.owed_list(now);
+    let Some(owed) = list.get(time) else { return Some(Refusal::NotOwed) };
+    let present = seen(&list, time);
+
+    if owed.outcome == Some(RunOutcome::Running) || requests.is_repairing(time, job.token) {
+        Some(Refusal::Running)
+    } else if !owed.is_final {
+        Some(Refusal::Pending)
+    } else if present.started != before.started {
+        Some(Refusal::Attempted)
+    } else if present.is_cleared && !before.is_cleared {
+        Some(Refusal::Cleared)
+    } else {
+        None
+    }
+}
+
+/// A [repair](crate::schedule::Trigger::repair) for which nothing ran. It prints as a message for a person.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Refused {
+    /// The schedule.
+    pub schedule: LeaseName,
+    /// The scheduled time.
+    pub scheduled: PlannedInstant,
+    /// Why nothing ran.
+    pub reason: Refusal,
+    message: String,
+}
+
+impl Refused {
+    pub(super) fn new(
+        job: &ScheduleRecord,
+        scheduled: PlannedInstant,
+        reason: Refusal,
+        now: PlannedInstant,
+    ) -> Self {
+        let name = &job.name;
+        let time = job.local(scheduled);
+
+        let why = match reason {
+            Refusal::Succeeded => job.success_in_words(scheduled),
+            Refusal::Running => format!("another run for {time} is in progress; wait for its result"),
+            Refusal::Attempted => format!(
+                "another run for {time} came first, and did not succeed; see `simba history {name}`, and check \
+                 what it has done before you try again"
+            ),
+            Refusal::Pending => {
+                format!("{time} may still run by itself; `simba jobs` shows what it waits for")
+            }
+            Refusal::Cleared => format!(
+                "a manual run has succeeded since this request; if that has not done the work of {time}, try again"
+            ),
+            Refusal::NotOwed => {
+                job.why_not_owed(scheduled, now).unwrap_or_else(|| format!("{time} was not owed"))
+            }
+            Refusal::LeaderTooOld => format!(
+                "its leader runs an older version of simba, which cannot check that a time is owed; upgrade it, or \
+                 check `simba history {name}` yourself, and then run this only once: simba trigger {name} --at {time} --wait"
+            ),
+            Refusal::Unreadable => format!(
+                "its history is unreadable or not up to date, so {time} may have succeeded; check the leader's log \
+                 and `simba doctor`, then try again"
+            ),
+        };
+
+        let message = format!("did not run \"{name}\": {why}");
+        Self { schedule: name.clone(), scheduled, reason, message }
+    }
+}
+
+impl fmt::Display for Refused {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(&self.message)
+    }
+}
+
+impl ScheduleRecord {
+    /// Whether the history is readable, and has the schedule. Otherwise an empty list of owed times misleads.
+    #[doc(hidden)]
+    #[must_use]
+    pub const fn knows_owed_times(&self) -> bool {
+        self.when.is_some() && self.history.plan.is_some()
+    }
+
+    /// Says why a time is not owed, and which one the operator may have meant. `None` if it is owed.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn why_not_owed(&self, time: PlannedInstant, now: PlannedInstant) -> Option<String> {
+        let list = self.owed_list(now);
+        if list.get(time).is_some() {
+            return None;
+        }
+
+        let why = if self.has_succeeded(time, now) {
+            self.success_in_words(time)
+        } else if self.when.as_ref()?.last_until(time) == Some(time) {
+            format!("{} is not owed, and may have succeeded earlier than the history shows", self.local(time))
+        } else {
+            format!("{} is not a scheduled time of this job", self.local(time))
+        };
+
+        let distance = |other: &PlannedInstant| other.as_millis().abs_diff(time.as_millis());
+        Some(match list.times.iter().map(|owed| owed.scheduled).min_by_key(distance) {
+            Some(nearest) => format!("{why}; the nearest owed time is {}", self.local(nearest)),
+            None => why,
+        })
+    }
+
+    /// A time in the schedule's time zone, as `--at` accepts it.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn local(&self, time: PlannedInstant) -> String {
+        match self.when.as_ref().and_then(|when| when.local(time)) {
+            Some(local) if !local.ends_with("+00:00") => local,
+            _ => Timestamp::from_millisecond(time.as_i64())
+                .map_or_else(|_| format!("{time:?}"), |utc| utc.to_string()),
+        }
+    }
+
+    /// The entry of this time's success, or else of its latest attempt.
+    pub(super) fn run_for(&self, time: PlannedInstant) -> Option<&Run> {
+        let runs = self.history.runs.iter().filter(|run| run.scheduled == time && !run.outcome.is_skipped());
+        runs.min_by_key(|run| (run.outcome != RunOutcome::Succeeded, run.node.is_none()))
+    }
+
+    /// Says when and where a run took place, and how it ended.
+    pub(super) fn run_in_words(&self, run: &Run) -> String {
+        let time = self.local(run.scheduled);
+        let outcome = run.outcome.as_str().replace('_', " ");
+
+        match (&run.node, run.started) {
+            (Some(node), Some(started)) => {
+                format!("{time} has already run on {node} at {} ({outcome})", self.local(started))
+            }
+            (None, Some(marked)) if run.backfill => {
+                format!("{time} was already marked as done at {}", self.local(marked))
+            }
+            _ => format!("{time} has already run ({outcome})"),
+        }
+    }
+
+    fn success_in_words(&self, time: PlannedInstant) -> String {
+        match self.run_for(time) {
+            Some(run) if run.outcome == RunOutcome::Succeeded => self.run_in_words(run),
+            _ => format!("{} has already succeeded, or was marked as done", self.local(time)),
+        }
+    }
+
+    fn has_succeeded(&self, time: PlannedInstant, now: PlannedInstant) -> bool {
+        self.account(now).is_some_and(|account| account.has_succeeded(time))
+    }
+}

@@ -1,0 +1,261 @@
+//! A repair runs an owed time, and is safe to repeat.
+
+use std::sync::atomic::{AtomicBool, Ordering};
+
+use simba::backend::{Backend, NodeLabel, Owner, RecordKind};
+use simba::schedule::{Refusal, Trigger, TriggerError};
+use tokio::time::sleep;
+
+use super::*;
+
+const MONTHLY: &str = "every 1000s at 30s";
+const HISTORY: RecordKind = RecordKind::new("history");
+
+/// A job whose runs take 20 s, and fail until it is fixed.
+#[derive(Clone)]
+struct Payroll {
+    lab: Lab,
+    operator: Simba,
+    is_fixed: Arc<AtomicBool>,
+    /// The scheduled second of each attempt.
+    attempts: Arc<Mutex<Vec<u64>>>,
+}
+
+impl Payroll {
+    fn new() -> Self {
+        let lab = Lab::new();
+        let operator = lab.by_another_wire().node("operator");
+        Self { lab, operator, is_fixed: Arc::default(), attempts: Arc::default() }
+    }
+
+    /// Its run for the second 30 has failed.
+    async fn failed(options: impl FnOnce(Schedule) -> Schedule) -> (Self, Simba) {
+        let payroll = Self::new();
+        let host = payroll.lab.node("a");
+        drop(payroll.start(options(job(&host, MONTHLY))));
+
+        payroll.lab.run_for(secs(150)).await;
+        payroll.attempts.lock().unwrap().clear();
+        (payroll, host)
+    }
+
+    fn start(&self, schedule: Schedule) -> Election {
+        let work = |tick: Tick, payroll: Self| async move {
+            payroll.attempts.lock().unwrap().push((tick.planned_millis() - ORIGIN) / 1_000);
+            sleep(secs(20)).await;
+            if payroll.is_fixed.load(Ordering::SeqCst) { Ok(()) } else { Err("the bank is closed") }
+        };
+        schedule.run(self.clone(), work).unwrap()
+    }
+
+    fn fix(&self) {
+        self.is_fixed.store(true, Ordering::SeqCst);
+    }
+
+    fn attempts(&self) -> Vec<u64> {
+        self.attempts.lock().unwrap().clone()
+    }
+
+    async fn request(&self, second: u64) -> Trigger {
+        let job = record(&self.operator, "job").await;
+        self.operator.trigger("job").unwrap().repair(&job, at(second)).unwrap()
+    }
+
+    async fn repair(&self, second: u64) -> Result<bool, Refusal> {
+        outcome(self.request(second).await).await
+    }
+
+    async fn rewrite_history(&self, change: impl Fn(&str) -> String) {
+        let store = self.operator.inspect();
+        store.update_record(HISTORY, &name("job"), None, |found| Some(change(&found?.text))).await.unwrap();
+    }
+
+    /// As when a former leader reports late that its run has succeeded.
+    async fn report_success(&self) {
+        self.rewrite_history(|text| text.replacen("\"failed\"", "\"succeeded\"", 1)).await;
+    }
+}
+
+/// Whether the request's own run has succeeded, or why there was none.
+async fn outcome(trigger: Trigger) -> Result<bool, Refusal> {
+    match async { trigger.start(secs(300)).await?.end().await }.await {
+        Ok(end) => Ok(end.is_success()),
+        Err(TriggerError::Refused(refused)) => Err(trigger.wait_for_attempt(refused).await.unwrap().reason),
+        Err(error) => panic!("{error}"),
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn two_repairs_run_a_time_once_and_both_learn_its_result() {
+    for is_fixed in [false, true] {
+        for delay in [0, 2, 15, 60] {
+            let (payroll, _host) = Payroll::failed(|job| job).await;
+            payroll.is_fixed.store(is_fixed, Ordering::SeqCst);
+
+            let second = payroll.request(30).await;
+            let (first, second) = tokio::join!(payroll.repair(30), async {
+                sleep(secs(delay)).await;
+                outcome(second).await
+            });
+
+            let refusal = if is_fixed { Refusal::Succeeded } else { Refusal::Attempted };
+            assert_eq!((first.or(second), first.and(second)), (Ok(is_fixed), Err(refusal)), "{delay}");
+            assert_eq!(payroll.attempts(), [30]);
+        }
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_failed_repair_can_be_repeated_and_the_gauge_follows() {
+    let (payroll, host) = Payroll::failed(|job| job).await;
+    assert_eq!(payroll.repair(30).await, Ok(false));
+    assert!(host.metrics().contains("simba_job_owed_times{name=\"job\"} 1"));
+
+    payroll.fix();
+    assert_eq!(payroll.repair(31).await, Err(Refusal::NotOwed));
+    assert_eq!(payroll.repair(30).await, Ok(true));
+    assert_eq!(payroll.repair(30).await, Err(Refusal::Succeeded));
+    assert_eq!(payroll.attempts(), [30, 30]);
+    assert!(host.metrics().contains("simba_job_owed_times{name=\"job\"} 0"));
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_leader_decides_about_a_repair_after_its_wait() {
+    for refusal in [Refusal::Succeeded, Refusal::Attempted, Refusal::Cleared, Refusal::Unreadable] {
+        let (payroll, _host) = Payroll::failed(|job| job.lock("bank").unwrap()).await;
+        let operator = &payroll.operator;
+        let lock = operator.lock("bank").unwrap().acquire().await.unwrap();
+
+        let meanwhile = async {
+            sleep(secs(20)).await;
+            let plain = operator.trigger("job").unwrap();
+            match refusal {
+                Refusal::Succeeded => {
+                    drop(operator.inspect().mark_done("job", at(30), "paid", "ops").await.unwrap())
+                }
+                Refusal::Attempted => assert_eq!(outcome(plain.at(at(30)).unwrap()).await, Ok(false)),
+                Refusal::Cleared => {
+                    payroll.fix();
+                    assert_eq!(outcome(plain).await, Ok(true));
+                }
+                _ => payroll.lab.store.set(Mode::Blind),
+            }
+        };
+        let release = async {
+            sleep(secs(40)).await;
+            lock.release().await.unwrap();
+        };
+
+        let (repaired, (), ()) = tokio::join!(payroll.repair(30), meanwhile, release);
+        assert_eq!(repaired, Err(refusal));
+        assert_eq!(
+            payroll.attempts().len(),
+            usize::from(matches!(refusal, Refusal::Attempted | Refusal::Cleared))
+        );
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_success_while_the_leader_takes_a_repair_prevents_its_start() {
+    let (payroll, _host) = Payroll::failed(|job| job).await;
+    payroll.lab.store.set(Mode::RecordedLate);
+    let repair = tokio::spawn(outcome(payroll.request(30).await));
+
+    // An idle leader lists leases only for its decision.
+    let listed = || payroll.lab.store.listed.load(Ordering::SeqCst);
+    let before = listed();
+    while listed() == before {
+        sleep(millis(50)).await;
+    }
+    sleep(millis(50)).await;
+    payroll.report_success().await;
+
+    assert_eq!(repair.await.unwrap(), Err(Refusal::Succeeded));
+    assert!(payroll.attempts().is_empty());
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_repair_is_not_retried_once_its_time_has_succeeded() {
+    let (payroll, _host) = Payroll::failed(|job| job.retries(1)).await;
+    let run = payroll.request(30).await.start(secs(30)).await.unwrap();
+    payroll.report_success().await;
+
+    run.end().await.unwrap();
+    assert_eq!(payroll.attempts(), [30]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_second_request_does_not_follow_a_repair_whose_start_was_never_recorded() {
+    let payroll = Payroll::new();
+    let a = payroll.lab.killable_node("a");
+    drop(payroll.start(job(&a.simba, MONTHLY)));
+    sleep(secs(61)).await;
+    let before = payroll.operator.inspect().record(HISTORY, &name("job")).await.unwrap().unwrap();
+
+    for request in [payroll.request(30).await, payroll.request(30).await] {
+        tokio::spawn(async move { request.start(secs(300)).await });
+    }
+    sleep(secs(15)).await;
+    a.kill().await;
+    payroll.rewrite_history(|_| before.text.clone()).await;
+
+    let b = payroll.lab.node("b");
+    drop(payroll.start(job(&b, MONTHLY)));
+    sleep(secs(200)).await;
+    assert_eq!(payroll.attempts(), [30, 30], "the scheduled run, and one repair");
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_time_that_runs_by_itself_is_not_repaired() {
+    let payroll = Payroll::new();
+    let host = payroll.lab.node("a");
+    let lock = payroll.operator.lock("bank").unwrap().acquire().await.unwrap();
+    drop(payroll.start(job(&host, MONTHLY).lock("bank").unwrap().retries(1)));
+    sleep(secs(40)).await;
+    assert_eq!(payroll.repair(30).await, Err(Refusal::Pending));
+
+    lock.release().await.unwrap();
+    sleep(secs(25)).await;
+    payroll.fix();
+    assert_eq!(payroll.repair(30).await, Err(Refusal::Succeeded));
+    assert_eq!(payroll.attempts(), [30, 30], "the scheduled run, and its retry");
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_unreadable_history_permits_no_repair() {
+    let (payroll, _host) = Payroll::failed(|job| job).await;
+    payroll.rewrite_history(|_| "{".into()).await;
+    assert_eq!(payroll.repair(30).await, Err(Refusal::Unreadable));
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_older_leader_never_sees_a_repair() {
+    let (payroll, host) = Payroll::failed(|job| job).await;
+    host.close().await;
+    let waiting = tokio::spawn(outcome(payroll.request(30).await));
+    sleep(secs(5)).await;
+
+    let store = &payroll.lab.store.inner;
+    let node = NodeLabel::sanitized("old");
+    let owner =
+        Owner { node: node.clone(), host: node, pid: 1, version: "0.1.5+records.cancel.repair".into() };
+    let session = store.open(secs(600), &owner, secs(1)).await.unwrap().session;
+    store.acquire(session, &[name("job")], secs(1)).await.unwrap();
+
+    let refused = payroll.request(30).await.start(secs(30)).await.unwrap_err();
+    assert!(refused.to_string().contains("simba trigger job --at"), "{refused}");
+    assert_eq!(waiting.await.unwrap(), Err(Refusal::LeaderTooOld));
+    assert_eq!(payroll.operator.inspect().record(RecordKind::new("backfill"), &name("job")).await, Ok(None));
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_pause_names_all_times_that_it_skips() {
+    let (payroll, host) = Payroll::failed(|job| job).await;
+    host.close().await;
+    payroll.lab.clock.set_unix_millis(at(2_500).as_millis());
+
+    let options = PauseOptions::default().duration(secs(2_000));
+    let paused = payroll.operator.inspect().pause_schedule("job", options).await.unwrap();
+    assert_eq!(paused.discarded_times, [at(1_030), at(2_030)]);
+    assert_eq!(paused.covered_times, [at(3_030), at(4_030)]);
+}
