@@ -1,4 +1,4 @@
-//! The actions on a job: run now, pause and resume.
+//! The actions on a job: run now, pause, resume, repair, mark as done and cancel.
 
 use std::time::Duration;
 
@@ -10,21 +10,29 @@ use axum::{
 };
 use serde::Deserialize;
 use serde_json::{Value, json};
-use simba::{Error, schedule::PauseOptions};
+use simba::{
+    Error, Inspector, PlannedInstant,
+    jobs::text,
+    schedule::{CancelError, MarkDoneError, PauseOptions, Refusal as NotRepaired, RunOutcome, TriggerError},
+};
 
 use crate::{
     App,
     api::{answer, fault},
     journal::{Level, Note},
+    view::{instant, skipped_by_pause},
 };
 
-/// How long "run now" waits for the leader, which looks for requests once per renew interval.
-const RUN_NOW_TIMEOUT: Duration = Duration::from_secs(30);
+/// How long an action waits for the leader, which looks for requests once per renew interval.
+const LEADER_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// An unfinished request occupies a connection that a health check may need. No other endpoint reads a body.
 const BODY_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// Lets a request run, pause and resume jobs. Without this extension those endpoints return 403, and the web
+/// The state in the reply if a time needed no repair or mark.
+const UNCHANGED: &str = "unchanged";
+
+/// Lets a request use the actions on jobs. Without this extension those endpoints return 403, and the web
 /// UI has no buttons.
 ///
 /// Add it in your authentication layer, once the user is authenticated. Simba rejects cross-site requests
@@ -46,7 +54,7 @@ const BODY_TIMEOUT: Duration = Duration::from_secs(5);
 pub struct Operator(String);
 
 impl Operator {
-    /// Creates an operator. The name is recorded with pauses and events.
+    /// Creates an operator. The name is recorded with pauses, marks, cancellations and events.
     pub fn new(name: impl Into<String>) -> Self {
         Self(name.into())
     }
@@ -58,9 +66,31 @@ struct Options {
     #[serde(rename = "for")]
     duration: Option<String>,
     reason: Option<String>,
+    at: Option<String>,
+}
+
+/// What an action has done.
+struct Done {
+    state: &'static str,
+    /// The dialog stays open to show them.
+    warnings: Vec<String>,
+}
+
+impl Done {
+    const fn new(state: &'static str) -> Self {
+        Self { state, warnings: Vec::new() }
+    }
 }
 
 struct Refusal(StatusCode, String);
+
+fn invalid(text: impl ToString) -> Refusal {
+    Refusal(StatusCode::BAD_REQUEST, text.to_string())
+}
+
+fn conflict(text: impl ToString) -> Refusal {
+    Refusal(StatusCode::CONFLICT, text.to_string())
+}
 
 impl From<Error> for Refusal {
     fn from(error: Error) -> Self {
@@ -124,71 +154,134 @@ fn check_origin(headers: &HeaderMap) -> Result<(), &'static str> {
 }
 
 async fn perform(app: &App, name: &str, action: &str, by: &Operator, body: &str) -> Result<Value, Refusal> {
-    let invalid = |text: String| Refusal(StatusCode::BAD_REQUEST, text);
     let options: Options = serde_json::from_str(if body.is_empty() { "{}" } else { body })
         .map_err(|error| invalid(format!("invalid request body: {error}")))?;
+    let at = options.at.as_deref().map(text::time).transpose().map_err(invalid)?;
 
     let store = app.store.inspector();
-    let mut warning = None;
-    let done = match action {
-        "run" => {
-            run(app, name).await?;
-            "triggered"
-        }
-        "pause" => {
-            let mut pause = PauseOptions::default().by(&by.0);
-            if let Some(text) = &options.duration {
-                pause = pause.duration(simba::jobs::text::duration(text).map_err(invalid)?);
-            }
-            if let Some(reason) = &options.reason {
-                pause = pause.reason(reason);
-            }
-
-            let paused = store.pause_schedule(name, pause).await?;
-            warning = paused
-                .ignored_by
-                .first()
-                .map(|owner| format!("Paused, but {owner} cannot read pauses and may still run the job."))
-                .or_else(|| {
-                    paused
-                        .kept_longer
-                        .then(|| "The job is already paused for longer, and that pause stays.".to_owned())
-                });
-            if let Some(time) = paused.discarded.map(crate::view::instant) {
-                let discarded = format!("The pause discards the run for {time}, which was waiting to start.");
-                warning = Some(warning.into_iter().chain([discarded]).collect::<Vec<_>>().join(" "));
-            }
-
-            "paused"
-        }
-        "resume" => {
-            store.resume_schedule(name).await?;
-            "resumed"
+    let Done { state, warnings } = match (action, at) {
+        ("run", None) => run(store, name).await?,
+        ("pause", None) => pause(store, name, &options, by).await?,
+        ("resume", None) => store.resume_schedule(name).await.map(|_| Done::new("resumed"))?,
+        ("repair", Some(at)) => repair(store, name, at).await?,
+        ("mark-done", Some(at)) => mark_done(store, name, at, &options, by).await?,
+        ("cancel", _) => cancel(store, name, at, by).await?,
+        ("run" | "pause" | "resume", Some(_)) => return Err(invalid(format!("{action} takes no \"at\""))),
+        ("repair" | "mark-done", None) => {
+            return Err(invalid(format!("{action} needs the scheduled time in \"at\"")));
         }
         _ => {
-            return Err(Refusal(
-                StatusCode::NOT_FOUND,
-                format!("unknown action {action:?}; use run, pause or resume"),
-            ));
+            let text =
+                format!("unknown action {action:?}; use run, pause, resume, repair, mark-done or cancel");
+            return Err(Refusal(StatusCode::NOT_FOUND, text));
         }
     };
 
-    app.journal.add(Note::new("action", Level::Info, format!("{done} by {}", by.0)).of(name));
-    Ok(json!({ "v": 1, "name": name, "state": done, "warning": warning }))
+    if state != UNCHANGED {
+        let time = at.map_or_else(String::new, |at| format!(" for {}", instant(at)));
+        app.journal.add(Note::new("action", Level::Info, format!("{state} by {}{time}", by.0)).of(name));
+    }
+
+    let warning = (!warnings.is_empty()).then(|| warnings.join(" "));
+    Ok(json!({ "v": 1, "name": name, "state": state, "warning": warning }))
 }
 
-async fn run(app: &App, name: &str) -> Result<(), Refusal> {
-    let conflict = |text: String| Refusal(StatusCode::CONFLICT, text);
-    match app.store.inspector().schedule(name).await? {
-        None => return Err(Refusal(StatusCode::NOT_FOUND, format!("the store has no job {name:?}"))),
-        Some(job) if job.leader.is_none() => {
-            return Err(conflict(format!("{name:?} has no leader; start the job on at least one host")));
-        }
-        Some(_) => {}
+async fn run(store: &Inspector, name: &str) -> Result<Done, Refusal> {
+    if store.existing(name).await?.leader.is_none() {
+        return Err(conflict(format!("{name:?} has no leader; start the job on at least one host")));
     }
-    app.store
-        .inspector()
-        .trigger_schedule(name, RUN_NOW_TIMEOUT)
-        .await
-        .map_err(|error| conflict(error.to_string()))
+
+    store.trigger_schedule(name, LEADER_TIMEOUT).await.map_err(conflict)?;
+    Ok(Done::new("triggered"))
+}
+
+async fn pause(store: &Inspector, name: &str, options: &Options, by: &Operator) -> Result<Done, Refusal> {
+    let mut pause = PauseOptions::default().by(&by.0);
+    if let Some(duration) = &options.duration {
+        pause = pause.duration(text::duration(duration).map_err(invalid)?);
+    }
+    if let Some(reason) = &options.reason {
+        pause = pause.reason(reason);
+    }
+    let paused = store.pause_schedule(name, pause).await?;
+
+    let mut warnings = Vec::new();
+    if let Some(owner) = paused.ignored_by.first() {
+        warnings.push(format!("Paused, but {owner} cannot read pauses and may still run the job."));
+    } else if paused.kept_longer {
+        warnings.push("The job is already paused for longer, and that pause stays.".to_owned());
+    }
+    if let Some(time) = paused.discarded.map(instant) {
+        warnings.push(format!("The pause discards the run for {time}, which was waiting to start."));
+    }
+    if let Some(times) = skipped_by_pause(&paused) {
+        warnings.push(format!("The pause skips {times}."));
+    }
+
+    Ok(Done { state: "paused", warnings })
+}
+
+async fn repair(store: &Inspector, name: &str, at: PlannedInstant) -> Result<Done, Refusal> {
+    match store.repair_schedule(name, at, LEADER_TIMEOUT).await {
+        Ok(()) => Ok(Done::new("triggered")),
+        Err(TriggerError::Refused(refused)) if refused.reason == NotRepaired::Succeeded => {
+            Ok(Done { state: UNCHANGED, warnings: vec![refused.to_string()] })
+        }
+        Err(TriggerError::Simba(error)) => Err(error.into()),
+        Err(error @ TriggerError::NotPast { .. }) => Err(invalid(error)),
+        Err(error) => Err(conflict(error)),
+    }
+}
+
+async fn mark_done(
+    store: &Inspector,
+    name: &str,
+    at: PlannedInstant,
+    options: &Options,
+    by: &Operator,
+) -> Result<Done, Refusal> {
+    let reason = options.reason.as_deref().unwrap_or_default();
+    if reason.trim().is_empty() {
+        return Err(invalid(
+            "the reason is empty; say how the work was done, for those who read the history",
+        ));
+    }
+
+    let marked = store.mark_done(name, at, reason, &by.0).await.map_err(|error| match error {
+        MarkDoneError::Simba(error) => error.into(),
+        MarkDoneError::NotPast(_) => invalid(error),
+        _ => conflict(error),
+    })?;
+    if !marked.was_owed {
+        return Ok(Done { state: UNCHANGED, warnings: marked.remark.into_iter().collect() });
+    }
+
+    let warning =
+        |owner| format!("Marked, but {owner} runs an older version, and could still run that time.");
+    Ok(Done { state: "marked", warnings: marked.ignored_by.iter().take(1).map(warning).collect() })
+}
+
+/// With `at`, a dialog that was open for long does not cancel a later run.
+async fn cancel(
+    store: &Inspector,
+    name: &str,
+    at: Option<PlannedInstant>,
+    by: &Operator,
+) -> Result<Done, Refusal> {
+    if let Some(at) = at {
+        let runs = store.history(name).await?.runs;
+        if !runs.iter().any(|run| run.outcome == RunOutcome::Running && run.scheduled == at) {
+            return Err(conflict(format!(
+                "no run for {} is in progress, so nothing was cancelled",
+                instant(at)
+            )));
+        }
+    }
+
+    match store.cancel_run(name, &by.0, LEADER_TIMEOUT).await {
+        Ok(run) if run.outcome == RunOutcome::Cancelled => Ok(Done::new("cancelled")),
+        Ok(run) => Err(conflict(format!("the run ended first: {}", run.outcome.as_str()))),
+        Err(CancelError::Simba(error)) => Err(error.into()),
+        Err(error) => Err(conflict(error)),
+    }
 }

@@ -80,7 +80,7 @@ impl Scrapes {
     fn advise(&self, jobs: usize, journal: &Journal) {
         if jobs >= MetricSet::MANY_SCHEDULES && self.set.is_none() {
             let text = format!(
-                "each scrape exports 14 time series for each of {jobs} jobs; set metric_set to \"alerts\" to \
+                "each scrape exports 15 time series for each of {jobs} jobs; set metric_set to \"alerts\" to \
                  keep the 8 that the alert rules need, or to \"all\" to silence this warning"
             );
             self.advice.call_once(|| journal.add(Note::new("many_metrics", Level::Warning, text)));
@@ -172,6 +172,14 @@ fn of_store(scan: Option<&Scan>, is_up: bool, journal: &Journal, set: MetricSet)
         "Unix time at which the last failed run finished; 0 if no recent run failed.",
         each(|status| seconds(status.last_failure)),
     );
+    if !is_for_alerts {
+        let owed = scan.jobs.iter().map(|job| (name(&job.name), job.owed_list(scan.now).count() as f64));
+        gauge(
+            "simba_store_job_owed_times",
+            "Number of scheduled times that lack a success and will not run by themselves.",
+            owed.collect(),
+        );
+    }
     let last =
         scan.jobs.iter().filter_map(|job| Some((name(&job.name), seconds(Some(last_run(job)?.scheduled)))));
     gauge(

@@ -127,11 +127,21 @@ impl Scan {
     }
 
     /// Tells elections from locks, which look alike in the store. A service such as `simba lead` holds the
-    /// lease, or its owner advertises an address, or it has priorities, or it is held for long.
+    /// lease, or its owner advertises an address, or it has priorities, or it is held for long. The lock
+    /// of a job is none.
     pub(crate) fn is_election(&self) -> impl Fn(&LeaseRecord) -> bool {
         let places = self.leases.iter().filter(|lease| lease.name.as_str().starts_with(PLACES));
         let services: BTreeSet<_> = places.filter_map(|lease| Some(lease.held.as_ref()?.session)).collect();
+        let plans = self.jobs.iter().filter_map(|job| job.history.plan.as_ref());
+        let job_locks: BTreeSet<_> =
+            plans.filter_map(|plan| plan.lock.as_ref().map(LeaseName::as_str)).collect();
+
         move |lease| {
+            let lock = slot_of(&lease.name).map_or(lease.name.as_str(), |(semaphore, _)| semaphore);
+            if job_locks.contains(lock) {
+                return false;
+            }
+
             lease.held.as_ref().is_some_and(|held| {
                 services.contains(&held.session)
                     || held.held_for >= LONG_TERM

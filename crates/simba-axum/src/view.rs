@@ -97,6 +97,37 @@ pub fn pattern_of(job: &ScheduleRecord) -> Option<String> {
     }
 }
 
+/// Names a few times, or the first and the last of many.
+pub(crate) fn times_in_words(times: &[PlannedInstant], format: impl Fn(PlannedInstant) -> String) -> String {
+    const MOST_NAMED: usize = 10;
+
+    match times {
+        [first, .., last] if times.len() > MOST_NAMED => {
+            format!("{} times from {} to {}", times.len(), format(*first), format(*last))
+        }
+        _ => times.iter().copied().map(format).collect::<Vec<_>>().join(", "),
+    }
+}
+
+/// Names the scheduled times that a new pause skips, besides the run that it has discarded.
+#[doc(hidden)]
+#[must_use]
+pub fn skipped_by_pause(paused: &schedule::Paused) -> Option<String> {
+    let mut times = [paused.discarded_times.as_slice(), &paused.covered_times].concat();
+    times.retain(|time| Some(*time) != paused.discarded);
+    if times.is_empty() {
+        return None;
+    }
+
+    let is_cut = paused.covered_times.len() >= schedule::Span::COUNTED as usize;
+    Some(times_in_words(&times, instant) + if is_cut { ", and all later ones until it ends" } else { "" })
+}
+
+/// A node's version without the marks of its features.
+pub(crate) fn version_number(version: &str) -> &str {
+    version.split_once('+').map_or(version, |(number, _)| number)
+}
+
 /// A lease.
 #[derive(Clone, Debug, Serialize)]
 #[non_exhaustive]
@@ -425,6 +456,8 @@ pub struct Job {
     pub overdue_ms: u64,
     /// How many runs in a row have failed.
     pub failures: u32,
+    /// How many scheduled times lack a success, and will not run by themselves.
+    pub owed: usize,
     /// When its last successful run finished, in milliseconds since the Unix epoch.
     pub last_success_ms: Option<u64>,
     /// The pause, while it lasts.
@@ -496,6 +529,7 @@ impl Job {
             state: status.state.as_str(),
             overdue_ms: millis(status.overdue),
             failures: status.failures,
+            owed: job.owed_list(now).count(),
             last_success_ms: status.last_success.map(PlannedInstant::as_millis),
             pause: job.pause.clone().filter(|pause| pause.is_active(now)),
         }

@@ -1,6 +1,6 @@
 //! The routes, called without a socket.
 
-use std::{collections::BTreeSet, error::Error, future::poll_fn, pin::Pin, time::Duration};
+use std::{collections::BTreeSet, error::Error, future::poll_fn, pin::Pin, sync::Arc, time::Duration};
 
 use axum::{
     Extension, Router,
@@ -8,9 +8,10 @@ use axum::{
     http::{Request, StatusCode, header},
 };
 use futures_core::Stream;
-use serde_json::Value;
+use parking_lot::Mutex;
+use serde_json::{Value, json};
 use simba::{Flow, SessionStatus, Simba, group::Partition, schedule::When, testing::Cluster};
-use simba_axum::Operator;
+use simba_axum::{Operator, view::instant};
 use tower::ServiceExt;
 
 type Tested = Result<(), Box<dyn Error>>;
@@ -290,7 +291,10 @@ async fn an_action_needs_an_operator_on_the_same_site() -> Tested {
     let pause = async || a.inspect().schedule("nightly").await.expect("a store").expect("a job").pause;
     let own = ("origin", "http://ops.example");
 
-    assert_eq!(post(&anybody, "nightly/pause", "{}", own).await, 403);
+    let actions = ["pause", "repair", "mark-done", "cancel"].map(|action| format!("nightly/{action}"));
+    for action in &actions {
+        assert_eq!(post(&anybody, action, "{}", own).await, 403);
+    }
     assert!(!get(&anybody, "/ops/simba").await.text.contains("data-action=\""));
     for foreign in [
         ("origin", "http://other.example"),
@@ -300,7 +304,9 @@ async fn an_action_needs_an_operator_on_the_same_site() -> Tested {
         ("sec-fetch-site", "same-site"),
         ("content-type", "text/plain"),
     ] {
-        assert_eq!(post(&operator, "nightly/pause", "{}", foreign).await, 403, "{foreign:?}");
+        for action in &actions {
+            assert_eq!(post(&operator, action, "{}", foreign).await, 403, "{foreign:?}");
+        }
     }
     assert_eq!(post(&operator, "nightly/pause", r#"{"for":"soon"}"#, own).await, 400);
     assert_eq!(post(&operator, "nightly/pause", r#"{"until":"2h"}"#, own).await, 400);
@@ -478,5 +484,63 @@ async fn a_job_without_a_leader_says_whether_it_was_removed() -> Tested {
         assert!(page.contains("is not running on any host"));
         assert_eq!(page.contains("removed or disabled on web-1"), is_removed);
     }
+    Ok(())
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_operator_repairs_marks_and_cancels_from_the_page_of_a_job() -> Tested {
+    let cluster = Cluster::new();
+    let a = node(&cluster, "a")?;
+    let runs = Arc::new(Mutex::new(Vec::new()));
+    let nightly = |name| a.schedule(name, When::every(Duration::from_secs(100)).expect("an interval"));
+    let _job = nightly("job")?.lock("db")?.run(Arc::clone(&runs), |tick, runs| async move {
+        runs.lock().push(instant(tick.planned_instant()));
+        if tick.is_by_hand() { Ok(()) } else { Err("no disk") }
+    })?;
+    until(&cluster, "two failures", || runs.lock().len() == 2).await;
+    let [first, second] = [0, 1].map(|at| runs.lock()[at].clone());
+
+    // Each new router scans the store again.
+    let operator = || nested(&a).layer(Extension(Operator::new("ada")));
+    let page = async |app: Router| get(&app, "/ops/simba?job=job").await.text;
+    let post = async |path: &str, body: Value| {
+        let request = Request::post(format!("/ops/simba/api/v1/jobs/{path}"))
+            .header("content-type", "application/json");
+        let reply =
+            tokio::spawn(operator().oneshot(request.body(Body::from(body.to_string())).expect("a request")));
+        until(&cluster, path, || reply.is_finished()).await;
+        reply.await.expect("a task").expect("an answer").status().as_u16()
+    };
+
+    let text = page(operator()).await;
+    assert_eq!(text.matches(">Run for this time<").count(), 2, "{text}");
+    for part in ["owes 2 times", "clears these owed times", "in the log on a", "history_stderr"] {
+        assert!(text.contains(part), "{part}: {text}");
+    }
+    let text = page(nested(&a)).await;
+    assert!(text.contains(&format!("--at {first} --owed --wait")) && !text.contains("data-action=\""));
+
+    assert_eq!(post("job/repair", json!({})).await, 400);
+    assert_eq!(post("job/run", json!({ "at": first })).await, 400);
+    assert_eq!(post("job/mark-done", json!({ "at": second })).await, 400);
+    assert_eq!(post("job/repair", json!({ "at": "1980-01-01T00:00Z" })).await, 409);
+    assert_eq!(post("job/mark-done", json!({ "at": second, "reason": "paid" })).await, 200);
+    for time in [&first, &first, &second] {
+        assert_eq!(post("job/repair", json!({ "at": time })).await, 200);
+    }
+    assert_eq!(runs.lock()[2..], [first.as_str()]);
+    assert_eq!(get(&operator(), "/ops/simba/api/v1/jobs").await.json()["jobs"][0]["owed"], 0);
+
+    let _backup = nightly("backup")?.lock("db")?.run((), |_, ()| std::future::pending::<()>())?;
+    until(&cluster, "a leader", || cluster.holder("backup").is_some()).await;
+    assert_eq!(post("backup/run", json!({})).await, 200);
+    let due = a.now().saturating_add(Duration::from_secs(110));
+    until(&cluster, "the next time", || a.now() > due).await;
+    assert!(page(operator()).await.contains("blocked by <a href=\"?job=backup\">"));
+    assert!(!get(&operator(), "/ops/simba").await.text.contains("No locks are held"));
+
+    assert_eq!(post("backup/cancel", json!({ "at": first })).await, 409);
+    assert_eq!(post("backup/cancel", json!({})).await, 200);
+    a.close().await;
     Ok(())
 }

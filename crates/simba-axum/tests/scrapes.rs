@@ -127,7 +127,7 @@ async fn the_set_for_alerts_has_what_the_shipped_rules_read_and_nothing_else() -
         let (of_store, of_node): (Vec<_>, Vec<_>) = of_job.partition(|one| one.starts_with("simba_store_"));
         (of_node.len(), of_store.len())
     };
-    assert_eq!(per_job(&all), (55, 13), "the store has one more after the first run");
+    assert_eq!(per_job(&all), (56, 14), "the store has one more after the first run");
     assert_eq!(per_job(&for_alerts), (10, 8));
     Ok(())
 }

@@ -16,7 +16,7 @@ use super::{
 use crate::{
     journal::{Journal, Span},
     scan::Scan,
-    view::{Session, instant, sessions},
+    view::{Session, instant, sessions, version_number},
 };
 
 /// The most leases in a view.
@@ -119,6 +119,23 @@ impl Fleet {
 
     pub(crate) fn job(&self, name: &str) -> Option<&JobState> {
         self.jobs.binary_search_by(|job| job.name.as_str().cmp(name)).ok().map(|at| &self.jobs[at])
+    }
+
+    /// The jobs whose runs keep this one waiting.
+    pub(crate) fn blockers(&self, job: &JobState) -> Vec<&JobState> {
+        let Some(waiting) = job.record.history.waiting() else { return Vec::new() };
+        if let Some(retrying) = &waiting.behind {
+            return self.job(retrying.as_str()).into_iter().collect();
+        }
+
+        let session = |job: &JobState| job.leader.as_ref().map(|held| held.session);
+        let is_rival = |other: &JobState| match waiting.lock {
+            Some(_) => other.record.history.plan.as_ref().is_some_and(|plan| plan.lock == waiting.lock),
+            None => session(other) == session(job),
+        };
+        let is_working = |other: &JobState| other.running().is_some_and(|run| !run.awaits_retry());
+
+        self.jobs.iter().filter(|other| is_rival(other) && is_working(other)).collect()
     }
 
     /// The held leases that are neither elections nor jobs. Thousands of jobs leave no room for them in
@@ -238,7 +255,7 @@ fn nodes(scan: &Scan) -> Vec<NodeState> {
             leases: processes.iter().map(|session| session.leases).sum(),
             processes: processes.len(),
             hosts: listed(|held| held.owner.host.as_str()),
-            versions: listed(|held| &held.owner.version),
+            versions: listed(|held| version_number(&held.owner.version)),
             next: processes.iter().map(|session| &session.held).min_by_key(|held| held.remaining)?.clone(),
             drained_for: scan.drained_until(&label).map(|until| until.saturating_since(scan.now)),
             label,

@@ -7,11 +7,11 @@ use std::{
 
 use simba::{
     HeldRecord, LeaseName, PlannedInstant,
-    schedule::{Run, ScheduleRecord, State, Status},
+    schedule::{OwedList, Run, RunOutcome, ScheduleRecord, State, Status},
 };
 
 use super::show;
-use crate::view::{candidates_in_words, instant, last_run, local, pattern, result_in_words};
+use crate::view::{candidates_in_words, instant, last_run, pattern, result_in_words};
 
 /// A schedule.
 #[derive(Clone, Debug)]
@@ -31,7 +31,9 @@ pub struct JobState {
     pub status: Status,
     /// Details of its state, such as the reason for a pause. May be empty, and may contain untrusted input.
     pub detail: String,
-    record: ScheduleRecord,
+    /// How many scheduled times lack a success, and will not run by themselves.
+    pub owed: usize,
+    pub(crate) record: ScheduleRecord,
 }
 
 /// The last run of a schedule.
@@ -61,6 +63,7 @@ impl JobState {
     #[must_use]
     pub fn new(job: &ScheduleRecord, now: PlannedInstant) -> Self {
         let status = job.status(now);
+        let owed = job.owed_list(now);
         let last = last_run(job).zip(result_in_words(job)).map(|(last, result)| LastRunState {
             result,
             ago: now.saturating_since(last.started.unwrap_or(last.scheduled)),
@@ -75,7 +78,8 @@ impl JobState {
                 .next
                 .map(|next| NextRun { in_time: next.saturating_since(now), time: time(job, next) }),
             status,
-            detail: detail(job, &status, now),
+            detail: detail(job, &status, &owed, now),
+            owed: owed.count(),
             record: job.clone(),
         }
     }
@@ -87,9 +91,18 @@ impl JobState {
     pub(crate) fn time(&self, at: PlannedInstant) -> String {
         time(&self.record, at)
     }
+
+    /// With any fraction of a second, without which `--at` would name another time.
+    pub(crate) fn exact_time(&self, at: PlannedInstant) -> String {
+        if at.as_millis().is_multiple_of(1_000) { self.time(at) } else { instant(at) }
+    }
+
+    pub(crate) fn running(&self) -> Option<&Run> {
+        self.runs().iter().find(|run| run.outcome == RunOutcome::Running)
+    }
 }
 
-fn detail(job: &ScheduleRecord, status: &Status, now: PlannedInstant) -> String {
+fn detail(job: &ScheduleRecord, status: &Status, owed: &OwedList, now: PlannedInstant) -> String {
     let mut parts = Vec::new();
     if let Some(pause) = job.pause.as_ref().filter(|_| status.state == State::Paused) {
         parts.extend(pause.reason.clone());
@@ -118,7 +131,7 @@ fn detail(job: &ScheduleRecord, status: &Status, now: PlannedInstant) -> String 
     } else if !status.is_running && status.next.is_some_and(|next| next < now) && status.overdue.is_zero() {
         parts.push("waiting for its random delay".to_owned());
     }
-    let running = job.history.runs.iter().find(|run| run.outcome == simba::schedule::RunOutcome::Running);
+    let running = job.history.runs.iter().find(|run| run.outcome == RunOutcome::Running);
     parts.extend(running.and_then(|run| run.note.clone()));
 
     if !job.other_definitions.is_empty() {
@@ -126,6 +139,12 @@ fn detail(job: &ScheduleRecord, status: &Status, now: PlannedInstant) -> String 
         parts.push(format!("defined differently on {}", nodes.join(" and ")));
     }
     parts.extend(warnings(job));
+
+    let count = owed.count();
+    if count > 0 {
+        let bound = if owed.cut_until.is_some() { "at least " } else { "" };
+        parts.push(format!("owes {bound}{count} {}", if count == 1 { "time" } else { "times" }));
+    }
 
     if job.leader.is_none() && job.history.moved().is_some_and(|moved| moved.is_recent(now)) {
         parts.push("moving to another node".to_owned());
@@ -146,7 +165,7 @@ pub(super) fn warnings(job: &ScheduleRecord) -> impl Iterator<Item = String> {
 }
 
 fn time(job: &ScheduleRecord, at: PlannedInstant) -> String {
-    readable(&job.when.as_ref().map_or_else(|| instant(at), |when| local(when, at)))
+    readable(&job.local(at))
 }
 
 /// `2026-12-24T02:30:00+01:00` as `2026-12-24 02:30 +01:00`.

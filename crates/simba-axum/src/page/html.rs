@@ -78,6 +78,13 @@ impl Html {
         self.raw("<a").attribute("href", format_args!("?{view}={encoded}")).element(">", &name, "</a>")
     }
 
+    /// Opens the tag of a button, with which the script opens the dialog for this action.
+    pub(super) fn button(&mut self, action: &'static str, job: impl Display) -> &mut Self {
+        self.raw("<button type='button' class='scripted'")
+            .attribute("data-action", action)
+            .attribute("data-job", job)
+    }
+
     /// Adds the command lines that an operator needs next.
     pub(super) fn commands(&mut self, commands: &[&str], name: &str) -> &mut Self {
         self.raw("<p class='commands'>");

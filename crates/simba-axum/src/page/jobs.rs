@@ -10,11 +10,17 @@ use simba::{
 use super::{Html, layout::Page};
 use crate::{
     overview::{Fleet, JobState, show},
-    view::outcome_in_words,
+    view::{instant, outcome_in_words, times_in_words},
 };
 
 /// Shown instead of `ok` until the first run.
 const NOT_RUN: &str = "not_run_yet";
+
+/// The filter for the jobs that owe times, in any state.
+const OWING: &str = "owing";
+
+/// A semaphore or `max_running` can have many runs ahead of a job.
+const MOST_BLOCKERS: usize = 5;
 
 /// A row with all its runs has about 2 kB, and the script fetches the page every two seconds.
 const JOBS_PER_PAGE: usize = 50;
@@ -29,7 +35,7 @@ impl Page<'_> {
         let mut jobs = self.selection.matching(&fleet.jobs);
         self.state_filter(html, &jobs);
 
-        jobs.retain(|job| self.selection.state.is_empty() || self.selection.state == badge(job));
+        jobs.retain(|job| self.selection.state.is_empty() || passes(job, &self.selection.state));
         if jobs.is_empty() {
             html.raw("<p class='none'>No job matches the filter.</p></section>");
             return;
@@ -38,7 +44,12 @@ impl Page<'_> {
         let troubled: BTreeSet<_> = fleet.troubles.iter().map(|trouble| trouble.name.as_str()).collect();
         jobs.sort_by_cached_key(|job| {
             let state = job.status.state;
-            (!state.is_problem(), !troubled.contains(job.name.as_str()), state != State::Paused)
+            (
+                !state.is_problem(),
+                !troubled.contains(job.name.as_str()),
+                state != State::Paused,
+                job.owed == 0,
+            )
         });
 
         let pages = jobs.len().div_ceil(JOBS_PER_PAGE);
@@ -53,13 +64,13 @@ impl Page<'_> {
         for job in jobs.into_iter().skip((page - 1) * JOBS_PER_PAGE).take(JOBS_PER_PAGE) {
             html.row(format_args!("job-{}", job.name)).link("job", &job.name);
             html.element("<small>", &job.pattern, "</small>");
-            state(html.cell("state"), job);
+            state(html.cell("state"), fleet, job);
             strip(html.cell("runs"), job);
             last_run(html.cell("last"), job);
             next_run(html.cell("next"), job);
             self.nodes().owner(html.cell("owner"), job.leader.as_ref());
             if self.has_actions {
-                buttons(html.cell("buttons"), job);
+                buttons(html.cell("buttons"), fleet, job);
             }
         }
         html.raw("</table>");
@@ -89,8 +100,8 @@ impl Page<'_> {
         html.raw("<nav class='states' aria-label='Filter by state'><a class='badge all'");
         html.attribute("href", self.selection.link("", 1));
         html.attribute("aria-current", self.selection.state.is_empty()).element(">all ", jobs.len(), "</a>");
-        for state in State::ALL.iter().map(|state| state.as_str()).chain([NOT_RUN]) {
-            let count = jobs.iter().filter(|job| badge(job) == state).count();
+        for state in State::ALL.iter().map(|state| state.as_str()).chain([NOT_RUN, OWING]) {
+            let count = jobs.iter().filter(|job| passes(job, state)).count();
             let is_chosen = self.selection.state == state;
             if count > 0 || is_chosen {
                 html.raw("<a")
@@ -111,7 +122,7 @@ impl Page<'_> {
         };
 
         html.section("job", name, &job.pattern);
-        state(html.raw("<dl><div><dt>State<dd>"), job);
+        state(html.raw("<dl><div><dt>State<dd>"), fleet, job);
         last_run(html.fact("Last run"), job);
         for (title, time) in
             [("Last success", job.status.last_success), ("Last failure", job.status.last_failure)]
@@ -130,11 +141,17 @@ impl Page<'_> {
 
         html.raw("</div></dl>").commands(&["history", "trigger", "cancel", "pause", "resume"], name);
         if self.has_actions {
-            buttons(html.raw("<p class='buttons'>"), job);
+            buttons(html.raw("<p class='buttons'>"), fleet, job);
+            if let Some(run) = job.running() {
+                html.button("cancel", name).attribute("data-at", instant(run.scheduled));
+                html.attribute("data-note", format_args!("Scheduled for {}.", job.time(run.scheduled)));
+                html.raw(">Cancel</button>");
+            }
             html.raw("</p>");
         }
         html.raw("</section>");
 
+        self.owed(html, fleet, job);
         if !job.runs().is_empty() {
             self.history(html, job);
         }
@@ -180,6 +197,13 @@ impl Page<'_> {
                 let text = without_escapes(text).replace("\r\n", "\n").replace('\r', "\n");
                 html.cell("output").element("<pre>", text, "</pre>");
             }
+            if run.outcome.is_failure()
+                && run.stderr.is_none()
+                && let Some(node) = &run.node
+            {
+                html.cell("output").element("<small>Any output is in the log on ", node, ". ");
+                html.raw("To see a command's errors here, set <code>history_stderr</code>.</small>");
+            }
         }
         html.raw("</table></section>");
     }
@@ -202,7 +226,11 @@ fn badge(job: &JobState) -> &'static str {
     if job.status.state == State::Ok && job.last.is_none() { NOT_RUN } else { job.status.state.as_str() }
 }
 
-fn state(html: &mut Html, job: &JobState) {
+fn passes(job: &JobState, filter: &str) -> bool {
+    if filter == OWING { job.owed > 0 } else { filter == badge(job) }
+}
+
+fn state(html: &mut Html, fleet: &Fleet, job: &JobState) {
     let state = badge(job);
     html.raw("<b").attribute("class", format_args!("badge {state}")).element(
         ">",
@@ -210,6 +238,16 @@ fn state(html: &mut Html, job: &JobState) {
         "</b>",
     );
     html.element("<small>", &job.detail, "</small>");
+
+    let blockers = fleet.blockers(job);
+    for blocker in blockers.iter().take(MOST_BLOCKERS) {
+        html.raw("<small>blocked by ").link("job", &blocker.name).raw("</small>");
+    }
+    if blockers.is_empty()
+        && let Some(lock) = job.record.history.waiting().and_then(|waiting| waiting.lock.as_ref())
+    {
+        html.raw("<small>blocked by the holder of ").link("lease", lock).raw("</small>");
+    }
 }
 
 fn duration(run: &Run) -> String {
@@ -254,14 +292,22 @@ fn next_run(html: &mut Html, job: &JobState) {
     };
 }
 
-fn buttons(html: &mut Html, job: &JobState) {
-    let toggle = if job.status.state == State::Paused { ("resume", "Resume") } else { ("pause", "Pause") };
-    for (action, label) in [("run", "Run now"), toggle] {
-        html.raw("<button type='button' class='scripted'").attribute("data-action", action);
-        html.attribute("data-job", &job.name);
-        if action == "run" && (job.leader.is_none() || job.status.is_running) {
-            html.raw(" disabled");
-        }
-        html.raw(">").raw(label).raw("</button>");
+fn buttons(html: &mut Html, fleet: &Fleet, job: &JobState) {
+    html.button("run", &job.name);
+    if job.owed > 0 {
+        let owed: Vec<_> = job.record.owed_list(fleet.now).given_up().map(|time| time.scheduled).collect();
+        let times = times_in_words(&owed, |time| job.exact_time(time));
+        html.attribute(
+            "data-note",
+            format_args!("A success clears these owed times without running them: {times}."),
+        );
     }
+    if job.leader.is_none() || job.status.is_running {
+        html.raw(" disabled");
+    }
+    html.raw(">Run now</button>");
+
+    let (action, label) =
+        if job.status.state == State::Paused { ("resume", "Resume") } else { ("pause", "Pause") };
+    html.button(action, &job.name).element(">", label, "</button>");
 }

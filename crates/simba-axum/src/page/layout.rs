@@ -36,7 +36,7 @@ pub(super) struct Page<'a> {
     app: &'a App,
     pub(super) overview: &'a Overview,
     pub(super) node: Option<Snapshot>,
-    /// Whether this reader may run, pause and resume jobs.
+    /// Whether this reader may act on jobs.
     pub(super) has_actions: bool,
     pub(super) selection: Selection,
     /// The prefix of relative links.
@@ -72,6 +72,7 @@ impl<'a> Page<'a> {
                 View::Job(name) => self.job_view(&mut html, fleet, name),
                 View::Lease(name) => self.lease_view(&mut html, fleet, name),
                 View::Overview => {
+                    owing_jobs(&mut html, fleet);
                     self.leaders(&mut html, fleet);
                     self.jobs(&mut html, fleet);
                     self.nodes_section(html.raw("<div id='fleet' class='cards'>"), fleet);
@@ -219,6 +220,16 @@ impl<'a> Page<'a> {
             .raw(">")
             .raw(name)
             .raw("</a>")
+    }
+}
+
+/// A job that owes January is `ok` again after February, and so is not among the problems.
+fn owing_jobs(html: &mut Html, fleet: &Fleet) {
+    let count = fleet.jobs.iter().filter(|job| job.owed > 0).count();
+    if count > 0 {
+        html.raw("<p id='owing'><a href='?state=owing#jobs'>").text(count);
+        html.raw(if count == 1 { " job owes" } else { " jobs owe" });
+        html.raw("</a> scheduled times that will not run by themselves.</p>");
     }
 }
 

@@ -8,6 +8,7 @@ use super::{Html, layout::Page, nodes::time_left, timeline::Axis};
 use crate::{
     journal::Level,
     overview::{Fleet, MOST_LEASES, show},
+    view::version_number,
 };
 
 impl Page<'_> {
@@ -127,7 +128,7 @@ impl Page<'_> {
             time_left(html.fact("Time left"), fleet, held);
             html.fact("Host").text(&held.owner.host).element(
                 "<small>simba ",
-                &held.owner.version,
+                version_number(&held.owner.version),
                 "</small>",
             );
         }

@@ -8,6 +8,7 @@ mod jobs;
 mod layout;
 mod leases;
 mod nodes;
+mod owed;
 mod selection;
 mod timeline;
 

@@ -118,7 +118,12 @@
     form.reset();
     Object.assign(form.dataset, target.dataset);
     dialog.querySelector("h2").textContent = `${target.textContent}: ${target.dataset.job}`;
-    form.elements.confirm.textContent = target.textContent;
+    const { action, at, note } = target.dataset;
+    for (const part of form.querySelectorAll("p[class], label")) part.hidden = !part.classList.contains(action);
+    document.getElementById("action-note").textContent = note ?? "";
+    form.elements.at.value = at ?? "";
+    form.elements.reason.required = action === "mark-done";
+    form.elements.confirm.textContent = action === "cancel" ? "Cancel the run" : target.textContent;
     dialog.showModal();
   });
   form.addEventListener("submit", async (event) => {

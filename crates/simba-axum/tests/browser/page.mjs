@@ -2,66 +2,9 @@
 // pictures of the page there.
 
 import assert from "node:assert/strict";
-import { spawn } from "node:child_process";
-import { mkdtempSync, mkdirSync, rmSync, writeFileSync } from "node:fs";
-import { tmpdir } from "node:os";
-import { join, resolve } from "node:path";
-import { chromium } from "playwright-core";
-
-const [simba, pictures] = process.argv.slice(2).map((path) => resolve(path));
-const directory = mkdtempSync(join(tmpdir(), "simba-page-"));
-mkdirSync(join(directory, "run"), { mode: 0o700 });
-const env = {
-  PATH: process.env.PATH, HOME: directory, SIMBA_URL: `sqlite:${join(directory, "simba.db")}`, SIMBA_RUN_DIR: join(directory, "run"),
-  SIMBA_SESSION__LEASE_DURATION: "12s",
-};
-const children = [];
-
-function start(...args) {
-  const child = spawn(simba, args, { env, cwd: directory, stdio: ["ignore", "ignore", "pipe"] });
-  child.said = "";
-  child.stderr.on("data", (text) => { child.said += text; });
-  child.ended = new Promise((resolve) => child.on("exit", resolve));
-  children.push(child);
-  return child;
-}
-
-async function until(what, holds) {
-  const start = performance.now();
-  while (!await holds()) {
-    assert(performance.now() - start < 60_000, `never: ${what}`);
-    await new Promise((resolve) => setTimeout(resolve, 50));
-  }
-}
-
-async function address(server) {
-  await until("the address", () => /http:\S+/.test(server.said));
-  return server.said.match(/http:\S+/)[0];
-}
-
-const browser = await chromium.launch({
-  executablePath: process.env.CHROMIUM,
-  args: ["--disable-gpu", "--disable-quic", "--disable-background-networking", "--disable-component-update", "--disable-sync"],
-});
-
-async function open(url, options) {
-  const context = await browser.newContext({ viewport: { width: 1280, height: 900 }, ...options });
-  const page = await context.newPage();
-  page.faults = [];
-  page.on("pageerror", (error) => page.faults.push(error.message));
-  page.on("console", (message) => { if (message.type() === "error") page.faults.push(message.text()); });
-  page.setDefaultTimeout(90_000);
-  await page.goto(url);
-  return page;
-}
-
-const picture = async (page, name) => { if (pictures) await page.screenshot({ path: join(pictures, `${name}.png`), fullPage: true }); };
-const overflow = (page) => page.evaluate(() => document.documentElement.scrollWidth - innerWidth);
-
-async function stop() {
-  children.forEach((child) => child.kill("SIGTERM"));
-  await Promise.all(children.splice(0).map((child) => child.ended));
-}
+import { writeFileSync } from "node:fs";
+import { join } from "node:path";
+import { address, browser, children, directory, env, finish, open, overflow, picture, pictures, start, stop, until } from "./stage.mjs";
 
 // Three nodes, five jobs, a group and a failover, on a store of their own: the actions, the detail views and the pictures.
 async function fleet() {
@@ -255,7 +198,5 @@ try {
   await manyJobs();
   console.log("the page is sound");
 } finally {
-  await browser.close();
-  await stop();
-  rmSync(directory, { recursive: true, force: true });
+  await finish();
 }

@@ -1,0 +1,154 @@
+// An incident on PostgreSQL: two nights have failed, and two operators repair both from their own tabs.
+
+import assert from "node:assert/strict";
+import { execFileSync, spawn, spawnSync } from "node:child_process";
+import { once } from "node:events";
+import { chownSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { address, directory, env, finish, open, overflow, picture, simba, start, stop, until } from "./stage.mjs";
+
+const output = (program, ...args) => execFileSync(program, args, { env, cwd: directory, encoding: "utf8", stdio: "pipe" }).trim();
+const write = (name, text = "") => writeFileSync(join(directory, name), text);
+const lines = (name) => readFileSync(join(directory, name), "utf8").split("\n").filter(Boolean);
+
+// A private server that listens only on a socket in its own directory. Returns the function that stops it.
+async function postgres() {
+  const data = mkdtempSync(join(tmpdir(), "simba-postgres-"));
+  const options = { cwd: data, stdio: "ignore" };
+  if (process.getuid() === 0) {
+    [options.uid, options.gid] = ["-u", "-g"].map((flag) => Number(output("id", flag, "postgres")));
+    chownSync(data, options.uid, options.gid);
+  }
+
+  execFileSync("initdb", ["-D", data, "-U", "postgres", "-A", "trust", "-E", "UTF8", "--locale=C", "--no-sync"], options);
+  const server = spawn("postgres", ["-D", data, "-k", data, "-c", "listen_addresses="], options);
+  await until("PostgreSQL", () => spawnSync("pg_isready", ["-h", data]).status === 0);
+  env.SIMBA_URL = `postgres:///postgres?user=postgres&host=${data}`;
+
+  return async () => {
+    server.kill("SIGINT");
+    await once(server, "exit");
+    rmSync(data, { recursive: true });
+  };
+}
+
+// Starts the host with its clock some days back. It catches up on that day's night.
+async function host(daysAgo, holds) {
+  const library = output("faketime", "-m", "-f", "+0", "printenv", "LD_PRELOAD");
+  Object.assign(env, { LD_PRELOAD: library, FAKETIME: `-${daysAgo}d`, FAKETIME_DONT_FAKE_MONOTONIC: "1", NO_FAKE_STAT: "1" });
+  start("cron", "jobs.toml", "--node", "web-1", "--grace", "1s");
+  delete env.LD_PRELOAD;
+  await until(`${daysAgo} days ago`, () => JSON.parse(output(simba, "jobs", "billing", "--json")).jobs.some(holds));
+}
+
+async function pictures(page, name) {
+  for (const width of [390, 1280]) {
+    await page.setViewportSize({ width, height: 700 });
+    assert.equal(await overflow(page), 0, `${name} at ${width}`);
+    await picture(page, `incident-${name}-${width}`);
+  }
+}
+
+const press = (within, name) => within.getByRole("button", { name, exact: true }).first().click();
+
+// Returns what the dialog says, or nothing if it has closed.
+async function confirm(page) {
+  await page.locator("[name=confirm]").click();
+  await page.locator("[name=confirm]:enabled").waitFor({ state: "attached" });
+  return page.locator("output").textContent();
+}
+
+const stopPostgres = await postgres();
+try {
+  // It is afternoon in this zone, so no night begins during the test.
+  const behind = new Date().getUTCHours() - 14;
+  const zone = `Etc/GMT${behind < 0 ? "" : "+"}${behind}`;
+  write("password", "open-sesame\n");
+  write("jobs.toml", `
+    [jobs.billing]
+    cron = "0 3 * * *"
+    tz = "${zone}"
+    lock = "db"
+    command = "test -e fixed || exit 3; echo $SIMBA_SCHEDULED_AT >> billed"
+    [jobs.report]
+    cron = "0 3 * * *"
+    tz = "${zone}"
+    command = "test -e fixed"
+    [jobs.backup]
+    after = "1000h"
+    lock = "db"
+    command = "sleep 1000"`);
+  output(simba, "schema", "apply", "--yes");
+
+  const failures = (name) => JSON.parse(output(simba, "jobs", name, "--json")).jobs[0]?.failures;
+  await host(3, (job) => job.leader && failures("report") === 0);
+  for (const night of [1, 2]) {
+    await stop();
+    await host(3 - night, (job) => job.failures === night && failures("report") === night);
+  }
+  await stop();
+  write("fixed");
+  await host(0, (job) => job.state === "ok");
+  write("billed");
+  const nights = JSON.parse(output(simba, "history", "billing", "--owed", "--json")).owed.map((time) => time.scheduled);
+  assert.equal(nights.length, 2);
+
+  const url = await address(start("serve", "--listen", "0", "--password-file", "password", "--allow-actions"));
+  const tabs = await Promise.all(["one", "two"].map((user) => open(url.replace("//", `//${user}:open-sesame@`))));
+  const [one, two] = tabs;
+  const inBoth = (act) => Promise.all(tabs.map(act));
+  await one.getByText("2 jobs owe").click();
+  await pictures(one, "overview");
+  await inBoth((tab) => tab.locator("#job-billing", { hasText: "owes 2 times" }).locator("th a").click());
+  await one.locator("#owed").waitFor();
+  await pictures(one, "owed");
+
+  const shown = await one.locator("#owed tbody th").allTextContents();
+  await press(one, "Run now");
+  assert((await one.locator("dialog").innerText()).includes(shown.join(", ")));
+  await pictures(one, "run-now");
+  await press(one, "Close");
+
+  // The first night, from both tabs at once.
+  await inBoth((tab) => press(tab, "Run for this time"));
+  const replies = await inBoth(confirm);
+  assert.match(replies.toSorted().join("|"), /^\|did not run/);
+  await press(tabs[replies.findIndex(Boolean)], "Close");
+  await inBoth((tab) => tab.getByText("owes 1 time").waitFor());
+
+  // The second night, from a dialog that has stayed open since before the repair.
+  await inBoth((tab) => press(tab, "Run for this time"));
+  assert.equal(await confirm(one), "");
+  await one.locator("#owed").waitFor({ state: "detached" });
+  assert.match(await confirm(two), /has already run on web-1/);
+  await pictures(two, "refused");
+
+  // The command accepts a time that was copied from the page.
+  output(simba, "trigger", "billing", "--at", shown[0], "--owed", "--wait");
+  assert.deepEqual(lines("billed"), nights);
+
+  output(simba, "trigger", "backup");
+  const waiting = start("trigger", "billing", "--wait", "--timeout", "5m");
+  await one.getByText("blocked by backup").waitFor();
+  await pictures(one, "waiting");
+  await one.getByRole("link", { name: "backup" }).click();
+  await press(one, "Cancel");
+  await pictures(one, "cancel");
+  assert.equal(await confirm(one), "");
+  assert.equal(await waiting.ended, 0);
+
+  await one.getByText("Overview").click();
+  await one.locator("#job-report th a").click();
+  await press(one, "Mark done");
+  await one.getByLabel("Reason").fill("sent <b>by mail</b>");
+  await pictures(one, "mark");
+  assert.equal(await confirm(one), "");
+  await one.getByText("marked as done by one: sent <b>by mail</b>").waitFor();
+
+  assert.deepEqual(tabs.flatMap((tab) => tab.faults).filter((fault) => !fault.includes("409")), []);
+  console.log("each night ran once");
+} finally {
+  await finish();
+  await stopPostgres();
+}
