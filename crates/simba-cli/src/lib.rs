@@ -156,7 +156,7 @@ fn dispatch(cli: Cli) -> Result<ExitCode, Exit> {
         Command::Cron(args) if args.plan => command::cron_plan::plan(&settings()?, &args, format),
         Command::Cron(args) => command::cron::cron(settings()?, &args),
         Command::Jobs(args) => command::jobs::jobs(&settings()?, &args, format),
-        Command::Trigger(args) => command::trigger::trigger(&settings()?, &args, format),
+        Command::Trigger(args) => command::trigger::trigger(&settings()?, &args, no_input, format),
         Command::History(args) => command::history::history(&settings()?, &args, format),
         Command::MarkDone(args) => command::manage::mark_done(&settings()?, &args, format),
         Command::Cancel(args) => command::manage::cancel(&settings()?, &args, format),

@@ -75,6 +75,9 @@ pub(crate) enum Command {
     ///
     /// Exits with 69 if the store fails or does not answer. The leader may then still run the job, so check
     /// `simba history` before you repeat the command.
+    ///
+    /// To repair a failed or missed time, add --owed. A time that has succeeded then does not run again, and
+    /// with --wait the exit code is 0 only if the time has succeeded.
     Trigger(TriggerArgs),
     /// Stop the run of a job that is in progress, on any host.
     ///
@@ -596,6 +599,9 @@ pub(crate) struct JobsArgs {
     /// List only schedules whose names start with PREFIX.
     #[arg(value_name = "PREFIX", default_value = "")]
     pub(crate) prefix: String,
+    /// List their scheduled times that still lack a success instead.
+    #[arg(long)]
+    pub(crate) owed: bool,
 }
 
 #[derive(Debug, Args)]
@@ -606,6 +612,13 @@ pub(crate) struct TriggerArgs {
     /// SIMBA_SCHEDULED_AT. Scheduled runs are not affected.
     #[arg(long, value_name = "TIME", value_parser = simba::jobs::text::time)]
     pub(crate) at: Option<simba::PlannedInstant>,
+    /// Run the time of --at only if it is still owed, so that the command is safe to repeat. Without --at, run
+    /// all owed times, oldest first, and wait for each.
+    #[arg(long)]
+    pub(crate) owed: bool,
+    /// Do not prompt before running all owed times.
+    #[arg(long, requires = "owed")]
+    pub(crate) yes: bool,
     /// Wait for the run to finish, and exit with the command's exit code.
     #[arg(long)]
     pub(crate) wait: bool,

@@ -1,4 +1,4 @@
-//! `simba jobs`: lists schedules.
+//! `simba jobs`: lists schedules, or the times that they owe.
 
 use std::{collections::BTreeMap, process::ExitCode};
 
@@ -13,7 +13,10 @@ use simba_axum::{
     view::{Job, PLACES, last_run, result_in_words},
 };
 
-use super::leases::{inspect, owner};
+use super::{
+    leases::{inspect, owner},
+    owed,
+};
 use crate::{
     args::JobsArgs,
     exit::Exit,
@@ -30,6 +33,11 @@ pub(crate) fn jobs(settings: &Settings, args: &JobsArgs, format: Format) -> Resu
     })?;
 
     let now = PlannedInstant::from_millis(BootClock.unix_millis()).unwrap_or(PlannedInstant::MAX);
+    if args.owed {
+        list_owed(&jobs, now, format);
+        return Ok(ExitCode::SUCCESS);
+    }
+
     let drained: BTreeMap<_, _> =
         drained.iter().map(|node| (node.owner.node.as_str(), output::instant(node.until))).collect();
 
@@ -65,6 +73,36 @@ pub(crate) fn jobs(settings: &Settings, args: &JobsArgs, format: Format) -> Resu
         }
     }
     Ok(ExitCode::SUCCESS)
+}
+
+fn list_owed(jobs: &[ScheduleRecord], now: PlannedInstant, format: Format) {
+    for job in jobs.iter().filter(|job| !job.knows_owed_times()) {
+        log::warn(format!(
+            "cannot tell which times \"{}\" owes: its history is unreadable, or its leader records none",
+            job.name
+        ));
+    }
+
+    if format == Format::Json {
+        let jobs: Vec<_> = jobs.iter().map(|job| owed::to_json(job, now)).collect();
+        output::json(&serde_json::json!({ "v": 1, "jobs": jobs }));
+        return;
+    }
+
+    let mut rows = Vec::new();
+    for job in jobs {
+        owed::warn_if_cut(job, now);
+        for [time, outcome, detail] in owed::rows(job, now) {
+            rows.push([job.name.to_string(), time, outcome, detail]);
+        }
+    }
+
+    if rows.is_empty() {
+        log::info("no scheduled time in the jobs' histories lacks a success");
+    } else {
+        output::table(["JOB", "SCHEDULED", "OUTCOME", "DETAIL"], rows, &[]);
+        log::info("to run a time: simba trigger JOB --at TIME --owed --wait");
+    }
 }
 
 fn row(job: &ScheduleRecord, now: PlannedInstant) -> [String; 8] {

@@ -7,6 +7,7 @@ use simba::{
     Error, Inspector, LeaseName, PlannedInstant,
     schedule::{CancelError, MarkDoneError, PauseOptions, RunOutcome},
 };
+use simba_axum::view::skipped_by_pause;
 
 use super::leases::store_is_missing;
 use crate::{
@@ -134,12 +135,22 @@ pub(crate) fn mark_done(settings: &Settings, args: &MarkDoneArgs, format: Format
             "scheduled": scheduled,
             "scheduled_ms": args.at.as_millis(),
             "was_owed": marked.was_owed,
+            "earlier_run": marked.earlier_run.as_ref().map(|run| json!({
+                "outcome": run.outcome.as_str(),
+                "node": run.node,
+                "started": run.started.map(output::instant),
+            })),
             "ignored_by": ignored_by,
         })),
         Format::Text if marked.was_owed => output::line(format!("{name}: marked {scheduled} as done")),
         Format::Text => output::line(format!("{name}: {scheduled} was not owed, and will not run")),
     };
 
+    match marked.remark {
+        Some(remark) if marked.was_owed => log::info(remark),
+        Some(remark) => log::warn(remark),
+        None => {}
+    }
     if !marked.was_owed {
         log::warn(format!(
             "{scheduled} was not among the times that lack a success, so the job's state is unchanged; if you meant another, see `simba history {name} --owed`"
@@ -179,17 +190,20 @@ pub(crate) fn pause(settings: &Settings, args: &PauseArgs, format: Format) -> Re
         tokio::time::sleep(FIND_INTERVAL * 5).await;
         let mut again = store.pause_schedule(name, options.clone()).await?;
         again.discarded = paused.discarded;
+        again.discarded_times = paused.discarded_times;
         Ok(again)
     });
     let paused = paused.map_err(|exit| with_advice_for_service(exit, &args.name))?;
 
     let until = paused.pause.until;
+    let instants = |times: &[PlannedInstant]| Vec::from_iter(times.iter().copied().map(output::instant));
     let ignored_by: Vec<String> = paused.ignored_by.iter().map(ToString::to_string).collect();
     match format {
         Format::Json => output::json(&json!({
             "v": 1, "name": name, "paused": true, "until": until.map(output::instant), "until_ms": until.map(PlannedInstant::as_millis),
             "reason": paused.pause.reason, "running": paused.running, "ignored_by": ignored_by, "kept_longer": paused.kept_longer,
             "discarded": paused.discarded.map(output::instant), "discarded_ms": paused.discarded.map(PlannedInstant::as_millis),
+            "discarded_times": instants(&paused.discarded_times), "covered_times": instants(&paused.covered_times),
         })),
         Format::Text => {
             let until = until.map_or_else(|| format!("`simba resume {name}`"), output::instant);
@@ -205,9 +219,15 @@ pub(crate) fn pause(settings: &Settings, args: &PauseArgs, format: Format) -> Re
         )));
     }
     if let Some(time) = paused.discarded.map(output::instant) {
+        // A fixed delay has no scheduled time that could be owed.
+        let flags =
+            if paused.discarded_times.is_empty() { String::new() } else { format!(" --at {time} --owed") };
         log::warn(format!(
-            "the pause discards the run for {time}, which was waiting to start; to run it anyway: simba trigger {name} --at {time}"
+            "the pause discards the run for {time}, which was waiting to start; to run it anyway: simba trigger {name}{flags} --wait"
         ));
+    }
+    if let Some(times) = skipped_by_pause(&paused) {
+        log::info(format!("the pause skips {times}"));
     }
     if paused.running {
         log::info("a run is in progress and will continue");

@@ -41,6 +41,7 @@ pub(crate) mod manual;
 pub(crate) mod nodes;
 mod owed;
 mod raise_parts;
+mod repair;
 pub(crate) mod resize;
 pub(crate) mod result_file;
 pub(crate) mod run;

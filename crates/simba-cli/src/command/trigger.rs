@@ -1,4 +1,4 @@
-//! `simba trigger NAME`: asks the leader of a schedule to run its command now.
+//! `simba trigger NAME`: asks the leader of a schedule to run its command now, or for past times.
 
 use std::{
     env::{var, var_os},
@@ -7,16 +7,17 @@ use std::{
 
 use serde::Serialize;
 use simba::{
-    Error, Inspector, Simba,
-    schedule::{RunEnd, RunOutcome, Trigger, TriggerError, TriggeredRun},
+    Error, Inspector, PlannedInstant, Simba,
+    schedule::{Refusal, Refused, RunEnd, RunOutcome, ScheduleRecord, Trigger, TriggerError, TriggeredRun},
 };
 
-use super::{leases::store_is_missing, manage::find_schedule};
+use super::{confirm::Confirm, leases::store_is_missing, manage::find_schedule, repair::choose_times};
 use crate::{
     args::TriggerArgs,
     client,
     duration::show,
     exit::{BUSY, Exit, LOST, NO, UNAVAILABLE, USAGE},
+    job::now,
     log,
     output::{self, Format},
     runtime::block_on,
@@ -29,14 +30,24 @@ use crate::{
 struct TriggerJson<'a> {
     v: u8,
     name: &'a str,
-    /// `started`, `succeeded` or `failed`.
+    /// `started`, `succeeded`, `failed` or `refused`.
     state: &'static str,
     #[serde(skip_serializing_if = "Option::is_none")]
     exit_code: Option<u8>,
     leader: Option<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    scheduled: Option<String>,
+    /// Why a repair ran nothing.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    reason: Option<Refusal>,
 }
 
-pub(crate) fn trigger(settings: &Settings, args: &TriggerArgs, format: Format) -> Result<ExitCode, Exit> {
+pub(crate) fn trigger(
+    settings: &Settings,
+    args: &TriggerArgs,
+    no_input: bool,
+    format: Format,
+) -> Result<ExitCode, Exit> {
     let never = || {
         let text = format!(
             "no process has ever led {:?} on this store; `simba jobs` lists the schedules",
@@ -55,22 +66,59 @@ pub(crate) fn trigger(settings: &Settings, args: &TriggerArgs, format: Format) -
             return Err(never());
         }
 
-        let find = async |store: &Inspector| {
-            store.schedule(args.name.as_str()).await?.ok_or_else(|| Error::NoSchedule(args.name.clone()))
-        };
+        let find = async |store: &Inspector| store.existing(args.name.as_str()).await;
         let job = match find_schedule(&inspector, &args.name, find).await {
             Err(error @ Error::NoSchedule(_)) => return Err(Exit::new(BUSY, error.to_string())),
             job => job?,
         };
 
         refuse_own_run(&inspector, args).await?;
-        if job.is_running() {
+        if let Some(time) = args.at {
+            warn_of_time(&job, time, args.owed);
+        }
+
+        let is_bulk = args.owed && args.at.is_none();
+        let times = if is_bulk {
+            choose_times(&job, Confirm { yes: args.yes, no_input }, format)?.into_iter().map(Some).collect()
+        } else {
+            vec![args.at]
+        };
+
+        if job.is_running() && !args.owed {
             log::info(format!("a run is in progress; waiting up to {} for it to finish", show(args.timeout)));
         }
 
         let mut signals = Signals::new(false)?;
-        client::with(settings, async |client| request(client, args, format, &mut signals).await).await
+        client::with(settings, async |client| {
+            for time in &times {
+                let request = Request { job: &job, args, time: *time, waits: args.wait || is_bulk, format };
+                let code = request.send(client, &mut signals).await?;
+                if code != 0 {
+                    if Some(time) != times.last() {
+                        log::info("the later times were not run");
+                    }
+                    return Ok(code.into());
+                }
+            }
+            Ok(ExitCode::SUCCESS)
+        })
+        .await
     })
+}
+
+/// Warns of a time that will run, although its work may be done.
+fn warn_of_time(job: &ScheduleRecord, time: PlannedInstant, is_repair: bool) {
+    let now = now();
+    if job.owed_list(now).cleared.iter().any(|owed| owed.scheduled == time) {
+        log::warn(format!("{} was followed by a manual run, which may have done its work", job.local(time)));
+    }
+
+    if !is_repair
+        && time <= now
+        && let Some(why) = job.why_not_owed(time, now)
+    {
+        log::warn(format!("{why}; running the given time anyway, which --owed would prevent"));
+    }
 }
 
 /// The command of a job would wait for its own end. A process that it leaves behind may trigger the job.
@@ -99,59 +147,116 @@ async fn refuse_own_run(inspector: &Inspector, args: &TriggerArgs) -> Result<(),
     Err(Exit::new(BUSY, message))
 }
 
-async fn request(
-    client: &Simba,
-    args: &TriggerArgs,
+/// The request for one run.
+struct Request<'a> {
+    /// As the user has seen it.
+    job: &'a ScheduleRecord,
+    args: &'a TriggerArgs,
+    time: Option<PlannedInstant>,
+    waits: bool,
     format: Format,
-    signals: &mut Signals,
-) -> Result<ExitCode, Exit> {
-    let name = args.name.as_str();
-    let mut trigger = client.trigger(name)?;
-    if let Some(time) = args.at {
-        trigger = trigger.at(time).map_err(exit)?;
-    }
-
-    let run = tokio::select! {
-        biased;
-        signal = signals.ending() => {
-            let was_waiting = trigger.withdraw().await.map_err(exit)?;
-            log::info(if was_waiting { "cancelled the request; nothing ran" } else { "the run may have started" });
-            return Err(Exit::by_signal(signal));
-        }
-        run = trigger.start(args.timeout) => run.map_err(exit)?,
-    };
-
-    let leader = run.leader().map(ToString::to_string);
-    let at = leader.as_ref().map_or_else(String::new, |leader| format!(" on {leader}"));
-    log::info(format!("{name:?} started{at}"));
-
-    let (state, code) = if args.wait { wait(&run, signals).await? } else { ("started", None) };
-    if state == "failed" {
-        let with_code = code.map_or_else(String::new, |code| format!(" with code {code}"));
-        log::warn(format!("{name:?} failed{with_code}; see `simba history {name}` and the leader's log"));
-    }
-
-    if format == Format::Json {
-        output::json(&TriggerJson { v: 1, name, state, exit_code: code, leader });
-    }
-    Ok(ExitCode::from(if state == "failed" { code.unwrap_or(NO) } else { 0 }))
 }
 
-/// Returns how the run ended, and its exit code.
-async fn wait(run: &TriggeredRun, signals: &mut Signals) -> Result<(&'static str, Option<u8>), Exit> {
-    let end = tokio::select! {
-        biased;
-        signal = signals.ending() => {
-            log::info("the run continues");
-            return Err(Exit::by_signal(signal));
+impl Request<'_> {
+    /// Returns the exit code.
+    async fn send(&self, client: &Simba, signals: &mut Signals) -> Result<u8, Exit> {
+        let trigger = client.trigger(self.args.name.as_str())?;
+        let trigger = match self.time {
+            Some(time) if self.args.owed => trigger.repair(self.job, time).map_err(exit)?,
+            Some(time) => trigger.at(time).map_err(exit)?,
+            None => trigger,
+        };
+
+        let started = tokio::select! {
+            biased;
+            signal = signals.ending() => {
+                let was_waiting = trigger.withdraw().await.map_err(exit)?;
+                log::info(if was_waiting { "cancelled the request; nothing ran" } else { "the run may have started" });
+                return Err(Exit::by_signal(signal));
+            }
+            started = trigger.start(self.args.timeout) => started,
+        };
+
+        let outcome = async {
+            match async { self.follow(&started?).await }.await {
+                Err(TriggerError::Refused(refused)) => self.report_refusal(&trigger, refused).await,
+                ended => ended,
+            }
+        };
+        tokio::select! {
+            biased;
+            code = outcome => code.map_err(exit),
+            signal = signals.ending() => {
+                log::info("the run continues");
+                Err(Exit::by_signal(signal))
+            }
         }
-        end = run.end() => end.map_err(exit)?,
-    };
-    Ok(match end {
-        RunEnd::Succeeded => ("succeeded", Some(0)),
-        RunEnd::Failed { code, .. } => ("failed", code),
-        _ => ("failed", None),
-    })
+    }
+
+    async fn follow(&self, run: &TriggeredRun) -> Result<u8, TriggerError> {
+        let name = self.args.name.as_str();
+        let leader = run.leader().map(ToString::to_string);
+        let place = leader.as_ref().map_or_else(String::new, |leader| format!(" on {leader}"));
+        match self.time {
+            Some(time) if self.args.owed => {
+                log::info(format!("{name:?} started for {}{place}", self.job.local(time)))
+            }
+            _ => log::info(format!("{name:?} started{place}")),
+        }
+
+        let end = if self.waits { Some(run.end().await?) } else { None };
+        let (state, exit_code) = match end {
+            None => ("started", None),
+            Some(RunEnd::Succeeded) => ("succeeded", Some(0)),
+            Some(RunEnd::Failed { code, .. }) => ("failed", code),
+            Some(_) => ("failed", None),
+        };
+
+        if state == "failed" {
+            let with_code = exit_code.map_or_else(String::new, |code| format!(" with code {code}"));
+            log::warn(format!(
+                "{name:?} failed{with_code}; see `simba history {name}` and the leader's log{place}"
+            ));
+        } else if state == "succeeded" && self.args.owed {
+            log::info(format!("{name:?} succeeded"));
+        }
+
+        if self.format == Format::Json {
+            output::json(&TriggerJson { exit_code, leader, ..self.json(state) });
+        }
+        Ok(if state == "failed" { exit_code.unwrap_or(NO) } else { 0 })
+    }
+
+    async fn report_refusal(&self, trigger: &Trigger, mut refused: Box<Refused>) -> Result<u8, TriggerError> {
+        if self.waits && refused.reason == Refusal::Running {
+            let time = self.job.local(refused.scheduled);
+            log::info(format!("another run for {time} is in progress; waiting for its result"));
+            refused = trigger.wait_for_attempt(refused).await?;
+        }
+
+        let (state, code) = match refused.reason {
+            Refusal::Succeeded => ("succeeded", 0),
+            Refusal::Running | Refusal::Pending => ("refused", BUSY),
+            Refusal::LeaderTooOld | Refusal::Unreadable => ("refused", UNAVAILABLE),
+            _ => ("refused", NO),
+        };
+        if code == 0 {
+            log::info(&refused);
+        } else {
+            log::error(&refused.to_string(), code);
+        }
+
+        if self.format == Format::Json {
+            output::json(&TriggerJson { reason: Some(refused.reason), ..self.json(state) });
+        }
+        Ok(code)
+    }
+
+    fn json(&self, state: &'static str) -> TriggerJson<'_> {
+        let name = self.args.name.as_str();
+        let scheduled = self.time.map(output::instant);
+        TriggerJson { v: 1, name, state, exit_code: None, leader: None, scheduled, reason: None }
+    }
 }
 
 fn exit(error: TriggerError) -> Exit {

@@ -57,6 +57,7 @@ mod raise;
 #[cfg(feature = "server-tests")]
 mod random_operations;
 mod remedies;
+mod repairs;
 mod results;
 #[cfg(feature = "server-tests")]
 mod servers;

@@ -1,0 +1,68 @@
+//! Chooses the times for `simba trigger NAME --owed` without `--at`.
+
+use simba::{
+    PlannedInstant,
+    schedule::{OwedTime, RunOutcome, ScheduleRecord},
+};
+
+use super::{confirm::Confirm, owed::warn_if_cut};
+use crate::{
+    exit::{Exit, UNAVAILABLE},
+    job::now,
+    log,
+    output::{self, Format},
+};
+
+/// Lists the owed times, and returns those that the user agrees to run, oldest first.
+pub(super) fn choose_times(
+    job: &ScheduleRecord,
+    confirm: Confirm,
+    format: Format,
+) -> Result<Vec<PlannedInstant>, Exit> {
+    let name = job.name.as_str();
+    if !job.knows_owed_times() {
+        let text = format!(
+            "cannot tell which times {name:?} owes, so nothing ran: its history is unreadable, or its leader records none; \
+             see `simba history {name}` and `simba doctor`"
+        );
+        return Err(Exit::new(UNAVAILABLE, text));
+    }
+
+    let now = now();
+    let list = job.owed_list(now);
+    let (chosen, left_out): (Vec<&OwedTime>, Vec<&OwedTime>) =
+        list.given_up().partition(|time| is_wanted(time));
+
+    warn_if_cut(job, now);
+    if !left_out.is_empty() {
+        log::info(format!(
+            "leaving out {}; see `simba history {name} --owed`, and add --at to run one",
+            output::count(
+                left_out.len(),
+                "paused, cancelled or uncertain time",
+                "paused, cancelled or uncertain times"
+            )
+        ));
+    }
+    if chosen.is_empty() {
+        log::info(format!("{name:?} has no failed or missed time to run"));
+        return Ok(Vec::new());
+    }
+
+    let rows = chosen.iter().map(|time| {
+        let detail = if time.had_started() { "had started: check whether its work was done" } else { "" };
+        [job.local(time.scheduled), time.state().replace('_', " "), detail.to_owned()]
+    });
+    match format {
+        Format::Text => output::table(["SCHEDULED", "OUTCOME", "DETAIL"], rows, &[]),
+        Format::Json => rows.for_each(|row| log::info(row.join("  "))),
+    }
+
+    confirm.ask(&format!("Run {name:?} for {}?", output::count(chosen.len(), "time", "times")))?;
+    Ok(chosen.iter().map(|time| time.scheduled).collect())
+}
+
+/// Somebody has chosen to skip a paused or cancelled time, and the work of an uncertain one may be done.
+fn is_wanted(time: &OwedTime) -> bool {
+    !time.is_uncertain && !matches!(time.outcome, Some(RunOutcome::Paused | RunOutcome::Cancelled))
+}

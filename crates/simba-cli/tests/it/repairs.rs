@@ -1,0 +1,75 @@
+//! Repairing owed times from the command line.
+
+use std::fs;
+
+use crate::stage::{LONG_LEASE, OFTEN, Ran, Running, Stage, until};
+
+/// Its first two times fail until the file `fixed` exists. `tried` has all their attempts.
+const PAY: &str = r#"
+    touch times
+    [ $(wc -l <times) -ge 2 ] || echo $SIMBA_SCHEDULED_AT >>times
+    grep -q $SIMBA_SCHEDULED_AT times || exit 0
+    echo $SIMBA_SCHEDULED_AT >>tried
+    [ -e fixed ] || exit 3
+"#;
+
+/// Starts a job, and pauses it once it owes two failed times and nothing else.
+fn owing_job(stage: &Stage) -> (Running, [String; 2]) {
+    let flags = ["--every=1s", "--missed=last=100", "--node=web-1", "-c", PAY];
+    let job = stage.spawn(&[&["every", "job", LONG_LEASE, OFTEN][..], &flags].concat());
+    until("two failures", || stage.run(&["jobs"]).out.contains("owes 2 times").then_some(()));
+
+    says(&stage.run(&["pause", "job", "--for=10m"]), 0, "the pause skips");
+    fs::write(stage.path("tried"), "").unwrap();
+    (job, Vec::from_iter(stage.read("times").lines().map(String::from)).try_into().unwrap())
+}
+
+#[track_caller]
+fn says(ran: &Ran, code: i32, part: &str) {
+    assert!(ran.code == Some(code) && ran.err.contains(part), "{ran:?}");
+}
+
+#[test]
+fn a_repair_reports_its_failure_and_never_repeats_a_success() {
+    let stage = Stage::new();
+    let (job, [first, second]) = owing_job(&stage);
+    let repair = |time: &str| stage.run(&["trigger", "job", "--at", time, "--owed", "--wait", "--json"]);
+
+    says(&repair(&first), 3, "failed with code 3");
+    fs::write(stage.path("fixed"), "").unwrap();
+    says(&repair("2020-01-01 01:00:00.5 +01:00"), 1, &format!("the nearest owed time is {first}"));
+    says(&repair(&first.replace('T', " ").replace('Z', " UTC")), 0, "started");
+
+    let again = repair(&first);
+    says(&again, 0, "has already run on web-1");
+    assert_eq!(again.json()["reason"], "succeeded");
+    says(&stage.run(&["mark-done", "job", "--at", &first, "--reason=paid"]), 0, "has already run on web-1");
+    assert_eq!(stage.read("tried"), format!("{first}\n").repeat(2));
+
+    let plain = |time| stage.run(&["trigger", "job", "--at", time, "--wait"]);
+    says(&plain(&first), 0, &format!("(succeeded); the nearest owed time is {second}"));
+    says(&plain("2020-01-01T00:00:00.5Z"), 0, "not a scheduled time");
+    assert_eq!(stage.read("tried"), format!("{first}\n").repeat(3));
+    job.end();
+}
+
+#[test]
+fn a_bulk_repair_asks_first_and_runs_the_oldest_until_one_fails() {
+    let stage = Stage::new();
+    let (job, [first, second]) = owing_job(&stage);
+    until("a paused time", || stage.run(&["jobs", "--owed"]).out.contains("paused").then_some(()));
+    assert_eq!(stage.run(&["jobs", "--owed", "--json"]).json()["jobs"][0]["owed"][1]["scheduled"], *second);
+
+    let unconfirmed = stage.run(&["trigger", "job", "--owed"]);
+    says(&unconfirmed, 64, "--yes");
+    assert_eq!(unconfirmed.out.matches("had started").count(), 2, "{unconfirmed:?}");
+
+    let repair_all = || stage.run(&["trigger", "job", "--owed", "--yes"]);
+    says(&repair_all(), 3, "the later times were not run");
+    fs::write(stage.path("fixed"), "").unwrap();
+    says(&repair_all(), 0, "leaving out");
+    says(&repair_all(), 0, "no failed or missed time");
+
+    assert_eq!(stage.read("tried"), format!("{first}\n{first}\n{second}\n"));
+    job.end();
+}
