@@ -11,7 +11,7 @@ with client.lock("import", wait=5) as term:
 from . import testing
 from ._client import AsyncClient, Client
 from ._fence import FencedTable
-from ._jobs import Alert, Job, Run
+from ._jobs import Alert, Job, OwedList, OwedTime, Run
 from ._keys import Key
 from ._lock import AsyncLock, Lock
 from ._native import VERSION as __version__
@@ -37,6 +37,8 @@ __all__ = [
     "Key",
     "Lock",
     "Lost",
+    "OwedList",
+    "OwedTime",
     "Owner",
     "Partition",
     "Permit",

@@ -1,4 +1,4 @@
-"""Lists, triggers, pauses and retires the schedules of a store, whichever program runs them."""
+"""Lists, triggers, repairs, pauses and retires the schedules of a store, whichever program runs them."""
 
 from __future__ import annotations
 
@@ -72,6 +72,32 @@ class Job:
     last_run: Run | None
     waiting: str | None = None
     """What a run that is due waits for."""
+    owed: int = 0
+    """How many scheduled times lack a success, and will not run by themselves."""
+
+
+@dataclass(frozen=True)
+class OwedTime:
+    """A scheduled time that lacks a success."""
+
+    planned: datetime
+    outcome: str
+    """That of its latest `Run`, or `due`, or `uncertain` if an edit of the job has left it in doubt."""
+    is_final: bool
+    """Whether it is not running, and will not run by itself."""
+    had_started: bool
+    """Whether a run may have done some of its work."""
+
+
+@dataclass(frozen=True)
+class OwedList:
+    """What a job owes, oldest first, as `simba history --owed` shows it."""
+
+    times: list[OwedTime]
+    cleared: list[OwedTime]
+    """The times that a successful `trigger` without `at` has followed."""
+    cut_until: datetime | None
+    """If the list is cut, times up to this one may be missing."""
 
 
 @dataclass(frozen=True)
@@ -101,9 +127,7 @@ def utc(milliseconds: int) -> datetime:
     return datetime.fromtimestamp(0, UTC) + timedelta(milliseconds=milliseconds)
 
 
-def _time_text(time: datetime | None) -> str | None:
-    if time is None:
-        return None
+def _time_text(time: datetime) -> str:
     if not isinstance(time, datetime):
         raise TypeError(f"at={time!r} is not a datetime; give one with a time zone")
     if time.utcoffset() is None:
@@ -130,6 +154,24 @@ def _job(fields: dict[str, Any]) -> Job:
     return Job(**_with_times(fields, "next_run", "last_success"))
 
 
+def _owed_list(
+    times: Sequence[dict[str, Any]], cleared: Sequence[dict[str, Any]], cut_until: int | None
+) -> OwedList:
+    return OwedList(
+        [OwedTime(**_with_times(time, "planned")) for time in times],
+        [OwedTime(**_with_times(time, "planned")) for time in cleared],
+        None if cut_until is None else utc(cut_until),
+    )
+
+
+def _report_mark(name: str, was_owed: bool, remark: str | None, ignored_by: Sequence[str]) -> bool:
+    if remark and not was_owed:
+        logger.warning("the mark has not changed %r: %s", name, remark)
+    for owner in ignored_by:
+        logger.warning("%s could still run that time of %r if it leads it; upgrade or stop it", owner, name)
+    return was_owed
+
+
 def _report_pause(name: str, ignored_by: Sequence[str]) -> None:
     for owner in ignored_by:
         logger.warning("%s would ignore the pause of %r if it leads it; upgrade or stop it", owner, name)
@@ -154,7 +196,8 @@ class _Base(ABC):
     def _trigger(
         self, name: str, wait: bool, timeout: Duration, at: datetime | None
     ) -> _native.Operation[None]:
-        return _of_caller(self._jobs().trigger(name, timeout, wait, name in self._schedules, _time_text(at)))
+        time = None if at is None else _time_text(at)
+        return _of_caller(self._jobs().trigger(name, timeout, wait, name in self._schedules, time))
 
 
 class Jobs(_Base):
@@ -174,9 +217,30 @@ class Jobs(_Base):
         If it does not start within `timeout`, this raises `Busy`, and nothing runs. With `wait`, it returns
         when the run has succeeded, or raises `RunFailed`. If you interrupt the call, the run may still start.
 
-        With `at`, the run gets that past time as `tick.planned`. Scheduled runs are not affected.
+        With `at`, the run gets that past time as `tick.planned`. Scheduled runs are not affected. It runs
+        even if it has succeeded before, so use `repair` for a time that has failed.
         """
         wait_for(self._trigger(name, wait, timeout, at))
+
+    def owed(self, name: str) -> OwedList:
+        """Returns the scheduled times of a schedule that lack a success."""
+        return _owed_list(*wait_for(self._jobs().owed(name)))
+
+    def repair(self, name: str, at: datetime, *, wait: bool = True, timeout: Duration = 30) -> bool:
+        """Runs an owed time like `trigger`, but is safe to repeat. Returns whether this call has run it.
+
+        It returns only once the time has succeeded, also in somebody else's run, or raises `RunFailed`. With
+        `wait=False`, it returns when its run has started. It raises `Busy` if the time may still run without
+        this call, and `SimbaError` if it is not owed.
+        """
+        return wait_for(_of_caller(self._jobs().repair(name, _time_text(at), timeout, wait)))
+
+    def mark_done(self, name: str, at: datetime, *, reason: str) -> bool:
+        """Records that the work of a past time was done outside Simba, and returns whether it was owed.
+
+        You cannot undo that. Raises `Busy` if a run for that time is in progress.
+        """
+        return _report_mark(name, *wait_for(self._jobs().mark_done(name, _time_text(at), reason)))
 
     def cancel(self, name: str, *, timeout: Duration = 60) -> bool:
         """Stops the run that is in progress on any node, as its time limit would, and does not retry it.
@@ -212,6 +276,18 @@ class AsyncJobs(_Base):
     ) -> None:
         """Like `Client.trigger`."""
         await wait_async(self._trigger(name, wait, timeout, at))
+
+    async def owed(self, name: str) -> OwedList:
+        """Like `Client.owed`."""
+        return _owed_list(*await wait_async(self._jobs().owed(name)))
+
+    async def repair(self, name: str, at: datetime, *, wait: bool = True, timeout: Duration = 30) -> bool:
+        """Like `Client.repair`."""
+        return await wait_async(_of_caller(self._jobs().repair(name, _time_text(at), timeout, wait)))
+
+    async def mark_done(self, name: str, at: datetime, *, reason: str) -> bool:
+        """Like `Client.mark_done`."""
+        return _report_mark(name, *await wait_async(self._jobs().mark_done(name, _time_text(at), reason)))
 
     async def cancel(self, name: str, *, timeout: Duration = 60) -> bool:
         """Like `Client.cancel`."""

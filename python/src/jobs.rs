@@ -5,8 +5,10 @@ use std::time::Duration;
 use pyo3::prelude::*;
 use simba::{
     Error, Inspector, PlannedInstant, Simba,
-    clock::{BootClock, Clock},
-    schedule::{Alert, CancelError, PauseOptions, Run, RunOutcome, ScheduleRecord, TriggerError},
+    schedule::{
+        Alert, CancelError, MarkDoneError, OwedTime, PauseOptions, Refusal, Run, RunOutcome, ScheduleRecord,
+        TriggerError,
+    },
 };
 
 use crate::{
@@ -80,6 +82,26 @@ impl From<Alert> for AlertFields {
     }
 }
 
+/// The fields of `simba_lease.OwedTime`.
+#[derive(IntoPyObject)]
+struct OwedFields {
+    planned: u64,
+    outcome: &'static str,
+    is_final: bool,
+    had_started: bool,
+}
+
+impl From<&OwedTime> for OwedFields {
+    fn from(time: &OwedTime) -> Self {
+        Self {
+            planned: time.scheduled.as_millis(),
+            outcome: time.state(),
+            is_final: time.is_final,
+            had_started: time.had_started(),
+        }
+    }
+}
+
 /// The fields of `simba_lease.Job`.
 #[derive(IntoPyObject)]
 struct JobFields {
@@ -93,13 +115,14 @@ struct JobFields {
     last_success: Option<u64>,
     last_run: Option<RunFields>,
     waiting: Option<String>,
+    owed: usize,
 }
 
-impl From<ScheduleRecord> for JobFields {
-    fn from(job: ScheduleRecord) -> Self {
-        let status =
-            job.status(PlannedInstant::from_millis(BootClock.unix_millis()).unwrap_or(PlannedInstant::MAX));
+impl JobFields {
+    fn new(job: ScheduleRecord, now: PlannedInstant) -> Self {
+        let status = job.status(now);
         Self {
+            owed: job.owed_list(now).count(),
             name: job.name.to_string(),
             state: status.state.as_str(),
             schedule: job.pattern.map(Into::into),
@@ -146,7 +169,8 @@ impl Jobs {
 
     fn list(&self, prefix: String) -> PyResult<Operation> {
         self.inspect(|store| async move {
-            Ok(store.schedules(&prefix).await?.into_iter().map(JobFields::from).collect::<Vec<_>>())
+            let jobs = store.schedules(&prefix).await?;
+            Ok(jobs.into_iter().map(|job| JobFields::new(job, store.wall_clock())).collect::<Vec<_>>())
         })
     }
 
@@ -154,6 +178,79 @@ impl Jobs {
         self.inspect(|store| async move {
             Ok(store.history(&name).await?.runs.into_iter().map(RunFields::from).collect::<Vec<_>>())
         })
+    }
+
+    /// The operation returns the fields of `simba_lease.OwedList`.
+    fn owed(&self, name: String) -> PyResult<Operation> {
+        let (simba, store) = self.0.get()?.clone();
+        Ok(Operation::new(async move {
+            first_attempt(&simba).await;
+            let job = store.existing(&name).await.map_err(of_client)?;
+            if !job.knows_owed_times() {
+                let message = format!(
+                    "cannot tell which times \"{name}\" owes: its history is unreadable, or its leader records none"
+                );
+                return Err(raise("SimbaError", (message,)));
+            }
+
+            let list = job.owed_list(store.wall_clock());
+            let fields = |times: &[OwedTime]| times.iter().map(OwedFields::from).collect::<Vec<_>>();
+            Ok((fields(&list.times), fields(&list.cleared), list.cut_until.map(PlannedInstant::as_millis)))
+        }))
+    }
+
+    /// The operation returns whether this request has run the time.
+    fn repair(&self, name: String, at: &str, timeout: Seconds, wait: bool) -> PyResult<Operation> {
+        let (simba, store) = self.0.get()?.clone();
+        let time = simba_schedule::text::time(at).map_err(invalid)?;
+        let trigger = simba.trigger(&name).map_err(of_client)?;
+
+        Ok(Operation::new(async move {
+            first_attempt(&simba).await;
+            let job = store.existing(&name).await.map_err(of_client)?;
+            let trigger = trigger.repair(&job, time).map_err(of_trigger)?;
+
+            let has_failed = async {
+                let run = trigger.start(timeout.0).await?;
+                Ok(wait && !run.end().await?.is_success())
+            };
+            let refused = match has_failed.await {
+                Ok(false) => return Ok(true),
+                Ok(true) => return Err(run_failed(&name)),
+                Err(TriggerError::Refused(refused)) if wait => {
+                    trigger.wait_for_attempt(refused).await.map_err(of_trigger)?
+                }
+                Err(TriggerError::Refused(refused)) => refused,
+                Err(error) => return Err(of_trigger(error)),
+            };
+
+            let class = match refused.reason {
+                Refusal::Succeeded => return Ok(false),
+                Refusal::Running | Refusal::Pending => "Busy",
+                Refusal::Attempted => "RunFailed",
+                _ => "SimbaError",
+            };
+            Err(raise(class, (refused.to_string(),)))
+        }))
+    }
+
+    /// The operation returns whether the time was owed, a remark, and the processes that could still run it.
+    fn mark_done(&self, name: String, at: &str, reason: String) -> PyResult<Operation> {
+        let (simba, store) = self.0.get()?.clone();
+        let time = simba_schedule::text::time(at).map_err(invalid)?;
+        if reason.trim().is_empty() {
+            return Err(invalid(
+                "reason is empty; say how the work was done, for those who read the history",
+            ));
+        }
+
+        Ok(Operation::new(async move {
+            first_attempt(&simba).await;
+            let marked =
+                store.mark_done(&name, time, &reason, simba.node().as_str()).await.map_err(of_mark)?;
+            let ignored_by: Vec<_> = marked.ignored_by.iter().map(ToString::to_string).collect();
+            Ok((marked.was_owed, marked.remark, ignored_by))
+        }))
     }
 
     /// The operation returns the processes that would ignore the pause.
@@ -216,11 +313,23 @@ impl Jobs {
             }
             let run = trigger.start(timeout.0).await.map_err(of_trigger)?;
             if wait && !run.end().await.map_err(of_trigger)?.is_success() {
-                let message = format!("the triggered run of \"{name}\" failed; its history has the error");
-                return Err(raise("RunFailed", (message,)));
+                return Err(run_failed(&name));
             }
             Ok(None::<bool>)
         }))
+    }
+}
+
+fn run_failed(name: &str) -> PyErr {
+    raise("RunFailed", (format!("the triggered run of \"{name}\" failed; its history has the error"),))
+}
+
+fn of_mark(error: MarkDoneError) -> PyErr {
+    match error {
+        MarkDoneError::Simba(error) => of_client(error),
+        MarkDoneError::NotPast(_) => invalid(error),
+        MarkDoneError::Running(_) | MarkDoneError::Requested(_) => raise("Busy", (error.to_string(),)),
+        _ => raise("SimbaError", (error.to_string(),)),
     }
 }
 

@@ -6,6 +6,8 @@ from datetime import UTC, datetime, timedelta
 import pytest
 from conftest import PATIENCE, until
 
+import simba_lease as simba
+
 YEARLY = "0 0 1 1 *"
 
 
@@ -64,3 +66,40 @@ def test_a_run_for_a_past_time_is_cancelled(connect, name, is_async):
     for wrong in [past.replace(tzinfo=None), datetime.now(UTC) + timedelta(days=1)]:
         with pytest.raises(ValueError):
             operator.trigger(name, at=wrong)
+
+
+def test_owed_times_are_listed_repaired_once_and_marked(connect, name, caplog):
+    owner = connect("owner")
+    operator = connect("operator")
+    broken = [True]
+    paid = []
+
+    @owner.schedule(name, every=0.5)
+    def pay(tick):
+        if broken:
+            raise RuntimeError("the bank is closed")
+        paid.append(tick.planned)
+
+    def failed():
+        return [time.planned for time in operator.owed(name).times if time.is_final and time.had_started]
+
+    owner.start()
+    until(lambda: any(job.owed for job in operator.jobs(name)) and len(failed()) >= 2)
+    operator.pause(name)
+    first, second, *_ = failed()
+
+    with pytest.raises(simba.RunFailed):
+        operator.repair(name, first, timeout=PATIENCE)
+    with pytest.raises(simba.SimbaError, match="not a scheduled time"):
+        operator.repair(name, first + timedelta(milliseconds=1))
+
+    broken.clear()
+    assert operator.repair(name, first, timeout=PATIENCE)
+    assert not operator.repair(name, first)
+    assert not operator.mark_done(name, first, reason="paid by phone")
+    assert "has already run on owner" in caplog.text
+
+    assert operator.mark_done(name, second, reason="paid by phone")
+    assert not operator.repair(name, second)
+    assert paid == [first]
+    assert not {first, second} & set(failed())

@@ -63,6 +63,11 @@ def test_an_async_client_steers_jobs():
     async def main():
         async with client:
             await client.trigger("job", wait=True, timeout=PATIENCE)
+            past = datetime(2020, 1, 1, tzinfo=UTC)
+            await client.trigger("job", at=past, wait=True, timeout=PATIENCE)
+            assert not await client.repair("job", past)
+            assert not await client.mark_done("job", past, reason="done")
+            assert await client.owed("job") == simba.OwedList([], [], None)
             await client.pause("job")
             assert [job.state for job in await client.jobs()] == ["paused"]
             assert await client.resume("job") and (await client.history("job"))[0].manual
