@@ -202,7 +202,9 @@ impl<C: Calendar> Account<C> {
             contains(*calendar, span.first) && Span::of(*calendar, span.first, span.last) == Some(span)
         };
         let Some(calendar) = [&self.calendar].into_iter().chain(former).find(has_them) else {
-            return (ends, just_before(span.last));
+            // A fixed delay has no times that could be missing.
+            let has_times = self.calendar.last_until(span.last).is_some();
+            return (ends, if has_times { just_before(span.last) } else { None });
         };
 
         let times: Vec<_> = times_back_from(calendar, span.last).take(span.count as usize).collect();

@@ -354,3 +354,28 @@ async fn a_loader_that_blocks_is_reported_and_keeps_few_threads() {
     until("the job", || simba.snapshot().election("bills.acme").is_some()).await;
     simba.close().await;
 }
+
+#[tokio::test(start_paused = true)]
+async fn only_a_key_that_its_last_leader_has_dropped_skips_its_gap_under_a_new_label() {
+    for (is_dropped, expected) in [(true, vec![60, 180]), (false, vec![60, 120, 180])] {
+        let lab = Lab::new();
+        let rows = [("acme", "every 60s")];
+        let table = Table::with(&rows);
+        let old = lab.node("web-5f6d");
+        let _old_set = table.start(table.each(&old), Duration::ZERO);
+        lab.run_for(secs(70)).await;
+
+        if is_dropped {
+            table.set(&[]);
+        }
+        lab.run_for(secs(10)).await;
+        lab.run("the close", old.close()).await;
+        lab.run_for(secs(60)).await;
+
+        table.set(&rows);
+        let new = lab.node("web-9c2a");
+        let _new_set = table.start(table.each(&new), Duration::ZERO);
+        lab.run_for(secs(50)).await;
+        assert_eq!(table.runs_of("acme"), expected);
+    }
+}
