@@ -126,12 +126,13 @@ fn main() -> ExitCode {
         "deny" => report.try_run("dependencies", deny()),
         "size" => return size::run(rest.first().map(String::as_str)),
         "sim"
-            if rest
-                .first()
-                .is_some_and(|word| matches!(word.as_str(), "client" | "jobs" | "sets" | "rounds")) =>
+            if rest.first().is_some_and(|word| {
+                matches!(word.as_str(), "client" | "jobs" | "sets" | "months" | "rounds")
+            }) =>
         {
             let mut command = client_simulation(match rest[0].as_str() {
                 "jobs" => "no_run_vanishes",
+                "months" => "worlds_of_a_month",
                 "sets" => "replicas_that_disagree",
                 "rounds" => "rounds::deploys_during",
                 _ => "clients_are",

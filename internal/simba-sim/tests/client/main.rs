@@ -11,6 +11,7 @@ mod jobs;
 mod link;
 mod load;
 mod mixed;
+mod months;
 mod placement;
 mod queued_jobs;
 #[path = "../../src/rng.rs"]

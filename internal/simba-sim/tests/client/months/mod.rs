@@ -1,0 +1,68 @@
+//! A month of a nightly job, in which the list of owed times must equal the checker's own after each event.
+//!
+//! The wall clock skips the idle hours. Events do not overlap, so each has one right result, and nothing is
+//! exempt.
+
+mod books;
+mod days;
+mod nights;
+mod service;
+mod world;
+
+use tokio::time::timeout;
+
+use self::{days::DAYS, nights::NIGHTS, world::World};
+use crate::{
+    rng::Rng,
+    run_worlds,
+    site::{Report, Setup, Site, Wakes, ms},
+};
+
+const EVENTS: &str = "good night, failed night, crash, outage, pause, move, rollback, suspension, neighbour, deploy, \
+    trigger, mark-done, repair, failed repair, crashed repair, stale repair, refused repair, stable labels, \
+    shared labels, new labels, set, trimmed time, cleared time, over ten trimmed times";
+
+#[test]
+fn more_worlds_of_a_month_owe_what_the_checker_has_listed() {
+    run_worlds("months", 0..6, EVENTS, simulate);
+}
+
+#[test]
+fn thorough_months_owe_what_the_checker_has_listed() {
+    run_worlds("months", 1_000..1_200, EVENTS, simulate);
+}
+
+fn simulate(seed: u64, traces: bool) -> Report {
+    let mut rng = Rng::new(seed);
+    let setup = Setup {
+        wakes: rng.pick(&[Wakes::Polling, Wakes::Broadcast, Wakes::Queues]),
+        delay: rng.pick(&[(1, 1), (2, 8), (30, 60)]),
+        has_only_jobs: true,
+        ..Setup::default()
+    };
+
+    Site::run(setup, Rng::new(rng.next()), traces, async |site| {
+        if timeout(ms(36_000_000), live(World::new(site, seed, rng))).await.is_err() {
+            site.state().violate("progress: a command or a stop waits for ever".into());
+        }
+    })
+}
+
+async fn live(mut world: World) {
+    let failure_rate = world.rng.pick(&[0, 300, 800]);
+    let busiest_day = world.rng.pick(&[1, 1, 3]);
+    world.deploy().await;
+    world.night("good night").await;
+
+    while world.day < 31 {
+        let event = if world.rng.chance(failure_rate) { "failed night" } else { world.rng.pick(NIGHTS) };
+        world.night(event).await;
+        world.judge(event).await;
+
+        for _ in 0..world.rng.below(busiest_day + 1) {
+            let event = world.rng.pick(DAYS);
+            world.operate(event).await;
+            world.judge(event).await;
+        }
+    }
+}
