@@ -567,7 +567,7 @@ async fn a_close_lets_graceful_work_wait_for_a_lock_until_the_deadline() {
         let held = take(&b, "x").await;
 
         let (told, mut hears) = tokio::sync::mpsc::unbounded_channel();
-        let election = a.election("job").unwrap().interrupt(simba::Interrupt::Cooperative);
+        let election = a.election("job").unwrap().interrupt(Interrupt::Cooperative);
         let work = election.run_while_leader((a.lock("x").unwrap(), told), |_, (lock, told)| async move {
             let acquire = || async { lock.acquire().await.map(drop) };
             told.send(tokio::join!(acquire(), acquire())).unwrap();

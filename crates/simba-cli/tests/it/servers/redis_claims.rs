@@ -15,12 +15,12 @@ fn a_run_that_is_being_claimed_at_a_stop_still_runs() {
     // Between two runs it then calls the store only for the next claim.
     let host = on_server(&["every", "job", "--every=4s", "--lease=1h", "-c", "echo >>runs"]);
     until("the first run", || history().contains("succeeded").then_some(()));
-    server.cli(&["client", "pause", "600000", "write"]);
+    assert_eq!(server.cli(&["client", "pause", "600000", "write"]).trim(), "OK");
     until("the claim", || (!server.cli(&["info", "clients"]).contains("blocked_clients:0")).then_some(()));
 
     host.signal(Signal::TERM);
     until("the signal", || host.has_dealt_with(Signal::TERM).then_some(()));
-    server.cli(&["client", "unpause"]);
+    assert_eq!(server.cli(&["client", "unpause"]).trim(), "OK");
     host.wait();
 
     let history = history();
