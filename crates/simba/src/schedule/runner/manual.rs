@@ -143,6 +143,7 @@ impl Lead<'_> {
             return Ok(());
         }
 
+        // Taking the request was a wait too.
         if request.repair.is_some() && self.has_succeeded_meanwhile(request.scheduled).await? {
             return self.retried(|| backfills.set(request, BackfillState::Refused(Refusal::Succeeded))).await;
         }
@@ -186,13 +187,6 @@ impl Lead<'_> {
             );
             Some(Refusal::Unreadable)
         })
-    }
-
-    /// The last check before an attempt of a repair. During any wait, an operator may mark the time as done,
-    /// or a former leader may report that its run has succeeded after all.
-    async fn has_succeeded_meanwhile(&self, time: PlannedInstant) -> Result<bool, Over> {
-        let history = self.retried_claim(|| self.journal.reload()).await?;
-        Ok(history.successes().any(|success| success == time))
     }
 
     /// Whether this run is a repair that needs no further retry.

@@ -323,8 +323,7 @@ impl Lead<'_> {
 
     /// A former leader that has finished a run in an outage records that whenever it reaches the store again.
     async fn has_succeeded_meanwhile(&self, planned: PlannedInstant) -> Result<bool, Over> {
-        self.wait_for_overdue_renewal().await?;
-        let history = self.retried(|| self.journal.reload()).await?;
+        let history = self.retried_claim(|| self.journal.reload()).await?;
         Ok(history.successes().any(|time| time == planned))
     }
 
