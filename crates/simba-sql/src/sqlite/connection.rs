@@ -276,7 +276,8 @@ fn ensure_schema(
     let path = config.path();
     let fail = |e: rusqlite::Error| before(path, &e);
 
-    require(&retry_busy(path, limit, || catalog::flaws(conn))?, &path.to_string_lossy())?;
+    let require_keys =
+        || require(&retry_busy(path, limit, || catalog::flaws(conn))?, &path.to_string_lossy());
 
     let mut found = retry_busy(path, limit, || schema::find(conn))?;
     if found == SchemaState::Missing && create {
@@ -288,6 +289,7 @@ fn ensure_schema(
         found = schema::find(&tx).map_err(fail)?;
         if found == SchemaState::Missing {
             schema::complete(&tx).map_err(fail)?;
+            require_keys()?;
             tx.commit().map_err(fail)?;
             // The file gets its size now, when there is space.
             reuse_log(conn);
@@ -298,6 +300,7 @@ fn ensure_schema(
     let shown = path.display();
     match found {
         SchemaState::Present | SchemaState::NotNeeded => {
+            require_keys()?;
             if !schema::has_table(conn, "simba_queue").map_err(fail)? {
                 let tx = begin(conn, path, limit)?;
                 tx.execute_batch(schema::QUEUES).map_err(fail)?;
