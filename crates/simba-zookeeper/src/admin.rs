@@ -14,7 +14,7 @@ use zookeeper_client::Stat;
 use crate::{
     clock::ServerTime,
     connection::{ANY, Found, Op, Read},
-    failure::{Fault, ROUNDS},
+    failure::{Fault, ROUNDS, missing},
     keyed::delete_terms,
     layout::session_id,
     names::Sorted,
@@ -214,6 +214,8 @@ pub(crate) async fn raise_token(
     let Call { shared: SharedConnection { layout, .. }, ref connection, deadline } = call;
     if name.is_keyed() {
         connection.keyed_directories(deadline).await?;
+    } else if call.stats(vec![layout.leases()]).await? == [None] {
+        return Err(Fault::Failed(missing(&call.shared.config)));
     }
 
     for _ in 0..ROUNDS {

@@ -142,7 +142,7 @@ pub(crate) fn tls_failed(config: &ZooKeeperConfig, why: &str) -> Failure {
 /// The directories of the nodes do not exist.
 pub(crate) fn missing(config: &ZooKeeperConfig) -> Failure {
     let text = format!(
-        "{}: the znodes below {} are missing; let Simba create them, or check the path in the URL",
+        "{}: the znodes below {} are missing; let Simba create them with `simba schema apply`, or check the path in the URL",
         config.shown(),
         config.base()
     );

@@ -7,7 +7,7 @@
 use std::slice::from_ref;
 
 use simba::{
-    Error, FencingToken, Inspector, LeaseName,
+    Error, FencingToken, Inspector, LeaseName, LeaseRecord,
     backend::{Acquired, DynBackend, Effect, Failure, FailureKind, Grant, Outcome, SessionId},
 };
 
@@ -36,11 +36,14 @@ pub(super) async fn raise(
         return Ok(Parts::default());
     }
 
+    // Read once, because a raise touches the owner's session, which then looks alive.
+    let expiring = inspector.listing(&format!("{name}.")).await?.expiring;
+
     let store = store::open_unchecked(settings, Open::Existing)?;
     let limit = settings.connect_timeout;
     let opened =
         store.open(settings.timing.lease(), &store::owner(settings), limit).await.map_err(Error::from)?;
-    let raiser = Raiser { settings, inspector, store: &*store, session: opened.session, above };
+    let raiser = Raiser { settings, inspector, store: &*store, session: opened.session, above, expiring };
 
     let renew = async {
         loop {
@@ -71,6 +74,7 @@ struct Raiser<'a> {
     store: &'a dyn DynBackend,
     session: SessionId,
     above: FencingToken,
+    expiring: Vec<LeaseRecord>,
 }
 
 impl Raiser<'_> {
@@ -104,13 +108,13 @@ impl Raiser<'_> {
     }
 
     async fn raise_refused(&self, name: &LeaseName) -> Result<bool, Error> {
+        let Some(lease) = self.inspector.who(name.as_str()).await? else { return Ok(false) };
+
         // A store without a clock grants a dead owner's lease only to a node that has watched it expire.
-        if self.inspector.expiring(name.as_str()).await?.is_some() {
+        if self.expiring.iter().any(|dead| dead.name == *name && dead.token == lease.token) {
             self.inspector.raise_token(name.as_str(), self.above).await?;
             return Ok(true);
         }
-
-        let lease = self.inspector.who(name.as_str()).await?;
-        Ok(lease.is_some_and(|lease| lease.held.is_some() && lease.token >= self.above))
+        Ok(lease.held.is_some() && lease.token >= self.above)
     }
 }

@@ -28,6 +28,10 @@ fn single_tries_are_refused_by_a_live_owner_and_take_over_from_a_crashed_one(url
     let busy: Ran = run(&["run", "live", "--", "true"]);
     assert!(busy.code == Some(75) && !busy.err.contains("waiting"), "{busy:?}");
 
+    let member = spawn(&["join", "billing", "--partitions=2", "--lease=6s", "-c", WORK]);
+    let has_both = || stage.path("billing.0").exists() && stage.path("billing.1").exists();
+    member.until("both partitions", has_both).signal(Signal::KILL);
+
     // A wait that is shorter than the lease duration must not do worse than none.
     let tries = [("once", "--wait=0s"), ("briefly", "--wait=1s")];
     let slot = spawn(&["run", "api", "--slots=1", "--lease=6s", "--wait=60s", "-c", WORK]);
@@ -40,8 +44,9 @@ fn single_tries_are_refused_by_a_live_owner_and_take_over_from_a_crashed_one(url
             until("the owner looks dead", || Some(run(&["who", name])).filter(|who| who.code == Some(1)));
         assert!(who.out.contains("unconfirmed"), "{who:?}");
     }
-    let raised: Ran = run(&["tokens", "raise", "api", "--above=7000000000000", "--json"]);
-    assert_eq!(raised.json()["raised"][0], "api.s:0", "its owner is dead: {raised:?}");
+    until("the member looks dead", || (run(&["who", "billing.0"]).code == Some(1)).then_some(()));
+    let raised: Ran = run(&["tokens", "raise", "billing", "--above=7000000000000", "--json"]);
+    assert_eq!(raised.json()["raised"], serde_json::json!(["billing.0", "billing.1"]), "{raised:?}");
 
     let slot: Running = spawn(&["run", "api", "--slots=1", "--", "true"]);
     let next = tries.map(|(name, wait)| (name, spawn(&["run", name, wait, "-c", "echo $SIMBA_TOKEN"])));

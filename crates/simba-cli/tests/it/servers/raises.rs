@@ -23,6 +23,7 @@ fn raise(console: &mut Console, name: &str, above: u64) -> u64 {
 
 /// Each resize raises the low partitions above the highest one. They must not overtake each other by 2^50.
 fn a_name_joins_the_era_of_another(console: &mut Console) {
+    console.expect(&["schema", "apply", "--yes"], 0, "no tables");
     let highest = raise(console, "one", 1 << 45);
     token(console, "other");
     assert_eq!(raise(console, "other", highest) >> 50, 1);
@@ -53,6 +54,7 @@ fn on_redis() {
 fn on_zookeeper() {
     let server = ZooKeeper::start();
     let mut console = Console::new(&server, 1);
+    console.expect(&["tokens", "raise", "job", "--above=9"], 69, "simba schema apply");
     a_name_joins_the_era_of_another(&mut console);
     a_raise_reaches_the_parts(&console);
 }

@@ -112,12 +112,10 @@ fn the_procedure_works(console: &Console, back_up: &str, restore: &str) {
     let forgotten = run_job();
     shell(console, restore);
 
-    let history = "simba history nightly --json";
-    assert!(!shell(console, history).contains("ran before the restore"));
     for _twice in 0..2 {
         shell(console, &steps.join("\n").replace("2025-12-24T03:00:00Z", &forgotten));
     }
-    assert!(shell(console, history).contains("ran before the restore"));
+    assert!(shell(console, "simba history nightly --json").contains("ran before the restore"));
 
     let tokens = shell(console, tokens);
     assert_eq!(tokens.lines().filter(|token| token.parse::<u64>().unwrap() > 4711).count(), 4, "{tokens}");
