@@ -60,7 +60,7 @@ impl World {
     }
 
     pub(super) fn when(&self) -> When {
-        format!("every 24h at {}h", self.hour).parse().unwrap()
+        format!("every 86400s at {}s", self.hour * 3_600).parse().unwrap()
     }
 
     pub(super) fn now(&self) -> PlannedInstant {
