@@ -41,7 +41,7 @@ async fn one_node_reports_a_failure_and_its_recovery() {
     drop(log.start(job(&b, "every 60s"), secs(1)));
 
     lab.run_for(secs(500)).await;
-    assert_eq!(pager.subjects(), ["job failed on a", "job recovered on a"]);
+    assert_eq!(pager.subjects(), ["job failed on a", "job recovered on a; other times are still owed"]);
 
     let failing = &pager.all()[0];
     let run = failing.run.as_ref().unwrap();
@@ -158,7 +158,11 @@ async fn an_alert_that_is_delivered_during_a_close_is_not_repeated_and_delays_no
         let b = pager.of(lab.node("b"));
         drop(log.start(job(&b, "every 60s"), Duration::ZERO));
         lab.run_for(secs(70)).await;
-        assert_eq!(pager.subjects(), ["job failed on a", "job recovered on b"], "{until_close:?}");
+        assert_eq!(
+            pager.subjects(),
+            ["job failed on a", "job recovered on b; other times are still owed"],
+            "{until_close:?}"
+        );
     }
 }
 
@@ -244,7 +248,7 @@ async fn the_alert_about_a_manual_run_says_how_to_repeat_it() {
     lab.run_for(secs(30)).await;
     let text = &pager.all()[0].details;
     assert!(
-        text.starts_with("A manual run failed: broken.") && text.ends_with("simba trigger job"),
+        text.starts_with("A manual run failed: broken.") && text.ends_with("simba trigger job --wait"),
         "{text}"
     );
     assert!(!text.contains("--owed"), "{text}");

@@ -8,7 +8,7 @@ use tokio::time::sleep;
 
 use super::*;
 
-const MONTHLY: &str = "every 1000s at 30s";
+const MONTHLY: &str = "every 1200s at 30s";
 const HISTORY: RecordKind = RecordKind::new("history");
 
 /// A job whose runs take 20 s, and fail until it is fixed.
@@ -164,7 +164,7 @@ async fn a_success_while_the_leader_takes_a_repair_prevents_its_start() {
     // An idle leader lists leases only for its decision.
     let listed = || payroll.lab.store.listed.load(Ordering::SeqCst);
     let before = listed();
-    while listed() == before {
+    while listed() == before && !repair.is_finished() {
         sleep(millis(50)).await;
     }
     sleep(millis(50)).await;
@@ -254,8 +254,8 @@ async fn a_pause_names_all_times_that_it_skips() {
     host.close().await;
     payroll.lab.clock.set_unix_millis(at(2_500).as_millis());
 
-    let options = PauseOptions::default().duration(secs(2_000));
+    let options = PauseOptions::default().duration(secs(2_400));
     let paused = payroll.operator.inspect().pause_schedule("job", options).await.unwrap();
-    assert_eq!(paused.discarded_times, [at(1_030), at(2_030)]);
-    assert_eq!(paused.covered_times, [at(3_030), at(4_030)]);
+    assert_eq!(paused.discarded_times, [at(1_230), at(2_430)]);
+    assert_eq!(paused.covered_times, [at(3_630), at(4_830)]);
 }
