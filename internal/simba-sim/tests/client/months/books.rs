@@ -23,6 +23,8 @@ pub(super) struct Books {
     /// The first time of each stretch that is uncertain, and of each alert about one.
     pub(super) doubts: Vec<u64>,
     pub(super) alerted_doubts: Vec<u64>,
+    /// Whether a pause has ended since the last of those alerts. The job is overdue again from then on.
+    pub(super) was_resumed: bool,
     pub(super) violations: Vec<String>,
 }
 

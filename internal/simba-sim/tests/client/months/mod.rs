@@ -1,7 +1,7 @@
 //! A month of a nightly job, in which the list of owed times must equal the checker's own after each event.
 //!
-//! The wall clock skips the idle hours. Events do not overlap, so each has one right result, and nothing is
-//! exempt.
+//! The wall clock skips the idle hours. Events do not overlap, so each has one right result, and no time
+//! is exempt.
 
 mod books;
 mod days;
@@ -24,7 +24,7 @@ const EVENTS: &str = "good night, failed night, crash, outage, pause, move, roll
 
 #[test]
 fn more_worlds_of_a_month_owe_what_the_checker_has_listed() {
-    run_worlds("months", 0..6, EVENTS, simulate);
+    run_worlds("months", 0..7, EVENTS, simulate);
 }
 
 #[test]
@@ -42,14 +42,15 @@ fn simulate(seed: u64, traces: bool) -> Report {
     };
 
     Site::run(setup, Rng::new(rng.next()), traces, async |site| {
-        if timeout(ms(36_000_000), live(World::new(site, seed, rng))).await.is_err() {
+        if timeout(ms(36_000_000), live(World::new(site, seed, rng), seed % 7 == 6)).await.is_err() {
             site.state().violate("progress: a command or a stop waits for ever".into());
         }
     })
 }
 
-async fn live(mut world: World) {
-    let failure_rate = world.rng.pick(&[0, 300, 800]);
+/// In a month that `is_hopeless`, all nights and all repairs fail.
+async fn live(mut world: World, is_hopeless: bool) {
+    let failure_rate = if is_hopeless { 1_000 } else { world.rng.pick(&[0, 300, 800]) };
     let busiest_day = world.rng.pick(&[1, 1, 3]);
     world.deploy().await;
     world.night("good night").await;
@@ -60,7 +61,7 @@ async fn live(mut world: World) {
         world.judge(event).await;
 
         for _ in 0..world.rng.below(busiest_day + 1) {
-            let event = world.rng.pick(DAYS);
+            let event = if is_hopeless { "failed repair" } else { world.rng.pick(DAYS) };
             world.operate(event).await;
             world.judge(event).await;
         }

@@ -111,6 +111,7 @@ impl World {
             sleep(ms(NOTICE_TIME + RUN_TIME)).await;
         }
         store.resume_schedule(JOB).await.unwrap();
+        self.service.books().was_resumed = true;
     }
 
     /// A release moves the job to a later hour, and is rolled back between the two.

@@ -102,8 +102,15 @@ impl Service {
 
     async fn page(self: Arc<Self>, alert: Alert) {
         self.note(alert.kind.as_str());
-        if let Some(run) = alert.run.filter(|run| run.uncertain) {
-            self.books().alerted_doubts.push(run.scheduled.as_millis());
+        let Some(run) = alert.run.filter(|run| run.uncertain) else { return };
+        let time = run.scheduled.as_millis();
+
+        let mut books = self.books();
+        let was_resumed = std::mem::take(&mut books.was_resumed);
+        if was_resumed && books.alerted_doubts.last() == Some(&time) {
+            self.site.count("excused: overdue again after a pause");
+        } else {
+            books.alerted_doubts.push(time);
         }
     }
 }
