@@ -169,7 +169,12 @@ impl Page<'_> {
                 run.attempt,
                 run.manual
             ));
-            html.text(job.time(run.scheduled)).cell("outcome");
+            let time = if run.has_failed() && !run.manual {
+                job.exact_time(run.scheduled)
+            } else {
+                job.time(run.scheduled)
+            };
+            html.text(time).cell("outcome");
             html.raw("<b").attribute("class", run.outcome.as_str()).element(
                 ">",
                 outcome_in_words(run),

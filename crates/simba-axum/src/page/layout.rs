@@ -158,8 +158,9 @@ impl<'a> Page<'a> {
         let troubles: Vec<_> = fleet.troubles.iter().filter(is_in_view).collect();
 
         if troubles.is_empty() {
+            let owes_nothing = fleet.jobs.iter().all(|job| job.owed == 0);
             // Stale data do not prove that all is well.
-            if self.overview.failure.is_none() && view == View::Overview {
+            if self.overview.failure.is_none() && view == View::Overview && owes_nothing {
                 html.raw(WELL);
             }
             return;
