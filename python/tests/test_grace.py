@@ -17,9 +17,11 @@ def store(tmp_path):
 
 def outcomes(store):
     with simba.Client(store, **TIMING) as client:
-        return [run.outcome for run in client.history("job") if run.outcome != "missed"]
+        runs = client.history("job") if client.jobs() else []
+    return [run.outcome for run in runs if run.outcome != "missed"]
 
 
+@pytest.mark.filterwarnings("ignore:this call blocks")
 @pytest.mark.parametrize("is_async", [False, True])
 def test_a_claimed_run_that_waits_for_the_event_loop_is_called_in_its_term(store, is_async):
     calls = []
