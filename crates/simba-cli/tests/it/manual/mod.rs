@@ -163,7 +163,10 @@ fn every_simba_command_runs_or_is_parsed() {
                 let own = own_arguments(&written);
                 let has_command = written.iter().any(|word| BEFORE_COMMAND.contains(word));
 
-                if own.iter().any(|word| ONLY_PARSED.contains(word)) {
+                // `servers/restores.rs` runs this one, on a store that has the job.
+                let needs_backup = page == "docs/stores/README.md" && own.contains(&"mark-done");
+
+                if needs_backup || own.iter().any(|word| ONLY_PARSED.contains(word)) {
                     // After the parser, the missing file stops it.
                     let command = if has_command { &["--", "./missing"][..] } else { &[] };
                     let ran = stage.run(&[&["--config=missing"], &own[..], command].concat());
