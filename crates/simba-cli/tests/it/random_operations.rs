@@ -369,7 +369,9 @@ impl<'a> Trial<'a> {
 
         // The command names the time that it discards.
         let said = paused.out + &paused.err;
-        let discarded = self.times_of(job).find(|time| said.contains(&text_of(*time)));
+        let discarded = self
+            .times_of(job)
+            .find(|time| said.contains(&format!("discards the run for {}", text_of(*time))));
         self.evidence.jobs[job].pauses.push(Pause { command: began..now(), until: now() + time, discarded });
     }
 
