@@ -612,8 +612,8 @@ pub(crate) struct TriggerArgs {
     /// SIMBA_SCHEDULED_AT. Scheduled runs are not affected.
     #[arg(long, value_name = "TIME", value_parser = simba::jobs::text::time)]
     pub(crate) at: Option<simba::PlannedInstant>,
-    /// Run the time of --at only if it is still owed, so that the command is safe to repeat. Without --at, run
-    /// all owed times, oldest first, and wait for each.
+    /// Run the time of --at only if it is still owed, so that the command is safe to repeat. Without --at,
+    /// run all owed times, oldest first, and wait for each.
     #[arg(long)]
     pub(crate) owed: bool,
     /// Do not prompt before running all owed times.

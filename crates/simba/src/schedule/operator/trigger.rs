@@ -131,7 +131,7 @@ impl Trigger {
 
     /// Asks for a run for a past time: [`Tick::planned`](crate::schedule::Tick::planned) is that time. The
     /// ledger does not move, so the time runs even if it has run before, and no scheduled run is skipped for
-    /// it. Each such request gets a run of its own, so use [`repair`](Self::repair) for a time that has failed.
+    /// it. Each such request gets a run of its own, so use [`repair`](Self::repair) for a failed time.
     ///
     /// # Errors
     /// [`TriggerError::NotPast`], and [`Error::System`] if the system has no random bytes.
@@ -140,8 +140,8 @@ impl Trigger {
     }
 
     /// Like [`at`](Self::at), but safe to repeat. The leader runs the time only if it is
-    /// [owed](ScheduleRecord::owed_list), will not run by itself, and has had no attempt since you read `job`.
-    /// It decides that just before the start. Otherwise you get [`TriggerError::Refused`].
+    /// [owed](ScheduleRecord::owed_list), will not run by itself, and has had no attempt since you read
+    /// `job`. It decides that just before the start. Otherwise you get [`TriggerError::Refused`].
     ///
     /// ```
     /// use simba::{PlannedInstant, Simba, schedule::{Refusal, TriggerError}};
