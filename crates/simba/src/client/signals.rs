@@ -54,7 +54,8 @@ impl Simba {
     ///
     /// The result resolves with the signal, or when the client is closed. Stop accepting requests then, let
     /// the running ones finish, and [close](Self::close) the client. A second signal, half a second later or
-    /// more, closes it without waiting for that. During the [grace period](Self::set_grace), only Ctrl-C does.
+    /// more, closes it without waiting for that. During the [grace period](Self::set_grace), only Ctrl-C
+    /// does.
     ///
     /// As with [`shutdown_on_signal`](Self::shutdown_on_signal), the signals no longer terminate the process.
     ///
