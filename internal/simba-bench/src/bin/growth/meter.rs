@@ -7,7 +7,7 @@ use simba::redis::redis::{self, Connection, InfoDict};
 use simba_bench::{Result, cpu_time};
 
 /// A phase that takes more seconds of CPU time terminates its process.
-pub(crate) const CPU_LIMIT: u64 = 20;
+pub(crate) const CPU_LIMIT: u64 = 120;
 
 pub(crate) struct Cost {
     pub(crate) phase: String,
