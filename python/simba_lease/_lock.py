@@ -20,7 +20,7 @@ from ._django import is_in_transaction
 from ._grant import Grant, Lease
 from ._hold import Hold, ended_by, inherited_holds, is_awaited
 from ._keeping import transaction_of, transaction_of_async
-from ._process import Session
+from ._process import Session, this_process
 from ._sqlalchemy_transaction import watch_sqlalchemy
 from ._term import Duration, Term
 from ._threads import CANCELLATIONS, Threads
@@ -315,7 +315,10 @@ class Lock(Generic[TermT]):
                 error = None
 
             if was_cancelled:
-                watch.threads.suspect_unknown_calls(only_awaited=False)
+                leases = set(hold.leases)
+                watch.threads.suspect_unknown_calls(
+                    only_awaited=False, rivals=lambda: _waiting_threads(leases)
+                )
             has_threads = watch.threads.stop_following(was_cancelled)
             if has_threads:
                 return self._release_after_threads(hold, watch.threads, error)
@@ -389,6 +392,15 @@ def _positive(name: str, duration: Duration) -> float:
     if seconds == 0:
         raise ValueError(f"{name}={duration!r} leaves no time; give a longer one, or leave it out")
     return seconds
+
+
+def _waiting_threads(leases: set[Lease]) -> set[int]:
+    """Returns the threads that wait for one of these leases, through any client of this process."""
+    with this_process().lock:
+        sessions = list(this_process().sessions.values())
+
+    holds = [hold for session in sessions for hold in session.locks.holds.copy()]
+    return {hold.thread for hold in holds if not hold.is_active and not leases.isdisjoint(hold.leases)}
 
 
 def _abandon(hold: Hold, error: BaseException, limit: float | None) -> None:

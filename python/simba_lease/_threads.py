@@ -51,8 +51,12 @@ class Threads:
         self.was_cancelled = True
         self._awaited = {call.identity for call in pool_calls() if self._owns(call.waiters())}
 
-    def suspect_unknown_calls(self, only_awaited: bool) -> None:
-        """Call it after a cancellation. `only_awaited` leaves out calls that no task has ever awaited."""
+    def suspect_unknown_calls(self, only_awaited: bool, rivals: Callable[[], Set[int]] = set) -> None:
+        """Call it after a cancellation. `only_awaited` leaves out calls that no task has ever awaited.
+
+        `rivals` returns the threads that wait for the same lock, which shows that they do not work under it.
+        """
+        self._rivals = rivals
         if not self._is_following:
             return
 
@@ -101,7 +105,12 @@ class Threads:
 
     def _running(self) -> list[PoolCall]:
         suspects = self._suspects - _outlasting
-        return [call for call in pool_calls() if self._is_own(call) or call.identity in suspects]
+        rivals = self._rivals() if suspects else ()
+
+        def is_suspect(call: PoolCall) -> bool:
+            return call.identity in suspects and call.thread not in rivals
+
+        return [call for call in pool_calls() if self._is_own(call) or is_suspect(call)]
 
 
 def _give_up(calls: list[PoolCall], name: str, waited: float) -> None:

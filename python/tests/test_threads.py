@@ -125,6 +125,28 @@ def test_a_failed_task_group_keeps_the_lock_for_the_thread_of_a_cancelled_branch
     asyncio.run(main())
 
 
+def test_a_cancelled_block_does_not_wait_for_a_thread_that_waits_for_its_lock(nodes):
+    step, rivals = Step(), []
+
+    def rival():
+        step()
+        with nodes.client() as other, other.lock("account", wait=PATIENCE):
+            pass
+
+    async def work():
+        rivals.append(pool.submit(rival))
+        await asyncio.Event().wait()
+
+    async def main():
+        async with nodes.async_client() as client:
+            await cancel_block(client, work, step.begun.is_set)
+            step.may_end.set()
+            await asyncio.wrap_future(rivals[0])
+
+    with ThreadPoolExecutor() as pool:
+        asyncio.run(main())
+
+
 @pytest.fixture
 def background_loop():
     step = Step()
