@@ -4,6 +4,7 @@ import re
 import threading
 from collections import Counter
 from concurrent.futures import ThreadPoolExecutor
+from contextvars import Context
 
 import sqlalchemy as sa
 from conftest import PATIENCE, until
@@ -75,7 +76,8 @@ class Rival:
                 self.book(key, term)
 
         self.blocked.discard(key)
-        self.waiting[key] = self.threads.submit(deposit)
+        # It stands for another host. Without a context, a cancelled block would take it for its own thread.
+        self.waiting[key] = self.threads.submit(Context().run, deposit)
         assert has_started.wait(PATIENCE)
         if not is_held:
             self.settle(key)
