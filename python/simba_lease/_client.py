@@ -162,6 +162,7 @@ class BaseClient:
         priority: int | None = None,
         preempt_delay: Duration = 60,
         overdue_after: Duration | None = None,
+        remind_after: Duration | None = None,
     ) -> Callable[[JobT], JobT]:
         """Registers the decorated function, which runs on one node at each scheduled time after `start`.
 
@@ -187,6 +188,7 @@ class BaseClient:
             priority: Between runs, a leader that has one hands over to a node with a higher one.
             preempt_delay: How long this node stands by before a leader hands over to it.
             overdue_after: How late a run may start before views and metrics show the job as overdue.
+            remind_after: Repeats an alert at this interval while the job is still failing, overdue or hung.
         """
         if not isinstance(name, str):
             raise TypeError('the first argument is the name; write @client.schedule("NAME", cron="..")')
@@ -210,6 +212,7 @@ class BaseClient:
             priority=priority,
             preempt_delay=preempt_delay,
             overdue_after=overdue_after,
+            remind_after=remind_after,
         )
         schedule = checked_schedule(name, options)
 

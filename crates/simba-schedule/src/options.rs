@@ -45,6 +45,8 @@ pub struct ScheduleOptions {
     pub preempt_delay: Option<Duration>,
     /// How late a run may start before the schedule is overdue.
     pub overdue_after: Option<Duration>,
+    /// After how long an alert is repeated while its trouble lasts.
+    pub remind_after: Option<Duration>,
 }
 
 /// One option by its type, so that a reader of settings or a binding needs code for each type only.
@@ -97,6 +99,7 @@ keys! {
     priority: Count,
     preempt_delay: Duration,
     overdue_after: Duration,
+    remind_after: Duration,
 }
 
 impl ScheduleOptions {
@@ -114,6 +117,12 @@ impl ScheduleOptions {
             return refuse(
                 "overdue_after",
                 "overdue_after=0 makes every run overdue; give a longer one, or omit it",
+            );
+        }
+        if self.remind_after == Some(Duration::ZERO) {
+            return refuse(
+                "remind_after",
+                "remind_after=0 repeats an alert without pause; give a longer one, or omit it",
             );
         }
 

@@ -526,7 +526,7 @@ pub(crate) struct EveryArgs {
     /// queue that keeps moving]
     #[arg(long, value_name = "DURATION", value_parser = duration::positive)]
     pub(crate) overdue_after: Option<Duration>,
-    /// Repeat the alert if the job fails again, or is still overdue or hung after this long. [default: never]
+    /// Repeat the alert at this interval while the job is still failing, overdue or hung. [default: never]
     #[arg(long, value_name = "DURATION", value_parser = duration::positive)]
     pub(crate) remind_after: Option<Duration>,
     /// Mail each run's output, up to 1 MiB, and the alerts to these comma-separated addresses. Needs
@@ -585,6 +585,7 @@ impl EveryArgs {
         options.initial_delay = self.initial_delay;
         options.progress_timeout = self.command.progress_timeout;
         options.overdue_after = self.overdue_after;
+        options.remind_after = self.remind_after;
         options.lock = self.lock.clone();
         options.slots = self.slots;
         options.balance = self.placement.balance;

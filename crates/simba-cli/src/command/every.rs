@@ -161,7 +161,7 @@ fn job(settings: &Settings, args: &EveryArgs, when: When) -> Result<Job, Exit> {
         on_success: hook(&args.on_success),
         on_alert: hook(&args.on_alert),
         hook_timeout: args.hook_timeout,
-        remind_after: args.remind_after,
+        store_alerts: true,
         mail_to: args.mail_to.clone().unwrap_or_default(),
         mail_from: args.mail_from.clone(),
         definition: None,

@@ -47,7 +47,7 @@ const KEYS: &[&str] = &[
     "on_success",
     "on_alert",
     "hook_timeout",
-    "remind_after",
+    "store_alerts",
     "mail_to",
     "mail_from",
 ];
@@ -59,8 +59,16 @@ const PROCESS_KEYS: [&str; 3] = ["lease", "renew", "max_running"];
 const HOST_KEYS: [&str; 3] = ["enabled", "priority", "preempt_delay"];
 
 /// The keys that say who hears of a run, and not how it runs.
-const REPORT_KEYS: [&str; 7] =
-    ["on_failure", "on_success", "on_alert", "hook_timeout", "remind_after", "mail_to", "mail_from"];
+const REPORT_KEYS: [&str; 8] = [
+    "on_failure",
+    "on_success",
+    "on_alert",
+    "hook_timeout",
+    "remind_after",
+    "store_alerts",
+    "mail_to",
+    "mail_from",
+];
 
 /// Flags of `simba every` whose keys have other names.
 const ALIASES: [(&str, &str); 3] = [("offset", "at"), ("after", "delay"), ("spread", "jitter")];
@@ -363,7 +371,7 @@ impl Reader<'_> {
         let children = self.parse(&table, "wait_for_children", children).unwrap_or_default();
         let history_stderr = self.parse(&table, "history_stderr", boolean).unwrap_or(false);
         let hook_timeout = self.parse(&table, "hook_timeout", duration::positive);
-        let remind_after = self.parse(&table, "remind_after", duration::positive);
+        let store_alerts = self.parse(&table, "store_alerts", boolean).unwrap_or(true);
         let success_codes = self.parse(&table, "success_codes", exit_codes).unwrap_or_default();
         let mail_to = self.parse(&table, "mail_to", str::parse).unwrap_or_default();
         let mail_from =
@@ -404,7 +412,7 @@ impl Reader<'_> {
             on_success: table.command("on_success"),
             on_alert: table.command("on_alert"),
             hook_timeout,
-            remind_after,
+            store_alerts,
             mail_to,
             mail_from: mail_from.flatten(),
             definition: Some(table.definition(&[])),

@@ -41,7 +41,8 @@ pub(crate) struct Job {
     pub(crate) on_success: Option<Vec<OsString>>,
     pub(crate) on_alert: Option<Vec<OsString>>,
     pub(crate) hook_timeout: Option<Duration>,
-    pub(crate) remind_after: Option<Duration>,
+    /// Whether its routes also get the alerts about the node.
+    pub(crate) store_alerts: bool,
     pub(crate) mail_to: Recipients,
     pub(crate) mail_from: Option<Address>,
     /// The keys and values of a job of a file, in a form that does not depend on their order or on the host.
@@ -66,10 +67,13 @@ impl Job {
         self.definition == other.definition && self.runs_like(other)
     }
 
-    /// Whether the two differ at most in their hooks and their mail.
+    /// Whether the two differ at most in their hooks, alerts and mail.
     fn runs_like(&self, other: &Self) -> bool {
+        let mut options = self.options.clone();
+        options.remind_after = other.options.remind_after;
+
         self.run_definition == other.run_definition
-            && self.options == other.options
+            && options == other.options
             && self.launch() == other.launch()
     }
 

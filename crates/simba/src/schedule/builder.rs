@@ -128,6 +128,13 @@ impl Schedule {
         self
     }
 
+    /// Repeats an [alert](crate::Simba::on_alert) at this interval while the schedule is still failing,
+    /// overdue or hung. By default each spell of trouble is reported once.
+    pub const fn remind_after(mut self, interval: Duration) -> Self {
+        self.options.remind_after = Some(interval);
+        self
+    }
+
     /// Calls `report` with the final outcome of each run. The schedule waits for it, so it must not
     /// block.
     ///

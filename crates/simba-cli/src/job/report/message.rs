@@ -38,7 +38,7 @@ impl Message {
             node,
             name: &job.name,
             when: &job.when,
-            remind_after: job.remind_after,
+            remind_after: job.options.remind_after,
             is_command: true,
             has_time_limit: job.plan.max_run.is_some(),
             now: now(),

@@ -97,9 +97,9 @@ impl Outages {
         let mut watched = BTreeMap::new();
         for job in jobs.into_iter().filter(|job| job.has_alerts()) {
             let rules = Rules {
-                remind_after: job.remind_after,
                 delivery_time: job.hook_timeout,
                 is_disabled: !job.enabled,
+                skips_store_alerts: !job.store_alerts,
                 ..Rules::of(&job.options, &job.when)
             };
             let state = self.alerts.watch(&job.name, rules, routes::of(job));

@@ -1,4 +1,4 @@
-//! What a node's jobs file says about the alerts of a job.
+//! What a node's settings say about the alerts of a job.
 
 use std::time::Duration;
 
@@ -17,12 +17,14 @@ pub struct Rules {
     pub delivery_time: Option<Duration>,
     /// Whether only other hosts run the job. This node's own alerts do not concern it then.
     pub is_disabled: bool,
+    /// Whether the job adds no route for this node's own alerts. It then reports its own trouble.
+    pub skips_store_alerts: bool,
 }
 
 impl Rules {
     /// The rules that follow from a job's schedule. The others have their defaults.
     #[must_use]
     pub fn of(options: &ScheduleOptions, when: &When) -> Self {
-        Self { restarts: restarts(options, when), ..Self::default() }
+        Self { restarts: restarts(options, when), remind_after: options.remind_after, ..Self::default() }
     }
 }
