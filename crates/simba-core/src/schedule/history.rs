@@ -112,12 +112,14 @@ impl History {
     const PATTERNS: usize = 4;
 
     /// The history of a schedule that is retired after the term with this token.
+    #[cfg_attr(not(simba_interface), doc(hidden))]
     #[must_use]
     pub fn retired_after(token: FencingToken) -> Self {
         Self { retired: Some(token), ..Self::default() }
     }
 
     /// Records that a term leads with this plan. The runs of all other terms are over.
+    #[cfg_attr(not(simba_interface), doc(hidden))]
     pub fn lead(&mut self, mut plan: RecordedPlan) {
         self.settle(None, |token| token == plan.token);
         if let Some(before) = self.plan.as_ref().filter(|before| before.token == plan.token) {
@@ -143,6 +145,7 @@ impl History {
     }
 
     /// Whether the history has gone back to before this plan, which a leader has recorded.
+    #[cfg_attr(not(simba_interface), doc(hidden))]
     #[must_use]
     pub fn has_lost(&self, plan: &RecordedPlan) -> bool {
         match &self.plan {
@@ -153,6 +156,7 @@ impl History {
     }
 
     /// Records that a standby has had another expression than the leader since `started`.
+    #[cfg_attr(not(simba_interface), doc(hidden))]
     pub fn stand_by(&mut self, pattern: &str, started: PlannedInstant) {
         if self.other_pattern.as_ref().is_none_or(|(known, _)| known != pattern) {
             self.other_pattern = Some((pattern.into(), Some(started)));
@@ -160,6 +164,7 @@ impl History {
     }
 
     /// The expression that hosts last had beside or before that of the plan.
+    #[cfg_attr(not(simba_interface), doc(hidden))]
     #[must_use]
     pub fn other_pattern(&self) -> Option<&str> {
         self.other_pattern.as_ref().map(|(pattern, _)| pattern.as_str())
@@ -209,6 +214,7 @@ impl History {
 
     /// Records that a run of the term with this token waits, or waits no more. A former leader changes
     /// nothing.
+    #[cfg_attr(not(simba_interface), doc(hidden))]
     pub fn set_waiting(&mut self, token: FencingToken, waiting: Option<Waiting>) {
         if self.plan.as_ref().is_some_and(|plan| plan.token == token) {
             self.waiting = waiting.map(|waiting| (token, waiting));
@@ -216,12 +222,14 @@ impl History {
     }
 
     /// The move with which the last leader has left the schedule.
+    #[cfg_attr(not(simba_interface), doc(hidden))]
     #[must_use]
     pub fn moved(&self) -> Option<Moved> {
         self.plan.as_ref()?.moved
     }
 
     /// What the last leader has passed on, in a move or in any other graceful handover.
+    #[cfg_attr(not(simba_interface), doc(hidden))]
     #[must_use]
     pub fn handover(&self) -> Option<Moved> {
         self.plan.as_ref()?.handed_over.or(self.moved())
@@ -229,6 +237,7 @@ impl History {
 
     /// Records that the term with this token has ended gracefully. If it was too short to record its plan, it
     /// can still pass on a time that has arrived.
+    #[cfg_attr(not(simba_interface), doc(hidden))]
     pub fn hand_over(&mut self, token: FencingToken, handover: Moved) {
         let Some(plan) = &mut self.plan else { return };
         if plan.token == token || (plan.token < token && handover.waiting_run().is_some()) {
@@ -238,12 +247,14 @@ impl History {
     }
 
     /// The scheduled time whose run waits for its turn, or for the next leader.
+    #[cfg_attr(not(simba_interface), doc(hidden))]
     #[must_use]
     pub fn waiting_time(&self) -> Option<PlannedInstant> {
         self.waiting().and_then(|waiting| waiting.scheduled).or_else(|| self.handover()?.waiting_run())
     }
 
     /// Records that the term with this token moves the schedule, or does not after all.
+    #[cfg_attr(not(simba_interface), doc(hidden))]
     pub fn set_moved(&mut self, token: FencingToken, moved: Option<Moved>) {
         if let Some(plan) = self.plan.as_mut().filter(|plan| plan.token == token) {
             plan.moved = moved;
@@ -251,6 +262,7 @@ impl History {
     }
 
     /// Records that the job is switched off on a node, or was `until` some time.
+    #[cfg_attr(not(simba_interface), doc(hidden))]
     pub fn switch_off(&mut self, node: &NodeLabel, until: Option<PlannedInstant>) {
         self.switched_off.retain(|(known, _)| known != node);
         self.switched_off.insert(0, (node.clone(), until));
@@ -258,6 +270,7 @@ impl History {
     }
 
     /// Records that the job is switched off on a node from now on, unless it is already.
+    #[cfg_attr(not(simba_interface), doc(hidden))]
     pub fn switch_off_at(&mut self, node: &NodeLabel, now: PlannedInstant) {
         if self.is_switched_off(node) {
             return;
@@ -299,6 +312,7 @@ impl History {
 
     /// Records that a node has had the job again `since` some time. It was not off until then if another
     /// process with that label has taken it over meanwhile.
+    #[cfg_attr(not(simba_interface), doc(hidden))]
     pub fn switch_on(&mut self, node: &NodeLabel, since: PlannedInstant) {
         let has_kept_it =
             |plan: &RecordedPlan| plan.node.as_ref() == Some(node) && plan.switched_off.is_none();
@@ -315,6 +329,7 @@ impl History {
 
     /// Until when the job was switched off both on a new leader's node and on that of the last leader. No
     /// time up to then is caught up. If either of them had the job, its run is still due.
+    #[cfg_attr(not(simba_interface), doc(hidden))]
     #[must_use]
     pub fn switched_off_until(&self, node: &NodeLabel) -> Option<PlannedInstant> {
         let until = |node: &NodeLabel| {
@@ -329,6 +344,7 @@ impl History {
     /// Whether this node had the job before it was switched off on the last leader's, so that it was never
     /// off on both. `enabled` is when the node got the job. Either the clocks or the order of the writes may
     /// show that, since clocks differ, and writes can be late.
+    #[cfg_attr(not(simba_interface), doc(hidden))]
     #[must_use]
     pub fn has_moved_to(&self, node: &NodeLabel, enabled: PlannedInstant) -> bool {
         let Some(plan) = &self.plan else { return false };
@@ -344,6 +360,7 @@ impl History {
 
     /// The latest scheduled time that has run or was skipped, if it is a time of this calendar. The repaired
     /// times that directly follow it count too.
+    #[cfg_attr(not(simba_interface), doc(hidden))]
     #[must_use]
     pub fn last_settled_of(&self, calendar: &impl Calendar) -> Option<PlannedInstant> {
         let last = self.runs.iter().filter(|run| !run.manual).map(Run::last_time).max()?;
@@ -360,6 +377,7 @@ impl History {
         since = "0.1.5",
         note = "use `last_settled_of`, which also counts the times that were skipped"
     )]
+    #[cfg_attr(not(simba_interface), doc(hidden))]
     #[must_use]
     pub fn last_run_of(&self, calendar: &impl Calendar) -> Option<PlannedInstant> {
         let scheduled = self.runs.iter().filter(|run| !run.manual && !run.outcome.is_skipped());
@@ -369,6 +387,7 @@ impl History {
 
     /// Adds where the skipped times end that an older version has only counted. `calendar` is the plan's, and
     /// cannot count the times of earlier expressions.
+    #[cfg_attr(not(simba_interface), doc(hidden))]
     pub fn count_skipped(&mut self, calendar: &impl Calendar) {
         let Some(plan) = &self.plan else { return };
 
@@ -396,6 +415,7 @@ impl History {
     }
 
     /// Whether an entry for skipped times would say nothing new.
+    #[cfg_attr(not(simba_interface), doc(hidden))]
     #[must_use]
     pub fn covers_skipped(&self, run: &Run) -> bool {
         let known =
@@ -411,6 +431,7 @@ impl History {
     }
 
     /// Remembers a repaired time without an entry, for as long as the entries reach back to it.
+    #[cfg_attr(not(simba_interface), doc(hidden))]
     pub fn add_repair(&mut self, time: PlannedInstant) {
         if let Err(at) = self.repaired.binary_search(&time) {
             self.repaired.insert(at, time);
@@ -480,6 +501,7 @@ impl History {
     }
 
     /// Adds a run, or replaces what is known about it. Numbers its attempt.
+    #[cfg_attr(not(simba_interface), doc(hidden))]
     pub fn record(&mut self, mut run: Run) {
         let Some(at) = self.runs.iter().position(|known| known.is(&run)) else { return self.insert(run) };
         let known = &self.runs[at];
@@ -613,6 +635,7 @@ impl History {
 
     /// Adds what no leader has written: the run of the [last claim](Run::of_claim), and the interruption of
     /// each run whose term is over. `lasts` says whether the term with a token may still be valid.
+    #[cfg_attr(not(simba_interface), doc(hidden))]
     pub fn settle(&mut self, claimed: Option<Run>, lasts: impl Fn(FencingToken) -> bool) {
         self.waiting.take_if(|(token, _)| !lasts(*token));
 
@@ -672,6 +695,7 @@ impl History {
     }
 
     /// Whether the interrupted run for this scheduled time may start again.
+    #[cfg_attr(not(simba_interface), doc(hidden))]
     #[must_use]
     pub fn may_restart(&self, scheduled: PlannedInstant, max_restarts: u32) -> bool {
         self.last_attempt(scheduled).map_or(1, |run| run.attempt.saturating_sub(run.retries)) <= max_restarts
