@@ -1,4 +1,4 @@
-//! Draws the charts of `docs/explanation/performance.md` from the tables of results.
+//! Draws the charts of `docs/contributing/benchmarks.md` from the tables of results.
 
 use std::fmt::Write;
 
