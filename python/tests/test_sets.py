@@ -55,6 +55,14 @@ def test_a_failure_and_its_recovery_reach_the_callback(client, alerts):
     assert alerts.get(timeout=PATIENCE).kind == "recovered"
 
 
+def test_a_job_that_keeps_failing_sends_reminders(client, alerts):
+    with pytest.raises(ValueError, match="remind_after=0"):
+        client.schedule("backup", remind_after=0, **OFTEN)
+
+    client.schedule("backup", remind_after=1, **OFTEN)(lambda tick: 1 / 0)
+    assert [alerts.get(timeout=PATIENCE).kind for _ in range(2)] == ["failing", "failing"]
+
+
 def test_a_callback_that_raises_has_not_delivered_its_alert(caplog):
     async def page(alert):
         raise ConnectionError("the pager is down")

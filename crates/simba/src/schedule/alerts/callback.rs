@@ -193,7 +193,7 @@ pub(in crate::schedule) async fn deliver_in_order(
 }
 
 /// Passes an alert to the client's callback. Returns whether that has delivered it.
-async fn deliver(shared: &Arc<Shared>, alert: Alert) -> bool {
+pub(in crate::schedule) async fn deliver(shared: &Arc<Shared>, alert: Alert) -> bool {
     let Some(callback) = lock(&shared.extension::<State>()).callback.clone() else { return false };
     let subject = alert.subject.clone();
 

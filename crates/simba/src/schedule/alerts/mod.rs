@@ -44,7 +44,7 @@ mod job;
 mod message;
 mod outage;
 mod record;
-mod resend;
+pub(super) mod resend;
 mod route;
 mod rules;
 mod view;

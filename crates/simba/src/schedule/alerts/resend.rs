@@ -10,7 +10,7 @@ const LONGEST_DELAY: Duration = Duration::from_secs(3_600);
 
 /// The last failed attempt, and the delay after it.
 #[derive(Clone, Copy, Debug, Default)]
-pub(super) struct Resend(Option<(Instant, Duration)>);
+pub(in crate::schedule) struct Resend(Option<(Instant, Duration)>);
 
 impl Resend {
     pub(super) fn is_due(self, now: Instant) -> bool {
@@ -18,7 +18,7 @@ impl Resend {
     }
 
     /// The time from the last failure to the next attempt.
-    pub(super) fn delay(self) -> Duration {
+    pub(in crate::schedule) fn delay(self) -> Duration {
         self.0.map_or(Duration::ZERO, |(_, delay)| delay)
     }
 
@@ -28,7 +28,7 @@ impl Resend {
     }
 
     /// Only a repetition doubles the delay. A new alert is sent without waiting for it.
-    pub(super) fn failed(&mut self, now: Instant) {
+    pub(in crate::schedule) fn failed(&mut self, now: Instant) {
         if self.is_due(now) {
             let delay = self.0.map_or(FIRST_DELAY, |(_, delay)| delay * 2);
             self.0 = Some((now, delay.min(LONGEST_DELAY)));

@@ -1,15 +1,18 @@
 //! The task of a set on one node: it calls the loader, and applies each result.
 
-use std::{sync::Arc, time::Duration};
+use std::{
+    sync::{Arc, Mutex},
+    time::Duration,
+};
 
 use futures_util::{FutureExt, StreamExt, stream::FuturesUnordered};
 use simba_backend::{BoxFuture, LeaseName};
-use tokio::sync::mpsc;
+use tokio::sync::Notify;
 use tokio_util::sync::CancellationToken;
 
 use super::{
     entries::{Entries, Job},
-    trouble::{Applied, BadEntry, Trouble},
+    trouble::{Applied, BadEntry, News, Trouble},
 };
 use crate::{
     client::Simba,
@@ -18,13 +21,14 @@ use crate::{
     error::Error,
     executor::Executor,
     schedule::{
-        alerts::{Alert, AlertKind, callback},
+        alerts::{AlertKind, callback, resend::Resend},
         builder::Schedule,
         roster::{Roster, Starter},
         tick::Tick,
         work::call_within,
     },
     user_code::{caught_sync, panic_text},
+    wait::lock,
 };
 
 /// The longest wait after a failed load. A node whose first load fails has no jobs until the next one.
@@ -144,7 +148,6 @@ pub(super) struct Follower<K: Clone + Send + Sync + 'static> {
     name: LeaseName,
     shared: Arc<Shared>,
     roster: Roster<Template<K>>,
-    trouble: Trouble,
     has_loaded: bool,
 }
 
@@ -155,27 +158,27 @@ impl<K: Clone + Send + Sync + 'static> Follower<K> {
             name: name.clone(),
             shared: Arc::clone(client.shared()),
             roster: Roster::new(&client, template),
-            trouble: Trouble::new(name.clone(), client.node().clone()),
             has_loaded: false,
         }
     }
 
     /// Runs until the set is `stopped` or the client shuts down, and then until its jobs have ended.
     pub(super) async fn run(mut self, loader: Loader<K>, stopped: CancellationToken) {
-        let (alerts, queued) = mpsc::unbounded_channel();
+        let trouble = Mutex::new(Trouble::new(self.name.clone(), self.shared.node.clone()));
+        let loads = Notify::new();
 
         tokio::select! {
             biased;
             () = stopped.cancelled() => {}
-            () = self.follow(&loader, alerts) => {}
-            () = callback::deliver_in_order(&loader.shared, queued) => {}
+            () = self.follow(&loader, &trouble, &loads) => {}
+            () = deliver_alerts(&loader.shared, &trouble, &loads) => {}
         }
 
         self.roster.started().for_each(|(_, handle)| drop(handle.election.stop()));
         while self.roster.starter.ends.next().await.is_some() {}
     }
 
-    async fn follow(&mut self, loader: &Loader<K>, alerts: mpsc::UnboundedSender<Alert>) {
+    async fn follow(&mut self, loader: &Loader<K>, trouble: &Mutex<Trouble>, loads: &Notify) {
         let mut delay = Duration::ZERO;
         loop {
             let loaded = self.restart_jobs_during(loader.load_after(delay)).await;
@@ -184,21 +187,20 @@ impl<K: Clone + Send + Sync + 'static> Follower<K> {
             }
             delay = if loaded.is_ok() { loader.refresh } else { loader.refresh.min(RETRY_DELAY) };
 
-            let alert = match loaded {
-                Ok(entries) => {
-                    let applied = self.apply(entries);
-                    self.trouble.applied(applied)
-                }
-                Err(why) => self.trouble.failed(&why),
-            };
-
+            let applied = loaded.map(|entries| self.apply(entries));
             // A shutdown refuses every new job.
-            if let Some(alert) = alert
-                && !is_ending(&self.shared)
-            {
-                self.log(&alert);
-                drop(alerts.send(alert));
+            if is_ending(&self.shared) {
+                return;
             }
+
+            let news = match applied {
+                Ok(applied) => lock(trouble).applied(applied),
+                Err(why) => lock(trouble).failed(&why),
+            };
+            if let Some(news) = news {
+                self.log(news);
+            }
+            loads.notify_waiters();
         }
     }
 
@@ -239,12 +241,41 @@ impl<K: Clone + Send + Sync + 'static> Follower<K> {
         }
     }
 
-    fn log(&self, alert: &Alert) {
+    fn log(&self, News { alert, more }: News) {
         if alert.kind == AlertKind::SetRecovered {
             return tracing::info!(node = %self.shared.node, "{}", alert.subject);
         }
 
         let what = format!("{}. {}", alert.subject, alert.details.replace('\n', "; ")).into();
         self.shared.events.publish(Event::ScheduleNotice { name: self.name.clone(), planned: None, what });
+
+        for text in more {
+            tracing::warn!(node = %self.shared.node, "the set {} has a bad entry. {text}", self.name);
+        }
+    }
+}
+
+/// Runs in the task of the loads, until the client closes. The client may get its callback only later.
+async fn deliver_alerts(shared: &Arc<Shared>, trouble: &Mutex<Trouble>, loads: &Notify) {
+    let mut resend = Resend::default();
+
+    while shared.check().is_ok() {
+        let Some(report) = lock(trouble).owed() else {
+            loads.notified().await;
+            continue;
+        };
+
+        if !callback::deliver(shared, report.alert.clone()).await {
+            resend.failed(shared.clock.now());
+            shared.rest(resend.delay()).await;
+            continue;
+        }
+        resend = Resend::default();
+        lock(trouble).delivered(&report);
+
+        // Thousands of bad entries must not flood the pager.
+        if report.is_partial {
+            loads.notified().await;
+        }
     }
 }

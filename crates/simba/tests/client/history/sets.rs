@@ -256,6 +256,62 @@ async fn a_bad_entry_keeps_its_last_definition_and_stops_no_other() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn every_bad_entry_is_named_once_however_many_they_are() {
+    let lab = Lab::new();
+    let pager = Pager::default();
+    let a = pager.of(lab.node("a"));
+    let rows: Vec<_> = (0..250).map(|number| (&*format!("t{number:03}").leak(), "evry 50s")).collect();
+    let table = Table::with(&rows);
+    table.start(table.each(&a), secs(1));
+
+    lab.run_for(secs(1)).await;
+    assert_eq!(pager.all().len(), 1, "one alert for each load");
+    lab.run_for(secs(60)).await;
+    assert_eq!(pager.all().len(), 3);
+
+    let text: String = pager.all().into_iter().map(|alert| alert.details).collect();
+    for (key, _) in rows {
+        assert_eq!(text.matches(key).count(), 1, "{key}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_callback_that_was_down_hears_of_each_entry_that_is_still_bad() {
+    let lab = Lab::new();
+    let a = lab.node("a");
+    a.on_alert(|_| std::future::ready(Err::<(), _>("down"))).unwrap();
+    let table = Table::with(&[]);
+    table.start(table.each(&a), secs(1));
+
+    let rows = ["gone", "acme", "globex", "initech", "umbrella"].map(|key| (key, "evry 50s"));
+    for range in [0..1, 0..2, 0..3, 0..4, 1..5] {
+        table.set(&rows[range]);
+        lab.run_for(secs(20)).await;
+    }
+
+    let pager = Pager::default();
+    let _a = pager.of(a);
+    lab.run_for(secs(200)).await;
+
+    let [alert] = &pager.all()[..] else { panic!("{:?}", pager.subjects()) };
+    assert_eq!(rows.map(|(key, _)| alert.details.contains(key)), [false, true, true, true, true]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_key_that_keeps_failing_sends_reminders() {
+    let lab = Lab::new();
+    let pager = Pager::default();
+    let a = pager.of(lab.node("a"));
+    let table = Table::with(&[("broken", "every 100s")]);
+    table.start(table.each(&a).configure(|job| Ok(job.remind_after(secs(400)))), secs(1));
+
+    lab.run_for(secs(390)).await;
+    assert_eq!(pager.all().len(), 1);
+    lab.run_for(secs(300)).await;
+    assert_eq!(pager.all().len(), 2);
+}
+
+#[tokio::test(start_paused = true)]
 async fn another_mistake_in_a_bad_entry_is_reported_but_not_without_end() {
     let lab = Lab::new();
     let pager = Pager::default();
