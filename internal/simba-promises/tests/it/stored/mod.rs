@@ -3,6 +3,7 @@
 //! notes, a queue, records, alerts, a move, a run that was handed over, owed and repaired times, a keyed
 //! lock and a semaphore.
 
+mod alerts;
 mod clockless;
 mod operations;
 mod owed;
@@ -11,6 +12,7 @@ mod servers;
 use std::{
     io::{Read, Write},
     net::TcpStream,
+    path::Path,
     time::Duration,
 };
 
@@ -32,6 +34,12 @@ type Done = Result<(), Box<dyn std::error::Error>>;
 fn as_of_now(text: &str) -> String {
     let now = BootClock.unix_millis() * 1_000;
     text.replace("{now}", &now.to_string()).replace("{until}", &(now + 3_600_000_000).to_string())
+}
+
+fn restore_sqlite(path: &Path, dump: &str) -> Done {
+    let boot = std::fs::read_to_string("/proc/sys/kernel/random/boot_id")?;
+    let text = dump.replace("{boot}", boot.trim()).replace("{now}", &BootClock.now().as_nanos().to_string());
+    Ok(simba::sqlite::rusqlite::Connection::open(path)?.execute_batch(&text)?)
 }
 
 /// Sends an HTTP request to a test server, and returns the body of its reply.
@@ -222,13 +230,11 @@ async fn acquires_above(simba: &Simba, name: &str, last: u64) -> Done {
 
 #[tokio::test]
 async fn sqlite_opens_whole() -> Done {
-    let boot = std::fs::read_to_string("/proc/sys/kernel/random/boot_id")?;
     for commit in commits() {
         let directory = tempfile::tempdir()?;
         let path = directory.path().join("simba.db");
         let open = || simba::sqlite::rusqlite::Connection::open(&path).expect("a file of ours");
-        let text = data(&commit, "sqlite.sql").replace("{boot}", boot.trim());
-        open().execute_batch(&text.replace("{now}", &BootClock.now().as_nanos().to_string()))?;
+        restore_sqlite(&path, &data(&commit, "sqlite.sql"))?;
         let is_queued = async || {
             let file = open();
             let waiters = || file.prepare("select 1 from simba_queue where name = 'held'")?.exists([]);
