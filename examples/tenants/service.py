@@ -35,7 +35,14 @@ def tenants() -> dict[str, dict[str, Any]]:
 
 
 @client.schedule_each(
-    "invoices", tenants, refresh=REFRESH, at_least_once=True, missed="last=30", retries=1, retry_delay=1
+    "invoices",
+    tenants,
+    refresh=REFRESH,
+    at_least_once=True,
+    missed="last=30",
+    retries=1,
+    retry_delay=1,
+    remind_after=24 * 3600,
 )
 def send_invoice(tick: simba.Tick) -> None:
     invoice = {"slug": tick.key, "planned": tick.planned, "node": NODE}

@@ -55,6 +55,7 @@ async fn serve(simba: &Simba, db: Database, refresh: Duration) -> Result<()> {
         .refresh(refresh)
         .configure(|job| {
             let job = job.at_least_once().missed(up_to(30)).graceful();
+            let job = job.remind_after(Duration::from_secs(24 * 3_600));
             Ok(job.retries(1).retry_delay(Duration::from_secs(1)))
         })
         .run(db, send_invoice)?;

@@ -89,6 +89,7 @@ const JOBS_FILE: &str = r#"A jobs file:
   [defaults]
   tz = "Europe/Berlin"
   mail_to = "ops@example.com"
+  remind_after = "24h"
 
   [jobs.backup]
   cron = "0 3 * * *"
