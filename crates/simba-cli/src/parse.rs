@@ -7,7 +7,7 @@ use clap::{
     CommandFactory, Parser,
     error::{ContextKind, ContextValue, ErrorKind},
 };
-use simba::jobs::text::is_slip;
+use simba::{jobs::text::is_slip, schedule::When};
 
 use crate::{
     args::{Cli, help, short_help},
@@ -15,6 +15,8 @@ use crate::{
 };
 
 const CRON_TAKES_A_FILE: &str = "`simba cron` takes one jobs file; to schedule one command: simba every NAME --cron '0 3 * * *' -- COMMAND";
+
+const SCHEDULE_NEEDS_A_FLAG: &str = "to set the schedule: simba every NAME --cron '0 3 * * *', or --every 1h";
 
 /// Reads the command line of this process.
 pub(crate) fn parse(args: Vec<OsString>, version: &'static str) -> Result<Cli, clap::Error> {
@@ -102,6 +104,15 @@ fn has_unquoted_cron(args: &[OsString]) -> bool {
     value.is_some_and(|value| !value.contains([' ', '\t', '@']))
 }
 
+fn is_cron(word: &str) -> bool {
+    When::cron(word, "UTC").is_ok()
+}
+
+/// Whether it is a cron expression, the first field of one, or an interval.
+fn is_like_schedule(word: &str) -> bool {
+    is_cron(word) || is_cron(&format!("{word} * * * *")) || duration::parse(word).is_ok()
+}
+
 /// Advice where the parser has none, or a misleading one.
 fn tip(args: &[OsString], error: &clap::Error) -> Option<&'static str> {
     let has_command = before_command(args).len() < args.len();
@@ -140,9 +151,7 @@ fn tip(args: &[OsString], error: &clap::Error) -> Option<&'static str> {
         },
         ErrorKind::UnknownArgument => match wrong(ContextKind::InvalidArg) {
             "--ttl" | "--expire" | "--expiry" => Some("to set the lease duration (TTL): --lease 30s"),
-            "--interval" | "--schedule" if verb == "every" => {
-                Some("to set the schedule: --every 1h, or --cron '0 3 * * *'")
-            }
+            "--interval" | "--schedule" if verb == "every" => Some(SCHEDULE_NEEDS_A_FLAG),
             "--at" if verb == "every" => {
                 Some("to run at a time of day: --cron '0 3 * * *'; to shift an interval: --offset 15m")
             }
@@ -167,6 +176,7 @@ fn tip(args: &[OsString], error: &clap::Error) -> Option<&'static str> {
             word if !word.starts_with('-') && has_unquoted_cron(args) => {
                 Some("put the cron expression in quotes: --cron '0 3 * * *'")
             }
+            word if verb == "every" && is_like_schedule(word) => Some(SCHEDULE_NEEDS_A_FLAG),
             "--timeout" if verb == "run" => Some(
                 "--wait 30s limits the wait for the lease, and --max-run 30s limits the command's run time",
             ),
@@ -189,6 +199,9 @@ fn tip(args: &[OsString], error: &clap::Error) -> Option<&'static str> {
             Some(
                 "only a cron expression has a time zone; to run each day at 03:00 there: --cron '0 3 * * *' --tz ZONE",
             )
+        }
+        ErrorKind::ValueValidation if verb == "every" && is_cron(wrong(ContextKind::InvalidValue)) => {
+            Some(SCHEDULE_NEEDS_A_FLAG)
         }
         ErrorKind::ValueValidation if verb == "evict" => {
             Some("`simba who NAME` prints the owner's session ID")
@@ -263,6 +276,11 @@ mod tests {
             ("every --cron=*/5 README.md src job -c true", "in quotes"),
             ("every job --cron @daily true", "put -- before the command"),
             ("every job --every 1d --at 3h -- true", "--offset 15m"),
+            ("every job @daily -- true", "NAME --cron"),
+            ("every job 0 3 * * * -c true", "NAME --cron"),
+            ("every job --every @daily -- true", "NAME --cron"),
+            ("every @daily -- true", "NAME --cron"),
+            ("every job 5m -- true", "--every 1h"),
             ("every job --delay 1m -- true", "--after 5m"),
             ("cron @daily -- true", "simba every NAME"),
             ("every job --every 1d --tz Europe/Berlin -- true", "--cron '0 3 * * *' --tz ZONE"),

@@ -156,7 +156,8 @@ impl Roster {
             self.jobs.reconcile(enabled.into_iter().map(|(name, job)| (name, Ok(job))).collect());
         for name in changes.removed.iter().filter(|name| !disabled.contains_key(*name)) {
             log::notice(format!(
-                "\"{name}\" was removed; once no host runs it, take it off the listings and alerts with: simba retire {name}"
+                "\"{name}\" was removed; once no host has it, it sends no alerts, and only the Prometheus rules \
+                 notice that it does not run; if that is intended, then run: simba retire {name}"
             ));
         }
         disabled.keys().for_each(|name| self.jobs.switch_off(name));

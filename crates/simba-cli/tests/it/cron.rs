@@ -130,7 +130,8 @@ fn a_reload_lets_runs_finish_and_keeps_unchanged_leases() {
     until_in(&stage, "slow", "new\n");
     assert!(stage.read("slow").starts_with("old\nnew\n"), "{}", cron.err());
     assert_eq!((token(), stage.run(&["who", "gone"]).code), (before, Some(1)));
-    assert!(cron.end().err.contains("simba retire gone"));
+    let log = cron.end().err;
+    assert!(log.contains("simba retire gone") && log.contains("only the Prometheus rules"), "{log}");
 }
 
 #[test]

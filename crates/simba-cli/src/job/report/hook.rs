@@ -81,6 +81,13 @@ impl Hook {
             return Ok(());
         }
         for name in programs(self.command(job).unwrap_or_default()) {
+            // The URL of a webhook is a secret, and the views show this text.
+            if is_url(&name.to_string_lossy()) {
+                return Err(
+                    "is a URL, not a command; to post to it, write: curl -fsS --data-binary @- 'URL'"
+                        .to_owned(),
+                );
+            }
             Program::new(name, job.launch().cloned()).check().map_err(|exit| cannot_run(exit.message))?;
         }
         Ok(())
@@ -100,6 +107,10 @@ fn cannot_run(why: String) -> String {
     format!("cannot run: {why}")
 }
 
+fn is_url(text: &str) -> bool {
+    ["http://", "https://"].iter().any(|scheme| text.trim_start().starts_with(scheme))
+}
+
 /// The programs that a command certainly needs. In a shell string, the search stops at the first command that
 /// is not a plain call.
 pub(super) fn programs(command: &[OsString]) -> Vec<OsString> {
@@ -110,6 +121,9 @@ pub(super) fn programs(command: &[OsString]) -> Vec<OsString> {
         }
         _ => return programs,
     };
+    if is_url(&line) {
+        return vec![line.into_owned().into()];
+    }
     if line.contains("||") || line.contains("PATH") || line.contains("()") {
         return programs;
     }
