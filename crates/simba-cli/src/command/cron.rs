@@ -247,6 +247,7 @@ struct JobJson<'a> {
 pub(crate) fn check(settings: &Settings, args: &CronArgs, format: Format) -> Result<ExitCode, Exit> {
     let file = file::load(&args.file, settings, args.placement, None)?;
     let mut mixed_slots = file.mixed_slots();
+    report::outage_warnings(file.jobs.values()).iter().for_each(log::warn);
 
     let mut jobs = Vec::new();
     for (name, job) in &file.jobs {

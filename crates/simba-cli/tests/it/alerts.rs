@@ -103,6 +103,38 @@ fn an_alert_of_the_node_takes_each_route_once() {
 }
 
 #[test]
+fn the_check_warns_if_an_outage_pages_many_times_or_never() {
+    let stage = Stage::new();
+    let jobs = ["a", "b", "c", "d"].map(|name| format!("[jobs.{name}]\nenv.TABLE = '{name}'\n")).concat();
+    let check = |default: &str, last: &str| {
+        write(&stage, &format!("{DEFAULTS}cron = '@yearly'\ncommand = 'true'\n{default}\n{jobs}{last}"));
+        let checked = stage.run(&["cron", "jobs.toml", "--check"]);
+        assert_eq!(checked.code, Some(0), "{}", checked.err);
+        checked.err
+    };
+
+    assert!(check("", "").contains("4 times"));
+    assert!(check("store_alerts = false", "").contains("nobody is alerted"));
+    assert!(check("store_alerts = false", "store_alerts = true\nenabled = false").contains("nobody"));
+    assert_eq!(check("store_alerts = false", "store_alerts = true"), "");
+
+    assert_eq!(start(&stage, &["--test-alert"]).wait().code, Some(0));
+    assert_eq!(stage.read("alerts"), "test\n".repeat(4));
+}
+
+#[test]
+fn the_check_warns_of_a_url_as_a_hook_and_does_not_show_it() {
+    let stage = Stage::new();
+    let hooks = "on_alert = 'https://example.com/?key=secret&a=b'\non_success = ['http://example.com/secret']\n\
+                 on_failure = 'echo https://example.com'";
+    write(&stage, &format!("[jobs.a]\ncron = '@yearly'\ncommand = 'true'\n{hooks}"));
+
+    let checked = stage.run(&["cron", "jobs.toml", "--check"]);
+    assert_eq!((checked.code, checked.err.matches("curl").count()), (Some(0), 2), "{}", checked.err);
+    assert!(!checked.err.contains("secret"));
+}
+
+#[test]
 fn a_host_that_has_a_job_disabled_reports_it() {
     let stage = Stage::new();
     let job = "[jobs.a]\nevery = '1s'\noverdue_after = '5s'\ncommand = 'echo run >>ran'";
@@ -211,11 +243,59 @@ fn a_login_that_redis_refuses_alerts_once_and_the_next_process_reports_its_end()
     assert_eq!(start(&stage, &["--url", &url, "--namespace", "staging"]).wait().code, Some(77));
     assert_eq!(stage.read("alerts"), "store_down\nstore_down\n");
 
-    let add_user = ["-u", &server.url(), "acl", "setuser", "app", "on", ">secret", "~*", "&*", "+@all"];
-    assert!(std::process::Command::new("redis-cli").args(add_user).output().unwrap().status.success());
+    allow_the_login(&server);
     let cron = start(&stage, &["--url", &url]);
     until_in(&stage, "alerts", "store_up");
     cron.end();
+}
+
+#[cfg(feature = "server-tests")]
+#[test]
+fn a_mailbox_hides_no_failed_pager_across_restarts_that_redis_refuses() {
+    let server = simba_services::Redis::start();
+    let stage = Stage::new();
+    let jobs = "[defaults]\ncron = '@yearly'\ncommand = 'true'\n[jobs.quiet]\nmail_to = 'cfo'\nstore_alerts = false\n\
+                [jobs.a]\nmail_to = 'ops'\non_alert = 'rm works && echo $SIMBA_ALERT >>alerts'";
+    write(&stage, jobs);
+    let url = server.url().replace("//", "//app:secret@");
+    let refused = || assert_eq!(start(&stage, &["--url", &url]).wait().code, Some(77));
+
+    refused();
+    fs::write(stage.path("works"), "").unwrap();
+    backdate_the_alerts(&stage, 60_000);
+    refused();
+    assert_eq!(stage.read("alerts"), "store_down\n");
+    assert_eq!(stage.read("mailbox").matches("Subject: ").count(), 1);
+
+    allow_the_login(&server);
+    let cron = start(&stage, &["--url", &url]);
+    until("the second mail", || (stage.read("mailbox").matches("Subject: ").count() > 1).then_some(()));
+    cron.end();
+
+    fs::write(stage.path("works"), "").unwrap();
+    let cron = start(&stage, &["--url", &url]);
+    until_in(&stage, "alerts", "store_up");
+    cron.end();
+    assert!(!stage.read("mailbox").contains("cfo"));
+}
+
+/// Makes the alerts about a refused login older, in the file that the next process reads.
+#[cfg(feature = "server-tests")]
+fn backdate_the_alerts(stage: &Stage, millis: u64) {
+    let mut files = fs::read_dir(stage.path("keepers")).unwrap().map(|entry| entry.unwrap().path());
+    let path = files.find(|path| path.extension().is_some_and(|end| end == "json")).unwrap();
+
+    let mut outage: serde_json::Value = serde_json::from_slice(&fs::read(&path).unwrap()).unwrap();
+    for attempt in outage["attempts"].as_object_mut().unwrap().values_mut() {
+        attempt["at_ms"] = (attempt["at_ms"].as_u64().unwrap() - millis).into();
+    }
+    fs::write(path, outage.to_string()).unwrap();
+}
+
+#[cfg(feature = "server-tests")]
+fn allow_the_login(server: &simba_services::Redis) {
+    let add_user = ["-u", &server.url(), "acl", "setuser", "app", "on", ">secret", "~*", "&*", "+@all"];
+    assert!(std::process::Command::new("redis-cli").args(add_user).output().unwrap().status.success());
 }
 
 #[cfg(feature = "server-tests")]

@@ -1,13 +1,53 @@
-//! A file that tells the next process of a service about an outage that this one has reported. The store
-//! cannot do that.
+//! Tells the next process of a service about an outage, and what each route has heard of it. The store cannot
+//! do that.
 
-use std::{fs, io, path::PathBuf, time::Duration};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    fs, io,
+    path::PathBuf,
+    time::Duration,
+};
 
-use simba::{PlannedInstant, control::run_directory, group::key_hash};
+use serde::{Deserialize, Serialize};
+use simba::{PlannedInstant, control::run_directory, group::key_hash, schedule::alerts::Route};
 
 use crate::{job::now, log, secret::hide_in_url, settings::Settings};
 
-/// It holds when the outage began, and when the last alert about it was sent.
+const MINUTE_MS: u64 = 60_000;
+const HOUR_MS: u64 = 60 * MINUTE_MS;
+
+/// Its times are Unix times, and its routes are [IDs](Route::id).
+#[derive(Default, Serialize, Deserialize)]
+struct Outage {
+    began_ms: u64,
+    /// When the first route delivered `store_up`.
+    ended_ms: Option<u64>,
+    /// The last `store_down` on each route.
+    attempts: BTreeMap<u64, Attempt>,
+    lacks_end: BTreeSet<u64>,
+}
+
+#[derive(Default, Serialize, Deserialize)]
+struct Attempt {
+    at_ms: u64,
+    /// In a row. Zero after a delivery.
+    failures: u32,
+}
+
+impl Attempt {
+    /// A service manager may restart the process every few seconds, and a hook that fails may still have
+    /// paged somebody. So a failed route waits too.
+    fn may_repeat(&self, now_ms: u64) -> bool {
+        let delay = match self.failures {
+            failures @ 1..=6 => MINUTE_MS << (failures - 1),
+            _ => HOUR_MS,
+        };
+        // The clock may have been set back.
+        now_ms < self.at_ms || now_ms - self.at_ms >= delay
+    }
+}
+
+/// Two files. Older versions know only the first, which says when the outage began.
 pub(super) struct Marker {
     name: String,
 }
@@ -27,38 +67,88 @@ impl Marker {
         Ok(run_directory()?.join(&self.name))
     }
 
-    fn read(&self) -> Option<(PlannedInstant, PlannedInstant)> {
-        let text = fs::read_to_string(self.path().ok()?).ok()?;
-        let parse = |millis: &str| PlannedInstant::from_millis(millis.parse().ok()?);
+    fn read(&self) -> Option<Outage> {
+        let path = self.path().ok()?;
+        let began_ms = fs::read_to_string(&path).ok()?.split_once(' ')?.0.parse().ok()?;
 
-        let (began, alerted) = text.split_once(' ')?;
-        parse(began).zip(parse(alerted))
+        let details = fs::read(path.with_extension("json")).unwrap_or_default();
+        match serde_json::from_slice::<Outage>(&details) {
+            Ok(outage) if outage.began_ms == began_ms => Some(outage),
+            _ => Some(Outage { began_ms, ..Outage::default() }),
+        }
     }
 
-    /// How long the reported outage has lasted.
-    pub(super) fn outage(&self) -> Option<Duration> {
-        self.read().map(|(began, _)| now().saturating_since(began))
-    }
+    fn write(&self, outage: &Outage) {
+        let written = self.path().and_then(|path| {
+            fs::write(path.with_extension("json"), serde_json::to_vec(outage)?)?;
+            // An older version takes the second number for the time of an alert that every route has.
+            fs::write(path, format!("{} 0", outage.began_ms))
+        });
 
-    pub(super) fn has_alert_within(&self, time: Duration) -> bool {
-        // The clock may have been set back.
-        self.read().is_some_and(|(_, alerted)| alerted <= now() && now().saturating_since(alerted) < time)
-    }
-
-    /// Records an alert about an outage that `began` then, unless it is known to be older.
-    pub(super) fn set(&self, began: PlannedInstant) {
-        let began = self.read().map_or(began, |(known, _)| known.min(began));
-        let text = format!("{} {}", began.as_millis(), now().as_millis());
-
-        if let Err(error) = self.path().and_then(|path| fs::write(path, text)) {
+        if let Err(error) = written {
             log::warn(format!(
                 "cannot record the alert, so a restart may repeat it: {error}; set SIMBA_RUN_DIR to a writable directory"
             ));
         }
     }
 
-    pub(super) fn clear(&self) {
-        // A file that stays only repeats `store_up`.
-        self.path().and_then(fs::remove_file).ok();
+    fn ongoing(&self) -> Option<Outage> {
+        self.read().filter(|outage| outage.ended_ms.is_none())
+    }
+
+    /// How long the outage has lasted, if a route lacks its end. A route is given up an hour after another
+    /// one has delivered that.
+    pub(super) fn outage(&self) -> Option<Duration> {
+        let outage = self.read()?;
+        let now_ms = now().as_millis();
+        let ended_ms = outage.ended_ms.unwrap_or(now_ms);
+
+        let lasted = Duration::from_millis(ended_ms.saturating_sub(outage.began_ms));
+        (now_ms.saturating_sub(ended_ms) < HOUR_MS).then_some(lasted)
+    }
+
+    /// Records an outage, unless it continues a known one.
+    pub(super) fn begin(&self, began: PlannedInstant) {
+        if self.ongoing().is_none() {
+            self.write(&Outage { began_ms: began.as_millis(), ..Outage::default() });
+        }
+    }
+
+    /// Whether the route gets `store_down` from a process that exits.
+    pub(super) fn is_due(&self, route: Route) -> bool {
+        let attempts = self.ongoing().unwrap_or_default().attempts;
+        attempts.get(&route.id()).is_none_or(|attempt| attempt.may_repeat(now().as_millis()))
+    }
+
+    pub(super) fn sent_beginning(&self, route: Route, is_delivered: bool) {
+        let Some(mut outage) = self.ongoing() else { return };
+
+        let attempt = outage.attempts.entry(route.id()).or_default();
+        attempt.at_ms = now().as_millis();
+        attempt.failures = if is_delivered { 0 } else { attempt.failures.saturating_add(1) };
+        self.write(&outage);
+    }
+
+    pub(super) fn sending_end(&self, route: Route) {
+        let Some(mut outage) = self.read() else { return };
+
+        // A refusal from now on is news.
+        outage.attempts.clear();
+        outage.lacks_end.insert(route.id());
+        self.write(&outage);
+    }
+
+    pub(super) fn delivered_end(&self, route: Route) {
+        let Some(mut outage) = self.read() else { return };
+        outage.ended_ms.get_or_insert(now().as_millis());
+        outage.lacks_end.remove(&route.id());
+
+        if !outage.lacks_end.is_empty() {
+            self.write(&outage);
+        } else if let Ok(path) = self.path() {
+            // A file that stays only repeats `store_up`.
+            fs::remove_file(&path).ok();
+            fs::remove_file(path.with_extension("json")).ok();
+        }
     }
 }

@@ -17,6 +17,7 @@ mod routes;
 pub(crate) use outage::Outages;
 pub(super) use outbox::{Outbox, Queues};
 pub(super) use reporter::Reporter;
+pub(crate) use routes::outage_warnings;
 
 use std::{process::ExitCode, rc::Rc, sync::Arc};
 
@@ -63,7 +64,7 @@ pub(crate) fn broken_hooks(job: &Job) -> Vec<String> {
     Hook::ALL.into_iter().filter_map(|hook| Some(format!("{hook} {}", hook.check(job).err()?))).collect()
 }
 
-/// Sends one alert to everybody who gets alerts from these jobs.
+/// Sends one alert to everybody who gets alerts from these jobs, with or without `store_alerts`.
 pub(crate) fn send_test_alert(jobs: &[Arc<Job>], settings: &Settings) -> Result<ExitCode, Exit> {
     let details = "Somebody ran simba with --test-alert. Nothing is wrong.".to_owned();
     let subject = format!("test alert from {}", settings.node);

@@ -35,9 +35,6 @@ use crate::{
 /// How often the session's status is read. That needs no call, and a shorter outage harms no run.
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
 
-/// How often a service alerts that the store refuses it. Its manager may restart it every few seconds.
-const REFUSAL_INTERVAL: Duration = Duration::from_secs(3_600);
-
 /// A job with alerts.
 #[derive(Clone)]
 pub(super) struct Watched {
@@ -85,11 +82,15 @@ impl Outages {
 
     fn connected(&self, client: &Simba) {
         self.alerts.connected(client);
-        if !self.jobs.borrow().is_empty()
-            && let Some(lasted) = self.marker.outage()
+        if let Some(lasted) = self.marker.outage()
+            && !self.routes().is_empty()
         {
             self.alerts.inherit_outage(lasted);
         }
+    }
+
+    fn routes(&self) -> Vec<(Route, Arc<Job>)> {
+        routes::of_store_alerts(self.jobs.borrow().values().map(|watched| &watched.job))
     }
 
     /// Takes all jobs, including the disabled ones.
@@ -172,15 +173,13 @@ impl Outages {
     /// Alerts if this process is about to exit because the store refuses it.
     async fn report_refusal(self: &Rc<Self>, exit: &Exit) {
         let _turn = self.sending.lock().await;
-        let routes = routes::of_node(
-            self.jobs.borrow().values().map(|watched| &watched.job).filter(|job| job.enabled),
-        );
+        let mut routes = self.routes();
+        routes.retain(|(route, _)| self.marker.is_due(*route));
 
-        let is_refused = matches!(exit.code, DENIED | UNAVAILABLE);
-        if !is_refused || routes.is_empty() || self.marker.has_alert_within(REFUSAL_INTERVAL) {
+        if !matches!(exit.code, DENIED | UNAVAILABLE) || routes.is_empty() {
             return;
         }
-        self.marker.set(now());
+        self.marker.begin(now());
 
         let details = format!(
             "Simba exits, so no job starts on this node. While that lasts, this alert is repeated at most once\n\
@@ -196,7 +195,10 @@ impl Outages {
         for (route, job) in routes {
             let outages = Rc::clone(self);
             let alert = Rc::clone(&alert);
-            calls.spawn_local(async move { outages.call(&alert, route, &job).await });
+            calls.spawn_local(async move {
+                let is_delivered = outages.call(&alert, route, &job).await;
+                outages.marker.sent_beginning(route, is_delivered);
+            });
         }
         calls.join_all().await;
     }
@@ -232,15 +234,18 @@ impl Outages {
         let wording = NodeWording { node: &self.settings.node, lease: self.settings.timing.lease() };
         let message = match alert {
             NodeAlert::Unreachable(since) => {
-                self.marker.set(*since);
+                self.marker.begin(*since);
                 wording
                     .unreachable(*since, sd_notify::current_trouble().as_deref().map(hide_in_text).as_deref())
             }
             NodeAlert::Unreadable { jobs, cause } => {
-                self.marker.set(now());
+                self.marker.begin(now());
                 wording.unreadable(jobs, &hide_in_text(cause))
             }
-            NodeAlert::Summary { lasted, jobs } => wording.summary(*lasted, jobs.as_deref()),
+            NodeAlert::Summary { lasted, jobs } => {
+                self.marker.sending_end(route);
+                wording.summary(*lasted, jobs.as_deref())
+            }
         };
 
         let jobs = jobs.iter().filter_map(|name| Some(self.watched(name)?.job));
@@ -248,7 +253,9 @@ impl Outages {
 
         let is_delivered = self.call(&message.into(), route, &job).await;
         if is_delivered && matches!(alert, NodeAlert::Summary { .. }) {
-            self.marker.clear();
+            self.marker.delivered_end(route);
+        } else if is_delivered {
+            self.marker.sent_beginning(route, true);
         }
         is_delivered
     }

@@ -25,6 +25,12 @@ impl Route {
     pub fn new(name: &'static str, command: impl Hash, target: impl Hash) -> Self {
         Self { name, command: hash(command), target: hash(target) }
     }
+
+    /// Identifies the route across restarts. An upgrade may change it.
+    #[must_use]
+    pub fn id(self) -> u64 {
+        hash((self.name, self.command, self.target))
+    }
 }
 
 fn hash(value: impl Hash) -> u64 {
