@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 use simba_backend::{Claims, FailureKind, LeaseName, Record, RecordKind};
 
 use super::inspect::Inspector;
-use crate::{driver::RECORD_PAGE, error::Error};
+use crate::{driver::record_batch, error::Error};
 
 impl Inspector {
     pub(crate) async fn claims_of(&self, names: &[LeaseName]) -> Result<Claims, Error> {
@@ -57,8 +57,8 @@ impl Inspector {
         Ok(records)
     }
 
-    /// The most records in one call. They are much larger than claims.
+    /// The most records in one call.
     pub(crate) fn record_batch(&self) -> usize {
-        self.read_batch().min(RECORD_PAGE as usize)
+        record_batch(self.read_batch())
     }
 }

@@ -39,6 +39,11 @@ use crate::{error::Error, wait::lock};
 /// The most records in one call. They are much larger than claims.
 pub(crate) const RECORD_PAGE: u32 = 100;
 
+/// The most records in one call to a store that reads `read_batch` names at once.
+pub(crate) fn record_batch(read_batch: usize) -> usize {
+    read_batch.min(RECORD_PAGE as usize)
+}
+
 /// A read that has not gone out yet.
 struct WaitingRead<T> {
     names: Mutex<BTreeSet<LeaseName>>,
@@ -91,7 +96,7 @@ impl Shared {
 
     pub(crate) async fn record(&self, kind: RecordKind, name: &LeaseName) -> Result<Option<Record>, Error> {
         let limit = self.timing.renew();
-        let most_names = self.store.read_batch.map_or(1, usize::from).min(RECORD_PAGE as usize);
+        let most_names = record_batch(self.store.read_batch.map_or(1, usize::from));
         let read = async move |store: Arc<dyn DynBackend>, names: Vec<LeaseName>| {
             Ok(read_records(&*store, kind, &names, limit).await?.map(Arc::new))
         };

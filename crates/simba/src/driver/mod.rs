@@ -47,7 +47,7 @@ pub(crate) use events::Entry;
 pub use events::{Event, Events};
 pub(crate) use identity::new_store_id;
 pub(crate) use input::{ElectionObserver, Input, LateId};
-pub(crate) use joined_reads::RECORD_PAGE;
+pub(crate) use joined_reads::{RECORD_PAGE, record_batch};
 pub(crate) use lock_mailbox::{Demand, FailedAttempt, LockKind, Obstacle};
 pub(crate) use lock_request::LockRequest;
 pub use loss::{EndedTerm, Loss};

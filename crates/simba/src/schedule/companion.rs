@@ -11,7 +11,7 @@ use std::{future::poll_fn, sync::Arc, task::Poll, time::Duration};
 
 use futures_util::{FutureExt, future::Either};
 use simba_backend::{FencingToken, Held, LeaseName, PlannedInstant, RecordKind, RecordVersion};
-use simba_core::schedule::{Calendar, History};
+use simba_core::schedule::Calendar;
 use simba_schedule::When;
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
@@ -226,7 +226,7 @@ impl Companion {
         is_poll_due: bool,
     ) -> Option<Idle> {
         let read = self.read_history(holder, is_poll_due).await;
-        drop(self.compare_patterns(holder, leadership).await);
+        drop(self.compare_patterns(holder, leadership, read == Ok(true)).await);
         let store = self.context.client.inspect_unchecked();
         let rounds = rounds_per_poll(LastSeen::count(&self.contender.shared));
         Box::pin(self.context.metrics.refresh_as_standby(&store, &self.contender.name, holder.token, rounds))
@@ -246,12 +246,13 @@ impl Companion {
     }
 
     /// Records that this standby has the job, and shows whether its definition differs from the leader's.
-    async fn read_history(&mut self, holder: &Held, is_poll_due: bool) -> Result<(), LockError> {
-        let Some(leader) = holder.token else { return Ok(()) };
+    /// Returns whether a read was due.
+    async fn read_history(&mut self, holder: &Held, is_poll_due: bool) -> Result<bool, LockError> {
+        let Some(leader) = holder.token else { return Ok(false) };
         if let Some((known_leader, _)) = &self.last_read {
             let may_have_changed = is_poll_due || *known_leader != leader || self.definition_sign.is_some();
             if self.definition_hash.is_none() || !may_have_changed {
-                return Ok(());
+                return Ok(false);
             }
         }
 
@@ -276,7 +277,7 @@ impl Companion {
             self.definition_sign =
                 Box::pin(definition::show(&self.context.client, &self.contender.name)).await?;
         }
-        Ok(())
+        Ok(true)
     }
 
     /// Returns whether a manual run is requested.
@@ -300,11 +301,7 @@ impl Companion {
         }
 
         let shared = &self.contender.shared;
-        let _turn = tokio::select! {
-            biased;
-            turn = throttle::turn(shared) => turn,
-            () = async { shared.rest(shared.timing.renew()).await } => return Ok(()),
-        };
+        let Some(_turn) = throttle::turn_within(shared, shared.timing.renew()).await else { return Ok(()) };
         if self.contender.leadership().term().is_none_or(|term| term.token() != token) {
             return Ok(());
         }
@@ -317,25 +314,24 @@ impl Companion {
         Ok(())
     }
 
-    /// Compares this node's pattern with that of the leader with this token.
-    async fn compare(
+    /// Compares this node's pattern with the leader's plan. `is_read` says that this round has read the
+    /// history already.
+    async fn compare_with_plan(&self, leader: FencingToken, is_read: bool) -> Option<Compared> {
+        let journal = &self.context.journal;
+        let history = if is_read { journal.history() } else { journal.reload().await.ok()? };
+
+        let plan = history.plan.filter(|plan| plan.token == leader)?;
+        Some(if plan.pattern == self.pattern { Compared::Same } else { Compared::Other(plan.pattern) })
+    }
+
+    /// A leader of an older version records no plan, and neither does one that may not write records.
+    async fn compare_with_announcement(
         &self,
         lease: &LeaseName,
         leader: FencingToken,
         comparisons: u32,
     ) -> Result<Compared, LockError> {
-        let Context { client, journal, .. } = &*self.context;
-
-        // A leader of an older version records no plan, and neither does one that may not write records.
-        if let Ok(History { plan: Some(plan), .. }) = journal.reload().await
-            && plan.token == leader
-        {
-            return Ok(if plan.pattern == self.pattern {
-                Compared::Same
-            } else {
-                Compared::Other(plan.pattern)
-            });
-        }
+        let client = &self.context.client;
         if patterns::is_announced_by(client, lease, leader).await? {
             return Ok(Compared::Same);
         }
@@ -349,18 +345,12 @@ impl Companion {
         patterns::compare(client, &self.contender.name, lease, leader).await
     }
 
-    /// Whether the leader has replaced its pattern with this node's, within its term.
-    async fn is_adopted_by(&self, leader: FencingToken) -> bool {
-        // With a definition, `read_history` notices that.
-        if self.definition_hash.is_some() {
-            return false;
-        }
-
-        let plan = self.context.journal.reload().await.ok().and_then(|history| history.plan);
-        plan.is_some_and(|plan| plan.token == leader && plan.pattern == self.pattern)
-    }
-
-    async fn compare_patterns(&mut self, holder: &Held, leadership: &Leadership) -> Result<(), LockError> {
+    async fn compare_patterns(
+        &mut self,
+        holder: &Held,
+        leadership: &Leadership,
+        is_read: bool,
+    ) -> Result<(), LockError> {
         let Leadership::Candidate = leadership else { return Ok(()) };
         let Some(token) = holder.token else { return Ok(()) };
         let Some(lease) = &self.lease else { return Ok(()) };
@@ -374,7 +364,14 @@ impl Companion {
             Some(Leader { token: known, pattern }) if known == token => match pattern {
                 LeaderPattern::Unknown { comparisons } => comparisons,
                 LeaderPattern::Same => return Ok(()),
-                LeaderPattern::Other if Box::pin(self.is_adopted_by(token)).await => {
+                // The leader adopts this pattern in its term. With a definition, `read_history` sees that.
+                LeaderPattern::Other
+                    if self.definition_hash.is_none()
+                        && matches!(
+                            Box::pin(self.compare_with_plan(token, is_read)).await,
+                            Some(Compared::Same)
+                        ) =>
+                {
                     self.leader = Some(Leader { token, pattern: LeaderPattern::Same });
                     self.sign = None;
                     return Ok(());
@@ -400,7 +397,12 @@ impl Companion {
 
         self.leader =
             Some(Leader { token, pattern: LeaderPattern::Unknown { comparisons: comparisons + 1 } });
-        match Box::pin(self.compare(lease, token, comparisons + 1)).await? {
+        let compared = match Box::pin(self.compare_with_plan(token, is_read)).await {
+            Some(compared) => compared,
+            None => Box::pin(self.compare_with_announcement(lease, token, comparisons + 1)).await?,
+        };
+
+        match compared {
             Compared::Unknown => {}
             Compared::Same => self.leader = Some(Leader { token, pattern: LeaderPattern::Same }),
             Compared::Other(theirs) => {

@@ -28,7 +28,7 @@ use simba_backend::{LeaseName, PlannedInstant, RecordKind, RecordVersion};
 use tokio::sync::oneshot;
 
 use crate::{
-    driver::{RECORD_PAGE, Shared},
+    driver::{Shared, record_batch},
     error::Error,
     wait::lock,
 };
@@ -108,7 +108,7 @@ impl<'a> Poller<'a> {
 /// Runs until nobody waits for this source.
 async fn poll(shared: Arc<Shared>, source: Source, read_batch: usize) {
     let waiters = shared.extension::<Waiters>();
-    let batch_size = if source == Source::Claims { read_batch } else { read_batch.min(RECORD_PAGE as usize) };
+    let batch_size = if source == Source::Claims { read_batch } else { record_batch(read_batch) };
 
     let mut tick = shared.rest(shared.timing.renew());
     loop {

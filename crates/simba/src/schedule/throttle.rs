@@ -7,7 +7,10 @@
 //!
 //! Turns are given out in groups, so that the reads and acquires of one group share their calls.
 
-use std::sync::{Arc, Mutex};
+use std::{
+    sync::{Arc, Mutex},
+    time::Duration,
+};
 
 use tokio::sync::Semaphore;
 
@@ -40,6 +43,16 @@ pub(super) async fn turn(shared: &Shared) -> Turn {
         permit.forget();
     }
     Turn(throttle)
+}
+
+/// Like [`turn`], but gives up after `limit`.
+pub(super) async fn turn_within(shared: &Shared, limit: Duration) -> Option<Turn> {
+    tokio::select! {
+        biased;
+        turn = turn(shared) => Some(turn),
+        // In a block, so that a free turn sets no timer.
+        () = async { shared.rest(limit).await } => None,
+    }
 }
 
 impl Drop for Turn {
