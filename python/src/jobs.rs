@@ -210,16 +210,15 @@ impl Jobs {
             let job = store.existing(&name).await.map_err(of_client)?;
             let trigger = trigger.repair(&job, time).map_err(of_trigger)?;
 
-            let has_failed = async {
-                let run = trigger.start(timeout.0).await?;
-                Ok(wait && !run.end().await?.is_success())
+            let started = trigger.start(timeout.0).await;
+            let has_failed = if wait {
+                trigger.outcome(started).await.map(|end| !end.is_success())
+            } else {
+                started.map(|_| false)
             };
-            let refused = match has_failed.await {
+            let refused = match has_failed {
                 Ok(false) => return Ok(true),
                 Ok(true) => return Err(run_failed(&name)),
-                Err(TriggerError::Refused(refused)) if wait => {
-                    trigger.wait_for_attempt(refused).await.map_err(of_trigger)?
-                }
                 Err(TriggerError::Refused(refused)) => refused,
                 Err(error) => return Err(of_trigger(error)),
             };

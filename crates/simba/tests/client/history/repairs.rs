@@ -78,9 +78,9 @@ impl Payroll {
 
 /// Whether the request's own run has succeeded, or why there was none.
 async fn outcome(trigger: Trigger) -> Result<bool, Refusal> {
-    match async { trigger.start(secs(300)).await?.end().await }.await {
+    match trigger.outcome(trigger.start(secs(300)).await).await {
         Ok(end) => Ok(end.is_success()),
-        Err(TriggerError::Refused(refused)) => Err(trigger.wait_for_attempt(refused).await.unwrap().reason),
+        Err(TriggerError::Refused(refused)) => Err(refused.reason),
         Err(error) => panic!("{error}"),
     }
 }
