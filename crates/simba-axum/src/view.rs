@@ -98,7 +98,8 @@ pub fn pattern_of(job: &ScheduleRecord) -> Option<String> {
 }
 
 /// Names a few times, or the first and the last of many.
-pub(crate) fn times_in_words(times: &[PlannedInstant], format: impl Fn(PlannedInstant) -> String) -> String {
+#[doc(hidden)]
+pub fn times_in_words(times: &[PlannedInstant], format: impl Fn(PlannedInstant) -> String) -> String {
     const MOST_NAMED: usize = 10;
 
     match times {

@@ -7,11 +7,14 @@ use std::{
 
 use simba::{
     HeldRecord, LeaseName, PlannedInstant,
-    schedule::{OwedList, Run, RunOutcome, ScheduleRecord, State, Status},
+    schedule::{OwedList, OwedTime, Run, RunOutcome, ScheduleRecord, State, Status},
 };
 
 use super::show;
-use crate::view::{candidates_in_words, instant, last_run, pattern, result_in_words};
+use crate::view::{candidates_in_words, instant, last_run, pattern, result_in_words, times_in_words};
+
+/// A frequent job can owe thousands of times, and the script fetches the page every two seconds.
+const MOST_OWED_ROWS: usize = 50;
 
 /// A schedule.
 #[derive(Clone, Debug)]
@@ -33,7 +36,32 @@ pub struct JobState {
     pub detail: String,
     /// How many scheduled times lack a success, and will not run by themselves.
     pub owed: usize,
+    pub(crate) owed_summary: OwedSummary,
     pub(crate) record: ScheduleRecord,
+}
+
+/// What the web UI shows of an owed list. The whole lists of all jobs could be very large after an outage.
+#[derive(Clone, Debug)]
+pub(crate) struct OwedSummary {
+    /// The times that need a repair, followed by those that a manual run has cleared.
+    pub(crate) rows: Vec<OwedTime>,
+    pub(crate) omitted_rows: usize,
+    pub(crate) cut_until: Option<PlannedInstant>,
+    /// The times that need a repair.
+    pub(crate) in_words: String,
+}
+
+impl OwedSummary {
+    fn new(job: &ScheduleRecord, list: &OwedList) -> Self {
+        let given_up: Vec<_> = list.given_up().map(|time| time.scheduled).collect();
+
+        Self {
+            rows: list.given_up().chain(&list.cleared).take(MOST_OWED_ROWS).copied().collect(),
+            omitted_rows: (given_up.len() + list.cleared.len()).saturating_sub(MOST_OWED_ROWS),
+            cut_until: list.cut_until,
+            in_words: times_in_words(&given_up, |at| exact_time(job, at)),
+        }
+    }
 }
 
 /// The last run of a schedule.
@@ -80,6 +108,7 @@ impl JobState {
             status,
             detail: detail(job, &status, &owed, now),
             owed: owed.count(),
+            owed_summary: OwedSummary::new(job, &owed),
             record: job.clone(),
         }
     }
@@ -92,9 +121,8 @@ impl JobState {
         time(&self.record, at)
     }
 
-    /// With any fraction of a second, without which `--at` would name another time.
     pub(crate) fn exact_time(&self, at: PlannedInstant) -> String {
-        if at.as_millis().is_multiple_of(1_000) { self.time(at) } else { instant(at) }
+        exact_time(&self.record, at)
     }
 
     pub(crate) fn running(&self) -> Option<&Run> {
@@ -166,6 +194,11 @@ pub(super) fn warnings(job: &ScheduleRecord) -> impl Iterator<Item = String> {
 
 fn time(job: &ScheduleRecord, at: PlannedInstant) -> String {
     readable(&job.local(at))
+}
+
+/// With any fraction of a second, without which `--at` would name another time.
+fn exact_time(job: &ScheduleRecord, at: PlannedInstant) -> String {
+    if at.as_millis().is_multiple_of(1_000) { time(job, at) } else { instant(at) }
 }
 
 /// `2026-12-24T02:30:00+01:00` as `2026-12-24 02:30 +01:00`.

@@ -10,7 +10,7 @@ use simba::{
 use super::{Html, layout::Page};
 use crate::{
     overview::{Fleet, JobState, show},
-    view::{instant, outcome_in_words, times_in_words},
+    view::{instant, outcome_in_words},
 };
 
 /// Shown instead of `ok` until the first run.
@@ -70,7 +70,7 @@ impl Page<'_> {
             next_run(html.cell("next"), job);
             self.nodes().owner(html.cell("owner"), job.leader.as_ref());
             if self.has_actions {
-                buttons(html.cell("buttons"), fleet, job);
+                buttons(html.cell("buttons"), job);
             }
         }
         html.raw("</table>");
@@ -141,7 +141,7 @@ impl Page<'_> {
 
         html.raw("</div></dl>").commands(&["history", "trigger", "cancel", "pause", "resume"], name);
         if self.has_actions {
-            buttons(html.raw("<p class='buttons'>"), fleet, job);
+            buttons(html.raw("<p class='buttons'>"), job);
             if let Some(run) = job.running() {
                 html.button("cancel", name).attribute("data-at", instant(run.scheduled));
                 html.attribute("data-note", format_args!("Scheduled for {}.", job.time(run.scheduled)));
@@ -151,7 +151,7 @@ impl Page<'_> {
         }
         html.raw("</section>");
 
-        self.owed(html, fleet, job);
+        self.owed(html, job);
         if !job.runs().is_empty() {
             self.history(html, job);
         }
@@ -297,11 +297,10 @@ fn next_run(html: &mut Html, job: &JobState) {
     };
 }
 
-fn buttons(html: &mut Html, fleet: &Fleet, job: &JobState) {
+fn buttons(html: &mut Html, job: &JobState) {
     html.button("run", &job.name);
     if job.owed > 0 {
-        let owed: Vec<_> = job.record.owed_list(fleet.now).given_up().map(|time| time.scheduled).collect();
-        let times = times_in_words(&owed, |time| job.exact_time(time));
+        let times = &job.owed_summary.in_words;
         html.attribute(
             "data-note",
             format_args!("A success clears these owed times without running them: {times}."),

@@ -3,31 +3,24 @@
 use simba::schedule::{OwedTime, RunOutcome};
 
 use super::{Html, layout::Page};
-use crate::{
-    overview::{Fleet, JobState},
-    view::instant,
-};
-
-/// A frequent job can owe thousands of times, and the script fetches the page every two seconds.
-const MOST_ROWS: usize = 50;
+use crate::{overview::JobState, view::instant};
 
 impl Page<'_> {
-    pub(super) fn owed(&self, html: &mut Html, fleet: &Fleet, job: &JobState) {
-        let list = job.record.owed_list(fleet.now);
-        let rows = job.owed + list.cleared.len();
-        if rows == 0 && list.cut_until.is_none() {
+    pub(super) fn owed(&self, html: &mut Html, job: &JobState) {
+        let list = &job.owed_summary;
+        if list.rows.is_empty() && list.cut_until.is_none() {
             return;
         }
 
         html.section("owed", "Owed times", job.owed);
         html.table("owed", &["Scheduled", "Outcome", if self.has_actions { "Actions" } else { "To run it" }]);
-        for (at, time) in list.given_up().chain(&list.cleared).enumerate().take(MOST_ROWS) {
+        for (at, time) in list.rows.iter().enumerate() {
             self.owed_row(html, job, time, caution(time, at >= job.owed));
         }
         html.raw("</table>");
 
-        if rows > MOST_ROWS {
-            html.element("<p class='none'>and ", rows - MOST_ROWS, " more in ");
+        if list.omitted_rows > 0 {
+            html.element("<p class='none'>and ", list.omitted_rows, " more in ");
             html.element("<code>simba history ", &job.name, " --owed</code></p>");
         }
         if let Some(until) = list.cut_until {
