@@ -217,8 +217,8 @@ class Jobs(_Base):
         If it does not start within `timeout`, this raises `Busy`, and nothing runs. With `wait`, it returns
         when the run has succeeded, or raises `RunFailed`. If you interrupt the call, the run may still start.
 
-        With `at`, the run gets that past time as `tick.planned`. Scheduled runs are not affected. It runs
-        even if it has succeeded before, so use `repair` for a time that has failed.
+        With `at`, the run gets that past time as `tick.planned`. If it succeeds, no scheduled run starts for
+        that time. It runs even if it has succeeded before, so use `repair` for a time that has failed.
         """
         wait_for(self._trigger(name, wait, timeout, at))
 

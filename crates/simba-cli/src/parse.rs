@@ -155,6 +155,13 @@ fn tip(args: &[OsString], error: &clap::Error) -> Option<&'static str> {
             "--at" if verb == "every" => {
                 Some("to run at a time of day: --cron '0 3 * * *'; to shift an interval: --offset 15m")
             }
+            "--all" if verb == "pause" => Some(
+                "to pause each job: simba jobs --json | jq -r '.jobs[].name' | xargs -n1 simba pause; \
+                 to move the jobs off this host: simba drain",
+            ),
+            "--all" if verb == "resume" => Some(
+                "to resume each job, whoever paused it: simba jobs --json | jq -r '.jobs[].name' | xargs -n1 simba resume",
+            ),
             "--at-most-once" if verb == "every" => Some("that is the default; omit the flag"),
             word if word.strip_prefix("--no-").is_some_and(|flag| has_flag(verb, flag)) => {
                 Some("that is the default; omit the flag")
@@ -290,6 +297,8 @@ mod tests {
             ("every job --every 1d --dry-run -- true", "--next 5"),
             ("cron jobs.toml --dry-run", "--plan"),
             ("unpause job", "simba resume NAME"),
+            ("pause --all", "xargs -n1 simba pause"),
+            ("resume --all", "xargs -n1 simba resume"),
             ("undrain", "simba drain --end"),
             ("restart job", "simba trigger NAME"),
             ("every job --no-balance -- true", "that is the default"),

@@ -610,14 +610,14 @@ pub(crate) struct TriggerArgs {
     /// Name of the schedule.
     pub(crate) name: LeaseName,
     /// Run the job for this past time, such as 2026-12-23T03:00:00+01:00. The command gets it in
-    /// SIMBA_SCHEDULED_AT. Scheduled runs are not affected.
+    /// SIMBA_SCHEDULED_AT. If it succeeds, no scheduled run starts for that time.
     #[arg(long, value_name = "TIME", value_parser = simba::jobs::text::time)]
     pub(crate) at: Option<simba::PlannedInstant>,
     /// Run the time of --at only if it is still owed, so that the command is safe to repeat. Without --at,
-    /// run all owed times, oldest first, and wait for each.
+    /// run all failed and missed times, oldest first, and wait for each.
     #[arg(long)]
     pub(crate) owed: bool,
-    /// Do not prompt before running all owed times.
+    /// Do not prompt before running all failed and missed times.
     #[arg(long, requires = "owed")]
     pub(crate) yes: bool,
     /// Wait for the run to finish, and exit with the command's exit code.

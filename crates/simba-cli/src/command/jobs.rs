@@ -76,12 +76,7 @@ pub(crate) fn jobs(settings: &Settings, args: &JobsArgs, format: Format) -> Resu
 }
 
 fn list_owed(jobs: &[ScheduleRecord], now: PlannedInstant, format: Format) {
-    for job in jobs.iter().filter(|job| !job.knows_owed_times()) {
-        log::warn(format!(
-            "cannot tell which times \"{}\" owes: its history is unreadable, or its leader records none",
-            job.name
-        ));
-    }
+    jobs.iter().filter_map(owed::why_unknown).for_each(log::warn);
 
     if format == Format::Json {
         let jobs: Vec<_> = jobs.iter().map(|job| owed::to_json(job, now)).collect();
@@ -91,17 +86,18 @@ fn list_owed(jobs: &[ScheduleRecord], now: PlannedInstant, format: Format) {
 
     let mut rows = Vec::new();
     for job in jobs {
-        owed::warn_if_cut(job, now);
-        for [time, outcome, detail] in owed::rows(job, now) {
+        let list = job.owed_list(now);
+        owed::warn_if_cut(job, &list);
+        for [time, outcome, detail] in owed::rows(job, &list, now) {
             rows.push([job.name.to_string(), time, outcome, detail]);
         }
     }
 
-    if rows.is_empty() {
-        log::info("no scheduled time in the jobs' histories lacks a success");
-    } else {
+    if !rows.is_empty() {
         output::table(["JOB", "SCHEDULED", "OUTCOME", "DETAIL"], rows, &[]);
         log::info("to run a time: simba trigger JOB --at TIME --owed --wait");
+    } else if jobs.iter().all(ScheduleRecord::knows_owed_times) {
+        log::info("no scheduled time in the jobs' histories lacks a success");
     }
 }
 

@@ -4,8 +4,8 @@ use std::process::ExitCode;
 
 use serde_json::{Value, json};
 use simba::{
-    Error, PlannedInstant,
-    schedule::{OwedTime, Preview, RunOutcome, ScheduleRecord},
+    PlannedInstant,
+    schedule::{OwedList, OwedTime, Preview, RunOutcome, ScheduleRecord},
 };
 
 use super::manage::with_schedule;
@@ -23,13 +23,10 @@ pub(super) fn list(settings: &Settings, args: &HistoryArgs, format: Format) -> R
     let job = with_schedule(settings, &args.name, async |store| {
         // Fails if the store keeps no history, where an empty list would mislead.
         store.history(name).await?;
-        store.schedule(name).await?.ok_or_else(|| Error::NoSchedule(args.name.clone()))
+        store.existing(name).await
     })?;
-    if job.when.is_none() {
-        let text = format!(
-            "cannot tell which times {name:?} owes: its leader runs an older version of simba, which records no schedule"
-        );
-        return Err(Exit::new(UNAVAILABLE, text));
+    if let Some(why) = why_unknown(&job) {
+        return Err(Exit::new(UNAVAILABLE, why));
     }
 
     let now = now();
@@ -40,20 +37,34 @@ pub(super) fn list(settings: &Settings, args: &HistoryArgs, format: Format) -> R
         return Ok(ExitCode::SUCCESS);
     }
 
-    let rows = rows(&job, now);
+    let list = job.owed_list(now);
+    let rows = rows(&job, &list, now);
     if rows.is_empty() {
         log::info(format!("no scheduled time in the history of {name:?} lacks a success"));
     } else {
         output::table(["SCHEDULED", "OUTCOME", "DETAIL"], rows, &[]);
     }
 
-    warn_if_cut(&job, now);
-    if job.owed(now).iter().any(|time| time.is_final) {
+    warn_if_cut(&job, &list);
+    if list.times.iter().any(|time| time.is_final) {
         log::info(format!(
             "to run a time: simba trigger {name} --at TIME --owed --wait; if its work is done: simba mark-done {name} --at TIME --reason TEXT"
         ));
     }
     Ok(ExitCode::SUCCESS)
+}
+
+/// The message for a job whose owed times are unknown, so that its list would mislead.
+pub(super) fn why_unknown(job: &ScheduleRecord) -> Option<String> {
+    if job.knows_owed_times() {
+        return None;
+    }
+
+    let name = job.name.as_str();
+    Some(format!(
+        "cannot tell which times {name:?} owes: its history is unreadable, or its leader records none; \
+         see `simba history {name}` and `simba doctor`"
+    ))
 }
 
 pub(super) fn to_json(job: &ScheduleRecord, now: PlannedInstant) -> Value {
@@ -76,6 +87,7 @@ pub(super) fn to_json(job: &ScheduleRecord, now: PlannedInstant) -> Value {
     };
     json!({
         "name": job.name.as_str(),
+        "known": job.knows_owed_times(),
         "owed": Vec::from_iter(list.times.iter().map(describe)),
         "cleared": Vec::from_iter(list.cleared.iter().map(describe)),
         "cut": list.cut_until.is_some(),
@@ -84,9 +96,8 @@ pub(super) fn to_json(job: &ScheduleRecord, now: PlannedInstant) -> Value {
 }
 
 /// Each time, its outcome and what becomes of it, oldest first.
-pub(super) fn rows(job: &ScheduleRecord, now: PlannedInstant) -> Vec<[String; 3]> {
+pub(super) fn rows(job: &ScheduleRecord, list: &OwedList, now: PlannedInstant) -> Vec<[String; 3]> {
     let Some(when) = &job.when else { return Vec::new() };
-    let list = job.owed_list(now);
     let preview = Preview::of_unchanged(job, now);
 
     let mut times: Vec<_> = list.times.iter().map(|time| (time, Fate::of(time, preview.as_ref()))).collect();
@@ -110,8 +121,8 @@ pub(super) fn rows(job: &ScheduleRecord, now: PlannedInstant) -> Vec<[String; 3]
     times.into_iter().map(row).collect()
 }
 
-pub(super) fn warn_if_cut(job: &ScheduleRecord, now: PlannedInstant) {
-    if let Some((when, until)) = job.when.as_ref().zip(job.owed_list(now).cut_until) {
+pub(super) fn warn_if_cut(job: &ScheduleRecord, list: &OwedList) {
+    if let Some((when, until)) = job.when.as_ref().zip(list.cut_until) {
         log::warn(format!(
             "the list of {:?} is cut: it may lack times up to {}, because the history has limited room; check the job's logs for those",
             job.name.as_str(),

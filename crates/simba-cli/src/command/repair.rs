@@ -5,7 +5,10 @@ use simba::{
     schedule::{OwedTime, RunOutcome, ScheduleRecord},
 };
 
-use super::{confirm::Confirm, owed::warn_if_cut};
+use super::{
+    confirm::Confirm,
+    owed::{warn_if_cut, why_unknown},
+};
 use crate::{
     exit::{Exit, UNAVAILABLE},
     job::now,
@@ -20,12 +23,8 @@ pub(super) fn choose_times(
     format: Format,
 ) -> Result<Vec<PlannedInstant>, Exit> {
     let name = job.name.as_str();
-    if !job.knows_owed_times() {
-        let text = format!(
-            "cannot tell which times {name:?} owes, so nothing ran: its history is unreadable, or its leader records none; \
-             see `simba history {name}` and `simba doctor`"
-        );
-        return Err(Exit::new(UNAVAILABLE, text));
+    if let Some(why) = why_unknown(job) {
+        return Err(Exit::new(UNAVAILABLE, format!("{why}; nothing ran")));
     }
 
     let now = now();
@@ -33,7 +32,7 @@ pub(super) fn choose_times(
     let (chosen, left_out): (Vec<&OwedTime>, Vec<&OwedTime>) =
         list.given_up().partition(|time| is_wanted(time));
 
-    warn_if_cut(job, now);
+    warn_if_cut(job, &list);
     if !left_out.is_empty() {
         log::info(format!(
             "leaving out {}; see `simba history {name} --owed`, and add --at to run one",

@@ -10,6 +10,7 @@ use simba::{
     Error, Inspector, PlannedInstant, Simba,
     schedule::{Refusal, Refused, RunEnd, RunOutcome, ScheduleRecord, Trigger, TriggerError, TriggeredRun},
 };
+use simba_axum::view::times_in_words;
 
 use super::{confirm::Confirm, leases::store_is_missing, manage::find_schedule, repair::choose_times};
 use crate::{
@@ -90,20 +91,36 @@ pub(crate) fn trigger(
 
         let mut signals = Signals::new(false)?;
         client::with(settings, async |client| {
-            for time in &times {
+            for (index, time) in times.iter().enumerate() {
                 let request = Request { job: &job, args, time: *time, waits: args.wait || is_bulk, format };
-                let code = request.send(client, &mut signals).await?;
-                if code != 0 {
-                    if Some(time) != times.last() {
-                        log::info("the later times were not run");
+                let code = request.send(client, &mut signals).await;
+                if !matches!(code, Ok(0)) {
+                    if is_bulk {
+                        report_stop(&job, &times[index..]);
                     }
-                    return Ok(code.into());
+                    return code.map(ExitCode::from);
                 }
             }
             Ok(ExitCode::SUCCESS)
         })
         .await
     })
+}
+
+/// Names the time at which a bulk repair has stopped, and those after it.
+fn report_stop(job: &ScheduleRecord, rest: &[Option<PlannedInstant>]) {
+    let rest: Vec<_> = rest.iter().copied().flatten().collect();
+
+    if let [last, untried @ ..] = &rest[..]
+        && !untried.is_empty()
+    {
+        log::warn(format!(
+            "stopped at {}, and did not try {}; see `simba history {} --owed`",
+            job.local(*last),
+            times_in_words(untried, |time| job.local(time)),
+            job.name
+        ));
+    }
 }
 
 /// Warns of a time that will run, although its work may be done.
@@ -177,15 +194,9 @@ impl Request<'_> {
             started = trigger.start(self.args.timeout) => started,
         };
 
-        let outcome = async {
-            match async { self.follow(&started?).await }.await {
-                Err(TriggerError::Refused(refused)) => self.report_refusal(&trigger, refused).await,
-                ended => ended,
-            }
-        };
         tokio::select! {
             biased;
-            code = outcome => code.map_err(exit),
+            code = self.follow(&trigger, started) => code.map_err(exit),
             signal = signals.ending() => {
                 log::info("the run continues");
                 Err(Exit::by_signal(signal))
@@ -193,19 +204,33 @@ impl Request<'_> {
         }
     }
 
-    async fn follow(&self, run: &TriggeredRun) -> Result<u8, TriggerError> {
+    async fn follow(
+        &self,
+        trigger: &Trigger,
+        started: Result<TriggeredRun, TriggerError>,
+    ) -> Result<u8, TriggerError> {
         let name = self.args.name.as_str();
-        let leader = run.leader().map(ToString::to_string);
+        let leader = started.as_ref().ok().and_then(TriggeredRun::leader).map(ToString::to_string);
         let place = leader.as_ref().map_or_else(String::new, |leader| format!(" on {leader}"));
-        match self.time {
-            Some(time) if self.args.owed => {
-                log::info(format!("{name:?} started for {}{place}", self.job.local(time)))
+        let for_time = match self.time {
+            Some(time) if self.args.owed => format!(" for {}", self.job.local(time)),
+            _ => String::new(),
+        };
+
+        match &started {
+            Ok(_) => log::info(format!("{name:?} started{for_time}{place}")),
+            Err(TriggerError::Refused(refused)) if self.waits && refused.reason == Refusal::Running => {
+                log::info(format!("another run{for_time} is in progress; waiting for its result"));
             }
-            _ => log::info(format!("{name:?} started{place}")),
+            Err(_) => {}
         }
 
-        let end = if self.waits { Some(run.end().await?) } else { None };
-        let (state, exit_code) = match end {
+        let end = if self.waits { trigger.outcome(started).await.map(Some) } else { started.map(|_| None) };
+        if let Err(TriggerError::Refused(refused)) = &end {
+            return Ok(self.report_refusal(refused));
+        }
+
+        let (state, exit_code) = match end? {
             None => ("started", None),
             Some(RunEnd::Succeeded) => ("succeeded", Some(0)),
             Some(RunEnd::Failed { code, .. }) => ("failed", code),
@@ -227,13 +252,7 @@ impl Request<'_> {
         Ok(if state == "failed" { exit_code.unwrap_or(NO) } else { 0 })
     }
 
-    async fn report_refusal(&self, trigger: &Trigger, mut refused: Box<Refused>) -> Result<u8, TriggerError> {
-        if self.waits && refused.reason == Refusal::Running {
-            let time = self.job.local(refused.scheduled);
-            log::info(format!("another run for {time} is in progress; waiting for its result"));
-            refused = trigger.wait_for_attempt(refused).await?;
-        }
-
+    fn report_refusal(&self, refused: &Refused) -> u8 {
         let (state, code) = match refused.reason {
             Refusal::Succeeded => ("succeeded", 0),
             Refusal::Running | Refusal::Pending => ("refused", BUSY),
@@ -241,7 +260,7 @@ impl Request<'_> {
             _ => ("refused", NO),
         };
         if code == 0 {
-            log::info(&refused);
+            log::info(refused);
         } else {
             log::error(&refused.to_string(), code);
         }
@@ -249,7 +268,7 @@ impl Request<'_> {
         if self.format == Format::Json {
             output::json(&TriggerJson { reason: Some(refused.reason), ..self.json(state) });
         }
-        Ok(code)
+        code
     }
 
     fn json(&self, state: &'static str) -> TriggerJson<'_> {

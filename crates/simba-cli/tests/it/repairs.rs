@@ -4,12 +4,14 @@ use std::fs;
 
 use crate::stage::{LONG_LEASE, OFTEN, Ran, Running, Stage, until};
 
-/// Its first two times fail until the file `fixed` exists. `tried` has all their attempts.
+/// Its first two times fail until the file `fixed` exists. `tried` has all their attempts, which last
+/// while the file `slow` exists.
 const PAY: &str = r#"
     touch times
     [ $(wc -l <times) -ge 2 ] || echo $SIMBA_SCHEDULED_AT >>times
     grep -q $SIMBA_SCHEDULED_AT times || exit 0
     echo $SIMBA_SCHEDULED_AT >>tried
+    while [ -e slow ]; do sleep 0.1; done
     [ -e fixed ] || exit 3
 "#;
 
@@ -65,11 +67,28 @@ fn a_bulk_repair_asks_first_and_runs_the_oldest_until_one_fails() {
     assert_eq!(unconfirmed.out.matches("had started").count(), 2, "{unconfirmed:?}");
 
     let repair_all = || stage.run(&["trigger", "job", "--owed", "--yes"]);
-    says(&repair_all(), 3, "the later times were not run");
+    says(&repair_all(), 3, &format!("stopped at {first}, and did not try {second};"));
     fs::write(stage.path("fixed"), "").unwrap();
     says(&repair_all(), 0, "leaving out");
     says(&repair_all(), 0, "no failed or missed time");
 
     assert_eq!(stage.read("tried"), format!("{first}\n{first}\n{second}\n"));
+    job.end();
+}
+
+#[test]
+fn an_interrupted_bulk_repair_names_the_untried_time_and_a_mark_names_its_failed_run() {
+    let stage = Stage::new();
+    let (job, [first, second]) = owing_job(&stage);
+    fs::write(stage.path("slow"), "").unwrap();
+
+    let repair = stage.spawn(&["trigger", "job", "--owed", "--yes"]);
+    repair.until_it_says("started for");
+    let stopped = repair.end();
+    assert!(stopped.err.contains(&format!("stopped at {first}, and did not try {second};")), "{stopped:?}");
+    fs::remove_file(stage.path("slow")).unwrap();
+
+    let marked = stage.run(&["mark-done", "job", "--at", &second, "--reason=paid"]);
+    says(&marked, 0, "the mark makes up for the failed run that web-1 started at");
     job.end();
 }

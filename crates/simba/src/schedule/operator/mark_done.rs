@@ -132,7 +132,7 @@ impl Inspector {
 
         let earlier_run = before.run_for(scheduled).cloned();
         let remark = if was_owed {
-            earlier_run.as_ref().map(|run| before.run_in_words(run))
+            earlier_run.as_ref().map(|run| settled_in_words(&before, run))
         } else {
             before.why_not_owed(scheduled, now)
         };
@@ -143,6 +143,21 @@ impl Inspector {
             earlier_run,
             remark,
         })
+    }
+}
+
+/// Names the attempt that a mark makes up for, because it may have done a part of the work.
+fn settled_in_words(job: &ScheduleRecord, run: &Run) -> String {
+    if run.outcome == RunOutcome::Succeeded {
+        return job.success_in_words(run.scheduled);
+    }
+
+    let outcome = run.outcome.as_str().replace('_', "-");
+    match run.node.as_ref().zip(run.started) {
+        Some((node, started)) => {
+            format!("the mark makes up for the {outcome} run that {node} started at {}", job.local(started))
+        }
+        None => format!("the mark makes up for the {outcome} run of that time"),
     }
 }
 

@@ -183,26 +183,18 @@ impl ScheduleRecord {
         runs.min_by_key(|run| (run.outcome != RunOutcome::Succeeded, run.node.is_none()))
     }
 
-    /// Says when and where a run took place, and how it ended.
-    pub(super) fn run_in_words(&self, run: &Run) -> String {
-        let time = self.local(run.scheduled);
-        let outcome = run.outcome.as_str().replace('_', " ");
+    /// Says when and where a time has succeeded, as far as the history still knows.
+    pub(super) fn success_in_words(&self, scheduled: PlannedInstant) -> String {
+        let time = self.local(scheduled);
 
-        match (&run.node, run.started) {
-            (Some(node), Some(started)) => {
-                format!("{time} has already run on {node} at {} ({outcome})", self.local(started))
+        match self.run_for(scheduled).filter(|run| run.outcome == RunOutcome::Succeeded) {
+            Some(Run { node: Some(node), started: Some(started), .. }) => {
+                format!("{time} has already run on {node} at {} (succeeded)", self.local(*started))
             }
-            (None, Some(marked)) if run.backfill => {
-                format!("{time} was already marked as done at {}", self.local(marked))
+            Some(Run { backfill: true, started: Some(marked), .. }) => {
+                format!("{time} was already marked as done at {}", self.local(*marked))
             }
-            _ => format!("{time} has already run ({outcome})"),
-        }
-    }
-
-    fn success_in_words(&self, time: PlannedInstant) -> String {
-        match self.run_for(time) {
-            Some(run) if run.outcome == RunOutcome::Succeeded => self.run_in_words(run),
-            _ => format!("{} has already succeeded, or was marked as done", self.local(time)),
+            _ => format!("{time} has already succeeded, or was marked as done"),
         }
     }
 
