@@ -34,6 +34,8 @@ describe() {
         # The JSON format is unstable, and the checker reads that of this compiler.
         # Without the private fields, it would think that programs can construct every struct.
         export RUSTC_BOOTSTRAP=1 RUSTDOCFLAGS="-Zunstable-options --output-format=json --document-hidden-items --cap-lints=allow"
+        # The checker skips hidden items. This reveals those that the documentation has shown before.
+        RUSTDOCFLAGS+=" --cfg=simba_interface"
         cargo doc --quiet --lib --no-deps --document-private-items --target-dir "$work/build" "${@:3}"
     )
     rm -rf "$2" && mkdir -p "$2" && mv "$work"/build/doc/simba*.json "$2"

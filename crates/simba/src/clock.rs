@@ -11,7 +11,7 @@
 //! | elsewhere | the standard library's `Instant` (it counts sleep on Windows) |
 
 use simba_backend::PlannedInstant;
-use simba_core::Instant;
+pub use simba_core::Instant;
 use std::{
     fmt,
     sync::{

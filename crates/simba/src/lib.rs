@@ -6,34 +6,40 @@
 //! writes from a stale owner.
 //!
 //! ```
-//! use simba::{Flow, LeadError, Simba};
+//! use simba::{Simba, Term, TermExpired};
 //! use std::time::Duration;
 //!
-//! # fn settle(token: u64) {}
-//! # tokio::runtime::Builder::new_current_thread().build()?.block_on(async {
+//! async fn send_reminders(term: Term) -> Result<(), TermExpired> {
+//!     loop {
+//!         // Do not start a step that may outlast the term,
+//!         term.ensure_valid(Duration::from_secs(2))?;
+//!         // and let the resource reject a token below the highest it has seen.
+//!         send_batch(term.token()).await;
+//!         term.sleep(Duration::from_secs(60)).await?;
+//!     }
+//! }
+//!
+//! # async fn send_batch(_: simba::FencingToken) {}
+//! # async fn migrate(_: Term) {}
+//! # tokio::runtime::Builder::new_current_thread().enable_all().build()?.block_on(async {
+//! // Connect. In production, this is a URL such as postgres://app@db.example/app.
 //! let simba = Simba::connect("memory:").await?;
 //!
-//! let settled: Result<u32, LeadError<simba::TermExpired>> = simba
-//!     .election("report")?
-//!     .lead(|term| async move {
-//!         let mut settled = 0;
-//!         for _batch in 0..3 {
-//!             // Do not start a step that may outlast the term,
-//!             term.ensure_valid(Duration::from_secs(2))?;
-//!             // and let the resource reject a token below the highest it has seen.
-//!             settle(term.token().get());
-//!             settled += 1;
-//!         }
-//!         Ok(Flow::Stop(settled))
-//!     })
-//!     .await;
-//! assert_eq!(settled?, 3);
+//! // Lead: one node runs the work, and another takes over if it dies.
+//! let _election = simba.election("reminders")?.run_fn(send_reminders)?;
 //!
+//! // Lock: wait up to 30 seconds, run the work, and release the lock.
+//! simba.lock("migration")?.with(Duration::from_secs(30), migrate).await?;
+//!
+//! // Stop: the work stops first, and then the leases are released.
 //! simba.close().await;
 //! # Ok::<(), Box<dyn std::error::Error>>(())
 //! # })?;
 //! # Ok::<(), Box<dyn std::error::Error>>(())
 //! ```
+//!
+//! In a service, let [`Simba::shutdown_on_signal`] close the client. For work at scheduled times, use a
+//! [`schedule`]. To spread partitions of work over all nodes, use a [`group`].
 //!
 //! # The types that most programs need
 //!
@@ -52,7 +58,8 @@
 //! | [`FencingToken`] | lets your database reject a former owner |
 //! | [`Error`] | why a call failed; locks have [`LockError`] |
 //!
-//! The other types are options and results of these, or serve monitoring and custom stores.
+//! Their options and results, and the less common ways, are in [`connecting`], [`leading`], [`locking`],
+//! [`observing`] and [`inspecting`].
 //!
 //! # Concepts
 //! * A [client](Simba) has one **session** on the store. One keep-alive (a heartbeat) renews it, however many
@@ -67,94 +74,6 @@
 //! A valid term tells you when to *start* a step. It never proves that nobody else owns the lease, because
 //! your process may pause after the check. Only the resource can reject a stale owner, so pass the token with
 //! every write.
-//!
-//! # Ways to run an election
-//!
-//! | method | what it does |
-//! |---|---|
-//! | [`lead`](ElectionBuilder::lead) | runs your work within the caller's future; the work may borrow and return a value |
-//! | [`run_while_leader`](ElectionBuilder::run_while_leader) | runs your work on a task of the runtime |
-//! | [`run_while_leader_blocking`](ElectionBuilder::run_while_leader_blocking) | runs your blocking work on a thread; needs no runtime |
-//! | [`terms`](ElectionBuilder::terms) | returns a stream of elected and revoked events |
-//! | [`listen`](ElectionBuilder::listen) | calls a [`Listener`] for each term |
-//! | [`watch`](ElectionBuilder::watch) | reports whether this node leads |
-//!
-//! Work that runs until it is stopped:
-//!
-//! ```
-//! use simba::{Simba, Term, TermExpired};
-//! use std::{sync::Arc, sync::atomic::{AtomicU32, Ordering}, time::Duration};
-//!
-//! async fn bill(term: Term, done: Arc<AtomicU32>) -> Result<(), TermExpired> {
-//!     loop {
-//!         term.ensure_valid(Duration::from_millis(100))?;
-//!         done.fetch_add(1, Ordering::SeqCst);
-//!         tokio::task::yield_now().await;
-//!     }
-//! }
-//!
-//! # tokio::runtime::Builder::new_current_thread().build()?.block_on(async {
-//! let simba = Simba::connect("memory:").await?;
-//! let done = Arc::new(AtomicU32::new(0));
-//! let billing = simba.election("billing")?.run_while_leader(Arc::clone(&done), bill)?;
-//! # while done.load(Ordering::SeqCst) == 0 { tokio::task::yield_now().await; }
-//!
-//! // Revokes the term, drops the work and releases the lease.
-//! billing.stop().await;
-//! # simba.close().await;
-//! # Ok::<(), Box<dyn std::error::Error>>(())
-//! # })?;
-//! # Ok::<(), Box<dyn std::error::Error>>(())
-//! ```
-//!
-//! Terms as a stream:
-//!
-//! ```
-//! use simba::{RevokeReason, Simba, TermEvent};
-//!
-//! # tokio::runtime::Builder::new_current_thread().build()?.block_on(async {
-//! let simba = Simba::connect("memory:").await?;
-//! let mut terms = simba.election("cache")?.terms()?;
-//! while let Some(event) = terms.next().await {
-//!     match event {
-//!         TermEvent::Elected(term) => {
-//!             assert_eq!(term.token().get(), 1);
-//!             drop(terms.election().stop());
-//!         }
-//!         TermEvent::Revoked { reason, .. } => assert_eq!(reason, RevokeReason::Stopped),
-//!         _ => {}
-//!     }
-//! }
-//! # simba.close().await;
-//! # Ok::<(), Box<dyn std::error::Error>>(())
-//! # })?;
-//! # Ok::<(), Box<dyn std::error::Error>>(())
-//! ```
-//!
-//! To spread partitions of work over all nodes, use a partition [`group`].
-//!
-//! # Settings and records in JSON
-//! With the feature `serde`, [`Timing`], [`Snapshot`] and [`LeaseRecord`] implement its traits, and so do the
-//! types that they contain. Their field names match `simba.toml` and `simba status --json`. Tokens are
-//! strings, because JavaScript and others round numbers above 2^53.
-//!
-//! ```
-//! # #[cfg(feature = "serde")] {
-//! #[derive(serde::Deserialize)]
-//! struct Config {
-//!     session: simba::Timing,
-//! }
-//!
-//! let config: Config = serde_json::from_str(r#"{ "session": { "lease_duration": "30s" } }"#)?;
-//! assert_eq!(config.session.renew().as_secs(), 10);
-//!
-//! // It passes the checks of `Timing::builder`.
-//! let unfit = r#"{ "session": { "lease_duration": "5s", "renew_interval": "4s" } }"#;
-//! let error = serde_json::from_str::<Config>(unfit).err().unwrap();
-//! assert!(error.to_string().contains("two keep-alives must fit before the deadline"));
-//! # }
-//! # Ok::<(), Box<dyn std::error::Error>>(())
-//! ```
 //!
 //! # Further reading
 //! * [`rules`]: dropped futures and handles, panics, and calls from inside your own work.
@@ -199,6 +118,7 @@ mod wait;
 mod driver;
 
 #[cfg(unix)]
+#[cfg_attr(not(simba_interface), doc(hidden))]
 pub mod control;
 #[cfg(windows)]
 use platform::control;
@@ -236,47 +156,48 @@ pub mod jobs;
 #[cfg(feature = "memory")]
 pub mod testing;
 
-pub use self::metrics::MetricSet;
-pub use any_lock::AnyLock;
-pub use client::{
-    Builder, GracePeriod, Inspector, ServerStore, Simba, Snapshot, StoreOptions, destination, open_store,
-    plain_url, register_store, store_schema, usual_url,
-};
-pub use driver::{EndedTerm, Event, EventDescription, Events, Loss, Severity};
-pub use election::{
-    Election, ElectionBuilder, Flow, Interrupt, Leader, Leadership, LeadershipWatch, Listener, OnError,
-    Revoked, Term, TermEvent, Terms, WorkOutput,
-};
+mod topics;
+
+pub use client::{Builder, Inspector, Simba, StoreOptions};
+pub use driver::Event;
+pub use election::{Election, ElectionBuilder, Flow, Interrupt, OnError, Term};
 pub use error::{Error, ErrorKind, LeadError, TermExpired};
-pub use executor::{Executor, Task};
 pub use fence::{FencedCell, Stale};
-pub use lock::{Acquire, AcquireAll, InTheWay, JointTerm, Lock, LockAll, LockError, LockTerm, LockTerms};
-#[doc(hidden)]
-pub use lock_or_term::{LockOrTerm, Ownership};
-pub use semaphore::{AcquirePermit, Permit, Semaphore};
-#[cfg(feature = "jobs")]
-pub use settings::SessionSettings;
-pub use settings::{ClientSettings, SettingsError, SettingsReader};
-#[cfg(feature = "jobs")]
-pub use toml_entry::TomlEntry;
+pub use lock::{Lock, LockAll, LockError, LockTerm, LockTerms};
+pub use semaphore::{Permit, Semaphore};
+pub use settings::SettingsReader;
+pub use topics::{connecting, inspecting, leading, locking, observing};
 pub use wait::Completion;
 
+pub use simba_backend as backend;
+pub use simba_backend::{FencingToken, LeaseName, NameError, PlannedInstant, StaleWrite, TokenError};
+pub use simba_core::{RevokeReason, Timing};
 #[cfg(feature = "macros")]
 pub use simba_macros::{partitioned, scheduled};
 
-pub use simba_backend as backend;
-pub use simba_backend::{
-    FencingToken, Forced, Forgotten, Held, HeldRecord, Identity, IdentityState, InspectQuery, Inspection,
-    LeaseName, LeaseRecord, NameError, Namespace, NodeLabel, Owner, PlannedInstant, SessionId, StaleWrite,
-    StoreId, TokenError,
+// The documentation shows these in their modules. The check of the interface skips hidden items, so it sets
+// `simba_interface` to see the paths that programs may still use.
+#[cfg_attr(not(simba_interface), doc(hidden))]
+pub use {
+    clock::Instant, connecting::*, inspecting::*, leading::*, locking::*, observing::*,
+    semaphore::AcquirePermit,
+};
+
+// The plumbing of the CLI, Python and `simba-sqlx`.
+#[cfg(feature = "jobs")]
+#[cfg_attr(not(simba_interface), doc(hidden))]
+pub use toml_entry::TomlEntry;
+#[cfg_attr(not(simba_interface), doc(hidden))]
+pub use {
+    client::{GracePeriod, destination, plain_url, usual_url},
+    simba_core::local_validity,
+    simba_store::Destination,
 };
 #[doc(hidden)]
-pub use simba_core::FailureStreak;
-pub use simba_core::{
-    Drift, DriftError, ElectionView, Instant, RevokeReason, Role, SessionEnd, SessionStatus, SessionView,
-    Timing, TimingBuilder, TimingError, TimingWarning, local_validity,
+pub use {
+    lock_or_term::{LockOrTerm, Ownership},
+    simba_core::FailureStreak,
 };
-pub use simba_store::Destination;
 
 #[cfg(feature = "bucket")]
 pub use simba_bucket as bucket;

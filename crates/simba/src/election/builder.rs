@@ -146,6 +146,7 @@ impl ElectionBuilder {
     ///
     /// # Errors
     /// As for [`start`](Self::start).
+    #[cfg_attr(not(simba_interface), doc(hidden))]
     pub fn start_once(self) -> Result<Election, Error> {
         self.start_with(Wait::Once)
     }

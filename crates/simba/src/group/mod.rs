@@ -71,4 +71,6 @@ mod view;
 pub use assignment::{Assignment, GroupTask, Partition};
 pub use builder::Group;
 pub use simba_core::group::{MOST_PARTITIONS, NameTooLong, key_hash, partition_of};
-pub use view::{GroupRecord, groups, is_note};
+pub use view::GroupRecord;
+#[cfg_attr(not(simba_interface), doc(hidden))]
+pub use view::{groups, is_note};

@@ -74,5 +74,8 @@ mod settings;
 pub use job::{Job, Source};
 pub use register::Jobs;
 pub use settings::{JobSettings, JobsError};
-pub use simba_schedule::settings::{SCHEDULED, Scheduled, fault_of, is_said_anew};
-pub use simba_schedule::text;
+#[cfg_attr(not(simba_interface), doc(hidden))]
+pub use simba_schedule::{
+    settings::{SCHEDULED, Scheduled, fault_of, is_said_anew},
+    text,
+};

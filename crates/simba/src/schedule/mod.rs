@@ -95,23 +95,32 @@ mod work;
 pub use crate::job_status::{State, Status};
 pub use alerts::{Alert, AlertKind};
 pub use builder::{Schedule, up_to};
-pub use local::LocalSchedule;
 pub use operator::{
     cancel::CancelError,
     commands::{PauseOptions, Paused},
-    difference::Difference,
     listing::{OtherPattern, ScheduleRecord},
     mark_done::{MarkDoneError, MarkedDone},
-    preview::{DefinitionChange, Preview},
     repair::Refused,
     trigger::{NotStarted, Trigger, TriggerError, TriggeredRun},
 };
 pub use outcome::StopReason;
 pub use set::{ScheduleEach, ScheduleSet, SetEntry};
 pub use simba_core::schedule::{
-    Calendar, History, LastRun, Missed, Moved, OwedList, OwedTime, Pause, RecordedPlan, Run, RunEnd,
-    RunOutcome, Span, Waiting,
+    Calendar, History, LastRun, Missed, OwedList, OwedTime, Pause, RecordedPlan, Run, RunEnd, RunOutcome,
+    Waiting,
 };
 pub use simba_schedule::{ScheduleError, ScheduleOptions, When};
-pub use stored::{patterns::is_note, repair::Refusal, warnings::Warning};
+pub use stored::{repair::Refusal, warnings::Warning};
 pub use tick::Tick;
+
+// The plumbing of the CLI and Python.
+#[cfg_attr(not(simba_interface), doc(hidden))]
+pub use {
+    local::LocalSchedule,
+    operator::{
+        difference::Difference,
+        preview::{DefinitionChange, Preview},
+    },
+    simba_core::schedule::{Moved, Span},
+    stored::patterns::is_note,
+};

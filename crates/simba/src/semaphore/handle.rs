@@ -242,6 +242,7 @@ impl Permit {
     }
 
     /// Returns the lock on the slot's lease, which keeps the permit.
+    #[cfg_attr(not(simba_interface), doc(hidden))]
     pub fn into_lock(self) -> LockTerm {
         self.held
     }

@@ -10,5 +10,7 @@ mod search;
 mod waiters;
 
 pub use handle::{AcquirePermit, Permit, Semaphore};
-pub use record::{SemaphoreRecord, is_record, slot_of};
+pub use record::SemaphoreRecord;
+#[cfg_attr(not(simba_interface), doc(hidden))]
+pub use record::{is_record, slot_of};
 pub use simba_core::semaphore::MAX_SLOTS;

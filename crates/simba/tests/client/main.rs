@@ -17,6 +17,7 @@ mod fencing;
 mod forms;
 mod groups;
 mod habits;
+mod hidden_paths;
 mod history;
 #[cfg(all(feature = "macros", feature = "cron"))]
 mod jobs;
