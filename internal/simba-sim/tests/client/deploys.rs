@@ -104,7 +104,7 @@ fn a_start_and_a_handover_write_each_job_only_and_delay_no_run() {
 }
 
 #[test]
-fn a_leader_that_steps_down_lists_few_leases() {
+fn more_worlds_a_leader_that_steps_down_lists_few_leases() {
     run(async |site| {
         let runs = Runs::default();
         let (_leader, led) = node(site, &runs);

@@ -22,11 +22,16 @@ mod site;
 mod topologies;
 mod world;
 
-use std::{collections::BTreeMap, ops::Range};
+use std::{
+    collections::BTreeMap,
+    hash::{BuildHasher, RandomState},
+    io::Write,
+    ops::Range,
+};
 
 use world::simulate;
 
-/// The seeds of an ordinary run.
+/// The seeds of CI.
 const SEEDS: Range<u64> = 0..300;
 
 /// Those seeds must reach each of these events.
@@ -40,8 +45,13 @@ const EVENTS: &str = "watch, broadcast, turn, next turn, leave, visit, admission
 // later.
 /// `SIMBA_SEEDS` selects a range such as `0..100000`, or one seed, whose trace is printed.
 #[test]
-fn clients_are_safe_and_prompt() {
+fn more_worlds_of_clients_are_safe_and_prompt() {
     run_worlds("client", SEEDS, EVENTS, simulate);
+}
+
+#[test]
+fn a_sample_of_clients_is_safe_and_prompt() {
+    Sweep::run(300..320, simulate).assert_no_violation("client");
 }
 
 /// Fails for each world with a violation, and if the usual seeds do not reach all `events`.
@@ -51,6 +61,13 @@ fn run_worlds(name: &str, usual_seeds: Range<u64>, events: &str, simulate: fn(u6
 
     sweep.assert_no_violation(name);
     sweep.assert_reached(events);
+}
+
+/// Seeds that nobody has run. The test's runner cannot hide the line with the first one.
+fn fresh_seeds(count: u64) -> Range<u64> {
+    let first = RandomState::new().hash_one(count) >> 24;
+    writeln!(std::io::stderr(), "{count} fresh worlds, from seed {first}").ok();
+    first..first + count
 }
 
 /// The seeds that `SIMBA_SEEDS` selects.
@@ -108,7 +125,16 @@ impl Sweep {
 
 #[test]
 fn a_seed_replays_exactly() {
-    for seed in 0..30 {
+    replay(0..3);
+}
+
+#[test]
+fn more_worlds_replay_exactly() {
+    replay(3..30);
+}
+
+fn replay(seeds: Range<u64>) {
+    for seed in seeds {
         let one = simulate(seed, true);
         let other = simulate(seed, true);
         let mut lines = one.trace.iter().flatten().zip(other.trace.iter().flatten());

@@ -9,7 +9,7 @@ use std::{ops::Range, sync::Arc, time::Duration};
 
 use simba::{
     LeaseName, PlannedInstant,
-    schedule::{ScheduleOptions, ScheduleRecord, When},
+    schedule::{Run, ScheduleOptions, ScheduleRecord, When},
 };
 
 pub(crate) type Span = Range<u64>;
@@ -45,6 +45,10 @@ pub(crate) struct NodeEvidence {
     pub(crate) drains: Vec<Span>,
     /// When its calls to the store failed.
     pub(crate) store_faults: Vec<Span>,
+    /// When it could not reach the store at all.
+    pub(crate) outages: Vec<Span>,
+    /// Its alerts `store_down` and `store_up`.
+    pub(crate) alerts: Vec<Alert>,
     /// When the store denied it a write of a record.
     pub(crate) denied_writes: Vec<Span>,
     pub(crate) slow_reads: Vec<Span>,
@@ -62,6 +66,10 @@ pub(crate) struct JobEvidence {
     pub(crate) attempts: Vec<Attempt>,
     pub(crate) views: Vec<View>,
     pub(crate) alerts: Vec<Alert>,
+    /// `None` in the trial with real processes.
+    pub(crate) reports: Option<Vec<OutcomeReport>>,
+    /// Whether it has `store_alerts = false`.
+    pub(crate) skips_store_alerts: bool,
     /// The recipients that its routes reach.
     pub(crate) recipients: Vec<usize>,
     /// When a node tried to deliver an alert to a recipient, and failed or was gone before the end.
@@ -149,6 +157,14 @@ pub(crate) struct Attempt {
     pub(crate) load: usize,
 }
 
+/// A call of `on_outcome`.
+#[derive(Clone, Debug)]
+pub(crate) struct OutcomeReport {
+    pub(crate) at: u64,
+    pub(crate) node: usize,
+    pub(crate) run: Run,
+}
+
 #[derive(Clone, Debug)]
 pub(crate) struct Pause {
     /// From the start of the command until it returned.
@@ -192,6 +208,8 @@ pub(crate) struct View {
     pub(crate) at: u64,
     pub(crate) state: &'static str,
     pub(crate) is_running: bool,
+    /// Whether a success is later than the job allows, whatever its state.
+    pub(crate) is_late: bool,
     /// Newest first, without manual runs.
     pub(crate) history: Vec<Entry>,
     /// The times that lack a success, each with whether Simba will never start it.
@@ -217,6 +235,7 @@ impl View {
             expression: job.history.plan.as_ref().map(|plan| (plan.pattern.clone(), plan.since.as_millis())),
             state: status.state.as_str(),
             is_running: status.is_running,
+            is_late: status.overdue > status.overdue_after,
             history: history.collect(),
             owed: job.owed(now).iter().map(|time| (time.scheduled.as_millis(), time.is_final)).collect(),
             waits_behind: job
@@ -249,6 +268,9 @@ pub(crate) struct Alert {
     pub(crate) is_mild: bool,
     /// The token and the scheduled time of its run. The trial with real processes lacks this and the rest.
     pub(crate) run: Option<(u64, u64)>,
+    pub(crate) is_manual: bool,
+    /// Whether a summary says that the job has lost a run.
+    pub(crate) has_lost_run: bool,
     /// Since when the job is overdue, or when the outage began.
     pub(crate) since: Option<u64>,
     /// Since when the run has been waiting, and whether for its lock.

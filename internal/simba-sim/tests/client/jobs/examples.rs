@@ -481,27 +481,33 @@ fn one_deploy_may_postpone_a_delay_but_many_may_not() {
 }
 
 #[test]
-fn a_run_is_overdue_once_its_queue_stands_still_or_after_an_hour() {
-    for (moves_until, ok_at, overdue_at) in [(600, 610, 650), (5_000, 3_600, 3_640)] {
-        run(async |site| {
-            let simba = node(site);
-            simba.set_max_running(std::num::NonZeroU32::new(1));
-            let mut jobs = Vec::new();
-            for number in 0..moves_until / 50 {
-                let ahead = simba
-                    .schedule(&format!("ahead-{number:03}"), "every 86400s at 9s".parse().unwrap())
-                    .unwrap();
-                let takes = if number == moves_until / 50 - 1 { 10_000 } else { 50 };
-                jobs.push(Runs::default().start(ahead, takes, |_| false));
-            }
-            let _job = Runs::default().start(job(&simba, "every 86400s at 10s"), 1, |_| false);
+fn a_run_is_overdue_once_its_queue_stands_still() {
+    wait_in_queue(600, 610, 650);
+}
 
-            until(site, ok_at).await;
-            assert_eq!(state(site, &simba).await, State::Waiting);
-            until(site, overdue_at).await;
-            assert_eq!(state(site, &simba).await, State::Overdue);
-        });
-    }
+#[test]
+fn more_worlds_a_run_in_a_moving_queue_is_overdue_after_an_hour() {
+    wait_in_queue(5_000, 3_600, 3_640);
+}
+
+fn wait_in_queue(moves_until: u64, ok_at: u64, overdue_at: u64) {
+    run(async |site| {
+        let simba = node(site);
+        simba.set_max_running(std::num::NonZeroU32::new(1));
+        let mut jobs = Vec::new();
+        for number in 0..moves_until / 50 {
+            let ahead =
+                simba.schedule(&format!("ahead-{number:03}"), "every 86400s at 9s".parse().unwrap()).unwrap();
+            let takes = if number == moves_until / 50 - 1 { 10_000 } else { 50 };
+            jobs.push(Runs::default().start(ahead, takes, |_| false));
+        }
+        let _job = Runs::default().start(job(&simba, "every 86400s at 10s"), 1, |_| false);
+
+        until(site, ok_at).await;
+        assert_eq!(state(site, &simba).await, State::Waiting);
+        until(site, overdue_at).await;
+        assert_eq!(state(site, &simba).await, State::Overdue);
+    });
 }
 
 #[test]

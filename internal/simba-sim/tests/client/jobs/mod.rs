@@ -4,6 +4,7 @@ mod checker;
 mod definition;
 mod evidence;
 mod examples;
+mod pages;
 mod process;
 mod races;
 mod scene;
@@ -13,7 +14,7 @@ use std::ops::Range;
 
 use simba::schedule::ScheduleOptions;
 
-use crate::{Sweep, chosen_seeds, rng::Rng};
+use crate::{Sweep, chosen_seeds, fresh_seeds, rng::Rng};
 
 /// The worlds that CI runs must reach each of these events.
 const EVENTS: &str = "trigger, backfill, lost run, mark-done, refused mark, plan, \
@@ -24,7 +25,7 @@ const EVENTS: &str = "trigger, backfill, lost run, mark-done, refused mark, plan
     failed mail, alert about a disabled job, failing, overdue, hung, recovered, unreachable, unreadable, store_up, \
     brief outage";
 
-/// Fails if a world has a violation, or if the checker has exempted too many scheduled times.
+/// Fails if a world has a violation, or if the checker has exempted too many scheduled times or alerts.
 fn judge_worlds(usual_seeds: Range<u64>) -> Sweep {
     let seeds = chosen_seeds().unwrap_or(usual_seeds);
     let is_sample = seeds.end - seeds.start >= 25;
@@ -35,12 +36,17 @@ fn judge_worlds(usual_seeds: Range<u64>) -> Sweep {
     eprintln!("{table}\nevents: {:?}", events.collect::<Vec<_>>());
 
     sweep.assert_no_violation("jobs");
-    assert!(has_judged_enough || !is_sample, "the checker exempts too many scheduled times");
+    assert!(has_judged_enough || !is_sample, "the checker exempts too many scheduled times or alerts");
     sweep
 }
 
 #[test]
-fn no_run_vanishes_in_silence() {
+fn a_sample_of_worlds_loses_no_run() {
+    judge_worlds(150..155);
+}
+
+#[test]
+fn more_worlds_let_no_run_vanish_in_silence() {
     judge_worlds(0..25);
 }
 
@@ -60,6 +66,7 @@ fn more_worlds_with_rare_races_lose_no_run() {
         (408, "a run needs a slot while another job waits for its retry"),
         (2038, "a run waits for over a minute in a queue that moves"),
         (2052, "a failure follows a repair that no node has noticed"),
+        (4887, "a handover is retried beside a pause"),
         (9118, "a job has no leader after a hung run has succeeded"),
         (9367, "a restart succeeds after a later time was missed"),
         (9728, "the write of a move arrives after the move was called off"),
@@ -70,7 +77,7 @@ fn more_worlds_with_rare_races_lose_no_run() {
 
 #[test]
 fn thorough_fresh_worlds_lose_no_run() {
-    judge_worlds(1_000..11_000).assert_reached(EVENTS);
+    judge_worlds(fresh_seeds(10_000)).assert_reached(EVENTS);
 }
 
 #[test]
@@ -86,7 +93,16 @@ fn every_option_of_a_schedule_is_drawn() {
 
 #[test]
 fn a_world_of_jobs_replays_exactly() {
-    for seed in 0..4 {
+    replay(0..1);
+}
+
+#[test]
+fn more_worlds_of_jobs_replay_exactly() {
+    replay(1..4);
+}
+
+fn replay(seeds: Range<u64>) {
+    for seed in seeds {
         assert_eq!(world::simulate(seed, true).counts, world::simulate(seed, false).counts, "seed {seed}");
     }
 }

@@ -29,7 +29,7 @@ fn more_worlds_of_a_month_owe_what_the_checker_has_listed() {
 
 #[test]
 fn thorough_months_owe_what_the_checker_has_listed() {
-    run_worlds("months", 1_000..1_200, EVENTS, simulate);
+    run_worlds("months", crate::fresh_seeds(200), EVENTS, simulate);
 }
 
 fn simulate(seed: u64, traces: bool) -> Report {

@@ -45,13 +45,18 @@ const KEYS: [&str; 4] = ["acme", "globex", "initech", BROKEN];
 const PERIODS: [u64; 3] = [20_000, 30_000, 60_000];
 
 #[test]
-fn replicas_that_disagree_repeat_and_lose_no_time() {
+fn a_sample_of_replicas_repeats_and_loses_no_time() {
+    crate::Sweep::run(25..28, simulate).assert_no_violation("sets");
+}
+
+#[test]
+fn more_worlds_of_replicas_that_disagree_repeat_and_lose_no_time() {
     run_worlds("sets", 0..25, EVENTS, simulate);
 }
 
 #[test]
 fn thorough_fresh_sets_repeat_and_lose_no_time() {
-    run_worlds("sets", 1_000..3_000, EVENTS, simulate);
+    run_worlds("sets", crate::fresh_seeds(2_000), EVENTS, simulate);
 }
 
 /// What the replicas of a world share.

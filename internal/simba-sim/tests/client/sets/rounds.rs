@@ -36,7 +36,7 @@ fn deploys_during_a_round_drop_no_run() {
 
 #[test]
 fn thorough_fresh_deploys_during_a_round_drop_no_run() {
-    run_worlds("rounds", 1_000..1_300, EVENTS, simulate);
+    run_worlds("rounds", crate::fresh_seeds(300), EVENTS, simulate);
 }
 
 struct Call {

@@ -6,10 +6,12 @@
 //! | `progress` | leaders, retries, restarts, manual runs and fixed delays come when they should |
 //! | `unasked` | a settled time stays settled, and pauses, cancellations and limits on restarts hold |
 //! | `limits` | runs keep to their locks, slots, `max_running` and time limits |
-//! | `outcomes` | a run that has succeeded did all its steps |
+//! | `outcomes` | a run that has succeeded did all its steps, and `on_outcome` gets each result |
 //! | `views` | the state and the history tell the truth |
 //! | `account` | so do the list of owed times, `mark-done` and the plan of an edit |
 //! | `alerts` | each route hears of each spell of trouble |
+//! | `hangs` | the alert and the state agree on a hung run |
+//! | `outages` | each node reports an outage of the store, and its end |
 //! | `noise` | an alert is true, comes only once, and its advice is safe |
 //!
 //! `timeline` and `obstacles` work out who led a job, and when nothing kept it from running. A fault excuses
@@ -20,9 +22,12 @@ mod alerts;
 mod due;
 mod exemptions;
 mod expectation;
+mod hangs;
+mod inbox;
 mod limits;
 mod noise;
 mod obstacles;
+mod outages;
 mod outcomes;
 mod progress;
 mod spans;
@@ -34,7 +39,12 @@ use std::{cell::RefCell, collections::BTreeMap, time::Duration};
 
 use simba::PlannedInstant;
 
-use self::{alerts::Inbox, exemptions::Exemption, obstacles::Health, timeline::Job};
+use self::{
+    exemptions::Exemption,
+    inbox::{DELIVERED_ALERTS, EXCUSED_ALERTS, Inbox},
+    obstacles::Health,
+    timeline::Job,
+};
 use super::evidence::{self, Evidence};
 
 /// How late a run may be before the views must show it.
@@ -45,6 +55,9 @@ const LAG: u64 = 3_000;
 
 /// So many of a hundred scheduled times must get a verdict.
 const LEAST_JUDGED: u64 = 90;
+
+/// For a hundred delivered alerts, so many may be excused as missing, late, repeated or untrue.
+const MOST_EXCUSED: u64 = 10;
 
 /// The first violation of a rule.
 type Verdict = Result<(), String>;
@@ -86,6 +99,9 @@ const RULES: &[Rule] = rules![
     limits::a_retry_keeps_its_position,
     limits::time_limits_hold,
     outcomes::successes_did_all_steps,
+    outcomes::results_are_reported_once,
+    outcomes::missed_times_are_reported,
+    hangs::hung_runs_are_shown,
     views::every_time_is_accounted_for,
     views::given_up_times_are_trouble,
     views::a_success_ends_trouble,
@@ -102,14 +118,23 @@ type InboxRule = (&'static str, fn(&Inbox<'_>) -> Verdict);
 /// They hold for each of a job's routes.
 const INBOX_RULES: &[InboxRule] = rules![
     alerts::failures_are_delivered,
+    alerts::a_recovery_is_not_the_last_word,
+    alerts::failed_repairs_are_delivered,
+    alerts::manual_runs_mute_no_missed_time,
     alerts::shown_trouble_is_delivered,
     alerts::jobs_without_a_leader_are_reported,
     alerts::missed_times_are_delivered,
     alerts::recoveries_are_delivered,
     alerts::reminders_come,
+    alerts::lasting_trouble_is_repeated,
+    hangs::hung_runs_are_delivered,
+    hangs::hung_runs_are_long,
+    outages::outages_are_delivered,
+    outages::reported_outages_have_happened,
+    outages::a_restart_is_not_called_lost,
+    noise::failures_are_true,
     noise::alerts_have_a_reason,
     noise::each_duplicate_has_a_fault,
-    noise::hung_runs_are_long,
     noise::overdue_runs_are_late,
     noise::moving_queues_are_quiet,
     noise::one_deploy_may_restart_a_delay,
@@ -134,6 +159,7 @@ pub(crate) fn judge(evidence: &Evidence) -> Judgement {
     for index in 0..evidence.jobs.len() {
         let job = Job::new(evidence, &health, index, &judgement);
         due::count_times(&job);
+        job.alerts.iter().for_each(|alert| job.count(DELIVERED_ALERTS, alert.at));
 
         for (name, rule) in RULES {
             if let Err(text) = rule(&job) {
@@ -153,7 +179,7 @@ pub(crate) fn judge(evidence: &Evidence) -> Judgement {
     judgement.into_inner()
 }
 
-/// Returns a table of the verdicts and exemptions among these counts, and whether enough times were judged.
+/// Returns a table of the verdicts and exemptions among these counts, and whether the exemptions are few.
 pub(crate) fn summarize(counts: &BTreeMap<&'static str, u64>) -> (String, bool) {
     let with = |prefix: &'static str| counts.iter().filter(move |(name, _)| name.starts_with(prefix));
     let judged: u64 = with("judged time").map(|(_, count)| count).sum();
@@ -162,10 +188,12 @@ pub(crate) fn summarize(counts: &BTreeMap<&'static str, u64>) -> (String, bool) 
     let per_mille = judged * 1_000 / times.max(1);
     let mut lines =
         vec![format!("judged {judged} of {times} scheduled times: {}.{}%", per_mille / 10, per_mille % 10)];
-    let listed = with("judged time").chain(with("exempt time")).chain(with("excused"));
+    let listed =
+        with("judged time").chain(with("exempt time")).chain(with("excused")).chain(with("alerts that"));
     lines.extend(listed.map(|(name, count)| format!("{count:>8}  {name}")));
 
-    (lines.join("\n"), per_mille >= 10 * LEAST_JUDGED)
+    let [delivered, excused] = [DELIVERED_ALERTS, EXCUSED_ALERTS].map(|name| counts.get(name).unwrap_or(&0));
+    (lines.join("\n"), per_mille >= 10 * LEAST_JUDGED && excused * 100 <= delivered * MOST_EXCUSED)
 }
 
 impl Job<'_> {

@@ -1,24 +1,20 @@
 //! An alert is true, comes only once, and its advice is safe.
 
 use super::{
-    Exemption, GRACE, LAG, Verdict,
-    alerts::{Inbox, LONGEST_DELIVERY},
-    ensure,
+    Exemption, GRACE, LAG, Verdict, ensure,
     evidence::{Alert, Attempt, Outcome},
+    inbox::{Inbox, LONGEST_DELIVERY},
     millis,
 };
 
-/// No shorter run hangs.
-const SHORTEST_HANG: u64 = 15_000;
-
 impl Inbox<'_> {
-    fn of_kind(&self, kind: &str) -> impl Iterator<Item = &Alert> {
+    pub(super) fn of_kind(&self, kind: &str) -> impl Iterator<Item = &Alert> {
         self.alerts.iter().filter(move |alert| alert.kind == kind)
     }
 
     /// Why the records may have looked worse in this span than the job was. A standby's clock excuses nothing
     /// while the job has a leader that works.
-    fn illusions(&self, from: u64, to: u64) -> [(Exemption, bool); 4] {
+    pub(super) fn illusions(&self, from: u64, to: u64) -> [(Exemption, bool); 4] {
         let is_wrong = |node: usize| self.world.nodes[node].clock.iter().any(|(_, ahead)| *ahead != 0);
         let is_led = self.terms.iter().any(|term| term.span.start + LAG <= from && to <= term.span.end);
         let has_wrong_clock = self.reigns_between(0, to).any(|reign| is_wrong(reign.term.node)) || !is_led;
@@ -36,7 +32,7 @@ impl Inbox<'_> {
         ]
     }
 
-    fn has_failed_delivery(&self, from: u64, to: u64) -> bool {
+    pub(super) fn has_failed_delivery(&self, from: u64, to: u64) -> bool {
         self.failed_deliveries.iter().any(|failed| failed.start <= to && from <= failed.end)
     }
 
@@ -51,6 +47,17 @@ impl Inbox<'_> {
 
         let mut failures = self.failed_deliveries.iter().filter(|failed| failed.start <= first.at);
         failures.any(|failed| self.has_recovered_between(before.end, after.start.min(failed.end)))
+    }
+
+    /// Whether two failures need an alert each: one is of a manual run, or a repair has ended the first spell.
+    fn is_other_trouble(&self, first: &Alert, second: &Alert) -> bool {
+        let Some(((_, earlier), (_, later))) = first.run.zip(second.run) else {
+            return second.is_mild || self.repairs().any(|repair| repair.began < second.at);
+        };
+
+        let is_repair = self.triggers.iter().any(|trigger| trigger.time == Some(later)) && second.is_mild;
+        let was_repaired = self.repairs().any(|repair| repair.time >= earlier && repair.began < second.at);
+        is_repair || first.is_manual != second.is_manual || (was_repaired && earlier < later)
     }
 
     /// Whether this alert may be a late copy, whose advice is much younger than its news.
@@ -82,26 +89,6 @@ pub(super) fn each_duplicate_has_a_fault(job: &Inbox<'_>) -> Verdict {
             (Exemption::STORE_FORGOT, copies.len() - 1 <= unrecorded + lost.count()),
         ];
         ensure!(job.is_excused(alert.at, &exemptions), "{alert:?} comes {} times", copies.len());
-    }
-    Ok(())
-}
-
-/// A run within its time limit does not hang.
-pub(super) fn hung_runs_are_long(job: &Inbox<'_>) -> Verdict {
-    for alert in job.of_kind("hung") {
-        let is_named = |run: &&Attempt| alert.run == Some((run.token, run.scheduled)) && run.start < alert.at;
-        let attempts: Vec<_> = job.attempts.iter().filter(is_named).collect();
-        let Some(first) = attempts.first() else { continue };
-
-        let is_long = attempts.iter().any(|run| {
-            let least =
-                job.settings_of(run).options.timeout.map_or(SHORTEST_HANG, |limit| millis(limit) + GRACE);
-            run.end.min(alert.at) + LAG >= run.start + least
-        });
-        ensure!(
-            is_long || job.is_excused(alert.at, &job.illusions(first.start, alert.at)),
-            "{alert:?} is about {attempts:?}"
-        );
     }
     Ok(())
 }
@@ -216,8 +203,9 @@ pub(super) fn alerts_have_a_reason(job: &Inbox<'_>) -> Verdict {
         let mut settings = job.loads.iter().filter_map(|load| load.settings.as_ref());
         let may_remind = settings.any(|settings| settings.remind_after.is_some());
         let is_graver = previous.is_some_and(|previous| previous.is_mild) && !alert.is_mild;
+        let is_news = is_graver || previous.is_some_and(|previous| job.is_other_trouble(previous, alert));
         let is_repeated = previous_kind == alert.kind
-            && (alert.kind == "recovered" || (alert.kind == "failing" && !may_remind && !is_graver));
+            && (alert.kind == "recovered" || (alert.kind == "failing" && !may_remind && !is_news));
 
         // The alert between them may have reached nobody.
         let has_failed_delivery = job.has_failed_delivery(since, alert.at);
@@ -239,40 +227,47 @@ pub(super) fn alerts_have_a_reason(job: &Inbox<'_>) -> Verdict {
                 || job.is_excused(alert.at, &job.alert_exemptions(since, alert.at)),
             "{alert:?} repeats the last alert"
         );
+    }
+    Ok(())
+}
+
+/// The very run that an alert names has failed.
+pub(super) fn failures_are_true(job: &Inbox<'_>) -> Verdict {
+    for alert in job.of_kind("failing") {
+        // The ledger has only the second of a manual run.
+        let is_its_time = |time: u64| alert.run.is_none_or(|(_, named)| named / 1_000 == time / 1_000);
+        let is_its_term = |token: u64| alert.run.is_none_or(|(named, _)| named == token);
+        let mut terms = job.terms.iter().filter(|term| is_its_term(term.token));
+
+        let has_failed = job.attempts.iter().any(|run| {
+            is_its_time(run.scheduled)
+                && is_its_term(run.token)
+                && run.start <= alert.at
+                && run.outcome != Outcome::Succeeded
+        });
+        let is_abandoned = alert.run.is_some_and(|(_, time)| job.has_entry(time, "abandoned"));
+        let could_not_start = terms.clone().any(|term| {
+            let mut missing = job.world.nodes[term.node].missing_programs.iter();
+            missing.any(|span| span.start <= term.span.end.min(alert.at) && term.span.start <= span.end)
+        });
+        if has_failed || is_abandoned || could_not_start {
+            continue;
+        }
 
         // A run is interrupted if its term ends between its claim and the record of its end.
-        let has_failed =
-            job.attempts.iter().any(|run| run.start <= alert.at && run.outcome != Outcome::Succeeded)
-                || job
-                    .entries
-                    .iter()
-                    .any(|entry| entry.outcome == "interrupted" && entry.scheduled <= alert.at + job.skew)
-                || job.loads.iter().any(|load| !job.world.nodes[load.node].missing_programs.is_empty());
-        let has_lost_trigger = job.triggers.iter().any(|trigger| {
-            let taken = trigger.command.start..trigger.command.end.min(alert.at);
-            trigger.has_started != Some(false) && job.terms.iter().any(|term| taken.contains(&term.span.end))
+        let is_cut_off = terms.any(|term| {
+            let run = job.attempts.iter().rfind(|run| run.token == term.token && is_its_time(run.scheduled));
+            let is_unrecorded = |run: &Attempt| {
+                term.span.end <= run.end + LAG
+                    || job.health[term.node].unrecorded.touches(run.end, run.end + LAG)
+            };
+            term.span.end <= alert.at && run.is_none_or(is_unrecorded)
         });
-        let is_cut_off = job.terms.iter().any(|term| {
-            let is_faulty = job.health[term.node].unrecorded.touches(term.span.end, term.span.end);
-            term.span.end <= alert.at
-                && (is_faulty
-                    || job
-                        .attempts
-                        .iter()
-                        .any(|run| run.start <= term.span.end && term.span.end <= run.end + LAG))
-        });
+        let began = job.terms.iter().find(|term| is_its_term(term.token)).map_or(0, |term| term.span.start);
         ensure!(
-            alert.kind != "failing"
-                || has_failed
-                || job.is_excused(
-                    alert.at,
-                    &[
-                        (Exemption::UNRECORDED, is_cut_off),
-                        (Exemption::TAKEN_AND_LOST, has_lost_trigger),
-                        (Exemption::STORE_FORGOT, job.has_lost_write(0, alert.at))
-                    ]
-                ),
-            "nothing has failed before {alert:?}"
+            job.is_excused(alert.at, &[(Exemption::UNRECORDED, is_cut_off)])
+                || job.is_excused(alert.at, &job.alert_exemptions(began, alert.at)),
+            "the run of {alert:?} has not failed"
         );
     }
     Ok(())

@@ -102,6 +102,7 @@ impl Place {
         let seen = Alert {
             recipient,
             run,
+            is_manual: change.run.as_ref().is_some_and(|run| run.manual),
             is_mild: kind == "failing" && !change.is_final_failure,
             since: (kind == "overdue").then(|| change.since.as_millis()),
             identity: Some(format!("{kind} {run:?} {started:?} {}", change.covers.as_millis())),
@@ -130,8 +131,18 @@ impl Place {
         }
 
         self.scene.note(event, format_args!("n{} to {recipient}", self.node));
+        let kind = if since.is_some() { "store_up" } else { "store_down" }.to_owned();
+        let seen =
+            Alert { at: self.scene.now(), node: self.node, recipient, kind, since, ..Alert::default() };
+        self.scene.evidence().nodes[self.node].alerts.push(seen.clone());
+
         for (index, job) in indices.into_iter().zip(named) {
-            self.record_alert(index, "store_up", &job.advice, Alert { recipient, since, ..Alert::default() });
+            self.record_alert(
+                index,
+                "store_up",
+                &job.advice,
+                Alert { has_lost_run: job.has_lost_run, ..seen.clone() },
+            );
         }
         true
     }

@@ -22,7 +22,7 @@ use tokio::{
 
 use super::{
     definition::Definition,
-    evidence::{Load, NodeEvidence, Term, TermEnd},
+    evidence::{Load, NodeEvidence, OutcomeReport, Term, TermEnd},
     scene::{HostClock, Scene},
 };
 use crate::site::ms;
@@ -98,6 +98,7 @@ impl Process {
         let started = self.jobs.get(&index);
         let reports = started.map_or(&sender, |(_, sender)| sender).clone();
         let place = self.place.clone();
+        let witness = self.place.clone();
 
         let mut options = job.settings.options.clone();
         options.priority = options.priority.map(|priority| priority + u32::try_from(place.host).unwrap());
@@ -109,7 +110,10 @@ impl Process {
             .interrupt(job.interrupt)
             .stop_margin(place.stop_margin())
             .check(move || place.check_program())
-            .on_outcome(move |run| drop(reports.send(run.clone())));
+            .on_outcome(move |run| {
+                witness.record_report(index, run);
+                drop(reports.send(run.clone()));
+            });
 
         let load = self.place.record_load(index, Some(job));
         let state = (self.place.clone(), Arc::new(job.clone()));
@@ -207,6 +211,17 @@ impl Place {
         let evidence = self.scene.evidence();
         let is_missing = evidence.nodes[self.node].missing_programs.iter().any(|span| span.contains(&now));
         if is_missing { Err("no such program") } else { Ok(()) }
+    }
+
+    fn record_report(&self, index: usize, run: &Run) {
+        if self.is_dead() {
+            return;
+        }
+
+        let time = run.scheduled.as_millis();
+        self.scene.note("report", format_args!("job-{index} on n{}, {:?} {time}", self.node, run.outcome));
+        let report = OutcomeReport { at: self.scene.now(), node: self.node, run: run.clone() };
+        self.scene.evidence().jobs[index].reports.get_or_insert_default().push(report);
     }
 
     /// Returns the index of the load.

@@ -92,6 +92,9 @@ impl World {
         let now = self.scene.now();
 
         let known = &mut self.scene.evidence().nodes[process.node()];
+        if now < faults.outage {
+            known.outages.push(now..faults.outage);
+        }
         if now < faults.broken_mailer {
             known.mailer_faults.push(now..faults.broken_mailer);
         }

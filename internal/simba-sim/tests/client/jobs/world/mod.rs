@@ -126,6 +126,7 @@ impl World {
         let named = |job: &Definition| JobEvidence {
             name: job.name.to_string(),
             recipients: job.recipients.clone(),
+            reports: Some(Vec::new()),
             ..JobEvidence::default()
         };
         let recipient_faults = draw_recipient_faults(&mut side_stream(&rng));

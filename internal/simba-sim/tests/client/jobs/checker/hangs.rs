@@ -1,0 +1,98 @@
+//! The alert and the state say that a run hangs when it does, and only then.
+
+use super::{
+    Exemption, GRACE, LAG, Verdict, ensure,
+    evidence::{Attempt, Outcome},
+    inbox::{Inbox, LONGEST_DELIVERY},
+    millis,
+    timeline::Job,
+};
+
+/// No shorter run hangs.
+const SHORTEST_HANG: u64 = 15_000;
+
+impl Job<'_> {
+    /// From when a run certainly hangs, by the manual. The history may have dropped the longest success.
+    fn hangs_at(&self, run: &Attempt) -> Option<u64> {
+        let settings = self.settings_of(run);
+        if settings.options.timeout.is_some() {
+            return None;
+        }
+
+        let successes = self
+            .attempts
+            .iter()
+            .filter(|other| other.outcome == Outcome::Succeeded && other.start < run.start);
+        let longest = successes.map(|other| self.noticed_end(other) - other.start).max().unwrap_or(0);
+        let second_blocked = settings.next_after(settings.next_after(run.start + self.skew)?)?;
+        Some(second_blocked.max(run.start + SHORTEST_HANG.max(2 * longest)) + 2 * self.skew + LAG)
+    }
+
+    /// Until when a run was in progress under a leader that was to stay.
+    fn led_until(&self, run: &Attempt) -> u64 {
+        run.end.min(self.term_of(run).span.end).min(self.world.end)
+    }
+}
+
+pub(super) fn hung_runs_are_shown(job: &Job<'_>) -> Verdict {
+    for run in &job.attempts {
+        let Some(from) = job.hangs_at(run) else { continue };
+        let mut views = job.views_between(from, job.led_until(run));
+        let Some(view) = views.find(|view| matches!(view.state, "running" | "waiting" | "ok")) else {
+            continue;
+        };
+
+        let exemptions = [
+            (Exemption::UNRECORDED, job.health[run.node].unrecorded.touches(run.start, view.at)),
+            (Exemption::STORE_FORGOT, job.has_lost_write(run.start - LAG, view.at)),
+        ];
+        ensure!(
+            job.is_excused(view.at, &exemptions),
+            "the job is {} at {}, while {run:?} hangs",
+            view.state,
+            view.at
+        );
+    }
+    Ok(())
+}
+
+/// The alert may have to wait for the delivery of two earlier ones.
+pub(super) fn hung_runs_are_delivered(job: &Inbox<'_>) -> Verdict {
+    for run in &job.attempts {
+        let Some(from) = job.hangs_at(run) else { continue };
+        let noticed = from + 2 * LONGEST_DELIVERY;
+        let deadline = noticed + LONGEST_DELIVERY;
+        let is_reported = job.of_kind("hung").any(|alert| (run.start..deadline).contains(&alert.at));
+        if job.led_until(run) < noticed || job.is_paused_between(run.start, noticed) || is_reported {
+            continue;
+        }
+
+        let is_delayed = !job.is_delivery_smooth(run.start - GRACE, run.start, deadline);
+        ensure!(
+            job.is_excused(from, &[(Exemption::DELAYED_ALERT, is_delayed)])
+                || job.is_excused(from, &job.alert_exemptions(run.start - LAG, deadline)),
+            "no alert, although {run:?} hangs from {from}"
+        );
+    }
+    Ok(())
+}
+
+/// A run within its time limit does not hang.
+pub(super) fn hung_runs_are_long(job: &Inbox<'_>) -> Verdict {
+    for alert in job.of_kind("hung") {
+        let is_named = |run: &&Attempt| alert.run == Some((run.token, run.scheduled)) && run.start < alert.at;
+        let attempts: Vec<_> = job.attempts.iter().filter(is_named).collect();
+        let Some(first) = attempts.first() else { continue };
+
+        let is_long = attempts.iter().any(|run| {
+            let least =
+                job.settings_of(run).options.timeout.map_or(SHORTEST_HANG, |limit| millis(limit) + GRACE);
+            run.end.min(alert.at) + LAG >= run.start + least
+        });
+        ensure!(
+            is_long || job.is_excused(alert.at, &job.illusions(first.start, alert.at)),
+            "{alert:?} is about {attempts:?}"
+        );
+    }
+    Ok(())
+}

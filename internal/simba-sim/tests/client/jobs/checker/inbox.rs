@@ -1,0 +1,258 @@
+//! What one recipient has heard of a job, and when a node could have told it.
+
+use std::ops::Deref;
+
+use simba::schedule::ScheduleOptions;
+
+use super::{
+    Exemption, GRACE, LAG,
+    evidence::{Alert, Attempt, Cause, Outcome, Span, View},
+    millis,
+    spans::Spans,
+    timeline::Job,
+};
+
+/// How soon an alert follows its trouble while everything works. A new process waits for its first check.
+pub(super) const PROMPT_ALERT: u64 = 120_000;
+
+/// How long a delivery takes at most.
+pub(super) const LONGEST_DELIVERY: u64 = 10_000 + LAG;
+
+/// The names of two counts.
+pub(super) const DELIVERED_ALERTS: &str = "alerts that were delivered";
+pub(super) const EXCUSED_ALERTS: &str = "alerts that were excused";
+
+/// A job as one of its recipients sees it.
+pub(super) struct Inbox<'a> {
+    job: &'a Job<'a>,
+    pub(super) recipient: usize,
+    pub(super) alerts: Vec<Alert>,
+    pub(super) failed_deliveries: Vec<Span>,
+}
+
+impl<'a> Deref for Inbox<'a> {
+    type Target = Job<'a>;
+
+    fn deref(&self) -> &Job<'a> {
+        self.job
+    }
+}
+
+impl Job<'_> {
+    /// Those of its routes, and of anybody else who has got one of its alerts.
+    pub(super) fn inboxes(&self) -> Vec<Inbox<'_>> {
+        let mut recipients: Vec<_> = self.alerts.iter().map(|alert| alert.recipient).collect();
+        recipients.extend(&self.recipients);
+        recipients.sort_unstable();
+        recipients.dedup();
+
+        let inbox = |recipient| {
+            let failed = self.failed_deliveries.iter().filter(|(to, _)| *to == recipient);
+            Inbox {
+                job: self,
+                recipient,
+                alerts: self.alerts.iter().filter(|alert| alert.recipient == recipient).cloned().collect(),
+                failed_deliveries: failed.map(|(_, span)| span.clone()).collect(),
+            }
+        };
+        recipients.into_iter().map(inbox).collect()
+    }
+
+    /// How late a run may be under each definition, unless it waits in a queue.
+    pub(super) fn graces(&self) -> impl Iterator<Item = u64> {
+        self.reigns.iter().map(|reign| reign.settings.options.overdue_after.map_or(GRACE, millis))
+    }
+
+    pub(super) fn longest_grace(&self) -> u64 {
+        self.graces().fold(GRACE, u64::max)
+    }
+
+    /// The runs of all jobs that had such options, for example the same lock.
+    pub(super) fn runs_with(
+        &self,
+        is_meant: impl Fn(&ScheduleOptions) -> bool + Copy,
+    ) -> impl Iterator<Item = &Attempt> {
+        self.world.jobs.iter().flat_map(move |job| {
+            job.attempts.iter().filter(move |run| is_meant(&job.settings_of(run).options))
+        })
+    }
+}
+
+impl Inbox<'_> {
+    pub(super) fn retired_at(&self) -> u64 {
+        self.retirements.last().copied().unwrap_or(0)
+    }
+
+    /// When the spell of trouble at this time began at the earliest.
+    pub(super) fn last_recovery(&self, time: u64) -> u64 {
+        let successes = self
+            .attempts
+            .iter()
+            .filter(|run| run.outcome == Outcome::Succeeded && run.cause != Cause::Backfill);
+        // A crash can lose a success, and then the earlier spell continues.
+        let is_recorded = |run: &&Attempt| {
+            self.has_entry(run.scheduled, "succeeded")
+                || self.views_between(run.end, time).any(|view| view.state == "ok")
+        };
+        successes.filter(|run| run.end < time).rfind(is_recorded).map_or(0, |run| run.end)
+    }
+
+    /// When the failure of the scheduled time just before this run was repaired. That ends a spell too.
+    pub(super) fn repair_before(&self, run: &Attempt) -> Option<u64> {
+        let time = self.times.iter().rfind(|time| time.at < run.scheduled)?.at;
+        let failure = self.final_failures().find(|other| other.scheduled == time)?;
+        let repair = self.repair_of(time)?;
+
+        let is_between = self.given_up_at(failure) < repair.began && repair.at + self.skew < run.scheduled;
+        let could_record = |by: &Attempt| !self.health[by.node].unrecorded.touches(by.start, by.end + LAG);
+        let is_recorded = repair.run.is_none_or(could_record) && !self.has_lost_write(time, run.start);
+        (is_between && is_recorded).then_some(repair.began)
+    }
+
+    /// The views do not list a manual run, so only the alert of another route may show its success.
+    pub(super) fn has_recovered_between(&self, from: u64, to: u64) -> bool {
+        let is_announced = |run: &Attempt| {
+            let mut recoveries = self.job.alerts.iter().filter(|alert| alert.kind == "recovered");
+            recoveries.any(|alert| alert.at < to && alert.run == Some((run.token, run.scheduled)))
+        };
+        let mut triggered = self.attempts.iter().filter(|run| run.cause == Cause::Trigger && run.end > from);
+        self.last_recovery(to) > from
+            || triggered.any(|run| run.outcome == Outcome::Succeeded && is_announced(run))
+    }
+
+    /// When this node had the job in its file. A disabled one counts until any leader's host switches it off.
+    fn known_on(&self, node: usize) -> Spans {
+        let host = |node: usize| self.world.nodes[node].host;
+        let has_led = |node| self.terms.iter().any(|term| host(term.node) == host(node));
+        let off = self.loads.iter().find(|load| load.settings.is_none() && has_led(load.node));
+
+        let first_load = self.loads.iter().find(|load| load.node == node).map_or(u64::MAX, |load| load.at);
+        let end =
+            self.world.nodes[node].life.end.min(self.world.end).min(off.map_or(u64::MAX, |load| load.at));
+        self.enabled_on(node, self.world).and(&Spans::of(first_load..end))
+    }
+
+    /// When this node had the job, the store and a working route.
+    pub(super) fn can_alert(&self, node: usize) -> Spans {
+        let broken =
+            Spans::prolonged(&self.world.nodes[node].mailer_faults, 0).and(&self.health[node].unrecorded);
+        let down = self.world.recipient_faults.iter().filter(|(recipient, _)| *recipient == self.recipient);
+        self.known_on(node).without(&broken).without(&down.map(|(_, span)| span.clone()).collect())
+    }
+
+    /// Whether any node had the time for an alert.
+    pub(super) fn could_send_during(&self, span: &Span) -> bool {
+        let could_send = |node| self.can_alert(node).within(span).first_stretch(0, PROMPT_ALERT).is_some();
+        self.loads.iter().any(|load| could_send(load.node))
+    }
+
+    /// Whether the leaders could alert all the time, and no other node has tried in vain.
+    pub(super) fn is_delivery_smooth(&self, since: u64, from: u64, to: u64) -> bool {
+        let has_failed =
+            self.failed_deliveries.iter().any(|failed| failed.start <= to && since <= failed.end);
+        let is_sender_faulty = self.loads.iter().any(|load| {
+            let alive = &self.world.nodes[load.node].life;
+            self.health[load.node].disturbed.within(alive).touches(from - GRACE, to)
+        });
+        let mut leaders = self.reigns_between(from, to).map(|reign| reign.term.node).peekable();
+        let is_led = leaders.peek().is_some();
+        is_led
+            && leaders.all(|node| self.can_alert(node).covers(from, to))
+            && !has_failed
+            && !is_sender_faulty
+    }
+
+    /// Whether an alert of these kinds belongs to the spell of trouble at this time, and came soon enough.
+    pub(super) fn is_reported(&self, time: u64, kinds: &[&str]) -> bool {
+        let is_meant = |alert: &Alert| kinds.contains(&alert.kind.as_str());
+        self.is_reported_since(self.last_recovery(time), time, is_meant)
+    }
+
+    pub(super) fn is_reported_since(&self, began: u64, time: u64, is_meant: impl Fn(&Alert) -> bool) -> bool {
+        let mut alerts = self.alerts.iter().filter(|alert| alert.at >= began && is_meant(alert));
+        let Some(first) = alerts.next() else { return false };
+
+        let prompt = time + PROMPT_ALERT + self.skew;
+        let exemptions = [
+            (Exemption::DELAYED_ALERT, !self.is_delivery_smooth(began, time, prompt)),
+            (Exemption::STORE_FORGOT, self.has_lost_write(began, prompt)),
+        ];
+        first.at <= prompt || self.is_excused(time, &exemptions)
+    }
+
+    /// The same for a scheduled time that has not run. The failure of a manual run does not report that.
+    pub(super) fn is_reported_late(&self, time: u64) -> bool {
+        let is_meant = |alert: &Alert| match alert.kind.as_str() {
+            "failing" => !self.is_about_manual_run(alert),
+            kind => kind != "recovered",
+        };
+        self.is_reported_since(self.last_recovery(time), time, is_meant)
+    }
+
+    /// What can make an alert about this span disappear, or come twice.
+    pub(super) fn alert_exemptions(&self, from: u64, to: u64) -> [(Exemption, bool); 1] {
+        [(Exemption::STORE_FORGOT, self.has_lost_write(from, to))]
+    }
+
+    pub(super) fn is_about_manual_run(&self, alert: &Alert) -> bool {
+        // The term that abandons a time may also run it for `trigger --at`.
+        if !alert.is_mild && alert.run.is_some_and(|(_, time)| self.has_entry(time, "abandoned")) {
+            return false;
+        }
+
+        let mut earlier = self.attempts.iter().filter(|run| run.start <= alert.at);
+        earlier.any(|run| run.cause != Cause::Schedule && alert.run == Some((run.token, run.scheduled)))
+            && !self.scheduled().any(|run| alert.run == Some((run.token, run.scheduled)))
+    }
+
+    /// Whether the other nodes may not know of this alert. It may have been the last of three.
+    pub(super) fn is_unrecorded(&self, alert: &Alert) -> bool {
+        self.health[alert.node]
+            .unrecorded
+            .touches(alert.at - 3 * LONGEST_DELIVERY, alert.at + 2 * LONGEST_DELIVERY)
+    }
+
+    /// Counts an exemption apart from those of the rules for runs, because excused alerts have a ceiling.
+    pub(super) fn is_excused(&self, at: u64, exemptions: &[(Exemption, bool)]) -> bool {
+        let is_excused = self.job.is_excused(at, exemptions);
+        if is_excused {
+            self.count(EXCUSED_ALERTS, at);
+        }
+        is_excused
+    }
+
+    /// When the queue for the job's lock last moved, before it first stalled for a minute.
+    pub(super) fn queue_moved_until(&self, from: u64) -> u64 {
+        let reign = self.reigns_between(from, from).last();
+        let Some(lock) = reign.and_then(|reign| reign.settings.options.lock.as_ref()) else { return from };
+
+        let ahead = self.runs_with(|other| other.lock.as_ref() == Some(lock));
+        let mut ends: Vec<_> = ahead.map(|run| run.end).collect();
+        ends.sort_unstable();
+
+        ends.into_iter()
+            .fold(from, |moved, end| if (moved..moved + GRACE).contains(&end) { end } else { moved })
+    }
+
+    /// The last attempts of the scheduled runs that did not succeed.
+    pub(super) fn final_failures(&self) -> impl Iterator<Item = &Attempt> {
+        self.scheduled().filter(|run| {
+            let is_final = self.next_attempt(run).is_none() && !self.is_cancelled(run.scheduled);
+            let is_recent = (self.retired_at()..self.world.calm_from).contains(&run.start);
+            run.outcome != Outcome::Succeeded && is_final && is_recent
+        })
+    }
+
+    /// When this attempt was known to be the last. A retry or a restart may have waited in vain.
+    pub(super) fn given_up_at(&self, attempt: &Attempt) -> u64 {
+        if attempt.outcome != Outcome::Stopped {
+            return self.retry_wait(attempt).map_or(attempt.end, |wait| wait.end.max(attempt.end));
+        }
+
+        let is_over = |view: &&View| {
+            let mut entries = view.history.iter().filter(|entry| entry.scheduled == attempt.scheduled);
+            entries.next().is_some_and(|entry| entry.outcome != "running")
+        };
+        self.views_between(attempt.end, u64::MAX).find(is_over).map_or(attempt.end, |view| view.at)
+    }
+}

@@ -1,0 +1,280 @@
+//! The exact alerts that a program's callback gets in single situations.
+
+use std::sync::{Arc, Mutex};
+
+use simba::{
+    Simba, Timing,
+    schedule::{
+        Alert,
+        AlertKind::{self, Failing, Hung, Overdue, Recovered, StoreDown, StoreUp},
+        Missed, State, Tick,
+        alerts::{Condition, Rules},
+        up_to,
+    },
+};
+
+use super::examples::{Runs, alerts, at, conditions, job, node, run, state, until};
+use crate::site::{Site, ms};
+
+#[derive(Clone, Default)]
+struct Pager(Arc<Mutex<Vec<Alert>>>);
+
+impl Pager {
+    /// Starts a node that pages here while it lives.
+    fn node(&self, site: &Site) -> Simba {
+        let (number, builder) = site.add_node();
+        let simba = builder.build().unwrap();
+
+        let pager = self.clone();
+        let site = site.clone();
+        let page = move |alert| {
+            if !site.state().nodes[number].is_dead {
+                pager.0.lock().unwrap().push(alert);
+            }
+            std::future::ready(())
+        };
+        simba.on_alert(page).unwrap();
+        simba
+    }
+
+    fn kinds(&self) -> Vec<AlertKind> {
+        self.0.lock().unwrap().iter().map(|alert| alert.kind).collect()
+    }
+}
+
+async fn run_for_past_time(simba: &Simba, second: u64) {
+    simba.trigger("payroll").unwrap().at(at(second)).unwrap().start(ms(20_000)).await.unwrap();
+}
+
+#[test]
+fn a_recovery_that_its_node_cannot_save_is_not_the_last_word() {
+    run(async |site| {
+        let pager = Pager::default();
+        let fails = |tick: &Tick| tick.planned_instant() != at(200);
+        let _dead = Runs::default().start(job(&pager.node(site), "every 100s"), 2, fails);
+
+        site.time.sleep_until(201_000).await;
+        site.state().nodes[0].cut_until = u64::MAX;
+        until(site, 240).await;
+        site.state().nodes[0].is_dead = true;
+
+        let _job = Runs::default().start(job(&pager.node(site), "every 100s"), 2, fails);
+        until(site, 500).await;
+        assert_eq!(pager.kinds(), [Failing, StoreDown]);
+    });
+}
+
+#[test]
+fn a_recovery_that_waits_for_the_store_comes_afterwards() {
+    run(async |site| {
+        let pager = Pager::default();
+        let fails = |tick: &Tick| tick.planned_instant() == at(100);
+        let _job = Runs::default().start(job(&pager.node(site), "every 100s"), 1, fails);
+
+        until(site, 199).await;
+        site.state().nodes[0].failing_call = Some(("write", 210_000));
+        until(site, 209).await;
+        assert_eq!(pager.kinds(), [Failing]);
+
+        until(site, 295).await;
+        assert_eq!(pager.kinds(), [Failing, Recovered]);
+    });
+}
+
+#[test]
+fn a_failure_alerts_although_the_store_has_lost_the_recovery() {
+    run(async |site| {
+        let pager = Pager::default();
+        let fails = |tick: &Tick| tick.planned_instant() != at(40);
+        let _job = Runs::default().start(job(&pager.node(site), "every 20s"), 1, fails);
+
+        until(site, 35).await;
+        let backup = site.state().store.records().clone();
+        until(site, 59).await;
+        *site.state().store.records() = backup;
+
+        until(site, 95).await;
+        assert_eq!(pager.kinds(), [Failing, Recovered, Failing]);
+    });
+}
+
+#[test]
+fn a_failure_after_a_repair_that_no_node_has_seen_is_news() {
+    run(async |site| {
+        let simba = node(site);
+        let _job = Runs::default().start(job(&simba, "every 200s at 10s"), 1, |_| true);
+        assert_eq!(conditions(&alerts(site, &simba, Rules::default(), 50, true).await), [Condition::Failing]);
+
+        simba.inspect().mark_done("payroll", at(10), "paid", "ops").await.unwrap();
+        until(site, 220).await;
+
+        let sent = alerts(site, &simba, Rules::default(), 300, true).await;
+        assert_eq!(sent.last().unwrap().change.run.as_ref().unwrap().scheduled, at(210));
+    });
+}
+
+#[test]
+fn each_failed_repair_alerts() {
+    run(async |site| {
+        let pager = Pager::default();
+        let simba = pager.node(site);
+        let _job = Runs::default().start(job(&simba, "every 3600s at 10s"), 1, |_| true);
+
+        for second in [30, 60] {
+            until(site, second).await;
+            run_for_past_time(&simba, 10).await;
+        }
+        until(site, 400).await;
+        assert_eq!(pager.kinds(), [Failing; 3]);
+    });
+}
+
+#[test]
+fn a_failed_manual_run_does_not_mute_a_missed_time() {
+    run(async |site| {
+        let pager = Pager::default();
+        let simba = pager.node(site);
+        let start =
+            || Runs::default().start(job(&simba, "every 3600s at 100s").missed(Missed::Skip), 1, |_| true);
+
+        let first = start();
+        until(site, 5).await;
+        run_for_past_time(&simba, 1).await;
+        until(site, 30).await;
+        first.stop().await;
+
+        until(site, 200).await;
+        let _job = start();
+        until(site, 600).await;
+        assert_eq!(pager.kinds(), [Failing, Overdue]);
+    });
+}
+
+#[test]
+fn a_failed_manual_run_does_not_replace_an_undelivered_alert() {
+    run(async |site| {
+        let simba = node(site);
+        let start =
+            || Runs::default().start(job(&simba, "every 3600s at 100s").missed(Missed::Skip), 1, |_| true);
+        let first = start();
+        until(site, 5).await;
+        first.stop().await;
+
+        until(site, 200).await;
+        let _job = start();
+        alerts(site, &simba, Rules::default(), 240, false).await;
+        run_for_past_time(&simba, 1).await;
+
+        let sent = alerts(site, &simba, Rules::default(), 400, true).await;
+        assert_eq!(conditions(&sent), [Condition::Overdue, Condition::Failing]);
+    });
+}
+
+#[test]
+fn the_state_is_overdue_from_the_alert_about_a_hang() {
+    run(async |site| {
+        let pager = Pager::default();
+        let simba = pager.node(site);
+        let _job = Runs::default().start(job(&simba, "every 10s"), 200, |_| false);
+
+        until(site, 29).await;
+        assert_eq!((pager.kinds(), state(site, &simba).await), (vec![], State::Running));
+        until(site, 31).await;
+        assert_eq!((pager.kinds(), state(site, &simba).await), (vec![Hung], State::Overdue));
+    });
+}
+
+#[test]
+fn a_run_whose_start_is_unknown_does_not_hang_from_its_scheduled_time() {
+    run(async |site| {
+        let start =
+            |simba: &Simba| Runs::default().start(job(simba, "every 60s").missed(up_to(30)), 50, |_| false);
+        let first = start(&node(site));
+        until(site, 115).await;
+        first.stop().await;
+
+        until(site, 700).await;
+        let leader = node(site);
+        let _job = start(&leader);
+        until(site, 710).await;
+        site.state().nodes[1].failing_call = Some(("write", u64::MAX));
+
+        until(site, 790).await;
+        let found = node(site).inspect().schedule("payroll").await.unwrap().unwrap();
+        assert_eq!((found.history.runs[0].scheduled, found.history.runs[0].started), (at(180), None));
+        assert!(!found.status(at(790)).is_hung);
+    });
+}
+
+#[test]
+fn a_leader_that_cannot_write_the_history_still_reports_a_hang() {
+    run(async |site| {
+        let pager = Pager::default();
+        let _job = Runs::default().start(job(&pager.node(site), "every 10s"), 200, |_| false);
+        until(site, 5).await;
+        site.state().nodes[0].failing_call = Some(("write", u64::MAX));
+
+        until(site, 35).await;
+        assert_eq!(pager.kinds(), [Hung]);
+    });
+}
+
+#[test]
+fn a_summary_does_not_call_a_run_lost_whose_restart_waits() {
+    run(async |site| {
+        let pager = Pager::default();
+        let schedule = job(&pager.node(site), "every 3600s at 10s").at_least_once().lock("db").unwrap();
+        let _job = Runs::default().start(schedule, 100, |_| false);
+
+        until(site, 12).await;
+        site.state().nodes[0].cut_until = 50_000;
+        let _held = node(site).lock("db").unwrap().acquire().await.unwrap();
+
+        until(site, 80).await;
+        assert_eq!(pager.kinds(), [StoreDown, StoreUp]);
+        assert_eq!(pager.0.lock().unwrap()[1].subject, "n0 can reach the store again; still behind: payroll");
+    });
+}
+
+#[test]
+fn a_rare_job_reminds_of_its_failure_by_elapsed_time() {
+    run(async |site| {
+        let timing = Timing::builder().lease(ms(120_000)).build().unwrap();
+        let simba = site.add_node().1.timing(timing).build().unwrap();
+        let _job = Runs::default().start(job(&simba, "every 86400s at 10s"), 1, |_| true);
+
+        let rules = Rules { remind_after: Some(ms(300_000)), ..Rules::default() };
+        assert_eq!(conditions(&alerts(site, &simba, rules, 800, true).await), [Condition::Failing; 3]);
+
+        simba.inspect().mark_done("payroll", at(10), "paid", "ops").await.unwrap();
+        assert_eq!(conditions(&alerts(site, &simba, rules, 1_600, true).await), [Condition::Healthy]);
+    });
+}
+
+#[test]
+fn a_client_without_a_schedule_reports_an_outage() {
+    run(async |site| {
+        let pager = Pager::default();
+        let _simba = pager.node(site);
+        until(site, 10).await;
+        site.state().nodes[0].cut_until = 70_000;
+
+        until(site, 120).await;
+        assert_eq!(pager.kinds(), [StoreDown, StoreUp]);
+    });
+}
+
+#[test]
+fn a_run_that_a_deploy_has_interrupted_is_no_outage() {
+    run(async |site| {
+        let pager = Pager::default();
+        let start = |simba: &Simba| Runs::default().start(job(simba, "every 3600s at 10s"), 100, |_| false);
+        let first = start(&node(site));
+        until(site, 20).await;
+        first.stop().await;
+
+        let _job = start(&pager.node(site));
+        until(site, 100).await;
+        assert_eq!(pager.kinds(), [Failing]);
+    });
+}
