@@ -1,7 +1,7 @@
 //! Passes the warnings and errors that Simba's crates write to `tracing` on to the log of this process.
 //!
 //! All of them pass, except for the events that the CLI reports in its own words. So a new warning needs no
-//! change here.
+//! change here. With `--verbose`, so do the reasons why an alert was withheld.
 
 use std::{
     fmt::{self, Write},
@@ -53,13 +53,19 @@ impl Subscriber for Forward {
     fn enabled(&self, metadata: &Metadata<'_>) -> bool {
         // The drivers' own logs may show secrets.
         let is_ours = metadata.is_event() && metadata.target().starts_with("simba");
-        is_ours && *metadata.level() <= Level::WARN && !REPORTED.contains(&metadata.name())
+        let is_wanted = *metadata.level() <= Level::WARN || metadata.name() == "AlertWithheld";
+        is_ours && is_wanted && !REPORTED.contains(&metadata.name())
     }
 
     fn event(&self, event: &Event<'_>) {
         let mut text = Text::default();
         event.record(&mut text);
-        let level = if *event.metadata().level() == Level::ERROR { "error" } else { "warning" };
+        let level = match *event.metadata().level() {
+            Level::ERROR => "error",
+            Level::WARN => "warning",
+            _ if log::style().verbose => "debug",
+            _ => return,
+        };
         log::at(level, text.message + &text.fields);
     }
 

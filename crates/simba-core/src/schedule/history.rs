@@ -63,6 +63,12 @@ pub struct History {
     /// The first of the times that were last reported as missed because a hung run blocked them.
     #[cfg_attr(feature = "serde", serde(rename = "blocked_ms", skip_serializing_if = "Option::is_none"))]
     pub blocked: Option<PlannedInstant>,
+    /// Until when that run has blocked them, as far as its leader could record it.
+    #[cfg_attr(
+        feature = "serde",
+        serde(rename = "blocked_until_ms", skip_serializing_if = "Option::is_none")
+    )]
+    blocked_until: Option<PlannedInstant>,
     /// The run that waits, and the token of its term.
     #[cfg_attr(feature = "serde", serde(skip_serializing_if = "Option::is_none"))]
     waiting: Option<(FencingToken, Waiting)>,
@@ -430,6 +436,28 @@ impl History {
         known.is_some_and(covers) || is_repaired
     }
 
+    /// Records that the report of a hung run stands for the times between these two.
+    #[doc(hidden)]
+    pub const fn block(&mut self, first: PlannedInstant, until: PlannedInstant) {
+        self.blocked = Some(first);
+        self.blocked_until = Some(until);
+    }
+
+    /// Whether that report stands for these missed times.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn was_blocked(&self, missed: &Run) -> bool {
+        let Some((first, until)) = self.blocked.zip(self.blocked_until) else { return false };
+        missed.covers(first) && missed.last_time() <= until
+    }
+
+    /// The first scheduled time of the spell of trouble in which this run has failed, if that was recorded.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn spell_of(&self, run: &Run) -> Option<PlannedInstant> {
+        self.runs.iter().find(|known| known.is(run))?.spell
+    }
+
     /// Remembers a repaired time without an entry, for as long as the entries reach back to it.
     #[cfg_attr(not(simba_interface), doc(hidden))]
     pub fn add_repair(&mut self, time: PlannedInstant) {
@@ -508,6 +536,7 @@ impl History {
         run.attempt = known.attempt;
         run.retries = known.retries;
         run.given_up = known.given_up;
+        run.spell = if run.has_failed() { known.spell } else { None };
         let is_outdated = match run.outcome {
             RunOutcome::Running => known.outcome != RunOutcome::Running,
             RunOutcome::Interrupted => known.outcome == RunOutcome::Cancelled,
@@ -524,7 +553,7 @@ impl History {
             self.failures = self.failures.saturating_sub(1);
         }
         if run.outcome != known.outcome && !(run.outcome.is_failure() && known.outcome.is_failure()) {
-            self.summarize(&run, at);
+            self.summarize(&mut run, at);
         }
 
         self.runs[at] = run;
@@ -545,7 +574,7 @@ impl History {
         let is_later =
             |known: &&Run| known.follows(&run) || (run.is_repair() && known.outcome == RunOutcome::Running);
         let at = self.runs.iter().take_while(is_later).count();
-        self.summarize(&run, at);
+        self.summarize(&mut run, at);
         self.runs.insert(at, run);
 
         if at <= Self::KEPT
@@ -588,8 +617,8 @@ impl History {
         self.repaired.retain(|time| Some(*time) >= oldest);
     }
 
-    /// Counts the outcome of the entry at this index.
-    fn summarize(&mut self, run: &Run, at: usize) {
+    /// Counts the outcome of the entry at this index, and gives a failure its spell of trouble.
+    fn summarize(&mut self, run: &mut Run, at: usize) {
         if run.is_repair() {
             return self.summarize_backfill(run);
         }
@@ -616,6 +645,9 @@ impl History {
             self.failures = self.failures.saturating_add(u32::from(run.outcome.is_failure()));
             let owed = (!run.manual).then_some(run.scheduled);
             self.failing_since = self.failing_since.into_iter().chain(owed).min();
+            if run.has_failed() {
+                run.spell = self.failing_since.or(Some(run.scheduled));
+            }
         }
     }
 

@@ -130,6 +130,12 @@ pub struct Run {
     /// Whether a later leader has found it interrupted, and has decided not to restart it.
     #[cfg_attr(feature = "serde", serde(default, skip_serializing_if = "core::ops::Not::not"))]
     pub(super) given_up: bool,
+    /// For a failure, the first scheduled time of its spell of trouble. Older leaders record none.
+    #[cfg_attr(
+        feature = "serde",
+        serde(rename = "spell_ms", default, skip_serializing_if = "Option::is_none")
+    )]
+    pub(super) spell: Option<PlannedInstant>,
     /// What else an operator should know about the run, whatever its outcome.
     #[cfg_attr(feature = "serde", serde(skip_serializing_if = "Option::is_none"))]
     pub note: Option<String>,
@@ -158,6 +164,7 @@ impl Run {
             until: None,
             uncertain: false,
             given_up: false,
+            spell: None,
             note: None,
         }
     }

@@ -32,11 +32,15 @@ struct OpenClient {
     shared: Arc<Shared>,
     executor: Option<Arc<dyn Executor>>,
     address: Option<Arc<str>>,
+    /// Whether its drop closes the client.
+    is_owner: bool,
 }
 
 impl Drop for OpenClient {
     fn drop(&mut self) {
-        self.shared.close();
+        if self.is_owner {
+            self.shared.close();
+        }
     }
 }
 
@@ -72,7 +76,18 @@ impl Simba {
         executor: Option<Arc<dyn Executor>>,
         address: Option<Arc<str>>,
     ) -> Self {
-        Self(Arc::new(OpenClient { shared, executor, address }))
+        Self(Arc::new(OpenClient { shared, executor, address, is_owner: true }))
+    }
+
+    /// A handle for the client's own tasks, which does not keep it open.
+    pub(crate) fn unowned(&self) -> Self {
+        let shared = Arc::clone(&self.0.shared);
+        Self(Arc::new(OpenClient {
+            shared,
+            executor: None,
+            address: self.0.address.clone(),
+            is_owner: false,
+        }))
     }
 
     pub(crate) fn address(&self) -> Option<Arc<str>> {

@@ -39,7 +39,7 @@ pub enum State {
     NoLeader,
     /// Its last run failed, timed out or was interrupted. It stays failing during the next run.
     Failing,
-    /// A run is [too late](crate::schedule::Schedule::overdue_after), or takes unusually long.
+    /// A run is [too late](crate::schedule::Schedule::overdue_after), or [seems to hang](Status::is_hung).
     Overdue,
     /// Each of its last three runs took longer than the time to the next, so it misses runs or falls behind.
     // Programs may cast a state to its number, so the earlier ones keep theirs.
@@ -103,9 +103,10 @@ pub struct Status {
     pub state: State,
     /// Whether a run is in progress, in any state.
     pub is_running: bool,
-    /// Whether that run seems to hang. Either it has made the schedule [overdue](State::Overdue), or it has
-    /// no time limit, has blocked two scheduled times, and has lasted 15 seconds and twice as long as any
-    /// recent success.
+    /// Whether that run seems to hang, which makes the schedule [overdue](State::Overdue).
+    ///
+    /// A run hangs a minute after its time limit. Without one, it must have lasted twice as long as any
+    /// recent success, and either over an hour, or 15 seconds in which it has blocked two scheduled times.
     pub is_hung: bool,
     /// How many runs in a row have failed, timed out or were interrupted.
     pub failures: u32,
@@ -162,14 +163,13 @@ impl Facts<'_> {
         let overdue = due.map_or(Duration::ZERO, |due| between(due, now));
         let overdue_after = self.overdue_after(account.as_ref(), due, now);
         let is_moving = self.history.moved().is_some_and(|moved| moved.is_recent(now));
+        let is_hung = running.is_some_and(|run| !run.awaits_retry() && now >= self.hangs_at(run, now));
 
         let state = match running {
             _ if is_paused => State::Paused,
             _ if self.led_for.is_none() && !is_moving => State::NoLeader,
             _ if *failures > 0 => State::Failing,
-            Some(run) if !run.awaits_retry() && between(start(run), now) > self.longest_run() + GRACE => {
-                State::Overdue
-            }
+            Some(_) if is_hung => State::Overdue,
             None if overdue > overdue_after => State::Overdue,
             _ if self.overruns() => State::Overrunning,
             Some(_) => State::Running,
@@ -181,7 +181,7 @@ impl Facts<'_> {
         Status {
             state,
             is_running: running.is_some(),
-            is_hung: running.is_some_and(|run| !run.awaits_retry() && now >= self.hangs_at(run)),
+            is_hung,
             failures: *failures,
             overdue,
             overdue_after,
@@ -208,7 +208,15 @@ impl Facts<'_> {
     }
 
     /// The time from which a run in progress [counts as hung](Status::is_hung).
-    pub(crate) fn hangs_at(self, run: &Run) -> PlannedInstant {
+    pub(crate) fn hangs_at(self, run: &Run, now: PlannedInstant) -> PlannedInstant {
+        // The ledger has no start. The run may be catching up, or may have waited for its turn.
+        if run.started.is_none() {
+            let elected = earlier(now, self.led_for.unwrap_or_default());
+            let earliest_start = self.history.runs.iter().map(end).fold(elected, Ord::max);
+            return later(earliest_start, self.longest_run().max(USUAL_RUN) + GRACE)
+                .unwrap_or(PlannedInstant::MAX);
+        }
+
         let after = |duration| later(start(run), duration).unwrap_or(PlannedInstant::MAX);
         let overdue = after(self.longest_run() + GRACE);
         if self.timeout().is_some() {

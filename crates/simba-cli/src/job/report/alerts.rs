@@ -71,8 +71,8 @@ impl Sender<'_> {
             reporter.outages.alerts.on_outcome(&watched.state, &run, deliver).await;
         }
 
-        // A job keeps at most three alerts.
-        let excess = self.outputs.borrow().len().saturating_sub(3);
+        // A job keeps at most four alerts.
+        let excess = self.outputs.borrow().len().saturating_sub(4);
         self.outputs.borrow_mut().drain(..excess);
         self.forget_delivered();
 

@@ -36,6 +36,8 @@ use crate::{
     wait::lock,
 };
 
+const ROUTE: &str = "on_alert";
+
 /// How long one call may take. That is the default of the CLI's `hook_timeout`.
 const CALL_TIMEOUT: Duration = Duration::from_secs(60);
 
@@ -53,8 +55,8 @@ const POLL_INTERVAL: Duration = Duration::from_millis(500);
 
 impl Simba {
     /// Calls `callback` when a schedule of this client fails, is overdue, hangs or recovers, and when the
-    /// store fails or returns. It replaces an earlier callback, and also covers the schedules that run
-    /// already.
+    /// store fails or returns, even if the client has no schedule. It replaces an earlier callback, and also
+    /// covers the schedules that run already.
     ///
     /// Set it on every node. They share a record in the store, so that one of them reports each spell of
     /// trouble, even if the job's leader has crashed. Without a callback a client makes none of those calls.
@@ -65,7 +67,6 @@ impl Simba {
     ///
     /// It runs on the caller's runtime or the client's [executor](crate::Builder::executor), under no lease.
     /// A close waits for it, for a renew interval at most. After that, another node repeats the alert.
-    /// A close can also repeat the summary of an outage.
     ///
     /// ```
     /// use simba::{Simba, schedule::{Alert, AlertKind, When}};
@@ -98,8 +99,7 @@ impl Simba {
         self.shared().check()?;
 
         let call = move |alert| callback(alert).map(|output| output.into_flow().map(drop)).boxed();
-        self.set_callback(self.executor("on_alert")?, Arc::new(call));
-        Ok(())
+        self.set_callback(self.executor("on_alert")?, Arc::new(call))
     }
 
     /// Like [`on_alert`](Self::on_alert), for a callback that blocks. Each call has a dedicated thread, and
@@ -131,16 +131,35 @@ impl Simba {
         };
 
         let own = runtime::spawn_with_own("simba-alerts", self.shared().closed.clone().cancelled_owned())?;
-        self.set_callback(Arc::new(own), Arc::new(call));
-        Ok(())
+        self.set_callback(Arc::new(own), Arc::new(call))
     }
 
-    fn set_callback(&self, executor: Arc<dyn Executor>, call: Arc<Call>) {
+    fn set_callback(&self, executor: Arc<dyn Executor>, call: Arc<Call>) -> Result<(), Error> {
+        let shared = self.shared();
+        let offer = Offer::new(Arc::clone(&executor), shared, &LeaseName::new(ROUTE)?);
         let callback = Arc::new(Callback { executor, call, places: Semaphore::new(CONCURRENT_ALERTS) });
-        // Dropping it runs user code.
-        let _former = lock(&self.shared().extension::<State>()).callback.replace(callback);
 
-        Started::all(self.shared()).iter().for_each(|started| watch(started));
+        let mut alerts = Alerts::new(shared.clock.to_dyn(), shared.timing);
+        alerts.own_route = Some(Route::new(ROUTE, (), ()));
+        alerts.connected(&self.unowned());
+        let alerts = Arc::new(alerts);
+
+        let state = shared.extension::<State>();
+        let mut watching = lock(&state);
+        let is_first = watching.alerts.strong_count() == 0;
+        if is_first {
+            watching.alerts = Arc::downgrade(&alerts);
+        }
+        // Dropping it runs user code.
+        let _former = watching.callback.replace(callback);
+        drop(watching);
+
+        if is_first {
+            let task = watch_store(Arc::clone(shared), alerts).boxed();
+            offer.spawn(Box::new(Idle { task, stopped: shared.closed.clone() }));
+        }
+        Started::all(shared).iter().for_each(|started| watch(started));
+        Ok(())
     }
 }
 
@@ -158,13 +177,14 @@ type State = Mutex<Watching>;
 #[derive(Default)]
 struct Watching {
     callback: Option<Arc<Callback>>,
-    /// Weak, because it keeps the client open. The tasks have it while there are jobs.
+    /// Weak, because it refers to the client. The tasks have it until the close.
     alerts: Weak<Alerts>,
     jobs: BTreeMap<LeaseName, Job>,
 }
 
 struct Job {
     when: When,
+    remind_after: Option<Duration>,
     has_time_limit: bool,
     /// That of a stopped schedule may outlast the start of the next one.
     tasks: usize,
@@ -241,6 +261,7 @@ pub(in crate::schedule) fn watch(started: &Started) {
     let Some(executor) = watching.callback.as_ref().map(|callback| Arc::clone(&callback.executor)) else {
         return;
     };
+    let Some(alerts) = watching.alerts.upgrade() else { return };
 
     let (sender, outcomes) = mpsc::channel(BACKLOG);
     let closing = Arc::clone(shared);
@@ -250,38 +271,26 @@ pub(in crate::schedule) fn watch(started: &Started) {
         return;
     }
 
-    let running = watching.alerts.upgrade();
-    let is_first = running.is_none();
-    let alerts = running.unwrap_or_else(|| Arc::new(Alerts::new(shared.clock.to_dyn(), shared.timing)));
-    if is_first {
-        alerts.connected(client);
-        watching.alerts = Arc::downgrade(&alerts);
-    }
-
     let plan = started.plan();
     let rules =
         Rules { delivery_time: Some(PLACE_TIMEOUT + CALL_TIMEOUT), ..Rules::of(&plan.options, &plan.when) };
-    let job = alerts.watch(name, rules, vec![Route::new("on_alert", (), ())]);
+    let job = alerts.watch(name, rules, vec![Route::new(ROUTE, (), ())]);
 
     let tasks = watching.jobs.get(name).map_or(0, |job| job.tasks) + usize::from(is_new);
     let has_time_limit = plan.options.timeout.or(plan.extras.recorded_timeout).is_some();
-    watching.jobs.insert(name.clone(), Job { when: plan.when.clone(), has_time_limit, tasks });
+    let remind_after = rules.remind_after;
+    watching.jobs.insert(name.clone(), Job { when: plan.when.clone(), remind_after, has_time_limit, tasks });
     drop(watching);
 
-    let spawn = |task, stopped| {
-        Offer::new(Arc::clone(&executor), shared, name).spawn(Box::new(Idle { task, stopped }))
-    };
-    if is_first {
-        spawn(watch_store(Arc::clone(shared), Arc::clone(&alerts)).boxed(), shared.closed.clone());
-    }
     if is_new {
-        let watcher = JobWatcher { shared: Arc::clone(shared), alerts, name: name.clone(), job };
-        spawn(watcher.run(outcomes, contender.over.clone()).boxed(), contender.over.clone());
+        let watcher = JobWatcher { client: client.clone(), alerts, name: name.clone(), job };
+        let task = watcher.run(outcomes, contender.over.clone()).boxed();
+        Offer::new(executor, shared, name).spawn(Box::new(Idle { task, stopped: contender.over.clone() }));
     }
 }
 
 struct JobWatcher {
-    shared: Arc<Shared>,
+    client: Simba,
     alerts: Arc<Alerts>,
     name: LeaseName,
     job: Arc<WatchedJob>,
@@ -293,15 +302,15 @@ impl JobWatcher {
         // From a delivery until it is recorded.
         let unrecorded: Mutex<Option<DelayedClose>> = Mutex::default();
         let send = |_: Route, alert: JobAlert| {
-            lock(&unrecorded).get_or_insert_with(|| delay_close(&self.shared));
+            lock(&unrecorded).get_or_insert_with(|| delay_close(self.client.shared()));
 
             let alert = self.word(&alert);
-            let shared = Arc::clone(&self.shared);
+            let shared = Arc::clone(self.client.shared());
             async move { deliver(&shared, alert).await }
         };
 
         loop {
-            let is_open = self.shared.check().is_ok();
+            let is_open = self.client.shared().check().is_ok();
 
             // Boxed, so that an idle job takes little memory.
             tokio::select! {
@@ -310,7 +319,7 @@ impl JobWatcher {
                     Box::pin(self.alerts.on_outcome(&self.job, &outcome.0, send)).await;
                 }
                 () = over.cancelled() => return,
-                () = self.shared.rest(self.alerts.time_until_check(&self.job)), if is_open => {
+                () = self.client.shared().rest(self.alerts.time_until_check(&self.job)), if is_open => {
                     Box::pin(self.alerts.check(&self.job, send)).await;
                 }
             }
@@ -319,18 +328,18 @@ impl JobWatcher {
     }
 
     fn word(&self, alert: &JobAlert) -> Alert {
-        let state = self.shared.extension::<State>();
+        let state = self.client.shared().extension::<State>();
         let watching = lock(&state);
         let job = &watching.jobs[&self.name];
 
         let wording = JobWording {
-            node: &self.shared.node,
+            node: self.client.node(),
             name: &self.name,
             when: &job.when,
-            remind_after: None,
+            remind_after: job.remind_after,
             is_command: false,
             has_time_limit: job.has_time_limit,
-            now: self.shared.clock.wall(),
+            now: self.client.shared().clock.wall(),
         };
         wording.alert(alert)
     }
@@ -338,7 +347,7 @@ impl JobWatcher {
 
 impl Drop for JobWatcher {
     fn drop(&mut self) {
-        let state = self.shared.extension::<State>();
+        let state = self.client.shared().extension::<State>();
         let mut watching = lock(&state);
         let Some(job) = watching.jobs.get_mut(&self.name) else { return };
 
@@ -350,42 +359,34 @@ impl Drop for JobWatcher {
     }
 }
 
-/// Reports outages for as long as the client has jobs.
+/// Reports outages until the client closes.
 async fn watch_store(shared: Arc<Shared>, alerts: Arc<Alerts>) {
-    let has_jobs = || {
-        let state = shared.extension::<State>();
-        let mut watching = lock(&state);
-        if watching.jobs.is_empty() {
-            watching.alerts = Weak::new();
-        }
-        !watching.jobs.is_empty()
-    };
-
     // Apart from the alerts, so that a slow callback does not falsify the times.
     let follow_session = async {
-        while has_jobs() && shared.check().is_ok() {
+        while shared.check().is_ok() {
             alerts.observe(false);
             shared.rest(POLL_INTERVAL).await;
         }
     };
 
+    // From the delivery of a summary until its jobs have recorded it.
+    let unrecorded: Mutex<Option<DelayedClose>> = Mutex::default();
     let send = |_: Route, _: Vec<LeaseName>, alert: NodeAlert| {
+        lock(&unrecorded).get_or_insert_with(|| delay_close(&shared));
+
         let alert = word_node_alert(&shared, &alert);
         let shared = Arc::clone(&shared);
         async move { deliver(&shared, alert).await }
     };
     let report = async {
         while shared.check().is_ok() {
-            shared.rest(POLL_INTERVAL).await;
             alerts.report(false, send).await;
+            *lock(&unrecorded) = None;
+            shared.rest(POLL_INTERVAL).await;
         }
     };
 
-    tokio::select! {
-        biased;
-        () = follow_session => {}
-        () = report => {}
-    }
+    tokio::join!(follow_session, report);
 }
 
 fn word_node_alert(shared: &Shared, alert: &NodeAlert) -> Alert {

@@ -32,7 +32,7 @@ pub struct Change {
     #[serde(rename = "since_ms")]
     pub since: PlannedInstant,
     pub(super) position: Position,
-    /// The latest scheduled time that it covers. A reminder has a later one.
+    /// The latest scheduled time that it covers. A reminder covers all up to the present.
     #[serde(rename = "covers_ms")]
     pub covers: PlannedInstant,
     /// Whether a scheduled run has failed for good. All other trouble is milder.
@@ -50,6 +50,15 @@ impl Change {
 
     pub(super) fn is_trouble(&self) -> bool {
         self.condition != Condition::Healthy
+    }
+
+    pub(super) fn is_manual(&self) -> bool {
+        self.run.as_ref().is_some_and(|run| run.manual)
+    }
+
+    /// Trouble of a manual run is the mildest, and a final failure the gravest.
+    pub(super) fn severity(&self) -> (bool, bool) {
+        (self.is_final_failure, !self.is_manual())
     }
 
     /// Whether it is about a run that has failed or was missed, and is not only late.

@@ -4,10 +4,13 @@ use std::collections::BTreeSet;
 
 use serde::{Deserialize, Serialize};
 
-use super::{change::Change, route::Route};
+use super::{
+    change::{Change, Condition},
+    route::Route,
+};
 
-/// The alerts of a job's last spell of trouble: at most a final failure, the latest milder trouble, and the
-/// recovery. They stay while the trouble lasts, because another host may have another route.
+/// The alerts of a job's last spell of trouble: at most one of each severity, and the recovery. They stay
+/// while the trouble lasts, because another host may have another route.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub(super) struct Deliveries {
@@ -22,15 +25,11 @@ struct Entry {
     change: Change,
     /// The names of the routes that have delivered it.
     reached: BTreeSet<String>,
-    /// Set for a final failure of the present spell that was left to a summary: the routes that have got it
-    /// as an alert of its own instead.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    told: Option<BTreeSet<String>>,
 }
 
 impl Entry {
     const fn new(change: Change) -> Self {
-        Self { change, reached: BTreeSet::new(), told: None }
+        Self { change, reached: BTreeSet::new() }
     }
 }
 
@@ -72,31 +71,19 @@ impl Deliveries {
         owed.map(|entry| &entry.change)
     }
 
-    /// The routes among these that need no alert about a further failure. A summary of the first one has not
-    /// reached them, so they have its own alert, or will get that.
-    pub(super) fn knowing_of_failure(&self, routes: &[Route], is_final: bool) -> Vec<Route> {
-        let Some((entry, told)) = self.alerts.iter().find_map(|entry| Some((entry, entry.told.as_ref()?)))
-        else {
-            return Vec::new();
-        };
-
-        // A final failure takes the place of an undelivered one.
-        let knows =
-            |route: &Route| told.contains(route.name) || (!is_final && !entry.reached.contains(route.name));
-        routes.iter().copied().filter(knows).collect()
+    /// The failures that alerts have named.
+    pub(super) fn failures(&self) -> impl Iterator<Item = &Change> {
+        self.alerts.iter().map(|entry| &entry.change).filter(|change| change.condition == Condition::Failing)
     }
 
-    pub(super) fn add(&mut self, change: Change, is_summary: bool) {
+    pub(super) fn add(&mut self, change: Change) {
         if change.is_trouble() {
-            // New trouble replaces the old, but nothing milder replaces a failure that a route may lack.
-            let is_new_spell = self.recovery().is_some();
+            // New trouble replaces the old, but nothing milder replaces an alert that a route may lack.
+            let is_new_spell = self.alerts.pop_if(|entry| !entry.change.is_trouble()).is_some();
             self.alerts.retain(|entry| {
-                let is_graver = entry.change.is_final_failure && !change.is_final_failure;
-                is_graver && (!is_new_spell || entry.reached.is_empty())
+                entry.change.severity() > change.severity() && (!is_new_spell || entry.reached.is_empty())
             });
         } else {
-            self.alerts.iter_mut().for_each(|entry| entry.told = None);
-
             // A summary may have called this very run lost.
             let mistaken = self
                 .alerts
@@ -105,8 +92,7 @@ impl Deliveries {
             self.open.extend(mistaken.flat_map(|entry| entry.reached.iter().cloned()));
         }
 
-        let told = (is_summary && change.is_final_failure).then(BTreeSet::new);
-        self.alerts.push(Entry { told, ..Entry::new(change) });
+        self.alerts.push(Entry::new(change));
         self.close();
     }
 
@@ -115,23 +101,16 @@ impl Deliveries {
         self.open.insert(route.name.to_owned());
     }
 
-    /// Notes that a route has delivered these as alerts of their own.
-    pub(super) fn told(&mut self, route: Route, changes: &[Change]) {
-        for entry in &mut self.alerts {
-            if let Some(told) = &mut entry.told
-                && changes.iter().any(|change| change.is(&entry.change))
-            {
-                told.insert(route.name.to_owned());
-            }
-        }
-        self.delivered(route, changes);
-    }
-
     /// Notes that a route needs these no more.
     pub(super) fn delivered(&mut self, route: Route, changes: &[Change]) {
+        // If this sender has stalled, its recovery may have overtaken another's alert about new trouble.
+        let is_stale = changes.last().is_some_and(|last| !last.is_trouble()) && self.recovery().is_none();
+
         for entry in &mut self.alerts {
             if changes.iter().any(|change| change.is(&entry.change)) {
                 entry.reached.insert(route.name.to_owned());
+            } else if is_stale {
+                entry.reached.remove(route.name);
             }
         }
         self.close();
@@ -145,21 +124,12 @@ impl Deliveries {
         }
     }
 
-    /// Whether it has trouble that this earlier copy lacks.
-    pub(super) fn has_trouble_beyond(&self, earlier: &Self) -> bool {
-        let is_known = |entry: &Entry| earlier.alerts.iter().any(|known| known.change.is(&entry.change));
-        self.alerts.iter().any(|entry| entry.change.is_trouble() && !is_known(entry))
-    }
-
     /// Adds what another copy of the record knows.
     pub(super) fn learn(&mut self, other: &Self) {
         self.open.extend(other.open.iter().cloned());
         for entry in &mut self.alerts {
             for known in other.alerts.iter().filter(|known| known.change.is(&entry.change)) {
                 entry.reached.extend(known.reached.iter().cloned());
-                if let Some(told) = &mut entry.told {
-                    told.extend(known.told.iter().flatten().cloned());
-                }
             }
         }
         self.close();

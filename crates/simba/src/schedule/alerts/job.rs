@@ -128,9 +128,15 @@ impl JobState {
     pub(super) fn current(&self, stored: Option<&AlertRecord>) -> AlertRecord {
         match (stored, &self.base) {
             (Some(stored), Some(base)) => self.record.merged_with(stored, base),
-            (Some(stored), None) => stored.clone(),
+            (Some(stored), None) => self.record.replaced_by(stored),
             (None, _) => self.record.clone(),
         }
+    }
+
+    /// Whether a recovery may be sent. It must be saved first, or other nodes would take the next failure for
+    /// the old trouble. A store that has never had the record may be unable to keep one.
+    pub(super) fn may_recover(&self) -> bool {
+        self.base.as_ref().is_none_or(|base| !base.has_begun() || base.progress() == self.record.progress())
     }
 
     /// Takes the changed record, the stored one if that was read, and whether the store has the change.
@@ -161,6 +167,7 @@ impl JobState {
         moment: Moment,
     ) -> Action {
         if record.sender.is_some_and(|sender| self.is_at_work(sender, moment)) {
+            view.inspect(|view| view.withhold(view.at, "another process is sending its alerts"));
             return Action::LookAgain;
         }
         record.sender = None;
@@ -196,6 +203,7 @@ impl JobState {
 
     fn advance(&self, record: &mut AlertRecord, view: &View<'_>, moment: Moment) -> Action {
         if self.rules.is_disabled && view.is_switched_off() {
+            view.withhold(view.at, "it is disabled here and on its last leader");
             return Action::Rest;
         }
 
@@ -209,23 +217,23 @@ impl JobState {
         self.begin(record, view, moment.now);
 
         while let Some(change) = record.next_change(view, self.rules, grace) {
-            let follows_outage = moment.outage_began.is_some_and(|began| change.may_follow_outage(began));
-            match moment.occasion {
-                Occasion::Summary(_) if follows_outage => {}
-                Occasion::Summary(_) => return Action::LookAgain,
-                // The summary of a host that runs the job may name it.
-                _ if follows_outage && self.rules.is_disabled => return Action::LookAgain,
-                _ if follows_outage => return Action::AwaitSummary,
-                Occasion::Timer if !is_second_look => return Action::LookAgain,
-                Occasion::Timer | Occasion::Outcome => {}
+            let follows_outage = !self.rules.skips_store_alerts
+                && moment.outage_began.is_some_and(|began| change.may_follow_outage(began));
+            let wait = match moment.occasion {
+                Occasion::Summary(_) if follows_outage => None,
+                Occasion::Summary(_) => Some((Action::LookAgain, "the outage has not caused it")),
+                _ if follows_outage && self.rules.is_disabled => {
+                    Some((Action::LookAgain, "another host's summary of the outage may name it"))
+                }
+                _ if follows_outage => Some((Action::AwaitSummary, "the summary of the outage will name it")),
+                Occasion::Timer if !is_second_look => Some((Action::LookAgain, "a second check follows")),
+                Occasion::Timer | Occasion::Outcome => None,
+            };
+            if let Some((action, why)) = wait {
+                view.withhold(change.covers, why);
+                return action;
             }
-
-            let knowing =
-                if is_summary { Vec::new() } else { record.knowing(&change, &self.routes, view, self.rules) };
-            record.apply(change.clone(), is_summary, moment.wall);
-            for route in knowing {
-                record.deliveries.delivered(route, std::slice::from_ref(&change));
-            }
+            record.apply(change, is_summary, view.at);
 
             // A job that catches up after an outage needs no alert.
             if self.lacking_routes(record).next().is_some() {
@@ -240,6 +248,11 @@ impl JobState {
         let mut record = self.record.clone();
         self.begin(&mut record, view, now);
         record.next_change(view, self.rules, grace)
+    }
+
+    /// The routes that it adds for the node's own alerts.
+    pub(super) fn node_routes(&self) -> &[Route] {
+        if self.rules.is_disabled || self.rules.skips_store_alerts { &[] } else { &self.routes }
     }
 
     pub(super) fn lacking_routes(&self, record: &AlertRecord) -> impl Iterator<Item = Route> {
@@ -357,12 +370,19 @@ impl JobState {
         let has_new_term = term.is_some() && term != self.term;
         let must_resend = self.must_resend(&self.record, now);
 
+        let longest = match self.rules.remind_after {
+            Some(after) if self.record.condition != Condition::Healthy => {
+                (after / 10).clamp(CHECK_INTERVAL, IDLE_INTERVAL)
+            }
+            _ => IDLE_INTERVAL,
+        };
+
         let delay = if self.last_action != Action::Rest || is_newly_unreadable || self.check_delay.is_zero() {
             SECOND_LOOK
         } else if has_new_term || must_resend || self.unreadable.is_some() {
             self.check_delay.min(CHECK_INTERVAL)
         } else {
-            self.check_delay.max(elapsed.saturating_add(safe_for)).min(IDLE_INTERVAL)
+            self.check_delay.max(elapsed.saturating_add(safe_for)).min(longest)
         };
         delay.saturating_sub(elapsed)
     }

@@ -127,8 +127,9 @@ impl JobWording<'_> {
         };
 
         // That list has only scheduled times.
-        let is_manual = change.run.as_ref().is_some_and(|run| run.manual);
-        if self.when.delay().is_none() && (!is_manual || matches!(alert.advice, Advice::Trigger { .. })) {
+        if self.when.delay().is_none()
+            && (!change.is_manual() || matches!(alert.advice, Advice::Trigger { .. }))
+        {
             message.details += &format!("\nOwed:      simba history {} --owed", self.name);
         }
         if let Some(error) = store_error {

@@ -10,6 +10,7 @@
 //! * *Record the alert, then send it.* A crash in between silences all other nodes.
 //! * *Leave interrupted runs to the report of the outage.* That report may have been sent already.
 //! * *Count an alert as delivered once it has reached somebody.* A local mailbox would hide a failed pager.
+//! * *Send a recovery that the store lacks.* The other nodes would take the next failure for the old trouble.
 //! * *Order two nodes' alerts by their times.* A clock that is ahead would repeat or hide one.
 //!
 //! # The idea

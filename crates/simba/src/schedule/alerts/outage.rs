@@ -47,6 +47,8 @@ enum Notice {
 pub(super) struct Outage {
     timing: Timing,
     access: Access,
+    /// Whether the store has ever worked. The usual wait for the first session is no outage.
+    has_worked: bool,
     /// When the access last changed, or a job asked for the summary.
     changed_at: Instant,
     /// The beginning and the end of the trouble that no summary covers yet.
@@ -66,6 +68,7 @@ impl Outage {
         Self {
             timing,
             access: Access::Works,
+            has_worked: false,
             changed_at: now,
             span: None,
             inherited: None,
@@ -91,7 +94,8 @@ impl Outage {
         let owes_summary = self.owes_summary();
 
         // A process that was paused has not seen the end of the outage, so it counts until now.
-        let was_down = self.access != Access::Works;
+        let was_down = self.access != Access::Works && (self.has_worked || owes_summary);
+        self.has_worked |= access == Access::Works;
 
         if access != self.access {
             // A store that returns for a moment has one outage.
@@ -117,7 +121,11 @@ impl Outage {
     /// How long ago the store may have failed, if a summary can follow as soon as it works. A node notices
     /// that only when a renewal is overdue.
     pub(super) fn age(&self, now: Instant) -> Option<Duration> {
-        let (_, ended) = self.span.filter(|_| self.access != Access::Unreadable)?;
+        if self.access == Access::Unreadable || !(self.has_worked || self.owes_summary()) {
+            return None;
+        }
+
+        let (_, ended) = self.span?;
         Some(now.saturating_since(ended) + self.lasted() + self.timing.renew() * 2)
     }
 
@@ -174,7 +182,12 @@ impl Outage {
             Owed::Beginning(_) => self.was_reported = true,
             Owed::Summary { was_reported } => {
                 let notices = if was_reported { BTreeMap::new() } else { std::mem::take(&mut self.notices) };
-                *self = Self { notices, last: (self.lasted(), false), ..Self::new(self.timing, now) };
+                *self = Self {
+                    notices,
+                    has_worked: true,
+                    last: (self.lasted(), false),
+                    ..Self::new(self.timing, now)
+                };
             }
             Owed::Repetition => {}
         }
@@ -211,10 +224,22 @@ mod tests {
         let second = |seconds: u64| Instant::from_nanos(seconds * 1_000_000_000);
         let mut outage = Outage::new(Timing::default(), second(0));
 
+        outage.observe(Access::Works, second(1));
         outage.observe(Access::Unreachable, second(10));
         outage.observe(Access::Works, second(190));
         outage.observe(Access::Works, second(191));
 
         assert_eq!(outage.lasted(), Duration::from_secs(180));
+    }
+
+    #[test]
+    fn the_wait_for_the_first_session_explains_no_lost_run() {
+        let now = Instant::from_nanos(0);
+        let mut outage = Outage::new(Timing::default(), now);
+
+        for access in [Access::Unreachable, Access::Works] {
+            outage.observe(access, now);
+            assert_eq!(outage.age(now), None, "{access:?}");
+        }
     }
 }

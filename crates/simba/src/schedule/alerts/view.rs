@@ -5,7 +5,7 @@
 
 use std::time::Duration;
 
-use simba_backend::PlannedInstant;
+use simba_backend::{LeaseName, PlannedInstant};
 use simba_core::schedule::{Calendar, History, RecordedPlan, Restart, Run, RunOutcome};
 use simba_schedule::When;
 
@@ -17,11 +17,12 @@ use crate::{
 };
 
 pub(super) struct View<'a> {
+    name: &'a LeaseName,
     /// Oldest first, without skipped times.
     runs: Vec<(Position, &'a Run)>,
     pub(super) plan: Option<&'a RecordedPlan>,
     pub(super) when: Option<&'a When>,
-    history: &'a History,
+    pub(super) history: &'a History,
     /// `None` if the runs are from this node's memory.
     pub(super) stored: Option<(&'a ScheduleRecord, Status)>,
     pub(super) at: PlannedInstant,
@@ -30,6 +31,7 @@ pub(super) struct View<'a> {
 impl<'a> View<'a> {
     /// The history up to a run that has just ended on this node.
     pub(super) fn of_outcome(
+        name: &'a LeaseName,
         history: &'a History,
         when: Option<&'a When>,
         outcome: &'a Run,
@@ -38,6 +40,7 @@ impl<'a> View<'a> {
         let key = |run: &Run| (run.token, run.scheduled, run.started);
         let before = history.runs.iter().rev().take_while(|run| key(run) != key(outcome));
         Self {
+            name,
             runs: in_order(before.chain([outcome])),
             plan: history.plan.as_ref(),
             when,
@@ -71,7 +74,14 @@ impl<'a> View<'a> {
         status.is_hung &= leader.is_some();
 
         let runs = in_order(job.history.runs.iter().rev());
-        Self { runs, plan, when: job.when.as_ref(), history: &job.history, stored: Some((job, status)), at }
+        let ScheduleRecord { name, when, history, .. } = job;
+        Self { name, runs, plan, when: when.as_ref(), history, stored: Some((job, status)), at }
+    }
+
+    /// Logs why the trouble of this scheduled time sends no alert now.
+    pub(super) fn withhold(&self, time: PlannedInstant, why: &str) {
+        let scheduled_ms = time.as_millis();
+        tracing::debug!(name: "AlertWithheld", scheduled_ms, "no alert about \"{}\" now: {why}", self.name);
     }
 
     /// The order of the history counts while it has that run, because a leader's clock may have been set
@@ -105,45 +115,37 @@ impl<'a> View<'a> {
             && self.history.restart_of(run, rules.restarts) != Restart::Never
     }
 
-    /// A run for a past time is a recovery only if it leaves nothing overdue, or lies between two spells.
+    /// A run for a past time is a recovery only if it leaves nothing overdue.
     pub(super) fn is_recovery(&self, run: &Run) -> bool {
         let is_clear = self.stored.is_some_and(|(job, status)| {
             // A paused job is never overdue.
             let hides_lost_time = status.state == State::Paused && job.history.failing_since.is_some();
             status.failures == 0 && status.overdue.is_zero() && !hides_lost_time
         });
-        run.outcome == RunOutcome::Succeeded && (!run.backfill || is_clear || self.separates_failures(run))
+        run.outcome == RunOutcome::Succeeded && (!run.backfill || is_clear)
     }
 
-    /// Whether this run has repaired the latest scheduled one, and the next has failed too. If no node has
-    /// looked in between, the job's state no longer shows the repair, and that failure would send no alert.
-    fn separates_failures(&self, repair: &Run) -> bool {
-        let Some(at) = self.runs.iter().position(|(_, run)| *run == repair) else { return false };
-
-        let is_result = |run: &&Run| !run.manual && !run.retried;
-        let before = self.runs[..at].iter().map(|(_, run)| *run).rfind(is_result);
-        let after = self.runs[at..].iter().map(|(_, run)| *run).find(is_result);
-
-        before.is_some_and(|run| run.has_failed() && run.scheduled <= repair.scheduled)
-            && after.is_some_and(|run| run.has_failed() && run.scheduled > repair.scheduled)
+    /// The entry of the latest scheduled time that no pause has skipped.
+    pub(super) fn latest(&self) -> Option<&'a Run> {
+        self.history.runs.iter().find(|run| !run.manual && run.outcome != RunOutcome::Paused)
     }
 
     /// The latest scheduled times, if they were missed and no run has made up for them.
     pub(super) fn missed_times(&self) -> Option<&'a Run> {
         let (job, status) = self.stored?;
-        let latest = job.history.runs.iter().find(|run| !run.manual && run.outcome != RunOutcome::Paused)?;
+        let latest = self.latest()?;
 
         let is_missed = latest.outcome == RunOutcome::Missed && !status.overdue.is_zero();
         (is_missed && job.last_lost(true, self.at).is_some()).then_some(latest)
     }
 
-    /// Whether the latest scheduled time was interrupted or missed since this time, and lacks a success.
-    pub(super) fn has_lost_run_since(&self, time: PlannedInstant) -> bool {
-        let Some((job, _)) = self.stored else { return false };
-        let Some(run) = job.history.runs.iter().find(|run| !run.manual) else { return false };
+    /// Whether the latest scheduled time was interrupted or missed since this time, and will not run by itself.
+    pub(super) fn has_lost_run_since(&self, time: PlannedInstant, rules: Rules) -> bool {
+        let Some(run) = self.history.runs.iter().find(|run| !run.manual) else { return false };
 
-        let is_lost = matches!(run.outcome, RunOutcome::Interrupted | RunOutcome::Missed);
-        is_lost && job.history.failing_since.is_some() && end(run).max(run.last_time()) >= time
+        let is_lost =
+            matches!(run.outcome, RunOutcome::Interrupted | RunOutcome::Missed) && !self.restarts(run, rules);
+        is_lost && self.history.failing_since.is_some() && end(run).max(run.last_time()) >= time
     }
 
     /// Whether any scheduled time lacks a success, and will not run by itself. A fixed delay has none.

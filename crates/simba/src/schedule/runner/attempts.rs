@@ -3,7 +3,7 @@
 use std::{future::pending, sync::Arc, time::Duration};
 
 use simba_backend::{PlannedInstant, Roughly};
-use simba_core::schedule::{Calendar, History, Run, RunEnd, RunOutcome, Span};
+use simba_core::schedule::{Calendar, Run, RunEnd, RunOutcome, Span};
 
 use super::{
     EndedRun, Lead, Over,
@@ -12,14 +12,14 @@ use super::{
 };
 use crate::{
     counters::{Outcome, Timer},
-    driver::Event,
+    driver::{Event, Shared},
     election::{AttemptLink, Interrupt, Leftovers, Scope},
-    job_status::{Facts, SHORTEST_HANG, between, end, later},
+    job_status::{Facts, SHORTEST_HANG, between, later},
     schedule::{
         operator::cancel,
         outcome::StopReason,
         queue::QueueStage,
-        stored::journal::{Change, OpenRun},
+        stored::journal::{Change, Journal, OpenRun},
         tick::Tick,
         work::OnOutcome,
     },
@@ -27,6 +27,19 @@ use crate::{
 };
 
 const NEXT_RUN_FIRST: &str = "the next scheduled run comes first";
+
+/// Its drop records that the report of a hung run also stands for the times that it has blocked since.
+struct ReportedHang<'a> {
+    journal: &'a Arc<Journal>,
+    shared: &'a Shared,
+    first_blocked: PlannedInstant,
+}
+
+impl Drop for ReportedHang<'_> {
+    fn drop(&mut self) {
+        self.journal.change(Change::Blocks(self.first_blocked, self.shared.clock.wall()));
+    }
+}
 
 /// What follows a failed attempt.
 enum Retry<'a> {
@@ -246,7 +259,7 @@ impl Lead<'_> {
         let Some(first_blocked) = when.next_after(started) else { return Ok(()) };
         self.sleep(SHORTEST_HANG).await?;
 
-        let report_at = self.hang_report_time(run, first_blocked, &self.journal.history());
+        let report_at = self.hangs_at(run).max(first_blocked);
         while self.now() < report_at {
             self.sleep(self.time_until(report_at)).await?;
         }
@@ -257,42 +270,22 @@ impl Lead<'_> {
         let lasted = Roughly(between(started, self.now()));
         let why = format!("blocked by an earlier run that is still in progress after {lasted}");
         self.notice(Some(first_blocked), &why);
-        self.journal.change(Change::Blocks(first_blocked));
+        self.journal.change(Change::Blocks(first_blocked, self.now()));
 
         let times = Span::of(when, first_blocked, self.now()).unwrap_or(Span::single(first_blocked));
         let mut blocked = Run::skipped(times, run.token, RunOutcome::Missed);
         blocked.node.clone_from(&run.node);
         blocked.error = Some(why);
         self.report(&blocked);
-        Ok(())
+
+        let _hang = ReportedHang { journal: self.journal, shared: self.shared, first_blocked };
+        pending().await
     }
 
-    fn hang_report_time(
-        &self,
-        run: &Run,
-        first_blocked: PlannedInstant,
-        history: &History,
-    ) -> PlannedInstant {
+    fn hangs_at(&self, run: &Run) -> PlannedInstant {
         let when = Some(&self.plan.when);
-        let facts = Facts { when, history, last_claim: None, pause: None, led_for: None };
-        facts.hangs_at(run).max(first_blocked)
-    }
-
-    /// Whether the report of a hung run stands for all these missed times. It does not if more were missed
-    /// after that run had ended.
-    pub(super) fn is_covered_by_hang(&self, missed: &Run, history: &History) -> bool {
-        let Some(first_blocked) = history.blocked else { return false };
-        let is_earlier = |run: &Run| run.started.is_some_and(|started| started < first_blocked);
-        let Some(index) = history.runs.iter().position(is_earlier) else { return false };
-        let hung = &history.runs[index];
-
-        // Its own success, or that of its restart, would make a long run look usual.
-        let mut before = history.clone();
-        before.runs.drain(..=index);
-
-        // A crash records no end, and may have come right after the report.
-        let ended = end(hung).max(self.hang_report_time(hung, first_blocked, &before));
-        missed.scheduled <= first_blocked && missed.last_time() <= ended
+        let history = &self.journal.history();
+        Facts { when, history, last_claim: None, pause: None, led_for: None }.hangs_at(run, self.now())
     }
 
     /// Returns the turn of a retry that starts now, after `done` earlier ones.
@@ -416,7 +409,7 @@ impl Lead<'_> {
         let first = run.scheduled;
         let is_continued =
             history.runs.iter().any(|known| known.outcome == run.outcome && known.scheduled == first);
-        if run.outcome == RunOutcome::Missed && !self.is_covered_by_hang(&run, &history) {
+        if run.outcome == RunOutcome::Missed && !history.was_blocked(&run) {
             self.report(&run);
         } else if run.outcome == RunOutcome::Paused && !is_continued {
             self.notice(Some(first), "skipped by a pause, as are all later runs until the pause ends");

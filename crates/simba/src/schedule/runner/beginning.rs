@@ -88,7 +88,7 @@ impl Lead<'_> {
 
         notices.iter().for_each(|(time, what)| self.notice(Some(*time), what));
         for run in &skipped {
-            if run.outcome == RunOutcome::Missed && !self.is_covered_by_hang(run, &history) {
+            if run.outcome == RunOutcome::Missed && !history.was_blocked(run) {
                 self.report(run);
             }
         }

@@ -55,8 +55,8 @@ pub(crate) enum Change {
     Moves(FencingToken, Option<Moved>),
     /// This term has ended gracefully, before this run.
     HandsOver(FencingToken, Moved),
-    /// A hung run blocks the times from this one on, and that has been reported.
-    Blocks(PlannedInstant),
+    /// A hung run blocks the times between these two, and that has been reported.
+    Blocks(PlannedInstant, PlannedInstant),
     /// The job is switched off on this node from this time on.
     SwitchesOff(NodeLabel, PlannedInstant),
     /// Who has done that, in this term or after it.
@@ -95,7 +95,7 @@ impl Change {
             Self::Waits(token, waiting) => history.set_waiting(*token, waiting.clone()),
             Self::Moves(token, moved) => history.set_moved(*token, *moved),
             Self::HandsOver(token, handover) => history.hand_over(*token, *handover),
-            Self::Blocks(first) => history.blocked = Some(*first),
+            Self::Blocks(first, until) => history.block(*first, *until),
             Self::SwitchesOff(node, since) => history.switch_off_at(node, *since),
             Self::AttributesSwitch(node, term, by, at) => history.attribute_switch(node, *term, *by, *at),
             Self::SwitchesOn(node, since) => history.switch_on(node, *since),
@@ -258,11 +258,18 @@ impl Journal {
         lock(&self.state).history()
     }
 
-    /// Adds the waits and the ends of runs that are not written yet to a history from the store.
+    /// Adds the waits and the runs that are not written yet to a history from the store. A start counts only
+    /// if that history has its run from the ledger, and in progress: the term may be over.
     pub(crate) fn add_unsaved_runs(&self, history: &mut History) {
         for (_, change) in &lock(&self.state).pending {
-            let ends_run = matches!(change, Change::Run(run) if run.outcome != RunOutcome::Running);
-            if ends_run || matches!(change, Change::Waits(..)) {
+            let is_news = match change {
+                Change::Run(run) if run.outcome == RunOutcome::Running => history.runs.iter().any(|known| {
+                    (known.token, known.scheduled, known.outcome) == (run.token, run.scheduled, run.outcome)
+                        && known.started.is_none()
+                }),
+                _ => matches!(change, Change::Run(_) | Change::Waits(..)),
+            };
+            if is_news {
                 change.apply(history);
             }
         }

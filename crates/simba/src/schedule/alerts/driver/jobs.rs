@@ -127,7 +127,7 @@ impl Alerts {
 
         let history = Journal::of(client.shared(), &job.name).history();
         let when = self.started(job).map(|started| started.plan().when.clone());
-        let view = View::of_outcome(&history, when.as_ref(), run, self.wall());
+        let view = View::of_outcome(&job.name, &history, when.as_ref(), run, self.wall());
         self.send_owed(job, Some(&view), Occasion::Outcome, deliver).await;
     }
 
@@ -225,6 +225,11 @@ impl Alerts {
         let mut delivered = Vec::new();
         for alert in alerts {
             let change = alert.change.clone();
+            if !change.is_trouble() && !lock(&job.state).may_recover() {
+                tracing::debug!(name: "AlertWithheld", "the recovery of \"{}\" waits for the store", job.name);
+                break;
+            }
+
             // A recovery must not overtake its trouble.
             if !deliver(route, alert).await {
                 break;
@@ -234,7 +239,7 @@ impl Alerts {
 
         let is_hopeless = lock(&job.state).attempted(route, delivered.len() == owed, self.clock.now());
         let note = |record: &mut AlertRecord| {
-            record.deliveries.told(route, &delivered);
+            record.deliveries.delivered(route, &delivered);
             if is_hopeless {
                 record.deliveries.give_up(route);
             }

@@ -69,6 +69,8 @@ pub struct Alerts {
     /// The client, and a random number for this process. Empty until the first session.
     client: OnceLock<(Simba, u64)>,
     jobs: Mutex<BTreeMap<LeaseName, Arc<WatchedJob>>>,
+    /// A route that gets the node's alerts even if no job has it.
+    pub(super) own_route: Option<Route>,
     outage: Mutex<Outage>,
     calls: Semaphore,
     checks: Semaphore,
@@ -87,6 +89,7 @@ impl Alerts {
             timing,
             client: OnceLock::new(),
             jobs: Mutex::default(),
+            own_route: None,
             calls: Semaphore::new(CONCURRENT_CALLS),
             checks: Semaphore::new(CONCURRENT_CALLS),
             has_failed_reads: AtomicBool::new(false),

@@ -60,7 +60,7 @@ pub enum NodeAlert {
 pub struct JobBehind {
     /// The job.
     pub name: LeaseName,
-    /// Whether the outage has interrupted a run, or made it miss one. Otherwise the job is only late.
+    /// Whether a run was interrupted or missed, and will not start by itself. Otherwise the job is only late.
     pub has_lost_run: bool,
     /// What applies now.
     pub advice: Advice,
@@ -116,12 +116,14 @@ impl Alerts {
     fn routes(&self) -> Routes {
         let mut routes = Vec::new();
         for (name, job) in lock(&self.jobs).iter() {
-            let state = lock(&job.state);
-            if !state.rules.is_disabled {
-                routes.extend(state.routes.iter().map(|route| (*route, name.clone())));
-            }
+            routes.extend(lock(&job.state).node_routes().iter().map(|route| (*route, name.clone())));
         }
-        node_routes(routes)
+
+        let mut routes = node_routes(routes);
+        if let Some(route) = self.own_route {
+            routes.entry(route).or_default();
+        }
+        routes
     }
 
     /// Sends the node's alert, if one is owed. `deliver` gets a route with the jobs that have it, and returns
@@ -195,10 +197,9 @@ impl Alerts {
             let view = self.view(&job, &found, moment.wall);
 
             let state = lock(&job.state);
-            let is_served =
-                !state.rules.is_disabled && state.routes.iter().any(|route| routes.contains_key(route));
+            let is_served = state.node_routes().iter().any(|route| routes.contains_key(route));
             let has_news = || state.likely_change(&view, self.summary_grace(&view), moment.now).is_some();
-            if is_served && (view.has_lost_run_since(began) || has_news()) {
+            if is_served && (view.has_lost_run_since(began, state.rules) || has_news()) {
                 affected.push((state.routes.clone(), Arc::clone(&job)));
             }
         }
@@ -265,8 +266,10 @@ impl Alerts {
         }
 
         let change = deliveries.first().map(|(_, changes)| &changes[0]);
-        let has_lost_run = change.is_some_and(|change| change.is_lost())
-            || moment.outage_began.is_some_and(|began| view.has_lost_run_since(began));
+        let rules = lock(&job.state).rules;
+        let has_lost_run =
+            change.and_then(|change| change.run.as_ref()).is_some_and(|run| !view.restarts(run, rules))
+                || moment.outage_began.is_some_and(|began| view.has_lost_run_since(began, rules));
         if change.is_none() && !has_lost_run {
             return None;
         }

@@ -18,8 +18,6 @@ use crate::{
     schedule::stored::history,
 };
 
-const HOUR: Duration = Duration::from_secs(3_600);
-
 /// The process that is sending alerts, and its time when it last made progress. Others compare it only with
 /// itself.
 pub(super) type Sender = (u64, PlannedInstant);
@@ -29,14 +27,15 @@ pub(super) type Sender = (u64, PlannedInstant);
 #[serde(default)]
 pub(super) struct AlertRecord {
     pub(super) condition: Condition,
-    /// When the last alert was sent. It is only for people, and for older versions.
+    /// When the last alert was due, by the leader's clock.
     #[serde(rename = "since_ms")]
     since: PlannedInstant,
     /// No run up to here is news.
     position: Option<Position>,
+    /// The latest scheduled time that an alert has covered. One about a manual run covers none.
     #[serde(rename = "covers_ms")]
     covers: PlannedInstant,
-    /// Whether the last alert was about a run that failed or was missed, and not only late.
+    /// Whether the last alert about a scheduled run said that it failed or was missed, and not only late.
     is_lost: bool,
     pub(super) sender: Option<Sender>,
     /// Whether a final failure has had an alert of its own in this spell of trouble.
@@ -103,20 +102,12 @@ impl AlertRecord {
     }
 
     /// Reconciles this record, which the store may lack, with the stored one. Both descend from `base`. The
-    /// one that is further ahead wins, but an alert that another node has sent meanwhile still gets its
-    /// recovery.
+    /// one that is further ahead wins, but a recovery never overrules another node's alert. What the loser
+    /// has sent may be sent again.
     pub(super) fn merged_with(&self, stored: &Self, base: &Self) -> Self {
-        if stored == base {
-            return self.clone();
-        }
-
-        let is_healthy = self.condition == Condition::Healthy;
-        let has_new_trouble = stored.progress() != base.progress()
-            && stored.condition != Condition::Healthy
-            && stored.deliveries.is_open();
-        if self.progress() < stored.progress()
-            || (is_healthy && has_new_trouble && self.deliveries.is_empty())
-        {
+        let is_overruled = self.condition == Condition::Healthy && stored.progress() != base.progress();
+        let is_delivered = self.progress() == stored.progress() && stored.deliveries.is_empty();
+        if stored != base && (self.progress() < stored.progress() || is_overruled || is_delivered) {
             return stored.clone();
         }
 
@@ -125,20 +116,16 @@ impl AlertRecord {
         if stored.sender != base.sender {
             merged.sender = stored.sender;
         }
-
-        // Two nodes may give one recovery different positions, if only the ledger had its run.
-        let is_same_recovery = is_healthy
-            && stored.condition == Condition::Healthy
-            && !base.deliveries.is_empty()
-            && !self.deliveries.has_trouble_beyond(&base.deliveries);
-
-        // A copy without alerts knows that all are delivered.
-        if (self.progress() == stored.progress() || is_same_recovery) && stored.deliveries.is_empty() {
-            merged.deliveries = stored.deliveries.clone();
-        } else if !self.deliveries.is_empty() {
+        if stored != base && !self.deliveries.is_empty() {
             merged.deliveries.learn(&stored.deliveries);
         }
         merged
+    }
+
+    /// The stored record. If the store has lost the recovery that this copy has, the next failure is news.
+    pub(super) fn replaced_by(&self, stored: &Self) -> Self {
+        let has_lost_recovery = self.condition == Condition::Healthy && stored.progress() < self.progress();
+        Self { has_failed: stored.has_failed && !has_lost_recovery, ..stored.clone() }
     }
 }
 
@@ -167,36 +154,78 @@ impl AlertRecord {
     pub(super) fn next_change(&self, view: &View<'_>, rules: Rules, grace: Duration) -> Option<Change> {
         let mut unreported = view.runs_after(self.position.unwrap_or_default());
         let by_run = unreported.find_map(|(position, run)| self.change_by(run, *position, view, rules));
-        by_run.or_else(|| self.hang(view, rules)).or_else(|| self.overdue(view, rules, grace))
+        by_run
+            .or_else(|| self.hang(view, rules))
+            .or_else(|| self.lasting_failure(view, rules))
+            .or_else(|| self.overdue(view, rules, grace))
     }
 
     fn change_by(&self, run: &Run, position: Position, view: &View<'_>, rules: Rules) -> Option<Change> {
-        let covers = run.started.filter(|_| run.manual).unwrap_or(run.scheduled);
+        let covers = if run.manual { run.started.unwrap_or(run.scheduled) } else { run.scheduled };
         if view.is_recovery(run) && self.condition != Condition::Healthy {
             return Some(self.about(Condition::Healthy, run, position, covers));
         }
-
-        // A deploy interrupts runs, so a first restart needs no alert. If none follows, the job gets overdue.
-        let restarts = view.restarts(run, rules);
-        if !run.has_failed() || (restarts && run.attempt == 1) {
+        if !run.has_failed() {
             return None;
         }
 
-        let is_final_failure = !run.manual && !restarts;
-        let is_failing = self.condition == Condition::Failing && self.deliveries.is_open();
-        let is_known_to_fail = self.has_failed || (is_failing && !is_final_failure);
+        let is_final_failure = !run.manual && !view.restarts(run, rules);
+        if let Some(why) = self.why_no_news(run, is_final_failure, view, rules) {
+            view.withhold(run.scheduled, why);
+            return None;
+        }
+        Some(Change { is_final_failure, ..self.about(Condition::Failing, run, position, covers) })
+    }
 
-        let is_news = !is_known_to_fail || self.needs_reminder(covers, view, rules);
-        is_news.then(|| Change { is_final_failure, ..self.about(Condition::Failing, run, position, covers) })
+    /// Compares a failure and its recorded spell of trouble with what the routes have heard.
+    fn why_no_news(&self, run: &Run, is_final: bool, view: &View<'_>, rules: Rules) -> Option<&'static str> {
+        // A deploy interrupts runs. If no restart follows, the job gets overdue.
+        if !run.manual && !is_final && run.attempt == 1 {
+            return Some("the run was interrupted for the first time, and will restart");
+        }
+
+        // A daily job with a daily reminder must not miss one by a second, or in a day of 23 hours.
+        let is_reminder = self.has_passed(rules.remind_after.map(|after| after - after / 20), end(run));
+        if self.condition == Condition::Healthy || is_reminder {
+            return None;
+        }
+
+        let mut heard = self.deliveries.failures();
+        let is_open = self.deliveries.is_open();
+        let is_known = match view.history.spell_of(run) {
+            None => self.has_failed || (!is_final && is_open && self.condition == Condition::Failing),
+            Some(_) if run.backfill => false,
+            Some(_) if run.manual => is_open && heard.any(Change::is_manual),
+            Some(began) if self.has_failed => {
+                let failure = heard.find(|change| change.is_final_failure);
+                failure.and_then(|change| change.run.as_ref()).is_none_or(|known| known.scheduled >= began)
+            }
+            Some(_) => !is_final && is_open && heard.any(|change| !change.is_manual()),
+        };
+        is_known.then_some("an alert has reported such a failure, and the job has not recovered since")
     }
 
     fn hang(&self, view: &View<'_>, rules: Rules) -> Option<Change> {
         let (position, run) = view.hung_run()?;
-        let covers = view.last_time_until(view.at);
 
         let is_unreported = view.runs_after(self.position.unwrap_or_default()).any(|(at, _)| at == position);
-        let is_reminder = self.position == Some(*position) && self.needs_reminder(covers, view, rules);
-        (is_unreported || is_reminder).then(|| self.about(Condition::Hung, run, *position, covers))
+        let covers = self.coverage(is_unreported, view.last_time_until(view.at), view, rules)?;
+        Some(self.about(Condition::Hung, run, *position, covers))
+    }
+
+    /// Reminds of a final failure, since the next one may be a month away.
+    fn lasting_failure(&self, view: &View<'_>, rules: Rules) -> Option<Change> {
+        let (_, status) = view.stored?;
+        let run = view.latest().filter(|run| run.has_failed() && !view.restarts(run, rules))?;
+
+        let lasts = self.is_lost && status.failures > 0 && !status.overdue.is_zero() && !status.is_running;
+        let reminder = self.about(Condition::Failing, run, self.last_position(view), view.at);
+        (lasts && self.has_passed(rules.remind_after, view.at))
+            .then_some(Change { is_final_failure: true, ..reminder })
+    }
+
+    fn last_position(&self, view: &View<'_>) -> Position {
+        view.last_position(|_| true).max(self.position.unwrap_or_default())
     }
 
     fn about(&self, condition: Condition, run: &Run, position: Position, covers: PlannedInstant) -> Change {
@@ -236,60 +265,61 @@ impl AlertRecord {
             Condition::Healthy => true,
             _ if missed.is_some_and(is_new_doubt) => true,
             // The last alert has promised that the run would still happen.
-            Condition::Overdue | Condition::Hung if missed.is_some() && !self.is_lost => true,
+            _ if missed.is_some() && !self.is_lost => true,
             // A cancellation or a pause ends a spell of trouble without a success.
-            _ => status.failures == 0 && first_owed > self.covers,
+            _ => (status.failures == 0 || !self.has_failed) && first_owed > self.covers,
         };
 
-        (is_news || self.needs_reminder(covers, view, rules)).then(|| Change {
+        Some(Change {
             condition: Condition::Overdue,
             run: missed.cloned(),
             since,
-            position: view.last_position(|_| true).max(self.position.unwrap_or_default()),
-            covers,
+            position: self.last_position(view),
+            covers: self.coverage(is_news, covers, view, rules)?,
             is_final_failure: false,
         })
     }
 
-    /// It compares scheduled times, so that a daily job with a daily reminder never misses one by a second.
-    fn needs_reminder(&self, time: PlannedInstant, view: &View<'_>, rules: Rules) -> bool {
-        let Some(after) = rules.remind_after else { return false };
-        let passed = between(self.covers, time);
-
-        // One day in spring has 23 hours.
-        let is_rare = || {
-            view.when.and_then(|when| when.next_after(time)).is_some_and(|next| between(time, next) > HOUR)
-        };
-        let is_short_day = after >= HOUR * 24 && passed >= after - HOUR && is_rare();
-        time > self.covers && (passed >= after || is_short_day)
-    }
-
-    /// The routes among these for which this change is no news, although it is for others.
-    pub(super) fn knowing(
+    /// What an alert about a late or hung run covers: this time if it is news, and all if it is a reminder.
+    fn coverage(
         &self,
-        change: &Change,
-        routes: &[Route],
+        is_news: bool,
+        time: PlannedInstant,
         view: &View<'_>,
         rules: Rules,
-    ) -> Vec<Route> {
-        if change.condition != Condition::Failing || self.needs_reminder(change.covers, view, rules) {
-            return Vec::new();
+    ) -> Option<PlannedInstant> {
+        if is_news {
+            return Some(time);
         }
-        self.deliveries.knowing_of_failure(routes, change.is_final_failure)
+        if self.has_passed(rules.remind_after, view.at) {
+            return Some(view.at);
+        }
+
+        view.withhold(time, "an alert has reported this trouble, and no reminder is due");
+        None
+    }
+
+    /// Whether the last alert is older than this interval at that time.
+    fn has_passed(&self, interval: Option<Duration>, time: PlannedInstant) -> bool {
+        interval.is_some_and(|interval| between(self.since, time) > interval)
     }
 
     /// Moves on to this change, which a summary or an alert of its own is about to report.
     pub(super) fn apply(&mut self, change: Change, is_summary: bool, now: PlannedInstant) {
-        // A late run must not bring the next reminder forward.
         let continues = self.condition != Condition::Healthy && change.is_trouble();
-        self.covers = if continues { self.covers.max(change.covers) } else { change.covers };
+        if !change.is_manual() {
+            self.covers = if continues { self.covers.max(change.covers) } else { change.covers };
+            self.is_lost = change.is_lost();
+        } else if !continues {
+            self.covers = PlannedInstant::default();
+            self.is_lost = false;
+        }
 
         self.has_failed = (continues && self.has_failed) || (change.is_final_failure && !is_summary);
-        self.is_lost = change.is_lost();
         self.condition = change.condition;
         self.since = now;
         self.position = Some(change.position);
-        self.deliveries.add(change, is_summary);
+        self.deliveries.add(change);
     }
 }
 
