@@ -131,7 +131,7 @@ fn main() -> ExitCode {
             }) =>
         {
             let mut command = client_simulation(match rest[0].as_str() {
-                "jobs" => "no_run_vanishes",
+                "jobs" => "no_run_vanish",
                 "months" => "worlds_of_a_month",
                 "sets" => "replicas_that_disagree",
                 "rounds" => "rounds::deploys_during",

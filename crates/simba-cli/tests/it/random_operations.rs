@@ -223,7 +223,7 @@ impl<'a> Trial<'a> {
         self.tables.push(keys.join("\n") + "\n");
 
         let when = When::every_at(Duration::from_secs(period), Duration::from_secs(first % period)).unwrap();
-        self.settings.push(Arc::new(Settings { when, options, remind_after: None }));
+        self.settings.push(Arc::new(Settings { when, options }));
         self.evidence.jobs.push(JobEvidence { name, recipients: vec![0], ..JobEvidence::default() });
     }
 

@@ -16,7 +16,6 @@ use tokio_util::sync::{CancellationToken, DropGuard};
 use super::{
     driver::{Alerts, JobAlert, NodeAlert, WatchedJob},
     message::{Alert, JobWording, NodeWording},
-    resend::Resend,
     route::Route,
     rules::Rules,
 };
@@ -188,28 +187,6 @@ struct Job {
     has_time_limit: bool,
     /// That of a stopped schedule may outlast the start of the next one.
     tasks: usize,
-}
-
-/// Delivers alerts that no record keeps, each until the callback has it. The client may get one only later.
-pub(in crate::schedule) async fn deliver_in_order(
-    shared: &Arc<Shared>,
-    mut alerts: mpsc::UnboundedReceiver<Alert>,
-) {
-    while let Some(mut alert) = alerts.recv().await {
-        let mut resend = Resend::default();
-
-        while !deliver(shared, alert.clone()).await && shared.check().is_ok() {
-            resend.failed(shared.clock.now());
-            shared.rest(resend.delay()).await;
-
-            // Like any route that was down, it gets only the latest trouble and its end.
-            while alerts.len() > 1
-                && let Ok(newer) = alerts.try_recv()
-            {
-                alert = newer;
-            }
-        }
-    }
 }
 
 /// Passes an alert to the client's callback. Returns whether that has delivered it.

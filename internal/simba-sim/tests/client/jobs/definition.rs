@@ -44,6 +44,7 @@ pub(super) struct Definition {
     pub(super) interrupt: Interrupt,
     /// Indices of [`RECIPIENTS`].
     pub(super) recipients: Vec<usize>,
+    pub(super) skips_store_alerts: bool,
     /// So many of a thousand attempts fail.
     pub(super) failure_rate: u64,
     /// The longest usual run.
@@ -78,7 +79,11 @@ fn draw_when(rng: &mut Rng) -> When {
     draw_interval(rng, period)
 }
 
-pub(super) fn draw_options(rng: &mut Rng, slots: Slots) -> ScheduleOptions {
+fn draw_reminder(rng: &mut Rng) -> Option<Duration> {
+    seconds(rng, 200, &[60, 120])
+}
+
+fn draw_options(rng: &mut Rng, slots: Slots) -> ScheduleOptions {
     let mut options = ScheduleOptions::default();
 
     let younger = Missed::YoungerThan(ms(rng.pick(&[5_000, 45_000])));
@@ -110,16 +115,14 @@ impl Definition {
     pub(super) fn draw(rng: &mut Rng, number: u64, slots: Slots) -> Self {
         let recipients =
             side_stream(rng).pick(&[&[0][..], &[2], &[0, 2], &[0, 2], &[0, 3], &[1, 3]]).to_vec();
-        let settings = Settings {
-            when: draw_when(rng),
-            options: draw_options(rng, slots),
-            remind_after: seconds(rng, 200, &[60, 120]),
-        };
+        let mut settings = Settings { when: draw_when(rng), options: draw_options(rng, slots) };
+        settings.options.remind_after = draw_reminder(rng);
 
         Self {
             name: LeaseName::new(&format!("job-{number}")).unwrap(),
             settings,
             recipients,
+            skips_store_alerts: side_stream(rng).chance(120),
             interrupt: rng.pick(&[
                 Interrupt::Cooperative,
                 Interrupt::Cooperative,
@@ -132,8 +135,8 @@ impl Definition {
     }
 
     pub(super) fn rules(&self) -> Rules {
-        let Settings { when, options, remind_after } = &self.settings;
-        Rules { remind_after: *remind_after, ..Rules::of(options, when) }
+        let Settings { when, options } = &self.settings;
+        Rules { skips_store_alerts: self.skips_store_alerts, ..Rules::of(options, when) }
     }
 
     pub(super) fn routes(&self) -> Vec<Route> {
@@ -142,8 +145,9 @@ impl Definition {
 
     /// Draws some of the options again, or all of them.
     pub(super) fn edit_options(&mut self, rng: &mut Rng, slots: Slots) {
-        let drawn = draw_options(rng, slots);
         let options = &mut self.settings.options;
+        let mut drawn = draw_options(rng, slots);
+        drawn.remind_after = options.remind_after;
 
         match rng.below(4) {
             // An operator who has lost a run reaches for these two.
@@ -154,7 +158,7 @@ impl Definition {
                 let kept = std::mem::replace(options, drawn);
                 options.missed = kept.missed;
                 options.at_least_once = kept.at_least_once;
-                self.settings.remind_after = seconds(rng, 200, &[60, 120]);
+                options.remind_after = draw_reminder(rng);
             }
         }
     }

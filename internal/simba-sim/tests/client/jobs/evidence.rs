@@ -5,7 +5,7 @@
 //! All times are milliseconds since 1970. Scheduled times are as the leader's clock shows them, and all
 //! others are by the true time.
 
-use std::{ops::Range, sync::Arc, time::Duration};
+use std::{ops::Range, sync::Arc};
 
 use simba::{
     LeaseName, PlannedInstant,
@@ -95,7 +95,6 @@ pub(crate) struct JobEvidence {
 pub(crate) struct Settings {
     pub(crate) when: When,
     pub(crate) options: ScheduleOptions,
-    pub(crate) remind_after: Option<Duration>,
 }
 
 /// A node has started a job, changed it, or switched it off.

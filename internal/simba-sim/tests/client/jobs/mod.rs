@@ -83,8 +83,9 @@ fn thorough_fresh_worlds_lose_no_run() {
 #[test]
 fn every_option_of_a_schedule_is_drawn() {
     let mut rng = Rng::new(1);
-    let drawn: Vec<_> =
-        (0..100).map(|_| format!("{:#?}", definition::draw_options(&mut rng, [Some(2); 2]))).collect();
+    let drawn: Vec<_> = (0..100)
+        .map(|_| format!("{:#?}", definition::Definition::draw(&mut rng, 0, [Some(2); 2]).settings.options))
+        .collect();
 
     for default in format!("{:#?}", ScheduleOptions::default()).lines().filter(|line| line.contains(':')) {
         assert!(drawn.iter().any(|options| !options.contains(default)), "every world has {default}");

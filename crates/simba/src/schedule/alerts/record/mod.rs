@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 use simba_backend::{FencingToken, PlannedInstant, Record};
-use simba_core::schedule::{Calendar, Run};
+use simba_core::schedule::Run;
 
 use super::{
     change::{Change, Condition, Position},

@@ -4,6 +4,8 @@ use simba_schedule::When;
 
 use super::*;
 
+const HOUR: Duration = Duration::from_secs(3_600);
+
 /// As version 0.1.4 has written it, after a failed hook.
 const UNDELIVERED: &str = r#"{"condition":"failing","since_ms":1798665691821,
     "position":{"token":1,"started_ms":1798665690543,"stage":1},"covers_ms":1798665690543,"is_lost":true,
@@ -34,7 +36,8 @@ fn run(hour: u64, outcome: RunOutcome) -> Run {
 fn report(record: &mut AlertRecord, run: &Run, is_summary: bool) -> bool {
     let history = History::default();
     let when = When::every(HOUR * 24).unwrap();
-    let view = View::of_outcome(&history, Some(&when), run, run.scheduled);
+    let name = LeaseName::new("payroll").unwrap();
+    let view = View::of_outcome(&name, &history, Some(&when), run, run.scheduled);
     let rules = Rules { remind_after: Some(HOUR * 24), ..Rules::default() };
 
     let change = record.next_change(&view, rules, GRACE);
@@ -140,21 +143,16 @@ fn an_unsaved_recovery_yields_only_to_an_alert_that_was_sent_since() {
 }
 
 #[test]
-fn a_route_that_a_summary_has_not_reached_hears_of_only_one_failure() {
+fn a_recovery_that_arrives_after_new_trouble_is_followed_by_that_trouble() {
     let [mail, pager] = routes();
-    let mut record = AlertRecord::default();
-    report(&mut record, &run(9, RunOutcome::Interrupted), true);
-    deliver(&mut record, mail);
-    assert_eq!(record.deliveries.knowing_of_failure(&routes(), false), [pager]);
-    assert_eq!(record.deliveries.knowing_of_failure(&routes(), true), []);
-
-    let changes: Vec<_> = record.deliveries.owed(pager).cloned().collect();
-    record.deliveries.open(pager);
-    record.deliveries.told(pager, &changes);
-    assert_eq!(record.deliveries.knowing_of_failure(&routes(), true), [pager]);
-
+    let mut record = told(&AlertRecord::default(), &run(9, RunOutcome::Failed));
     report(&mut record, &run(33, RunOutcome::Succeeded), false);
-    assert_eq!(record.deliveries.knowing_of_failure(&routes(), true), []);
+    let stalled: Vec<_> = record.deliveries.owed(pager).cloned().collect();
+
+    let mut record = told(&record, &run(57, RunOutcome::Failed));
+    record.deliveries.delivered(pager, &stalled);
+    assert_eq!(owed(&record, pager), [Condition::Failing]);
+    assert_eq!(owed(&record, mail), []);
 }
 
 #[test]

@@ -319,7 +319,7 @@ pub(super) fn reminders_come(job: &Inbox<'_>) -> Verdict {
         let mut wishes =
             job.loads.iter().filter(|load| load.at < prompt).filter_map(|load| load.settings.as_ref());
         let is_due = |after| attempt.scheduled >= last.at + millis(after) + job.skew;
-        if !wishes.all(|settings| settings.remind_after.is_some_and(is_due)) {
+        if !wishes.all(|settings| settings.options.remind_after.is_some_and(is_due)) {
             continue;
         }
 
@@ -340,7 +340,7 @@ pub(super) fn reminders_come(job: &Inbox<'_>) -> Verdict {
 
 /// A monthly job needs no second failure for its reminder.
 pub(super) fn lasting_trouble_is_repeated(job: &Inbox<'_>) -> Verdict {
-    let wishes = job.loads.iter().map(|load| load.settings.as_ref()?.remind_after);
+    let wishes = job.loads.iter().map(|load| load.settings.as_ref()?.options.remind_after);
     let Some(wishes) = wishes.collect::<Option<Vec<_>>>() else { return Ok(()) };
     let longest = wishes.into_iter().max().map_or(0, millis) + PROMPT_ALERT + 2 * job.skew;
 

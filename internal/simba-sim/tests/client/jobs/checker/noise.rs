@@ -201,7 +201,7 @@ pub(super) fn alerts_have_a_reason(job: &Inbox<'_>) -> Verdict {
         let previous_kind = previous.map_or("recovered", |previous| &previous.kind);
 
         let mut settings = job.loads.iter().filter_map(|load| load.settings.as_ref());
-        let may_remind = settings.any(|settings| settings.remind_after.is_some());
+        let may_remind = settings.any(|settings| settings.options.remind_after.is_some());
         let is_graver = previous.is_some_and(|previous| previous.is_mild) && !alert.is_mild;
         let is_news = is_graver || previous.is_some_and(|previous| job.is_other_trouble(previous, alert));
         let is_repeated = previous_kind == alert.kind

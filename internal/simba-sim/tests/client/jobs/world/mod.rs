@@ -126,6 +126,7 @@ impl World {
         let named = |job: &Definition| JobEvidence {
             name: job.name.to_string(),
             recipients: job.recipients.clone(),
+            skips_store_alerts: job.skips_store_alerts,
             reports: Some(Vec::new()),
             ..JobEvidence::default()
         };
