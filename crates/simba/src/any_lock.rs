@@ -22,7 +22,7 @@ const MIN_LOOKUP_TIMEOUT: Duration = Duration::from_secs(3);
 /// A [`Lock`], a [`LockAll`] or a [`Semaphore`], for code that learns only at run time which one it needs.
 ///
 /// ```
-/// use simba::{AnyLock, Simba};
+/// use simba::{Simba, locking::AnyLock};
 /// use std::time::Duration;
 ///
 /// # let slots = Some(2);

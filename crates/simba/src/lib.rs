@@ -164,6 +164,7 @@ pub use election::{Election, ElectionBuilder, Flow, Interrupt, OnError, Term};
 pub use error::{Error, ErrorKind, LeadError, TermExpired};
 pub use fence::{FencedCell, Stale};
 pub use lock::{Lock, LockAll, LockError, LockTerm, LockTerms};
+#[doc(inline)]
 pub use semaphore::{Permit, Semaphore};
 pub use settings::SettingsReader;
 pub use topics::{connecting, inspecting, leading, locking, observing};
@@ -176,10 +177,27 @@ pub use simba_core::{RevokeReason, Timing};
 pub use simba_macros::{partitioned, scheduled};
 
 // The documentation shows these in their modules. The check of the interface skips hidden items, so it sets
-// `simba_interface` to see the paths that programs may still use.
+// `simba_interface` to see the paths that programs may still use. Rustdoc would not hide a glob.
+#[cfg(feature = "jobs")]
+#[cfg_attr(not(simba_interface), doc(hidden))]
+pub use connecting::SessionSettings;
 #[cfg_attr(not(simba_interface), doc(hidden))]
 pub use {
-    clock::Instant, connecting::*, inspecting::*, leading::*, locking::*, observing::*,
+    clock::Instant,
+    connecting::{
+        ClientSettings, Drift, DriftError, Executor, Namespace, NodeLabel, ServerStore, SettingsError,
+        StoreId, Task, TimingBuilder, TimingError, TimingWarning, open_store, register_store, store_schema,
+    },
+    inspecting::{
+        Forced, Forgotten, Held, HeldRecord, Identity, IdentityState, InspectQuery, Inspection, LeaseRecord,
+        Owner, SessionId,
+    },
+    leading::{Leader, Leadership, LeadershipWatch, Listener, Revoked, TermEvent, Terms, WorkOutput},
+    locking::{Acquire, AcquireAll, AnyLock, InTheWay, JointTerm},
+    observing::{
+        ElectionView, EndedTerm, EventDescription, Events, Loss, MetricSet, Role, SessionEnd, SessionStatus,
+        SessionView, Severity, Snapshot,
+    },
     semaphore::AcquirePermit,
 };
 

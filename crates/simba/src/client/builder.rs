@@ -248,8 +248,9 @@ impl Builder {
     /// `simba drain` waits. A lock that you acquire meanwhile waits too, unless this client still holds
     /// another one. [`Event::Drained`] reports a drain.
     ///
-    /// The client gets one more thread, and a socket in a directory that only this user can access; see
-    /// [`control`](crate::control). It has no effect outside Unix.
+    /// The client gets one more thread, and a socket in a directory that only this user can access:
+    /// `SIMBA_RUN_DIR`, or `/run/simba` for root, or `simba` below `XDG_RUNTIME_DIR` or `/run/user/UID`, or
+    /// `/tmp/simba-UID`. It has no effect outside Unix.
     pub const fn drainable(mut self, drainable: bool) -> Self {
         self.drainable = Some(drainable);
         self

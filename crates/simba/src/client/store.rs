@@ -20,7 +20,7 @@ use crate::error::Error;
 ///
 /// ```
 /// # #[cfg(feature = "memory")] {
-/// let store = simba::open_store("memory:", &simba::StoreOptions::default())?;
+/// let store = simba::connecting::open_store("memory:", &simba::StoreOptions::default())?;
 /// assert!(store.schema().is_none());
 /// # }
 /// # Ok::<(), simba::Error>(())

@@ -138,7 +138,7 @@ impl StoreOptions {
     /// # std::fs::write(&file, "memory:")?;
     /// let url = std::fs::read_to_string(&file)?;
     /// let options = simba::StoreOptions::default().renewed_url(move || std::fs::read_to_string(&file));
-    /// let simba = simba::Simba::builder_on(simba::open_store(url.trim(), &options)?).build()?;
+    /// let simba = simba::Simba::builder_on(simba::connecting::open_store(url.trim(), &options)?).build()?;
     /// # }
     /// # Ok::<(), Box<dyn std::error::Error>>(())
     /// ```

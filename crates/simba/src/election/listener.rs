@@ -21,7 +21,7 @@ use crate::{
 /// * When the stop of the election is complete, no further callback runs.
 ///
 /// ```
-/// use simba::{Listener, RevokeReason, Term};
+/// use simba::{RevokeReason, Term, leading::Listener};
 ///
 /// struct Printer;
 ///

@@ -27,9 +27,8 @@ fn generation(leases: &[LeaseRecord]) -> BTreeMap<&str, u128> {
 }
 
 impl Inspector {
-    /// Returns the groups in a result of [`leases`](Self::leases). Unlike [`groups`], it includes those that
-    /// have lost all members, unless they are [retired](Self::retire_group). Each of these costs up to two
-    /// calls.
+    /// Returns the groups in a result of [`leases`](Self::leases). It includes those that have lost all
+    /// members, unless they are [retired](Self::retire_group). Each of these costs up to two calls.
     ///
     /// # Errors
     /// As for [`page`](Self::page).

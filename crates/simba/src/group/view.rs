@@ -122,7 +122,7 @@ impl View {
     }
 }
 
-/// A group as its leases show it; see [`groups`].
+/// A group as its leases show it; see [`Inspector::groups`](crate::Inspector::groups).
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct GroupRecord {

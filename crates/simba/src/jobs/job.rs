@@ -12,8 +12,8 @@ use crate::{
 /// The settings of an attribute: keys and values.
 pub(super) type Attribute = &'static [(&'static str, &'static str)];
 
-/// A function with its settings. The attributes [`scheduled`](macro@crate::scheduled) and
-/// [`partitioned`](macro@crate::partitioned) make one, or you can make it yourself.
+/// A function with its settings. The attributes `scheduled` and `partitioned` (feature `macros`) make one, or
+/// you can make it yourself.
 pub struct Job<S> {
     pub(super) name: &'static str,
     pub(super) attribute: Attribute,

@@ -12,7 +12,6 @@ mod board;
 mod rounds;
 mod view;
 
-#[cfg_attr(not(simba_interface), doc(hidden))]
 pub use board::PREFIX;
 pub(crate) use rounds::{begin_move, check_store, set_eligible, set_preference};
 pub use view::Candidate;

@@ -12,7 +12,7 @@ use crate::toml_entry::TomlEntry;
 /// share a file. If a key is set twice, the last setting wins.
 ///
 /// ```
-/// use simba::{SessionSettings, Simba};
+/// use simba::{Simba, connecting::SessionSettings};
 /// use std::time::Duration;
 ///
 /// let file = "url = \"memory:\"\n\n[session]\nlease_duration = \"30s\"\n";

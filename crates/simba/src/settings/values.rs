@@ -38,7 +38,6 @@ pub struct ClientSettings {
 
 impl ClientSettings {
     /// Returns the keys as a file has them, such as `node` and `session.margin`.
-    #[cfg_attr(not(simba_interface), doc(hidden))]
     pub fn keys() -> impl Iterator<Item = String> {
         let plain = ["store_id", "node", "namespace", "password_command", "connect_timeout", "metric_set"];
         let session = SESSION_KEYS.map(|key| format!("session.{key}"));
@@ -46,7 +45,6 @@ impl ClientSettings {
     }
 
     /// Returns the environment variable of a key: `SIMBA_SESSION__MARGIN` for `session.margin`.
-    #[cfg_attr(not(simba_interface), doc(hidden))]
     #[must_use]
     pub fn variable(key: &str) -> String {
         format!("SIMBA_{}", key.replace('.', "__").to_ascii_uppercase())

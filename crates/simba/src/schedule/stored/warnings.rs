@@ -16,7 +16,7 @@ pub(crate) const WARNINGS: RecordKind = RecordKind::new("warnings");
 /// The most warnings that are kept for one schedule. They fit into a record.
 const MOST_KEPT: usize = 12;
 
-/// A problem that one node has with a schedule; see [`Inspector::set_schedule_warnings`].
+/// A problem that one node has with a schedule, such as a hook that fails.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct Warning {
