@@ -102,6 +102,24 @@ fn a_check_prints_the_next_runs_or_every_error_with_its_line() {
 
 // Guarantee: a reload interrupts no run, and an invalid file changes nothing.
 #[test]
+fn a_reload_that_changes_only_the_alerts_keeps_the_retries() {
+    let stage = Stage::new();
+    let job = "[jobs.a]\nafter = '1h'\nretries = 1\nretry_delay = '1s'\non_failure = 'echo $SIMBA_ATTEMPT >>attempts'\n\
+               command = 'touch began; until [ -e go ]; do sleep 0.05; done; false'\n";
+    write(&stage, job);
+    let cron = start(&stage, &[]);
+    stage.until_there("began");
+
+    write(&stage, &format!("{job}remind_after = '24h'\nstore_alerts = false"));
+    cron.signal(Signal::HUP);
+    cron.until_it_says("1 changed");
+
+    fs::write(stage.path("go"), "").unwrap();
+    until_in(&stage, "attempts", "\n");
+    assert!(stage.read("attempts").starts_with("2\n"), "{}", cron.err());
+}
+
+#[test]
 fn a_reload_lets_runs_finish_and_keeps_unchanged_leases() {
     let stage = Stage::new();
     write(&stage, &format!("{SLOW}{QUICK}[jobs.gone]\nevery = '1h'\ncommand = 'true'"));
