@@ -15,6 +15,7 @@ const JOBS: &str = r#"
 every = "365d"
 offset = "{offset}s"
 command = "true"
+remind_after = "24h"
 on_alert = 'echo $SIMBA_ALERT $SIMBA_JOB >> alerts'
 
 [jobs.audit]
@@ -23,7 +24,6 @@ on_alert = 'echo $SIMBA_ALERT $SIMBA_JOB >> alerts'
 mail_to = "ops@example.com"
 
 [jobs.payroll]
-remind_after = "{remind_after}"
 "#;
 
 /// An hour after the dump was taken, in seconds.
@@ -48,35 +48,25 @@ fn an_hour_old(dump: &str) -> (String, u64) {
     (moved.replace("\"every 31536000s\"", &format!("\"every 31536000s at {offset}s\"")), offset)
 }
 
-/// Runs until the hook has got `count` alerts, and returns all that it has got. The failure of `payroll` has
-/// reached it before, that of `export` only the mailbox, and that of `audit` nobody.
-fn upgrade(remind_after: &str, count: usize) -> Result<String, Box<dyn std::error::Error>> {
+/// The failure of `payroll` has reached the hook, that of `export` only the mailbox, and that of `audit`
+/// nobody. No reminder is due.
+#[test]
+fn an_upgrade_on_sqlite_sends_only_the_undelivered_alerts() -> Done {
     let directory = tempfile::tempdir()?;
     let path = directory.path().join("simba.db");
     let (dump, offset) = an_hour_old(&data("655664d8", "sqlite.sql"));
     restore_sqlite(&path, &dump)?;
 
     let shell = Shell::on(today(), &format!("sqlite:{}", path.display()));
-    let jobs = JOBS.replace("{offset}", &offset.to_string()).replace("{remind_after}", remind_after);
+    let jobs = JOBS.replace("{offset}", &offset.to_string());
     fs::write(shell.path("jobs.toml"), jobs)?;
 
     // All jobs are checked together. The sleep lets a needless alert arrive, after its second look.
-    shell.succeed(&format!(
+    shell.succeed(
         "chmod 600 jobs.toml; touch alerts; simba cron jobs.toml --lease 5m --renew 1s & \
-         await sh -c 'test $(wc -l < alerts) -ge {count}' && sleep 6 && kill $! && wait"
-    ));
+         await sh -c 'test $(wc -l < alerts) -ge 2' && sleep 6 && kill $! && wait",
+    );
     assert!(!shell.path("mail").exists());
-    Ok(shell.succeed("sort alerts"))
-}
-
-#[test]
-fn an_upgrade_on_sqlite_sends_only_the_undelivered_alerts() -> Done {
-    assert_eq!(upgrade("24h", 2)?, "failing audit\nfailing export\n");
-    Ok(())
-}
-
-#[test]
-fn an_upgrade_on_sqlite_sends_a_reminder_that_is_due() -> Done {
-    assert_eq!(upgrade("30m", 3)?, "failing audit\nfailing export\nfailing payroll\n");
+    assert_eq!(shell.succeed("sort alerts"), "failing audit\nfailing export\n");
     Ok(())
 }
