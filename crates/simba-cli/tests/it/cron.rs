@@ -104,7 +104,8 @@ fn a_check_prints_the_next_runs_or_every_error_with_its_line() {
 #[test]
 fn a_reload_that_changes_only_the_alerts_keeps_the_retries() {
     let stage = Stage::new();
-    let job = "[jobs.a]\nafter = '1h'\nretries = 1\nretry_delay = '1s'\non_failure = 'echo $SIMBA_ATTEMPT >>attempts'\n\
+    let job = "[jobs.a]\nafter = '1h'\ninitial_delay = '1s'\nretries = 1\nretry_delay = '1s'\n\
+               on_failure = 'echo $SIMBA_ATTEMPT >>attempts'\n\
                command = 'touch began; until [ -e go ]; do sleep 0.05; done; false'\n";
     write(&stage, job);
     let cron = start(&stage, &[]);
