@@ -163,9 +163,11 @@ impl<C: Calendar> Account<C> {
     /// Enters the times that have arrived by `now`.
     pub fn advance(&mut self, now: PlannedInstant) {
         // A clock that was ahead must neither use up times, nor prolong a pause.
-        self.given_up.take_if(|time| *time > now);
+        self.given_up.take_if(|time| time.saturating_since(now) > TOLERATED_SKEW);
         self.pending.take_if(|(_, last)| *last > now);
-        for limit in [&mut self.installed, &mut self.pause.skips_until, &mut self.attended_since] {
+        for limit in
+            [&mut self.given_up, &mut self.installed, &mut self.pause.skips_until, &mut self.attended_since]
+        {
             *limit = (*limit).min(Some(now));
         }
 

@@ -157,6 +157,9 @@ impl Lead<'_> {
             settle_by_history(agenda.account_mut(), &self.journal.history(), self.now());
         }
         if run.is_over {
+            // These writes may take long, and the node's other jobs need not wait for them.
+            self.plan.member.step_aside();
+
             // Only the history tells the next leader of the repair, so the operator learns of it after that.
             if run.end.is_success() {
                 self.retried(|| self.journal.saved()).await?;
