@@ -37,6 +37,17 @@ fn only_a_change_alerts_whoever_leads() {
 }
 
 #[test]
+fn a_verbose_log_says_why_a_failure_sends_no_alert() {
+    let stage = Stage::new();
+    write(&stage, &format!("{DEFAULTS}[jobs.a]\nevery = '1s'\ncommand = 'false'"));
+
+    let cron = start(&stage, &[LONG_LEASE, "--verbose"]);
+    cron.until_it_says("no alert about \"a\" now: an alert has reported such a failure");
+    cron.end();
+    assert_eq!(stage.read("alerts"), "failing a\n");
+}
+
+#[test]
 fn output_is_only_the_body_of_a_mail_and_silence_sends_none() {
     let stage = Stage::new();
     let jobs = "[defaults]\ncron = '@yearly'\nmail_to = ['ops', 'dev']\nmail_from = 'cron'\n[jobs.quiet]\ncommand = 'true'\n\

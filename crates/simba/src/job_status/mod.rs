@@ -163,7 +163,11 @@ impl Facts<'_> {
         let overdue = due.map_or(Duration::ZERO, |due| between(due, now));
         let overdue_after = self.overdue_after(account.as_ref(), due, now);
         let is_moving = self.history.moved().is_some_and(|moved| moved.is_recent(now));
-        let is_hung = running.is_some_and(|run| !run.awaits_retry() && now >= self.hangs_at(run, now));
+
+        // If a later run has started, the history only lacks the end of this one.
+        let is_latest = runs.iter().find(|run| !run.outcome.is_skipped()) == running;
+        let is_hung =
+            is_latest && running.is_some_and(|run| !run.awaits_retry() && now >= self.hangs_at(run, now));
 
         let state = match running {
             _ if is_paused => State::Paused,

@@ -194,7 +194,7 @@ pub(in crate::schedule) async fn deliver(shared: &Arc<Shared>, alert: Alert) -> 
     let Some(callback) = lock(&shared.extension::<State>()).callback.clone() else { return false };
     let subject = alert.subject.clone();
 
-    let _open = delay_close(shared);
+    let _open = keep_open(shared);
     let place = tokio::select! {
         biased;
         place = callback.places.acquire() => place.ok(),
@@ -220,7 +220,7 @@ struct DelayedClose {
     _open: Option<Arc<DropGuard>>,
 }
 
-fn delay_close(shared: &Arc<Shared>) -> DelayedClose {
+fn keep_open(shared: &Arc<Shared>) -> DelayedClose {
     let (engine, dropped) = oneshot::channel();
     shared.finish_before_close(dropped.map(drop));
     DelayedClose { _engine: engine, _open: lock(&shared.open).clone() }
@@ -242,7 +242,7 @@ pub(in crate::schedule) fn watch(started: &Started) {
 
     let (sender, outcomes) = mpsc::channel(BACKLOG);
     let closing = Arc::clone(shared);
-    let report = move |run: &Run| drop(sender.try_send(Box::new((run.clone(), delay_close(&closing)))));
+    let report = move |run: &Run| drop(sender.try_send(Box::new((run.clone(), keep_open(&closing)))));
     let is_new = started.context.for_alerts.set(OnOutcome(Box::new(report))).is_ok();
     if !is_new && !watching.jobs.contains_key(name) {
         return;
@@ -279,7 +279,7 @@ impl JobWatcher {
         // From a delivery until it is recorded.
         let unrecorded: Mutex<Option<DelayedClose>> = Mutex::default();
         let send = |_: Route, alert: JobAlert| {
-            lock(&unrecorded).get_or_insert_with(|| delay_close(self.client.shared()));
+            lock(&unrecorded).get_or_insert_with(|| keep_open(self.client.shared()));
 
             let alert = self.word(&alert);
             let shared = Arc::clone(self.client.shared());
@@ -349,7 +349,7 @@ async fn watch_store(shared: Arc<Shared>, alerts: Arc<Alerts>) {
     // From the delivery of a summary until its jobs have recorded it.
     let unrecorded: Mutex<Option<DelayedClose>> = Mutex::default();
     let send = |_: Route, _: Vec<LeaseName>, alert: NodeAlert| {
-        lock(&unrecorded).get_or_insert_with(|| delay_close(&shared));
+        lock(&unrecorded).get_or_insert_with(|| keep_open(&shared));
 
         let alert = word_node_alert(&shared, &alert);
         let shared = Arc::clone(&shared);

@@ -80,6 +80,8 @@ pub(super) struct JobState {
     watched_since: Instant,
     last_action: Action,
     pub(super) checked_at: Instant,
+    /// The same by the leader's clock.
+    viewed_at: PlannedInstant,
     /// How long after that the job may need an alert.
     check_delay: Duration,
     /// This node's term at that time.
@@ -105,6 +107,7 @@ impl JobState {
             watched_since: now,
             last_action: Action::Rest,
             checked_at: now,
+            viewed_at: PlannedInstant::MAX,
             check_delay: CHECK_INTERVAL,
             term: None,
             leader: None,
@@ -297,6 +300,7 @@ impl JobState {
     /// Plans the next check, for the time at which the job would be overdue.
     pub(super) fn checked(&mut self, view: Option<&View<'_>>, term: Option<FencingToken>, now: Instant) {
         self.checked_at = now;
+        self.viewed_at = view.map_or(PlannedInstant::MAX, |view| view.at);
         self.term = term;
 
         let stored = view.and_then(|view| view.stored);
@@ -339,12 +343,12 @@ impl JobState {
         }
     }
 
-    /// Plans a check if only the job's state can show whether this run has ended its trouble. For example, a
-    /// restart does not serve a later time that was missed meanwhile.
+    /// Plans a check if only the job's state can show what this entry means. For example, a restart does not
+    /// serve a later time that was missed meanwhile, and no job is overdue during a manual run.
     pub(super) fn run_ended(&mut self, run: &Run, now: Instant) {
-        if run.backfill {
+        if run.manual {
             self.hurry();
-        } else if self.was_overdue && !run.has_failed() {
+        } else if run.outcome.is_skipped() || (self.was_overdue && !run.has_failed()) {
             // Not at once, because the store may still list the run as running.
             let soon = now.saturating_since(self.checked_at) + CHECK_INTERVAL;
             self.check_delay = self.check_delay.min(soon);
@@ -370,21 +374,25 @@ impl JobState {
         let has_new_term = term.is_some() && term != self.term;
         let must_resend = self.must_resend(&self.record, now);
 
-        let longest = match self.rules.remind_after {
-            Some(after) if self.record.condition != Condition::Healthy => {
-                (after / 10).clamp(CHECK_INTERVAL, IDLE_INTERVAL)
-            }
-            _ => IDLE_INTERVAL,
-        };
-
         let delay = if self.last_action != Action::Rest || is_newly_unreadable || self.check_delay.is_zero() {
             SECOND_LOOK
         } else if has_new_term || must_resend || self.unreadable.is_some() {
             self.check_delay.min(CHECK_INTERVAL)
         } else {
-            self.check_delay.max(elapsed.saturating_add(safe_for)).min(longest)
+            self.check_delay.max(elapsed.saturating_add(safe_for)).min(self.longest_delay())
         };
         delay.saturating_sub(elapsed)
+    }
+
+    /// A reminder needs a check. One that a run or a pause has put off may be a tenth of its interval late.
+    fn longest_delay(&self) -> Duration {
+        let Some(after) = self.rules.remind_after else { return IDLE_INTERVAL };
+        let Some(due) = self.record.next_reminder(after) else { return IDLE_INTERVAL };
+
+        if due < self.viewed_at {
+            return (after / 10).clamp(CHECK_INTERVAL, IDLE_INTERVAL);
+        }
+        (between(self.viewed_at, due) + Duration::from_secs(1)).clamp(SECOND_LOOK, IDLE_INTERVAL)
     }
 }
 

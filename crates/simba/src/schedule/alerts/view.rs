@@ -139,7 +139,7 @@ impl<'a> View<'a> {
         (is_missed && job.last_lost(true, self.at).is_some()).then_some(latest)
     }
 
-    /// Whether the latest scheduled time was interrupted or missed since this time, and will not run by itself.
+    /// Whether the latest scheduled time was interrupted or missed since then, and will not run by itself.
     pub(super) fn has_lost_run_since(&self, time: PlannedInstant, rules: Rules) -> bool {
         let Some(run) = self.history.runs.iter().find(|run| !run.manual) else { return false };
 

@@ -232,7 +232,7 @@ fn a_summary_does_not_call_a_run_lost_whose_restart_waits() {
 
         until(site, 80).await;
         assert_eq!(pager.kinds(), [StoreDown, StoreUp]);
-        assert_eq!(pager.0.lock().unwrap()[1].subject, "n0 can reach the store again; still behind: payroll");
+        assert_eq!(pager.0.lock().unwrap()[1].subject, "n0 can reach the store again");
     });
 }
 

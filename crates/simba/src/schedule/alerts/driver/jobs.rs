@@ -118,6 +118,8 @@ impl Alerts {
                 // The next run may succeed before the next check. The journal reports a failed write.
                 drop(Journal::of(client.shared(), &job.name).saved().await);
                 self.read_and_send(job, Occasion::Outcome, deliver).await;
+            } else {
+                lock(&job.state).run_ended(run, self.clock.now());
             }
             return;
         }

@@ -11,7 +11,7 @@ use simba_backend::{FencingToken, InspectQuery, LeaseName, LeaseRecord, Record};
 
 use super::{ALERT, Alerts, WatchedJob};
 use crate::{
-    client::{Inspector, Simba},
+    client::Inspector,
     error::Error,
     schedule::{
         ScheduleRecord,
@@ -36,7 +36,11 @@ impl Alerts {
             return;
         }
         let Some(store) = self.store().filter(|store| store.record_batch() > 1) else { return };
-        self.wait_for_plans().await;
+
+        // A sweep covers no job whose new leader has yet to record its plan.
+        if let Some(client) = self.client() {
+            drop(throttle::turn_within(client.shared(), CHECK_INTERVAL).await);
+        }
         *swept_at = Some(self.clock.now());
 
         let mut jobs: Vec<_> = lock(&self.jobs).values().cloned().collect();
@@ -49,17 +53,6 @@ impl Alerts {
         for batch in jobs.chunks(store.record_batch()) {
             // The checks of the jobs report the failure.
             let Ok(()) = Box::pin(self.sweep_batch(&store, batch)).await else { break };
-        }
-    }
-
-    /// A sweep covers no job whose new leader has yet to record its plan.
-    async fn wait_for_plans(&self) {
-        let Some(shared) = self.client().map(Simba::shared) else { return };
-
-        tokio::select! {
-            biased;
-            _turn = throttle::turn(shared) => {}
-            () = async { shared.rest(CHECK_INTERVAL).await } => {}
         }
     }
 

@@ -14,7 +14,7 @@ use super::{
     view::View,
 };
 use crate::{
-    job_status::{GRACE, between, earlier, end},
+    job_status::{GRACE, between, earlier, end, later},
     schedule::stored::history,
 };
 
@@ -297,6 +297,10 @@ impl AlertRecord {
 
         view.withhold(time, "an alert has reported this trouble, and no reminder is due");
         None
+    }
+
+    pub(super) fn next_reminder(&self, interval: Duration) -> Option<PlannedInstant> {
+        if self.condition == Condition::Healthy { None } else { later(self.since, interval) }
     }
 
     /// Whether the last alert is older than this interval at that time.

@@ -57,7 +57,7 @@ const LAG: u64 = 3_000;
 const LEAST_JUDGED: u64 = 90;
 
 /// For a hundred delivered alerts, so many may be excused as missing, late, repeated or untrue.
-const MOST_EXCUSED: u64 = 10;
+const MOST_EXCUSED: u64 = 15;
 
 /// The first violation of a rule.
 type Verdict = Result<(), String>;

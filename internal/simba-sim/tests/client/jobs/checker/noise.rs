@@ -39,9 +39,11 @@ impl Inbox<'_> {
     /// Whether the job has recovered between the runs of two alerts, while the first was undeliverable.
     fn lacks_recovery_between(&self, first: &Alert, second: &Alert) -> bool {
         let run_of = |alert: &Alert| {
+            // The term that abandons a run has made no attempt.
+            let (token, time) = alert.run?;
             self.attempts
                 .iter()
-                .rfind(|run| run.start < alert.at && alert.run == Some((run.token, run.scheduled)))
+                .rfind(|run| run.start < alert.at && run.token <= token && run.scheduled == time)
         };
         let Some((before, after)) = run_of(first).zip(run_of(second)) else { return false };
 
@@ -49,7 +51,8 @@ impl Inbox<'_> {
         failures.any(|failed| self.has_recovered_between(before.end, after.start.min(failed.end)))
     }
 
-    /// Whether two failures need an alert each: one is of a manual run, or a repair has ended the first spell.
+    /// Whether two failures need an alert each: one is of a manual run, a repair has ended the first spell,
+    /// or the first was only a node that lacked the program, which leaves no entry in the history.
     fn is_other_trouble(&self, first: &Alert, second: &Alert) -> bool {
         let Some(((_, earlier), (_, later))) = first.run.zip(second.run) else {
             return second.is_mild || self.repairs().any(|repair| repair.began < second.at);
@@ -57,7 +60,19 @@ impl Inbox<'_> {
 
         let is_repair = self.triggers.iter().any(|trigger| trigger.time == Some(later)) && second.is_mild;
         let was_repaired = self.repairs().any(|repair| repair.time >= earlier && repair.began < second.at);
-        is_repair || first.is_manual != second.is_manual || (was_repaired && earlier < later)
+        let was_no_run =
+            self.could_not_start(first) && self.entries.iter().all(|entry| entry.scheduled != earlier);
+        is_repair || was_no_run || first.is_manual != second.is_manual || (was_repaired && earlier < later)
+    }
+
+    /// Whether the term that this alert names has lacked the program.
+    fn could_not_start(&self, alert: &Alert) -> bool {
+        let mut terms =
+            self.terms.iter().filter(|term| alert.run.is_some_and(|(token, _)| token == term.token));
+        terms.any(|term| {
+            let mut missing = self.world.nodes[term.node].missing_programs.iter();
+            missing.any(|span| span.start <= term.span.end.min(alert.at) && term.span.start <= span.end)
+        })
     }
 
     /// Whether this alert may be a late copy, whose advice is much younger than its news.
@@ -246,11 +261,7 @@ pub(super) fn failures_are_true(job: &Inbox<'_>) -> Verdict {
                 && run.outcome != Outcome::Succeeded
         });
         let is_abandoned = alert.run.is_some_and(|(_, time)| job.has_entry(time, "abandoned"));
-        let could_not_start = terms.clone().any(|term| {
-            let mut missing = job.world.nodes[term.node].missing_programs.iter();
-            missing.any(|span| span.start <= term.span.end.min(alert.at) && term.span.start <= span.end)
-        });
-        if has_failed || is_abandoned || could_not_start {
+        if has_failed || is_abandoned || job.could_not_start(alert) {
             continue;
         }
 

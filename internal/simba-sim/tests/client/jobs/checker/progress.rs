@@ -101,10 +101,14 @@ pub(super) fn restarts_happen(job: &Job<'_>) -> Verdict {
             || job.is_retired_between(run.start, by)
             || job.repairs().any(|repair| repair.began <= by && is_its_time(repair.time))
             || job.scheduled().any(has_finished_it);
+        // Its time limit and its term may end together.
+        let limit = job.settings_of(run).options.timeout.map_or(u64::MAX, millis);
+        let has_timed_out = run.end - run.start >= limit && job.has_entry(run.scheduled, "timed_out");
         // Another rule checks the count.
         let is_abandoned = job.has_entry(run.scheduled, "abandoned");
         if !is_wanted
             || is_settled
+            || has_timed_out
             || is_abandoned
             || job.next_attempt(run).is_some_and(|next| next.start <= by)
         {

@@ -98,7 +98,19 @@ pub(super) fn every_time_is_accounted_for(job: &Job<'_>) -> Verdict {
         let found_at =
             job.reigns.iter().find(|reign| reign.span.end > view.at).map_or(0, |reign| reign.span.start);
         let is_unstarted = job.scheduled().all(|run| run.scheduled != time || run.start > view.at);
+
+        // A fixed delay has no ledger, so only the history knows of its run.
+        let is_unrecorded = delayed.is_some_and(|run| {
+            job.health[run.node].unrecorded.covers(run.start + LAG, run.end)
+                && job.entries.iter().all(|entry| entry.scheduled != time)
+        });
+        // The next leader then installs the expression again, after this time.
+        let is_edit_lost =
+            job.lost_writes.iter().any(|lost| job.has_new_expression(lost.start - LAG, lost.end))
+                && view.expression.as_ref().is_some_and(|(_, since)| time <= *since);
         let exemptions = [
+            (Exemption::UNRECORDED, is_unrecorded),
+            (Exemption::STORE_FORGOT, is_unstarted && is_edit_lost),
             (Exemption::NEW_TIMES, is_unstarted && job.has_new_expression(from, found_at.max(view.at))),
             (
                 Exemption::UNRECORDED,
