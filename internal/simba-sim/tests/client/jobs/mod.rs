@@ -66,7 +66,6 @@ fn more_worlds_with_rare_races_lose_no_run() {
         (408, "a run needs a slot while another job waits for its retry"),
         (2038, "a run waits for over a minute in a queue that moves"),
         (2052, "a failure follows a repair that no node has noticed"),
-        (4887, "a handover is retried beside a pause"),
         (9118, "a job has no leader after a hung run has succeeded"),
         (9367, "a restart succeeds after a later time was missed"),
         (9728, "the write of a move arrives after the move was called off"),

@@ -181,6 +181,9 @@ fn the_state_is_overdue_from_the_alert_about_a_hang() {
         assert_eq!((pager.kinds(), state(site, &simba).await), (vec![], State::Running));
         until(site, 31).await;
         assert_eq!((pager.kinds(), state(site, &simba).await), (vec![Hung], State::Overdue));
+        assert!(
+            pager.0.lock().unwrap()[0].details.contains("simba cancel payroll --at 2026-01-01T00:00:10Z")
+        );
     });
 }
 

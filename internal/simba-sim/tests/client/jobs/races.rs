@@ -216,3 +216,33 @@ fn a_retry_that_succeeds_ends_the_trouble_although_the_store_has_lost_the_first_
         assert_eq!([history.runs[0].attempt, history.runs[1].attempt], [2, 1]);
     });
 }
+
+/// The handover does not learn of the pause, and passes on the latest time.
+#[test]
+fn a_handover_that_is_retried_beside_a_pause_does_not_revive_the_discarded_run() {
+    run(async |site| {
+        let runs = Runs::default();
+        let start = |simba: &simba::Simba| {
+            runs.start(job(simba, "every 60s at 10s").missed(Missed::Skip).lock("db").unwrap(), 1, |_| false)
+        };
+        let timing = simba::Timing::builder().lease(ms(120_000)).renew(ms(5_000)).build().unwrap();
+        let first = start(&site.add_node().1.timing(timing).build().unwrap());
+        let operator = node(site);
+        let held = operator.lock("db").unwrap().acquire().await.unwrap();
+
+        until(site, 30).await;
+        site.state().nodes[0].writes_break_until = 80_000;
+        drop(first.stop());
+
+        until(site, 35).await;
+        let paused = operator.inspect().pause_schedule("payroll", PauseOptions::default()).await.unwrap();
+        assert_eq!(paused.discarded, Some(at(10)));
+        operator.inspect().resume_schedule("payroll").await.unwrap();
+        drop(held);
+
+        until(site, 100).await;
+        let _job = start(&node(site));
+        until(site, 140).await;
+        assert_eq!(runs.seconds(), [70, 130]);
+    });
+}
