@@ -268,17 +268,7 @@ async fn cancel(
     at: Option<PlannedInstant>,
     by: &Operator,
 ) -> Result<Done, Refusal> {
-    if let Some(at) = at {
-        let runs = store.history(name).await?.runs;
-        if !runs.iter().any(|run| run.outcome == RunOutcome::Running && run.scheduled == at) {
-            return Err(conflict(format!(
-                "no run for {} is in progress, so nothing was cancelled",
-                instant(at)
-            )));
-        }
-    }
-
-    match store.cancel_run(name, &by.0, LEADER_TIMEOUT).await {
+    match store.cancel_run_at(name, at, &by.0, LEADER_TIMEOUT).await {
         Ok(run) if run.outcome == RunOutcome::Cancelled => Ok(Done::new("cancelled")),
         Ok(run) => Err(conflict(format!("the run ended first: {}", run.outcome.as_str()))),
         Err(CancelError::Simba(error)) => Err(error.into()),

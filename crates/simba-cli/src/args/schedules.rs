@@ -108,6 +108,9 @@ pub(crate) struct PauseArgs {
 pub(crate) struct CancelArgs {
     /// Name of the schedule.
     pub(crate) name: LeaseName,
+    /// Cancel only the run for this scheduled time, so that a second call does not hit the next run.
+    #[arg(long, value_name = "TIME", value_parser = simba::jobs::text::time)]
+    pub(crate) at: Option<PlannedInstant>,
     /// How long to wait for the run to stop. The request stays in force after that.
     #[arg(long, value_name = "DURATION", default_value = "60s", value_parser = duration::parse)]
     pub(crate) timeout: Duration,

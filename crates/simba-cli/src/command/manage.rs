@@ -67,14 +67,14 @@ fn operator() -> String {
 pub(crate) fn cancel(settings: &Settings, args: &CancelArgs, format: Format) -> Result<ExitCode, Exit> {
     let name = args.name.as_str();
     let ended = with_schedule(settings, &args.name, async |store| {
-        match store.cancel_run(name, &operator(), args.timeout).await {
+        match store.cancel_run_at(name, args.at, &operator(), args.timeout).await {
             Err(CancelError::Simba(error)) => Err(error),
             ended => Ok(ended),
         }
     })?;
     let run = ended.map_err(|error| {
         let code = match error {
-            CancelError::NotRunning(_) => NO,
+            CancelError::NotRunning(_) | CancelError::OtherRun(_) => NO,
             CancelError::StillRunning { .. } => BUSY,
             _ => UNAVAILABLE,
         };

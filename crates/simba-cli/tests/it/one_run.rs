@@ -45,7 +45,12 @@ fn cancel_terminates_the_command_without_a_retry_or_a_hook() {
     assert_eq!(stage.run(&["trigger", "job"]).code, Some(0));
     stage.until_there("ran");
 
-    let cancelled = stage.run(&["cancel", "job", "--json"]);
+    let other = stage.run(&["cancel", "job", "--at=2020-01-01T00:00:00Z"]);
+    assert!(other.code == Some(1) && other.err.contains("for another time"), "{other:?}");
+
+    let history = stage.run(&["history", "job", "--json"]).json();
+    let at = history["runs"][0]["scheduled"].as_str().unwrap();
+    let cancelled = stage.run(&["cancel", "job", "--at", at, "--json"]);
     assert_eq!(cancelled.code, Some(0), "{cancelled:?}");
     assert_eq!(cancelled.json()["outcome"], "cancelled");
     assert!(stage.run(&["history", "job"]).out.contains("cancelled by"));

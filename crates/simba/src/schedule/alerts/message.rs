@@ -189,7 +189,9 @@ impl JobWording<'_> {
             format!("Further failures send no alert until a run has succeeded{reminder}.")
         } else {
             let next = if run.manual { "The schedule continues" } else { "Simba restarts the run" };
-            format!("{next}. You get another alert when a scheduled run is the first to fail for good.")
+            format!(
+                "{next}. Until the job recovers, a scheduled run alerts if it is the first to fail for good."
+            )
         };
         let subject = if run.manual { "A manual run" } else { "The job" };
         self.of_run(AlertKind::Failing, run, summary, &format!("{subject} {cause}.\n{outlook}"))
@@ -205,9 +207,10 @@ impl JobWording<'_> {
             if self.has_time_limit { String::new() } else { format!(", or set {option} to limit all runs") };
         let why = format!(
             "The run has lasted {}, and no other run starts before it ends.\n\
-             Stop it with `simba cancel {}`{limit}.",
+             Stop it with `simba cancel {} --at {}`{limit}.",
             Roughly(self.now.saturating_since(run.started.unwrap_or(run.scheduled))),
-            self.name
+            self.name,
+            utc(run.scheduled)
         );
         self.of_run(AlertKind::Hung, run, "seems to hang", &why)
     }
@@ -299,11 +302,9 @@ impl NodeWording<'_> {
             format!("{}: {}\n", job.name, advice(&job.name, &job.advice, &[], job.has_lost_run))
         };
         let aftermath = match jobs {
-            Some([]) => {
-                "So far, this node has found none of your jobs behind. One that has caught up may have\n\
+            Some([]) => "So far, this node has no job to name here. One that has caught up may have\n\
                  skipped times, which `simba history NAME --owed` lists."
-                    .to_owned()
-            }
+                .to_owned(),
             Some(jobs) => format!(
                 "If it has terminated runs, set a longer lease than {}.\n\n{}\n\
                  `simba history NAME --owed` lists all times of a job that lack a success.",

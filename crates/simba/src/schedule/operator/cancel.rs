@@ -102,8 +102,26 @@ impl Inspector {
     /// # Cancel safety
     /// If you drop the future, the run may still be cancelled.
     pub async fn cancel_run(&self, name: &str, by: &str, limit: Duration) -> Result<Run, CancelError> {
+        self.cancel_run_at(name, None, by, limit).await
+    }
+
+    /// Like [`cancel_run`](Self::cancel_run). With a scheduled time `at` it cancels only the run for that
+    /// time, so a repeated call does not hit the next one.
+    ///
+    /// # Errors
+    /// See [`CancelError`].
+    ///
+    /// # Cancel safety
+    /// If you drop the future, the run may still be cancelled.
+    pub async fn cancel_run_at(
+        &self,
+        name: &str,
+        at: Option<PlannedInstant>,
+        by: &str,
+        limit: Duration,
+    ) -> Result<Run, CancelError> {
         let (client, is_temporary) = self.client()?;
-        let ended = self.cancel_and_wait(client.shared(), name, by, limit).await;
+        let ended = self.cancel_and_wait(client.shared(), name, at, by, limit).await;
         if is_temporary {
             client.close().await;
         }
@@ -114,6 +132,7 @@ impl Inspector {
         &self,
         shared: &Shared,
         name: &str,
+        at: Option<PlannedInstant>,
         by: &str,
         limit: Duration,
     ) -> Result<Run, CancelError> {
@@ -124,6 +143,9 @@ impl Inspector {
             running = self.cancellable_run(name).await?;
         }
         let Some(mut run) = running else { return Err(CancelError::NotRunning(schedule)) };
+        if at.is_some_and(|at| at != run.scheduled) {
+            return Err(CancelError::OtherRun(schedule));
+        }
 
         let request = Cancellation {
             token: run.token,
@@ -220,4 +242,9 @@ pub enum CancelError {
     /// The store or the client failed, or there is no such schedule.
     #[error(transparent)]
     Simba(#[from] Error),
+    /// The run in progress is not the one for the given time.
+    #[error(
+        "the run of \"{0}\" that is in progress is for another time, so nothing was cancelled; see its history"
+    )]
+    OtherRun(LeaseName),
 }
