@@ -13,7 +13,7 @@ use super::{
     calendar::{Calendar, Span, contains, times_from},
     moved::Moved,
     recorded_plan::{RecordedPlan, SwitchedOffBy},
-    run::{Run, RunOutcome},
+    run::{Run, RunOutcome, Spell},
     waiting::Waiting,
 };
 
@@ -455,7 +455,7 @@ impl History {
     #[doc(hidden)]
     #[must_use]
     pub fn spell_of(&self, run: &Run) -> Option<PlannedInstant> {
-        self.runs.iter().find(|known| known.is(run))?.spell
+        self.runs.iter().find(|known| known.is(run))?.spell.0
     }
 
     /// Remembers a repaired time without an entry, for as long as the entries reach back to it.
@@ -536,7 +536,7 @@ impl History {
         run.attempt = known.attempt;
         run.retries = known.retries;
         run.given_up = known.given_up;
-        run.spell = if run.has_failed() { known.spell } else { None };
+        run.spell = if run.has_failed() { known.spell } else { Spell(None) };
         let is_outdated = match run.outcome {
             RunOutcome::Running => known.outcome != RunOutcome::Running,
             RunOutcome::Interrupted => known.outcome == RunOutcome::Cancelled,
@@ -646,7 +646,7 @@ impl History {
             let owed = (!run.manual).then_some(run.scheduled);
             self.failing_since = self.failing_since.into_iter().chain(owed).min();
             if run.has_failed() {
-                run.spell = self.failing_since.or(Some(run.scheduled));
+                run.spell = Spell(self.failing_since.or(Some(run.scheduled)));
             }
         }
     }

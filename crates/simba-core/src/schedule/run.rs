@@ -130,15 +130,33 @@ pub struct Run {
     /// Whether a later leader has found it interrupted, and has decided not to restart it.
     #[cfg_attr(feature = "serde", serde(default, skip_serializing_if = "core::ops::Not::not"))]
     pub(super) given_up: bool,
-    /// For a failure, the first scheduled time of its spell of trouble. Older leaders record none.
     #[cfg_attr(
         feature = "serde",
-        serde(rename = "spell_ms", default, skip_serializing_if = "Option::is_none")
+        serde(rename = "spell_ms", default, skip_serializing_if = "Spell::is_unknown")
     )]
-    pub(super) spell: Option<PlannedInstant>,
+    pub(super) spell: Spell,
     /// What else an operator should know about the run, whatever its outcome.
     #[cfg_attr(feature = "serde", serde(skip_serializing_if = "Option::is_none"))]
     pub note: Option<String>,
+}
+
+/// The first scheduled time of the spell of trouble in which a run has failed. Older leaders record none.
+#[derive(Clone, Copy, Debug, Default, Eq)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
+pub(super) struct Spell(pub(super) Option<PlannedInstant>);
+
+#[cfg(feature = "serde")]
+impl Spell {
+    const fn is_unknown(&self) -> bool {
+        self.0.is_none()
+    }
+}
+
+/// Only the history adds it, and a program expects a run to equal its entry.
+impl PartialEq for Spell {
+    fn eq(&self, _: &Self) -> bool {
+        true
+    }
 }
 
 impl Run {
@@ -164,7 +182,7 @@ impl Run {
             until: None,
             uncertain: false,
             given_up: false,
-            spell: None,
+            spell: Spell(None),
             note: None,
         }
     }

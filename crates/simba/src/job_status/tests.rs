@@ -255,12 +255,17 @@ fn restarts_that_starve_a_fixed_delay_make_it_overdue() {
 
 #[test]
 fn a_run_is_overdue_when_it_takes_much_longer_than_usual() {
-    let mut job = Job::new(When::every(secs(PERIOD)).expect("a schedule"), 0, 1, 1);
-    job.start(300, 300, false);
-    assert_eq!([3_900, 4_000].map(|now| job.status(now).state), [State::Running, State::Overdue]);
-    job.finish(7_500, RunOutcome::Succeeded);
-    job.start(7_800, 7_800, false);
-    assert_eq!([22_200, 22_300].map(|now| job.status(now).state), [State::Running, State::Overdue]);
+    // A run of the frequent job blocks two scheduled times before the hour is over.
+    for (period, first_hangs, second_hangs) in [(86_400, 3_960, 22_260), (PERIOD, 900, 22_200)] {
+        let mut job = Job::new(When::every(secs(period)).expect("a schedule"), 0, 1, 1);
+        let around = |job: &Job, time: u64| [time - 1, time].map(|now| job.status(now).state);
+
+        job.start(300, 300, false);
+        assert_eq!(around(&job, first_hangs), [State::Running, State::Overdue]);
+        job.finish(7_500, RunOutcome::Succeeded);
+        job.start(7_800, 7_800, false);
+        assert_eq!(around(&job, second_hangs), [State::Running, State::Overdue]);
+    }
 }
 
 #[test]
