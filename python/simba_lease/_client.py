@@ -96,7 +96,8 @@ class BaseClient:
             share_sqlite_file: Accepts a SQLite file that holds other tables. Set it only if this process
                 never opens the file itself, because that corrupts it.
             on_alert: A function, also an `async def`, that gets an `Alert` when a job fails, is overdue,
-                hangs or recovers. If it raises or takes longer than a minute, it gets that alert again later.
+                hangs or recovers, and when the store fails. That begins with `start`, also without a job. If
+                it raises or takes longer than a minute, it gets that alert again later.
             max_running: How many of this client's jobs run at a time in one process. The others wait.
             grace: How long a running job may continue after a shutdown or `unschedule`, with a valid term.
                 Idle jobs move at once. Let your server wait for this and a lease duration.

@@ -126,6 +126,10 @@ impl JobWording<'_> {
             (_, missed) => self.overdue(change.since, missed.is_some()),
         };
 
+        if change.is_final_failure && change.run.as_ref().is_some_and(|run| run.scheduled < change.covers) {
+            message.details += "\nReminder:  no scheduled run has succeeded since";
+        }
+
         // That list has only scheduled times.
         if self.when.delay().is_none()
             && (!change.is_manual() || matches!(alert.advice, Advice::Trigger { .. }))

@@ -255,6 +255,20 @@ fn a_rare_job_reminds_of_its_failure_by_elapsed_time() {
 }
 
 #[test]
+fn a_reminder_of_the_same_run_says_that_it_is_one() {
+    run(async |site| {
+        let pager = Pager::default();
+        let schedule = job(&pager.node(site), "every 86400s at 10s").remind_after(ms(100_000));
+        let _job = Runs::default().start(schedule, 1, |_| true);
+
+        until(site, 125).await;
+        let pages = pager.0.lock().unwrap();
+        let reminds: Vec<_> = pages.iter().map(|alert| alert.details.contains("Reminder:")).collect();
+        assert_eq!(reminds, [false, true]);
+    });
+}
+
+#[test]
 fn a_client_without_a_schedule_reports_an_outage() {
     run(async |site| {
         let pager = Pager::default();
