@@ -109,6 +109,7 @@ fn a_failure_after_a_repair_that_no_node_has_seen_is_news() {
         until(site, 220).await;
 
         let sent = alerts(site, &simba, Rules::default(), 300, true).await;
+        assert_eq!(conditions(&sent), [Condition::Healthy, Condition::Failing]);
         assert_eq!(sent.last().unwrap().change.run.as_ref().unwrap().scheduled, at(210));
     });
 }

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 use simba_backend::{FencingToken, PlannedInstant, Record};
-use simba_core::schedule::Run;
+use simba_core::schedule::{Run, RunOutcome};
 
 use super::{
     change::{Change, Condition, Position},
@@ -162,7 +162,8 @@ impl AlertRecord {
 
     fn change_by(&self, run: &Run, position: Position, view: &View<'_>, rules: Rules) -> Option<Change> {
         let covers = if run.manual { run.started.unwrap_or(run.scheduled) } else { run.scheduled };
-        if view.is_recovery(run) && self.condition != Condition::Healthy {
+        let is_recovery = view.is_recovery(run) || self.is_ended_by(run, position, view);
+        if is_recovery && self.condition != Condition::Healthy {
             return Some(self.about(Condition::Healthy, run, position, covers));
         }
         if !run.has_failed() {
@@ -175,6 +176,23 @@ impl AlertRecord {
             return None;
         }
         Some(Change { is_final_failure, ..self.about(Condition::Failing, run, position, covers) })
+    }
+
+    /// The scheduled time of the final failure that an alert has named.
+    fn failed_time(&self) -> Option<PlannedInstant> {
+        let failure = self.deliveries.failures().find(|change| change.is_final_failure)?;
+        Some(failure.run.as_ref()?.scheduled)
+    }
+
+    /// Whether this run has repaired that failure, although the job is in a new spell of trouble by now.
+    fn is_ended_by(&self, run: &Run, position: Position, view: &View<'_>) -> bool {
+        if run.outcome != RunOutcome::Succeeded || self.failed_time().is_none_or(|time| time > run.scheduled)
+        {
+            return false;
+        }
+
+        let next = view.runs_after(position).find(|(_, next)| !next.manual && next.has_failed());
+        next.and_then(|(_, next)| view.history.spell_of(next)).is_some_and(|began| began > run.scheduled)
     }
 
     /// Compares a failure and its recorded spell of trouble with what the routes have heard.
@@ -196,10 +214,7 @@ impl AlertRecord {
             None => self.has_failed || (!is_final && is_open && self.condition == Condition::Failing),
             Some(_) if run.backfill => false,
             Some(_) if run.manual => is_open && heard.any(Change::is_manual),
-            Some(began) if self.has_failed => {
-                let failure = heard.find(|change| change.is_final_failure);
-                failure.and_then(|change| change.run.as_ref()).is_none_or(|known| known.scheduled >= began)
-            }
+            Some(began) if self.has_failed => self.failed_time().is_none_or(|known| known >= began),
             Some(_) => !is_final && is_open && heard.any(|change| !change.is_manual()),
         };
         is_known.then_some("an alert has reported such a failure, and the job has not recovered since")
