@@ -125,7 +125,7 @@ async fn a_preview_compares_a_definition_with_the_stored_one() -> Done {
 
     let inspector = simba.inspect();
     let is_recorded = async {
-        while inspector.history("report").await?.plan.is_none() {
+        while inspector.schedule("report").await?.is_none_or(|job| job.history.plan.is_none()) {
             tokio::time::sleep(POLL).await;
         }
         Done::Ok(())
