@@ -192,7 +192,10 @@ impl AlertRecord {
         }
 
         let next = view.runs_after(position).find(|(_, next)| !next.manual && next.has_failed());
-        next.and_then(|(_, next)| view.history.spell_of(next)).is_some_and(|began| began > run.scheduled)
+        let Some((start, next)) = next else { return false };
+
+        // A mark during that run has not left the job healthy.
+        *start > position && view.history.spell_of(next).is_some_and(|began| began > run.scheduled)
     }
 
     /// Compares a failure and its recorded spell of trouble with what the routes have heard.
