@@ -47,6 +47,7 @@ mod pause;
 mod recorded_plan;
 mod retry;
 mod run;
+mod switches;
 mod waiting;
 
 use core::{num::NonZeroU32, time::Duration};
