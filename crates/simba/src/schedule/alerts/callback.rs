@@ -135,36 +135,45 @@ impl Simba {
 
     fn set_callback(&self, executor: Arc<dyn Executor>, call: Arc<Call>) -> Result<(), Error> {
         let shared = self.shared();
-        let offer = Offer::new(Arc::clone(&executor), shared, &LeaseName::new(ROUTE)?);
-        let callback = Arc::new(Callback { executor, call, places: Semaphore::new(CONCURRENT_ALERTS) });
+        let name = LeaseName::new(ROUTE)?;
+        let callback = Arc::new(Callback { name, executor, call, places: Semaphore::new(CONCURRENT_ALERTS) });
+
+        // Dropping it runs user code.
+        let _former = lock(&shared.extension::<State>()).callback.replace(Arc::clone(&callback));
+
+        let _alerts = self.running_alerts(&callback);
+        Started::all(shared).iter().for_each(|started| watch(started));
+        Ok(())
+    }
+
+    /// Starts the client's alerts if no task has them: at first, and after an executor has dropped its tasks.
+    fn running_alerts(&self, callback: &Callback) -> Arc<Alerts> {
+        let shared = self.shared();
+        let state = shared.extension::<State>();
+        let mut watching = lock(&state);
+        if let Some(alerts) = watching.alerts.upgrade() {
+            return alerts;
+        }
 
         let mut alerts = Alerts::new(shared.clock.to_dyn(), shared.timing);
         alerts.own_route = Some(Route::new(ROUTE, (), ()));
         alerts.connected(&self.unowned());
         let alerts = Arc::new(alerts);
-
-        let state = shared.extension::<State>();
-        let mut watching = lock(&state);
-        let is_first = watching.alerts.strong_count() == 0;
-        if is_first {
-            watching.alerts = Arc::downgrade(&alerts);
-        }
-        // Dropping it runs user code.
-        let _former = watching.callback.replace(callback);
+        watching.alerts = Arc::downgrade(&alerts);
         drop(watching);
 
-        if is_first {
-            let task = watch_store(Arc::clone(shared), alerts).boxed();
-            offer.spawn(Box::new(Idle { task, stopped: shared.closed.clone() }));
-        }
-        Started::all(shared).iter().for_each(|started| watch(started));
-        Ok(())
+        let task = watch_store(Arc::clone(shared), Arc::clone(&alerts)).boxed();
+        let offer = Offer::new(Arc::clone(&callback.executor), shared, &callback.name);
+        offer.spawn(Box::new(Idle { task, stopped: shared.closed.clone() }));
+        alerts
     }
 }
 
 type Call = dyn Fn(Alert) -> BoxFuture<'static, Result<(), String>> + Send + Sync;
 
 struct Callback {
+    /// Names the task that watches the store, if the executor drops it.
+    name: LeaseName,
     executor: Arc<dyn Executor>,
     call: Arc<Call>,
     places: Semaphore,
@@ -234,11 +243,9 @@ pub(in crate::schedule) fn watch(started: &Started) {
     let name = &contender.name;
 
     let state = shared.extension::<State>();
+    let Some(callback) = lock(&state).callback.clone() else { return };
+    let alerts = client.running_alerts(&callback);
     let mut watching = lock(&state);
-    let Some(executor) = watching.callback.as_ref().map(|callback| Arc::clone(&callback.executor)) else {
-        return;
-    };
-    let Some(alerts) = watching.alerts.upgrade() else { return };
 
     let (sender, outcomes) = mpsc::channel(BACKLOG);
     let closing = Arc::clone(shared);
@@ -262,7 +269,8 @@ pub(in crate::schedule) fn watch(started: &Started) {
     if is_new {
         let watcher = JobWatcher { client: client.clone(), alerts, name: name.clone(), job };
         let task = watcher.run(outcomes, contender.over.clone()).boxed();
-        Offer::new(executor, shared, name).spawn(Box::new(Idle { task, stopped: contender.over.clone() }));
+        let offer = Offer::new(Arc::clone(&callback.executor), shared, name);
+        offer.spawn(Box::new(Idle { task, stopped: contender.over.clone() }));
     }
 }
 

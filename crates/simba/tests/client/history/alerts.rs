@@ -226,6 +226,23 @@ async fn a_new_job_with_the_name_of_a_retired_one_reports_its_first_failure() {
     assert_eq!(pager.subjects(), ["job failed on a"; 2]);
 }
 
+#[tokio::test(start_paused = true)]
+async fn a_later_schedule_alerts_although_the_executor_has_dropped_its_tasks() {
+    let lab = Lab::new();
+    let pager = Pager::default();
+    let (spawned, tasks) = std::sync::mpsc::channel();
+    let executor = move |task| drop(spawned.send(tokio::spawn(task)));
+    let a = pager.of(lab.builder("a").executor(executor).build().unwrap());
+
+    lab.run_for(secs(1)).await;
+    tasks.try_recv().unwrap().abort();
+    lab.run_for(secs(1)).await;
+
+    drop(job(&a, "every 60s").run_fn(async |_| Err::<(), _>("broken")).unwrap());
+    lab.run_for(secs(70)).await;
+    assert_eq!(pager.subjects(), ["job failed on a"]);
+}
+
 #[test]
 fn a_blocking_callback_needs_no_runtime() {
     let simba = real_node();
