@@ -85,14 +85,17 @@ impl<'a> View<'a> {
     }
 
     /// The order of the history counts while it has that run, because a leader's clock may have been set
-    /// back.
+    /// back. Without that run the order within its term is unknown, so the term counts from its last success.
     pub(super) fn runs_after(&self, known: Position) -> impl Iterator<Item = &(Position, &'a Run)> {
         let found = self.runs.iter().rposition(|(position, _)| position.is_same_run(known));
         let was_ahead = known.started_ms > self.at.as_millis() + millis(GRACE);
+        let last_success = self.runs.iter().rposition(|(position, run)| {
+            position.token == known.token && run.outcome == RunOutcome::Succeeded && !run.backfill
+        });
 
         let runs = self.runs.iter().enumerate().filter(move |(index, (position, _))| match found {
             Some(found) if found != *index => *index > found,
-            None if was_ahead => position.token >= known.token,
+            None if was_ahead && Some(*index) >= last_success => position.token >= known.token,
             _ => *position > known,
         });
         runs.map(|(_, run)| run)

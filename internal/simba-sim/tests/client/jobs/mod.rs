@@ -69,6 +69,7 @@ fn more_worlds_with_rare_races_lose_no_run() {
         (9118, "a job has no leader after a hung run has succeeded"),
         (9367, "a restart succeeds after a later time was missed"),
         (9728, "the write of a move arrives after the move was called off"),
+        (508_340_911, "a leader whose clock is ahead alerts about a run that the history lacks"),
         (1_050_336_767, "a clock is set back into the times that were missed"),
         (1_050_336_895, "the history lacks the end of a run, and the ledger has a later one"),
         (1_050_336_924, "a time is given up between two manual runs that fail"),
