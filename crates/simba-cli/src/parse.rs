@@ -160,7 +160,7 @@ fn tip(args: &[OsString], error: &clap::Error) -> Option<&'static str> {
                  to move the jobs off this host: simba drain",
             ),
             "--all" if verb == "resume" => Some(
-                "to resume each job, whoever paused it: simba jobs --json | jq -r '.jobs[].name' | xargs -n1 simba resume",
+                "to resume each job, also those that others have paused: simba jobs --json | jq -r '.jobs[].name' | xargs -n1 simba resume",
             ),
             "--at-most-once" if verb == "every" => Some("that is the default; omit the flag"),
             word if word.strip_prefix("--no-").is_some_and(|flag| has_flag(verb, flag)) => {
