@@ -164,7 +164,7 @@ impl Companion {
         for round in 0_usize.. {
             let changed = contender.changed();
             let token = holder.borrow().token;
-            let is_poll_due = was_idle || round.is_multiple_of(rounds_per_poll(LastSeen::count(shared)));
+            let is_poll_due = was_idle || round.is_multiple_of(self.rounds_per_poll());
 
             // Boxed, so that an idle schedule takes little memory.
             let idle = Box::pin(self.round(&holder, is_poll_due)).await;
@@ -228,7 +228,7 @@ impl Companion {
         let read = self.read_history(holder, is_poll_due).await;
         drop(self.compare_patterns(holder, leadership, read == Ok(true)).await);
         let store = self.context.client.inspect_unchecked();
-        let rounds = rounds_per_poll(LastSeen::count(&self.contender.shared));
+        let rounds = self.rounds_per_poll();
         Box::pin(self.context.metrics.refresh_as_standby(&store, &self.contender.name, holder.token, rounds))
             .await;
 
@@ -338,11 +338,15 @@ impl Companion {
 
         // A leader of many schedules needs some rounds to record them all. Listings cannot share a call, and
         // on some stores each reads the leases of all schedules.
-        let rounds = rounds_per_poll(LastSeen::count(client.shared())).min(MOST_COMPARISONS as usize);
+        let rounds = self.rounds_per_poll().min(MOST_COMPARISONS as usize);
         if (comparisons as usize) < rounds {
             return Ok(Compared::Unknown);
         }
         patterns::compare(client, &self.contender.name, lease, leader).await
+    }
+
+    fn rounds_per_poll(&self) -> usize {
+        rounds_per_poll(LastSeen::count(&self.contender.shared))
     }
 
     async fn compare_patterns(

@@ -9,12 +9,16 @@ use std::{
 };
 
 use serde::{Deserialize, Serialize};
-use simba::{PlannedInstant, control::run_directory, group::key_hash, schedule::alerts::Route};
+use simba::{
+    PlannedInstant,
+    control::run_directory,
+    group::key_hash,
+    schedule::alerts::{Route, resend_delay},
+};
 
 use crate::{job::now, log, secret::hide_in_url, settings::Settings};
 
-const MINUTE_MS: u64 = 60_000;
-const HOUR_MS: u64 = 60 * MINUTE_MS;
+const HOUR: Duration = Duration::from_secs(3_600);
 
 /// Its times are Unix times, and its routes are [IDs](Route::id).
 #[derive(Default, Serialize, Deserialize)]
@@ -38,12 +42,10 @@ impl Attempt {
     /// A service manager may restart the process every few seconds, and a hook that fails may still have
     /// paged somebody. So a failed route waits too.
     fn may_repeat(&self, now_ms: u64) -> bool {
-        let delay = match self.failures {
-            failures @ 1..=6 => MINUTE_MS << (failures - 1),
-            _ => HOUR_MS,
-        };
+        let delay = if self.failures == 0 { HOUR } else { resend_delay(self.failures) };
+
         // The clock may have been set back.
-        now_ms < self.at_ms || now_ms - self.at_ms >= delay
+        now_ms < self.at_ms || Duration::from_millis(now_ms - self.at_ms) >= delay
     }
 }
 
@@ -104,7 +106,7 @@ impl Marker {
         let ended_ms = outage.ended_ms.unwrap_or(now_ms);
 
         let lasted = Duration::from_millis(ended_ms.saturating_sub(outage.began_ms));
-        (now_ms.saturating_sub(ended_ms) < HOUR_MS).then_some(lasted)
+        (Duration::from_millis(now_ms.saturating_sub(ended_ms)) < HOUR).then_some(lasted)
     }
 
     /// Records an outage, unless it continues a known one.

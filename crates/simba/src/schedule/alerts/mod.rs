@@ -55,5 +55,6 @@ pub use change::{Change, Condition};
 pub(super) use driver::forget;
 pub use driver::{Alerts, JobAlert, JobBehind, NodeAlert, WatchedJob};
 pub use message::{Alert, AlertKind, JobWording, NodeWording, list, of_node};
+pub use resend::resend_delay;
 pub use route::{Route, node_routes};
 pub use rules::Rules;

@@ -8,30 +8,46 @@ const FIRST_DELAY: Duration = Duration::from_secs(60);
 /// It is long, because a hook may deliver the alert and still exit with an error.
 const LONGEST_DELAY: Duration = Duration::from_secs(3_600);
 
-/// The last failed attempt, and the delay after it.
+/// The time until the next attempt, after this many failures in a row.
+#[must_use]
+pub fn resend_delay(failures: u32) -> Duration {
+    let Some(repetitions) = failures.checked_sub(1) else { return Duration::ZERO };
+    FIRST_DELAY.saturating_mul(2_u32.saturating_pow(repetitions)).min(LONGEST_DELAY)
+}
+
+/// The failed attempts on one route.
 #[derive(Clone, Copy, Debug, Default)]
-pub(in crate::schedule) struct Resend(Option<(Instant, Duration)>);
+pub(in crate::schedule) struct Resend {
+    failures: u32,
+    failed_at: Option<Instant>,
+}
 
 impl Resend {
     pub(super) fn is_due(self, now: Instant) -> bool {
-        self.0.is_none_or(|(failed_at, delay)| now.saturating_since(failed_at) >= delay)
+        self.failed_at.is_none_or(|failed_at| now.saturating_since(failed_at) >= self.delay())
     }
 
     /// The time from the last failure to the next attempt.
     pub(in crate::schedule) fn delay(self) -> Duration {
-        self.0.map_or(Duration::ZERO, |(_, delay)| delay)
+        resend_delay(self.failures)
     }
 
     /// Whether the route has failed for about an hour.
     pub(super) fn is_exhausted(self) -> bool {
-        self.0.is_some_and(|(_, delay)| delay >= LONGEST_DELAY)
+        self.delay() >= LONGEST_DELAY
     }
 
     /// Only a repetition doubles the delay. A new alert is sent without waiting for it.
     pub(in crate::schedule) fn failed(&mut self, now: Instant) {
         if self.is_due(now) {
-            let delay = self.0.map_or(FIRST_DELAY, |(_, delay)| delay * 2);
-            self.0 = Some((now, delay.min(LONGEST_DELAY)));
+            self.failures = self.failures.saturating_add(1);
+            self.failed_at = Some(now);
         }
     }
+}
+
+#[test]
+fn the_delay_doubles_from_a_minute_to_an_hour() {
+    let minutes = [0, 1, 2, 6, 7, u32::MAX].map(|failures| resend_delay(failures).as_secs() / 60);
+    assert_eq!(minutes, [0, 1, 2, 32, 60, 60]);
 }
