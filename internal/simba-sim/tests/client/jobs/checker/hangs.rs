@@ -67,7 +67,8 @@ pub(super) fn hung_runs_are_delivered(job: &Inbox<'_>) -> Verdict {
             continue;
         }
 
-        let is_delayed = !job.is_delivery_smooth(run.start - GRACE, run.start, deadline);
+        let is_delayed = !job.is_delivery_smooth(run.start - GRACE, run.start, deadline)
+            || job.has_crashed_sender(run.start - GRACE, deadline);
         ensure!(
             job.is_excused(from, &[(Exemption::DELAYED_ALERT, is_delayed)])
                 || job.is_excused(from, &job.alert_exemptions(run.start - LAG, deadline)),

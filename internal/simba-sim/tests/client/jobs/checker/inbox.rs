@@ -162,6 +162,22 @@ impl Inbox<'_> {
             && !is_sender_faulty
     }
 
+    /// Whether a node has crashed just after one of its alerts, so that the others first leave the job to it.
+    pub(super) fn has_crashed_sender(&self, from: u64, to: u64) -> bool {
+        self.job.alerts.iter().any(|alert| {
+            let node = &self.world.nodes[alert.node];
+            node.has_crashed && (from..to.min(alert.at + LONGEST_DELIVERY)).contains(&node.life.end)
+        })
+    }
+
+    /// Whether this is the first alert after a summary that has reached only other routes of the job.
+    pub(super) fn replaces_summary(&self, alert: &Alert) -> bool {
+        let previous = self.alerts.iter().rfind(|other| other.at < alert.at).map_or(0, |other| other.at);
+        self.job.alerts.iter().any(|summary| {
+            summary.kind == "store_up" && (previous + LONGEST_DELIVERY..alert.at).contains(&summary.at)
+        })
+    }
+
     /// Whether an alert of these kinds belongs to the spell of trouble at this time, and came soon enough.
     pub(super) fn is_reported(&self, time: u64, kinds: &[&str]) -> bool {
         let is_meant = |alert: &Alert| kinds.contains(&alert.kind.as_str());

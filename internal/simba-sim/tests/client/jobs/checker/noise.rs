@@ -234,6 +234,7 @@ pub(super) fn alerts_have_a_reason(job: &Inbox<'_>) -> Verdict {
                 Exemption::SUPERSEDED,
                 previous.is_some_and(|previous| job.lacks_recovery_between(previous, alert)),
             ),
+            (Exemption::AFTER_OUTAGE, previous.is_some_and(|previous| job.replaces_summary(previous))),
             (Exemption::RETIRED, since <= job.retired_at() && job.retired_at() > 0),
         ];
         ensure!(

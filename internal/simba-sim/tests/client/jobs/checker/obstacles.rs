@@ -2,7 +2,7 @@
 
 use super::{
     LAG,
-    evidence::{Attempt, Evidence, NodeEvidence, Span},
+    evidence::{Attempt, Cause, Evidence, NodeEvidence, Span},
     spans::Spans,
     timeline::{Job, Reign},
 };
@@ -72,7 +72,7 @@ impl Job<'_> {
     pub(super) fn hindrances(&self, reign: &Reign<'_>) -> Spans {
         let node = reign.term.node;
         let own = self.health[node].unfit.and(&full_on(self.world, node)).and(&self.taking_backfills(node));
-        own.and(&self.lock_taken(reign))
+        own.and(&self.ending_backfills(reign)).and(&self.lock_taken(reign))
     }
 
     /// A leader that cannot record that it has taken a `trigger --at` keeps trying, under its lock.
@@ -83,6 +83,20 @@ impl Job<'_> {
 
         let tries = triggers
             .map(|trigger| trigger.command.start..trigger.command.end.saturating_add(self.world.lease));
+        tries.flat_map(|tries| denied.within(&tries).iter().collect::<Vec<_>>()).collect()
+    }
+
+    /// One that cannot record the end of such a run tries for a lease duration, and then steps down.
+    fn ending_backfills(&self, reign: &Reign<'_>) -> Spans {
+        let pause = self.world.renew + LAG;
+        let denied = Spans::prolonged(&self.world.nodes[reign.term.node].denied_writes, pause);
+
+        let runs = self.attempts.iter().filter(|run| {
+            run.cause == Cause::Backfill
+                && run.token == reign.term.token
+                && denied.touches(run.end, run.end + LAG)
+        });
+        let tries = runs.map(|run| run.end..run.end + self.world.lease + pause);
         tries.flat_map(|tries| denied.within(&tries).iter().collect::<Vec<_>>()).collect()
     }
 
