@@ -9,6 +9,7 @@ from __future__ import annotations
 
 import asyncio
 import gc
+import os
 import queue
 import sys
 import threading
@@ -22,6 +23,14 @@ _EXECUTORS = "concurrent.futures.thread", "asgiref.current_thread_executor"
 _MOST_OBJECTS = 256
 _LARGEST_CONTAINER = 16
 """These bound the search for a context, because the arguments of a call can be large."""
+
+_reading = threading.RLock()
+"""Held while the garbage collector is off, so that no other reader turns it on, and no fork happens."""
+
+if hasattr(os, "register_at_fork"):
+    os.register_at_fork(
+        before=_reading.acquire, after_in_parent=_reading.release, after_in_child=_reading.release
+    )
 
 
 class PoolCall(NamedTuple):
@@ -41,8 +50,24 @@ class PoolCall(NamedTuple):
         return getattr(self.identity, "_done_callbacks", None) == []
 
 
-def pool_calls() -> Iterator[PoolCall]:
+def pool_calls() -> list[PoolCall]:
     threads = threading.enumerate()
+    if sys.version_info >= (3, 12):
+        return list(_read_stacks(threads))
+
+    # Python 3.11 can collect garbage while it creates the object for another thread's frame. If a finalizer
+    # lets that thread return meanwhile, the process crashes.
+    with _reading:
+        was_enabled = gc.isenabled()
+        try:
+            gc.disable()
+            return list(_read_stacks(threads))
+        finally:
+            if was_enabled:
+                gc.enable()
+
+
+def _read_stacks(threads: list[threading.Thread]) -> Iterator[PoolCall]:
     of_anyio = {one.ident for one in threads if "anyio" in f"{type(one).__module__} {one.name}".lower()}
 
     for thread, top in sys._current_frames().items():

@@ -60,7 +60,7 @@ class Threads:
         if not self._is_following:
             return
 
-        calls = list(pool_calls())
+        calls = pool_calls()
         _outlasting.intersection_update({call.identity for call in calls})
 
         if only_awaited:

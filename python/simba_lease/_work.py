@@ -201,8 +201,10 @@ class _Call:
 
     async def _cancel(self, task: Any) -> None:
         await wait_async(self.call.must_abort(self.runner.graceful))
-        self.threads.before_cancel()
-        task.cancel()
+        try:
+            self.threads.before_cancel()
+        finally:
+            task.cancel()
 
 
 class Worker:

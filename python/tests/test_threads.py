@@ -3,6 +3,8 @@
 import asyncio
 import operator
 import os
+import subprocess
+import sys
 import threading
 from concurrent.futures import ThreadPoolExecutor
 from functools import partial
@@ -191,3 +193,42 @@ def test_a_handover_does_not_wait_for_a_background_loop(nodes, background_loop):
 
     asyncio.run(main())
     assert not background_loop.ended.is_set()
+
+
+COLLECTS_WHILE_THREADS_END = """
+import gc, sys, threading
+from simba_lease._pool_calls import pool_calls
+
+def nest(depth):
+    if depth:
+        return nest(depth - 1)
+    is_deep.set()
+    may_end.wait()
+
+def like_a_finalizer(phase, _):
+    frame = sys._getframe(1)
+    if frame.f_globals is pool_calls.__globals__ and len(frame.f_locals.get("stack", ())) > 20:
+        may_end.set()
+        thread.join()
+
+gc.callbacks.append(like_a_finalizer)
+for _ in range(20):
+    is_deep, may_end = threading.Event(), threading.Event()
+    thread = threading.Thread(target=nest, args=[500])
+    thread.start()
+    is_deep.wait()
+
+    gc.collect()
+    gc.set_threshold(200)
+    assert not list(pool_calls()) and gc.isenabled()
+    may_end.set()
+    thread.join()
+
+gc.disable()
+assert not list(pool_calls()) and not gc.isenabled()
+gc.callbacks.clear()
+"""
+
+
+def test_a_thread_may_end_during_a_collection_while_its_stack_is_read():
+    subprocess.run([sys.executable, "-c", COLLECTS_WHILE_THREADS_END], check=True, timeout=PATIENCE)
