@@ -61,6 +61,11 @@ class DjangoTransaction(Transaction):
     def has_read(self) -> bool | None:
         return self._has_read
 
+    def _only_seems_open(self, hold: Hold) -> bool:
+        """A cancelled block ends on another thread, perhaps before `atomic` has restored autocommit."""
+        is_used = self._may_have_written or getattr(self._handle(), "in_atomic_block", False)
+        return hold.is_disowned() and not is_used
+
     def _began_before(self, grant: Grant) -> bool:
         return grant.was_acquired_in_atomic
 

@@ -275,6 +275,9 @@ class Hold:
         """It outlasts its block, so the block's thread and task may wait for it."""
         self.thread, self.task, self.offset = 0, None, -1
 
+    def is_disowned(self) -> bool:
+        return self.thread == 0
+
     def is_with(self) -> bool:
         """Whether a `with` statement entered it. Only that statement will leave it."""
         return _enters_with(self.frame.f_code, self.offset)

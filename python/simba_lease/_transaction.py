@@ -119,6 +119,9 @@ class Transaction(ABC):
         group = self._group()
         return any(one.has_read() for one in group) and not any(one._may_have_written for one in group)
 
+    def _only_seems_open(self, hold: Hold) -> bool:
+        return False
+
     def _began_before(self, grant: Grant) -> bool:
         return False
 
@@ -143,7 +146,7 @@ class Transaction(ABC):
             return
 
         # After a commit inside the block, a mere read begins a transaction that nobody may ever end.
-        is_finished = hold in self._ended_in and self._has_only_read()
+        is_finished = hold in self._ended_in and (self._has_only_read() or self._only_seems_open(hold))
         if self.is_open() and not is_finished:
             self.keep(hold, hold.term_ids, Protection.LEASE)
 

@@ -158,10 +158,13 @@ class RequestRun:
                 raise
             self.whole.counts["failed requests"] += 1
 
-        assert not self.locks.kept, "a lock outlasts its transaction"
+        # A cancelled block releases its lock when its thread has returned, even one that it has reused.
+        for grants in self.locks.kept.copy().values():
+            assert not any(grant.keepers for grant in grants[:]), "a lock outlasts its transaction"
+
         self.rival.finish()
-        # A cancelled block releases its lock when its thread has returned.
         until(lambda: not self.locks.holds)
+        assert not self.locks.kept, "a lock outlasts its transaction and its block"
 
         self.check_warnings()
         self.check_rows()

@@ -11,16 +11,19 @@ the row, so a failure with a waiter may need several runs of its seed. Only leas
 This file configures Django, and so needs a process of its own.
 """
 
+import asyncio
 import os
 import random
 from collections import Counter
+from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager
 from typing import NamedTuple
 
 import django.db
 import pytest
 import sqlalchemy as sa
-from conftest import PATIENCE, TIMING, restart_limit
+from asgiref.sync import async_to_sync
+from conftest import PATIENCE, TIMING, restart_limit, until
 from hypothesis import HealthCheck, given, seed, settings
 from hypothesis import strategies as st
 from program_frameworks import (
@@ -34,6 +37,7 @@ from program_frameworks import (
 )
 from program_run import KEYS, Block, Program, Request, Run
 from test_fencing import DRIVERS
+from test_shutdown import Step
 
 import simba_lease as simba
 from simba_lease._native import MemoryStore
@@ -162,3 +166,34 @@ def test_a_program_keeps_the_invariants(engines, framework, is_fresh):
     waived = sum(count for name, count in counts.items() if name.startswith("waived"))
     assert counts["rival's deposits"], "the rival never deposits"
     assert waived < counts["requests"] / 4, "the first invariant is waived too often"
+
+
+def test_a_cancelled_block_that_ends_just_after_a_rollback_keeps_no_lock(engines, monkeypatch):
+    """Generated programs rarely reach the moment before Django has restored autocommit."""
+    db = django.db.connections["default"]
+    set_autocommit = db.set_autocommit
+    step = Step()
+
+    async def request():
+        async with store.owner.lock("account", transaction=django.db.connection):
+            result = asyncio.get_running_loop().run_in_executor(pool, step)
+            step.begun.wait()
+            asyncio.current_task().cancel()
+            await result
+
+    def end_block_first(autocommit):
+        assert locks.holds, "the block waits for its thread"
+        step.may_end.set()
+        until(lambda: not locks.holds)
+        set_autocommit(autocommit)
+
+    with store_of("memory") as store, ThreadPoolExecutor() as pool:
+        locks = store.owner._session().locks
+        with pytest.raises(asyncio.CancelledError), django.db.transaction.atomic():
+            monkeypatch.setattr(db, "set_autocommit", end_block_first)
+            async_to_sync(request)()
+
+        kept = locks.kept_grants()
+        # The close would wait for them.
+        db.rollback()
+        assert not kept
