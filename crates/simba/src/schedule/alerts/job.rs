@@ -177,8 +177,7 @@ impl JobState {
 
         let mut action = view.map_or(Action::Rest, |view| self.advance(record, view, moment));
 
-        // Another node may have delivered the alerts of an old copy, unless the store has never had them.
-        let is_stale = !is_fresh && self.base.is_none();
+        let is_stale = !is_fresh && self.may_be_outdated();
         let may_resend = moment.occasion == Occasion::Timer && !is_stale;
         if action == Action::Rest && may_resend && self.must_resend(record, moment.now) {
             action = Action::Resend;
@@ -191,6 +190,13 @@ impl JobState {
             }
         }
         action
+    }
+
+    /// Whether other nodes may have delivered the alerts of this node's copy. If it has unsaved changes, its
+    /// trouble is worth a repetition. An old recovery is not, because the job may be failing again.
+    fn may_be_outdated(&self) -> bool {
+        let Some(base) = &self.base else { return true };
+        self.record.condition == Condition::Healthy && base.progress() == self.record.progress()
     }
 
     /// Whether another process may still be delivering the alerts.

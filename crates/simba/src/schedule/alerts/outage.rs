@@ -58,6 +58,8 @@ pub(super) struct Outage {
     /// Whether this process has tried to report the beginning.
     was_reported: bool,
     is_summary_wanted: bool,
+    /// Whether a job was added or changed since the last alert. A new route has not heard of the outage.
+    pub(super) may_have_new_routes: bool,
     notices: BTreeMap<Route, Notice>,
     /// How long the last outage has lasted, and whether any route has delivered its summary.
     last: (Duration, bool),
@@ -74,6 +76,7 @@ impl Outage {
             inherited: None,
             was_reported: false,
             is_summary_wanted: false,
+            may_have_new_routes: false,
             notices: BTreeMap::new(),
             last: (Duration::ZERO, false),
         }
@@ -146,7 +149,8 @@ impl Outage {
                 || ended.saturating_since(began) >= LONGEST_UNREPORTED.min(self.timing.lease() / 3);
 
             let owed = Owed::Beginning(self.access);
-            return (is_long && (!self.was_reported || is_retry_due(owed))).then_some(owed);
+            let is_unheard = !self.was_reported || self.may_have_new_routes || is_retry_due(owed);
+            return (is_long && is_unheard).then_some(owed);
         }
 
         if self.owes_summary() {

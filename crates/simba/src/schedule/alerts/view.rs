@@ -93,9 +93,13 @@ impl<'a> View<'a> {
             position.token == known.token && run.outcome == RunOutcome::Succeeded && !run.backfill
         });
 
+        // That success may be the recovery, unless a later leader can supply one.
+        let is_over = self.plan.is_some_and(|plan| plan.token.get() > known.token);
+        let first_news = last_success.map_or(0, |index| index + usize::from(is_over));
+
         let runs = self.runs.iter().enumerate().filter(move |(index, (position, _))| match found {
             Some(found) if found != *index => *index > found,
-            None if was_ahead && Some(*index) >= last_success => position.token >= known.token,
+            None if was_ahead && *index >= first_news => position.token >= known.token,
             _ => *position > known,
         });
         runs.map(|(_, run)| run)

@@ -74,6 +74,9 @@ fn more_worlds_with_rare_races_lose_no_run() {
         (1_050_336_895, "the history lacks the end of a run, and the ledger has a later one"),
         (1_050_336_924, "a time is given up between two manual runs that fail"),
         (1_050_338_775, "another job waits while the success of a repair cannot be written"),
+        (753_694_305_412, "a job with another route is enabled during an outage"),
+        (753_694_306_061, "a slower clock follows a leader that could not start its run"),
+        (753_694_307_498, "a node that cannot read has an old copy of an undelivered recovery"),
     ] {
         assert_eq!(world::simulate(seed, false).violation, None, "seed {seed}: {race}");
     }

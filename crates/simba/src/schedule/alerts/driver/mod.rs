@@ -121,7 +121,11 @@ impl Alerts {
         });
 
         lock(&job.state).define(rules, routes);
-        Arc::clone(job)
+        let job = Arc::clone(job);
+        drop(jobs);
+
+        lock(&self.outage).may_have_new_routes = true;
+        job
     }
 
     /// Leaves the other jobs out of the node's alerts.

@@ -135,6 +135,8 @@ impl Alerts {
     ) {
         let Some(owed) = lock(&self.outage).owed(is_exiting, self.clock.now()) else { return };
         let lasted = lock(&self.outage).lasted();
+
+        lock(&self.outage).may_have_new_routes = false;
         let routes = self.routes();
 
         let send_one = |(route, alert): (Route, NodeAlert)| {
