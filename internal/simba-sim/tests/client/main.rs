@@ -27,6 +27,7 @@ use std::{
     hash::{BuildHasher, RandomState},
     io::Write,
     ops::Range,
+    panic::catch_unwind,
 };
 
 use world::simulate;
@@ -94,7 +95,11 @@ impl Sweep {
         let mut sweep = Self { counts: BTreeMap::new(), failed: 0 };
 
         for seed in seeds.clone() {
-            let report = simulate(seed, seeds.end - seeds.start == 1);
+            // A panic must neither hide its seed, nor end a sweep of an hour.
+            let report = catch_unwind(|| simulate(seed, seeds.end - seeds.start == 1)).unwrap_or_else(|_| {
+                site::Report { violation: Some("has panicked".into()), ..site::Report::default() }
+            });
+
             report.trace.iter().flatten().for_each(|line| eprintln!("{line}"));
             report.counts.iter().for_each(|(event, count)| *sweep.counts.entry(event).or_default() += count);
             if let Some(violation) = report.violation {

@@ -156,6 +156,11 @@ pub(crate) struct Attempt {
     pub(crate) load: usize,
 }
 
+impl Attempt {
+    /// The end of an attempt that is in progress. The checker can add its margins to it.
+    pub(crate) const UNFINISHED: u64 = u64::MAX / 2;
+}
+
 /// A call of `on_outcome`.
 #[derive(Clone, Debug)]
 pub(crate) struct OutcomeReport {

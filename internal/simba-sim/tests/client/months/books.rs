@@ -64,6 +64,10 @@ impl Books {
         self.owed.values_mut().for_each(|debt| debt.is_cleared = true);
     }
 
+    pub(super) const fn lacks_alert(&self) -> bool {
+        self.alerted_doubts.len() < self.doubts.len()
+    }
+
     /// Compares the books with the list of an idle job.
     pub(super) fn compare(&mut self, list: &OwedList) {
         let entry = |time: &OwedTime, is_cleared| {

@@ -115,6 +115,12 @@ impl World {
     }
 
     pub(super) async fn judge(&mut self, event: &str) {
+        // If a process has stopped while it sent an alert, the others first leave the job's alerts to it.
+        if self.service.books().lacks_alert() {
+            self.service.site.count("excused: an alert waited for a sender that had stopped");
+            sleep(ms(70_000)).await;
+        }
+
         let job = self.view().await;
         let list = job.owed_list(self.now());
         self.service.books().compare(&list);

@@ -257,6 +257,10 @@ pub(super) fn missed_times_are_delivered(job: &Inbox<'_>) -> Verdict {
             continue;
         }
 
+        // The new leader first leaves the job's alerts to a sender that has crashed.
+        let is_over_first = job.has_crashed_sender(missed.scheduled - GRACE, view.at)
+            && job.has_recovered_between(view.at, view.at + GRACE);
+
         let mut finders = job.reigns_between(before.at, view.at);
         let has_sender = finders.all(|reign| {
             job.can_alert(reign.term.node).covers(reign.span.start.max(before.at), view.at + LONGEST_DELIVERY)
@@ -266,6 +270,7 @@ pub(super) fn missed_times_are_delivered(job: &Inbox<'_>) -> Verdict {
                 view.at,
                 &[
                     (Exemption::NO_SENDER, !has_sender),
+                    (Exemption::DELAYED_ALERT, is_over_first),
                     (Exemption::NEW_TIMES, job.has_new_expression(before.at, view.at))
                 ]
             ) || job.is_excused(view.at, &job.alert_exemptions(missed.scheduled, view.at)),
@@ -289,10 +294,9 @@ pub(super) fn recoveries_are_delivered(job: &Inbox<'_>) -> Verdict {
     let Some(success) = success.filter(|run| job.has_entry(run.scheduled, "succeeded")) else {
         return Ok(());
     };
-    let has_failed_since = job
-        .attempts
-        .iter()
-        .any(|run| run.start > success.start && run.outcome != Outcome::Succeeded && run.end != u64::MAX);
+    let has_failed_since = job.attempts.iter().any(|run| {
+        run.start > success.start && run.outcome != Outcome::Succeeded && run.end != Attempt::UNFINISHED
+    });
     if last.kind == "recovered" || !is_checked || has_failed_since {
         return Ok(());
     }

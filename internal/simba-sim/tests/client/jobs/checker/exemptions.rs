@@ -44,6 +44,6 @@ impl Exemption {
     pub(super) const DELAYED_ALERT: Self = Self("excused: a fault of its sender delayed the alert");
     pub(super) const UNRECORDED_ALERT: Self = Self("excused: its sender could not record an alert");
     pub(super) const RETIRED: Self = Self("excused: the alert was on its way when the job was retired");
-    pub(super) const SUPERSEDED: Self = Self("excused: a route was down for a whole spell of trouble");
+    pub(super) const SUPERSEDED: Self = Self("excused: new trouble has replaced an undelivered recovery");
     pub(super) const AFTER_OUTAGE: Self = Self("excused: an alert took the place of an outage's summary");
 }

@@ -76,7 +76,7 @@ pub(super) fn a_retry_keeps_its_position(job: &Job<'_>) -> Verdict {
 }
 
 pub(super) fn time_limits_hold(job: &Job<'_>) -> Verdict {
-    for attempt in job.attempts.iter().filter(|attempt| attempt.end != u64::MAX) {
+    for attempt in job.attempts.iter().filter(|attempt| attempt.end != Attempt::UNFINISHED) {
         let limit = job.settings_of(attempt).options.timeout.map_or(u64::MAX, millis);
         let lasted = attempt.end - attempt.start;
         let is_early = attempt.outcome == Outcome::TimedOut && lasted + job.world.precision < limit;

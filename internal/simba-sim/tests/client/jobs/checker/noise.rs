@@ -16,7 +16,14 @@ impl Inbox<'_> {
     /// while the job has a leader that works.
     pub(super) fn illusions(&self, from: u64, to: u64) -> [(Exemption, bool); 4] {
         let is_wrong = |node: usize| self.world.nodes[node].clock.iter().any(|(_, ahead)| *ahead != 0);
-        let is_led = self.terms.iter().any(|term| term.span.start + LAG <= from && to <= term.span.end);
+
+        // After lost replies, a term is older in the store than on its node, and misleads a standby.
+        let is_led = self.terms.iter().any(|term| {
+            let began = term.span.start;
+            began + LAG <= from
+                && to <= term.span.end
+                && !self.health[term.node].disturbed.touches(began, began)
+        });
         let has_wrong_clock = self.reigns_between(0, to).any(|reign| is_wrong(reign.term.node)) || !is_led;
 
         // A summary names a job that is only seconds late. If it does not arrive, the job says so itself.
@@ -36,7 +43,7 @@ impl Inbox<'_> {
         self.failed_deliveries.iter().any(|failed| failed.start <= to && from <= failed.end)
     }
 
-    /// Whether the job has recovered between the runs of two alerts, while the first was undeliverable.
+    /// Whether the job has recovered between the runs of two alerts, and a fault has held that news back.
     fn lacks_recovery_between(&self, first: &Alert, second: &Alert) -> bool {
         let run_of = |alert: &Alert| {
             // The term that abandons a run has made no attempt.
@@ -47,8 +54,16 @@ impl Inbox<'_> {
         };
         let Some((before, after)) = run_of(first).zip(run_of(second)) else { return false };
 
+        let has_lost_sender = self.scheduled().any(|run| {
+            let node = &self.world.nodes[run.node];
+            let is_between =
+                run.outcome == Outcome::Succeeded && (before.end..after.start).contains(&run.end);
+            is_between && node.has_crashed && node.life.end < run.end + LONGEST_DELIVERY
+        });
+
         let mut failures = self.failed_deliveries.iter().filter(|failed| failed.start <= first.at);
-        failures.any(|failed| self.has_recovered_between(before.end, after.start.min(failed.end)))
+        has_lost_sender
+            || failures.any(|failed| self.has_recovered_between(before.end, after.start.min(failed.end)))
     }
 
     /// Whether two failures need an alert each: one is of a manual run, a repair has ended the first spell,
@@ -60,9 +75,18 @@ impl Inbox<'_> {
 
         let is_repair = self.triggers.iter().any(|trigger| trigger.time == Some(later)) && second.is_mild;
         let was_repaired = self.repairs().any(|repair| repair.time >= earlier && repair.began < second.at);
-        let was_no_run =
-            self.could_not_start(first) && self.entries.iter().all(|entry| entry.scheduled != earlier);
+        let was_no_run = self.could_not_start(first)
+            && self.entries.iter().all(|entry| entry.scheduled != earlier || entry.outcome == "paused");
         is_repair || was_no_run || first.is_manual != second.is_manual || (was_repaired && earlier < later)
+    }
+
+    /// Whether the run of this alert has succeeded, and the store has lost that.
+    fn names_lost_success(&self, alert: &Alert) -> bool {
+        self.attempts.iter().any(|run| {
+            alert.run == Some((run.token, run.scheduled))
+                && run.outcome == Outcome::Succeeded
+                && self.has_lost_write(run.end, run.end + LAG)
+        })
     }
 
     /// Whether the term that this alert names has lacked the program.
@@ -190,6 +214,11 @@ pub(super) fn one_deploy_may_restart_a_delay(job: &Inbox<'_>) -> Verdict {
 pub(super) fn summaries_name_affected_jobs(job: &Inbox<'_>) -> Verdict {
     for alert in job.of_kind("store_up") {
         let Some(began) = alert.since else { continue };
+
+        // A summary says only how long the outage has lasted, and slow reads can delay it.
+        let earlier = job.world.nodes[alert.node].alerts.iter().rev().filter(|other| other.at < began);
+        let beginnings = earlier.take_while(|other| other.kind == "store_down");
+        let began = beginnings.last().map_or(began, |first| first.at);
         let from = began - 2 * GRACE - job.own_delays() - 2 * job.skew;
 
         let was_due = job
@@ -235,6 +264,7 @@ pub(super) fn alerts_have_a_reason(job: &Inbox<'_>) -> Verdict {
                 previous.is_some_and(|previous| job.lacks_recovery_between(previous, alert)),
             ),
             (Exemption::AFTER_OUTAGE, previous.is_some_and(|previous| job.replaces_summary(previous))),
+            (Exemption::STORE_FORGOT, previous.is_some_and(|previous| job.names_lost_success(previous))),
             (Exemption::RETIRED, since <= job.retired_at() && job.retired_at() > 0),
         ];
         ensure!(

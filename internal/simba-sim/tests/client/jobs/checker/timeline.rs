@@ -240,6 +240,12 @@ impl JobEvidence {
         self.scheduled().filter(move |attempt| seen.insert(attempt.scheduled))
     }
 
+    /// The start of the first attempt in the same term. A retry does not claim its time again.
+    pub(super) fn claimed_at(&self, attempt: &Attempt) -> u64 {
+        let is_same_run = |run: &&Attempt| (run.token, run.scheduled) == (attempt.token, attempt.scheduled);
+        self.scheduled().find(is_same_run).unwrap_or(attempt).start
+    }
+
     /// The retry or restart of an attempt.
     pub(super) fn next_attempt(&self, attempt: &Attempt) -> Option<&Attempt> {
         let is_same_run = |next: &Attempt| match attempt.cause {

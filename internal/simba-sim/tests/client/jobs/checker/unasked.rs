@@ -87,7 +87,8 @@ pub(super) fn no_time_runs_twice(job: &Job<'_>) -> Verdict {
         let is_allowed = if job.settings_of(next).restarts() {
             is_unfinished || job.excuses_ignorance(attempt, next)
         } else {
-            let is_lost = job.has_lost_write(attempt.start - LAG, attempt.start);
+            let claimed = job.claimed_at(attempt);
+            let is_lost = job.has_lost_write(claimed - LAG, claimed);
             job.is_excused(next.start, &[(Exemption::STORE_FORGOT, is_lost)])
         };
         ensure!(is_allowed, "{next:?} repeats {attempt:?}");
@@ -171,7 +172,10 @@ pub(super) fn given_up_times_stay_settled(job: &Job<'_>) -> Verdict {
             finder.is_none()
                 || job.is_excused(
                     run.start,
-                    &[(Exemption::STORE_FORGOT, job.has_lost_write(earlier.start - LAG, run.start))]
+                    &[(
+                        Exemption::STORE_FORGOT,
+                        job.has_lost_write(job.claimed_at(earlier) - LAG, run.start)
+                    )]
                 ),
             "{run:?} restarts what the term with token {:?} has given up",
             finder.map(|reign| reign.term.token)

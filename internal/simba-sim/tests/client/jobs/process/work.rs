@@ -220,7 +220,7 @@ impl Place {
             token: tick.token().get(),
             retry: tick.retry(),
             start: self.scene.now(),
-            end: u64::MAX,
+            end: Attempt::UNFINISHED,
             outcome: Outcome::Stopped,
             load,
         });
