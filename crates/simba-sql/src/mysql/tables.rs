@@ -10,7 +10,7 @@ use super::{
     catalog,
     config::MysqlConfig,
     failure::before,
-    login::{log_in, run, unsuitable},
+    login::{ResultSets, log_in, run, unsuitable},
     schema,
 };
 use crate::{
@@ -73,9 +73,8 @@ pub(crate) async fn find(
     deadline: Deadline,
 ) -> Result<(), Failure> {
     let failed = |error: Error| before(host, &error);
-    let mut found = version(conn).await.map_err(failed)?;
+    let (mut found, facts) = version_and_facts(conn).await.map_err(failed)?;
     if found.as_ref().is_none_or(|found| *found == schema::VERSION.to_string()) {
-        let facts = run(conn, catalog::keys_and_engines()).await.map_err(failed)?;
         require(&catalog::flaws(&facts), &host.shown())?;
     }
 
@@ -110,10 +109,26 @@ pub(crate) const VERSION: &str = "select value from simba_meta where name = 'sch
     'simba_release', 'simba_release_one', 'simba_close', 'simba_claim', 'simba_finish', 'simba_force_release', \
     'simba_inspect')) = 14";
 
+const NO_SUCH_TABLE: u16 = 1146;
+
+/// Takes one round trip, because on a slow link this and the connection's first call must fit one timeout.
+async fn version_and_facts(conn: &mut Conn) -> Result<(Option<String>, ResultSets), Error> {
+    let facts = catalog::keys_and_engines();
+    let mut results = match run(conn, format!("{VERSION}; {facts}")).await {
+        Err(Error::Server(error)) if error.code == NO_SUCH_TABLE => {
+            return Ok((None, run(conn, facts).await?));
+        }
+        results => results?.into_iter(),
+    };
+
+    let version = results.next().unwrap_or_default().first().map(|row| catalog::text(row, 0));
+    Ok((version, results.collect()))
+}
+
 /// The version of the tables, or `None` if there are none.
 async fn version(conn: &mut Conn) -> Result<Option<String>, Error> {
     match conn.query_first(VERSION).await {
-        Err(Error::Server(error)) if error.code == 1146 => Ok(None),
+        Err(Error::Server(error)) if error.code == NO_SUCH_TABLE => Ok(None),
         found => found,
     }
 }
