@@ -92,6 +92,25 @@ fn what_a_clock_ahead_has_passed_over_is_not_lost() {
         assert_eq!(agenda.step(minute(1)), Step::Wait(minute(2)));
         assert_eq!(agenda.step(minute(2)), Step::Claim { planned: minute(2), missed: 0 });
     }
+
+    // So is an instant that has really come meanwhile, if the policy still runs it.
+    let mut agenda = waiting(Missed::YoungerThan(Duration::from_secs(1)));
+    let ahead = PlannedInstant::from_millis(50_000 * 60_000 + 30_000).expect("an instant");
+    assert_eq!(agenda.step(ahead), Step::Wait(minute(50_001)));
+    assert_eq!(agenda.step(minute(2)), Step::Claim { planned: minute(2), missed: 0 });
+}
+
+#[test]
+fn the_report_of_a_hang_covers_no_time_after_its_end() {
+    let mut history = History::default();
+    history.block(minute(2), minute(4));
+
+    let mut missed = Run::new(minute(2), FencingToken::FIRST, RunOutcome::Missed);
+    missed.until = Some(minute(4));
+    assert!(history.was_blocked(&missed));
+
+    missed.until = Some(minute(5));
+    assert!(!history.was_blocked(&missed));
 }
 
 /// A busy machine ends a wait a bit late. After days the instant counts as missed.
