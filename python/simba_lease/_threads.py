@@ -46,10 +46,19 @@ class Threads:
         self._is_following = True
         _followers.set(followers)
 
-    def before_cancel(self) -> None:
-        """`run_in_executor` passes no context on, and a cancellation removes the only other trace."""
+    def cancel(self, task: asyncio.Task[object]) -> bool:
+        """Cancels the task, after a look at the calls that it awaits.
+
+        `run_in_executor` passes no context on, and a cancellation removes the only other trace.
+        """
         self.was_cancelled = True
-        self._awaited = {call.identity for call in pool_calls() if self._owns(call.waiters())}
+        try:
+            self._awaited = {call.identity for call in pool_calls() if self._owns(call.waiters())}
+        except Exception:
+            # The work must not run on without its lease.
+            logging.getLogger("simba_lease").exception("cannot find the threads of a cancelled task")
+
+        return task.cancel()
 
     def suspect_unknown_calls(self, only_awaited: bool, rivals: Callable[[], Set[int]] = set) -> None:
         """Call it after a cancellation. `only_awaited` leaves out calls that no task has ever awaited.

@@ -201,10 +201,7 @@ class _Call:
 
     async def _cancel(self, task: Any) -> None:
         await wait_async(self.call.must_abort(self.runner.graceful))
-        try:
-            self.threads.before_cancel()
-        finally:
-            task.cancel()
+        self.threads.cancel(task)
 
 
 class Worker:

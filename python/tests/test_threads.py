@@ -232,3 +232,35 @@ gc.callbacks.clear()
 
 def test_a_thread_may_end_during_a_collection_while_its_stack_is_read():
     subprocess.run([sys.executable, "-c", COLLECTS_WHILE_THREADS_END], check=True, timeout=PATIENCE)
+
+
+@pytest.mark.parametrize("form", ["lock", "lead"])
+def test_a_loss_cancels_the_work_although_its_threads_cannot_be_found(monkeypatch, caplog, form):
+    was_cancelled = asyncio.Event()
+
+    def fail_once():
+        monkeypatch.undo()
+        raise RuntimeError("a stack has changed")
+
+    async def work(term):
+        if was_cancelled.is_set():
+            return
+
+        monkeypatch.setattr("simba_lease._threads.pool_calls", fail_once)
+        cluster.expire(term)
+        try:
+            await asyncio.Event().wait()
+        finally:
+            was_cancelled.set()
+
+    async def main(client):
+        if form == "lead":
+            return await client.lead("job", work)
+
+        with pytest.raises(simba.Lost):
+            async with client.lock("account") as term:
+                await work(term)
+
+    with simba.testing.Cluster() as cluster:
+        asyncio.run(asyncio.wait_for(main(cluster.async_client("a")), PATIENCE))
+    assert was_cancelled.is_set() and "cannot find the threads" in caplog.text
