@@ -27,7 +27,14 @@ use super::{
 ///     history.failing_since?;
 ///     history.runs.iter().find(|run| run.outcome.is_failure())?.error.as_deref()
 /// }
-/// # assert_eq!(cause(&History::default()), None);
+/// # use simba_backend::{FencingToken, PlannedInstant};
+/// # use simba_core::schedule::{Run, RunOutcome};
+/// # let night = PlannedInstant::from_millis(86_400_000).unwrap();
+/// # let mut run = Run::new(night, FencingToken::FIRST, RunOutcome::Failed);
+/// # run.error = Some("disk full".into());
+/// # let mut history = History::default();
+/// # history.record(run);
+/// assert_eq!(cause(&history), Some("disk full"));
 /// ```
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize), serde(default))]
