@@ -16,7 +16,7 @@ fn python(package: Option<&Path>) -> String {
     let program = path("../../target/python/bin/python");
     assert!(program.exists(), "the wheels are not installed; run `cargo xtask test python`");
     let python =
-        format!("env PYTHONPATH={} {} -B", package.unwrap_or(Path::new("")).display(), program.display());
+        format!("env PYTHONPATH={} {}", package.unwrap_or(Path::new("")).display(), program.display());
     let found =
         Shell::new(today()).succeed(&format!("{python} -c 'import simba_lease as s; print(s.__file__)'"));
     assert!(package.is_none_or(|package| Path::new(&found).starts_with(package)), "it imports {found}");
