@@ -8,10 +8,11 @@ use std::{
 use simba::{
     Interrupt, LeaseName, control,
     schedule::{
-        Missed, PauseOptions, Preview, ScheduleOptions, State, Tick,
+        Missed, PauseOptions, Preview, RunOutcome, ScheduleOptions, State, Tick,
         alerts::{Alerts, Condition, JobAlert, Route, Rules},
     },
 };
+use simba_backend::RecordKind;
 use tokio::time::sleep;
 
 use super::examples::{Runs, alerts, at, conditions, job, node, run, state, until};
@@ -244,5 +245,87 @@ fn a_handover_that_is_retried_beside_a_pause_does_not_revive_the_discarded_run()
         let _job = start(&node(site));
         until(site, 140).await;
         assert_eq!(runs.seconds(), [70, 130]);
+    });
+}
+
+#[test]
+fn a_job_is_soon_overdue_again_if_its_restart_follows_a_missed_time() {
+    run(async |site| {
+        let start = |simba: &simba::Simba| {
+            let schedule = job(simba, "every 1200s at 10s").missed(Missed::Skip).at_least_once();
+            Runs::default().start(schedule, 60, |_| false)
+        };
+        let _dead = start(&node(site));
+        until(site, 15).await;
+        site.state().nodes[0].is_dead = true;
+
+        until(site, 1_800).await;
+        let simba = node(site);
+        let alerts = Alerts::new(Arc::new(site.time), *simba.timing());
+        alerts.connected(&simba);
+        let routes = vec![Route::new("mail", (), ())];
+        let watched = alerts.watch(&LeaseName::new("payroll").unwrap(), Rules::default(), routes);
+
+        let sent = Mutex::new(Vec::new());
+        let deliver = |_, alert: JobAlert| {
+            sent.lock().unwrap().push(alert);
+            std::future::ready(true)
+        };
+        let check_until = async |second: u64| {
+            while site.time.elapsed() < second * 1_000 {
+                if alerts.time_until_check(&watched).is_zero() {
+                    alerts.check(&watched, &deliver).await;
+                }
+                sleep(ms(1_000)).await;
+            }
+        };
+
+        check_until(1_830).await;
+        let _job = start(&simba);
+        check_until(1_892).await;
+        let history = simba.inspect().history("payroll").await.unwrap();
+        let success = history.runs.iter().find(|run| run.outcome == RunOutcome::Succeeded).unwrap();
+        alerts.on_outcome(&watched, success, &deliver).await;
+
+        check_until(1_920).await;
+        let expected = [Condition::Overdue, Condition::Healthy, Condition::Overdue];
+        assert_eq!(conditions(&sent.lock().unwrap()), expected);
+    });
+}
+
+/// The write of the move may still be on its way, and the store accepts it until the version changes.
+#[test]
+fn a_move_that_was_called_off_cannot_arrive_later() {
+    run(async |site| {
+        let start = |simba: &simba::Simba, priority| {
+            let schedule = job(simba, "every 3600s at 1000s").priority(priority);
+            Runs::default().start(schedule, 1, |_| false)
+        };
+        let leader = node(site);
+        let name = LeaseName::new("payroll").unwrap();
+        let read =
+            async || leader.inspect().record(RecordKind::new("history"), &name).await.unwrap().unwrap();
+
+        let _job = start(&leader, 1);
+        until(site, 30).await;
+        let before = read().await;
+
+        let preferred = start(&node(site), 2);
+        until(site, 80).await;
+
+        // The standby writes that it is ready, and then the leader announces the move.
+        let writes = || site.state().report.counts["write"];
+        let earlier_writes = writes();
+        while writes() < earlier_writes + 2 && site.time.elapsed() < 150_000 {
+            sleep(ms(100)).await;
+        }
+        site.state().nodes[0].writes_break_until = 300_000;
+        until(site, 200).await;
+        preferred.stop().await;
+
+        until(site, 330).await;
+        let after = read().await;
+        assert_eq!(after.text, before.text);
+        assert_ne!(after.version, before.version);
     });
 }

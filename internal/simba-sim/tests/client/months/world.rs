@@ -3,10 +3,11 @@
 use std::sync::Arc;
 
 use simba::{
-    PlannedInstant, Simba,
+    LeaseName, PlannedInstant, Simba,
     clock::Clock,
     schedule::{Missed, OwedTime, ScheduleOptions, ScheduleRecord, When, up_to},
 };
+use simba_backend::RecordKind;
 use tokio::time::sleep;
 
 use super::service::{HOUR, JOB, Process, Service};
@@ -114,9 +115,21 @@ impl World {
         self.operators[0].inspect().schedule(JOB).await.unwrap().unwrap()
     }
 
+    /// The callback returns at once, so a sender that stays in the record has stopped.
+    async fn has_stopped_sender(&self) -> bool {
+        let name = LeaseName::new(JOB).unwrap();
+        let read =
+            async || self.operators[0].inspect().record(RecordKind::new("alert"), &name).await.unwrap();
+
+        let before = read().await;
+        sleep(ms(1_000)).await;
+        before == read().await && before.is_some_and(|record| record.text.contains(r#""sender":["#))
+    }
+
     pub(super) async fn judge(&mut self, event: &str) {
         // If a process has stopped while it sent an alert, the others first leave the job's alerts to it.
-        if self.service.books().lacks_alert() {
+        let lacks_alert = self.service.books().lacks_alert();
+        if lacks_alert && self.has_stopped_sender().await {
             self.service.site.count("excused: an alert waited for a sender that had stopped");
             sleep(ms(70_000)).await;
         }

@@ -71,33 +71,29 @@ impl Job<'_> {
 
     pub(super) fn hindrances(&self, reign: &Reign<'_>) -> Spans {
         let node = reign.term.node;
-        let own = self.health[node].unfit.and(&full_on(self.world, node)).and(&self.taking_backfills(node));
-        own.and(&self.ending_backfills(reign)).and(&self.lock_taken(reign))
+        let own = self.health[node].unfit.and(&full_on(self.world, node));
+        own.and(&self.recording_backfills(reign)).and(&self.lock_taken(reign))
     }
 
-    /// A leader that cannot record that it has taken a `trigger --at` keeps trying, under its lock.
-    fn taking_backfills(&self, node: usize) -> Spans {
-        let denied = Spans::prolonged(&self.world.nodes[node].denied_writes, self.world.renew + LAG);
-        let triggers =
-            self.world.jobs.iter().flat_map(|job| &job.triggers).filter(|trigger| trigger.time.is_some());
-
-        let tries = triggers
-            .map(|trigger| trigger.command.start..trigger.command.end.saturating_add(self.world.lease));
-        tries.flat_map(|tries| denied.within(&tries).iter().collect::<Vec<_>>()).collect()
-    }
-
-    /// One that cannot record the end of such a run tries for a lease duration, and then steps down.
-    fn ending_backfills(&self, reign: &Reign<'_>) -> Spans {
+    /// A leader that cannot record that it has taken a `trigger --at` keeps trying, under its lock. One that
+    /// cannot record the end of such a run tries for a lease duration, and then steps down.
+    fn recording_backfills(&self, reign: &Reign<'_>) -> Spans {
         let pause = self.world.renew + LAG;
         let denied = Spans::prolonged(&self.world.nodes[reign.term.node].denied_writes, pause);
+
+        let triggers =
+            self.world.jobs.iter().flat_map(|job| &job.triggers).filter(|trigger| trigger.time.is_some());
+        let starts = triggers
+            .map(|trigger| trigger.command.start..trigger.command.end.saturating_add(self.world.lease));
 
         let runs = self.attempts.iter().filter(|run| {
             run.cause == Cause::Backfill
                 && run.token == reign.term.token
                 && denied.touches(run.end, run.end + LAG)
         });
-        let tries = runs.map(|run| run.end..run.end + self.world.lease + pause);
-        tries.flat_map(|tries| denied.within(&tries).iter().collect::<Vec<_>>()).collect()
+        let ends = runs.map(|run| run.end..run.end + self.world.lease + pause);
+
+        starts.chain(ends).flat_map(|tries| denied.within(&tries).iter().collect::<Vec<_>>()).collect()
     }
 
     /// When this leader could have started a scheduled run.
