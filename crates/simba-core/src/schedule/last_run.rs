@@ -153,6 +153,27 @@ impl LastRun {
     }
 }
 
+/// The instant that marks the beginning of a schedule. It lies within a second, which tells it from planned
+/// ones. It is never before the current instant: otherwise chance would decide whether a run planned for this
+/// moment starts.
+///
+/// Its leader may crash before it has finished that claim, so it avoids the milliseconds that describe a run.
+pub(super) fn beginning(calendar: &impl Calendar, now: PlannedInstant) -> PlannedInstant {
+    let within = now.as_millis() % 1_000;
+    let distance = if within < MANUAL_OFFSET { within } else { within - MANUAL_OFFSET };
+    let ahead = (RunEnd::MOST + 2).saturating_sub(distance);
+
+    let mark = PlannedInstant::from_millis(now.as_millis() + ahead).unwrap_or(now);
+    let is_free = calendar.next_after(now).is_none_or(|next| next > mark);
+    if is_free { mark } else { within_second(now) }
+}
+
+/// Moves a whole second ahead by a millisecond.
+pub(super) fn within_second(instant: PlannedInstant) -> PlannedInstant {
+    let odd = instant.as_millis() + u64::from(instant.as_millis().is_multiple_of(1_000));
+    PlannedInstant::from_millis(odd).unwrap_or(instant)
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -202,6 +223,18 @@ mod tests {
         );
         assert!(read(at(7_400), false).is_some_and(|last| last.by_hand && !last.is_over));
         assert_eq!(read(at(7_005), true), None, "a beginning");
+    }
+
+    #[test]
+    fn an_unfinished_beginning_is_no_run() {
+        for now in (7_000..8_000).map(at) {
+            let mark = beginning(&Each(1_000), now);
+            assert_eq!(read(mark, false), None, "{now:?}");
+            assert!(now <= mark && mark < at(8_000), "{now:?}");
+
+            let mark = beginning(&Each(100), now);
+            assert_eq!(Each(100).next_after(mark), Each(100).next_after(now));
+        }
     }
 
     #[test]

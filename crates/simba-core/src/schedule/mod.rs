@@ -309,14 +309,6 @@ impl<C: Calendar> Agenda<C> {
         if self.moved.is_some() { self.first_unclaimed() } else { self.account.calendar.next_after(now) }
     }
 
-    /// The instant that marks the beginning of a schedule. It lies within a second, which tells it from
-    /// planned ones. It is never before the current instant: otherwise chance would decide whether a run
-    /// planned for this moment starts.
-    fn beginning(now: PlannedInstant) -> PlannedInstant {
-        let odd = now.as_millis() + u64::from(now.as_millis().is_multiple_of(1_000));
-        PlannedInstant::from_millis(odd).unwrap_or(now)
-    }
-
     fn found(&mut self, last: Claim) {
         self.account.read_claim(last);
         self.is_inherited = last.token < self.token;
@@ -353,7 +345,10 @@ impl<C: Calendar> Agenda<C> {
 
         self.end_wait(now);
         self.account.advance(now);
-        let Some(base) = self.account.settled_until() else { return Step::Begin(Self::beginning(now)) };
+        let beginning = || last_run::beginning(&self.account.calendar, now);
+        let Some(base) = self.account.settled_until() else {
+            return Step::Begin(beginning());
+        };
 
         if self.is_paused() {
             self.awaited = self.account.calendar.next_after(base.max(now));
@@ -371,8 +366,8 @@ impl<C: Calendar> Agenda<C> {
         }
 
         let next = self.account.calendar.next_after(base);
-        // The mark of a beginning may lie a millisecond ahead, although no clock is wrong.
-        if base.as_millis() > now.as_millis() + 1 {
+        // The mark of a beginning may lie a little ahead, although no clock is wrong.
+        if base.as_millis() > now.as_millis() + 1 && base != beginning() {
             self.awaited = next;
             return Step::Ahead { claimed: base, next };
         }
@@ -520,7 +515,7 @@ impl<C: Calendar> Agenda<C> {
             let end = PlannedInstant::from_millis(second + 999)?;
             (is_free(at) && is_free(end)).then_some(at)
         });
-        let moment = PlannedInstant::from_millis(now.max(base).as_millis() + 1).map(Self::beginning);
+        let moment = PlannedInstant::from_millis(now.max(base).as_millis() + 1).map(last_run::within_second);
         middle.chain(moment.filter(|at| is_free(*at))).next()
     }
 
