@@ -71,6 +71,7 @@ impl Lead<'_> {
             self.finish_if_cancelled(last, &mut history).await?;
         }
 
+        self.still_leads()?;
         let Start { agenda, installed, gave_up, inherited, initial_delay, mut skipped, notices } =
             self.takeover(&history).by_calendar(last, &pause);
         if let Some(planned) = last.and_then(|last| agenda.cut_off(last)) {
@@ -145,6 +146,7 @@ impl Lead<'_> {
             history = self.read_history(None).await?;
         }
 
+        self.still_leads()?;
         history.settle(None, |term| term == self.term.token());
         let takeover = self.takeover(&history);
         self.report_interrupted(&history, |_| false);

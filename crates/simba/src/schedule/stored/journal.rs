@@ -199,6 +199,11 @@ impl State {
 
     fn push(&mut self, change: Change) {
         if let Change::Leads(term, ..) = &change {
+            // A plan erases the last handover, which for an ended term may be its own.
+            if !term.is_valid() {
+                return;
+            }
+
             self.token = Some(term.token());
             self.has_tried = false;
 

@@ -1,6 +1,7 @@
 //! Two events that meet too rarely in the random worlds of CI.
 
 use std::{
+    iter::repeat,
     num::NonZeroU32,
     sync::{Arc, Mutex},
 };
@@ -328,4 +329,37 @@ fn a_move_that_was_called_off_cannot_arrive_later() {
         assert_eq!(after.text, before.text);
         assert_ne!(after.version, before.version);
     });
+}
+
+#[test]
+fn a_stop_at_any_moment_of_a_takeover_passes_the_waiting_run_on() {
+    for (is_reload, moment) in [true, false].into_iter().flat_map(|is_reload| repeat(is_reload).zip(0..30)) {
+        run(async |site| {
+            let runs = Runs::default();
+            let define = |simba: &simba::Simba| {
+                let schedule = job(simba, "every 3600s at 10s").missed(Missed::Skip);
+                schedule.interrupt(Interrupt::Cooperative).lock("db").unwrap()
+            };
+            let simba = node(site);
+            let operator = node(site);
+            let held = operator.lock("db").unwrap().acquire().await.unwrap();
+            let mut leader = runs.start(define(&simba), 1, |_| false);
+
+            until(site, 30).await;
+            if is_reload {
+                define(&simba).retries(1).replace(&leader, (), |_, ()| async {}).unwrap();
+            } else {
+                leader.stop().await;
+                leader = runs.start(define(&simba), 1, |_| false);
+            }
+            sleep(ms(moment)).await;
+            leader.stop().await;
+            drop(held);
+
+            until(site, 100).await;
+            let _job = runs.start(define(&node(site)), 1, |_| false);
+            until(site, 120).await;
+            assert_eq!(runs.seconds(), [10], "after {moment} ms, in a reload: {is_reload}");
+        });
+    }
 }
