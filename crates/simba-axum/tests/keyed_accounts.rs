@@ -20,7 +20,11 @@ use simba_services::{Postgres, Redis};
 use tower::ServiceExt;
 
 const TASKS: u64 = 50;
-const ROUNDS: u64 = 5;
+const ROUNDS: u64 = 20;
+
+/// PostgreSQL removes many dead index entries without a vacuum, so an index reaches its full size only after
+/// several cycles.
+const SETTLING_ROUNDS: usize = 8;
 
 /// The resident memory of this process, in kilobytes.
 fn resident() -> u64 {
@@ -75,9 +79,9 @@ fn stays_flat(url: &str, keys: u64, size: impl Fn() -> (u64, u64)) {
     let sizes: Vec<_> = (0..ROUNDS).map(round).collect();
     runtime.block_on(simba.close());
 
-    let [(records, ..), (_, bytes, memory), .., (last_records, last_bytes, last_memory)] = sizes[..] else {
-        unreachable!()
-    };
+    let (records, ..) = sizes[0];
+    let (_, bytes, memory) = sizes[SETTLING_ROUNDS - 1];
+    let (last_records, last_bytes, last_memory) = sizes[sizes.len() - 1];
     assert_eq!(last_records, records, "{sizes:?}");
     // A record of each key would take more than 100 bytes. Buffers and caches are full only after some
     // thousand keys.
@@ -104,7 +108,10 @@ fn postgres(keys: u64) {
     let number = |sql: &str| server.sql("postgres", sql).parse::<u64>().expect("a number");
     stays_flat(&server.url("postgres"), keys, || {
         // Autovacuum does this about once a minute.
-        assert_eq!(server.sql("postgres", "vacuum simba_lease, simba_queue, simba_session"), "");
+        assert_eq!(
+            server.sql("postgres", "vacuum simba_lease, simba_queue, simba_session, simba_key_count"),
+            ""
+        );
         let rows = number("select (select count(*) from simba_lease) + (select count(*) from simba_queue)");
         (
             rows,
