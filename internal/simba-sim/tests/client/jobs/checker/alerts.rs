@@ -166,8 +166,16 @@ pub(super) fn shown_trouble_is_delivered(job: &Inbox<'_>) -> Verdict {
         let is_queued = spell.iter().all(shows_pending_restart)
             && (last.at < stalled_from + PROMPT_ALERT || job.is_reported(stalled_from, TROUBLE));
 
+        // The ledger says only that a restart is over, so the first interruption still counts.
+        let last_run = job.attempts.iter().rfind(|run| run.start < first.at);
+        let lacks_success = spell.iter().all(|view| view.state == "failing")
+            && last_run.is_some_and(|run| {
+                run.outcome == Outcome::Succeeded && job.has_entry(run.scheduled, "ended")
+            });
+
         let exemptions = [
             (Exemption::NO_SENDER, !has_sender),
+            (Exemption::UNRECORDED, lacks_success),
             (Exemption::CANCELLED_RESTART, spell.iter().all(shows_cancelled_restart)),
             (Exemption::QUEUED_RESTART, is_queued),
         ];

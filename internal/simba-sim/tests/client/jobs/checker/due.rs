@@ -164,10 +164,12 @@ pub(super) fn no_backlog_runs(job: &Job<'_>) -> Verdict {
             job.term_of(run).span.start + GRACE + LAG > run.start && now < run.scheduled + GRACE + LAG;
         let is_restart = job.restarts_a_claim(run);
         let is_delayed = job.health[run.node].unfit.touches(run.start - LAG, run.start);
+        let is_inherited =
+            !settings.has_time(run.scheduled) && job.has_faulty_leader(run.scheduled, run.scheduled);
+        let exemptions =
+            [(Exemption::ADMITTED_BEFORE, is_delayed), (Exemption::UNRECORDED_EXPRESSION, is_inherited)];
         ensure!(
-            follows_handover
-                || is_restart
-                || job.is_excused(run.start, &[(Exemption::ADMITTED_BEFORE, is_delayed)]),
+            follows_handover || is_restart || job.is_excused(run.start, &exemptions),
             "{run:?} starts although later times stand for it"
         );
     }

@@ -80,12 +80,10 @@ impl Inbox<'_> {
         is_repair || was_no_run || first.is_manual != second.is_manual || (was_repaired && earlier < later)
     }
 
-    /// Whether the run of this alert has succeeded, and the store has lost that.
-    fn names_lost_success(&self, alert: &Alert) -> bool {
+    /// Whether the store has lost how the run of this alert has ended.
+    fn names_lost_result(&self, alert: &Alert) -> bool {
         self.attempts.iter().any(|run| {
-            alert.run == Some((run.token, run.scheduled))
-                && run.outcome == Outcome::Succeeded
-                && self.has_lost_write(run.end, run.end + LAG)
+            alert.run == Some((run.token, run.scheduled)) && self.has_lost_write(run.end, run.end + LAG)
         })
     }
 
@@ -123,8 +121,24 @@ pub(super) fn each_duplicate_has_a_fault(job: &Inbox<'_>) -> Verdict {
         let unrecorded = copies.iter().filter(|copy| job.is_unrecorded(copy)).count();
         let lost =
             job.lost_writes.iter().filter(|lost| lost.start <= alert.at && first.at - GRACE <= lost.end);
+
+        // A success that reaches the store late ends the trouble, until the next check.
+        let late_successes = job.of_kind("recovered").filter(|recovery| {
+            let run = job.attempts.iter().rfind(|run| recovery.run == Some((run.token, run.scheduled)));
+            (first.at..alert.at).contains(&recovery.at)
+                && run.is_some_and(|run| {
+                    run.end < first.at && job.health[run.node].unfit.touches(run.end, run.end + LAG)
+                })
+        });
+
+        let has_stepped_leader = job.has_stepped_leader(first.at - GRACE, alert.at);
+        let is_overdue_again = alert.kind == "overdue"
+            && job.of_kind("recovered").any(|recovery| (first.at..alert.at).contains(&recovery.at));
+
         let exemptions = [
             (Exemption::UNRECORDED_ALERT, copies.len() - 1 <= unrecorded),
+            (Exemption::CLOCK_WAS_WRONG, is_overdue_again && has_stepped_leader),
+            (Exemption::UNRECORDED, copies.len() - 1 <= unrecorded + late_successes.count()),
             (Exemption::STORE_FORGOT, copies.len() - 1 <= unrecorded + lost.count()),
         ];
         ensure!(job.is_excused(alert.at, &exemptions), "{alert:?} comes {} times", copies.len());
@@ -264,7 +278,7 @@ pub(super) fn alerts_have_a_reason(job: &Inbox<'_>) -> Verdict {
                 previous.is_some_and(|previous| job.lacks_recovery_between(previous, alert)),
             ),
             (Exemption::AFTER_OUTAGE, previous.is_some_and(|previous| job.replaces_summary(previous))),
-            (Exemption::STORE_FORGOT, previous.is_some_and(|previous| job.names_lost_success(previous))),
+            (Exemption::STORE_FORGOT, previous.is_some_and(|previous| job.names_lost_result(previous))),
             (Exemption::RETIRED, since <= job.retired_at() && job.retired_at() > 0),
         ];
         ensure!(

@@ -144,6 +144,14 @@ impl<'a> Job<'a> {
         at.saturating_add_signed(clock.map_or(0, |(_, ahead)| *ahead))
     }
 
+    /// Whether a leader's clock was set during its term, between these times.
+    pub(super) fn has_stepped_leader(&self, from: u64, to: u64) -> bool {
+        self.terms.iter().any(|term| {
+            let mut steps = self.world.nodes[term.node].clock.iter().skip(1);
+            steps.any(|(at, _)| term.span.contains(at) && (from..to).contains(at))
+        })
+    }
+
     pub(super) fn reigns_between(&self, from: u64, to: u64) -> impl Iterator<Item = &Reign<'a>> {
         self.reigns.iter().filter(move |reign| reign.span.start <= to && from <= reign.span.end)
     }

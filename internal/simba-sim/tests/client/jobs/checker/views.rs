@@ -174,6 +174,10 @@ pub(super) fn a_success_ends_trouble(job: &Job<'_>) -> Verdict {
             (Exemption::UNRECORDED, job.health[run.node].unrecorded.touches(run.end, view.at)),
             (Exemption::STORE_FORGOT, job.has_lost_write(run.start - LAG, view.at)),
             (Exemption::CLOCK_WAS_WRONG, job.skew > GRACE),
+            (
+                Exemption::CLOCK_WAS_WRONG,
+                view.state == "overdue" && job.has_stepped_leader(job.claimed_at(run) - LAG, run.end),
+            ),
         ];
         ensure!(
             job.is_excused(view.at, &exemptions),
@@ -208,6 +212,11 @@ pub(super) fn pauses_name_what_they_discard(job: &Job<'_>) -> Verdict {
         let was_paused = job.pauses[..index].iter().any(|earlier| time <= earlier.until + LAG + job.skew);
         let was_off = job.loads.iter().any(|load| load.settings.is_none());
         if !job.has_entry(time, "paused") || job.is_shown_as("missed", time) || was_paused || was_off {
+            continue;
+        }
+
+        // A repaired time is not due.
+        if job.repair_of(time).is_some_and(|repair| repair.at < at) {
             continue;
         }
 

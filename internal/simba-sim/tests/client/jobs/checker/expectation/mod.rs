@@ -284,6 +284,17 @@ impl<'a> Course<'a> {
         let own = &self.job.reigns[self.time.reign];
         let reign = &self.job.reigns[index];
         let is_delay = reign.settings.when.delay().is_some();
+
+        // A repair under this expression may count for the waiting time too.
+        let is_counterpart = |time: u64| {
+            reign.settings.has_time(time)
+                && !own.settings.has_time(time)
+                && !self.job.times.iter().any(|other| time < other.at && other.at < self.time.at)
+        };
+        if self.job.repairs().any(|repair| repair.at <= reign.span.start && is_counterpart(repair.time)) {
+            return false;
+        }
+
         if !branches.is_missed && !is_delay {
             return own.span.end > self.around().1 || branches.was_missed;
         }
@@ -347,6 +358,15 @@ impl<'a> Course<'a> {
         let own_spread = if follows_frozen_run || job.scheduled().any(is_blocking) { 0 } else { own_spread };
         let least = lateness(earliest).saturating_sub(precision);
         let most = lateness(found_by) + precision;
+
+        // A time just beyond the spread is not owed from the beginning, and ages during a restart.
+        let is_restart = |run: &Attempt| {
+            run.token == reign.term.token && run.scheduled < self.time.at && run.start >= earliest
+        };
+        let most = match job.scheduled().find(|run| is_restart(run)) {
+            Some(restart) if most > own_spread => most.max(lateness(restart.end) + own_spread),
+            _ => most,
+        };
 
         let (may_run, may_skip) = match reign.settings.options.missed {
             Missed::Skip => (least < any_spread, most >= own_spread),
