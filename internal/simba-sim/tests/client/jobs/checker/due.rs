@@ -38,15 +38,18 @@ impl Job<'_> {
     pub(super) fn restarts_a_claim(&self, run: &Attempt) -> bool {
         let until = run.end.saturating_add(GRACE);
         let mut views = self.retired_views.iter().chain(&self.views).filter(|view| view.at < until);
-        let has_two_entries =
-            |view: &View| view.history.iter().filter(|entry| entry.scheduled == run.scheduled).count() > 1;
+        let shows_claim = |view: &View| {
+            let entries = view.history.iter().filter(|entry| entry.scheduled == run.scheduled).count();
+            let is_before_term = view.at + LAG < self.term_of(run).span.start;
+            entries > 1 || (entries == 1 && is_before_term)
+        };
         let has_ended_term =
             self.terms.iter().any(|term| (run.scheduled - self.skew..run.start).contains(&term.span.end));
 
         self.settings_of(run).restarts()
             && has_ended_term
             && self.has_entry(run.scheduled, "interrupted")
-            && views.any(has_two_entries)
+            && views.any(shows_claim)
     }
 
     /// Whether this time has not run as it had to.
