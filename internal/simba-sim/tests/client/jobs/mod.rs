@@ -61,9 +61,9 @@ fn more_worlds_with_rare_races_lose_no_run() {
     for (seed, race) in [
         (162, "a job is enabled on another host while its run waits"),
         (168, "a run waits for a lock that another job keeps for its retry"),
-        (185, "a time is given up before its random delay is over"),
         (313, "only hosts that have a job disabled can report it"),
         (408, "a run needs a slot while another job waits for its retry"),
+        (1016, "a time is given up before its random delay is over"),
         (2052, "a failure follows a repair that no node has noticed"),
         (508_340_911, "a leader whose clock is ahead alerts about a run that the history lacks"),
         (1_050_336_767, "a clock is set back into the times that were missed"),
