@@ -81,7 +81,7 @@ pub(crate) async fn find(
     if found.is_none() && create {
         let own = log_in(link, host, true, Demand::new(Purpose::Call, deadline.left())).await?;
         create_tables(own.map(|(conn, _)| conn), deadline).await.map_err(|error| not_made(failed(error)))?;
-        (found, _) = version_and_facts(conn).await.map_err(failed)?;
+        found = version(conn).await.map_err(failed)?;
     }
 
     match found.as_deref() {
@@ -125,6 +125,14 @@ async fn version_and_facts(conn: &mut Conn) -> Result<(Option<String>, ResultSet
     Ok((version, results.collect()))
 }
 
+/// The version of the tables, or `None` if there are none.
+async fn version(conn: &mut Conn) -> Result<Option<String>, Error> {
+    match conn.query_first(VERSION).await {
+        Err(Error::Server(error)) if error.code == NO_SUCH_TABLE => Ok(None),
+        found => found,
+    }
+}
+
 /// The limit for creating the tables, however long the caller waits. Each of 30 statements syncs the disk.
 const CREATING: Duration = Duration::from_secs(300);
 
@@ -142,8 +150,7 @@ async fn create_tables(mut conn: Counted<Conn>, deadline: Deadline) -> Result<()
         return Err(Error::Other("another client is creating the tables; retrying".into()));
     }
     let creating = async move {
-        let (version, _) = version_and_facts(&mut conn).await?;
-        if version.is_none() {
+        if version(&mut conn).await?.is_none() {
             complete(&mut conn).await?;
         }
         conn.query_drop("do release_lock('simba_schema')").await
