@@ -39,9 +39,9 @@ impl Job<'_> {
         let until = run.end.saturating_add(GRACE);
         let mut views = self.retired_views.iter().chain(&self.views).filter(|view| view.at < until);
         let shows_claim = |view: &View| {
-            let entries = view.history.iter().filter(|entry| entry.scheduled == run.scheduled).count();
+            let entries = || view.history.iter().filter(|entry| entry.scheduled == run.scheduled);
             let is_before_term = view.at + LAG < self.term_of(run).span.start;
-            entries > 1 || (entries == 1 && is_before_term)
+            entries().count() > 1 || (is_before_term && entries().any(|entry| entry.outcome == "interrupted"))
         };
         let has_ended_term =
             self.terms.iter().any(|term| (run.scheduled - self.skew..run.start).contains(&term.span.end));
