@@ -119,8 +119,8 @@ pub(crate) enum Command {
     /// Spread partitions across hosts and run a command for each.
     ///
     /// Partitions are balanced evenly across the live members of the group. When a partition moves, its old
-    /// owner sends TERM to the command, and the new owner starts only after all of that command's processes
-    /// have exited. A command that exits on its own is restarted after one renew interval.
+    /// owner sends the stop signal, and the new owner starts only after all of that command's processes have
+    /// exited. A command that exits on its own is restarted after one renew interval.
     Join(JoinArgs),
     /// Check that the lease is still held.
     ///
@@ -245,14 +245,15 @@ pub(crate) struct CommandArgs {
     /// Grace period between the stop signal and KILL when the lease is lost. [default: a fifth of the lease
     /// duration, at most 10s]
     ///
-    /// It also applies when --max-run stops the command. With --max-run you may choose a period that does not
-    /// fit into the lease, such as 10m. After a lost lease, the command then gets only the default period.
+    /// It also applies when --max-run or `simba cancel` stops the command. With --max-run you may choose a
+    /// period that does not fit into the lease, such as 10m. After a lost lease, the command then gets only
+    /// the default period.
     #[arg(long, value_name = "DURATION", value_parser = duration::parse)]
     pub(crate) kill_after: Option<Duration>,
-    /// Signal to send to stop the command.
+    /// Signal with which simba stops the command. A signal that simba itself receives is passed on unchanged.
     #[arg(long, value_name = "SIGNAL", default_value = "TERM")]
     pub(crate) stop_signal: String,
-    /// Terminate the command if it runs longer than this (exit code 124).
+    /// Terminate the command if it runs longer than this. `simba run` then exits with 124.
     #[arg(long, value_name = "DURATION", value_parser = duration::parse)]
     pub(crate) max_run: Option<Duration>,
     /// Terminate the command and step down if it does not call `simba progress` at least this often.
@@ -376,7 +377,8 @@ pub(crate) struct LoginArgs {
     /// environment variable SIMBA_LISTEN__PASSWORD.
     #[arg(long, value_name = "FILE")]
     pub(crate) password_file: Option<PathBuf>,
-    /// Allow anyone with the password to run, pause and resume jobs in the web UI.
+    /// Allow anyone with the password to use all actions on jobs in the web UI and its API. That includes
+    /// marking a run as done, which nobody can undo.
     #[arg(long)]
     pub(crate) allow_actions: bool,
 }
@@ -464,7 +466,7 @@ pub(crate) struct JoinArgs {
 pub(crate) struct EveryArgs {
     /// Name of the schedule, and of the lease that its leader holds.
     pub(crate) name: LeaseName,
-    /// Run at this interval. Times are aligned to the Unix epoch (UTC), so they are the same on every host.
+    /// Run at this interval. It counts from the Unix epoch (UTC), so all hosts agree on the scheduled times.
     #[arg(long, value_name = "DURATION", value_parser = duration::parse)]
     pub(crate) every: Option<Duration>,
     /// With --every: shift each scheduled time later by this amount.
@@ -486,7 +488,7 @@ pub(crate) struct EveryArgs {
     pub(crate) after: Option<Duration>,
     /// What to do with missed runs: once, skip, last=N, younger=DURATION.
     ///
-    /// A run is missed if there is no leader, or the previous run is still in progress.
+    /// A run is missed if no host leads, the store is down, or the previous run is still in progress.
     /// once: catch up with a single run.
     /// skip: do not catch up.
     /// last=N: catch up on the latest N missed runs, one at a time.
@@ -494,7 +496,7 @@ pub(crate) struct EveryArgs {
     #[arg(long, value_name = "POLICY", default_value = "once", conflicts_with = "after", value_parser = simba::jobs::text::missed, verbatim_doc_comment)]
     pub(crate) missed: Missed,
     /// Let the next leader repeat a run whose completion was not recorded, because the command was
-    /// interrupted or the store was unreachable.
+    /// interrupted or the store was unreachable. A run that `simba trigger` has started is not repeated.
     #[arg(long, conflicts_with = "after")]
     pub(crate) at_least_once: bool,
     /// With --at-least-once: abandon a run after this many restarts. [default: no limit]
@@ -522,8 +524,8 @@ pub(crate) struct EveryArgs {
     /// The hook gets SIMBA_ALERT and SIMBA_SUBJECT, and a complete message on standard input.
     #[arg(long, value_name = "STRING")]
     pub(crate) on_alert: Option<String>,
-    /// Count the job as overdue if a run has not started this long after its time. [default: 60s, or 1h in a
-    /// queue that keeps moving]
+    /// Count the job as overdue if a run has not started this long after its scheduled time. [default: 60s,
+    /// or 1h in a queue that keeps moving]
     #[arg(long, value_name = "DURATION", value_parser = duration::positive)]
     pub(crate) overdue_after: Option<Duration>,
     /// Repeat the alert at this interval while the job is still failing, overdue or hung. [default: never]
@@ -559,7 +561,8 @@ pub(crate) struct EveryArgs {
     /// Delay each run by a random time, up to this long.
     #[arg(long, value_name = "DURATION", value_parser = duration::parse)]
     pub(crate) spread: Option<Duration>,
-    /// After becoming leader, wait this long before the first run.
+    /// After becoming leader, wait this long before the first run. A job that moves because of --balance or
+    /// --priority does not wait. [default: the delay of --after, or none]
     #[arg(long, value_name = "DURATION", value_parser = duration::parse)]
     pub(crate) initial_delay: Option<Duration>,
     /// Print the next COUNT scheduled times in the schedule's time zone, and exit without running anything.

@@ -210,7 +210,9 @@ pub(crate) enum SchemaCommand {
     },
     /// Check that the tables exist and have the expected version.
     ///
-    /// Exits with 1 if a table, index, routine, trigger or sequence is missing, or the version differs.
+    /// Exits with 1 if a table, index, routine, trigger or sequence is missing, if the version differs, or
+    /// if a table is unsafe for leases. It only warns if an optional part, such as the run history, is
+    /// unavailable.
     Check,
     /// Give the store a new ID, and print it.
     ///
