@@ -1,5 +1,5 @@
 //! Real `simba cron` processes on PostgreSQL, under random operations and faults. The checker of the
-//! simulation judges them.
+//! simulation judges them by some of its [rules](RULES).
 
 #[path = "../../../../internal/simba-sim/tests/client/jobs/checker/mod.rs"]
 mod checker;
@@ -38,6 +38,47 @@ use crate::{
     cron::write,
     stage::{Running, Stage},
 };
+
+/// The rules that can fail here.
+///
+/// The others need what this trial never does: an edit, a mark, a repair of a recent run, a fixed delay, a hung
+/// run, `timeout`, `max_running` or `remind_after`. Or they need what it does not record: the calls of
+/// `on_outcome`, a node's own alerts, and the run that an alert is about.
+const RULES: &[&str] = &[
+    "owed_times_run",
+    "skipped_times_do_not_run",
+    "no_backlog_runs",
+    "a_free_job_gets_a_leader",
+    "retries_happen",
+    "restarts_happen",
+    "triggers_run",
+    "no_time_runs_twice",
+    "given_up_times_stay_settled",
+    "pauses_hold",
+    "cancelled_runs_stay_cancelled",
+    "restarts_are_limited",
+    "runs_exclude_each_other",
+    "a_retry_keeps_its_position",
+    "successes_did_all_steps",
+    "every_time_is_accounted_for",
+    "given_up_times_are_trouble",
+    "a_success_ends_trouble",
+    "pauses_name_what_they_discard",
+    "listed_times_are_owed",
+    "owed_times_are_listed",
+    "waits_name_the_retry_ahead",
+    "failures_are_delivered",
+    "a_recovery_is_not_the_last_word",
+    "failed_repairs_are_delivered",
+    "manual_runs_mute_no_missed_time",
+    "shown_trouble_is_delivered",
+    "jobs_without_a_leader_are_reported",
+    "missed_times_are_delivered",
+    "failures_are_true",
+    "advice_is_safe",
+    "recoveries_are_delivered",
+    "alerts_have_a_reason",
+];
 
 const JOBS: usize = 20;
 const BUSY: u64 = 600_000;
@@ -119,9 +160,9 @@ fn thorough_no_run_vanishes_on_postgres() {
     let evidence = trial.into_evidence(observed);
     let attempts: usize = evidence.jobs.iter().map(|job| job.attempts.len()).sum();
     let alerts: usize = evidence.jobs.iter().map(|job| job.alerts.len()).sum();
-    let judgement = checker::judge(&evidence);
-    let (table, _) = checker::summarize(&judgement.counts);
-    eprintln!("seed {seed}: {attempts} attempts, {alerts} alerts, {table}");
+    let judgement = checker::judge(&evidence, RULES);
+    let (table, has_judged_enough) = checker::summarize(&judgement.counts);
+    eprintln!("seed {seed}: {attempts} attempts, {alerts} alerts, {} rules, {table}", RULES.len());
 
     assert!(
         judgement.violations.is_empty(),
@@ -130,6 +171,10 @@ fn thorough_no_run_vanishes_on_postgres() {
         judgement.log
     );
     assert!(attempts > JOBS && alerts > 0);
+    assert!(has_judged_enough, "the checker exempts too many scheduled times or alerts");
+
+    let has_offer = evidence.jobs.iter().flat_map(|job| &job.alerts).any(|alert| alert.offer.is_some());
+    assert!(has_offer, "no alert has a command that this trial recognizes, so `advice_is_safe` cannot fail");
 }
 
 fn observe(url: &str, is_over: &AtomicBool) -> Observed {

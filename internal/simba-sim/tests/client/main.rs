@@ -64,10 +64,15 @@ fn run_worlds(name: &str, usual_seeds: Range<u64>, events: &str, simulate: fn(u6
     sweep.assert_reached(events);
 }
 
-/// Seeds that nobody has run. The test's runner cannot hide the line with the first one.
+/// Prints a line at once. The test's runner cannot hide it, even if the test passes.
+fn announce(line: &str) {
+    writeln!(std::io::stderr(), "{line}").ok();
+}
+
+/// Seeds that nobody has run.
 fn fresh_seeds(count: u64) -> Range<u64> {
     let first = RandomState::new().hash_one(count) >> 24;
-    writeln!(std::io::stderr(), "{count} fresh worlds, from seed {first}").ok();
+    announce(&format!("{count} fresh worlds, from seed {first}"));
     first..first + count
 }
 
@@ -92,6 +97,15 @@ struct Sweep {
 impl Sweep {
     /// Prints each violation, and the trace of a single seed.
     fn run(seeds: Range<u64>, simulate: fn(u64, bool) -> site::Report) -> Self {
+        Self::run_with(seeds, simulate, |_, _| {})
+    }
+
+    /// Also passes each world with a violation to `on_red`.
+    fn run_with(
+        seeds: Range<u64>,
+        simulate: fn(u64, bool) -> site::Report,
+        mut on_red: impl FnMut(u64, &site::Report),
+    ) -> Self {
         let mut sweep = Self { counts: BTreeMap::new(), failed: 0 };
 
         for seed in seeds.clone() {
@@ -102,9 +116,10 @@ impl Sweep {
 
             report.trace.iter().flatten().for_each(|line| eprintln!("{line}"));
             report.counts.iter().for_each(|(event, count)| *sweep.counts.entry(event).or_default() += count);
-            if let Some(violation) = report.violation {
+            if let Some(violation) = &report.violation {
                 eprintln!("seed {seed} {violation}");
                 sweep.failed += 1;
+                on_red(seed, &report);
 
                 // One violation catches a mutant.
                 if std::env::var_os("MUTANT").is_some() {

@@ -1,7 +1,7 @@
 //! What all tasks of a world share: its setup, the store, the nodes, the faults and the trace.
 
 use std::{
-    collections::BTreeMap,
+    collections::{BTreeMap, BTreeSet},
     fmt,
     future::poll_fn,
     ops::Range,
@@ -166,6 +166,8 @@ impl Clock for Time {
 pub(crate) struct Report {
     /// The first one.
     pub(crate) violation: Option<String>,
+    /// The rules of the job checker that this violation names.
+    pub(crate) broken_rules: BTreeSet<&'static str>,
     /// How often each event has happened.
     pub(crate) counts: BTreeMap<&'static str, u64>,
     pub(crate) trace: Option<Vec<String>>,

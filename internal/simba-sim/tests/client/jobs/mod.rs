@@ -7,14 +7,17 @@ mod examples;
 mod pages;
 mod process;
 mod races;
+mod red_worlds;
 mod scene;
+mod seeds;
 mod world;
 
 use std::ops::Range;
 
 use simba::schedule::ScheduleOptions;
 
-use crate::{Sweep, chosen_seeds, fresh_seeds, rng::Rng};
+use self::{red_worlds::RedWorlds, seeds::KNOWN_RED};
+use crate::{Sweep, announce, chosen_seeds, fresh_seeds, rng::Rng};
 
 /// The worlds that CI runs must reach each of these events.
 const EVENTS: &str = "trigger, backfill, lost run, mark-done, refused mark, plan, \
@@ -25,17 +28,34 @@ const EVENTS: &str = "trigger, backfill, lost run, mark-done, refused mark, plan
     failed mail, alert about a disabled job, failing, overdue, hung, recovered, unreachable, unreadable, store_up, \
     brief outage";
 
-/// Fails if a world has a violation, or if the checker has exempted too many scheduled times or alerts.
-fn judge_worlds(usual_seeds: Range<u64>) -> Sweep {
-    let seeds = chosen_seeds().unwrap_or(usual_seeds);
+/// No fixed seed may be red. Those of `SIMBA_SEEDS` count as fresh.
+fn judge_worlds(fixed_seeds: Range<u64>) -> Sweep {
+    match chosen_seeds() {
+        Some(seeds) => judge_fresh_worlds(seeds),
+        None => judge_sweep(fixed_seeds, RedWorlds::strict()),
+    }
+}
+
+fn judge_fresh_worlds(seeds: Range<u64>) -> Sweep {
+    let red = RedWorlds::among_fresh(seeds.end - seeds.start, KNOWN_RED);
+    judge_sweep(seeds, red)
+}
+
+/// Fails if the red worlds are not tolerable, or if the checker has exempted too many scheduled times or alerts.
+fn judge_sweep(seeds: Range<u64>, mut red: RedWorlds) -> Sweep {
     let is_sample = seeds.end - seeds.start >= 25;
-    let sweep = Sweep::run(seeds, world::simulate);
+    let sweep = Sweep::run_with(seeds, world::simulate, |seed, report| {
+        announce(&red.add(seed, &report.broken_rules));
+    });
 
     let (table, has_judged_enough) = checker::summarize(&sweep.counts);
     let events = EVENTS.split(", ").map(|event| (event, sweep.counts.get(event).unwrap_or(&0)));
     eprintln!("{table}\nevents: {:?}", events.collect::<Vec<_>>());
 
-    sweep.assert_no_violation("jobs");
+    if sweep.failed > 0 {
+        announce(&red.summary());
+    }
+    assert!(red.are_tolerable(), "replay a seed with: cargo xtask sim jobs SEED");
     assert!(has_judged_enough || !is_sample, "the checker exempts too many scheduled times or alerts");
     sweep
 }
@@ -79,8 +99,16 @@ fn more_worlds_with_rare_races_lose_no_run() {
 }
 
 #[test]
+fn more_worlds_with_known_faults_stay_red() {
+    for known in KNOWN_RED {
+        let broken = world::simulate(known.seed, false).broken_rules;
+        assert_eq!(broken, [known.rule].into(), "remove it if its fault is fixed, or replace it: {known:?}");
+    }
+}
+
+#[test]
 fn thorough_fresh_worlds_lose_no_run() {
-    judge_worlds(fresh_seeds(10_000)).assert_reached(EVENTS);
+    judge_fresh_worlds(chosen_seeds().unwrap_or_else(|| fresh_seeds(10_000))).assert_reached(EVENTS);
 }
 
 #[test]

@@ -166,16 +166,8 @@ pub(super) fn shown_trouble_is_delivered(job: &Inbox<'_>) -> Verdict {
         let is_queued = spell.iter().all(shows_pending_restart)
             && (last.at < stalled_from + PROMPT_ALERT || job.is_reported(stalled_from, TROUBLE));
 
-        // The ledger says only that a restart is over, so the first interruption still counts.
-        let last_run = job.attempts.iter().rfind(|run| run.start < first.at);
-        let lacks_success = spell.iter().all(|view| view.state == "failing")
-            && last_run.is_some_and(|run| {
-                run.outcome == Outcome::Succeeded && job.has_entry(run.scheduled, "ended")
-            });
-
         let exemptions = [
             (Exemption::NO_SENDER, !has_sender),
-            (Exemption::UNRECORDED, lacks_success),
             (Exemption::CANCELLED_RESTART, spell.iter().all(shows_cancelled_restart)),
             (Exemption::QUEUED_RESTART, is_queued),
         ];
@@ -265,10 +257,6 @@ pub(super) fn missed_times_are_delivered(job: &Inbox<'_>) -> Verdict {
             continue;
         }
 
-        // The new leader first leaves the job's alerts to a sender that has crashed.
-        let is_over_first = job.has_crashed_sender(missed.scheduled - GRACE, view.at)
-            && job.has_recovered_between(view.at, view.at + GRACE);
-
         let mut finders = job.reigns_between(before.at, view.at);
         let has_sender = finders.all(|reign| {
             job.can_alert(reign.term.node).covers(reign.span.start.max(before.at), view.at + LONGEST_DELIVERY)
@@ -278,7 +266,6 @@ pub(super) fn missed_times_are_delivered(job: &Inbox<'_>) -> Verdict {
                 view.at,
                 &[
                     (Exemption::NO_SENDER, !has_sender),
-                    (Exemption::DELAYED_ALERT, is_over_first),
                     (Exemption::NEW_TIMES, job.has_new_expression(before.at, view.at))
                 ]
             ) || job.is_excused(view.at, &job.alert_exemptions(missed.scheduled, view.at)),

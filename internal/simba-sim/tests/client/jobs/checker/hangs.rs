@@ -62,7 +62,8 @@ pub(super) fn hung_runs_are_delivered(job: &Inbox<'_>) -> Verdict {
         let Some(from) = job.hangs_at(run) else { continue };
         let noticed = from + 2 * LONGEST_DELIVERY;
         let deadline = noticed + LONGEST_DELIVERY;
-        let is_reported = job.of_kind("hung").any(|alert| (run.start..deadline).contains(&alert.at));
+        let latest = if job.accepts_late_alerts { job.led_until(run) + LONGEST_DELIVERY } else { deadline };
+        let is_reported = job.of_kind("hung").any(|alert| (run.start..latest).contains(&alert.at));
         if job.led_until(run) < noticed || job.is_paused_between(run.start, noticed) || is_reported {
             continue;
         }

@@ -23,11 +23,14 @@ pub(super) const DELIVERED_ALERTS: &str = "alerts that were delivered";
 pub(super) const EXCUSED_ALERTS: &str = "alerts that were excused";
 
 /// A job as one of its recipients sees it.
+#[derive(Clone)]
 pub(super) struct Inbox<'a> {
     job: &'a Job<'a>,
     pub(super) recipient: usize,
     pub(super) alerts: Vec<Alert>,
     pub(super) failed_deliveries: Vec<Span>,
+    /// Whether an alert counts after its deadline, as long as it is about the same trouble.
+    pub(super) accepts_late_alerts: bool,
 }
 
 impl<'a> Deref for Inbox<'a> {
@@ -53,6 +56,7 @@ impl Job<'_> {
                 recipient,
                 alerts: self.alerts.iter().filter(|alert| alert.recipient == recipient).cloned().collect(),
                 failed_deliveries: failed.map(|(_, span)| span.clone()).collect(),
+                accepts_late_alerts: false,
             }
         };
         recipients.into_iter().map(inbox).collect()
@@ -79,6 +83,10 @@ impl Job<'_> {
 }
 
 impl Inbox<'_> {
+    pub(super) fn accepting_late_alerts(&self) -> Self {
+        Self { accepts_late_alerts: true, ..self.clone() }
+    }
+
     pub(super) fn retired_at(&self) -> u64 {
         self.retirements.last().copied().unwrap_or(0)
     }
@@ -193,7 +201,9 @@ impl Inbox<'_> {
             (Exemption::DELAYED_ALERT, !self.is_delivery_smooth(began, time, prompt)),
             (Exemption::STORE_FORGOT, self.has_lost_write(began, prompt)),
         ];
-        first.at <= prompt || self.is_excused(time, &exemptions)
+        first.at <= prompt
+            || self.is_excused(time, &exemptions)
+            || (self.accepts_late_alerts && !self.has_recovered_between(time, first.at))
     }
 
     /// The same for a scheduled time that has not run. The failure of a manual run does not report that.

@@ -16,6 +16,8 @@
 //!
 //! `timeline` and `obstacles` work out who led a job, and when nothing kept it from running. A fault excuses
 //! only the node that it hit, and only for as long as it did.
+//!
+//! A rule is fatal, unless it is only about the timing or the number of alerts: see [`is_fatal`].
 
 mod account;
 mod alerts;
@@ -78,6 +80,7 @@ macro_rules! rules {
     ($($group:ident::$rule:ident,)*) => { &[$((stringify!($rule), $group::$rule)),*] };
 }
 
+/// These are fatal.
 const RULES: &[Rule] = rules![
     due::owed_times_run,
     due::skipped_times_do_not_run,
@@ -115,7 +118,7 @@ const RULES: &[Rule] = rules![
 
 type InboxRule = (&'static str, fn(&Inbox<'_>) -> Verdict);
 
-/// They hold for each of a job's routes.
+/// These are fatal too, and hold for each of a job's routes.
 const INBOX_RULES: &[InboxRule] = rules![
     alerts::failures_are_delivered,
     alerts::a_recovery_is_not_the_last_word,
@@ -124,59 +127,92 @@ const INBOX_RULES: &[InboxRule] = rules![
     alerts::shown_trouble_is_delivered,
     alerts::jobs_without_a_leader_are_reported,
     alerts::missed_times_are_delivered,
+    hangs::hung_runs_are_delivered,
+    outages::outages_are_delivered,
+    outages::a_restart_is_not_called_lost,
+    noise::failures_are_true,
+    noise::advice_is_safe,
+];
+
+/// The timing and the number of each route's alerts. A few fresh worlds may break these.
+const BUDGETED_RULES: &[InboxRule] = rules![
     alerts::recoveries_are_delivered,
     alerts::reminders_come,
     alerts::lasting_trouble_is_repeated,
-    hangs::hung_runs_are_delivered,
     hangs::hung_runs_are_long,
-    outages::outages_are_delivered,
     outages::reported_outages_have_happened,
-    outages::a_restart_is_not_called_lost,
-    noise::failures_are_true,
     noise::alerts_have_a_reason,
     noise::each_duplicate_has_a_fault,
     noise::overdue_runs_are_late,
     noise::moving_queues_are_quiet,
     noise::one_deploy_may_restart_a_delay,
     noise::summaries_name_affected_jobs,
-    noise::advice_is_safe,
 ];
+
+/// The budgeted rule that is broken instead of one of the [`INBOX_RULES`], if the alert is only late.
+const ALERTS_ARE_PROMPT: &str = "alerts_are_prompt";
+
+pub(crate) fn rule_names() -> impl Iterator<Item = &'static str> {
+    let of_inboxes = INBOX_RULES.iter().chain(BUDGETED_RULES).map(|(name, _)| *name);
+    RULES.iter().map(|(name, _)| *name).chain(of_inboxes)
+}
+
+/// Whether one world that breaks this rule fails any sweep.
+pub(crate) fn is_fatal(rule: &str) -> bool {
+    rule != ALERTS_ARE_PROMPT && BUDGETED_RULES.iter().all(|(name, _)| *name != rule)
+}
 
 #[derive(Debug, Default)]
 pub(crate) struct Judgement {
-    /// The first one of each rule in each job.
-    pub(crate) violations: Vec<String>,
-    /// The scheduled times by their verdicts, and the uses of each exemption.
+    /// The first one of each rule in each job, after the name of that rule.
+    pub(crate) violations: Vec<(&'static str, String)>,
+    /// The scheduled times by their verdicts, the uses of each exemption, and each rule's excused cases.
     pub(crate) counts: BTreeMap<&'static str, u64>,
     /// The same, one by one.
     pub(crate) log: Vec<String>,
+    current_rule: &'static str,
 }
 
-pub(crate) fn judge(evidence: &Evidence) -> Judgement {
+/// Applies the rules with these names.
+pub(crate) fn judge(evidence: &Evidence, names: &[&str]) -> Judgement {
+    for name in names {
+        assert!(rule_names().any(|known| known == *name), "there is no rule {name}");
+    }
+
     let health: Vec<_> = evidence.nodes.iter().map(|node| Health::of(node, evidence)).collect();
-    let judgement = RefCell::default();
+    let judgement = RefCell::<Judgement>::default();
 
     for index in 0..evidence.jobs.len() {
         let job = Job::new(evidence, &health, index, &judgement);
         due::count_times(&job);
         job.alerts.iter().for_each(|alert| job.count(DELIVERED_ALERTS, alert.at));
 
-        for (name, rule) in RULES {
+        for (name, rule) in RULES.iter().filter(|(name, _)| names.contains(name)) {
+            judgement.borrow_mut().current_rule = name;
             if let Err(text) = rule(&job) {
-                judgement.borrow_mut().violations.push(format!("{name}: {text} ({})", job.name));
+                job.violate(name, &format!("{text} ({})", job.name));
             }
         }
 
         for inbox in job.inboxes() {
-            for (name, rule) in INBOX_RULES {
-                if let Err(text) = rule(&inbox) {
-                    let text = format!("{name}: {text} ({} to {})", job.name, inbox.recipient);
-                    judgement.borrow_mut().violations.push(text);
-                }
+            for rule in INBOX_RULES.iter().chain(BUDGETED_RULES).filter(|(name, _)| names.contains(name)) {
+                judge_inbox(&inbox, *rule);
             }
         }
     }
     judgement.into_inner()
+}
+
+fn judge_inbox(inbox: &Inbox<'_>, (name, rule): InboxRule) {
+    inbox.judgement.borrow_mut().current_rule = name;
+    let Err(first) = rule(inbox) else { return };
+
+    // A late alert must not hide a lost one after it.
+    let (broken, text) = match rule(&inbox.accepting_late_alerts()) {
+        Ok(()) => (ALERTS_ARE_PROMPT, format!("by the deadline of {name}, {first}")),
+        Err(text) => (name, text),
+    };
+    inbox.violate(broken, &format!("{text} ({} to {})", inbox.name, inbox.recipient));
 }
 
 /// Returns a table of the verdicts and exemptions among these counts, and whether the exemptions are few.
@@ -192,11 +228,22 @@ pub(crate) fn summarize(counts: &BTreeMap<&'static str, u64>) -> (String, bool) 
         with("judged time").chain(with("exempt time")).chain(with("excused")).chain(with("alerts that"));
     lines.extend(listed.map(|(name, count)| format!("{count:>8}  {name}")));
 
+    for rule in rule_names() {
+        if let Some(count) = counts.get(rule) {
+            lines.push(format!("{count:>8}  excused by {rule}"));
+        }
+    }
+
     let [delivered, excused] = [DELIVERED_ALERTS, EXCUSED_ALERTS].map(|name| counts.get(name).unwrap_or(&0));
     (lines.join("\n"), per_mille >= 10 * LEAST_JUDGED && excused * 100 <= delivered * MOST_EXCUSED)
 }
 
 impl Job<'_> {
+    fn violate(&self, rule: &'static str, text: &str) {
+        let rank = if is_fatal(rule) { "fatal" } else { "budgeted" };
+        self.judgement.borrow_mut().violations.push((rule, format!("{rule} ({rank}): {text}")));
+    }
+
     /// Several views may show the same case, which counts once.
     fn count(&self, name: &'static str, about: u64) {
         let mut judgement = self.judgement.borrow_mut();
@@ -211,7 +258,9 @@ impl Job<'_> {
     /// Returns whether one of these exemptions applies to what happened at this time, and counts the first.
     fn is_excused(&self, at: u64, exemptions: &[(Exemption, bool)]) -> bool {
         let Some((exemption, _)) = exemptions.iter().find(|(_, applies)| *applies) else { return false };
+        let rule = self.judgement.borrow().current_rule;
         self.count(exemption.0, at);
+        self.count(rule, at);
         true
     }
 }

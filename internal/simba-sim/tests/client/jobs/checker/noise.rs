@@ -122,23 +122,8 @@ pub(super) fn each_duplicate_has_a_fault(job: &Inbox<'_>) -> Verdict {
         let lost =
             job.lost_writes.iter().filter(|lost| lost.start <= alert.at && first.at - GRACE <= lost.end);
 
-        // A success that reaches the store late ends the trouble, until the next check.
-        let late_successes = job.of_kind("recovered").filter(|recovery| {
-            let run = job.attempts.iter().rfind(|run| recovery.run == Some((run.token, run.scheduled)));
-            (first.at..alert.at).contains(&recovery.at)
-                && run.is_some_and(|run| {
-                    run.end < first.at && job.health[run.node].unfit.touches(run.end, run.end + LAG)
-                })
-        });
-
-        let has_stepped_leader = job.has_stepped_leader(first.at - GRACE, alert.at);
-        let is_overdue_again = alert.kind == "overdue"
-            && job.of_kind("recovered").any(|recovery| (first.at..alert.at).contains(&recovery.at));
-
         let exemptions = [
             (Exemption::UNRECORDED_ALERT, copies.len() - 1 <= unrecorded),
-            (Exemption::CLOCK_WAS_WRONG, is_overdue_again && has_stepped_leader),
-            (Exemption::UNRECORDED, copies.len() - 1 <= unrecorded + late_successes.count()),
             (Exemption::STORE_FORGOT, copies.len() - 1 <= unrecorded + lost.count()),
         ];
         ensure!(job.is_excused(alert.at, &exemptions), "{alert:?} comes {} times", copies.len());

@@ -42,8 +42,9 @@ pub(super) fn outages_are_delivered(job: &Inbox<'_>) -> Verdict {
                 continue;
             }
 
+            let latest = if job.accepts_late_alerts { outage.end + LONGEST_DELIVERY } else { deadline };
             let before = job.node_alerts(node).rfind(|alert| alert.at < outage.start);
-            let during = job.node_alerts(node).filter(|alert| (outage.start..deadline).contains(&alert.at));
+            let during = job.node_alerts(node).filter(|alert| (outage.start..latest).contains(&alert.at));
             let is_broken = job.is_route_broken(node, outage.start, deadline);
             ensure!(
                 during.chain(before).any(|alert| alert.kind == "store_down")

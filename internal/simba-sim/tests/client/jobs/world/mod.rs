@@ -15,7 +15,7 @@ use tokio::{
 
 use self::faults::{FAULTS, HostFaults, RARER_FAULTS};
 use super::{
-    checker::judge,
+    checker::{judge, rule_names},
     definition::{Definition, RECIPIENTS, Slots, side_stream},
     evidence::{Evidence, JobEvidence, NodeEvidence, Span, View},
     process::Process,
@@ -309,15 +309,19 @@ impl World {
             }
         }
 
-        let judgement = judge(&evidence);
+        let judgement = judge(&evidence, &rule_names().collect::<Vec<_>>());
         for line in &judgement.log {
             state.log(format_args!("* {line}"));
         }
         for (name, count) in judgement.counts {
             *state.report.counts.entry(name).or_default() += count;
         }
-        if !judgement.violations.is_empty() {
-            state.violate(judgement.violations.join("\n    "));
+
+        // What the world itself has noticed is fatal, so no budgeted rule may stand for it.
+        if state.report.violation.is_none() && !judgement.violations.is_empty() {
+            let (rules, texts): (_, Vec<_>) = judgement.violations.into_iter().unzip();
+            state.report.broken_rules = rules;
+            state.violate(texts.join("\n    "));
         }
     }
 }

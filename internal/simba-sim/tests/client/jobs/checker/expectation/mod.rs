@@ -284,17 +284,6 @@ impl<'a> Course<'a> {
         let own = &self.job.reigns[self.time.reign];
         let reign = &self.job.reigns[index];
         let is_delay = reign.settings.when.delay().is_some();
-
-        // A repair under this expression may count for the waiting time too.
-        let is_counterpart = |time: u64| {
-            reign.settings.has_time(time)
-                && !own.settings.has_time(time)
-                && !self.job.times.iter().any(|other| time < other.at && other.at < self.time.at)
-        };
-        if self.job.repairs().any(|repair| repair.at <= reign.span.start && is_counterpart(repair.time)) {
-            return false;
-        }
-
         if !branches.is_missed && !is_delay {
             return own.span.end > self.around().1 || branches.was_missed;
         }

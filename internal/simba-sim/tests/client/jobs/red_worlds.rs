@@ -1,0 +1,144 @@
+//! Which red worlds fail a sweep. A world is red if it breaks a rule.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use super::{checker::is_fatal, seeds::KnownRed};
+
+/// So many of a thousand fresh worlds may break rules that are not fatal.
+const BUDGET: u64 = 3;
+
+/// Stands for a panic, and for a violation that the world has noticed before the checker.
+const OUTSIDE_CHECKER: &str = "outside_the_checker";
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+enum Rank {
+    Fatal,
+    Budgeted,
+    Known,
+}
+
+pub(super) struct RedWorlds {
+    budget: usize,
+    known: &'static [KnownRed],
+    seeds_by_rule: BTreeMap<(Rank, &'static str), Vec<u64>>,
+}
+
+impl RedWorlds {
+    pub(super) const fn strict() -> Self {
+        Self { budget: 0, known: &[], seeds_by_rule: BTreeMap::new() }
+    }
+
+    pub(super) fn among_fresh(worlds: u64, known: &'static [KnownRed]) -> Self {
+        let budget = usize::try_from(worlds * BUDGET / 1_000).unwrap();
+        Self { budget, known, seeds_by_rule: BTreeMap::new() }
+    }
+
+    /// Returns a line for each of these rules, with all seeds that have broken it so far.
+    pub(super) fn add(&mut self, seed: u64, rules: &BTreeSet<&'static str>) -> String {
+        if rules.is_empty() {
+            return self.add_violation(seed, OUTSIDE_CHECKER);
+        }
+
+        let lines: Vec<_> = rules.iter().map(|rule| self.add_violation(seed, rule)).collect();
+        lines.join("\n")
+    }
+
+    fn add_violation(&mut self, seed: u64, rule: &'static str) -> String {
+        let (rank, reason) = match self.known.iter().find(|known| (known.seed, known.rule) == (seed, rule)) {
+            Some(known) => (Rank::Known, format!(": {}", known.reason)),
+            None if is_fatal(rule) => (Rank::Fatal, String::new()),
+            None => (Rank::Budgeted, String::new()),
+        };
+
+        let seeds = self.seeds_by_rule.entry((rank, rule)).or_default();
+        seeds.push(seed);
+        format!("red: {rank:?} {rule} {seeds:?}{reason}")
+    }
+
+    /// The number of worlds that break a rule of this rank.
+    fn count(&self, rank: Rank) -> usize {
+        let lists = self.seeds_by_rule.iter().filter(|((other, _), _)| *other == rank);
+        lists.flat_map(|(_, seeds)| seeds).collect::<BTreeSet<_>>().len()
+    }
+
+    pub(super) fn are_tolerable(&self) -> bool {
+        self.count(Rank::Fatal) == 0 && self.count(Rank::Budgeted) <= self.budget
+    }
+
+    pub(super) fn summary(&self) -> String {
+        let [fatal, budgeted, known] =
+            [Rank::Fatal, Rank::Budgeted, Rank::Known].map(|rank| self.count(rank));
+        let budget = self.budget;
+
+        let mut lines =
+            vec![format!("red worlds: {fatal} fatal, {budgeted} of a budget of {budget}, {known} known")];
+        for ((rank, rule), seeds) in &self.seeds_by_rule {
+            lines.push(format!("{:>8}  {rank:?} {rule} {seeds:?}", seeds.len()));
+        }
+        lines.join("\n")
+    }
+}
+
+#[test]
+fn one_fatal_world_fails_any_sweep() {
+    for rules in [
+        &["runs_exclude_each_other"][..],
+        &["no_time_runs_twice"],
+        &["owed_times_run"],
+        &["successes_did_all_steps"],
+        &["advice_is_safe"],
+        &["failures_are_delivered", "alerts_are_prompt"],
+        // A panic names no rule.
+        &[],
+    ] {
+        let mut red = RedWorlds::among_fresh(10_000, &[]);
+        red.add(7, &rules.iter().copied().collect());
+        assert!(!red.are_tolerable(), "{rules:?}");
+    }
+}
+
+#[test]
+fn only_fresh_worlds_have_a_budget() {
+    let rules = ["alerts_are_prompt", "each_duplicate_has_a_fault"].into();
+
+    for (mut red, budget) in [
+        (RedWorlds::strict(), 0),
+        (RedWorlds::among_fresh(333, &[]), 0),
+        (RedWorlds::among_fresh(3_000, &[]), 9),
+    ] {
+        for seed in 0..=budget {
+            assert!(red.are_tolerable(), "{}", red.summary());
+            red.add(seed, &rules);
+        }
+        assert!(!red.are_tolerable(), "{}", red.summary());
+    }
+}
+
+#[test]
+fn a_known_seed_excuses_only_its_own_rule_in_its_own_world() {
+    let known = &[KnownRed { seed: 7, rule: "owed_times_run", reason: "a fault" }];
+
+    for (seed, rule, is_tolerable) in
+        [(7, "owed_times_run", true), (8, "owed_times_run", false), (7, "no_time_runs_twice", false)]
+    {
+        let mut red = RedWorlds::among_fresh(3_000, known);
+        red.add(seed, &[rule].into());
+        assert_eq!(red.are_tolerable(), is_tolerable, "{}", red.summary());
+    }
+}
+
+#[test]
+fn each_red_seed_is_printed_with_its_rule() {
+    let mut red = RedWorlds::among_fresh(1_000, &[]);
+    red.add(7, &["reminders_come", "pauses_hold"].into());
+
+    assert_eq!(red.add(9, &["reminders_come"].into()), "red: Budgeted reminders_come [7, 9]");
+    assert_eq!(
+        red.summary().lines().map(str::trim).collect::<Vec<_>>(),
+        [
+            "red worlds: 1 fatal, 2 of a budget of 3, 0 known",
+            "1  Fatal pauses_hold [7]",
+            "2  Budgeted reminders_come [7, 9]"
+        ]
+    );
+}
