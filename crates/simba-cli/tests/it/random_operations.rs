@@ -41,8 +41,8 @@ use crate::{
 
 /// The rules that can fail here.
 ///
-/// The others need what this trial never does: an edit, a mark, a repair of a recent run, a fixed delay, a hung
-/// run, `timeout`, `max_running` or `remind_after`. Or they need what it does not record: the calls of
+/// The others need what this trial never does: an edit, a mark, a repair of a recent run, a fixed delay, a
+/// hung run, `timeout`, `max_running` or `remind_after`. Or they need what it does not record: the calls of
 /// `on_outcome`, a node's own alerts, and the run that an alert is about.
 const RULES: &[&str] = &[
     "owed_times_run",

@@ -41,7 +41,7 @@ fn judge_fresh_worlds(seeds: Range<u64>) -> Sweep {
     judge_sweep(seeds, red)
 }
 
-/// Fails if the red worlds are not tolerable, or if the checker has exempted too many scheduled times or alerts.
+/// Also fails if the checker has exempted too many scheduled times or alerts.
 fn judge_sweep(seeds: Range<u64>, mut red: RedWorlds) -> Sweep {
     let is_sample = seeds.end - seeds.start >= 25;
     let sweep = Sweep::run_with(seeds, world::simulate, |seed, report| {
