@@ -92,7 +92,7 @@ impl Reporter {
                 "the store did not confirm the release of a lease, which may stay held until it expires",
                 failure,
             )),
-            Event::Drained { .. } | Event::Moving { .. } => print(event, log::info),
+            Event::Drained { .. } | Event::Moving { .. } | Event::RunWaits { .. } => print(event, log::info),
             Event::Undrainable { .. } if self.is_service => print(event, log::warn),
             Event::ScheduleHeldUp { name, why } | Event::NotAdvertised { name, why, .. }
                 if self.held_up.get(name).is_none_or(|last| **last != **why) =>

@@ -300,6 +300,11 @@ events! {
             Warning.says(format!("{}: {what}", run(planned))).lease(name);
         { name, planned: None, what } => WARN(lease = %name), Warning.says(what).lease(name);
     }
+    RunWaits = "run_waits" {
+        { name, planned: Some(planned), what } => INFO(lease = %name, planned = %date(planned)),
+            Info.says(format!("{}: {what}", run(planned))).lease(name);
+        { name, planned: None, what } => INFO(lease = %name), Info.says(what).lease(name);
+    }
     ScheduleHeldUp = "schedule_held_up" {
         { name, why } => WARN(lease = %name, %why) "the schedule cannot continue for now",
             Warning.says(why).lease(name);

@@ -307,6 +307,16 @@ pub enum Event {
         /// What has happened.
         what: Arc<str>,
     },
+    /// A run has waited a second for its lock, or for other jobs of its node. If many runs wait together,
+    /// only the first ones are reported.
+    RunWaits {
+        /// The schedule.
+        name: LeaseName,
+        /// Its scheduled time, unless it is a manual run or a retry.
+        planned: Option<PlannedInstant>,
+        /// What it waits for.
+        what: Arc<str>,
+    },
     /// A schedule cannot continue for now.
     ScheduleHeldUp {
         /// The schedule.

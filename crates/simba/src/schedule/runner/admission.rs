@@ -14,6 +14,7 @@ use super::{
     pace::{LOOK_INTERVAL, Pace},
 };
 use crate::{
+    driver::Event,
     election::{Flow, RunGuard},
     job_status::{between, usual_duration},
     lock::{LockError, LockTerm},
@@ -297,8 +298,8 @@ impl Lead<'_> {
             waiting.is_moving = pace.is_moving(waiting.lock.as_ref()).await;
             if shown.waiting.is_none() {
                 match self.plan.member.count_wait() {
-                    ..LOGGED_WAITS => self.notice(reported_time, &waiting.to_string()),
-                    LOGGED_WAITS => self.notice(reported_time, &format!("{waiting}; {FURTHER_WAITS}")),
+                    ..LOGGED_WAITS => self.report_wait(reported_time, &waiting.to_string()),
+                    LOGGED_WAITS => self.report_wait(reported_time, &format!("{waiting}; {FURTHER_WAITS}")),
                     _ => {}
                 }
             }
@@ -307,6 +308,10 @@ impl Lead<'_> {
             self.sleep(self.shared.timing.renew().min(LOOK_INTERVAL)).await?;
         }
         Ok(())
+    }
+
+    fn report_wait(&self, planned: Option<PlannedInstant>, what: &str) {
+        self.publish(Event::RunWaits { name: self.term.name().clone(), planned, what: what.into() });
     }
 
     async fn is_wanted(&self, purpose: Purpose, time: Option<PlannedInstant>) -> Result<bool, Over> {
