@@ -127,13 +127,14 @@ fn main() -> ExitCode {
         "size" => return size::run(rest.first().map(String::as_str)),
         "sim"
             if rest.first().is_some_and(|word| {
-                matches!(word.as_str(), "client" | "jobs" | "sets" | "months" | "rounds")
+                matches!(word.as_str(), "client" | "jobs" | "sets" | "months" | "rounds" | "failing-stops")
             }) =>
         {
             let mut command = client_simulation(match rest[0].as_str() {
                 "jobs" => "no_run_vanish",
                 "months" => "worlds_of_a_month",
                 "sets" => "replicas_that_disagree",
+                "failing-stops" => "failing_stops::work_that",
                 "rounds" => "rounds::deploys_during",
                 _ => "clients_are",
             });

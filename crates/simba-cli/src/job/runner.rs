@@ -274,6 +274,7 @@ fn schedule(client: &Simba, job: &Arc<Job>, outbox: &Arc<Outbox>) -> Result<Sche
         .on_outcome(move |run| outbox.report(&reported_job, run))
         .check(move || program.check().map_err(|exit| exit.message))
         .reports_begin()
+        .keep_failures()
         .stop_margin(job.plan.stop_margin())
         // The run ends with the last process of the command, and the keeper ends that in time.
         .interrupt(Interrupt::Cooperative);

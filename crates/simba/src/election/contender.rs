@@ -178,7 +178,7 @@ impl Contender {
         let delay = self.shared.delay_close();
         let grace = self.shared.grace();
 
-        match runs.stop(grace) {
+        match runs.stop(self.shared.clock.now(), grace) {
             StopTime::Now => self.stop_now(),
             StopTime::AfterRun { is_starting } => self.shared.spawn(async move {
                 contender.let_run_finish(grace, is_starting).await;
@@ -201,19 +201,21 @@ impl Contender {
             grace_expired.await;
         };
 
-        tokio::select! {
+        let what = tokio::select! {
             biased;
             () = runs.nothing_claimed() => return,
             () = self.term_ended() => return,
-            () = expired => {}
-        }
+            () = runs.retry_is_too_late(&self.shared, grace, is_starting) => {
+                "interrupting its run, because its retry is due after the client's grace period"
+            }
+            () = expired => "interrupting its run; increase the client's grace period to allow more time",
+        };
 
         if !grace.is_zero() {
-            let what = "interrupting its run; increase the client's grace period to allow more time".into();
             self.shared.events.publish(Event::ScheduleNotice {
                 name: self.name.clone(),
                 planned: None,
-                what,
+                what: what.into(),
             });
         }
     }

@@ -7,6 +7,7 @@
 //! chance to do anything, and its claim keeps every other node from running it. So that run gets some time
 //! in a valid term, even without a grace period.
 
+use simba_core::Instant;
 use std::{
     sync::{Arc, Mutex},
     time::Duration,
@@ -18,6 +19,10 @@ use crate::{counters::RunCounters, driver::Shared, wait::lock};
 /// How long the term stays valid for work that begins after a stop, unless the lease duration is shorter.
 /// With the default handover after it, that fits into the 30 seconds of Kubernetes and gunicorn.
 const LATE_RUN: Duration = Duration::from_secs(10);
+
+fn late_run(shared: &Shared) -> Duration {
+    LATE_RUN.min(shared.timing.lease())
+}
 
 /// What a handover waits for.
 #[derive(Clone, Debug, Default)]
@@ -56,6 +61,10 @@ struct RunState {
     is_stopping: bool,
     /// A stop waits for the run.
     is_stop_delayed: bool,
+    /// When the first stop began.
+    stopped_at: Option<Instant>,
+    /// When the latest retry of the run is due, or was.
+    retry_at: Option<Instant>,
 }
 
 /// When a stop ends the term of a schedule.
@@ -79,6 +88,7 @@ impl Drop for RunGuard<'_> {
             state.is_at_work = false;
             state.is_starting = false;
             state.is_unclaimed = false;
+            state.retry_at = None;
         }
         self.0.changed.notify_waiters();
     }
@@ -116,9 +126,19 @@ impl Runs {
         self.changed.notify_waiters();
     }
 
+    pub(crate) fn retry_planned(&self, due: Instant) {
+        lock(&self.state).retry_at = Some(due);
+        self.changed.notify_waiters();
+    }
+
+    pub(crate) fn stopped_at(&self) -> Option<Instant> {
+        lock(&self.state).stopped_at
+    }
+
     /// Begins no further run, and decides what becomes of the one in progress.
-    pub(super) fn stop(&self, grace: Duration) -> StopTime {
+    pub(super) fn stop(&self, now: Instant, grace: Duration) -> StopTime {
         let mut state = lock(&self.state);
+        state.stopped_at.get_or_insert(now);
         state.is_stopping = true;
 
         if state.is_stop_delayed {
@@ -142,9 +162,20 @@ impl Runs {
     pub(super) async fn late_run_expired(&self, shared: &Shared) {
         tokio::select! {
             biased;
-            () = self.until(|state| !state.is_starting) => shared.rest(LATE_RUN.min(shared.timing.lease())).await,
+            () = self.until(|state| !state.is_starting) => shared.rest(late_run(shared)).await,
             () = shared.rest(shared.time_to_deadline()) => {}
         }
+    }
+
+    /// Resolves when the run waits for a retry that is not due within the time that a stop gives it.
+    pub(super) async fn retry_is_too_late(&self, shared: &Shared, grace: Duration, is_starting: bool) {
+        let mut limit = shared.clock.now().saturating_add(grace);
+        if is_starting {
+            self.until(|state| !state.is_starting).await;
+            limit = limit.max(shared.clock.now().saturating_add(late_run(shared)));
+        }
+
+        self.until(|state| state.retry_at.is_some_and(|due| due >= limit)).await;
     }
 
     /// Waits until no run is in progress.
@@ -157,7 +188,7 @@ impl Runs {
         self.until(|state| !state.is_at_work || state.is_unclaimed).await;
     }
 
-    async fn until(&self, holds: fn(&RunState) -> bool) {
+    async fn until(&self, holds: impl Fn(&RunState) -> bool) {
         loop {
             // Subscribe before the check, so that no change is missed.
             let changed = self.changed.notified();

@@ -184,6 +184,14 @@ impl Election {
         self.0.contender.runs().is_some_and(Runs::is_starting)
     }
 
+    /// Resolves when a schedule's run waits for a retry that is not due within `grace` from now.
+    #[doc(hidden)]
+    pub async fn retry_is_too_late(&self, grace: Duration) {
+        let contender = &self.0.contender;
+        let Some(runs) = contender.runs() else { return std::future::pending().await };
+        runs.retry_is_too_late(&contender.shared, grace, false).await;
+    }
+
     /// Like [`stop`](Self::stop), but a schedule first finishes the run in progress, with its retries, and
     /// starts no other. The lease is renewed meanwhile. Nothing happens until you await the result.
     ///
@@ -202,7 +210,9 @@ impl Election {
     }
 
     /// Gives up the term in the same order as [`stop`](Self::stop), and competes again only when `cooldown`
-    /// has passed, counted from now. Without a term it only suspends competing. A run gets no grace period.
+    /// has passed, counted from now. Without a term it only suspends competing.
+    ///
+    /// It interrupts a schedule's run without a grace period, so use [`stop`](Self::stop) for a deploy.
     pub fn step_down(&self, cooldown: Duration) -> Completion {
         self.0.contender.step_down_after_claim(cooldown)
     }

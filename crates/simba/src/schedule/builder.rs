@@ -85,7 +85,8 @@ impl Schedule {
     /// So some work may be done twice, even all of it if the store was unreachable at the end of the run. A
     /// run that returned an error or panicked in a valid term does not run again, except for its
     /// [`retries`](Self::retries). Work that notices the end of its term
-    /// [runs again](crate::schedule#the-outcome-of-a-run), whatever it returns.
+    /// [runs again](crate::schedule#the-outcome-of-a-run), whatever it returns. So does a run whose last
+    /// attempt fails during the [grace period](Simba::set_grace) of a stop.
     ///
     /// It has no effect with [`When::after`].
     pub const fn at_least_once(mut self) -> Self {
@@ -108,7 +109,8 @@ impl Schedule {
     ///
     /// A retry has the same term and scheduled time, and its own entry in the history. None starts at or
     /// after the next scheduled time, and a pause cancels those of a scheduled run. If the term ends between
-    /// two attempts, the run counts as interrupted.
+    /// two attempts, the run counts as interrupted. Retries stay on one node, so only
+    /// [`at_least_once`](Self::at_least_once) carries the run over a deploy.
     pub const fn retries(mut self, retries: u32) -> Self {
         self.options.retries = Some(retries);
         self
@@ -234,6 +236,14 @@ impl Schedule {
     #[doc(hidden)]
     pub const fn reports_begin(mut self) -> Self {
         self.extras.reports_begin = true;
+        self
+    }
+
+    /// Says that a stop cannot affect the work while its term is valid, as with a command in its own process.
+    /// So a run that fails then has failed, even with [`at_least_once`](Self::at_least_once).
+    #[doc(hidden)]
+    pub const fn keep_failures(mut self) -> Self {
+        self.extras.keeps_failures = true;
         self
     }
 

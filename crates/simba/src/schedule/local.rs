@@ -27,6 +27,10 @@ impl Simba {
     /// Simba renews its lease. After the grace period it is [interrupted](crate::Interrupt), which can take
     /// another lease duration. Let your supervisor wait for both.
     ///
+    /// A run whose retry is due after the grace period is interrupted at once. A scheduled
+    /// [`at_least_once`](super::Schedule::at_least_once) run is also interrupted if its last attempt fails or
+    /// times out in the grace period, because the stop may be the cause.
+    ///
     /// No other node would start a run that is being claimed at the stop. So that run gets at least 10
     /// seconds, or a lease duration if that is shorter.
     pub fn set_grace(&self, period: Duration) {

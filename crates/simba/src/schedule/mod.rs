@@ -35,7 +35,7 @@
 //! | Three runs in a row fail. | The node steps down for two renew intervals, so that another node can lead. If none does, the node continues, and steps down after twice as many failures the next time. |
 //! | The [check](Schedule::check) before a run fails. | The node claims nothing and steps down. The next leader runs the scheduled time, as [`Missed`] says. |
 //! | The term is lost during a run. | Simba interrupts the work as in an [election](crate::ElectionBuilder::interrupt). The scheduled time does not run again, unless the schedule is [`at_least_once`](Schedule::at_least_once). |
-//! | You stop the schedule, step down or close the client during a run. | Simba [interrupts](Schedule::interrupt) the work, by default at its next await point. It keeps the lease until the work has ended, but not beyond the deadline. Then the same applies as for a lost term. |
+//! | You stop the schedule, step down or close the client during a run. | A stop or a close first gives the run its [grace period](crate::Simba::set_grace); a step-down does not. Simba [interrupts](Schedule::interrupt) the work, by default at its next await point. It keeps the lease until the work has ended, but not beyond the deadline. Then the same applies as for a lost term. |
 //! | A run was interrupted and does not run again. | The next leader reports it as [`Event::RunCutOff`](crate::Event::RunCutOff). |
 //! | A run takes longer than the time to the next scheduled time. | Two runs never overlap. The scheduled times in between are missed. |
 //! | No node leads at the scheduled time. | The scheduled time is missed. |
@@ -65,6 +65,9 @@
 //!
 //! Graceful work that finishes without any of that succeeds, although its term has ended. A run that was
 //! cancelled or has reached its time limit keeps that outcome, whatever it returns.
+//!
+//! One more rule holds for the scheduled runs of an `at_least_once` job. If the last attempt fails or times
+//! out after a stop has begun, the run is interrupted, even though its term is still valid.
 
 #[doc(hidden)]
 pub mod alerts;

@@ -1,4 +1,4 @@
-//! How an attempt ended. This one function decides that for Rust, Python and the CLI.
+//! How an attempt and a run ended. This module alone decides that for Rust, Python and the CLI.
 //!
 //! The result of the work is not enough. Work that is told to stop usually returns early without an error,
 //! and a false success means that nobody repeats or reports the run. But work that has finished in its grace
@@ -9,7 +9,7 @@
 
 use std::time::Duration;
 
-use simba_core::schedule::RunOutcome;
+use simba_core::{Instant, schedule::RunOutcome};
 
 const CUT_SHORT: &str = "returned after it was told to stop, so its work may be incomplete";
 
@@ -102,4 +102,21 @@ pub(super) fn decide(ending: Ending) -> (RunOutcome, Option<String>) {
         (None, _) => CUT_SHORT.to_owned(),
     });
     (outcome, Some(error))
+}
+
+/// Returns the outcome of a run that would restart after an interruption, from that of its `last` attempt.
+///
+/// A program that stops closes its clients and loses its child processes, so the stop itself can make a run
+/// fail. Without a grace period that run would have been interrupted, and a grace period must not lose it.
+pub(super) fn of_restartable_run(
+    last: RunOutcome,
+    ended_at: Instant,
+    stopped_at: Option<Instant>,
+) -> RunOutcome {
+    let is_after_stop = stopped_at.is_some_and(|stop| stop <= ended_at);
+
+    match last {
+        RunOutcome::Failed | RunOutcome::TimedOut if is_after_stop => RunOutcome::Interrupted,
+        _ => last,
+    }
 }

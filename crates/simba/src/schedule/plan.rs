@@ -35,6 +35,8 @@ pub(super) struct Extras {
     pub(super) stop_margin: Duration,
     pub(super) definition_hash: Option<String>,
     pub(super) keeps_retries: bool,
+    /// A run that fails during a stop is not interrupted.
+    pub(super) keeps_failures: bool,
     /// The work calls [`Tick::begin`](super::Tick::begin) itself.
     pub(super) reports_begin: bool,
     /// The nodes of a set load each edit at different times, so another pattern on the leader is no news.

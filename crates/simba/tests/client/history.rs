@@ -5,6 +5,7 @@ mod alerts;
 mod changes;
 mod cut_short;
 mod exits;
+mod failing_stops;
 mod grace;
 mod outcomes;
 mod owed;

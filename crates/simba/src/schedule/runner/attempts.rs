@@ -3,7 +3,10 @@
 use std::{future::pending, sync::Arc, time::Duration};
 
 use simba_backend::{PlannedInstant, Roughly};
-use simba_core::schedule::{Calendar, Run, RunEnd, RunOutcome, Span};
+use simba_core::{
+    Instant,
+    schedule::{Calendar, Run, RunEnd, RunOutcome, Span},
+};
 
 use super::{
     EndedRun, Lead, Over,
@@ -17,7 +20,8 @@ use crate::{
     job_status::{Facts, SHORTEST_HANG, between, later},
     schedule::{
         operator::cancel,
-        outcome::StopReason,
+        outcome::{self, StopReason},
+        plan::restarts,
         queue::QueueStage,
         stored::journal::{Change, Journal, OpenRun},
         tick::Tick,
@@ -103,8 +107,9 @@ impl Lead<'_> {
 
         let mut retry = 0;
         let mut leftovers = Leftovers::default();
-        let (end, returned_at) = loop {
+        let (end, returned_at, time_limit) = loop {
             let tick = self.tick(&first_attempt, &turn, missed, retry);
+            let time_limit = tick.time_limit;
             let (end, scope) = self.attempt(&mut entry, &first_attempt, tick).await;
             let returned_at = self.now();
             // Other jobs may run during the delay.
@@ -112,7 +117,7 @@ impl Lead<'_> {
 
             match self.wait_for_retry(&mut entry.run, &first_attempt, retry, is_restart).await? {
                 Some(next_turn) => turn = next_turn,
-                None => break (end, returned_at),
+                None => break (end, returned_at, time_limit),
             }
             retry += 1;
 
@@ -134,6 +139,7 @@ impl Lead<'_> {
             entry = self.journal.start(next);
         };
 
+        self.conclude_run(&mut entry.run, retry, time_limit);
         let run = entry.run.clone();
         drop(entry);
 
@@ -150,6 +156,29 @@ impl Lead<'_> {
             self.report(&run);
         }
         Ok(EndedRun { _guard: guard, is_over, end, returned_at, failures })
+    }
+
+    /// Leaves a run that has failed during a stop to the next leader, if that would restart it.
+    fn conclude_run(&self, run: &mut Run, retry: u32, time_limit: Option<Instant>) {
+        if run.manual || self.plan.extras.keeps_failures || !restarts(self.options, &self.plan.when) {
+            return;
+        }
+
+        // Without a retry left, a run has failed at its time limit, however late the work returns.
+        let now = self.shared.clock.now();
+        let ended_at = match time_limit {
+            Some(limit) if retry == self.plan.retries().limit => limit.min(now),
+            _ => now,
+        };
+
+        let outcome = outcome::of_restartable_run(run.outcome, ended_at, self.context.runs.stopped_at());
+        if outcome != run.outcome {
+            run.outcome = outcome;
+            self.add_note(
+                run,
+                "counts as interrupted, because it failed while its node was stopping".to_owned(),
+            );
+        }
     }
 
     fn tick(&self, run: &Run, turn: &Turn<'_>, missed: u32, retry: u32) -> Tick {
@@ -320,12 +349,17 @@ impl Lead<'_> {
                 note
             }
         };
+        self.add_note(run, note);
+        Ok(None)
+    }
+
+    /// Logs a note, and adds it to the run's entry.
+    fn add_note(&self, run: &mut Run, note: String) {
         self.notice(Some(run.scheduled), &note);
         run.note = Some(match &run.note {
             Some(earlier) => format!("{earlier}; {note}"),
             None => note,
         });
-        Ok(None)
     }
 
     /// Waits for the delay and the turn of a retry.
@@ -348,6 +382,7 @@ impl Lead<'_> {
         self.notice(Some(run.scheduled), &what);
         self.record(run.clone());
         self.plan.member.set(QueueStage::AwaitsRetry, due);
+        self.context.runs.retry_planned(self.shared.clock.now().saturating_add(retries.delay));
         self.sleep(retries.delay).await?;
 
         let next_run = self.plan.when.next_after(due);

@@ -1,6 +1,7 @@
 //! Sets of schedules that follow a table, on replicas whose loaders are stale or fail.
 
 mod checker;
+mod failing_stops;
 mod replica;
 mod rounds;
 

@@ -109,6 +109,8 @@ impl Process {
             .options(options)
             .interrupt(job.interrupt)
             .stop_margin(place.stop_margin())
+            // As the CLI does. `sets/failing_stops.rs` has the worlds of a program.
+            .keep_failures()
             .check(move || place.check_program())
             .on_outcome(move |run| {
                 witness.record_report(index, run);
