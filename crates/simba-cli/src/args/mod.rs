@@ -503,12 +503,16 @@ pub(crate) struct EveryArgs {
     #[arg(long, value_name = "COUNT", requires = "at_least_once")]
     pub(crate) max_restarts: Option<u32>,
     /// Repeat a failed run up to COUNT times, with the same run ID. No retry starts at or after the next
-    /// scheduled time.
+    /// scheduled time. Retries stay on one host, so only --at-least-once carries the run over a deploy.
     #[arg(long, value_name = "COUNT", default_value_t = 0)]
     pub(crate) retries: u32,
     /// With --retries: wait this long before each retry. [default: 10s]
     #[arg(long, value_name = "DURATION", requires = "retries", value_parser = duration::parse)]
     pub(crate) retry_delay: Option<Duration>,
+    /// After a stop signal, let a run in progress continue for this long before passing the signal on. A
+    /// second signal cuts the wait short, and Ctrl-C skips it.
+    #[arg(long, value_name = "DURATION", default_value = "0s", value_parser = duration::parse)]
+    pub(crate) grace: Duration,
     /// Wait for this lock before each run. It keeps jobs apart on all hosts, and excludes `simba run NAME`.
     #[arg(long, value_name = "NAME")]
     pub(crate) lock: Option<LeaseName>,

@@ -201,7 +201,7 @@ async fn stop(
 ) -> Result<(), Exit> {
     log::info(format!("stopping; running jobs have {} to finish", show(grace)));
     sd_notify::status("stopping");
-    roster.stop();
+    roster.stop(grace);
 
     let mut expired = std::pin::pin!(tokio::time::sleep(grace));
     let mut is_patient = true;

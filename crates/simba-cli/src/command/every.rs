@@ -55,7 +55,7 @@ pub(crate) fn every(settings: Settings, args: &EveryArgs, format: Format) -> Res
         let outages = Outages::watch(&settings, job.name.as_str(), [&job]);
         let node = outages.connect(settings, &job.plan.start, &mut signals).await?;
 
-        let result = serve(&node, &outages, &job, &mut signals).await;
+        let result = serve(&node, &outages, &job, args.grace, &mut signals).await;
         outages.finish(result.as_ref().err(), &mut signals).await;
         node.client.close().await;
         result
@@ -66,6 +66,7 @@ async fn serve(
     node: &Rc<Node>,
     outages: &Rc<Outages>,
     job: &Arc<Job>,
+    grace: Duration,
     signals: &mut Signals,
 ) -> Result<ExitCode, Exit> {
     let mut reporter = JoinSet::new();
@@ -73,7 +74,7 @@ async fn serve(
     ready("standing by");
 
     let roles = runner.report_roles(job);
-    let code = runner.serve(signals, async || node.locked_out().await).await?;
+    let code = runner.serve_with_grace(job, grace, signals, async || node.locked_out().await).await?;
     roles.abort();
 
     // Another signal cancels the remaining hooks.

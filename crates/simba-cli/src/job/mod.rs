@@ -2,6 +2,7 @@
 
 mod attempt;
 pub(crate) mod file;
+mod grace;
 mod outlook;
 mod ownership;
 pub(crate) mod report;

@@ -1,6 +1,6 @@
 //! The jobs that `simba cron` runs, through reloads and a stop.
 
-use std::{collections::BTreeMap, future::pending, rc::Rc, sync::Arc};
+use std::{collections::BTreeMap, future::pending, rc::Rc, sync::Arc, time::Duration};
 
 use simba::{
     LeaseName, PlannedInstant,
@@ -14,6 +14,7 @@ use tokio::{
 use super::{
     Job,
     file::{Jobs, JobsFile},
+    grace::skip_late_retry,
     outlook,
     report::Outages,
     runner::{JobHandle, Runner},
@@ -168,8 +169,15 @@ impl Roster {
         }
     }
 
-    /// Stops each job once its run has finished.
-    pub(crate) fn stop(&mut self) {
+    /// Stops each job once its run has finished, or waits for a retry that is due after `grace`.
+    pub(crate) fn stop(&mut self, grace: Duration) {
+        for (name, handle) in self.jobs.started() {
+            // A removed job has no retries.
+            if let Some(job) = self.jobs.wanted().get(name) {
+                skip_late_retry(handle.election.clone(), job, grace);
+            }
+        }
+
         self.jobs.stop_after_runs();
     }
 

@@ -27,6 +27,7 @@ mod every;
 mod first_steps;
 #[cfg(feature = "server-tests")]
 mod foreign_urls;
+mod grace;
 mod guard;
 mod guard_lead;
 #[cfg(not(simba_portable))]
