@@ -359,6 +359,16 @@ impl Reader<'_> {
         let is_complete = self.faults.len() == before;
 
         table.inherit(defaults);
+        if defaults.text("at_least_once") == Some("true")
+            && table.text("at_least_once").is_none()
+            && let Some((_, origin)) = table.values.get("delay")
+        {
+            log::warn(format!(
+                "{origin}: job {:?} ignores the default \"at_least_once\", because an interrupted run with \
+                 \"after\" is never repeated; use \"every\", or move \"at_least_once\" to the other jobs",
+                entry.key
+            ));
+        }
         if let (Some(zone), Some((_, origin))) = (defaults.text("tz"), table.values.get("at")) {
             log::warn(format!(
                 "{origin}: an interval's offset counts in UTC; for a time in {zone}, use \"cron\""
@@ -381,9 +391,10 @@ impl Reader<'_> {
         }
 
         for fault in schedule.as_ref().err().into_iter().flatten() {
+            let text = with_key_after(&fault.text);
             match fault.at {
-                Some(at) => self.fault(table.values[said[at].0].1, &fault.text),
-                None => self.fault(&entry.origin, format!("job {:?}: {}", entry.key, fault.text)),
+                Some(at) => self.fault(table.values[said[at].0].1, text),
+                None => self.fault(&entry.origin, format!("job {:?}: {text}", entry.key)),
             }
         }
         let plan = self.plan(entry, &table, &command);
@@ -458,6 +469,14 @@ impl Reader<'_> {
             ..CommandArgs::default()
         }
     }
+}
+
+/// The library's messages call the key `after` by its second name, which few files use.
+fn with_key_after(message: &str) -> String {
+    message
+        .replace("with \"delay\"", "with \"after\"")
+        .replace("instead of \"delay\"", "instead of \"after\"")
+        .replace(" and delay", " and after")
 }
 
 fn key_of(entry: &TomlEntry, parent: &TomlEntry) -> Result<&'static str, String> {

@@ -20,6 +20,7 @@ mod contention;
 mod cron;
 #[cfg(not(simba_portable))]
 mod daemons;
+mod defaults;
 mod demo;
 mod deploy;
 mod escapes;
