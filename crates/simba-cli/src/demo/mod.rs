@@ -388,13 +388,30 @@ impl<'a> Demo<'a> {
                     output::line(format!("check failed: {}", verdict.faults.join("; ")));
                 }
 
-                // `cargo run` sets this environment variable, and then `simba` is probably not on the PATH.
-                let simba = if env::var_os("CARGO").is_some() { "cargo run --" } else { "simba" };
-                output::line(format!("next: {simba} run hello -- echo hi | {simba} status | {simba} --help"));
+                let simba = own_command();
+                output::line(
+                    "\nNext, run a command under a lock, see its lease, and list the other commands:",
+                );
+                for arguments in ["run hello -- echo hi", "status --all", "--help"] {
+                    output::line(format!("  {simba} {arguments}"));
+                }
             }
         }
 
         if ok { ExitCode::SUCCESS } else { ExitCode::from(INTERNAL) }
+    }
+}
+
+/// This program as it was started, quoted for a shell. After `cargo demo` it is not in the `PATH`, and
+/// `cargo run` would compile it again, with all stores.
+fn own_command() -> String {
+    let program = env::args_os().next().unwrap_or_else(|| "simba".into());
+    let program = program.to_string_lossy();
+
+    if program.chars().all(|c| c.is_alphanumeric() || "/._-".contains(c)) {
+        program.into_owned()
+    } else {
+        format!("'{}'", program.replace('\'', r"'\''"))
     }
 }
 

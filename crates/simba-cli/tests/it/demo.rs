@@ -4,7 +4,7 @@ use std::{fs, process::Stdio, time::Duration};
 
 use rustix::process::Signal;
 
-use crate::stage::{Running, Stage, until};
+use crate::stage::{Running, Stage, like, until};
 
 /// Directories of demos in the temporary directory of this test.
 fn directories(stage: &Stage) -> usize {
@@ -46,6 +46,12 @@ fn the_demo_shows_what_it_is_for() {
     let text = text.out;
     assert!(text.contains("checked: no two valid terms at once, tokens "), "{text}");
     assert!(text.contains("REJECTED by the ledger ("), "{text}");
+
+    // The next steps work as printed, although `simba` is not in the PATH.
+    let (_, steps) = text.split_once("the other commands:\n").expect(&text);
+    let followed = Running::of(like(&demo(&stage, &[]), "sh").args(["-ec", steps])).wait();
+    assert_eq!(followed.code, Some(0), "{followed:?}");
+    assert!(followed.out.starts_with("hi\n") && followed.out.contains("\nhello "), "{followed:?}");
 }
 
 // Guarantee: `simba demo` leaves no process and no file behind.
