@@ -624,6 +624,10 @@ pub(crate) struct TriggerArgs {
     /// run all failed and missed times, oldest first, and wait for each.
     #[arg(long)]
     pub(crate) owed: bool,
+    /// Also refuse the time of --at if a trigger without --at ("Run now") has succeeded since, because that
+    /// run may have done its work.
+    #[arg(long, requires = "owed")]
+    pub(crate) unless_cleared: bool,
     /// Do not prompt before running all failed and missed times.
     #[arg(long, requires = "owed")]
     pub(crate) yes: bool,

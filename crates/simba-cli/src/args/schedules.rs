@@ -111,6 +111,10 @@ pub(crate) struct CancelArgs {
     /// Cancel only the run for this scheduled time, so that a second call does not hit the next run.
     #[arg(long, value_name = "TIME", value_parser = simba::jobs::text::time)]
     pub(crate) at: Option<PlannedInstant>,
+    /// Cancel only the attempt that started at this time, so that a late call does not hit a retry or a
+    /// repair. `simba history` shows the start.
+    #[arg(long, value_name = "TIME", value_parser = simba::jobs::text::time)]
+    pub(crate) started: Option<PlannedInstant>,
     /// How long to wait for the run to stop. The request stays in force after that.
     #[arg(long, value_name = "DURATION", default_value = "60s", value_parser = duration::parse)]
     pub(crate) timeout: Duration,

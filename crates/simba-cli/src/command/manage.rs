@@ -5,7 +5,7 @@ use std::{process::ExitCode, time::Duration};
 use serde_json::json;
 use simba::{
     Error, Inspector, LeaseName, PlannedInstant,
-    schedule::{CancelError, MarkDoneError, PauseOptions, RunOutcome},
+    schedule::{CancelError, MarkDoneError, PauseOptions, RunOutcome, repair_command},
 };
 use simba_axum::view::skipped_by_pause;
 
@@ -67,14 +67,14 @@ fn operator() -> String {
 pub(crate) fn cancel(settings: &Settings, args: &CancelArgs, format: Format) -> Result<ExitCode, Exit> {
     let name = args.name.as_str();
     let ended = with_schedule(settings, &args.name, async |store| {
-        match store.cancel_run_at(name, args.at, &operator(), args.timeout).await {
+        match store.cancel_attempt(name, args.at, args.started, &operator(), args.timeout).await {
             Err(CancelError::Simba(error)) => Err(error),
             ended => Ok(ended),
         }
     })?;
     let run = ended.map_err(|error| {
         let code = match error {
-            CancelError::NotRunning(_) | CancelError::OtherRun(_) => NO,
+            CancelError::NotRunning(_) | CancelError::OtherRun(_) | CancelError::OtherAttempt(_) => NO,
             CancelError::StillRunning { .. } => BUSY,
             _ => UNAVAILABLE,
         };
@@ -97,7 +97,28 @@ pub(crate) fn cancel(settings: &Settings, args: &CancelArgs, format: Format) -> 
         Format::Text if is_cancelled => output::line(format!("{name}: cancelled the run for {scheduled}")),
         Format::Text => output::line(format!("{name}: the run for {scheduled} ended first: {outcome}")),
     };
+
+    if is_cancelled {
+        offer_repair(settings, &args.name, run.scheduled);
+    }
     Ok(if is_cancelled { ExitCode::SUCCESS } else { NO.into() })
+}
+
+/// A cancelled run is no failure, so no alert offers its repair.
+fn offer_repair(settings: &Settings, name: &LeaseName, scheduled: PlannedInstant) {
+    let is_owed = with_schedule(settings, name, async |store| {
+        let job = store.existing(name.as_str()).await?;
+        let has_times = job.when.as_ref().is_some_and(|when| when.delay().is_none());
+        Ok(has_times && job.owed_list(store.wall_clock()).get(scheduled).is_some())
+    });
+
+    // If the store has failed, the repair finds out.
+    if is_owed.unwrap_or(true) {
+        log::warn(format!(
+            "that run will not start again by itself. Check what it has done; to repeat it: {}",
+            repair_command(name, scheduled)
+        ));
+    }
 }
 
 pub(crate) fn mark_done(settings: &Settings, args: &MarkDoneArgs, format: Format) -> Result<ExitCode, Exit> {

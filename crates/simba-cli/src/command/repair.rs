@@ -1,9 +1,6 @@
 //! Chooses the times for `simba trigger NAME --owed` without `--at`.
 
-use simba::{
-    PlannedInstant,
-    schedule::{OwedTime, RunOutcome, ScheduleRecord},
-};
+use simba::{PlannedInstant, schedule::ScheduleRecord};
 
 use super::{
     confirm::Confirm,
@@ -29,15 +26,15 @@ pub(super) fn choose_times(
 
     let now = now();
     let list = job.owed_list(now);
-    let (chosen, left_out): (Vec<&OwedTime>, Vec<&OwedTime>) =
-        list.given_up().partition(|time| is_wanted(time));
+    let chosen: Vec<_> = list.to_repair().collect();
+    let left_out = list.count() - chosen.len();
 
     warn_if_cut(job, &list);
-    if !left_out.is_empty() {
+    if left_out > 0 {
         log::info(format!(
             "leaving out {}; see `simba history {name} --owed`, and add --at to run one",
             output::count(
-                left_out.len(),
+                left_out,
                 "paused, cancelled or uncertain time",
                 "paused, cancelled or uncertain times"
             )
@@ -59,9 +56,4 @@ pub(super) fn choose_times(
 
     confirm.ask(&format!("Run {name:?} for {}?", output::count(chosen.len(), "time", "times")))?;
     Ok(chosen.iter().map(|time| time.scheduled).collect())
-}
-
-/// Somebody has chosen to skip a paused or cancelled time, and the work of an uncertain one may be done.
-fn is_wanted(time: &OwedTime) -> bool {
-    !time.is_uncertain && !matches!(time.outcome, Some(RunOutcome::Paused | RunOutcome::Cancelled))
 }

@@ -22,6 +22,7 @@ use crate::{
     log,
     output::{self, Format},
     runtime::block_on,
+    screen::printable,
     settings::Settings,
     signals::Signals,
     store, term_socket,
@@ -74,7 +75,10 @@ pub(crate) fn trigger(
         };
 
         refuse_own_run(&inspector, args).await?;
-        if let Some(time) = args.at {
+        warn_of_pause(&job);
+        if let Some(time) = args.at
+            && !args.unless_cleared
+        {
             warn_of_time(&job, time, args.owed);
         }
 
@@ -120,6 +124,12 @@ fn report_stop(job: &ScheduleRecord, rest: &[Option<PlannedInstant>]) {
             times_in_words(untried, |time| job.local(time)),
             job.name
         ));
+    }
+}
+
+fn warn_of_pause(job: &ScheduleRecord) {
+    if let Some(warning) = job.pause_warning(now()) {
+        log::warn(printable(&warning));
     }
 }
 
@@ -183,6 +193,7 @@ impl Request<'_> {
             Some(time) => trigger.at(time).map_err(exit)?,
             None => trigger,
         };
+        let trigger = if self.args.unless_cleared { trigger.unless_cleared() } else { trigger };
 
         let started = tokio::select! {
             biased;
@@ -196,7 +207,7 @@ impl Request<'_> {
 
         tokio::select! {
             biased;
-            code = self.follow(&trigger, started) => code.map_err(exit),
+            code = self.follow(client, &trigger, started) => code.map_err(exit),
             signal = signals.ending() => {
                 log::info("the run continues");
                 Err(Exit::by_signal(signal))
@@ -206,6 +217,7 @@ impl Request<'_> {
 
     async fn follow(
         &self,
+        client: &Simba,
         trigger: &Trigger,
         started: Result<TriggeredRun, TriggerError>,
     ) -> Result<u8, TriggerError> {
@@ -237,7 +249,9 @@ impl Request<'_> {
             Some(_) => ("failed", None),
         };
 
-        if state == "failed" {
+        if state == "failed" && self.was_cancelled(client).await {
+            log::warn(format!("{name:?} was cancelled; `simba history {name}` shows by whom"));
+        } else if state == "failed" {
             let with_code = exit_code.map_or_else(String::new, |code| format!(" with code {code}"));
             log::warn(format!(
                 "{name:?} failed{with_code}; see `simba history {name}` and the leader's log{place}"
@@ -250,6 +264,14 @@ impl Request<'_> {
             output::json(&TriggerJson { exit_code, leader, ..self.json(state) });
         }
         Ok(if state == "failed" { exit_code.unwrap_or(NO) } else { 0 })
+    }
+
+    /// The leader's reply has only the exit code of the terminated command.
+    async fn was_cancelled(&self, client: &Simba) -> bool {
+        let Ok(history) = client.inspect().history(self.job.name.as_str()).await else { return false };
+        let mut manual = history.runs.iter().filter(|run| run.manual);
+        let own = manual.find(|run| self.time.map_or(!run.backfill, |time| run.scheduled == time));
+        own.is_some_and(|run| run.outcome == RunOutcome::Cancelled)
     }
 
     fn report_refusal(&self, refused: &Refused) -> u8 {
@@ -280,6 +302,9 @@ impl Request<'_> {
 
 fn exit(error: TriggerError) -> Exit {
     match error {
+        TriggerError::NotStarted(why) if why.is_running || why.waiting.is_some() => {
+            Exit::new(BUSY, format!("{why}, or wait longer with --timeout"))
+        }
         TriggerError::NotStarted(_) => Exit::new(BUSY, error.to_string()),
         // A script that repeats the command after 75 would run the job twice.
         TriggerError::Lock(_) => Exit::new(UNAVAILABLE, error.to_string()),

@@ -9,6 +9,7 @@
 )]
 #![cfg_attr(simba_portable, expect(dead_code, reason = "only the tests of Linux's guard use these"))]
 
+mod advice;
 mod alerts;
 mod bad_input;
 #[cfg(feature = "server-tests")]

@@ -86,7 +86,16 @@ impl OwedList {
         self.times.iter().chain(&self.cleared).find(|time| time.scheduled == scheduled)
     }
 
-    /// The times that [need a repair](OwedTime::needs_repair).
+    /// The times that `simba trigger --owed` runs, oldest first: those that were given up, unless somebody has
+    /// paused or cancelled them, or they are [uncertain](OwedTime::is_uncertain) and may be done already.
+    pub fn to_repair(&self) -> impl Iterator<Item = &OwedTime> {
+        self.given_up().filter(|time| {
+            !time.is_uncertain && !matches!(time.outcome, Some(RunOutcome::Paused | RunOutcome::Cancelled))
+        })
+    }
+
+    /// The times that are [left to an operator](OwedTime::needs_repair). Some of them should not run, so a
+    /// loop takes [`to_repair`](Self::to_repair) instead.
     pub fn given_up(&self) -> impl Iterator<Item = &OwedTime> {
         self.times.iter().filter(|time| time.needs_repair)
     }

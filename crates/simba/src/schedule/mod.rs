@@ -117,6 +117,8 @@ pub use stored::{repair::Refusal, warnings::Warning};
 pub use tick::Tick;
 
 // The plumbing of the CLI and Python.
+#[doc(hidden)]
+pub use operator::command_line::{command_line, repair_command};
 #[cfg_attr(not(simba_interface), doc(hidden))]
 pub use {
     local::LocalSchedule,

@@ -1,4 +1,7 @@
 //! What an operator can do about a job without making it run twice.
+//!
+//! An alert may be read days later, and by several people. So it offers only a repair, which the leader checks
+//! again, and only that of its own scheduled time. `docs/contributing/advice.md` lists the commands.
 
 use std::time::Duration;
 
@@ -25,13 +28,17 @@ pub enum Advice {
         /// Whether its run may have done some or all of its work.
         had_started: bool,
     },
-    /// Only a manual run has failed, which Simba never repeats.
-    Repeat {
-        /// Its past time, if it was for one.
-        at: Option<PlannedInstant>,
-        /// Whether that time lacks a success.
-        is_owed: bool,
+    /// An edit has left a scheduled time in doubt. A run for another one may have done its work.
+    Uncertain {
+        /// The scheduled time.
+        at: PlannedInstant,
+        /// When the job has last succeeded.
+        last_success: Option<PlannedInstant>,
     },
+    /// A manual run has failed that was no repair. No command can repeat it only once.
+    ManualRun,
+    /// The job has lost a run, but not the one that the alert is about.
+    OtherRunLost,
     /// New leaders keep restarting its fixed delay. The present one runs it at this time.
     Postponed(PlannedInstant),
     /// Simba may still run it.
@@ -42,6 +49,12 @@ impl Advice {
     /// The advice for an alert `about` a change. `leads` says whether this node leads the job.
     pub(super) fn of(view: &View<'_>, about: Option<&Change>, rules: Rules, leads: bool) -> Self {
         let Some((job, status)) = view.stored else { return Self::Unknown };
+        let run = about.and_then(|change| change.run.as_ref());
+        let uncertain = |at| Self::Uncertain { at, last_success: status.last_success };
+
+        if let Some(run) = run.filter(|run| run.uncertain) {
+            return uncertain(run.last_time());
+        }
         if status.is_running {
             return Self::Running;
         }
@@ -57,27 +70,34 @@ impl Advice {
         let may_restart = rules.restarts || !leads;
         let lost = if has_times && is_behind { job.last_lost(may_restart, view.at) } else { None };
 
+        let has_failed_manually =
+            status.failures > 0 && run.is_some_and(|run| run.manual && run.has_failed());
+
         // If later times were lost too, the advice is still about the run that the alert names.
-        let named =
-            about.and_then(|change| change.run.as_ref()).filter(|run| run.has_failed() && !run.manual);
-        let is_named =
-            |time: &OwedTime| time.is_final && named.is_some_and(|run| run.scheduled == time.scheduled);
-        let lost = lost.map(|latest| job.owed(view.at).into_iter().find(is_named).unwrap_or(latest));
+        let mut own = None;
+        if lost.is_some() || (has_times && has_failed_manually) {
+            let given_up = job.owed(view.at).into_iter().filter(|time| time.is_final);
+            own = given_up.chain(lost).rfind(|time| about.is_none_or(|change| is_about(change, time, view)));
+        }
 
         let first_run = view.plan.and_then(|plan| plan.first_run);
         let postponed = first_run.filter(|time| *time > view.at && status.failures == 0);
 
-        match lost {
-            Some(lost) => Self::Trigger { at: lost.scheduled, had_started: lost.had_started() },
+        match own {
+            Some(time) if time.is_uncertain => uncertain(time.scheduled),
+            Some(time) => Self::Trigger { at: time.scheduled, had_started: time.had_started() },
             None if job.leader.is_none() => Self::NoLeader,
             None if !is_behind => Self::CaughtUp,
-            None => match about.and_then(|change| change.run.as_ref()) {
-                Some(run) if run.manual && run.has_failed() && status.failures > 0 => {
-                    let is_owed = run.backfill && job.owed_list(view.at).get(run.scheduled).is_some();
-                    Self::Repeat { at: run.backfill.then_some(run.scheduled), is_owed }
-                }
-                _ => postponed.map_or(Self::Unknown, Self::Postponed),
-            },
+            None if has_failed_manually => Self::ManualRun,
+            None if lost.is_some() => Self::OtherRunLost,
+            None => postponed.map_or(Self::Unknown, Self::Postponed),
         }
+    }
+}
+
+fn is_about(change: &Change, time: &OwedTime, view: &View<'_>) -> bool {
+    match &change.run {
+        Some(run) => run.covers(time.scheduled),
+        None => (view.last_time_until(change.since)..=change.covers).contains(&time.scheduled),
     }
 }

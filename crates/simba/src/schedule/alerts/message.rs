@@ -2,7 +2,6 @@
 
 use std::{fmt, sync::Arc, time::Duration};
 
-use jiff::Timestamp;
 use simba_backend::{LeaseName, NodeLabel, Owner, PlannedInstant, Roughly};
 use simba_core::schedule::{Run, RunOutcome};
 use simba_schedule::When;
@@ -12,6 +11,7 @@ use super::{
     change::Condition,
     driver::{JobAlert, JobBehind},
 };
+use crate::schedule::operator::command_line::{command_line, repair_command, utc};
 
 /// What an [`Alert`] reports.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
@@ -131,10 +131,8 @@ impl JobWording<'_> {
         }
 
         // That list has only scheduled times.
-        if self.when.delay().is_none()
-            && (!change.is_manual() || matches!(alert.advice, Advice::Trigger { .. }))
-        {
-            message.details += &format!("\nOwed:      simba history {} --owed", self.name);
+        if self.when.delay().is_none() && (!change.is_manual() || alert.has_lost_times) {
+            message.details += &format!("\nOwed:      {}", command_line(self.name, "history --owed"));
         }
         if let Some(error) = store_error {
             message.details += &format!("\nStore:     {error}");
@@ -167,7 +165,7 @@ impl JobWording<'_> {
         if let Some(note) = &run.note {
             details += &format!("\nNote:      {note}");
         }
-        details += &format!("\nHistory:   simba history {}", self.name);
+        details += &format!("\nHistory:   {}", command_line(self.name, "history"));
 
         Alert { run: Some(run.clone()), ..self.of_job(kind, &format!("{summary}{place}"), details) }
     }
@@ -202,19 +200,22 @@ impl JobWording<'_> {
     }
 
     fn hung(&self, run: &Run, is_running: bool) -> Alert {
-        if !is_running {
+        let (true, Some(started)) = (is_running, run.started) else {
             return self.of_run(AlertKind::Hung, run, "seems to hang", "The run took unusually long.");
-        }
+        };
 
         let option = if self.is_command { "max_run" } else { "a timeout" };
         let limit =
             if self.has_time_limit { String::new() } else { format!(", or set {option} to limit all runs") };
+
+        // A repair has the same scheduled time, but another start.
+        let cancel = format!("cancel --at {} --started {}", utc(run.scheduled), utc(started));
         let why = format!(
             "The run has lasted {}, and no other run starts before it ends.\n\
-             Stop it with `simba cancel {} --at {}`{limit}.",
-            Roughly(self.now.saturating_since(run.started.unwrap_or(run.scheduled))),
-            self.name,
-            utc(run.scheduled)
+             Stop it with `{}`{limit}.\n\
+             Simba does not repeat a cancelled run. If it is owed then, that command prints its repair.",
+            Roughly(self.now.saturating_since(started)),
+            command_line(self.name, &cancel)
         );
         self.of_run(AlertKind::Hung, run, "seems to hang", &why)
     }
@@ -229,9 +230,8 @@ impl JobWording<'_> {
             // A webhook may post nothing but the subject.
             message.subject += "; other times are still owed";
             message.details += &format!(
-                "\n\nOther scheduled times still lack a success, and Simba will not run them. To list them:\n  \
-                 simba history {} --owed",
-                self.name
+                "\n\nOther scheduled times still lack a success, and Simba will not run them. To list them:\n  {}",
+                command_line(self.name, "history --owed")
             );
         }
         message
@@ -241,8 +241,9 @@ impl JobWording<'_> {
         let Self { name, node, .. } = self;
         let cause = if was_missed { ": its time was missed, and is not caught up" } else { "" };
         let details = format!(
-            "A successful run has been due since {}{cause}.\n\nSeen by:   {node}\nHistory:   simba history {name}",
-            self.local(since)
+            "A successful run has been due since {}{cause}.\n\nSeen by:   {node}\nHistory:   {}",
+            self.local(since),
+            command_line(name, "history")
         );
         self.of_job(AlertKind::Overdue, "is overdue", details)
     }
@@ -306,12 +307,9 @@ impl NodeWording<'_> {
             format!("{}: {}\n", job.name, advice(&job.name, &job.advice, &[], job.has_lost_run))
         };
         let aftermath = match jobs {
-            Some([]) => "So far, this node has no job to name here. One that has caught up may have\n\
-                 skipped times, which `simba history NAME --owed` lists."
-                .to_owned(),
+            Some([]) => "So far, this node has no job to name here.".to_owned(),
             Some(jobs) => format!(
-                "If it has terminated runs, set a longer lease than {}.\n\n{}\n\
-                 `simba history NAME --owed` lists all times of a job that lack a success.",
+                "If it has terminated runs, set a longer lease than {}.\n\n{}",
                 Roughly(self.lease),
                 jobs.iter().map(line).collect::<String>()
             ),
@@ -319,7 +317,8 @@ impl NodeWording<'_> {
         };
 
         let details = format!(
-            "The outage lasted about {}.\n{aftermath}\nAny other job that turns out to be affected sends an alert of its own.",
+            "The outage lasted about {}.\n{aftermath}\n\
+             A job that has caught up may have lost runs without an alert. `simba jobs --owed` lists them all.",
             Roughly(lasted)
         );
         let affected = jobs.into_iter().flatten().map(|job| job.name.clone()).collect();
@@ -353,11 +352,21 @@ fn advice(job: &LeaseName, advice: &Advice, holders: &[Arc<Owner>], has_lost_run
             "No node leads the job. Start it on a host, enable it if it is disabled there, or end the drain."
                 .to_owned()
         }
-        Advice::Repeat { at, is_owed } => format!(
+        Advice::ManualRun => {
             "Simba does not repeat a manual run, and shows the job as failing until a run succeeds.\n\
-             Check first whether its work was done. To repeat it:\n  simba trigger {job}{}{} --wait",
-            at.map_or_else(String::new, |at| format!(" --at {}", utc(at))),
-            if *is_owed { " --owed" } else { "" }
+             Before you start another, check whether its work was done, or somebody has repeated it."
+                .to_owned()
+        }
+        Advice::OtherRunLost => {
+            format!("Another run of the job is owed. See `{}`.", command_line(job, "history --owed"))
+        }
+        Advice::Uncertain { at, last_success } => format!(
+            "The job has changed, so another run may have done the work of {}.\n\
+             Its last success: {}. Check `{}` first.\n\
+             If the work is done, mark that scheduled time as done. Repair it only if it is not.",
+            utc(*at),
+            last_success.map_or_else(|| "none recorded".to_owned(), utc),
+            command_line(job, "history")
         ),
         Advice::Postponed(next) => format!(
             "Each new leader starts the delay again, and has postponed the run to {}.\n\
@@ -385,7 +394,7 @@ fn advice(job: &LeaseName, advice: &Advice, holders: &[Arc<Owner>], has_lost_run
             } else {
                 "Simba will not run the following time. To run it"
             };
-            format!("{why}:\n  simba trigger {job} --at {} --owed --wait", utc(*at))
+            format!("{why}:\n  {}", repair_command(job, *at))
         }
     }
 }
@@ -399,8 +408,4 @@ pub fn list(all: &[impl fmt::Display]) -> String {
         0 => named.join(", "),
         more => format!("{} and {more} more", named.join(", ")),
     }
-}
-
-fn utc(time: PlannedInstant) -> String {
-    Timestamp::from_millisecond(time.as_i64()).map_or_else(|_| format!("{time:?}"), |time| time.to_string())
 }

@@ -3,13 +3,17 @@
 //! The operator writes a record that names one run, and the leader polls it while that run lasts. So a
 //! request that comes too late cannot hit the next run, and nobody has to withdraw it. The history is the
 //! reply.
+//!
+//! The operator checks that the run is the one that was meant, and otherwise writes nothing. So that check
+//! needs no support from the leader.
 
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 use simba_backend::{FencingToken, LeaseName, Owner, PlannedInstant, RecordKind, Roughly};
-use simba_core::schedule::{Run, RunOutcome};
+use simba_core::schedule::{Calendar, Run, RunOutcome};
 
+use super::listing::ScheduleRecord;
 use crate::{
     client::{Inspector, READS_CANCELS, or_none},
     driver::Shared,
@@ -48,6 +52,11 @@ impl Cancellation {
     }
 
     fn names(&self, first_attempt: &Run) -> bool {
+        // A request without a start names a run in the ledger, and not its repair.
+        if first_attempt.backfill && self.started_ms == Some(PlannedInstant::MAX) {
+            return false;
+        }
+
         // The request may name an attempt of an earlier term, which this one restarts.
         let is_same_time =
             !self.manual && !first_attempt.manual && self.scheduled_ms == first_attempt.scheduled;
@@ -59,6 +68,22 @@ impl Cancellation {
         is_restart
             || (is_same_kind && self.has_time_of(first_attempt) && self.started_ms >= first_attempt.started)
     }
+}
+
+/// Whether views may show the time `exact` like this. Most omit the fraction of a second.
+fn is_shown_as(exact: PlannedInstant, shown: PlannedInstant) -> bool {
+    exact == shown || exact.as_millis() / 1_000 * 1_000 == shown.as_millis()
+}
+
+fn is_run_for(job: &ScheduleRecord, run: &Run, at: PlannedInstant) -> bool {
+    // A frequent job may have a run of its own at the full second.
+    let is_scheduled = job.when.as_ref().is_some_and(|when| when.last_until(at) == Some(at));
+    if is_scheduled && !run.manual { run.scheduled == at } else { is_shown_as(run.scheduled, at) }
+}
+
+/// An attempt that waits for its retry is over, although its run is in progress.
+fn is_running_since(run: &Run, started: PlannedInstant) -> bool {
+    !run.awaits_retry() && run.started.is_some_and(|exact| is_shown_as(exact, started))
 }
 
 /// Reads whether the run with this first attempt is cancelled, and returns a note for the history.
@@ -120,8 +145,27 @@ impl Inspector {
         by: &str,
         limit: Duration,
     ) -> Result<Run, CancelError> {
+        self.cancel_attempt(name, at, None, by, limit).await
+    }
+
+    /// Like [`cancel_run_at`](Self::cancel_run_at). With `started` it cancels the run only while the attempt
+    /// with that [start](Run::started) is in progress, so a late call does not hit a retry or a repair.
+    ///
+    /// # Errors
+    /// See [`CancelError`].
+    ///
+    /// # Cancel safety
+    /// If you drop the future, the run may still be cancelled.
+    pub async fn cancel_attempt(
+        &self,
+        name: &str,
+        at: Option<PlannedInstant>,
+        started: Option<PlannedInstant>,
+        by: &str,
+        limit: Duration,
+    ) -> Result<Run, CancelError> {
         let (client, is_temporary) = self.client()?;
-        let ended = self.cancel_and_wait(client.shared(), name, at, by, limit).await;
+        let ended = self.cancel_and_wait(client.shared(), name, at, started, by, limit).await;
         if is_temporary {
             client.close().await;
         }
@@ -133,6 +177,7 @@ impl Inspector {
         shared: &Shared,
         name: &str,
         at: Option<PlannedInstant>,
+        started: Option<PlannedInstant>,
         by: &str,
         limit: Duration,
     ) -> Result<Run, CancelError> {
@@ -142,9 +187,12 @@ impl Inspector {
             shared.rest(HISTORY_LAG).await;
             running = self.cancellable_run(name).await?;
         }
-        let Some(mut run) = running else { return Err(CancelError::NotRunning(schedule)) };
-        if at.is_some_and(|at| at != run.scheduled) {
+        let Some((job, mut run)) = running else { return Err(CancelError::NotRunning(schedule)) };
+        if at.is_some_and(|at| !is_run_for(&job, &run, at)) {
             return Err(CancelError::OtherRun(schedule));
+        }
+        if started.is_some_and(|started| !is_running_since(&run, started)) {
+            return Err(CancelError::OtherAttempt(schedule));
         }
 
         let request = Cancellation {
@@ -176,7 +224,9 @@ impl Inspector {
         }
 
         let last_attempt = async || -> Result<Option<Run>, Error> {
-            let runs = self.existing(name).await?.history.runs;
+            let mut runs = self.existing(name).await?.history.runs;
+            // Somebody may have started the repair already.
+            runs.retain(|run| run.attempt > 1 || run.started <= request.started_ms);
             Ok(runs.into_iter().find(|run| request.has_time_of(run) && !run.outcome.is_skipped()))
         };
         let deadline = shared.clock.now().saturating_add(limit);
@@ -201,14 +251,17 @@ impl Inspector {
         Err(CancelError::StillRunning { schedule, waited: limit })
     }
 
-    async fn cancellable_run(&self, name: &str) -> Result<Option<Run>, CancelError> {
+    async fn cancellable_run(&self, name: &str) -> Result<Option<(ScheduleRecord, Run)>, CancelError> {
         let schedule = self.existing(name).await?;
-        if let Some(held) = schedule.leader.filter(|held| !held.owner.version.contains(READS_CANCELS)) {
+        if let Some(held) =
+            schedule.leader.as_ref().filter(|held| !held.owner.version.contains(READS_CANCELS))
+        {
             let leader = Box::new((*held.owner).clone());
             return Err(CancelError::LeaderTooOld { schedule: schedule.name, leader });
         }
 
-        Ok(schedule.history.runs.into_iter().find(|run| run.outcome == RunOutcome::Running))
+        let run = schedule.history.runs.iter().find(|run| run.outcome == RunOutcome::Running).cloned();
+        Ok(run.map(|run| (schedule, run)))
     }
 }
 
@@ -247,4 +300,9 @@ pub enum CancelError {
         "the run of \"{0}\" that is in progress is for another time, so nothing was cancelled; see its history"
     )]
     OtherRun(LeaseName),
+    /// A run is in progress, but not the attempt with the given start.
+    #[error(
+        "no attempt of \"{0}\" with that start is in progress, so nothing was cancelled; see its history"
+    )]
+    OtherAttempt(LeaseName),
 }

@@ -1,6 +1,7 @@
 //! What operators ask of a schedule, from any node: list, trigger, repair, cancel, pause, resume and retire.
 
 pub(super) mod cancel;
+pub(super) mod command_line;
 pub(super) mod commands;
 pub(super) mod difference;
 pub(super) mod listing;

@@ -18,11 +18,13 @@
 
 use std::fmt;
 
-use jiff::Timestamp;
 use simba_backend::{LeaseName, PlannedInstant};
 use simba_core::schedule::{Calendar, OwedList, Run, RunOutcome};
 
-use super::listing::ScheduleRecord;
+use super::{
+    command_line::{command_line, utc},
+    listing::ScheduleRecord,
+};
 use crate::schedule::stored::{
     backfill::{Backfill, RequestList},
     repair::{Refusal, Seen},
@@ -96,26 +98,29 @@ impl Refused {
     ) -> Self {
         let name = &job.name;
         let time = job.local(scheduled);
+        let history = command_line(name, "history");
 
         let why = match reason {
             Refusal::Succeeded => job.success_in_words(scheduled),
             Refusal::Running => format!("another run for {time} is in progress; wait for its result"),
             Refusal::Attempted => format!(
-                "another run for {time} came first, and did not succeed; see `simba history {name}`, and check \
+                "another run for {time} came first, and did not succeed; see `{history}`, and check \
                  what it has done before you try again"
             ),
             Refusal::Pending => {
                 format!("{time} may still run by itself; `simba jobs` shows what it waits for")
             }
             Refusal::Cleared => format!(
-                "a manual run has succeeded since this request; if that has not done the work of {time}, try again"
+                "a manual run has succeeded after {time}, and may have done its work; see `{history}`. To run it anyway: {}",
+                command_line(name, &format!("trigger --at {} --owed --wait", utc(scheduled)))
             ),
             Refusal::NotOwed => {
                 job.why_not_owed(scheduled, now).unwrap_or_else(|| format!("{time} was not owed"))
             }
             Refusal::LeaderTooOld => format!(
                 "its leader runs an older version of simba, which cannot check that a time is owed; upgrade it, or \
-                 check `simba history {name}` yourself, and then run this only once: simba trigger {name} --at {time} --wait"
+                 check `{history}` yourself, and then run this only once: {}",
+                command_line(name, &format!("trigger --at {time} --wait"))
             ),
             Refusal::Unreadable => format!(
                 "its history is unreadable or not up to date, so {time} may have succeeded; check the leader's log \
@@ -172,9 +177,21 @@ impl ScheduleRecord {
     pub fn local(&self, time: PlannedInstant) -> String {
         match self.when.as_ref().and_then(|when| when.local(time)) {
             Some(local) if !local.ends_with("+00:00") => local,
-            _ => Timestamp::from_millisecond(time.as_i64())
-                .map_or_else(|_| format!("{time:?}"), |utc| utc.to_string()),
+            _ => utc(time),
         }
+    }
+
+    /// The warning for somebody who starts a manual run. `None` unless the job is paused.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn pause_warning(&self, now: PlannedInstant) -> Option<String> {
+        let pause = self.pause.as_ref().filter(|pause| pause.is_active(now))?;
+        let by = pause.by.as_deref().unwrap_or("an operator");
+        let reason = pause.reason.as_deref().unwrap_or("no reason given");
+        Some(format!(
+            "\"{}\" is paused by {by} ({reason}), but a pause does not stop a manual run",
+            self.name
+        ))
     }
 
     /// The entry of this time's success, or else of its latest attempt.

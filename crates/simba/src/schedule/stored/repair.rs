@@ -28,7 +28,8 @@ pub enum Refusal {
     Attempted,
     /// The time may still run by itself.
     Pending,
-    /// A manual run for the present has succeeded since the request, and may have done the work.
+    /// A manual run for the present has succeeded since the request, and may have done the work. With
+    /// [`unless_cleared`](crate::schedule::Trigger::unless_cleared), one before the request counts too.
     Cleared,
     /// The time is not on the list of owed times.
     NotOwed,

@@ -91,7 +91,7 @@ async fn a_standby_reports_the_run_that_a_crash_has_interrupted() {
     lab.run_for(secs(100)).await;
     assert_eq!(pager.subjects(), ["job was interrupted on a"]);
     assert!(pager.all()[0].details.contains("simba trigger job --at"));
-    assert!(pager.all()[0].details.ends_with("Z --owed --wait"));
+    assert!(pager.all()[0].details.ends_with("Z --owed --unless-cleared --wait"));
 }
 
 #[tokio::test(start_paused = true)]

@@ -38,7 +38,10 @@ impl fmt::Display for NotStarted {
             );
         }
         if let Some(waiting) = waiting {
-            return write!(f, "\"{schedule}\" is {waiting}, so nothing ran; wait longer than {waited:?}");
+            return write!(
+                f,
+                "\"{schedule}\" is {waiting}, so nothing ran within {waited:?}; try again later"
+            );
         }
 
         match leader {
@@ -53,13 +56,13 @@ impl fmt::Display for NotStarted {
             ),
             Some(leader) if *is_running => write!(
                 f,
-                "an earlier run of \"{schedule}\" is still in progress on {leader}, so it was not started again; wait longer than \
-                 {waited:?} for it to finish"
+                "an earlier run of \"{schedule}\" is still in progress on {leader}, so it was not started again within \
+                 {waited:?}; try again when it has finished"
             ),
             Some(leader) => write!(
                 f,
                 "{leader} leads \"{schedule}\" and has not started it within {waited:?}, so nothing ran; if the job has a lock or \
-                 max_running, wait longer; a leader with an older version of simba, or with a clock minutes ahead, ignores triggers"
+                 max_running, try again later; a leader with an older version of simba, or with a clock minutes ahead, ignores triggers"
             ),
         }
     }

@@ -110,6 +110,16 @@ impl Trigger {
         self.for_past_time(scheduled, Some(seen))
     }
 
+    /// Call this after [`repair`](Self::repair), to also refuse a time that a manual run for the present has
+    /// [cleared](crate::schedule::OwedList::cleared). That run may have done its work. The reason is then
+    /// [`Refusal::Cleared`]. It has no effect on other triggers.
+    pub fn unless_cleared(mut self) -> Self {
+        if let Some(Backfill { repair: Some(seen), .. }) = &mut self.backfill {
+            seen.is_cleared = false;
+        }
+        self
+    }
+
     fn for_past_time(
         mut self,
         scheduled: PlannedInstant,

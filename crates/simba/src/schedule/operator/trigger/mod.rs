@@ -121,7 +121,9 @@ impl Inspector {
         self.start_run(limit, |client| client.trigger(name)?.repair(&job, scheduled)).await
     }
 
-    async fn start_run(
+    /// The same for any trigger.
+    #[doc(hidden)]
+    pub async fn start_run(
         &self,
         limit: Duration,
         trigger: impl FnOnce(&Simba) -> Result<Trigger, TriggerError>,

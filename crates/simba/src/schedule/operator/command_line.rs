@@ -1,0 +1,26 @@
+//! The command lines that messages print, ready to paste into a shell.
+
+use jiff::Timestamp;
+use simba_backend::{LeaseName, PlannedInstant};
+
+/// The command for a job. `words` are the subcommand and its options.
+#[must_use]
+pub fn command_line(job: &LeaseName, words: &str) -> String {
+    if job.as_str().starts_with('-') {
+        // The name would be taken for an option.
+        return format!("simba {words} -- {job}");
+    }
+
+    let (subcommand, options) = words.split_at(words.find(' ').unwrap_or(words.len()));
+    format!("simba {subcommand} {job}{options}")
+}
+
+/// The repair of a scheduled time, in the form that is harmless late and twice.
+#[must_use]
+pub fn repair_command(job: &LeaseName, scheduled: PlannedInstant) -> String {
+    command_line(job, &format!("trigger --at {} --owed --unless-cleared --wait", utc(scheduled)))
+}
+
+pub(crate) fn utc(time: PlannedInstant) -> String {
+    Timestamp::from_millisecond(time.as_i64()).map_or_else(|_| format!("{time:?}"), |time| time.to_string())
+}
