@@ -11,7 +11,7 @@ use axum::{
 use serde::Deserialize;
 use serde_json::{Value, json};
 use simba::{
-    Error, Inspector, PlannedInstant,
+    Error, Inspector, PlannedInstant, Simba,
     jobs::text,
     schedule::{CancelError, MarkDoneError, PauseOptions, Refusal as NotRepaired, RunOutcome, TriggerError},
 };
@@ -67,6 +67,9 @@ struct Options {
     duration: Option<String>,
     reason: Option<String>,
     at: Option<String>,
+    started: Option<String>,
+    #[serde(default)]
+    unless_cleared: bool,
 }
 
 /// What an action has done.
@@ -157,15 +160,19 @@ async fn perform(app: &App, name: &str, action: &str, by: &Operator, body: &str)
     let options: Options = serde_json::from_str(if body.is_empty() { "{}" } else { body })
         .map_err(|error| invalid(format!("invalid request body: {error}")))?;
     let at = options.at.as_deref().map(text::time).transpose().map_err(invalid)?;
+    let started = options.started.as_deref().map(text::time).transpose().map_err(invalid)?;
+    if (started.is_some() && action != "cancel") || (options.unless_cleared && action != "repair") {
+        return Err(invalid("only cancel takes \"started\", and only repair takes \"unless_cleared\""));
+    }
 
     let store = app.store.inspector();
     let Done { state, warnings } = match (action, at) {
         ("run", None) => run(store, name).await?,
         ("pause", None) => pause(store, name, &options, by).await?,
         ("resume", None) => store.resume_schedule(name).await.map(|_| Done::new("resumed"))?,
-        ("repair", Some(at)) => repair(store, name, at).await?,
+        ("repair", Some(at)) => repair(store, name, at, &options).await?,
         ("mark-done", Some(at)) => mark_done(store, name, at, &options, by).await?,
-        ("cancel", _) => cancel(store, name, at, by).await?,
+        ("cancel", _) => cancel(store, name, at, started, by).await?,
         ("run" | "pause" | "resume", Some(_)) => return Err(invalid(format!("{action} takes no \"at\""))),
         ("repair" | "mark-done", None) => {
             return Err(invalid(format!("{action} needs the scheduled time in \"at\"")));
@@ -221,9 +228,23 @@ async fn pause(store: &Inspector, name: &str, options: &Options, by: &Operator) 
     Ok(Done { state: "paused", warnings })
 }
 
-async fn repair(store: &Inspector, name: &str, at: PlannedInstant) -> Result<Done, Refusal> {
-    match store.repair_schedule(name, at, LEADER_TIMEOUT).await {
-        Ok(()) => Ok(Done::new("triggered")),
+async fn repair(
+    store: &Inspector,
+    name: &str,
+    at: PlannedInstant,
+    options: &Options,
+) -> Result<Done, Refusal> {
+    let job = store.existing(name).await?;
+    let request = |client: &Simba| {
+        let repair = client.trigger(name)?.repair(&job, at)?;
+        Ok(if options.unless_cleared { repair.unless_cleared() } else { repair })
+    };
+
+    // The job may have been paused since the dialog was opened.
+    let pause = job.pause_warning(store.wall_clock()).map(|pause| format!("The run has started. {pause}."));
+
+    match store.start_run(LEADER_TIMEOUT, request).await {
+        Ok(()) => Ok(Done { state: "triggered", warnings: Vec::from_iter(pause) }),
         Err(TriggerError::Refused(refused)) if refused.reason == NotRepaired::Succeeded => {
             Ok(Done { state: UNCHANGED, warnings: vec![refused.to_string()] })
         }
@@ -261,14 +282,15 @@ async fn mark_done(
     Ok(Done { state: "marked", warnings: marked.ignored_by.iter().take(1).map(warning).collect() })
 }
 
-/// With `at`, a dialog that was open for long does not cancel a later run.
+/// With `at` and `started`, a dialog that was open for long does not cancel a later run.
 async fn cancel(
     store: &Inspector,
     name: &str,
     at: Option<PlannedInstant>,
+    started: Option<PlannedInstant>,
     by: &Operator,
 ) -> Result<Done, Refusal> {
-    match store.cancel_run_at(name, at, &by.0, LEADER_TIMEOUT).await {
+    match store.cancel_attempt(name, at, started, &by.0, LEADER_TIMEOUT).await {
         Ok(run) if run.outcome == RunOutcome::Cancelled => Ok(Done::new("cancelled")),
         Ok(run) => Err(conflict(format!("the run ended first: {}", run.outcome.as_str()))),
         Err(CancelError::Simba(error)) => Err(error.into()),

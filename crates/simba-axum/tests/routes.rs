@@ -518,9 +518,17 @@ async fn an_operator_repairs_marks_and_cancels_from_the_page_of_a_job() -> Teste
         assert!(text.contains(part), "{part}: {text}");
     }
     let text = page(nested(&a)).await;
-    assert!(text.contains(&format!("--at {first} --owed --wait")) && !text.contains("data-action=\""));
+    assert!(
+        text.contains(&format!("--at {first} --owed --unless-cleared --wait"))
+            && !text.contains("data-action=\"")
+    );
+
+    let overview = get(&operator(), "/ops/simba").await.text;
+    let (before, _) = overview.split_once(">Run now<").expect("a button");
+    assert!(before.contains(">Repair<") && before.contains(&format!("data-at=\"{first}\"")), "{before}");
 
     assert_eq!(post("job/repair", json!({})).await, 400);
+    assert_eq!(post("job/run", json!({ "unless_cleared": true })).await, 400);
     assert_eq!(post("job/run", json!({ "at": first })).await, 400);
     assert_eq!(post("job/mark-done", json!({ "at": second })).await, 400);
     assert_eq!(post("job/repair", json!({ "at": "1980-01-01T00:00Z" })).await, 409);
@@ -540,6 +548,7 @@ async fn an_operator_repairs_marks_and_cancels_from_the_page_of_a_job() -> Teste
     assert!(!get(&operator(), "/ops/simba").await.text.contains("No locks are held"));
 
     assert_eq!(post("backup/cancel", json!({ "at": first })).await, 409);
+    assert_eq!(post("backup/cancel", json!({ "started": first })).await, 409);
     assert_eq!(post("backup/cancel", json!({})).await, 200);
     a.close().await;
     Ok(())

@@ -37,6 +37,7 @@ pub struct JobState {
     /// How many scheduled times lack a success, and will not run by themselves.
     pub owed: usize,
     pub(crate) owed_summary: OwedSummary,
+    pub(crate) pause_warning: Option<String>,
     pub(crate) record: ScheduleRecord,
 }
 
@@ -45,6 +46,8 @@ pub struct JobState {
 pub(crate) struct OwedSummary {
     /// The times that need a repair, followed by those that a manual run has cleared.
     pub(crate) rows: Vec<OwedTime>,
+    /// The one whose repair the overview offers.
+    pub(crate) first: Option<OwedTime>,
     pub(crate) omitted_rows: usize,
     pub(crate) cut_until: Option<PlannedInstant>,
     /// The times that need a repair.
@@ -57,6 +60,7 @@ impl OwedSummary {
 
         Self {
             rows: list.given_up().chain(&list.cleared).take(MOST_OWED_ROWS).copied().collect(),
+            first: list.to_repair().chain(list.given_up()).next().copied(),
             omitted_rows: (given_up.len() + list.cleared.len()).saturating_sub(MOST_OWED_ROWS),
             cut_until: list.cut_until,
             in_words: times_in_words(&given_up, |at| exact_time(job, at)),
@@ -109,6 +113,7 @@ impl JobState {
             detail: detail(job, &status, &owed, now),
             owed: owed.count(),
             owed_summary: OwedSummary::new(job, &owed),
+            pause_warning: job.pause_warning(now),
             record: job.clone(),
         }
     }

@@ -7,7 +7,7 @@ use simba::{
     schedule::{History, Run, State},
 };
 
-use super::{Html, layout::Page};
+use super::{Html, layout::Page, owed::repair_button};
 use crate::{
     overview::{Fleet, JobState, show},
     view::{instant, outcome_in_words},
@@ -70,7 +70,11 @@ impl Page<'_> {
             next_run(html.cell("next"), job);
             self.nodes().owner(html.cell("owner"), job.leader.as_ref());
             if self.has_actions {
-                buttons(html.cell("buttons"), job);
+                html.cell("buttons");
+                if let Some(time) = &job.owed_summary.first {
+                    repair_button(html, job, time, false).raw(">Repair</button>");
+                }
+                buttons(html, job);
             }
         }
         html.raw("</table>");
@@ -144,6 +148,11 @@ impl Page<'_> {
             buttons(html.raw("<p class='buttons'>"), job);
             if let Some(run) = job.running() {
                 html.button("cancel", name).attribute("data-at", instant(run.scheduled));
+                if let Some(started) = run.started
+                    && !run.awaits_retry()
+                {
+                    html.attribute("data-started", instant(started));
+                }
                 html.attribute("data-note", format_args!("Scheduled for {}.", job.time(run.scheduled)));
                 html.raw(">Cancel</button>");
             }
@@ -298,7 +307,7 @@ fn next_run(html: &mut Html, job: &JobState) {
 }
 
 fn buttons(html: &mut Html, job: &JobState) {
-    html.button("run", &job.name);
+    html.button("run", &job.name).attribute("data-pause", job.pause_warning.as_deref().unwrap_or_default());
     if job.owed > 0 {
         let times = &job.owed_summary.in_words;
         html.attribute(

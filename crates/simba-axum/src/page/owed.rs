@@ -1,6 +1,6 @@
 //! The times that a job owes, with the buttons that settle them.
 
-use simba::schedule::{OwedTime, RunOutcome};
+use simba::schedule::{OwedTime, RunOutcome, repair_command};
 
 use super::{Html, layout::Page};
 use crate::{overview::JobState, view::instant};
@@ -15,7 +15,7 @@ impl Page<'_> {
         html.section("owed", "Owed times", job.owed);
         html.table("owed", &["Scheduled", "Outcome", if self.has_actions { "Actions" } else { "To run it" }]);
         for (at, time) in list.rows.iter().enumerate() {
-            self.owed_row(html, job, time, caution(time, at >= job.owed));
+            self.owed_row(html, job, time, at >= job.owed);
         }
         html.raw("</table>");
 
@@ -33,32 +33,53 @@ impl Page<'_> {
         html.raw("</section>");
     }
 
-    fn owed_row(&self, html: &mut Html, job: &JobState, time: &OwedTime, caution: &str) {
-        let shown = job.exact_time(time.scheduled);
-        let at = instant(time.scheduled);
-
-        html.row(format_args!("owed-{}", time.scheduled.as_millis())).text(&shown);
+    fn owed_row(&self, html: &mut Html, job: &JobState, time: &OwedTime, is_cleared: bool) {
+        html.row(format_args!("owed-{}", time.scheduled.as_millis())).text(job.exact_time(time.scheduled));
         html.cell("outcome").raw("<b").attribute("class", time.state());
         html.element(
             ">",
             time.state().replace('_', " "),
             if time.is_manual { ", manual</b>" } else { "</b>" },
         );
-        html.element("<small>", caution, "</small>");
+        html.element("<small>", caution(time, is_cleared), "</small>");
 
         if !self.has_actions {
-            let command = format!("simba trigger {} --at {at} --owed --wait", job.name);
-            html.cell("commands").element("<code>", command, "</code>");
+            html.cell("commands").element("<code>", repair_command(&job.name, time.scheduled), "</code>");
             return;
         }
 
-        html.cell("buttons");
-        for (action, label) in [("repair", "Run for this time"), ("mark-done", "Mark done")] {
-            html.button(action, &job.name).attribute("data-at", &at);
-            html.attribute("data-note", format_args!("Scheduled for {shown}. {caution}"));
-            html.element(if is_running(time) { " disabled>" } else { ">" }, label, "</button>");
-        }
+        repair_button(html.cell("buttons"), job, time, is_cleared).raw(">Run for this time</button>");
+        button(html, "mark-done", job, time, is_cleared).raw(">Mark done</button>");
     }
+}
+
+/// Opens the tag of the button. Only somebody who has seen that a time is cleared may run it anyway.
+pub(super) fn repair_button<'a>(
+    html: &'a mut Html,
+    job: &JobState,
+    time: &OwedTime,
+    is_cleared: bool,
+) -> &'a mut Html {
+    button(html, "repair", job, time, is_cleared).attribute("data-unless-cleared", !is_cleared);
+    html.attribute("data-pause", job.pause_warning.as_deref().unwrap_or_default())
+}
+
+fn button<'a>(
+    html: &'a mut Html,
+    action: &'static str,
+    job: &JobState,
+    time: &OwedTime,
+    is_cleared: bool,
+) -> &'a mut Html {
+    let shown = job.exact_time(time.scheduled);
+    let state = time.state().replace('_', " ");
+
+    html.button(action, &job.name).attribute("data-at", instant(time.scheduled));
+    html.attribute(
+        "data-note",
+        format_args!("Scheduled for {shown}: {state}. {}", caution(time, is_cleared)),
+    );
+    html.raw(if is_running(time) { " disabled" } else { "" })
 }
 
 fn is_running(time: &OwedTime) -> bool {
@@ -72,7 +93,7 @@ fn caution(time: &OwedTime, is_cleared: bool) -> &'static str {
     } else if is_cleared {
         "It was followed by a manual run, which may have done its work."
     } else if time.is_uncertain {
-        "The job has changed, so check whether this time should run."
+        "The job has changed, so check whether another run has done its work."
     } else if time.had_started() {
         "It had started, so check whether its work was done."
     } else {

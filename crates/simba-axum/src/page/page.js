@@ -112,37 +112,47 @@
 
   // A button opens the dialog, and the dialog sends the action.
   const dialog = document.getElementById("action"), form = dialog.querySelector("form"), outcome = dialog.querySelector("output");
+  // A new object each time the dialog opens, so that a late reply does not appear in the next dialog.
+  let opened = null;
   document.addEventListener("click", ({ target }) => {
     if (target.id === "cancel") dialog.close();
     if (!target.matches("button[data-action]")) return;
     form.reset();
-    Object.assign(form.dataset, target.dataset);
+    opened = { ...target.dataset };
     dialog.querySelector("h2").textContent = `${target.textContent}: ${target.dataset.job}`;
-    const { action, at, note } = target.dataset;
+    const { action, at, started, note, pause } = opened;
     for (const part of form.querySelectorAll("p[class], label")) part.hidden = !part.classList.contains(action);
     document.getElementById("action-note").textContent = note ?? "";
+    Object.assign(document.getElementById("action-pause"), { textContent: pause ? pause + "." : "", hidden: !pause });
     form.elements.at.value = at ?? "";
+    form.elements.started.value = started ?? "";
+    form.elements.confirm.disabled = false;
     form.elements.reason.required = action === "mark-done";
     form.elements.confirm.textContent = action === "cancel" ? "Cancel the run" : target.textContent;
     dialog.showModal();
   });
   form.addEventListener("submit", async (event) => {
     event.preventDefault();
-    const { job, action } = form.dataset;
+    const sent = opened;
+    const { job, action } = sent;
     const fields = Object.fromEntries([...new FormData(form)].filter(([, value]) => value !== ""));
+    if (sent.unlessCleared === "true") fields.unless_cleared = true;
     form.elements.confirm.disabled = true;
     outcome.value = "Waiting\u2026";
+    let reply;
     try {
       const answer = await fetch(`${location.origin}${directory}api/v1/jobs/${encodeURIComponent(job)}/${action}`,
         { method: "POST", headers: { "Content-Type": "application/json" }, body: JSON.stringify(fields) });
       const { error, warning } = await answer.json().catch(() => ({ error: `The server responded with status ${answer.status}.` }));
-      outcome.value = error ?? warning ?? "";
-      if (!outcome.value) dialog.close();
+      reply = error ?? warning ?? "";
     } catch {
-      outcome.value = "The server did not respond. Check the job's state before you retry.";
+      reply = "The server did not respond. Check the job's state before you retry.";
     }
-    form.elements.confirm.disabled = false;
     refresh();
+    if (sent !== opened) return;
+    outcome.value = reply;
+    form.elements.confirm.disabled = false;
+    if (!reply) dialog.close();
   });
 
   document.addEventListener("input", (event) => { if (event.target.id === "filter") search(event.target.value); });

@@ -100,6 +100,7 @@ try {
   const inBoth = (act) => Promise.all(tabs.map(act));
   await one.getByText("2 jobs owe").click();
   await pictures(one, "overview");
+  assert.deepEqual(await one.locator("#job-billing button").allTextContents(), ["Repair", "Run now", "Pause"]);
   await inBoth((tab) => tab.locator("#job-billing", { hasText: "owes 2 times" }).locator("th a").click());
   await one.locator("#owed").waitFor();
   await pictures(one, "owed");
@@ -145,6 +146,28 @@ try {
   await pictures(one, "mark");
   assert.equal(await confirm(one), "");
   await one.getByText("marked as done by one: sent <b>by mail</b>").waitFor();
+
+  // The overview's repair shows a pause, and runs nothing if a colleague has pressed "Run now" meanwhile.
+  output(simba, "pause", "report", "--reason", "wrong <b>amounts</b>");
+  await one.getByText("Overview").click();
+  await press(one.locator("#job-report", { hasText: "wrong" }), "Repair");
+  assert.match(await one.locator("dialog").innerText(), /is paused by .*wrong <b>amounts<\/b>/);
+  await pictures(one, "paused");
+  output(simba, "trigger", "report", "--wait");
+  assert.match(await confirm(one), /may have done its work/);
+  await press(one, "Close");
+
+  // The reply to a dialog that was closed leaves the next one open.
+  const held = [];
+  await one.route("**/report/resume", (route) => held.push(route));
+  await press(one.locator("#job-report"), "Resume");
+  await one.locator("[name=confirm]").click();
+  await press(one, "Close");
+  await press(one.locator("#job-billing"), "Pause");
+  await until("the request", () => held.length > 0);
+  await held[0].continue();
+  await one.locator("#job-report [data-action=pause]").waitFor();
+  assert(await one.locator("dialog[open] [name=confirm]:enabled").isVisible());
 
   assert.deepEqual(tabs.flatMap((tab) => tab.faults).filter((fault) => !fault.includes("409")), []);
   console.log("each night ran once");
