@@ -5,7 +5,7 @@ from __future__ import annotations
 from abc import ABC, abstractmethod
 from collections.abc import Sequence
 from contextvars import ContextVar
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from datetime import UTC, datetime, timedelta
 from typing import Any, Literal, TypeVar
 
@@ -98,6 +98,8 @@ class OwedList:
     """The times that a successful `trigger` without `at` has followed."""
     cut_until: datetime | None
     """If the list is cut, times up to this one may be missing."""
+    to_repair: list[OwedTime] = field(default_factory=list, compare=False)
+    """Those of `times` that `simba trigger --owed` runs: none that is due, paused, cancelled or uncertain."""
 
 
 @dataclass(frozen=True)
@@ -155,12 +157,16 @@ def _job(fields: dict[str, Any]) -> Job:
 
 
 def _owed_list(
-    times: Sequence[dict[str, Any]], cleared: Sequence[dict[str, Any]], cut_until: int | None
+    times: Sequence[dict[str, Any]],
+    cleared: Sequence[dict[str, Any]],
+    cut_until: int | None,
+    to_repair: Sequence[dict[str, Any]],
 ) -> OwedList:
     return OwedList(
         [OwedTime(**_with_times(time, "planned")) for time in times],
         [OwedTime(**_with_times(time, "planned")) for time in cleared],
         None if cut_until is None else utc(cut_until),
+        [OwedTime(**_with_times(time, "planned")) for time in to_repair],
     )
 
 
@@ -226,14 +232,28 @@ class Jobs(_Base):
         """Returns the scheduled times of a schedule that lack a success."""
         return _owed_list(*wait_for(self._jobs().owed(name)))
 
-    def repair(self, name: str, at: datetime, *, wait: bool = True, timeout: Duration = 30) -> bool:
+    def repair(
+        self,
+        name: str,
+        at: datetime,
+        *,
+        wait: bool = True,
+        timeout: Duration = 30,
+        unless_cleared: bool = False,
+    ) -> bool:
         """Runs an owed time like `trigger`, but is safe to repeat. Returns whether this call has run it.
 
         It returns only once the time has succeeded, also in somebody else's run, or raises `RunFailed`. With
         `wait=False`, it returns when its run has started. It raises `Busy` if the time may still run without
         this call, and `SimbaError` if it is not owed.
+
+        With `unless_cleared`, it also raises `SimbaError` if a `trigger` without `at` has succeeded since that
+        time, because that run may have done its work.
         """
-        return wait_for(_of_caller(self._jobs().repair(name, _time_text(at), timeout, wait)))
+        time = _time_text(at)
+        if pause := wait_for(self._jobs().pause_warning(name)):
+            logger.warning("%s", pause)
+        return wait_for(_of_caller(self._jobs().repair(name, time, timeout, wait, unless_cleared)))
 
     def mark_done(self, name: str, at: datetime, *, reason: str) -> bool:
         """Records that the work of a past time was done outside Simba, and returns whether it was owed.
@@ -281,9 +301,20 @@ class AsyncJobs(_Base):
         """Like `Client.owed`."""
         return _owed_list(*await wait_async(self._jobs().owed(name)))
 
-    async def repair(self, name: str, at: datetime, *, wait: bool = True, timeout: Duration = 30) -> bool:
+    async def repair(
+        self,
+        name: str,
+        at: datetime,
+        *,
+        wait: bool = True,
+        timeout: Duration = 30,
+        unless_cleared: bool = False,
+    ) -> bool:
         """Like `Client.repair`."""
-        return await wait_async(_of_caller(self._jobs().repair(name, _time_text(at), timeout, wait)))
+        time = _time_text(at)
+        if pause := await wait_async(self._jobs().pause_warning(name)):
+            logger.warning("%s", pause)
+        return await wait_async(_of_caller(self._jobs().repair(name, time, timeout, wait, unless_cleared)))
 
     async def mark_done(self, name: str, at: datetime, *, reason: str) -> bool:
         """Like `Client.mark_done`."""

@@ -195,12 +195,28 @@ impl Jobs {
 
             let list = job.owed_list(store.wall_clock());
             let fields = |times: &[OwedTime]| times.iter().map(OwedFields::from).collect::<Vec<_>>();
-            Ok((fields(&list.times), fields(&list.cleared), list.cut_until.map(PlannedInstant::as_millis)))
+            let cut_until = list.cut_until.map(PlannedInstant::as_millis);
+            let to_repair: Vec<_> = list.to_repair().map(OwedFields::from).collect();
+            Ok((fields(&list.times), fields(&list.cleared), cut_until, to_repair))
         }))
     }
 
+    /// The operation returns a text if the job is paused.
+    fn pause_warning(&self, name: String) -> PyResult<Operation> {
+        self.inspect(
+            |store| async move { Ok(store.existing(&name).await?.pause_warning(store.wall_clock())) },
+        )
+    }
+
     /// The operation returns whether this request has run the time.
-    fn repair(&self, name: String, at: &str, timeout: Seconds, wait: bool) -> PyResult<Operation> {
+    fn repair(
+        &self,
+        name: String,
+        at: &str,
+        timeout: Seconds,
+        wait: bool,
+        unless_cleared: bool,
+    ) -> PyResult<Operation> {
         let (simba, store) = self.0.get()?.clone();
         let time = simba_schedule::text::time(at).map_err(invalid)?;
         let trigger = simba.trigger(&name).map_err(of_client)?;
@@ -209,6 +225,7 @@ impl Jobs {
             first_attempt(&simba).await;
             let job = store.existing(&name).await.map_err(of_client)?;
             let trigger = trigger.repair(&job, time).map_err(of_trigger)?;
+            let trigger = if unless_cleared { trigger.unless_cleared() } else { trigger };
 
             let started = trigger.start(timeout.0).await;
             let has_failed = if wait {

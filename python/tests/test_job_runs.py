@@ -103,3 +103,31 @@ def test_owed_times_are_listed_repaired_once_and_marked(connect, name, caplog):
     assert not operator.repair(name, second)
     assert paid == [first]
     assert not {first, second} & set(failed())
+
+
+def test_a_bulk_repair_leaves_out_paused_and_cleared_runs(connect, name, caplog):
+    owner = connect("owner")
+    paid = []
+
+    @owner.schedule(name, every=0.5)
+    def pay(tick):
+        if not tick.manual:
+            raise RuntimeError("the bank is closed")
+        paid.append(tick.planned)
+
+    owner.start()
+    until(lambda: any(job.owed >= 2 for job in owner.jobs(name)))
+    owner.pause(name, reason="wrong amounts")
+    until(lambda: any(time.outcome == "paused" for time in owner.owed(name).times))
+
+    chosen = owner.owed(name).to_repair
+    assert {time.outcome for time in chosen} <= {"failed", "missed"}
+    first, second, *_ = (time.planned for time in chosen)
+    assert owner.repair(name, first, timeout=PATIENCE, unless_cleared=True)
+    assert "wrong amounts" in caplog.text
+
+    owner.trigger(name, wait=True, timeout=PATIENCE)
+    with pytest.raises(simba.SimbaError, match="may have done its work"):
+        owner.repair(name, second, timeout=PATIENCE, unless_cleared=True)
+    assert second not in paid
+    assert owner.repair(name, second, timeout=PATIENCE)
