@@ -247,8 +247,8 @@ class Jobs(_Base):
         `wait=False`, it returns when its run has started. It raises `Busy` if the time may still run without
         this call, and `SimbaError` if it is not owed.
 
-        With `unless_cleared`, it also raises `SimbaError` if a `trigger` without `at` has succeeded since that
-        time, because that run may have done its work.
+        With `unless_cleared`, it also raises `SimbaError` if a `trigger` without `at` has succeeded since
+        that time, because that run may have done its work.
         """
         time = _time_text(at)
         if pause := wait_for(self._jobs().pause_warning(name)):

@@ -25,7 +25,8 @@ pub(super) const TASKS: &[(&str, &[Examples])] = &[
     ]),
     ("Manage schedules", &[
         ("jobs", "simba jobs\nsimba jobs report --json"),
-        ("trigger", "simba trigger report --wait\nsimba trigger report --at 2026-12-23T03:00:00+01:00 --owed --unless-cleared --wait\nsimba trigger report --owed"),
+        ("trigger", "simba trigger report --wait\nsimba trigger report --at 2026-12-23T03:00:00+01:00 --owed --unless-cleared --wait\n\
+                     simba trigger report --owed"),
         ("cancel", "simba cancel report"),
         ("history", "simba history report\nsimba history report --owed"),
         ("mark-done", "simba mark-done report --at 2026-12-23T03:00:00Z --reason 'sent manually'"),
