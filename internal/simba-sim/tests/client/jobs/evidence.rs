@@ -23,6 +23,8 @@ pub(crate) struct Evidence {
     pub(crate) held_locks: Vec<(LeaseName, Span)>,
     /// When no node could reach a recipient of alerts.
     pub(crate) recipient_faults: Vec<(usize, Span)>,
+    /// Whether operators follow the alerts. Nobody else cancels a run then, or runs a past time.
+    pub(crate) has_readers: bool,
     /// From then on everything works, and nobody interferes.
     pub(crate) calm_from: u64,
     pub(crate) end: u64,
@@ -78,6 +80,10 @@ pub(crate) struct JobEvidence {
     pub(crate) triggers: Vec<Trigger>,
     pub(crate) marks: Vec<Mark>,
     pub(crate) plans: Vec<Plan>,
+    /// The commands in its alerts that change something.
+    pub(crate) advice: Vec<Advised>,
+    /// Each use of one of them.
+    pub(crate) followed: Vec<(Span, Advised)>,
     /// The scheduled time of each cancelled run, and when the command returned.
     pub(crate) cancels: Vec<(u64, u64)>,
     /// When a node was told to give up its term at once, and until when it had to stay away.
@@ -187,6 +193,26 @@ pub(crate) struct Trigger {
     pub(crate) time: Option<u64>,
     /// What the command said. `None` if it did not know.
     pub(crate) has_started: Option<bool>,
+}
+
+/// A command that an alert has printed.
+#[derive(Clone, Debug)]
+pub(crate) struct Advised {
+    /// As printed, from the subcommand on.
+    pub(crate) line: String,
+    /// The run that the alert is about.
+    pub(crate) run: Option<Run>,
+}
+
+impl Advised {
+    pub(crate) fn has(&self, word: &str) -> bool {
+        self.line.split(' ').any(|other| other == word)
+    }
+
+    pub(crate) fn time(&self, option: &str) -> Option<PlannedInstant> {
+        let value = self.line.split(' ').skip_while(|word| *word != option).nth(1)?;
+        Some(simba::jobs::text::time(value).unwrap())
+    }
 }
 
 /// A call of `simba mark-done`.

@@ -1,5 +1,6 @@
 //! Scheduled jobs with all their options, under operators' commands and faults.
 
+mod advice;
 mod checker;
 mod definition;
 mod evidence;

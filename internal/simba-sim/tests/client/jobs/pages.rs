@@ -17,11 +17,11 @@ use super::examples::{Runs, alerts, at, conditions, job, node, run, state, until
 use crate::site::{Site, ms};
 
 #[derive(Clone, Default)]
-struct Pager(Arc<Mutex<Vec<Alert>>>);
+pub(super) struct Pager(pub(super) Arc<Mutex<Vec<Alert>>>);
 
 impl Pager {
     /// Starts a node that pages here while it lives.
-    fn node(&self, site: &Site) -> Simba {
+    pub(super) fn node(&self, site: &Site) -> Simba {
         let (number, builder) = site.add_node();
         let simba = builder.build().unwrap();
 

@@ -10,6 +10,7 @@
 //! | `views` | the state and the history tell the truth |
 //! | `account` | so do the list of owed times, `mark-done` and the plan of an edit |
 //! | `alerts` | each route hears of each spell of trouble |
+//! | `advice` | the commands in alerts are harmless, late and twice |
 //! | `hangs` | the alert and the state agree on a hung run |
 //! | `outages` | each node reports an outage of the store, and its end |
 //! | `noise` | an alert is true, comes only once, and its advice is safe |
@@ -20,6 +21,7 @@
 //! A rule is fatal, unless it is only about the timing or the number of alerts: see [`is_fatal`].
 
 mod account;
+mod advice;
 mod alerts;
 mod due;
 mod exemptions;
@@ -97,6 +99,9 @@ const RULES: &[Rule] = rules![
     unasked::pauses_hold,
     unasked::cancelled_runs_stay_cancelled,
     unasked::restarts_are_limited,
+    advice::alerts_repair_only_their_own_run,
+    advice::advised_repairs_repeat_no_work,
+    advice::advised_cancels_stop_no_other_attempt,
     limits::runs_exclude_each_other,
     limits::max_running_holds,
     limits::a_retry_keeps_its_position,

@@ -42,7 +42,7 @@ impl Job<'_> {
     }
 
     /// Why the node of `run` may not know of this repair.
-    fn excuses_repetition(&self, repair: Repair<'_>, run: &Attempt) -> bool {
+    pub(super) fn excuses_repetition(&self, repair: Repair<'_>, run: &Attempt) -> bool {
         if self.is_retired_between(repair.began, run.start) {
             return true;
         }

@@ -1,12 +1,15 @@
 //! Delivers the alerts of a process on routes that are slow, and break together or separately.
 
-use std::sync::Arc;
+use std::{slice, sync::Arc};
 
 use simba::{
-    Election,
+    Election, LeaseName, PlannedInstant,
+    backend::NodeLabel,
     schedule::{
         Run,
-        alerts::{Advice, Alerts, Condition, JobAlert, NodeAlert, Route, WatchedJob},
+        alerts::{
+            Advice, Alerts, Condition, JobAlert, JobWording, NodeAlert, NodeWording, Route, WatchedJob,
+        },
     },
 };
 use tokio::{sync::mpsc, time::sleep};
@@ -15,7 +18,7 @@ use super::Place;
 use crate::{
     jobs::{
         definition::{RECIPIENTS, route_to},
-        evidence::Alert,
+        evidence::{Advised, Alert},
     },
     site::ms,
 };
@@ -109,7 +112,36 @@ impl Place {
             ..Alert::default()
         };
         self.record_alert(index, kind, &alert.advice, seen);
+        self.record_commands(index, &self.message(index, alert));
         true
+    }
+
+    fn message(&self, index: usize, alert: &JobAlert) -> simba::schedule::Alert {
+        let job = &self.scene.evidence().jobs[index];
+        let wording = JobWording {
+            node: &self.label(),
+            name: &LeaseName::new(&job.name).unwrap(),
+            when: &job.loads.iter().rev().find_map(|load| load.settings.as_ref()).unwrap().when,
+            remind_after: None,
+            is_command: false,
+            has_time_limit: false,
+            now: PlannedInstant::from_millis(self.scene.now()).unwrap(),
+        };
+        wording.alert(alert)
+    }
+
+    fn label(&self) -> NodeLabel {
+        NodeLabel::new(&format!("host-{}", self.host)).unwrap()
+    }
+
+    fn record_commands(&self, index: usize, message: &simba::schedule::Alert) {
+        for rest in message.details.split("simba ").skip(1) {
+            let line = rest.split(['`', '\n']).next().unwrap().to_owned();
+            let only_reads = ["history", "jobs"].iter().any(|subcommand| line.starts_with(subcommand));
+            if !only_reads {
+                self.scene.evidence().jobs[index].advice.push(Advised { line, run: message.run.clone() });
+            }
+        }
     }
 
     pub(super) async fn mail_node_alert(&self, route: Route, alert: &NodeAlert) -> bool {
@@ -137,6 +169,8 @@ impl Place {
         self.scene.evidence().nodes[self.node].alerts.push(seen.clone());
 
         for (index, job) in indices.into_iter().zip(named) {
+            let wording = NodeWording { node: &self.label(), lease: self.scene.timing.lease() };
+            self.record_commands(index, &wording.summary(ms(0), Some(slice::from_ref(job))));
             self.record_alert(
                 index,
                 "store_up",

@@ -194,9 +194,11 @@ impl Place {
             return (100, false);
         }
 
+        // Readers need runs that hang.
+        let long_rate = if tick.is_by_hand() || self.scene.evidence().has_readers { 400 } else { 30 };
+
         let rng = &mut self.scene.site.state().rng;
-        let longest =
-            if rng.chance(if tick.is_by_hand() { 400 } else { 30 }) { 120_000 } else { job.duration };
+        let longest = if rng.chance(long_rate) { 120_000 } else { job.duration };
         (rng.between(1, longest), rng.chance(job.failure_rate))
     }
 

@@ -68,6 +68,8 @@ impl World {
     pub(super) async fn repair(&mut self, job: usize, edit_rate: u64) {
         let time = self.draw_past_time(job);
         match self.rng.below(10) {
+            // Somebody presses "Run now" instead of following the alert.
+            0..6 if self.has_readers() => self.trigger(job, None),
             0..6 => self.trigger(job, Some(time)),
             6..9 => self.mark_done(job, time).await,
             // The next time is a mistake.
@@ -133,6 +135,10 @@ impl World {
     }
 
     pub(super) async fn cancel(&self, job: usize) {
+        if self.has_readers() {
+            return;
+        }
+
         let store = self.operator.inspect();
         let name = self.jobs[job].name.as_str();
         let Ok(history) = store.history(name).await else { return };

@@ -4,6 +4,7 @@
 mod commands;
 mod deploys;
 mod faults;
+pub(super) mod readers;
 
 use std::sync::Arc;
 
@@ -99,7 +100,7 @@ pub(super) fn simulate(seed: u64, traces: bool) -> Report {
 
     Site::run(setup, Rng::new(rng.next()), traces, async |site| {
         let world = LocalSet::new();
-        if timeout(ms(7_200_000), world.run_until(World::new(site, rng).run())).await.is_err() {
+        if timeout(ms(7_200_000), world.run_until(World::new(site, rng, seed).run())).await.is_err() {
             site.state().violate("progress: a command or a stop waits for ever".into());
         }
     })
@@ -110,7 +111,7 @@ fn instant(millis: u64) -> PlannedInstant {
 }
 
 impl World {
-    fn new(site: &Site, mut rng: Rng) -> Self {
+    fn new(site: &Site, mut rng: Rng, seed: u64) -> Self {
         let lease = rng.pick(&[15_000, 15_000, 50_000, 120_000]);
         let timing = Timing::builder().lease(ms(lease)).renew(ms(RENEW)).build().unwrap();
 
@@ -137,6 +138,7 @@ impl World {
             // The operator's node runs no job.
             nodes: vec![NodeEvidence::default()],
             recipient_faults,
+            has_readers: seed >= readers::FIRST_SEED_WITH_READERS,
             calm_from: u64::MAX,
             lease,
             renew: RENEW,
@@ -162,6 +164,10 @@ impl World {
         let rarer_faults = self.some_of(RARER_FAULTS, &[0, 0, 0, 1, 1, RARER_FAULTS.len()]);
 
         let until = WALL + self.rng.between(BUSY / 3, BUSY);
+        if self.has_readers() {
+            self.start_readers(until + 60_000);
+        }
+
         while self.scene.now() < until {
             let time = self.draw_interval();
             self.pass(time).await;

@@ -1,0 +1,158 @@
+//! The commands that alerts print: worlds in which operators follow them, and single situations.
+
+use simba::{
+    Simba,
+    schedule::{CancelError, PauseOptions, Refusal, RunOutcome, TriggerError, TriggeredRun},
+};
+
+use super::{
+    examples::{Runs, at, job, node, run, until},
+    judge_fresh_worlds, judge_worlds,
+    pages::Pager,
+    world::readers::FIRST_SEED_WITH_READERS as FIRST,
+};
+use crate::{fresh_seeds, site::ms};
+
+const EVENTS: &str = "advised repair, repair after a success, repair after a manual run, refused repair, \
+    repair without a result, advised cancel, cancel during another attempt, outage during advice, outage, lossy network";
+
+#[test]
+fn more_worlds_follow_each_alert_late_and_twice() {
+    judge_worlds(FIRST..FIRST + 50).assert_reached(EVENTS);
+}
+
+#[test]
+fn thorough_fresh_worlds_follow_each_alert() {
+    let seeds = fresh_seeds(2_000);
+    judge_fresh_worlds(FIRST + seeds.start..FIRST + seeds.end).assert_reached(EVENTS);
+}
+
+fn messages(pager: &Pager) -> Vec<String> {
+    pager.0.lock().unwrap().iter().map(ToString::to_string).collect()
+}
+
+async fn repair(simba: &Simba, second: u64) -> Result<TriggeredRun, TriggerError> {
+    let job = simba.inspect().existing("payroll").await?;
+    simba.trigger("payroll")?.repair(&job, at(second))?.unless_cleared().start(ms(60_000)).await
+}
+
+#[test]
+fn an_uncertain_run_gets_the_last_success_and_no_trigger() {
+    run(async |site| {
+        let pager = Pager::default();
+        let simba = pager.node(site);
+        for (offset, second) in [(100, 500), (200, 520), (300, 900)] {
+            let job = Runs::default().start(job(&simba, &format!("every 3600s at {offset}s")), 1, |_| false);
+            until(site, second).await;
+            job.stop().await;
+        }
+
+        let [message] = messages(&pager).try_into().unwrap();
+        assert!(message.contains("last success: 2026-01-01T00:01:4"), "{message}");
+        assert!(message.contains("simba history payroll") && !message.contains("simba trigger"), "{message}");
+    });
+}
+
+#[test]
+fn a_failed_manual_run_offers_only_its_own_repair() {
+    // The runs for the seconds 10 and 210 are owed.
+    for (second, offered) in [(Some(10), Some("2026-01-01T00:00:10Z")), (Some(5), None), (None, None)] {
+        run(async |site| {
+            let pager = Pager::default();
+            let simba = pager.node(site);
+            let _job = Runs::default().start(job(&simba, "every 200s at 10s"), 1, |_| true);
+            until(site, 220).await;
+
+            let mut trigger = simba.trigger("payroll").unwrap();
+            if let Some(second) = second {
+                trigger = trigger.at(at(second)).unwrap();
+            }
+            trigger.start(ms(20_000)).await.unwrap();
+            until(site, 300).await;
+
+            let [_, message] = messages(&pager).try_into().unwrap();
+            let command = message.split_once("simba trigger ").map(|(_, command)| command.to_owned());
+            assert_eq!(
+                command,
+                offered.map(|time| format!("payroll --at {time} --owed --unless-cleared --wait"))
+            );
+            assert!(message.contains("simba history payroll --owed"), "{message}");
+        });
+    }
+}
+
+#[test]
+fn an_advised_repair_runs_nothing_during_or_after_run_now() {
+    for second in [50, 100] {
+        run(async |site| {
+            let simba = node(site);
+            let runs = Runs::default();
+            let _job = runs.start(job(&simba, "every 3600s at 10s"), 20, |tick| !tick.is_by_hand());
+            until(site, 40).await;
+            simba.trigger("payroll").unwrap().start(ms(20_000)).await.unwrap();
+
+            until(site, second).await;
+            let Err(TriggerError::Refused(refused)) = repair(&simba, 10).await else { panic!("not refused") };
+            assert_eq!((refused.reason, runs.seconds().len()), (Refusal::Cleared, 2));
+        });
+    }
+}
+
+#[test]
+fn a_late_cancel_spares_the_retry() {
+    run(async |site| {
+        let simba = node(site);
+        let runs = Runs::default();
+        let _job = runs.start(job(&simba, "every 3600s at 10s").retries(1), 20, |tick| tick.retry() == 0);
+        let store = simba.inspect();
+
+        // Before the retry, and during it.
+        for second in [35, 45] {
+            until(site, second).await;
+            let late = store.cancel_attempt("payroll", Some(at(10)), Some(at(10)), "ops", ms(20_000)).await;
+            assert!(matches!(late, Err(CancelError::OtherAttempt(_))), "{late:?}");
+        }
+
+        until(site, 100).await;
+        assert_eq!(store.history("payroll").await.unwrap().runs[0].outcome, RunOutcome::Succeeded);
+    });
+}
+
+#[test]
+fn a_cancel_before_the_history_has_the_run_spares_its_repair() {
+    run(async |site| {
+        let _job = Runs::default().start(job(&node(site), "every 3600s at 10s"), 20, |_| false);
+        let operator = node(site);
+        until(site, 9).await;
+        site.state().nodes[0].failing_call = Some(("write", 13_000));
+
+        until(site, 11).await;
+        let store = operator.inspect();
+        assert_eq!(store.history("payroll").await.unwrap().runs[0].started, None);
+        store.cancel_run("payroll", "ops", ms(20_000)).await.unwrap();
+
+        until(site, 40).await;
+        assert!(repair(&operator, 10).await.unwrap().end().await.unwrap().is_success());
+    });
+}
+
+#[test]
+fn a_bulk_repair_leaves_out_what_an_operator_has_stopped() {
+    run(async |site| {
+        let simba = node(site);
+        let _job = Runs::default().start(job(&simba, "every 100s"), 20, |_| true);
+        let store = simba.inspect();
+
+        until(site, 205).await;
+        store.cancel_run("payroll", "ops", ms(20_000)).await.unwrap();
+        store.pause_schedule("payroll", PauseOptions::default()).await.unwrap();
+        until(site, 350).await;
+
+        let owed = store.existing("payroll").await.unwrap().owed_list(at(350));
+        assert_eq!(
+            Vec::from_iter(owed.given_up().map(|time| time.state())),
+            ["failed", "cancelled", "paused"]
+        );
+        assert_eq!(Vec::from_iter(owed.to_repair().map(|time| time.scheduled)), [at(100)]);
+    });
+}
