@@ -49,6 +49,22 @@ pub(super) struct Definition {
     pub(super) failure_rate: u64,
     /// The longest usual run.
     pub(super) duration: u64,
+    pub(super) scripted_attempts: &'static [Work],
+}
+
+#[derive(Debug)]
+pub(super) struct ScriptedJob {
+    pub(super) when: &'static str,
+    pub(super) options: fn(&mut ScheduleOptions),
+    /// Later attempts succeed.
+    pub(super) attempts: &'static [Work],
+}
+
+/// How an attempt ends, and after how many seconds.
+#[derive(Clone, Copy, Debug)]
+pub(super) enum Work {
+    Succeeds(u64),
+    Fails(u64),
 }
 
 fn seconds(rng: &mut Rng, chance: u64, of: &[u64]) -> Option<Duration> {
@@ -131,6 +147,23 @@ impl Definition {
             ]),
             failure_rate: rng.pick(&[0, 200, 700]),
             duration: rng.pick(&[500, 15_000, 40_000, 100_000]),
+            scripted_attempts: &[],
+        }
+    }
+
+    pub(super) fn scripted(number: u64, job: &ScriptedJob) -> Self {
+        let mut options = ScheduleOptions::default();
+        (job.options)(&mut options);
+
+        Self {
+            name: LeaseName::new(&format!("job-{number}")).unwrap(),
+            settings: Settings { when: job.when.parse().unwrap(), options },
+            recipients: vec![0, 2],
+            skips_store_alerts: false,
+            interrupt: Interrupt::Cooperative,
+            failure_rate: 0,
+            duration: 500,
+            scripted_attempts: job.attempts,
         }
     }
 

@@ -100,6 +100,11 @@ fn more_worlds_with_rare_races_lose_no_run() {
 }
 
 #[test]
+fn more_worlds_with_scripts_break_no_rule() {
+    judge_worlds(seeds::SITUATION_SEEDS);
+}
+
+#[test]
 fn more_worlds_with_known_faults_stay_red() {
     for known in KNOWN_RED {
         let broken = world::simulate(known.seed, false).broken_rules;
@@ -110,6 +115,22 @@ fn more_worlds_with_known_faults_stay_red() {
 #[test]
 fn thorough_fresh_worlds_lose_no_run() {
     judge_fresh_worlds(chosen_seeds().unwrap_or_else(|| fresh_seeds(10_000))).assert_reached(EVENTS);
+}
+
+/// A comment above a mutant names the rule that catches it.
+#[test]
+fn every_fatal_rule_has_a_mutant() {
+    let lists = [
+        include_str!("../../../../../crates/simba/tests/mutants.toml"),
+        include_str!("../../../../../crates/simba-core/tests/mutants.toml"),
+    ];
+    let mutants = lists.iter().flat_map(|list| list.split("\n\n"));
+    let in_worlds = mutants.filter(|mutant| mutant.contains("\"jobs::") && mutant.contains("::more_worlds"));
+    let named: Vec<_> = in_worlds.flat_map(str::lines).filter_map(|line| line.strip_prefix("# ")).collect();
+
+    let lacking: Vec<_> =
+        checker::rule_names().filter(|rule| checker::is_fatal(rule) && !named.contains(rule)).collect();
+    assert!(lacking.is_empty(), "the worlds catch no mutant by {lacking:?}");
 }
 
 #[test]

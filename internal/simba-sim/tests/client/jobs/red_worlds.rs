@@ -116,7 +116,7 @@ fn only_fresh_worlds_have_a_budget() {
 
 #[test]
 fn a_known_seed_excuses_only_its_own_rule_in_its_own_world() {
-    let known = &[KnownRed { seed: 7, rule: "owed_times_run", reason: "a fault" }];
+    let known = &[KnownRed { seed: 7, rule: "owed_times_run", reason: "a fault", script: None }];
 
     for (seed, rule, is_tolerable) in
         [(7, "owed_times_run", true), (8, "owed_times_run", false), (7, "no_time_runs_twice", false)]

@@ -1,4 +1,24 @@
-//! The worlds that were picked for what happens in them.
+//! The known red seeds, and the seeds whose worlds follow a [script](Script).
+//!
+//! No fresh sweep reaches a seed with a script.
+
+use std::ops::Range;
+
+use simba::{LeaseName, schedule::Missed};
+
+use super::{
+    definition::{
+        LOCKS, ScriptedJob,
+        Work::{Fails, Succeeds},
+    },
+    world::script::{
+        Event::{
+            BreakWrites, ClockAhead, Crash, DenyClaims, Edit, HoldLock, MarkDone, Partition, RunFor,
+            StepDown, Trigger,
+        },
+        Script,
+    },
+};
 
 /// A world in which a fault of the product breaks a rule. The checker has no exemption for it.
 #[derive(Debug)]
@@ -6,6 +26,176 @@ pub(super) struct KnownRed {
     pub(super) seed: u64,
     pub(super) rule: &'static str,
     pub(super) reason: &'static str,
+    /// `None` for a seed that a sweep has found.
+    pub(super) script: Option<Script>,
 }
 
-pub(super) const KNOWN_RED: &[KnownRed] = &[];
+pub(super) const KNOWN_RED: &[KnownRed] = &[
+    KnownRed {
+        seed: 1_100_000_000_001,
+        rule: "missed_times_are_delivered",
+        reason: "a node crashes while it sends an alert, and a success hides the next missed runs",
+        script: Some(Script {
+            hosts: 1,
+            jobs: &[ScriptedJob {
+                when: "every 60s at 10s",
+                options: |options| options.missed = Missed::Skip,
+                attempts: &[Fails(1), Succeeds(1)],
+            }],
+            events: &[(72, Crash(145))],
+        }),
+    },
+    KnownRed {
+        seed: 1_100_000_000_002,
+        rule: "shown_trouble_is_delivered",
+        reason: "a restart cannot record its success, so the job stays failing without an alert",
+        script: Some(Script {
+            hosts: 1,
+            jobs: &[ScriptedJob {
+                when: "every 86400s at 20s",
+                options: |options| options.at_least_once = true,
+                attempts: &[Succeeds(10), Succeeds(10)],
+            }],
+            events: &[(25, StepDown(10)), (40, BreakWrites(20)), (40, DenyClaims(20)), (55, Crash(20))],
+        }),
+    },
+    KnownRed {
+        seed: 1_100_000_000_003,
+        rule: "owed_times_run",
+        reason: "after a rollback, a waiting run is withheld as repaired, yet reported as missed",
+        script: Some(Script {
+            hosts: 1,
+            jobs: &[ScriptedJob {
+                when: "every 86400s at 20s",
+                options: |options| options.lock = lock(),
+                attempts: &[Fails(1)],
+            }],
+            events: &[
+                (30, MarkDone(20)),
+                (35, Edit("every 86400s at 60s")),
+                (50, HoldLock(40)),
+                (70, Edit("every 86400s at 20s")),
+            ],
+        }),
+    },
+    KnownRed {
+        seed: 1_100_000_000_004,
+        rule: "each_duplicate_has_a_fault",
+        reason: "each step of the leader's clock can repeat an `overdue` that has had its `recovered`",
+        script: Some(Script {
+            hosts: 1,
+            jobs: &[ScriptedJob {
+                when: "every 86400s at 60s",
+                options: |options| options.missed = Missed::Skip,
+                attempts: &[Succeeds(1)],
+            }],
+            events: &[(10, ClockAhead(200)), (35, ClockAhead(0)), (36, Trigger), (50, ClockAhead(200))],
+        }),
+    },
+    KnownRed {
+        seed: 1_100_000_000_005,
+        rule: "each_duplicate_has_a_fault",
+        reason: "a success that reaches the store late sends `recovered` while the job is overdue",
+        script: Some(Script {
+            hosts: 2,
+            jobs: &[ScriptedJob {
+                when: "1,2 0 * * * in UTC",
+                options: |options| options.missed = Missed::Skip,
+                attempts: &[Succeeds(5)],
+            }],
+            events: &[(62, BreakWrites(60)), (62, DenyClaims(20)), (115, Partition(100)), (221, Crash(100))],
+        }),
+    },
+];
+
+const FIRST_SITUATION: u64 = 1_100_000_000_101;
+pub(super) const SITUATION_SEEDS: Range<u64> = FIRST_SITUATION..FIRST_SITUATION + SITUATIONS.len() as u64;
+
+/// These break no rule. They let the mutants of some rules fail, whatever the other worlds draw.
+const SITUATIONS: &[Script] = &[
+    // A run hangs.
+    Script {
+        hosts: 1,
+        jobs: &[ScriptedJob { when: "every 20s at 10s", options: |_| {}, attempts: &[Succeeds(90)] }],
+        events: &[],
+    },
+    // A scheduled run is missed after a manual one has failed.
+    Script {
+        hosts: 1,
+        jobs: &[ScriptedJob {
+            when: "every 86400s at 40s",
+            options: |options| options.missed = Missed::Skip,
+            attempts: &[Fails(1)],
+        }],
+        events: &[(10, Trigger), (35, StepDown(10))],
+    },
+    // The repair of a failed run fails too.
+    Script {
+        hosts: 1,
+        jobs: &[ScriptedJob {
+            when: "every 86400s at 10s",
+            options: |_| {},
+            attempts: &[Fails(1), Fails(1)],
+        }],
+        events: &[(40, RunFor(10))],
+    },
+    // A job fails again after its recovery.
+    Script {
+        hosts: 1,
+        jobs: &[ScriptedJob {
+            when: "every 20s at 10s",
+            options: |_| {},
+            attempts: &[Fails(1), Succeeds(1), Fails(1)],
+        }],
+        events: &[],
+    },
+    // An outage interrupts a run, whose restart then waits for its lock.
+    Script {
+        hosts: 1,
+        jobs: &[ScriptedJob {
+            when: "every 86400s at 10s",
+            options: |options| {
+                options.at_least_once = true;
+                options.lock = lock();
+            },
+            attempts: &[Succeeds(60)],
+        }],
+        events: &[(15, Partition(100)), (50, HoldLock(120))],
+    },
+    // A run is due while another job with its lock waits for a retry.
+    Script {
+        hosts: 1,
+        jobs: &[
+            ScriptedJob {
+                when: "every 60s at 10s",
+                options: |options| {
+                    options.retries = Some(1);
+                    options.lock = lock();
+                },
+                attempts: &[Succeeds(1), Fails(5)],
+            },
+            ScriptedJob {
+                when: "every 60s at 12s",
+                options: |options| {
+                    options.retries = Some(1);
+                    options.lock = lock();
+                },
+                attempts: &[],
+            },
+        ],
+        events: &[],
+    },
+];
+
+pub(super) fn script_of(seed: u64) -> Option<Script> {
+    if let Some(known) = KNOWN_RED.iter().find(|known| known.seed == seed) {
+        return known.script;
+    }
+
+    let (_, script) = SITUATION_SEEDS.zip(SITUATIONS).find(|(other, _)| *other == seed)?;
+    Some(*script)
+}
+
+fn lock() -> Option<LeaseName> {
+    LeaseName::new(LOCKS[0]).ok()
+}

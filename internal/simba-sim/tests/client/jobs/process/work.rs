@@ -13,7 +13,7 @@ use tokio::time::{Instant, sleep_until};
 use super::Place;
 use crate::{
     jobs::{
-        definition::{Definition, side_stream},
+        definition::{Definition, Work, side_stream},
         evidence::{Attempt, Cause, Outcome},
     },
     site::ms,
@@ -101,7 +101,11 @@ impl Place {
 
         let mut running = self.record_start(index, load, &tick);
         let style = self.draw_style();
-        let (duration, fails) = self.draw_run(&job, &tick);
+        let (duration, fails) = match job.scripted_attempts.get(running.attempt) {
+            Some(Work::Succeeds(seconds)) => (seconds * 1_000, false),
+            Some(Work::Fails(seconds)) => (seconds * 1_000, true),
+            None => self.draw_run(&job, &tick),
+        };
 
         let is_graceful = job.interrupt == Interrupt::Graceful;
         let term_ended = async {

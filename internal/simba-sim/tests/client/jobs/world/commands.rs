@@ -89,7 +89,7 @@ impl World {
         }
     }
 
-    async fn mark_done(&self, job: usize, time: u64) {
+    pub(super) async fn mark_done(&self, job: usize, time: u64) {
         let asked_at = self.scene.now();
         let name = self.jobs[job].name.as_str();
         let is_done = match self.operator.inspect().mark_done(name, instant(time), "paid", "operator").await {

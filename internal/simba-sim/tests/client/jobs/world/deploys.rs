@@ -42,7 +42,7 @@ impl World {
             .collect()
     }
 
-    fn enable(&mut self, host: usize, job: usize) {
+    pub(super) fn enable(&mut self, host: usize, job: usize) {
         self.hosts[host].file[job] = Listing::Enabled(Box::new(self.jobs[job].clone()));
         self.reload(host, job);
     }

@@ -181,12 +181,15 @@ impl World {
 
     /// The clock goes wrong, or somebody corrects it.
     fn step_clock(&mut self, host: usize) {
-        let clock = &self.hosts[host].clock;
-        let ahead = match clock.ahead() {
+        let ahead = match self.hosts[host].clock.ahead() {
             0 => self.rng.pick(&[2_000, 2_000, 20_000, 90_000]) * self.rng.pick(&[-1, 1]),
             _ => 0,
         };
-        clock.set_ahead(ahead);
+        self.set_clock(host, ahead);
+    }
+
+    pub(super) fn set_clock(&self, host: usize, ahead: i64) {
+        self.hosts[host].clock.set_ahead(ahead);
         self.scene.note("clock", format_args!("host {host} is {ahead} ms ahead"));
 
         // A process that is stopping has that clock too.

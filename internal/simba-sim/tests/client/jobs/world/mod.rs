@@ -5,6 +5,7 @@ mod commands;
 mod deploys;
 mod faults;
 pub(super) mod readers;
+pub(super) mod script;
 
 use std::sync::Arc;
 
@@ -21,6 +22,7 @@ use super::{
     evidence::{Evidence, JobEvidence, NodeEvidence, Span, View},
     process::Process,
     scene::{HostClock, Scene},
+    seeds::script_of,
 };
 use crate::{
     rng::Rng,
@@ -100,7 +102,7 @@ pub(super) fn simulate(seed: u64, traces: bool) -> Report {
 
     Site::run(setup, Rng::new(rng.next()), traces, async |site| {
         let world = LocalSet::new();
-        if timeout(ms(7_200_000), world.run_until(World::new(site, rng, seed).run())).await.is_err() {
+        if timeout(ms(7_200_000), world.run_until(World::new(site, rng, seed).run(seed))).await.is_err() {
             site.state().violate("progress: a command or a stop waits for ever".into());
         }
     })
@@ -124,17 +126,10 @@ impl World {
         let jobs: Vec<_> = (0..job_count).map(|number| Definition::draw(&mut rng, number, slots)).collect();
         let hosts = draw_hosts(&mut rng, site, &jobs);
 
-        let named = |job: &Definition| JobEvidence {
-            name: job.name.to_string(),
-            recipients: job.recipients.clone(),
-            skips_store_alerts: job.skips_store_alerts,
-            reports: Some(Vec::new()),
-            ..JobEvidence::default()
-        };
         let recipient_faults = draw_recipient_faults(&mut side_stream(&rng));
         let mailer_time = recipient_faults.iter().map(|(_, span)| span.end - span.start).sum();
         let evidence = Evidence {
-            jobs: jobs.iter().map(named).collect(),
+            jobs: jobs.iter().map(evidence_of).collect(),
             // The operator's node runs no job.
             nodes: vec![NodeEvidence::default()],
             recipient_faults,
@@ -147,14 +142,18 @@ impl World {
         };
 
         let scene = Scene::new(site, timing, evidence);
-        for job in &jobs {
-            scene.note("job", format_args!("{}, lease {lease}, {:?}", job.name, job.interrupt));
-        }
         let tasks = JoinSet::new();
         Self { scene, rng, lease, slots, operator, jobs, hosts, troubled_until: 0, mailer_time, tasks }
     }
 
-    async fn run(mut self) {
+    async fn run(mut self, seed: u64) {
+        if let Some(script) = script_of(seed) {
+            return self.follow_script(script).await;
+        }
+
+        for job in &self.jobs {
+            self.scene.note("job", format_args!("{}, lease {}, {:?}", job.name, self.lease, job.interrupt));
+        }
         self.pass(3_000).await;
         let observer = spawn_local(observe(self.scene.clone(), self.operator.clone()));
 
@@ -329,6 +328,16 @@ impl World {
             state.report.broken_rules = rules;
             state.violate(texts.join("\n    "));
         }
+    }
+}
+
+fn evidence_of(job: &Definition) -> JobEvidence {
+    JobEvidence {
+        name: job.name.to_string(),
+        recipients: job.recipients.clone(),
+        skips_store_alerts: job.skips_store_alerts,
+        reports: Some(Vec::new()),
+        ..JobEvidence::default()
     }
 }
 
