@@ -8,6 +8,7 @@ It depends on their internals, so a call whose context it cannot find is still l
 from __future__ import annotations
 
 import asyncio
+import concurrent.futures.thread
 import gc
 import os
 import queue
@@ -65,6 +66,25 @@ def pool_calls() -> list[PoolCall]:
         finally:
             if was_enabled:
                 gc.enable()
+
+
+def pool_queues() -> dict[threading.Thread, queue.SimpleQueue[object]]:
+    """Returns the threads of all `ThreadPoolExecutor`s, each with the queue that it serves."""
+    queues = getattr(concurrent.futures.thread, "_threads_queues", {})
+    return {thread: queues[thread] for thread in threading.enumerate() if thread in queues}
+
+
+def submitted_calls() -> list[tuple[concurrent.futures.Future[object], Iterator[object]]]:
+    """Returns the future and the arguments of their calls, also of those that no stack shows yet.
+
+    It searches the whole heap, so it is only for the exit.
+    """
+    if not pool_queues():
+        return []
+
+    kind = getattr(concurrent.futures.thread, "_WorkItem", None)
+    items = [item for item in gc.get_objects() if type(item) is kind and hasattr(item, "future")]
+    return [(item.future, _wrapped(*gc.get_referents(item))) for item in items]
 
 
 def _read_stacks(threads: list[threading.Thread]) -> Iterator[PoolCall]:

@@ -14,14 +14,17 @@ import os
 import threading
 from collections.abc import Callable
 from contextlib import suppress
+from contextvars import Context
 from dataclasses import dataclass, field
 from typing import Any, TypeAlias
 from weakref import WeakKeyDictionary
 
 from . import _native
 from ._grant import Lease
-from ._hold import Locks
+from ._hold import Locks, work_token
 from ._loops import OwnLoops, SharedLoop
+from ._pool_calls import pool_calls, pool_queues, submitted_calls
+from ._term import Partition, Term, Tick
 from ._wait import wait
 from ._workers import Workers
 from .errors import Closed
@@ -168,14 +171,61 @@ def _write_log(log: _native.Log) -> None:
 
 
 def _finish_runs() -> None:
-    """Lets the runs in progress finish while thread pools still accept work, which ends before `atexit`."""
-    ending = {threading.main_thread(), *getattr(concurrent.futures.thread, "_threads_queues", ())}
-    # With another thread, the program goes on.
-    if all(thread.daemon or thread in ending for thread in threading.enumerate()):
-        sessions = list(this_process().sessions.values())
-        stops = [session.begin_shutdown() for session in sessions if session.schedules]
-        for stop in stops:
-            wait(stop)
+    """Lets the runs in progress finish while thread pools still accept work, which ends before `atexit`.
+
+    The main thread has ended, but the program continues while it has a plain thread, or a call in a pool.
+    """
+    if _has_plain_thread() or not _sessions_with_jobs():
+        return
+
+    _wait_for_pool_calls()
+    if _has_plain_thread():
+        return
+
+    stops = [session.begin_shutdown() for session in _sessions_with_jobs()]
+    for stop in stops:
+        wait(stop)
+
+    if stops and pool_calls():
+        logger.warning(
+            "the jobs have stopped because the main thread has ended, but a thread pool is still busy; if "
+            "they should continue, end the main thread with client.run()"
+        )
+
+
+def _has_plain_thread() -> bool:
+    ending = {threading.main_thread(), *pool_queues()}
+    return any(not thread.daemon and thread not in ending for thread in threading.enumerate())
+
+
+def _sessions_with_jobs() -> list[Session]:
+    sessions = list(this_process().sessions.values())
+    return [session for session in sessions if session.schedules and not session.native.is_closed]
+
+
+def _wait_for_pool_calls() -> None:
+    """Waits for the calls that Python would wait for next, except those that may wait for the shutdown.
+
+    Later calls do not count. Python would have refused them, and a job may submit them for ever.
+    """
+    futures = {future for future, values in submitted_calls() if not any(map(_belongs_to_work, values))}
+
+    while futures and _sessions_with_jobs():
+        concurrent.futures.wait(futures, timeout=1)
+        is_idle = all(queue.empty() for queue in pool_queues().values()) and not pool_calls()
+        finished = {future for future in futures if future.done()}
+        # A forked child inherits calls that no thread will make.
+        if is_idle and not finished:
+            return
+        futures -= finished
+
+
+def _belongs_to_work(value: Any) -> bool:
+    """Whether it is the argument, the term or the context of a job, a leader or a partition."""
+    kind = type(value)
+    if kind is Context:
+        return work_token in value
+    return kind in (Tick, Partition) or (issubclass(kind, Term) and value._is_of_work)
 
 
 # The hook of the pools. It calls the last function first, and refuses new ones during the exit.

@@ -37,6 +37,8 @@ class Term(_native.Term):
 
     _loop: asyncio.AbstractEventLoop | None = None
     """The event loop of the task that a loss cancels."""
+    _is_of_work = False
+    """Whether it belongs to a job, a leader or a partition, and not to a lock."""
     _release: Callable[[BaseException | None], None] | None = None
     _was_token_read = False
     _is_for_tests = False

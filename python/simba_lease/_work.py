@@ -72,6 +72,7 @@ class _Call:
             self.term._call = call
             self.term._time_limit = self.runner.timeout
             runner.session.runs[call] = runner.native
+        self.term._is_of_work = True
 
     def start_on(self, loop: asyncio.AbstractEventLoop) -> None:
         if inspect.iscoroutinefunction(self.runner.work):

@@ -68,6 +68,11 @@ fn shutdowns() {
 }
 
 #[test]
+fn the_end_of_the_main_thread() {
+    pytest("memory:", &["test_exit.py"]);
+}
+
+#[test]
 fn jobs_and_settings_on_sqlite() {
     with_sqlite(&["test_jobs.py", "test_job_runs.py", "test_outcomes.py", "test_settings.py"]);
 }
