@@ -23,7 +23,7 @@ from ._keeping import transaction_of, transaction_of_async
 from ._process import Session, this_process
 from ._sqlalchemy_transaction import watch_sqlalchemy
 from ._term import Duration, Term
-from ._threads import CANCELLATIONS, Threads
+from ._threads import Threads, follows_cancellation
 from ._wait import CancelOnLoss, wait, wait_async, wait_briefly, warn, warn_if_loop_runs
 from .errors import Busy, Lost, Owner, StoreDown
 
@@ -309,17 +309,15 @@ class Lock(Generic[TermT]):
 
     async def _release_async(self, hold: Hold, error: BaseException | None) -> None:
         if watch := hold.watch:
-            was_cancelled = error is not None and isinstance(error, CANCELLATIONS)
             was_lost = watch.stop()
+            if error is not None:
+                watch.threads.rivals = functools.partial(_waiting_threads, set(hold.leases))
+                if follows_cancellation(error):
+                    watch.threads.suspect_unknown_calls()
+            has_threads = watch.threads.stop_following(look=error is not None)
+
             if was_lost and isinstance(error, asyncio.CancelledError):
                 error = None
-
-            if was_cancelled:
-                leases = set(hold.leases)
-                watch.threads.suspect_unknown_calls(
-                    only_awaited=False, rivals=lambda: _waiting_threads(leases)
-                )
-            has_threads = watch.threads.stop_following(was_cancelled)
             if has_threads:
                 return self._release_after_threads(hold, watch.threads, error)
 
@@ -339,7 +337,7 @@ class Lock(Generic[TermT]):
             _warn_of_bare_transaction(hold)
 
     def _release_after_threads(self, hold: Hold, threads: Threads, error: BaseException | None) -> None:
-        """A cancellation has ended the block, but not the step that it awaited on a thread."""
+        """An error or a cancellation has ended the block, but not its step on a thread."""
         hold.disown()
         try:
             for grant in hold.grants:

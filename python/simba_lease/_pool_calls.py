@@ -43,12 +43,15 @@ class PoolCall(NamedTuple):
 
     def waiters(self) -> list[Context]:
         """Returns the contexts of the tasks that wait for it. A cancellation removes this trace."""
-        callbacks = getattr(self.identity, "_done_callbacks", ())
-        futures = [value for value in _wrapped(*callbacks) if issubclass(type(value), asyncio.Future)]
-        return [context for future in futures for _, context in future._callbacks or ()]
+        return [context for future in self._wrappers() for _, context in future._callbacks or ()]
 
-    def was_never_awaited(self) -> bool:
-        return getattr(self.identity, "_done_callbacks", None) == []
+    def could_be_awaited(self) -> bool:
+        """A task can await an executor's call only through an asyncio future. A cancellation leaves that."""
+        return not hasattr(self.identity, "_done_callbacks") or bool(self._wrappers())
+
+    def _wrappers(self) -> list[Any]:
+        callbacks = getattr(self.identity, "_done_callbacks", ())
+        return [value for value in _wrapped(*callbacks) if issubclass(type(value), asyncio.Future)]
 
 
 def pool_calls() -> list[PoolCall]:
@@ -122,12 +125,17 @@ def _anyio_call(thread: int, stack: list[FrameType]) -> Iterator[PoolCall]:
             variables += frame.f_locals.values()
         elif variables:
             is_idle = frame.f_code is queue.Queue.get.__code__
-            if not is_idle:
+            if not is_idle and not any(map(_has_result, variables)):
                 yield PoolCall(frame, thread, [value for value in variables if type(value) is Context])
             return
 
     # It is in native code. That may be a wait for the next call, and the variables those of the last one.
     yield PoolCall(stack[0], thread, [])
+
+
+def _has_result(value: Any) -> bool:
+    """A task can get the error of its call, and leave its block, before the worker is back at its queue."""
+    return type(value) is asyncio.Future and value.done() and not value.cancelled()
 
 
 def _wrapped(*values: object) -> Iterator[Any]:

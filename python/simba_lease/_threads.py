@@ -1,11 +1,12 @@
-"""Keeps a lease for the threads that a cancelled task has left behind.
+"""Keeps a lease for the threads that a cancelled or failed task has left behind.
 
 Cancelling `await asyncio.to_thread(step)` returns at once, and `step` runs on. If the lease were released
 then, the step would run beside the next owner. We recognise our calls by the context that they run in, or
 that waits for them, and keep the lease until they return.
 
-A library can hide that context. So a call that cannot be attributed to anybody keeps the lease too, but for
-one lease duration at most: it may be a loop of the application that never returns.
+A library can hide that context. So after a cancellation, a call that a task may have awaited, and that cannot
+be attributed to anybody, keeps the lease too. It does so for one lease duration at most: it may be a loop of
+the application that never returns.
 """
 
 from __future__ import annotations
@@ -18,8 +19,9 @@ from collections.abc import Callable, Hashable, Set
 from contextvars import Context, ContextVar
 
 from ._pool_calls import PoolCall, pool_calls
+from ._pool_watch import watch_pools
 
-CANCELLATIONS = asyncio.CancelledError, TimeoutError, BaseExceptionGroup
+_CANCELLATIONS = asyncio.CancelledError, TimeoutError, BaseExceptionGroup
 """The exceptions that follow a cancellation. A `TaskGroup` raises the last after it has cancelled tasks."""
 
 _followers: ContextVar[tuple[Threads, ...]] = ContextVar("simba_lease.threads", default=())
@@ -28,11 +30,25 @@ _outlasting: set[Hashable] = set()
 """The calls of unknown origin that have outlasted one wait. Nobody waits for them again."""
 
 
+def follows_cancellation(error: BaseException | None) -> bool:
+    """Whether the error is a cancellation or a timeout, or was raised while one was handled."""
+    # Code that assigns `__context__` can create a cycle.
+    seen = set()
+    while error is not None and id(error) not in seen:
+        if isinstance(error, _CANCELLATIONS):
+            return True
+        seen.add(id(error))
+        error = error.__context__
+    return False
+
+
 class Threads:
     """The pool threads that one piece of async work has started, also in its subtasks."""
 
     was_cancelled = False
     """Whether Simba has cancelled the work."""
+    rivals: Callable[[], Set[int]] = set
+    """Returns the threads that wait for the same lock, which shows that they do not work under it."""
     _awaited: Set[Hashable] = frozenset()
     _suspects: Set[Hashable] = frozenset()
     _is_following = False
@@ -60,43 +76,38 @@ class Threads:
 
         return task.cancel()
 
-    def suspect_unknown_calls(self, only_awaited: bool, rivals: Callable[[], Set[int]] = set) -> None:
-        """Call it after a cancellation. `only_awaited` leaves out calls that no task has ever awaited.
-
-        `rivals` returns the threads that wait for the same lock, which shows that they do not work under it.
-        """
-        self._rivals = rivals
+    def suspect_unknown_calls(self) -> None:
+        """Call it after a cancellation."""
         if not self._is_following:
             return
 
         calls = pool_calls()
         _outlasting.intersection_update({call.identity for call in calls})
-
-        if only_awaited:
-            calls = [call for call in calls if not call.was_never_awaited()]
-        self._suspects = {call.identity for call in calls if self._is_unknown(call)}
+        self._suspects = {call.identity for call in calls if _is_unknown(call)}
 
     def stop_following(self, look: bool) -> bool:
         """If `look` is set, returns whether a thread is still running."""
         was_following, self._is_following = self._is_following, False
-        return was_following and look and bool(self._running())
+        if not (was_following and look):
+            return False
+
+        calls = pool_calls()
+        # As after an error in another branch of `gather`, which cancels nothing.
+        self._awaited |= {call.identity for call in calls if not call.contexts and self._owns(call.waiters())}
+        return bool(self._running(calls))
 
     def then(self, finish: Callable[[], object], limit: float, name: str, lease: float) -> None:
         """Calls `finish` on another thread once the threads have returned, or after `limit` seconds."""
         start = time.monotonic()
 
-        def finish_later() -> None:
-            while running := self._running():
-                waited = time.monotonic() - start
-                if waited >= min(lease, limit):
-                    _give_up([call for call in running if not self._is_own(call)], name, waited)
-                if waited >= limit:
-                    break
-                time.sleep(0.02)
+        def is_over(calls: list[PoolCall]) -> bool:
+            running = self._running(calls)
+            waited = time.monotonic() - start
+            if waited >= min(lease, limit):
+                _give_up([call for call in running if not self._is_own(call)], name, waited)
+            return not running or waited >= limit
 
-            finish()
-
-        threading.Thread(target=finish_later, name="simba-handover", daemon=True).start()
+        watch_pools(is_over, finish)
 
     def _owns(self, contexts: list[Context]) -> bool:
         return any(self in context.get(_followers, ()) for context in contexts)
@@ -104,22 +115,20 @@ class Threads:
     def _is_own(self, call: PoolCall) -> bool:
         return call.identity in self._awaited or self._owns(call.contexts)
 
-    def _is_unknown(self, call: PoolCall) -> bool:
-        # The event loop itself may run in a pool.
-        if call.contexts or call.thread == threading.get_ident():
-            return False
-
-        waiters = call.waiters()
-        return not waiters or self._owns(waiters)
-
-    def _running(self) -> list[PoolCall]:
+    def _running(self, calls: list[PoolCall]) -> list[PoolCall]:
         suspects = self._suspects - _outlasting
-        rivals = self._rivals() if suspects else ()
+        running = [call for call in calls if call.identity in suspects or self._is_own(call)]
 
-        def is_suspect(call: PoolCall) -> bool:
-            return call.identity in suspects and call.thread not in rivals
+        rivals = self.rivals() if running else ()
+        return [call for call in running if call.thread not in rivals]
 
-        return [call for call in pool_calls() if self._is_own(call) or is_suspect(call)]
+
+def _is_unknown(call: PoolCall) -> bool:
+    # The event loop itself may run in a pool.
+    if call.contexts or call.thread == threading.get_ident():
+        return False
+
+    return call.could_be_awaited() and not call.waiters()
 
 
 def _give_up(calls: list[PoolCall], name: str, waited: float) -> None:

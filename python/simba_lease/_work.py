@@ -21,7 +21,7 @@ from ._keys import SET_KEY_TYPES
 from ._process import Runner, Work, logger, this_process
 from ._run_term import REPLACED, TIMED_OUT, RunTerm
 from ._term import Duration, Partition, Term, Tick
-from ._threads import CANCELLATIONS, Threads
+from ._threads import Threads, follows_cancellation
 from ._wait import wait, wait_async, warn_if_loop_runs
 from ._workers import Served
 from .errors import Closed, Lost
@@ -157,10 +157,9 @@ class _Call:
             # The event loop has not waited for the grace period.
             if isinstance(error, asyncio.CancelledError) and self.runner.session.is_stopping:
                 self.call.interrupt()
-            if isinstance(error, CANCELLATIONS) or self.threads.was_cancelled:
+            if follows_cancellation(error) or self.threads.was_cancelled:
                 patience = self.lease.remaining
-                # Each deploy cancels a leader, and must not wait for the application's own background loops.
-                self.threads.suspect_unknown_calls(only_awaited=True)
+                self.threads.suspect_unknown_calls()
 
             was_ended = not self.lease.is_valid or self.term.end_reason in ("cancelled", REPLACED)
             if not was_ended or not isinstance(error, Lost | Closed | asyncio.CancelledError):

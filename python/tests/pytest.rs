@@ -79,7 +79,7 @@ fn jobs_and_settings_on_sqlite() {
 
 #[test]
 fn leftover_threads_and_tasks() {
-    pytest("memory:", &["test_threads.py", "test_attempts.py"]);
+    pytest("memory:", &["test_threads.py", "test_failed_blocks.py", "test_attempts.py"]);
 }
 
 #[test]

@@ -137,7 +137,7 @@ def test_a_cancelled_block_does_not_wait_for_a_thread_that_waits_for_its_lock(no
 
     async def work():
         rivals.append(pool.submit(rival))
-        await asyncio.Event().wait()
+        await asyncio.wrap_future(rivals[0])
 
     async def main():
         async with nodes.async_client() as client:
@@ -153,7 +153,7 @@ def test_a_cancelled_block_does_not_wait_for_a_thread_that_waits_for_its_lock(no
 def background_loop():
     step = Step()
     with ThreadPoolExecutor(thread_name_prefix="consumer") as pool:
-        pool.submit(step)
+        step.future = pool.submit(step)
         step.begun.wait()
         yield step
         step.may_end.set()
@@ -167,6 +167,7 @@ def test_an_endless_call_is_logged_and_waited_for_only_once(background_loop, cap
 
     async def main():
         async with simba.AsyncClient("memory:", lease=4) as client:
+            asyncio.wrap_future(background_loop.future).cancel()
             await time_out(client)
             async with client.lock("account", wait=PATIENCE):
                 assert "'consumer_0'" in caplog.text
