@@ -32,14 +32,24 @@ class Cluster:
         self._outages = 0
 
     def client(
-        self, node: str | None = None, *, advertise: str | None = None, lease: Duration = _LEASE
+        self,
+        node: str | None = None,
+        *,
+        advertise: str | None = None,
+        lease: Duration = _LEASE,
+        grace: Duration = 0,
     ) -> Client:
-        return self.attach(Client("memory:", node=node, advertise=advertise), lease=lease)
+        return self.attach(Client("memory:", node=node, advertise=advertise, grace=grace), lease=lease)
 
     def async_client(
-        self, node: str | None = None, *, advertise: str | None = None, lease: Duration = _LEASE
+        self,
+        node: str | None = None,
+        *,
+        advertise: str | None = None,
+        lease: Duration = _LEASE,
+        grace: Duration = 0,
     ) -> AsyncClient:
-        return self.attach(AsyncClient("memory:", node=node, advertise=advertise), lease=lease)
+        return self.attach(AsyncClient("memory:", node=node, advertise=advertise, grace=grace), lease=lease)
 
     def attach(self, client: _ClientT, *, lease: Duration = _LEASE) -> _ClientT:
         """Points your own client at this cluster until the end of `with`.

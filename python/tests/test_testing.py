@@ -168,3 +168,22 @@ def test_a_snapshot_follows_the_session_and_its_elections():
 
         leader.close()
         assert leader.snapshot() == simba.Snapshot("a", "closed", None, 0, {})
+
+
+@pytest.mark.parametrize("kind", ["client", "async_client"])
+@pytest.mark.parametrize("grace", [0, 600])
+def test_a_client_of_a_cluster_takes_a_grace_period(kind, grace):
+    async def main(client):
+        seen = []
+
+        @client.schedule("job", every=0.05)
+        def job(tick):
+            client.unschedule("job")
+            tick.term.wait(0.2 if grace else None)
+            seen.append(tick.term.is_valid)
+
+        client.start()
+        return await asyncio.to_thread(until, lambda: seen)
+
+    with simba.testing.Cluster() as cluster:
+        assert asyncio.run(main(getattr(cluster, kind)(grace=grace))) == [bool(grace)]
