@@ -5,7 +5,9 @@ from __future__ import annotations
 import asyncio
 import inspect
 import math
+import resource
 import threading
+import time
 import traceback
 from collections.abc import Awaitable, Callable, Iterator
 from contextlib import contextmanager
@@ -28,6 +30,9 @@ from .errors import Closed, Lost
 
 working_for: ContextVar[object] = ContextVar("simba_lease.working_for", default=None)
 """The client whose work is running. That work must not wait for the client, which waits for it."""
+
+_SIGNAL_DELAY = 0.5
+"""Seconds within which the main thread handles a signal, unless native code blocks it."""
 
 # An event loop keeps only weak references to its tasks.
 _tasks: set[asyncio.Task[None]] = set()
@@ -140,6 +145,7 @@ class _Call:
         # A cancellation leaves threads behind. Those of an ended term must not meet the next term's work.
         patience = 0.0
         text = None
+        children = resource.getrusage(resource.RUSAGE_CHILDREN)
 
         try:
             yield
@@ -170,12 +176,24 @@ class _Call:
             patience = patience if self.term._is_valid else math.inf
             if text is not None:
                 self.call.set_failed()
+                if resource.getrusage(resource.RUSAGE_CHILDREN) != children:
+                    self._wait_for_signal_handler()
 
             if self.threads.stop_following(look=patience > 0):
                 lease = self.runner.session.locks.lease
                 self.threads.then(lambda: self._finish(text), patience, self.term.name, lease)
             else:
                 self._finish(text)
+
+    def _wait_for_signal_handler(self) -> None:
+        """A child process has exited, perhaps of a signal that will also stop this program.
+
+        Only the main thread handles signals. If the run failed first, `at_least_once` would not repeat it.
+        """
+        if self.lease.is_valid and self.call.tick and not asyncio._get_running_loop():
+            # The wait must not turn the failure into a timeout.
+            left = self.call.time_left
+            time.sleep(_SIGNAL_DELAY if left is None else min(_SIGNAL_DELAY, left / 2))
 
     def _finish(self, error: str | None) -> None:
         self.runner.session.runs.pop(self.call, None)

@@ -1,3 +1,4 @@
+import faulthandler
 import os
 import signal
 import subprocess
@@ -28,6 +29,28 @@ def until(condition):
     return result
 
 
+def missed_period(url, *jobs, lead=2):
+    """Returns a period of weeks, under which these jobs have just missed a run that they will catch up."""
+    due = int(time.time()) + lead
+    period = due / 1000
+
+    with simba.Client(url, **TIMING) as client:
+        for job in jobs:
+            client.schedule(job, every=period)(id)
+        until(lambda: {job.name for job in client.jobs() if job.next_run} >= set(jobs))
+
+    if time.time() < due:
+        until(lambda: time.time() > due)
+        return period
+
+    # The machine was too slow.
+    with client:
+        for job in jobs:
+            client.unschedule(job)
+            client.retire(job)
+    return missed_period(url, *jobs, lead=2 * lead)
+
+
 def restart_limit():
     signal.alarm(5 * PATIENCE)
 
@@ -35,6 +58,7 @@ def restart_limit():
 @pytest.fixture(autouse=True)
 def limit():
     def hangs(*_):
+        faulthandler.dump_traceback(sys.__stderr__)
         pytest.fail("the test hangs")
 
     signal.signal(signal.SIGALRM, hangs)

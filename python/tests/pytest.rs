@@ -68,6 +68,11 @@ fn shutdowns() {
 }
 
 #[test]
+fn failures_during_a_stop() {
+    pytest("memory:", &["test_stops.py"]);
+}
+
+#[test]
 fn the_end_of_the_main_thread() {
     pytest("memory:", &["test_exit.py"]);
 }
