@@ -33,7 +33,7 @@ async def lifespan(app: FastAPI) -> AsyncIterator[None]:
         finally:
             await client.unschedule("statement")
 
-    await engine.dispose()
+    await engine.dispose()  # only now, because a running job needs it during its grace period
 
 
 app = FastAPI(lifespan=lifespan)

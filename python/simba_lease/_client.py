@@ -182,6 +182,7 @@ class BaseClient:
             replace: Replaces a schedule of this name. A run in progress is told to stop, and keeps the lease
                 until it returns.
             retries: How often a run that raises or times out is repeated, until the next scheduled time.
+                Retries stay on one node, so only `at_least_once` carries them over a deploy.
             retry_delay: The time from a failed attempt to its retry.
             lock: A lock that each run waits for and holds, so that jobs which share it never overlap.
             slots: Makes that lock a semaphore, so that this many jobs run at a time.
@@ -312,7 +313,8 @@ class BaseClient:
     def is_shutting_down(self) -> bool:
         """Whether a shutdown has begun in this process, or the client is closed.
 
-        In a scheduled run it is true only once the run's term has ended, and counts as a check of that term.
+        In a scheduled run, check `tick.term` instead. This counts as such a check on the run's own thread or
+        task, but ignores `grace` on a thread that the run starts.
         """
         session = this_process().sessions.get(self)
         if session is None or not session.is_stopping:

@@ -3,16 +3,21 @@
 import json
 import os
 import re
+import runpy
 import signal
 import socket
 import sys
+import threading
+import time
 import urllib.error
 import urllib.request
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 import pytest
-from conftest import BIN, PATIENCE, until
+from conftest import BIN, PATIENCE, TIMING, missed_period, until
+
+import simba_lease as simba
 
 ROOT = Path(__file__).parents[2]
 PAGES = "docs/python.md", "docs/guides/job-recipes.md", "README.md", "python/README.md"
@@ -21,7 +26,7 @@ SNIPPETS = dict(re.findall(r"```python\n# (\S+)\n(.*?)```", MANUAL, re.DOTALL))
 
 # The application's own functions that the recipes call.
 BILLING = """
-import os, time
+import asyncio, os, subprocess, time
 
 def note(*words):
     with open("notes", "a") as notes:
@@ -39,7 +44,28 @@ def send_reminders(token):
     note("remind", token)
 
 def report(planned, token):
+    if os.path.exists("hold"):
+        dump()
     note("report", planned.timestamp())
+
+def dump():
+    wait = "echo dump 0 $PPID >>notes; while [ -e hold ]; do sleep 0.05; done"
+    subprocess.run(["sh", "-c", wait], check=True)
+
+async def send_statements(gateway, planned):
+    await asyncio.to_thread(dump)
+    assert not gateway.is_closed
+    note("report", planned.timestamp())
+
+def employees():
+    return "ada", "bob"
+
+def pay(employee, idempotency_key):
+    if os.path.exists("down"):
+        raise ConnectionError
+    note("pay", idempotency_key)
+
+page = print
 
 def bill_accounts(partition):
     note("bill", partition.index)
@@ -144,11 +170,121 @@ def test_gunicorn_runs_each_tick_once_while_workers_are_killed(notes, spawn, lis
     server.terminate()
     assert server.wait(PATIENCE) == 0
 
-    times = [float(time) for time, _ in notes("report")]
+    times = [float(planned) for planned, _ in notes("report")]
     assert times == sorted(set(times)) and server.pid not in {pid for _, pid in notes("report")}
     # A kill between a claim and its run loses that run, as the manual says. So does a term that a stall ends.
     terms = int(json.loads(command("who", "nightly", "--json", code=1))["token"])
     assert (times[-1] - times[0]) / 0.25 + 1 - len(times) < terms
+
+
+def test_the_timeouts_of_gunicorn_outlast_the_grace_period_and_a_lease(notes, tmp_path):
+    settings = runpy.run_path(tmp_path / "gunicorn.conf.py")
+    needed = int(re.search(r"grace=(\d+)", SNIPPETS["flask_app.py"])[1]) + 15
+
+    # An idle worker sends a heartbeat only twice per timeout.
+    assert settings["graceful_timeout"] > needed and settings["timeout"] / 2 > needed
+
+
+@pytest.fixture
+def own_store(tmp_path):
+    """The environment for a store without the jobs of other tests, and a client of it."""
+    url = f"sqlite:{tmp_path / 'own.db'}"
+    with simba.Client(url, **TIMING) as client:
+        yield {"SIMBA_URL": url}, client
+
+
+def stop_like_systemd(process):
+    units = re.findall(r"```ini\n(.*?)```", (ROOT / "docs/guides/deploys.md").read_text(), re.DOTALL)
+    [unit] = [unit for unit in units if "worker.py" in unit]
+    kill = os.kill if "KillMode=mixed" in unit.splitlines() else os.killpg
+    kill(process.pid, signal.SIGTERM)
+
+
+GUNICORN = "gunicorn --bind=fd://{} --no-control-socket flask_app:app"
+DEPLOYS = {
+    "a worker": ("python worker.py", "daily", stop_like_systemd),
+    "uvicorn": ("uvicorn --fd={} fastapi_app:app", "statements", stop_like_systemd),
+    "gunicorn": (GUNICORN, "nightly", stop_like_systemd),
+    "a reload of gunicorn": (GUNICORN, "nightly", lambda server: server.send_signal(signal.SIGHUP)),
+}
+
+
+@pytest.mark.parametrize("deploy", DEPLOYS)
+def test_a_deploy_leaves_a_job_its_child_and_its_client(notes, spawn, listener, own_store, tmp_path, deploy):
+    line, job, stop = DEPLOYS[deploy]
+    environment, operator = own_store
+    program, *arguments = line.format(listener.fileno()).split()
+    (tmp_path / "hold").touch()
+    server = spawn(BIN / program, *arguments, env=environment, pass_fds=[listener.fileno()])
+
+    until(lambda: operator.jobs(job))
+    operator.trigger(job, timeout=PATIENCE)
+    until(lambda: notes("dump"))
+    stop(server)
+    # Gives a wrong recipe the chance to clean up.
+    time.sleep(2)
+    (tmp_path / "hold").unlink()
+
+    outcomes = until(lambda: {run.outcome for run in operator.history(job)} - {"running"})
+    assert outcomes == {"succeeded"} and notes("report")
+
+
+@pytest.mark.parametrize("moment", ["a wait for a retry", "a wait for a lock"])
+def test_the_payroll_survives_a_deploy(notes, spawn, own_store, tmp_path, moment):
+    environment, operator = own_store
+    program = tmp_path / "payroll.py"
+    period = missed_period(environment["SIMBA_URL"], "payroll")
+    quick = program.read_text().replace('cron="0 6 1 * *"', f"every={period}")
+
+    if moment == "a wait for a retry":
+        program.write_text(quick)
+        (tmp_path / "down").touch()
+        old = spawn(sys.executable, program, env=environment)
+        until(lambda: operator.jobs() and any(run.error for run in operator.history("payroll")))
+        (tmp_path / "down").unlink()
+        old.terminate()
+    else:
+        # The thread prints a line when the run's term has ended.
+        watch = "    Thread(target=lambda: print(tick.term.wait(), flush=True), daemon=True).start()\n"
+        quick = quick.replace("grace=60", "grace=0.1").replace("    for ", watch + "    for ")
+        program.write_text("from threading import Thread\n" + quick)
+        with operator.lock("account", key="bob"):
+            old = spawn(sys.executable, program, env=environment)
+            until(lambda: notes("pay"))
+            old.terminate()
+            old.stdout.readline()
+
+    assert old.wait(PATIENCE) == 0
+    new = spawn(sys.executable, program, env=environment)
+    until(lambda: operator.jobs()[0].last_success)
+    assert len({run.planned for run in operator.history("payroll")}) == 1
+    assert len({key for key, _ in notes("pay")}) == 2
+    assert [pid for key, pid in notes("pay") if key.startswith("bob")] == [new.pid]
+
+
+def test_two_operators_repair_tenants_side_by_side_and_once(notes, spawn, own_store):
+    environment, service = own_store
+    keys = "a", "b", "broken", "c", "paused"
+    period = missed_period(environment["SIMBA_URL"], *(f"invoices.{key}" for key in keys))
+    tenants = {key: {"every": period} for key in keys}
+    together = threading.Barrier(3)
+    billed = []
+
+    @service.schedule_each("invoices", lambda: tenants)
+    def bill(tick):
+        if not tick.manual or tick.key == "broken":
+            raise ConnectionError
+        together.wait(PATIENCE)
+        billed.append(tick.key)
+
+    until(lambda: sum(job.owed for job in service.jobs()) == len(tenants))
+    service.pause("invoices.paused", reason="a dispute")
+
+    for operator in [spawn(sys.executable, "repair.py", env=environment) for _ in range(2)]:
+        skipped, failed = operator.communicate(timeout=PATIENCE)[0].splitlines()
+        assert skipped.startswith("invoices.paused is paused")
+        assert failed.startswith("invoices.broken was not repaired") and operator.returncode == 1
+    assert sorted(billed) == ["a", "b", "c"]
 
 
 def test_a_burst_of_more_deposits_than_fastapi_has_threads_succeeds(notes, spawn, listener):
