@@ -91,7 +91,12 @@ class Threads:
         if not (was_following and look):
             return False
 
-        calls = pool_calls()
+        try:
+            calls = pool_calls()
+        except Exception:
+            # `then` looks again, and logs an error that lasts.
+            return True
+
         # As after an error in another branch of `gather`, which cancels nothing.
         self._awaited |= {call.identity for call in calls if not call.contexts and self._owns(call.waiters())}
         return bool(self._running(calls))

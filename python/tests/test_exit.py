@@ -118,3 +118,21 @@ def test_a_forked_child_does_not_wait_for_the_calls_of_its_parent(script):
             client.start()
     """
     assert output(script, code) == ["0"]
+
+
+def test_a_later_call_that_outlives_the_jobs_is_reported(script):
+    code = """
+        def work(term):
+            begun.set()
+            term.wait()
+            late = pool.submit(input)
+            while not late.running():
+                time.sleep(0.01)
+
+        client.schedule("idle", cron="0 0 1 1 *")(id)
+        client.start()
+        client.lead("leader", work)
+        begun.wait()
+    """
+    process = script(code, first=HEAD, stderr=subprocess.PIPE)
+    assert "the jobs have stopped" in process.stderr.readline()

@@ -163,6 +163,16 @@ def test_an_error_that_comes_from_a_thread_frees_the_lock_with_the_block(run, st
     run(main)
 
 
+def test_a_failed_look_at_the_stacks_neither_hides_the_error_nor_leaks_the_lock(run, monkeypatch):
+    async def main(client):
+        await is_kept(client, GatewayError())
+        async with client.lock("account", wait=PATIENCE) as term:
+            assert term.is_valid
+
+    monkeypatch.setattr("simba_lease._threads.pool_calls", lambda: 1 / 0)
+    run(main)
+
+
 def test_all_waiting_blocks_share_one_reader_that_survives_an_error(run, step, monkeypatch, caplog):
     def fail_once():
         monkeypatch.undo()
