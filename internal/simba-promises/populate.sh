@@ -121,6 +121,20 @@ simba mark-done invoices --at "$(time_of_run 16)" --reason 'sent manually'
 # A time that was never owed gets no entry, and is only listed as repaired.
 simba mark-done invoices --at 2020-01-31T03:00:00Z --reason typo
 
+# Two edits leave runs in doubt, and two runs fail. One of these is repaired, and a manual run clears the rest.
+refunds=(every refunds --lease 1h --renew 2s --node old-1)
+for days in 365 364; do
+    "$program" "${refunds[@]}" --every ${days}d -- true &
+    await '"leader":{' jobs refunds
+    sleep 10
+    kill $! && wait $! || true
+done
+"$program" "${refunds[@]}" --every 5s -c "echo \$SIMBA_SCHEDULED_AT >> $files/refunds; [ \$(wc -l < $files/refunds) -gt 2 ]" &
+await '"outcome":"succeeded"' history refunds
+simba trigger refunds --at "$(head -1 "$files/refunds")" --owed --wait
+simba trigger refunds --wait
+kill $! && wait $! || true
+
 # A resized group, which has a token floor.
 for count in 1 2; do
     simba resize shards --partitions $count

@@ -8,6 +8,7 @@
 
 mod added_in_22cc1831;
 mod added_in_2b846738;
+mod added_in_58b42fd0;
 mod added_in_655664d8;
 mod added_in_738f9b85;
 mod added_in_7b17a35;

@@ -91,6 +91,9 @@ async fn opens_whole(commit: &str, kind: &str, url: &str, is_queued: impl AsyncF
         owed::has_the_account(&inspector, expected).await?;
         owed::continues_the_account(&inspector, url, expected).await?;
     }
+    if let Some(expected) = stored.get("refunds") {
+        owed::keeps_what_was_cleared_or_repaired(url, expected)?;
+    }
     if stored["tokens"].get("shards.m:").is_some() {
         operations::continues_the_resized_group(url, [last("shards.0"), last("shards.1")]);
     }

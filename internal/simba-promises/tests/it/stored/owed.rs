@@ -76,3 +76,21 @@ pub(super) async fn continues_the_account(inspector: &Inspector, url: &str, expe
 
     owes(inspector, &owed).await
 }
+
+/// A manual run of `refunds` has cleared uncertain runs and a failed one. They stay so under a new leader,
+/// which serves neither the stored repair request nor a second one.
+pub(super) fn keeps_what_was_cleared_or_repaired(url: &str, expected: &Value) -> Done {
+    let repaired = expected["repaired"].as_str().ok_or("a scheduled time")?;
+    let printed = Shell::on(today(), url).succeed(&format!(
+        "simba every refunds --every 5s --lease 5m --renew 1s -c 'echo $SIMBA_SCHEDULED_AT >> runs' & \
+         await test -s runs && simba trigger refunds --at {repaired} --owed --wait --timeout 50s \
+           && kill $! && wait && ! grep {repaired} runs && simba history refunds --owed --json"
+    ));
+
+    let list: Value = serde_json::from_str(&printed)?;
+    let cleared = entries(&list["cleared"]).iter().map(|run| {
+        json!({ "scheduled_ms": run["scheduled_ms"], "outcome": run["outcome"], "uncertain": run["uncertain"] })
+    });
+    assert_eq!(cleared.collect::<Value>(), expected["cleared"]);
+    Ok(())
+}
