@@ -158,7 +158,7 @@ fn dispatch(cli: Cli) -> Result<ExitCode, Exit> {
         Command::Jobs(args) => command::jobs::jobs(&settings()?, &args, format),
         Command::Trigger(args) => command::trigger::trigger(&settings()?, &args, no_input, format),
         Command::History(args) => command::history::history(&settings()?, &args, format),
-        Command::MarkDone(args) => command::manage::mark_done(&settings()?, &args, format),
+        Command::MarkDone(args) => command::mark_done::mark_done(&settings()?, &args, no_input, format),
         Command::Cancel(args) => command::manage::cancel(&settings()?, &args, format),
         Command::Pause(args) => command::manage::pause(&settings()?, &args, format),
         Command::Resume(args) => command::manage::resume(&settings()?, &args, format),

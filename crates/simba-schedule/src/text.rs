@@ -134,14 +134,25 @@ pub fn line_numbers(text: &str) -> impl Fn(usize) -> usize + use<> {
 /// What is wrong, and what to do.
 pub fn time(text: &str) -> Result<PlannedInstant, String> {
     // The web UI writes `2026-12-23 03:00 +01:00` and `2026-12-23 02:00 UTC`.
-    let compact = text.trim().replace(" UTC", "Z").replace(" +", "+").replace(" -", "-");
-    let parsed = compact.parse::<jiff::Timestamp>().ok();
+    let zones = [" UTC", " utc", " GMT", " gmt"];
+    let compact = zones.iter().fold(text.trim().to_owned(), |text, zone| text.replace(zone, "Z"));
+    let mut compact = compact.replace(" +", "+").replace(" -", "-");
+    if let Some((date, clock)) = compact.split_once([' ', 'T'])
+        && clock.find(':') == Some(1)
+    {
+        compact = format!("{date}T0{clock}");
+    }
+
+    let parsed = match compact.strip_prefix('@') {
+        Some(seconds) => seconds.parse().ok().and_then(|seconds| jiff::Timestamp::from_second(seconds).ok()),
+        None => compact.parse().ok(),
+    };
     let millis = parsed.and_then(|time| u64::try_from(time.as_millisecond()).ok());
 
     millis.and_then(PlannedInstant::from_millis).ok_or_else(|| {
         format!(
             "{text:?} is not a time since 1970 with an offset; write it like 2026-12-23T03:00:00+01:00, or \
-             2026-12-23T02:00Z for UTC"
+             2026-12-23T02:00Z for UTC, or @1797991200 for Unix seconds"
         )
     })
 }

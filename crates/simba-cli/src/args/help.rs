@@ -29,7 +29,8 @@ pub(super) const TASKS: &[(&str, &[Examples])] = &[
                      simba trigger report --owed"),
         ("cancel", "simba cancel report"),
         ("history", "simba history report\nsimba history report --owed"),
-        ("mark-done", "simba mark-done report --at 2026-12-23T03:00:00Z --reason 'sent manually'"),
+        ("mark-done", "simba mark-done report --at 2026-12-23T03:00:00Z --reason 'sent manually'\n\
+            simba mark-done report --from 2026-12-20T03:00Z --until 2026-12-23T03:00Z --reason restored"),
         ("pause", "simba pause report --for 2h --reason 'database migration'"),
         ("resume", "simba resume report"),
         ("retire", "simba retire report"),

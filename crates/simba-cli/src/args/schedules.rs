@@ -86,7 +86,17 @@ pub(crate) struct MarkDoneArgs {
     pub(crate) name: LeaseName,
     /// The scheduled time, as `simba history NAME --owed` prints it.
     #[arg(long, value_name = "TIME", value_parser = simba::jobs::text::time)]
-    pub(crate) at: PlannedInstant,
+    #[arg(required_unless_present_any = ["from", "until"], conflicts_with_all = ["from", "until"])]
+    pub(crate) at: Option<PlannedInstant>,
+    /// Mark each owed run from this scheduled time on, after listing them and asking. Needs --until.
+    #[arg(long, value_name = "TIME", value_parser = simba::jobs::text::time, requires = "until")]
+    pub(crate) from: Option<PlannedInstant>,
+    /// The end of that range, which is included. Needs --from.
+    #[arg(long, value_name = "TIME", value_parser = simba::jobs::text::time, requires = "from")]
+    pub(crate) until: Option<PlannedInstant>,
+    /// Do not prompt before marking a range.
+    #[arg(long)]
+    pub(crate) yes: bool,
     /// How the work was done, shown in `simba history`.
     #[arg(long, value_name = "TEXT")]
     pub(crate) reason: String,

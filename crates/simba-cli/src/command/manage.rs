@@ -1,17 +1,17 @@
-//! `simba cancel`, `simba mark-done`, `simba pause`, `simba resume` and `simba retire`.
+//! `simba cancel`, `simba pause`, `simba resume` and `simba retire`.
 
 use std::{process::ExitCode, time::Duration};
 
 use serde_json::json;
 use simba::{
     Error, Inspector, LeaseName, PlannedInstant,
-    schedule::{CancelError, MarkDoneError, PauseOptions, RunOutcome, repair_command},
+    schedule::{CancelError, PauseOptions, RunOutcome, repair_command},
 };
 use simba_axum::view::skipped_by_pause;
 
 use super::leases::store_is_missing;
 use crate::{
-    args::{CancelArgs, MarkDoneArgs, PauseArgs, ScheduleArgs},
+    args::{CancelArgs, PauseArgs, ScheduleArgs},
     exit::{BUSY, Exit, NO, UNAVAILABLE, USAGE},
     log,
     output::{self, Format},
@@ -59,7 +59,7 @@ pub(super) async fn find_schedule<T>(
 }
 
 /// Identifies the user who runs this command, for other operators to read.
-fn operator() -> String {
+pub(super) fn operator() -> String {
     let user = ["SUDO_USER", "USER", "LOGNAME"].into_iter().find_map(|variable| std::env::var(variable).ok());
     user.map_or_else(host_name, |user| format!("{user}@{}", host_name()))
 }
@@ -119,71 +119,6 @@ fn offer_repair(settings: &Settings, name: &LeaseName, scheduled: PlannedInstant
             repair_command(name, scheduled)
         ));
     }
-}
-
-pub(crate) fn mark_done(settings: &Settings, args: &MarkDoneArgs, format: Format) -> Result<ExitCode, Exit> {
-    let name = args.name.as_str();
-    if args.reason.trim().is_empty() {
-        return Err(Exit::new(
-            USAGE,
-            "--reason is empty; say how the work was done, for those who read the history",
-        ));
-    }
-
-    let marked = with_schedule(settings, &args.name, async |store| {
-        match store.mark_done(name, args.at, &args.reason, &operator()).await {
-            Err(MarkDoneError::Simba(error @ Error::NoSchedule(_))) => Err(error),
-            marked => Ok(marked),
-        }
-    })?;
-    let marked = marked.map_err(|error| match error {
-        MarkDoneError::NotPast(_) => Exit::new(USAGE, error.to_string()),
-        MarkDoneError::Running(_) | MarkDoneError::Requested(_) => Exit::new(BUSY, error.to_string()),
-        MarkDoneError::StartedMeanwhile(_) => Exit::new(NO, error.to_string()),
-        MarkDoneError::Simba(error) => {
-            let exit = Exit::from(error);
-            Exit::new(exit.code, format!("{}\nthe time may still run; repeat this command", exit.message))
-        }
-        _ => Exit::new(UNAVAILABLE, error.to_string()),
-    })?;
-
-    let scheduled = output::instant(args.at);
-    let ignored_by: Vec<String> = marked.ignored_by.iter().map(ToString::to_string).collect();
-    match format {
-        Format::Json => output::json(&json!({
-            "v": 1,
-            "name": name,
-            "scheduled": scheduled,
-            "scheduled_ms": args.at.as_millis(),
-            "was_owed": marked.was_owed,
-            "earlier_run": marked.earlier_run.as_ref().map(|run| json!({
-                "outcome": run.outcome.as_str(),
-                "node": run.node,
-                "started": run.started.map(output::instant),
-            })),
-            "ignored_by": ignored_by,
-        })),
-        Format::Text if marked.was_owed => output::line(format!("{name}: marked {scheduled} as done")),
-        Format::Text => output::line(format!("{name}: {scheduled} was not owed, and will not run")),
-    };
-
-    match marked.remark {
-        Some(remark) if marked.was_owed => log::info(remark),
-        Some(remark) => log::warn(remark),
-        None => {}
-    }
-    if !marked.was_owed {
-        log::warn(format!(
-            "{scheduled} was not among the times that lack a success, so the job's state is unchanged; if you meant another, see `simba history {name} --owed`"
-        ));
-    }
-    if !ignored_by.is_empty() {
-        log::warn(format!(
-            "these processes run an older version of simba, and could still run that time if they lead {name:?}: {}; upgrade or stop them",
-            ignored_by.join(", ")
-        ));
-    }
-    Ok(ExitCode::SUCCESS)
 }
 
 pub(crate) fn pause(settings: &Settings, args: &PauseArgs, format: Format) -> Result<ExitCode, Exit> {

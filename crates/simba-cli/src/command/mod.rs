@@ -4,8 +4,8 @@
 //! |---|---|
 //! | `run` | `run.rs`, and `result_file.rs` for `--result-file` |
 //! | `lead`, `every`, `cron`, `join`, `check` | a file each, `absence.rs` for `join`, and `cron_plan.rs` for `cron --plan` |
-//! | `jobs`, `history`, `trigger`, `health` | a file each |
-//! | `cancel`, `mark-done`, `pause`, `resume`, `retire` | `manage.rs` |
+//! | `jobs`, `history`, `trigger`, `mark-done`, `health` | a file each |
+//! | `cancel`, `pause`, `resume`, `retire` | `manage.rs` |
 //! | `step-down`, `drain` | `handover.rs`, and `holders.rs` for the processes that could not be asked |
 //! | `status`, `who`, `wait`, `watch`, `nodes` | a file each, and `leases.rs` for what they share |
 //! | `groups`, `resize` | `groups.rs`, and `slots.rs` for semaphores |
@@ -38,6 +38,7 @@ pub(crate) mod lead;
 mod leases;
 pub(crate) mod manage;
 pub(crate) mod manual;
+pub(crate) mod mark_done;
 pub(crate) mod nodes;
 mod owed;
 mod raise_parts;

@@ -47,6 +47,7 @@ mod local_file;
 #[cfg(feature = "server-tests")]
 mod login;
 mod manual;
+mod marks;
 #[cfg(feature = "server-tests")]
 mod native_clients;
 #[cfg(feature = "server-tests")]

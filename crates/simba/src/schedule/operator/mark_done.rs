@@ -80,11 +80,7 @@ impl Inspector {
         }
 
         let was_owed = lacks_success(&before, scheduled, now);
-        let mut entry = Run::new(scheduled, before.token.unwrap_or(last_token), RunOutcome::Succeeded);
-        entry.manual = true;
-        entry.backfill = true;
-        entry.started = Some(now);
-        entry.duration = Some(Duration::ZERO);
+        let mut entry = mark(scheduled, before.token.unwrap_or(last_token), now);
         entry.note = Some(history::head(&format!("marked as done by {by}: {reason}")));
 
         self.update_record(HISTORY, &schedule, None, |found| {
@@ -144,6 +140,37 @@ impl Inspector {
             remark,
         })
     }
+}
+
+impl ScheduleRecord {
+    /// The other times that marks for these would push off the owed list, at once or with the next runs.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn dropped_by_marks(&self, times: &[PlannedInstant], now: PlannedInstant) -> Vec<PlannedInstant> {
+        let mut marked = self.clone();
+        let token = self.history.runs.first().map_or(FencingToken::FIRST, |run| run.token);
+        for time in times {
+            marked.history.record(mark(*time, token, now));
+        }
+        for time in Vec::from_iter(marked.history.repairs()) {
+            marked.history.add_repair(time);
+        }
+
+        let after = marked.owed_list(now);
+        let is_dropped = |time: &PlannedInstant| Some(*time) <= after.cut_until && after.get(*time).is_none();
+        let owed = self.owed(now).into_iter().map(|time| time.scheduled);
+        owed.filter(|time| !times.contains(time) && is_dropped(time)).collect()
+    }
+}
+
+/// The entry of a mark, without its note.
+const fn mark(scheduled: PlannedInstant, token: FencingToken, now: PlannedInstant) -> Run {
+    let mut entry = Run::new(scheduled, token, RunOutcome::Succeeded);
+    entry.manual = true;
+    entry.backfill = true;
+    entry.started = Some(now);
+    entry.duration = Some(Duration::ZERO);
+    entry
 }
 
 /// Names the attempt that a mark makes up for, because it may have done a part of the work.

@@ -1,0 +1,99 @@
+//! `simba mark-done --from --until`, and the spellings of a scheduled time.
+
+use crate::stage::{LONG_LEASE, Ran, Stage, until};
+
+const HOUR: u64 = 3_600;
+
+/// An hourly job without a leader, which owes at least 300 runs. Returns them.
+fn restored(stage: &Stage) -> Vec<String> {
+    let job = stage.spawn(&["every", "job", "--every=1h", LONG_LEASE, "--", "true"]);
+    until("the plan", || (stage.run(&["history", "job", "--owed"]).code == Some(0)).then_some(()));
+    job.end();
+
+    let forget = format!(
+        "delete from simba_fire where name = 'job'; \
+         update simba_record set content = '1 ' || json_set(substr(content, 3), '$.runs', json('[]'), \
+            '$.plan.since_ms', (unixepoch() - 300 * {HOUR}) * 1000) where kind = 'history'"
+    );
+    let file = simba::sqlite::rusqlite::Connection::open(stage.path("simba.db")).unwrap();
+    file.execute_batch(&forget).unwrap();
+    owed(stage)
+}
+
+fn owed(stage: &Stage) -> Vec<String> {
+    let list = stage.run(&["history", "job", "--owed", "--json"]).json();
+    list["owed"].as_array().unwrap().iter().map(|run| run["scheduled"].as_str().unwrap().to_owned()).collect()
+}
+
+fn mark(stage: &Stage, flags: &[&str]) -> Ran {
+    stage.run(&[&["mark-done", "job", "--reason=paid"], flags].concat())
+}
+
+#[test]
+fn a_range_is_listed_first_and_includes_both_ends() {
+    let stage = Stage::new();
+    let times = restored(&stage);
+
+    let unconfirmed = mark(&stage, &["--from", &times[1], "--until", &times[3]]);
+    assert_eq!((unconfirmed.code, unconfirmed.out.matches("due").count()), (Some(64), 3), "{unconfirmed:?}");
+    assert!(!unconfirmed.err.contains("drop off"), "{unconfirmed:?}");
+    for wrong in [
+        &["--yes"][..],
+        &["--yes", "--from", &times[1]],
+        &["--yes", "--until", &times[1]],
+        &["--yes", "--at", &times[1], "--until", &times[3]],
+        &["--yes", "--from", &times[3], "--until", &times[1]],
+        &["--yes", "--from", &times[1], "--until", "2200-01-01T00:00Z"],
+    ] {
+        assert_eq!(mark(&stage, wrong).code, Some(64), "{wrong:?}");
+    }
+    assert!(owed(&stage).starts_with(&times));
+
+    for lines in [3, 0] {
+        let marked = mark(&stage, &["--from", &times[1], "--until", &times[3], "--yes", "--json"]);
+        assert_eq!((marked.code, marked.out.lines().count()), (Some(0), lines), "{marked:?}");
+        assert!(owed(&stage).starts_with(&[&times[..1], &times[4..]].concat()));
+    }
+}
+
+#[test]
+fn a_long_range_names_the_unmarked_runs_that_it_pushes_off_the_list() {
+    let stage = Stage::new();
+    let times = restored(&stage);
+    let named = format!("themselves: {}, {};", times[0], times[1]);
+
+    // With 250 marks, only the next runs would push them off.
+    for (last, is_named) in [(250, false), (251, true), (289, true)] {
+        let asked = mark(&stage, &["--from", &times[2], "--until", &times[last]]);
+        assert_eq!(asked.err.contains(&named), is_named, "{last}: {}", asked.err);
+    }
+}
+
+#[test]
+fn a_range_stops_at_a_run_in_progress() {
+    let stage = Stage::new();
+    let job = stage.spawn(&["every", "job", "--every=1s", LONG_LEASE, "-c", "touch runs; exec sleep 600"]);
+    stage.until_there("runs");
+    let times = until("a later run", || {
+        let list = stage.run(&["history", "job", "--owed"]).out;
+        (list.contains("running") && list.contains("due")).then(|| owed(&stage))
+    });
+
+    let last = times.last().unwrap();
+    let stopped = mark(&stage, &["--from", &times[0], "--until", last, "--yes"]);
+    assert!(stopped.code == Some(75) && stopped.err.contains("stopped at"), "{stopped:?}");
+    assert!(owed(&stage).contains(last));
+    job.end();
+}
+
+#[test]
+fn a_scheduled_time_has_several_spellings_but_needs_its_zone() {
+    let millis = |text| simba::jobs::text::time(text).ok().map(simba::PlannedInstant::as_millis);
+
+    for text in ["2026-12-23 02:00 utc", "2026-12-23 2:00 GMT", "2026-12-23T3:00:00+01:00", "@1797991200"] {
+        assert_eq!(millis(text), Some(1_797_991_200_000), "{text}");
+    }
+    for text in ["2026-12-23 2:00", "2026-12-23 3:00 GMT+1", "3:00", "20261223", "@1797991200000", "@-1"] {
+        assert_eq!(millis(text), None, "{text}");
+    }
+}
