@@ -24,6 +24,9 @@
 //! The history is written in the background, and older versions drop the fields that they do not know. So
 //! what was given up just before a crash can be open again. The claim still keeps a scheduled run from
 //! starting twice.
+//!
+//! The history also forgets its oldest repairs. Any time before those that it remembers may have been one, so
+//! all of them are settled.
 
 use alloc::vec::Vec;
 use core::time::Duration;
@@ -55,6 +58,8 @@ pub struct Account<C> {
     pub(super) given_up: Option<PlannedInstant>,
     /// Single times that have succeeded. A run for a past time settles no other.
     succeeded: Vec<PlannedInstant>,
+    /// Any time up to this one may have been repaired, so none of them starts.
+    pub(super) forgotten: Option<PlannedInstant>,
     /// The times after this one arrive under a leader that is free to run them.
     pub(super) attended_since: Option<PlannedInstant>,
     /// The first and the last time that is pending, unless they have been settled since.
@@ -73,6 +78,7 @@ impl<C: Calendar> Account<C> {
             pause: KnownPause::default(),
             given_up: None,
             succeeded: Vec::new(),
+            forgotten: None,
             attended_since: None,
             pending: None,
         };
@@ -112,7 +118,8 @@ impl<C: Calendar> Account<C> {
 
     pub(super) fn read_claim(&mut self, last: Claim) {
         self.claimed = Some(last.planned);
-        self.unfinished = (!last.finished && !self.is_mark(last.planned)).then_some(last.planned);
+        let is_open = !last.finished && Some(last.planned) > self.forgotten;
+        self.unfinished = (is_open && !self.is_mark(last.planned)).then_some(last.planned);
     }
 
     /// Settles the run of the last claim if an earlier leader has found it interrupted, and given it up.
@@ -127,6 +134,11 @@ impl<C: Calendar> Account<C> {
         self.succeeded.extend(history.successes());
         self.succeeded.sort_unstable();
         self.succeeded.dedup();
+
+        self.forgotten = self.forgotten.max(history.forgotten_until());
+        if self.unfinished <= self.forgotten {
+            self.unfinished = None;
+        }
 
         for run in history.runs.iter().filter(|run| Some(run.scheduled) > self.claimed) {
             // The times that a clock far ahead has passed over are still to come.
@@ -237,6 +249,7 @@ impl<C: Calendar> Account<C> {
         is_after(time, self.claimed)
             && is_after(time, self.pause.skips_until)
             && is_after(time, self.given_up)
+            && is_after(time, self.forgotten)
     }
 
     /// The first scheduled time after the last claim that neither a pause nor a change has skipped.
@@ -248,7 +261,7 @@ impl<C: Calendar> Account<C> {
     /// Every time up to this one is settled. `None` before the schedule has begun.
     pub(super) fn settled_until(&self) -> Option<PlannedInstant> {
         let limits = [self.pause.skips_until, self.installed, self.given_up];
-        Some(limits.into_iter().flatten().fold(self.claimed?, Ord::max))
+        Some(limits.into_iter().flatten().chain(self.forgotten).fold(self.claimed?, Ord::max))
     }
 
     /// The times since the last claim that were given up.

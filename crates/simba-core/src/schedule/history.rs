@@ -518,7 +518,9 @@ impl History {
             }
         }
 
-        let oldest = entries.iter().map(|run| run.scheduled).min();
+        // The last run may still restart, however many entries have followed it.
+        let last_run = self.runs.iter().find(|run| !run.manual && !run.outcome.is_skipped());
+        let oldest = entries.iter().chain(last_run).map(|run| run.scheduled).min();
         self.repaired.retain(|time| Some(*time) >= oldest);
     }
 

@@ -447,7 +447,8 @@ impl<C: Calendar> Agenda<C> {
     #[must_use]
     pub fn is_still_due(&self, planned: PlannedInstant) -> bool {
         let is_skipped = !self.restarts(planned) && self.account.is_paused_at(planned);
-        !self.is_paused() && !is_skipped && !self.account.has_succeeded(planned)
+        let is_forgotten = Some(planned) <= self.account.forgotten;
+        !is_forgotten && !self.is_paused() && !is_skipped && !self.account.has_succeeded(planned)
     }
 
     /// Whether the record shows that this term has been granted the scheduled time. Ask when the store

@@ -126,6 +126,9 @@ impl<C: Calendar> Account<C> {
         let mut times: BTreeMap<_, _> = due.map(|time| (time, OwedTime::due(time))).collect();
         list.cut_until = list.cut_until.max(open.next());
 
+        let forgotten = self.forgotten.and_then(|until| self.unclaimed_before(until));
+        list.cut_until = list.cut_until.max(forgotten.map(|times| times.last));
+
         // A leader may not have recorded these yet. Newer entries override older ones.
         let paused = self.paused().map(|span| Run::skipped(span, FencingToken::FIRST, RunOutcome::Paused));
         let entries = history.entries();

@@ -129,7 +129,8 @@ pub struct Run {
     pub uncertain: bool,
     /// Whether a later leader has found it interrupted, and has decided not to restart it.
     #[cfg_attr(feature = "serde", serde(default, skip_serializing_if = "core::ops::Not::not"))]
-    pub(super) given_up: bool,
+    #[doc(hidden)]
+    pub given_up: bool,
     #[cfg_attr(
         feature = "serde",
         serde(rename = "spell_ms", default, skip_serializing_if = "Spell::is_unknown")

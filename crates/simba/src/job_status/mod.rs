@@ -11,7 +11,7 @@ use simba_backend::{Claim, PlannedInstant};
 use simba_core::schedule::{Account, Calendar, History, OwedList, Pause, Run, RunOutcome};
 use simba_schedule::When;
 
-use crate::clock::millis;
+use crate::{clock::millis, schedule::lost_claim::lost_claim};
 
 /// By default a run may start this late before the state is [`State::Overdue`]. That covers a failover, and
 /// clocks that differ.
@@ -198,8 +198,8 @@ impl Facts<'_> {
 
     /// `None` if the expression is unknown.
     pub(crate) fn account(self, now: PlannedInstant) -> Option<Account<When>> {
-        let mut account =
-            Account::of_records(self.when?.clone(), self.last_claim, self.history, self.pause, now);
+        let last = lost_claim(self.last_claim, self.history, now).or(self.last_claim);
+        let mut account = Account::of_records(self.when?.clone(), last, self.history, self.pause, now);
         settle_counterparts(&mut account, self.history, now);
         Some(account)
     }

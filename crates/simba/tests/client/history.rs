@@ -6,6 +6,7 @@ mod changes;
 mod cut_short;
 mod exits;
 mod failing_stops;
+mod forgotten;
 mod grace;
 mod outcomes;
 mod owed;

@@ -3,7 +3,7 @@
 
 use std::{iter::successors, time::Duration};
 
-use simba_backend::{Claimed, FencingToken, PlannedInstant, RecordVersion};
+use simba_backend::{Claim, Claimed, FencingToken, PlannedInstant, RecordVersion};
 use simba_core::schedule::{Account, Agenda, Calendar, Pause, Run, RunOutcome, Span, Step};
 use simba_schedule::{ScheduleOptions, When, text};
 
@@ -11,6 +11,7 @@ use super::{difference::Difference, listing::ScheduleRecord};
 use crate::{
     job_status::later,
     schedule::{
+        lost_claim::lost_claim,
         plan::policy,
         stored::definition,
         takeover::{PauseRead, Predecessor, Takeover},
@@ -119,7 +120,8 @@ impl Preview {
 
         // All nodes get the job, so the last leader's node stands for them.
         let node = plan.and_then(|plan| plan.node.as_ref());
-        let next_token = job.last_claim.and_then(|claim| FencingToken::new(claim.token.get() + 1));
+        let last = lost_claim(job.last_claim, &job.history, now).or(job.last_claim);
+        let next_token = last.and_then(|claim| FencingToken::new(claim.token.get() + 1));
         let takeover = Takeover {
             history: &job.history,
             predecessor: predecessor(job, now),
@@ -140,7 +142,7 @@ impl Preview {
         if when.delay().is_some() {
             preview.next = takeover.rest_of_delay().map_or(preview.next, |rest| later(now, rest));
         } else {
-            preview.follow(job, &takeover, options);
+            preview.follow(job, last, &takeover, options);
         }
 
         if let Some(pause) = job.pause.as_ref().filter(|pause| pause.is_active(now)) {
@@ -166,10 +168,16 @@ impl Preview {
     }
 
     /// Takes the steps of a leader whose runs take no time.
-    fn follow(&mut self, job: &ScheduleRecord, takeover: &Takeover<'_>, options: &ScheduleOptions) {
+    fn follow(
+        &mut self,
+        job: &ScheduleRecord,
+        last: Option<Claim>,
+        takeover: &Takeover<'_>,
+        options: &ScheduleOptions,
+    ) {
         let Takeover { token, now, .. } = *takeover;
         let pause = PauseRead { version: RecordVersion::NONE, pause: job.pause.clone(), asked_at: now };
-        let start = takeover.by_calendar(job.last_claim, &pause);
+        let start = takeover.by_calendar(last, &pause);
         let mut agenda = start.agenda;
         self.skipped = start.skipped;
         self.notices = start.notices;

@@ -14,6 +14,7 @@ use crate::{
     driver::Event,
     job_status::later,
     schedule::{
+        lost_claim::lost_claim,
         plan::{missed_text, restarts},
         queue::QueueStage,
         takeover::{PauseRead, Predecessor, Start, Takeover},
@@ -58,6 +59,13 @@ impl Lead<'_> {
         let mut last = self.restore_ledger().await?;
         let pause = self.read_pause().await?;
         let mut history = self.read_history(last).await?;
+
+        if let Some(claim) = lost_claim(last, &history, self.now()) {
+            let what = "the store has lost writes: the job's ledger lacks this run; restoring its claim from the history; \
+                        check the store's persistence with `simba doctor`";
+            self.notice(Some(claim.planned), what);
+            last = Some(claim);
+        }
 
         // A retired schedule returns as a new one, without a run to restart.
         if let Some(last) = last.as_mut().filter(|last| Some(last.token) <= history.retired) {

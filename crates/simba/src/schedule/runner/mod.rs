@@ -53,7 +53,7 @@ use crate::{
 const WALL_CLOCK_CHECK: Duration = Duration::from_secs(10);
 /// How far the last claim may lie ahead of this node's clock without a report. Clocks that are synchronized
 /// differ by much less.
-const TOLERATED_SKEW: Duration = Duration::from_secs(60);
+pub(super) const TOLERATED_SKEW: Duration = Duration::from_secs(60);
 
 /// The term is over, or this definition of the schedule has nothing more to do in it.
 struct Over(Flow<()>);

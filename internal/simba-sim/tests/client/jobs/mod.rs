@@ -93,6 +93,7 @@ fn more_worlds_with_rare_races_lose_no_run() {
         (1_050_338_775, "another job waits while the success of a repair cannot be written"),
         (753_694_305_412, "a job with another route is enabled during an outage"),
         (753_694_306_061, "a slower clock follows a leader that could not start its run"),
+        (753_694_306_524, "the store loses the claim of a run, and records its retry"),
         (753_694_307_498, "a node that cannot read has an old copy of an undelivered recovery"),
     ] {
         assert_eq!(world::simulate(seed, false).violation, None, "seed {seed}: {race}");

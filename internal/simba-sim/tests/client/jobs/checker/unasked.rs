@@ -19,6 +19,18 @@ impl Job<'_> {
         )
     }
 
+    /// Whether the store has lost the claim of this run, and the history may lack it too at a `takeover`.
+    fn has_lost_run(&self, run: &Attempt, takeover: u64) -> bool {
+        let is_its_entry =
+            |entry: &Entry| entry.scheduled == run.scheduled && !matches!(entry.outcome, "missed" | "paused");
+        let is_listed = self.views.iter().rfind(|view| view.at <= takeover).is_some_and(|view| {
+            view.history.iter().any(is_its_entry) && !self.has_lost_write(view.at, takeover)
+        });
+
+        let claimed = self.claimed_at(run);
+        self.has_lost_write(claimed - LAG, claimed) && !is_listed
+    }
+
     /// Whether the time of this run had passed by a leader's clock, and was then in the future again: after a
     /// takeover by a slower clock, or after a step back.
     pub(super) fn has_come_again(&self, run: &Attempt) -> (Exemption, bool) {
@@ -87,8 +99,7 @@ pub(super) fn no_time_runs_twice(job: &Job<'_>) -> Verdict {
         let is_allowed = if job.settings_of(next).restarts() {
             is_unfinished || job.excuses_ignorance(attempt, next)
         } else {
-            let claimed = job.claimed_at(attempt);
-            let is_lost = job.has_lost_write(claimed - LAG, claimed);
+            let is_lost = job.has_lost_run(attempt, job.term_of(next).span.start);
             job.is_excused(next.start, &[(Exemption::STORE_FORGOT, is_lost)])
         };
         ensure!(is_allowed, "{next:?} repeats {attempt:?}");
@@ -168,15 +179,10 @@ pub(super) fn given_up_times_stay_settled(job: &Job<'_>) -> Verdict {
             let is_calendar = reign.settings.when.delay().is_none();
             is_calendar && !reign.settings.restarts() && working.first_stretch(0, LAG).is_some()
         });
+        let is_lost = job.has_lost_write(earlier.start - LAG, run.start)
+            || finder.is_some_and(|reign| job.has_lost_run(earlier, reign.span.start));
         ensure!(
-            finder.is_none()
-                || job.is_excused(
-                    run.start,
-                    &[(
-                        Exemption::STORE_FORGOT,
-                        job.has_lost_write(job.claimed_at(earlier) - LAG, run.start)
-                    )]
-                ),
+            finder.is_none() || job.is_excused(run.start, &[(Exemption::STORE_FORGOT, is_lost)]),
             "{run:?} restarts what the term with token {:?} has given up",
             finder.map(|reign| reign.term.token)
         );

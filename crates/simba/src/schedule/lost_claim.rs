@@ -1,0 +1,38 @@
+//! Restores a claim that the store has lost, from the history.
+//!
+//! A store can lose the claim of a run in a failover, and then record that run's retry or end. Leaders, plans
+//! and views all derive the claim again, until the next run replaces it. Nobody writes it: it would get the
+//! token of a later term, and so stand for a second attempt.
+
+use simba_backend::{Claim, PlannedInstant};
+use simba_core::schedule::{Calendar, History, Run, RunOutcome};
+use simba_schedule::When;
+
+use super::runner::TOLERATED_SKEW;
+
+/// The claim of the latest run in the history, if the ledger's `last` claim is older.
+pub(crate) fn lost_claim(last: Option<Claim>, history: &History, now: PlannedInstant) -> Option<Claim> {
+    let is_lost = |run: &&Run| {
+        let is_newer = last.is_none_or(|last| last.planned < run.scheduled);
+        // A claim from a clock that was far ahead would hold up every run.
+        let has_arrived = run.scheduled.saturating_since(now) <= TOLERATED_SKEW;
+        is_newer && has_arrived && was_claimed(run, history)
+    };
+    let run = history.runs.iter().rev().filter(is_lost).max_by_key(|run| run.scheduled)?;
+
+    let is_unfinished = run.retried || matches!(run.outcome, RunOutcome::Running | RunOutcome::Interrupted);
+    Some(Claim { planned: run.scheduled, token: run.token, finished: !is_unfinished || run.given_up })
+}
+
+/// Whether this is the run of a scheduled time. A fixed delay has none, and claims nothing.
+fn was_claimed(run: &Run, history: &History) -> bool {
+    if run.manual || run.outcome.is_skipped() {
+        return false;
+    }
+
+    let patterns = history.plan.iter().map(|plan| plan.pattern.as_str()).chain(history.former_patterns());
+    patterns
+        .filter_map(|pattern| pattern.parse::<When>().ok())
+        .take_while(|when| when.delay().is_none())
+        .any(|when| when.last_until(run.scheduled) == Some(run.scheduled))
+}
