@@ -49,6 +49,15 @@ pub(crate) trait Installer: Dialect {
         limit: Duration,
     ) -> impl Future<Output = Result<(), Failure>> + Send;
 
+    /// Whether this user can use an addition that the server's catalog does not show it.
+    fn is_hidden(
+        _: &Pool<Self>,
+        _: &Addition,
+        _: Deadline,
+    ) -> impl Future<Output = Result<bool, Failure>> + Send {
+        std::future::ready(Ok(false))
+    }
+
     /// Whether this user could install additions.
     fn may_install(pool: &Pool<Self>, deadline: Deadline) -> impl Future<Output = bool> + Send;
 
@@ -145,7 +154,8 @@ async fn find<D: Installer>(
     addition: &Addition,
     deadline: Deadline,
 ) -> Result<bool, Failure> {
-    Ok(!D::query(pool, addition.find.to_owned(), deadline.left()).await?.is_empty())
+    let is_listed = !D::query(pool, addition.find.to_owned(), deadline.left()).await?.is_empty();
+    Ok(is_listed || D::is_hidden(pool, addition, deadline).await?)
 }
 
 /// Returns whether the addition can be used afterwards.

@@ -41,7 +41,10 @@ pub(crate) fn describe(missing: &[Object]) -> MissingObjects {
 /// The doctor's finding about an incomplete schema.
 pub(crate) fn incomplete(missing: &MissingObjects) -> Option<Finding> {
     let text = format!("Simba's schema is incomplete: it lacks {}", missing.join(", "));
-    let advice = "run `simba schema apply` as the owner of the tables";
+    let mut advice = "run `simba schema apply` as the owner of the tables".to_owned();
+    if missing.iter().any(|object| object.starts_with("procedure")) {
+        advice += "; if they exist, grant this user the privileges that `simba schema grants` lists";
+    }
     (!missing.is_empty()).then(|| Finding::fail(text, advice))
 }
 

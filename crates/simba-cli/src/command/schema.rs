@@ -227,11 +227,13 @@ fn check(settings: &Settings, schema: &Schema, format: Format) -> Result<(), Exi
 
     let text = match &state {
         SchemaState::Present if missing.is_empty() => format!("present, version {needed}"),
-        SchemaState::Present => format!("present, version {needed}, without some additions"),
+        SchemaState::Present => format!("present, version {needed}, with the findings above"),
         SchemaState::NotNeeded => "this store has no tables".to_owned(),
         SchemaState::Missing if !lacks.is_empty() => {
             let advice = if is_unsafe {
                 "follow the advice above, then run `simba schema apply`"
+            } else if lacks.iter().any(|object| object.starts_with("procedure")) {
+                "repair it with `simba schema apply`; if they exist, grant this user the privileges that `simba schema grants` lists"
             } else {
                 "repair it with `simba schema apply`"
             };

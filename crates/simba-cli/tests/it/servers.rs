@@ -2,6 +2,7 @@
 
 mod blocked;
 mod five_views;
+mod hidden_procedures;
 mod raises;
 mod redis_claims;
 mod redis_silence;

@@ -7,11 +7,13 @@ use simba_store::{Deadline, Stays};
 
 use super::{
     connection::{Access, ConnectionPool, MysqlConnector, run},
+    repair::is_usable,
     schema,
 };
 use crate::{
     additions::{Addition, Installer},
     blockers::Dialect,
+    inventory::objects,
 };
 
 /// All that `simba schema apply` installs. `schema.rs` lists their statements and grants too.
@@ -61,6 +63,19 @@ impl Installer for MysqlConnector {
                 .await?;
         }
         Ok(())
+    }
+
+    async fn is_hidden(
+        pool: &ConnectionPool,
+        addition: &Addition,
+        deadline: Deadline,
+    ) -> Result<bool, Failure> {
+        let version = format!("select value from simba_meta where name = '{}'", addition.key);
+        let mut is_there = !Self::query(pool, version, deadline.left()).await?.is_empty();
+        for object in Vec::from_iter(objects(addition.sql)) {
+            is_there = is_there && is_usable(pool, object, deadline).await?;
+        }
+        Ok(is_there)
     }
 
     async fn may_install(pool: &ConnectionPool, deadline: Deadline) -> bool {

@@ -16,13 +16,14 @@ pub(crate) type ResultSets = Vec<Vec<Row>>;
 /// `now`. It is all one request, which a proxy that splits reads from writes sends to the primary. MariaDB
 /// and MySQL each lack some of the variables.
 ///
-/// An administrator may have changed the defaults. Those of the second `set` would reject statements, cut a
+/// An administrator may have changed the defaults. Those of the last `set` would reject statements, cut a
 /// list of leases short, or change what a statement finds.
 const SET_UP: &str = "\
 set session transaction isolation level read committed; \
+set names utf8mb4 collate utf8mb4_general_ci; \
 set time_zone = '+00:00', autocommit = 1, sql_mode = 'STRICT_ALL_TABLES,NO_ENGINE_SUBSTITUTION'; \
 set sql_safe_updates = 0, sql_select_limit = 18446744073709551615, sql_big_selects = 1, sql_auto_is_null = 0, \
-    unique_checks = 1; \
+    unique_checks = 1, group_concat_max_len = 1024; \
 select sleep(0.002) + (sysdate(6) = now(6)); \
 select 'now', unix_timestamp(); show status like 'Uptime'; \
 show global variables where variable_name in ('hostname', 'port', 'server_id', 'server_uuid', 'server_uid', 'datadir', 'read_only', \

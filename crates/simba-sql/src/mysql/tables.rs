@@ -3,7 +3,7 @@
 use std::{sync::Arc, time::Duration};
 
 use mysql_async::{Conn, Error, prelude::Queryable};
-use simba_backend::Failure;
+use simba_backend::{Failure, FailureKind};
 use simba_store::{Counted, Deadline, Demand, Link, Purpose};
 
 use super::{
@@ -21,6 +21,10 @@ use crate::{
 pub(crate) const MOVE_AWAY: &str = "give Simba a database of its own";
 
 pub(crate) const LIST_META: &str = "select name, value from simba_meta";
+
+/// Changes nothing, and fails unless the user may create tables.
+const MAY_CREATE: &str =
+    "prepare simba_probe from 'create table simba_probe (a int)'; deallocate prepare simba_probe";
 
 /// Selects the names of an inventory. A user sees only the objects on which it has a privilege.
 pub(crate) fn list_objects() -> String {
@@ -56,8 +60,7 @@ pub(crate) fn missing(found: &Inventory) -> Vec<Object> {
 /// The statements that create these objects. Those that exist keep their grants, and stay usable meanwhile.
 pub(crate) fn repair(found: &Inventory, missing: &[Object]) -> Vec<String> {
     // Only a user who may create tables sees all of them. Another one must delete nothing.
-    let probe = "prepare simba_probe from 'create table simba_probe (a int)'; deallocate prepare simba_probe";
-    let mut statements = vec![probe.to_owned()];
+    let mut statements = vec![MAY_CREATE.to_owned()];
 
     statements.extend(found.forget_owners("name"));
     statements.extend(missing.iter().map(|object| object.sql.trim_end_matches([';', '$']).to_owned()));
@@ -73,15 +76,19 @@ pub(crate) async fn find(
     deadline: Deadline,
 ) -> Result<(), Failure> {
     let failed = |error: Error| before(host, &error);
-    let (mut found, facts) = version_and_facts(conn).await.map_err(failed)?;
+    let (mut found, sees_procedures, facts) = version_and_facts(conn).await.map_err(failed)?;
     if found.as_ref().is_none_or(|found| *found == schema::VERSION.to_string()) {
         require(&catalog::flaws(&facts), &host.shown())?;
     }
 
-    if found.is_none() && create {
+    // A user who may not create procedures may just not see them. Its first call will tell.
+    if create && (found.is_none() || (!sees_procedures && conn.query_drop(MAY_CREATE).await.is_ok())) {
         let own = log_in(link, host, true, Demand::new(Purpose::Call, deadline.left())).await?;
-        create_tables(own.map(|(conn, _)| conn), deadline).await.map_err(|error| not_made(failed(error)))?;
-        found = version(conn).await.map_err(failed)?;
+        match create_tables(own.map(|(conn, _)| conn), deadline).await.map_err(failed) {
+            Err(failure) if failure.kind == FailureKind::Denied && found.is_some() => {}
+            created => created.map_err(not_made)?,
+        }
+        found = version(conn).await.map_err(failed)?.map(|(version, _)| version);
     }
 
     match found.as_deref() {
@@ -96,37 +103,38 @@ pub(crate) async fn find(
         )),
         None => Err(unsuitable(
             host,
-            "Simba's tables are missing; run `simba schema apply`, or if they exist, grant this user `execute` on their procedures",
+            "Simba's tables are missing; run `simba schema apply`, or check the database in the URL",
         )),
     }
 }
 
-/// Selects the version of the tables. A missing procedure counts as no version, because a usual copy of a
-/// database has the tables but not the procedures.
-pub(crate) const VERSION: &str = "select value from simba_meta where name = 'schema' and (select count(*) from \
+/// Selects the version of the tables, and whether this user sees all procedures. A usual copy of a database
+/// lacks them. The server also hides those that the user may not execute, or on MySQL only through a role.
+pub(crate) const VERSION: &str = "select value, (select count(*) from \
     information_schema.routines where routine_schema = database() and routine_name in ('simba_live', 'simba_reap', \
     'simba_open', 'simba_keep_alive', 'simba_take', 'simba_acquire', 'simba_acquire_one', \
     'simba_release', 'simba_release_one', 'simba_close', 'simba_claim', 'simba_finish', 'simba_force_release', \
-    'simba_inspect')) = 14";
+    'simba_inspect')) = 14 from simba_meta where name = 'schema'";
 
 const NO_SUCH_TABLE: u16 = 1146;
 
 /// Takes one round trip, because on a slow link this and the connection's first call must fit one timeout.
-async fn version_and_facts(conn: &mut Conn) -> Result<(Option<String>, ResultSets), Error> {
+async fn version_and_facts(conn: &mut Conn) -> Result<(Option<String>, bool, ResultSets), Error> {
     let facts = catalog::keys_and_engines();
     let mut results = match run(conn, format!("{VERSION}; {facts}")).await {
         Err(Error::Server(error)) if error.code == NO_SUCH_TABLE => {
-            return Ok((None, run(conn, facts).await?));
+            return Ok((None, false, run(conn, facts).await?));
         }
         results => results?.into_iter(),
     };
 
-    let version = results.next().unwrap_or_default().first().map(|row| catalog::text(row, 0));
-    Ok((version, results.collect()))
+    let row = results.next().unwrap_or_default().pop();
+    let sees_procedures = row.as_ref().is_some_and(|row| catalog::text(row, 1) == "1");
+    Ok((row.map(|row| catalog::text(&row, 0)), sees_procedures, results.collect()))
 }
 
-/// The version of the tables, or `None` if there are none.
-async fn version(conn: &mut Conn) -> Result<Option<String>, Error> {
+/// The row of [`VERSION`], or `None` if there are no tables.
+async fn version(conn: &mut Conn) -> Result<Option<(String, bool)>, Error> {
     match conn.query_first(VERSION).await {
         Err(Error::Server(error)) if error.code == NO_SUCH_TABLE => Ok(None),
         found => found,
@@ -150,7 +158,7 @@ async fn create_tables(mut conn: Counted<Conn>, deadline: Deadline) -> Result<()
         return Err(Error::Other("another client is creating the tables; retrying".into()));
     }
     let creating = async move {
-        if version(&mut conn).await?.is_none() {
+        if version(&mut conn).await?.is_none_or(|(_, sees_procedures)| !sees_procedures) {
             complete(&mut conn).await?;
         }
         conn.query_drop("do release_lock('simba_schema')").await
