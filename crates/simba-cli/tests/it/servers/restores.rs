@@ -112,8 +112,9 @@ fn the_procedure_works(console: &Console, back_up: &str, restore: &str) {
     let forgotten = run_job();
     shell(console, restore);
 
+    // There is no terminal to answer the question.
     for _twice in 0..2 {
-        shell(console, &steps.join("\n").replace("2025-12-24T03:00:00Z", &forgotten));
+        shell(console, &steps.join("\n").replace("2025-12-24T03:00:00Z", &format!("{forgotten} --yes")));
     }
     assert!(shell(console, "simba history nightly --json").contains("ran before the restore"));
 
