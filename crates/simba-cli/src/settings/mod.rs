@@ -353,7 +353,12 @@ fn url_of(source: &Source) -> Option<Result<String, String>> {
 /// turn off TLS.
 fn is_same_url(one: &str, other: &str) -> bool {
     let file = |url| SqliteConfig::from_url(url).ok()?.path().canonicalize().ok();
-    one == other || file(one).is_some_and(|path| Some(path) == file(other))
+    let usual = |url: &str| match url.split_once(':') {
+        Some(("postgresql", rest)) => format!("postgres:{rest}"),
+        Some(("mariadb", rest)) => format!("mysql:{rest}"),
+        _ => url.to_owned(),
+    };
+    usual(one) == usual(other) || file(one).is_some_and(|path| Some(path) == file(other))
 }
 
 #[derive(Default)]
@@ -510,5 +515,12 @@ mod tests {
         let exit = faults_of(text);
         assert_eq!(exit.code, CONFIG);
         assert!(exit.message.contains("2 x 4s > 5s"), "{}", exit.message);
+    }
+
+    #[test]
+    fn another_name_of_a_scheme_is_the_same_url() {
+        assert!(is_same_url("postgresql://app@db/app", "postgres://app@db/app"));
+        assert!(is_same_url("mysql://app@db/app", "mariadb://app@db/app"));
+        assert!(!is_same_url("postgresql://app@db/app", "postgres://ada@db/app"));
     }
 }

@@ -321,8 +321,8 @@ fn judge_foreign_value(situation: &Situation, source: &Source, key: &'static str
         _ if own.is_some() => true,
         _ if TUNING.contains(&key) => return None,
         Some(Kind::Local) if situation.repeats_own_store => false,
-        Some(Kind::Local) => return None,
-        Some(Kind::User | Kind::Host) => true,
+        Some(Kind::Local) if situation.own_source_of("url").is_none() => return None,
+        Some(Kind::Local | Kind::User | Kind::Host) => true,
         _ => !OF_A_PROJECT.contains(&key),
     };
     Some(Finding::ForeignValue {

@@ -304,3 +304,15 @@ fn a_nested_command_warns_of_a_namespace_that_it_has_only_found() {
         }
     }
 }
+
+#[test]
+fn the_refusal_of_a_foreign_url_names_its_namespace_too() {
+    let mut situation = nothing_set();
+    source(&mut situation, Kind::Local).ownership.has_other_owner = true;
+    set(&mut situation, Kind::User, "url", "mine");
+    set(&mut situation, Kind::Local, "url", "theirs");
+    set(&mut situation, Kind::Local, "namespace", "shop");
+
+    let names_it = |finding: &Finding| matches!(finding, Finding::ForeignValue { key: "namespace", .. });
+    assert!(judge(&situation).iter().any(names_it));
+}
