@@ -114,7 +114,11 @@ fn with_marks(command: &str) -> String {
         marked += &rest[..start];
         rest = &rest[start..];
 
-        let length = match substitution(rest) {
+        // An escaped backtick opens nothing. A search for the partner of each would take quadratic time.
+        let is_escaped = rest.starts_with('`') && marked.ends_with('\\');
+        let found = if is_escaped { None } else { substitution(rest) };
+
+        let length = match found {
             Some((inside, length)) if reads_clock(inside) => {
                 marked += TODAY;
                 length

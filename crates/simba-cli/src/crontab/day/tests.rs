@@ -143,3 +143,9 @@ fn a_flagged_line_stays_a_job_with_the_advice_beside_it() {
     assert!(text.lines().any(|line| line.starts_with('#') && line.contains("\"0 18 * * tue#2\"")), "{text}");
     assert_eq!(warnings.iter().filter(|warning| warning.starts_with("line 1")).count(), 1, "{warnings:?}");
 }
+
+#[test]
+fn a_test_of_the_date_is_found_before_any_number_of_escaped_backticks() {
+    let backticks = "\\`".repeat(450_000);
+    assert!(super::find::tests_date(&format!("test `date +%d` -eq 1 && /a {backticks}")));
+}
