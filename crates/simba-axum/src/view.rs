@@ -125,7 +125,9 @@ pub fn skipped_by_pause(paused: &schedule::Paused) -> Option<String> {
 }
 
 /// A node's version without the marks of its features.
-pub(crate) fn version_number(version: &str) -> &str {
+#[doc(hidden)]
+#[must_use]
+pub fn version_number(version: &str) -> &str {
     version.split_once('+').map_or(version, |(number, _)| number)
 }
 

@@ -74,7 +74,7 @@ pub(super) fn describe(name: &str, record: Option<&LeaseRecord>) -> String {
             held.owner,
             show(held.held_for),
             held.session,
-            held.owner.version,
+            simba_axum::view::version_number(&held.owner.version),
             show(held.renewed_ago),
             show(held.remaining),
         ),

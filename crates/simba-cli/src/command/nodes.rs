@@ -3,7 +3,7 @@
 use std::process::ExitCode;
 
 use simba::presence::drained;
-use simba_axum::view::{Node, Session, sessions};
+use simba_axum::view::{Node, Session, sessions, version_number};
 
 use super::leases::{inspect, owner};
 use crate::{
@@ -32,7 +32,7 @@ pub(crate) fn nodes(settings: &Settings, format: Format) -> Result<ExitCode, Exi
                     leases.to_string(),
                     show(held.renewed_ago),
                     show(held.remaining),
-                    held.owner.version.clone(),
+                    version_number(&held.owner.version).to_owned(),
                     held.session.to_string(),
                     node.drained_until.map_or_else(String::new, |until| format!("drained until {until}")),
                 ]

@@ -71,6 +71,7 @@ fn hosts_with_different_patterns_are_named() {
     assert_eq!(stage.run(&["health"]).code, Some(0), "one that stands by is healthy");
     let nodes = stage.run(&["nodes"]).out;
     assert!(nodes.contains("old/") && nodes.contains("new/"), "{nodes}");
+    assert!(!nodes.contains("+records") && stage.run(&["nodes", "--json"]).out.contains("+records"));
 
     old.end();
     until("the new pattern", || (job(&stage)["pattern"] == "every 1h").then_some(()));
