@@ -187,6 +187,9 @@ impl Connection {
     ) -> Result<(), Break> {
         while let Some(piece) = queue.recv().await {
             piece.due.await;
+            if let (Direction::ToServer, Body::Bytes(bytes)) = (direction, &piece.body) {
+                self.shared.look(|faults| faults.hold_if_awaited(bytes));
+            }
             if !self.may_pass(direction, piece.reply).await {
                 continue;
             }

@@ -97,6 +97,8 @@ pub(crate) struct Faults {
     pub(crate) frozen_below: u64,
     pub(crate) reset_below: u64,
     pub(crate) next_reply: Option<Reply>,
+    /// The client's bytes are held from the piece on that contains this text.
+    pub(crate) hold_from: Option<String>,
     /// How often held replies were released.
     pub(crate) released: u64,
     pub(crate) counts: Counts,
@@ -117,11 +119,19 @@ impl Faults {
         }
     }
 
+    /// Begins the hold that waits for these bytes of a client.
+    pub(crate) fn hold_if_awaited(&mut self, bytes: &[u8]) {
+        if self.hold_from.take_if(|text| String::from_utf8_lossy(bytes).contains(text.as_str())).is_some() {
+            self.to_server.flow = Flow::Hold;
+        }
+    }
+
     pub(crate) fn heal(&mut self) {
         self.to_server = DirectionFaults::default();
         self.to_client = DirectionFaults::default();
         self.frozen_below = 0;
         self.next_reply = None;
+        self.hold_from = None;
         self.diverted = None;
         self.released += 1;
     }

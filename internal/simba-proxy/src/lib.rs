@@ -162,6 +162,18 @@ impl Proxy {
         self.shared.change(|faults| faults.way(direction).flow = Flow::Hold);
     }
 
+    /// Begins to [`hold`](Self::hold) the bytes to the server when a client sends `text` in one piece. That
+    /// piece is held too.
+    pub fn hold_from(&self, text: &str) {
+        self.shared.change(|faults| faults.hold_from = Some(text.to_owned()));
+    }
+
+    /// Whether it holds the bytes in this direction.
+    #[must_use]
+    pub fn is_holding(&self, direction: Direction) -> bool {
+        self.shared.look(|faults| faults.way(direction).flow == Flow::Hold)
+    }
+
     /// Drops all bytes in this direction, and the ends of connections too, as a firewall does.
     ///
     /// ```
