@@ -6,7 +6,7 @@ use std::{
 };
 
 /// A program, and the system's package that holds it.
-const PROGRAMS: [(&str, &str); 12] = [
+const PROGRAMS: [(&str, &str); 13] = [
     ("sqlite3", "sqlite3"),
     ("postgres", "postgresql"),
     ("pgbouncer", "pgbouncer"),
@@ -17,6 +17,7 @@ const PROGRAMS: [(&str, &str); 12] = [
     ("redis-sentinel", "redis-sentinel"),
     ("etcd", "etcd-server"),
     ("etcdctl", "etcd-client"),
+    ("node", "nodejs"),
     ("java", "default-jre-headless"),
     ("zookeeper.jar", "libzookeeper-java"),
 ];

@@ -5,7 +5,7 @@ use std::process::Command;
 
 use crate::{
     python,
-    tiers::{PARTS, Tier},
+    tiers::{PARTS, TOOLS, Tier},
 };
 
 /// The tests to skip.
@@ -43,8 +43,8 @@ impl Skips {
 
     fn add_packages(&mut self, missing: &[&str], why: &str) {
         let parts = PARTS.iter().filter(|part| part.packages.iter().any(|package| missing.contains(package)));
-        let proxy = missing.contains(&"haproxy").then_some("haproxy");
-        let words: Vec<&str> = parts.flat_map(|part| part.words).copied().chain(proxy).collect();
+        let tools = TOOLS.iter().filter(|tool| missing.contains(tool));
+        let words: Vec<&str> = parts.flat_map(|part| part.words).chain(tools).copied().collect();
         let missing = missing.join(" ");
         self.add(
             &words,
@@ -83,9 +83,9 @@ pub(crate) fn install(tier: Tier) -> Skips {
     if matches!(tier, Tier::Thorough) && is_missing("curl") {
         skips.add(&["with_curl"], "the tests that need curl; run: sudo apt-get install curl".into());
     }
-    if tier.covers("bucket") && is_missing("node") {
-        let reason = "the tests that need Node.js; run: sudo apt-get install nodejs npm";
-        skips.add(&["nodejs", "azurite"], reason.into());
+    if matches!(tier, Tier::Thorough) && is_missing("npm") {
+        let reason = "the tests on Azurite; run: sudo apt-get install nodejs npm";
+        skips.add(&["azurite"], reason.into());
     }
     if tier.covers("sqlite") && !rustix::process::geteuid().is_root() {
         skips.add(&["as_root"], "the tests with as_root in their names, which need root".into());

@@ -47,6 +47,9 @@ pub(crate) const PARTS: &[Part] = &[
     },
 ];
 
+/// The Debian packages of no part. A test that needs one has its name in its path.
+pub(crate) const TOOLS: &[&str] = &["haproxy", "nodejs"];
+
 /// Tests that only the last tier runs have this word in their path.
 pub(crate) const THOROUGH: &str = "thorough";
 
@@ -149,8 +152,8 @@ impl Tier {
         }
 
         let parts = PARTS.iter().filter(|part| self.covers(part.name));
-        let proxy = matches!(self, Self::Ci | Self::Thorough).then_some("haproxy");
-        parts.flat_map(|part| part.packages).copied().chain(proxy).collect()
+        let tools = if matches!(self, Self::Ci | Self::Thorough) { TOOLS } else { &[] };
+        parts.flat_map(|part| part.packages).chain(tools).copied().collect()
     }
 
     pub(crate) fn runs(self, program: &Program, test: &str) -> bool {
