@@ -41,6 +41,7 @@ mod key;
 mod library_log;
 mod log;
 mod mail;
+mod once;
 mod output;
 mod panics;
 mod parse;

@@ -240,6 +240,18 @@ impl Signals {
         self.endings > 0
     }
 
+    /// A signal that has asked to end, even if nobody has waited for it yet. A terminal or a service manager
+    /// signals the command too, and this process may learn of the command's exit first.
+    pub(crate) fn received_ending(&mut self) -> Option<Signal> {
+        if let Some((signal, _)) = self.last_ending {
+            return Some(signal);
+        }
+
+        let SignalSource::System(handled) = &mut self.source else { return None };
+        handled.take_pending();
+        handled.came.iter().find(|caught| caught.ends).map(|caught| caught.signal)
+    }
+
     /// Like [`ending`](Self::ending), but returns at once if such a signal came earlier.
     pub(crate) async fn ended(&mut self) -> Signal {
         match self.last_ending {

@@ -313,6 +313,18 @@ pub(crate) struct RunArgs {
     /// given.
     #[arg(long, value_name = "DURATION", num_args = 0..=1, default_missing_value = "forever", value_parser = parse_wait)]
     pub(crate) wait: Option<Wait>,
+    /// Skip the command if it has already succeeded for KEY. Use the name of a release, and add --wait.
+    ///
+    /// Exit code 0 means that a run of this NAME and KEY has succeeded, and that the store has recorded it. A
+    /// command that simba has stopped, or whose background processes it has terminated, is not done.
+    ///
+    /// A crash between the work and its record repeats the work. A rollback does not run the old key again.
+    /// There is no reset: to repeat the work, omit --once.
+    ///
+    /// KEY must change with each release, so never use `latest`. It must not be empty, or contain whitespace
+    /// or any of `$(){}%`.
+    #[arg(long, value_name = "KEY", conflicts_with_all = ["key", "slots", "hold_at_least"])]
+    pub(crate) once: Option<crate::once::OnceKey>,
     /// Allow up to COUNT commands to run concurrently. NAME is then a semaphore, separate from any lease with
     /// the same name.
     ///

@@ -7,7 +7,7 @@ use super::help::{TASKS, is_among, with_examples};
 /// The common flags of the commands that have many, in their order. `shell` is `-c`. Other commands show all
 /// their own flags.
 const COMMON: [(&str, &str); 5] = [
-    ("run", "wait busy-ok hold-at-least key slots max-run shell url lease"),
+    ("run", "wait once busy-ok hold-at-least key slots max-run shell url lease"),
     ("lead", "on-exit priority advertise listen shell url lease"),
     ("every", "every cron tz after next at-least-once retries max-run lock mail-to shell url"),
     ("cron", "check plan import system test-alert listen url"),

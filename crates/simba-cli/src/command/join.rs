@@ -214,7 +214,7 @@ async fn run(
     ];
 
     let begun = boot_nanos();
-    let mut outcome = keeper.run(partition.term(), variables, &mut signals).await;
+    let mut outcome = keeper.run(partition.term(), variables, &mut signals).await.outcome;
     let lasted = Duration::from_nanos(boot_nanos().saturating_sub(begun));
 
     let mut result = outcome.result();

@@ -186,7 +186,7 @@ async fn run_term(
     let renew = keeper.client.timing().renew();
     loop {
         let begun = boot_nanos();
-        let outcome = keeper.run(term, Vec::new(), signals).await;
+        let outcome = keeper.run(term, Vec::new(), signals).await.outcome;
         let lasted = Duration::from_nanos(boot_nanos().saturating_sub(begun));
 
         if signals.was_asked_to_end() {

@@ -2,7 +2,7 @@
 //!
 //! | verbs | file |
 //! |---|---|
-//! | `run` | `run.rs`, and `result_file.rs` for `--result-file` |
+//! | `run` | `run.rs`, `result_file.rs` for `--result-file`, and `once` for `--once` |
 //! | `lead`, `every`, `cron`, `join`, `check` | a file each, `absence.rs` for `join`, and `cron_plan.rs` for `cron --plan` |
 //! | `jobs`, `history`, `trigger`, `mark-done`, `health` | a file each |
 //! | `cancel`, `pause`, `resume`, `retire` | `manage.rs` |

@@ -19,7 +19,15 @@ use crate::{
     exit::{BUSY, DENIED, Exit, INTERNAL, MISSING, NOT_EXECUTABLE, OUTPUT, USAGE},
     keeper::Outcome,
     log,
+    once::Done,
 };
+
+/// What `simba run` has done.
+pub(super) enum Run {
+    Finished(FinishedRun),
+    /// Nothing, because the key of `--once` is done.
+    Skipped(Done),
+}
 
 /// A run that is over.
 pub(super) struct FinishedRun {
@@ -32,6 +40,8 @@ pub(super) struct FinishedRun {
     /// Whether the release right after the command found the lease taken away.
     pub(super) ran_unprotected: bool,
     pub(super) held: Duration,
+    /// Why the key of `--once` is not known to be done, although the command has exited with 0.
+    pub(super) unrecorded: Option<Exit>,
 }
 
 /// The result of a run, or the reason why there was none.
@@ -50,9 +60,10 @@ pub(super) struct RunResult {
 }
 
 impl RunResult {
-    pub(super) fn new(lease: &LeaseName, run: &Result<FinishedRun, Exit>) -> Self {
+    pub(super) fn new(lease: &LeaseName, run: &Result<Run, Exit>) -> Self {
         let run = match run {
-            Ok(run) => run,
+            Ok(Run::Finished(run)) => run,
+            Ok(Run::Skipped(_)) => return Self::without_run(Some(lease), "already_done"),
             Err(exit) => {
                 let (outcome, code) = match exit.code {
                     BUSY => ("busy", None),
@@ -64,6 +75,7 @@ impl RunResult {
         };
 
         let (outcome, exit) = match run.outcome {
+            Outcome::Exited(code) if run.unrecorded.is_some() => ("unrecorded", Some(code)),
             Outcome::Exited(code) if run.ran_unprotected => ("lost", Some(code)),
             Outcome::Exited(code) | Outcome::NotStarted(code) => ("ran", Some(code)),
             Outcome::TooLong => ("too_long", None),

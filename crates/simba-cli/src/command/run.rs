@@ -1,20 +1,21 @@
 //! `simba run NAME -- COMMAND`: decides whether the command runs now, runs it once, and reports the result.
 
-use std::{convert::Infallible, process::ExitCode, time::Duration};
+use std::{convert::Infallible, ops::ControlFlow, process::ExitCode, time::Duration};
 
 use simba::{
     Election, Event, Events, Held, LeaseName, Permit, RevokeReason, Semaphore, Term, TermEvent, Terms,
     backend::Failure, control::drained,
 };
 
-use super::result_file::{FinishedRun, ResultFile, RunResult};
+use super::result_file::{FinishedRun, ResultFile, Run, RunResult};
 use crate::{
     args::{RunArgs, Wait},
     client::Patience,
     duration::show,
     exit::{BUSY, Exit, INTERNAL, LOST, UNAVAILABLE, USAGE},
-    keeper::{Keeper, Outcome, Plan, handle_signals, loss, warn_of_mixed_slots},
+    keeper::{Keeper, Outcome, Plan, handle_signals, loss, report_progress, warn_of_mixed_slots},
     log,
+    once::{self, Done, Once},
     runtime::block_on,
     settings::Settings,
     signals::Signals,
@@ -32,19 +33,24 @@ pub(crate) fn run(settings: Settings, args: &RunArgs) -> Result<ExitCode, Exit> 
         return Err(Exit::new(USAGE, text));
     }
 
+    if args.once.is_some() {
+        once::check_settings(&settings, args)?;
+    }
+
     let plan = Plan::new(&settings, &args.command)?;
     let run = block_on(connect_and_run(settings, args, plan, file.as_ref()));
     report(args, file.as_ref(), run)
 }
 
-/// Returns an error if the command did not run.
+/// Returns an error if the command neither ran nor was skipped.
 async fn connect_and_run(
     settings: Settings,
     args: &RunArgs,
     plan: Plan,
     file: Option<&ResultFile>,
-) -> Result<FinishedRun, Exit> {
-    if wait_limit(args).is_none() {
+) -> Result<Run, Exit> {
+    // A key that is done is skipped on a drained host too.
+    if wait_limit(args).is_none() && args.once.is_none() {
         check_drain()?;
     }
 
@@ -64,27 +70,50 @@ async fn decide_and_run(
     args: &RunArgs,
     signals: &mut Signals,
     file: Option<&ResultFile>,
-) -> Result<FinishedRun, Exit> {
+) -> Result<Run, Exit> {
+    let once = Once::of(keeper, args)?;
     let (term, holding) = tokio::select! {
         biased;
         signal = signals.ending() => return Err(Exit::by_signal(signal)),
-        taken = acquire(keeper, args) => taken?,
+        taken = acquire_unless_done(keeper, args, once.as_ref()) => match taken? {
+            ControlFlow::Continue(taken) => taken,
+            ControlFlow::Break(done) => return Ok(Run::Skipped(done)),
+        },
         exit = keeper.locked_out() => return Err(exit),
     };
 
+    // After an early return, closing the client releases the lease.
     let begun = keeper.client.now();
+    if let Some(once) = &once
+        && let Some(done) = holding.for_one_term(&term, once.begin(&term, signals)).await?
+    {
+        return Ok(Run::Skipped(done));
+    }
+
     if let Some(file) = file {
         file.starts(&args.name, term.token())?;
     }
     let mut outlasted_command = false;
+    let mut unrecorded = None;
     warn_of_mixed_slots(&keeper.client, &term);
 
     let running = async {
-        let outcome = match keeper.run(&term, Vec::new(), signals).await {
+        let finished = keeper.run(&term, Vec::new(), signals).await;
+        let outcome = match finished.outcome {
             // A raised token ends the term in order, and the command with it. Its work may not be done.
             Outcome::Exited(_) if term.end_reason() == Some(RevokeReason::SteppedDown) => Outcome::Lost,
             outcome => outcome,
         };
+
+        if let Some(once) = &once
+            && outcome == Outcome::Exited(0)
+        {
+            unrecorded = match once.check_success(&term, finished, signals) {
+                Ok(()) => once.finish(&term, signals).await.err(),
+                Err(exit) => Some(exit),
+            };
+        }
+
         // If nothing ran, another host may do the work now.
         if let Some(least) = args.hold_at_least
             && !matches!(outcome, Outcome::NotStarted(_))
@@ -95,19 +124,7 @@ async fn decide_and_run(
         }
         outcome
     };
-
-    // A run is one term. The election must not take a lost lease again, not even while the command is ending.
-    let lost = async {
-        term.revoked().await;
-        if let Holding::Lease(election) = &holding {
-            election.stop().await;
-        }
-        std::future::pending::<Infallible>().await
-    };
-    let outcome = tokio::select! {
-        outcome = running => outcome,
-        never = lost => match never {},
-    };
+    let outcome = holding.for_one_term(&term, running).await;
 
     let mut run = FinishedRun {
         token: term.token(),
@@ -116,6 +133,7 @@ async fn decide_and_run(
         lasted: term.is_valid(),
         ran_unprotected: false,
         held: keeper.client.now().saturating_since(begun),
+        unrecorded,
     };
     match holding {
         Holding::Lease(election) => election.stop().await,
@@ -130,13 +148,48 @@ async fn decide_and_run(
         // A loss during --hold-at-least does not fail the command that had finished before.
         run.ran_unprotected = !outlasted_command;
     }
-    Ok(run)
+    Ok(Run::Finished(run))
 }
 
 /// The handle that keeps the term of a run alive.
 enum Holding {
     Lease(Election),
     Permit(Permit),
+}
+
+impl Holding {
+    /// A run is one term. The election must not take a lost lease again, not even while `work` is ending.
+    async fn for_one_term<T>(&self, term: &Term, work: impl Future<Output = T>) -> T {
+        let lost = async {
+            term.revoked().await;
+            if let Self::Lease(election) = self {
+                election.stop().await;
+            }
+            std::future::pending::<Infallible>().await
+        };
+
+        tokio::select! {
+            result = work => result,
+            never = lost => match never {},
+        }
+    }
+}
+
+async fn acquire_unless_done(
+    keeper: &Keeper,
+    args: &RunArgs,
+    once: Option<&Once<'_>>,
+) -> Result<ControlFlow<Done, (Term, Holding)>, Exit> {
+    let Some(once) = once else { return acquire(keeper, args).await.map(ControlFlow::Continue) };
+    if let Some(done) = once.find_done().await? {
+        return Ok(ControlFlow::Break(done));
+    }
+
+    match acquire(keeper, args).await {
+        // The key may be done by now, while another key or a crashed owner holds the lease.
+        Err(exit) if exit.code == BUSY => once.find_done().await?.map(ControlFlow::Break).ok_or(exit),
+        taken => taken.map(ControlFlow::Continue),
+    }
 }
 
 async fn acquire(keeper: &Keeper, args: &RunArgs) -> Result<(Term, Holding), Exit> {
@@ -251,7 +304,8 @@ fn wait_limit(args: &RunArgs) -> Option<Duration> {
 
 /// The end of a run that does not wait.
 fn refused(args: &RunArgs, why: &str) -> Exit {
-    let advice = if args.busy_code() == 0 { "" } else { ", or --busy-ok to exit with 0" };
+    let advice =
+        if args.busy_code() == 0 || args.once.is_some() { "" } else { ", or --busy-ok to exit with 0" };
     Exit::new(BUSY, format!("{why}; add --wait 30s to wait{advice}"))
 }
 
@@ -416,28 +470,17 @@ async fn hold(term: &Term, left: Duration, progress_timeout: Option<Duration>, s
         log::notice(format!("the command has exited; holding {name:?} for another {}", show(left)));
     }
 
-    let report_progress = async {
-        loop {
-            term.progress();
-            tokio::time::sleep(progress_timeout.unwrap_or(FOREVER) / 4).await;
-        }
-    };
-
     tokio::select! {
         biased;
         _ = signals.ending() => {}
-        () = report_progress => {}
+        never = report_progress(term, progress_timeout) => match never {},
         _ = term.revoked() => {}
         () = tokio::time::sleep(left) => {}
     }
 }
 
 /// Writes the result for programs, and returns the exit code or the error for people.
-fn report(
-    args: &RunArgs,
-    file: Option<&ResultFile>,
-    run: Result<FinishedRun, Exit>,
-) -> Result<ExitCode, Exit> {
+fn report(args: &RunArgs, file: Option<&ResultFile>, run: Result<Run, Exit>) -> Result<ExitCode, Exit> {
     let result = RunResult::new(&args.name, &run);
     log::document(&result);
     // The exit code still reports the result.
@@ -446,7 +489,12 @@ fn report(
     }
 
     let run = match run {
-        Ok(run) => run,
+        Ok(Run::Finished(FinishedRun { unrecorded: Some(exit), .. })) => return Err(exit),
+        Ok(Run::Finished(run)) => run,
+        Ok(Run::Skipped(done)) => {
+            log::info(done);
+            return Ok(ExitCode::SUCCESS);
+        }
         Err(exit) if exit.code == BUSY => {
             return match args.busy_code() {
                 0 => {

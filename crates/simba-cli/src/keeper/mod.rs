@@ -23,11 +23,13 @@ pub(crate) use program::Program;
 pub(crate) use supervise::{Finished, Leftovers, Outcome, Refused, Stop, loss, supervise_without_lease};
 
 use std::{
+    convert::Infallible,
     io::{self, IsTerminal},
     ops::{ControlFlow, Deref},
     process::ExitCode,
     rc::Rc,
     sync::Arc,
+    time::Duration,
 };
 
 use futures_channel::mpsc;
@@ -109,7 +111,7 @@ impl Keeper {
     }
 
     /// Runs the command under a term until no process of it is left.
-    pub(crate) async fn run(&self, term: &Term, variables: Variables, signals: &mut Signals) -> Outcome {
+    pub(crate) async fn run(&self, term: &Term, variables: Variables, signals: &mut Signals) -> Finished {
         // Under cron, a message would cause a mail.
         let on_wait = |processes| {
             if io::stderr().is_terminal() || log::style().verbose {
@@ -120,8 +122,8 @@ impl Keeper {
         let mut capture = Capture::default();
         match self.run_captured(term, variables, &mut capture, signals, std::future::pending(), on_wait).await
         {
-            Ok(finished) => finished.outcome,
-            Err(refused) => refused.give_up(),
+            Ok(finished) => finished,
+            Err(refused) => refused.give_up().into(),
         }
     }
 
@@ -151,6 +153,15 @@ impl Keeper {
         while term.is_valid() && term.remaining() <= kill_after + lead {
             tokio::time::sleep(lead / 5).await;
         }
+    }
+}
+
+/// Keeps a term from stalling while no command runs that could report progress.
+pub(crate) async fn report_progress(term: &Term, progress_timeout: Option<Duration>) -> Infallible {
+    let Some(timeout) = progress_timeout else { return std::future::pending().await };
+    loop {
+        term.progress();
+        tokio::time::sleep(timeout / 4).await;
     }
 }
 

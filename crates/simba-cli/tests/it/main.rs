@@ -52,6 +52,7 @@ mod marks;
 mod native_clients;
 #[cfg(feature = "server-tests")]
 mod observed;
+mod once;
 mod one_run;
 mod page;
 mod password_command;

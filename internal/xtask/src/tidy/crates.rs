@@ -217,6 +217,7 @@ const TABLE: &[Allowed] = &[
             "hyper-util",
             "jiff",
             "quoted_printable",
+            "sha2",
             "subtle",
             "serde",
             "serde_json",
