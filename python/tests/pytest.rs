@@ -109,6 +109,11 @@ fn on_postgres() {
 }
 
 #[test]
+fn migrations_on_postgres() {
+    with_postgres(&["test_migrations.py"]);
+}
+
+#[test]
 fn on_redis() {
     pytest(&Redis::start().url(), &["test_process.py", "test_waiting.py", "test_password.py"]);
 }

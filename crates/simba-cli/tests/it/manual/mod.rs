@@ -5,6 +5,8 @@
 
 mod cron;
 mod examples;
+#[cfg(feature = "server-tests")]
+mod nodejs;
 mod pages;
 mod recipes;
 #[cfg(feature = "server-tests")]
@@ -212,13 +214,17 @@ fn every_url_is_accepted() {
     }
 }
 
-/// The arguments before the command, without those that name a store.
+/// The arguments before the command, without those that name a store, and with a value for a release.
 fn own_arguments<'a>(written: &[&'a str]) -> Vec<&'a str> {
     let mut own = Vec::new();
     let mut words = written.iter().copied().take_while(|word| !BEFORE_COMMAND.contains(word));
     while let Some(word) = words.next() {
         if ["--url", "--url-file"].contains(&word) {
             words.next();
+        } else if word == "$RELEASE" {
+            own.push("from-the-shell");
+        } else if word == "$(RELEASE)" {
+            own.push("from-the-pod");
         } else if !word.starts_with("--url=") && !word.starts_with("--url-file=") {
             own.push(word);
         }
@@ -280,7 +286,7 @@ fn the_scripts_work_until_their_term_is_over() {
 #[cfg(feature = "server-tests")]
 #[test]
 fn the_nodejs_program_continues_only_under_a_term() {
-    for block in blocks_in("js") {
+    for block in blocks_in("js").into_iter().filter(|block| block.page != nodejs::PAGE) {
         let stage = Stage::new();
         // On a busy machine the reply can take longer than a second.
         fs::write(stage.path("check.mjs"), block.text.replace("setTimeout(1000", "setTimeout(60000"))

@@ -1,0 +1,193 @@
+//! The example in `examples/nodejs`, and what its guide says about each fault.
+
+use std::{fs, io::Write, process::ChildStdin};
+
+use rustix::process::Signal;
+
+use super::{
+    pages::{ROOT, blocks_of, read},
+    shell,
+};
+use crate::stage::{LONG_LEASE, OFTEN, Running, SHORT_LEASE, Stage, send, side_by_side, until};
+
+pub(super) const PAGE: &str = "docs/guides/other-languages.md";
+
+/// Holds the lock until its input ends, and answers each line with a check. A line is the number of
+/// milliseconds for which it first blocks its event loop.
+const HOLDER: &str = r#"
+import { createInterface } from "node:readline";
+import { withLock } from "./lock.mjs";
+
+await withLock("job", ["--wait", ...process.argv.slice(2)], async (lock) => {
+  console.log("held");
+  for await (const line of createInterface({ input: process.stdin })) {
+    Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, Number(line));
+    console.log(await lock.remainingMs());
+  }
+}).catch((error) => process.exit(error.exitCode));
+"#;
+
+const CONTENDER: &str = r#"
+import { appendFileSync } from "node:fs";
+import { setTimeout } from "node:timers/promises";
+import { withLock } from "./lock.mjs";
+
+for (let hold = 0; hold < 10; hold++) {
+  await withLock("job", ["--wait", "--lease=10m", "--renew=2s"], async (lock) => {
+    appendFileSync("holds", `${lock.token} `);
+    await setTimeout(10);
+    appendFileSync("holds", `${lock.token}\n`);
+  });
+}
+"#;
+
+fn stage_with(program: &str) -> Stage {
+    let stage = Stage::new();
+    fs::copy(format!("{ROOT}/examples/nodejs/lock.mjs"), stage.path("lock.mjs")).unwrap();
+    fs::write(stage.path("main.mjs"), program).unwrap();
+    stage
+}
+
+fn start(stage: &Stage, flags: &[&str]) -> (Running, ChildStdin) {
+    let url = format!("sqlite:{}", stage.path("simba.db").display());
+    Running::with_keyboard(shell(stage, "node").arg("main.mjs").args(flags).env("SIMBA_URL", url))
+}
+
+struct Holder {
+    program: Running,
+    input: ChildStdin,
+    /// The pid of its `simba`.
+    child: u32,
+}
+
+impl Holder {
+    fn start(stage: &Stage, flags: &[&str]) -> Self {
+        let (program, input) = start(stage, flags);
+        until("the lock", || program.out().contains("held").then_some(()));
+        let child = stage.run(&["who", "job", "--json"]).json()["owner"]["pid"].to_string().parse().unwrap();
+
+        let mut holder = Self { program, input, child };
+        holder.until_validity(true);
+        holder
+    }
+
+    fn is_valid_after(&mut self, blocked_ms: u32) -> bool {
+        let answers = self.program.out().lines().count();
+        writeln!(self.input, "{blocked_ms}").unwrap();
+        until("the check", || Some(self.program.out().lines().nth(answers)? != "0"))
+    }
+
+    /// On a busy machine a check can time out, and then says 0.
+    fn until_validity(&mut self, wanted: bool) {
+        until("the wanted answer", || (self.is_valid_after(0) == wanted).then_some(()));
+    }
+
+    fn release(self) -> Option<i32> {
+        drop(self.input);
+        self.program.wait().code
+    }
+}
+
+fn is_held(stage: &Stage) -> bool {
+    stage.run(&["who", "job"]).code == Some(0)
+}
+
+#[test]
+fn the_guide_quotes_the_example_and_it_runs() {
+    let program = read("examples/nodejs/import.mjs");
+    for block in blocks_of(PAGE) {
+        match block.text.split_once(" -c ") {
+            Some((_, script)) => assert!(read("examples/nodejs/lock.mjs").contains(script.trim()), "{block}"),
+            None => assert!(program.contains(&block.text), "{block}"),
+        }
+    }
+
+    // On a busy machine the reply can take longer than a second.
+    let stage = stage_with(&program);
+    fs::write(stage.path("lock.mjs"), stage.read("lock.mjs").replace("setTimeout(1000", "setTimeout(60000"))
+        .unwrap();
+    let ran = start(&stage, &[]).0.wait();
+    assert_eq!((ran.code, ran.out.matches("with token 1\n").count()), (Some(0), 3), "{ran:?}");
+}
+
+#[test]
+fn work_that_throws_releases_the_lock_and_a_busy_lock_runs_none() {
+    let stage = stage_with(
+        r#"import { withLock } from "./lock.mjs";
+        const inner = () => withLock("job", ["--lease=10m"], () => console.log("overlap"));
+        await withLock("job", ["--lease=10m"], inner).catch((error) => console.log(error.exitCode));
+        console.log(await withLock("job", ["--lease=10m"], () => "free"));
+        process.env.PATH = "/missing";
+        await inner().catch((error) => console.log(error.code));"#,
+    );
+    let ran = start(&stage, &[]).0.wait();
+    assert_eq!((ran.code, ran.out.as_str()), (Some(0), "75\nfree\nENOENT\n"), "{ran:?}");
+}
+
+#[test]
+fn contended_holds_do_not_overlap_and_their_tokens_rise() {
+    let stage = stage_with(CONTENDER);
+    side_by_side(0..3, |_| {
+        let ran = start(&stage, &[]).0.wait();
+        assert_eq!(ran.code, Some(0), "{ran:?}");
+    });
+
+    let holds = stage.read("holds");
+    let token = |line: &str| match line.split_once(' ') {
+        Some((first, last)) if first == last => first.parse::<u64>().unwrap(),
+        _ => panic!("an overlap: {holds}"),
+    };
+    let tokens: Vec<u64> = holds.lines().map(token).collect();
+    assert!(tokens.len() == 30 && tokens.is_sorted_by(|a, b| a < b), "{holds}");
+}
+
+#[test]
+fn an_event_loop_that_is_blocked_for_longer_than_the_lease_keeps_the_lock() {
+    let stage = stage_with(HOLDER);
+    let mut holder = Holder::start(&stage, &[SHORT_LEASE]);
+    holder.is_valid_after(8_000);
+    holder.until_validity(true);
+    assert_eq!(holder.release(), Some(0));
+}
+
+#[test]
+fn a_frozen_child_fails_the_check_and_the_release() {
+    let stage = stage_with(HOLDER);
+    let mut holder = Holder::start(&stage, &[SHORT_LEASE]);
+    send(holder.child, Signal::STOP);
+    holder.until_validity(false);
+    until("the deadline", || stage.processes_of("job").is_empty().then_some(()));
+
+    send(holder.child, Signal::CONT);
+    assert!(!holder.is_valid_after(0));
+    assert_eq!(holder.release(), Some(79));
+}
+
+#[test]
+fn a_forced_release_fails_the_check_and_the_release() {
+    let stage = stage_with(HOLDER);
+    let mut holder = Holder::start(&stage, &[LONG_LEASE, OFTEN]);
+    stage.force_release("job");
+    holder.until_validity(false);
+    assert_eq!(holder.release(), Some(79));
+}
+
+#[test]
+fn after_a_signal_to_the_child_the_check_fails_and_the_lease_stays() {
+    side_by_side([(Signal::TERM, 0), (Signal::KILL, 137)], |(signal, code)| {
+        let stage = stage_with(HOLDER);
+        let mut holder = Holder::start(&stage, &[LONG_LEASE]);
+        send(holder.child, signal);
+        holder.until_validity(false);
+        assert!(is_held(&stage));
+        assert_eq!(holder.release(), Some(code));
+    });
+}
+
+#[test]
+fn a_killed_program_frees_the_lock_before_it_expires() {
+    let stage = stage_with(HOLDER);
+    let holder = Holder::start(&stage, &[LONG_LEASE]);
+    holder.program.signal(Signal::KILL);
+    until("the release", || (!is_held(&stage)).then_some(()));
+}
