@@ -24,6 +24,7 @@ use crate::{Fence, TransactionError, fence::sealed::Dialect};
 ///
 /// A leader or a job passes its [`Term`] as `lock`, such as `tick.term()`. Then nothing is acquired or
 /// released, and `limit` has no effect. Graceful work can still commit while a handover waits for it.
+/// A job's timeout keeps the term, and stops no statement, so limit your statements to `tick.time_left()`.
 ///
 /// The work must not end the transaction, as `create table` does on MySQL and MariaDB, nor continue after an
 /// error that has ended it, such as a deadlock. Its later statements would commit one by one, unfenced. If

@@ -80,8 +80,8 @@ fn the_fenced_write_compiles() {
     is_send(|(mut db, term): (PgConnection, Term)| async move { settle(&mut db, &term, 1).await.is_ok() });
 }
 
-#[test]
-fn the_transaction_of_a_job_compiles() {
+#[tokio::test]
+async fn the_statement_of_a_job_stops_at_its_timeout_on_postgres() {
     use simba::schedule::Tick;
     use simba_sqlx::{TransactionError, postgres::LeaseFence};
     use sqlx::PgPool;
@@ -90,10 +90,37 @@ fn the_transaction_of_a_job_compiles() {
     async fn bill(tick: Tick, pool: PgPool) -> Result<(), TransactionError> {
         let fence = LeaseFence::new();
         simba_sqlx::transaction(tick.term(), Duration::ZERO, &pool, fence, async |tx, _term| {
+            if let Some(left) = tick.time_left() {
+                let limit = sqlx::query("select set_config('statement_timeout', $1, true)");
+                limit.bind(left.as_millis().max(1).to_string()).execute(&mut **tx).await?;
+            }
             sqlx::query("call bill_open_orders()").execute(&mut **tx).await.map(drop)
         })
         .await
     }
 
-    is_send(|(tick, pool): (Tick, PgPool)| bill(tick, pool));
+    // No rollback resets a sequence.
+    const SLOW: &str = "create sequence calls; create procedure bill_open_orders() language sql
+                        as $$ select nextval('calls'); select pg_sleep(3600) $$";
+    let second = Duration::from_secs(1);
+
+    let server = simba_services::Postgres::start();
+    assert_eq!(server.sql("postgres", SLOW), "");
+    let url = server.url("postgres");
+    let observer = PgPool::connect(&url).await.unwrap();
+
+    // A statement that outlives its run would keep the only connection.
+    let pool = sqlx::postgres::PgPoolOptions::new().max_connections(1).connect(&url).await.unwrap();
+    let simba = simba::Simba::connect(&url).await.unwrap();
+    let job = simba.schedule("bill", simba::schedule::When::after(second).unwrap()).unwrap();
+    job.timeout(second).retries(1_000).retry_delay(second).run(pool, bill).unwrap().detach();
+
+    let three_calls = async {
+        let calls = || sqlx::query_scalar::<_, i64>("select last_value from calls");
+        while calls().fetch_one(&observer).await.unwrap() < 3 {
+            tokio::time::sleep(second / 10).await;
+        }
+    };
+    tokio::time::timeout(second * 90, three_calls).await.expect("the retries get a connection");
+    simba.close().await;
 }

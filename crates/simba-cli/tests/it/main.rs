@@ -56,6 +56,7 @@ mod once;
 mod one_run;
 mod page;
 mod password_command;
+mod past;
 mod placement;
 mod progress;
 mod raise;

@@ -10,6 +10,8 @@ mod forgotten;
 mod grace;
 mod outcomes;
 mod owed;
+#[cfg(feature = "cron")]
+mod recipe;
 mod reloads;
 mod repairs;
 mod sets;

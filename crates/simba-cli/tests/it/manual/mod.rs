@@ -29,6 +29,7 @@ const QUOTED: &[&str] = &[
     "crates/simba-axum/examples/keyed_accounts.rs",
     "crates/simba-axum/src/lib.rs",
     "crates/simba-sqlx/tests/page.rs",
+    "crates/simba/tests/client/history/recipe.rs",
     "examples/django/ledger/jobs.py",
     "examples/django/ledger/models.py",
     "examples/django/ledger/settings.py",

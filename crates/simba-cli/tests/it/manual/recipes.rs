@@ -3,7 +3,10 @@
 use std::fs;
 
 use super::pages::blocks_of;
-use crate::stage::{LONG_LEASE, OFTEN, Running, Stage};
+use crate::{
+    past::{YEARLY, begin_last_year},
+    stage::{LONG_LEASE, OFTEN, Running, Stage},
+};
 
 /// The first block that contains `part`, with its files in the working directory.
 fn block(part: &str) -> String {
@@ -27,6 +30,25 @@ fn serve(stage: &Stage, command: &str) -> Running {
 /// Runs the job for a past time, and returns its exit code.
 fn run_for(stage: &Stage, time: &str) -> Option<i32> {
     stage.run(&["trigger", "recipe", "--wait", "--at", time]).code
+}
+
+#[test]
+fn a_job_that_must_not_be_lost_survives_an_outage_a_failure_and_a_deploy() {
+    let stage = Stage::new();
+    let file = block("[jobs.payouts]").replace("cron = \"0 6 * * *\"", YEARLY);
+    fs::write(stage.path("jobs.toml"), file).unwrap();
+    fs::write(stage.path("page"), "cat >>alerts").unwrap();
+    fs::write(stage.path("pay-out"), "echo $2 >>failed; exit 1").unwrap();
+    begin_last_year(&format!("sqlite:{}", stage.path("simba.db").display()), &["payouts".into()]);
+
+    let host = || stage.spawn(&["cron", "jobs.toml", LONG_LEASE, OFTEN]);
+    let old = host();
+    old.until_it_says("retry 1 of 3");
+    assert!(old.end().err.contains("not waiting for its retry"));
+
+    fs::write(stage.path("pay-out"), "echo $2 >>paid").unwrap();
+    host().until("the payment", || stage.read("paid").starts_with("payouts@")).end();
+    assert_eq!(stage.read("paid"), stage.read("failed"));
 }
 
 #[test]
