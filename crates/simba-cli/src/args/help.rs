@@ -31,8 +31,8 @@ pub(super) const TASKS: &[(&str, &[Examples])] = &[
         ("history", "simba history report\nsimba history report --owed"),
         ("mark-done", "simba mark-done report --at 2026-12-23T03:00:00Z --reason 'sent manually'\n\
             simba mark-done report --from 2026-12-20T03:00Z --until 2026-12-23T03:00Z --reason restored"),
-        ("pause", "simba pause report --for 2h --reason 'database migration'"),
-        ("resume", "simba resume report"),
+        ("pause", "simba pause report --for 2h --reason 'database migration'\nsimba pause --prefix invoices. --reason 'gateway down'"),
+        ("resume", "simba resume report\nsimba resume --prefix invoices. --reason 'gateway down'"),
         ("retire", "simba retire report"),
     ]),
     ("Inspect", &[

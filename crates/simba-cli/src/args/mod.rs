@@ -18,7 +18,10 @@ use simba::{
 pub(crate) use self::{
     global::Global,
     operations::*,
-    schedules::{CancelArgs, CronArgs, HistoryArgs, MarkDoneArgs, PauseArgs, PlacementArgs, ScheduleArgs},
+    schedules::{
+        CancelArgs, CronArgs, HistoryArgs, MarkDoneArgs, PauseArgs, PlacementArgs, ResumeArgs, ScheduleArgs,
+        TargetArgs,
+    },
 };
 use crate::{address::Address, duration, exit::BUSY, mail};
 
@@ -78,6 +81,9 @@ pub(crate) enum Command {
     ///
     /// To repair a failed or missed time, add --owed. A time that has succeeded then does not run again, and
     /// with --wait the exit code is 0 only if the time has succeeded.
+    ///
+    /// With --prefix and --owed, repairs many jobs side by side, and skips those that are paused. One job's
+    /// failure does not stop the others, but the exit code is then 1.
     Trigger(TriggerArgs),
     /// Stop the run of a job that is in progress, on any host.
     ///
@@ -97,11 +103,13 @@ pub(crate) enum Command {
     ///
     /// Once this command returns, no host claims another scheduled run. A run in progress continues, and
     /// `simba trigger` still works.
+    ///
+    /// --prefix requires --reason, and leaves existing pauses alone. A job that is added later is not paused.
     Pause(PauseArgs),
     /// Resume a paused schedule.
     ///
     /// The schedule continues at its next scheduled time. Runs that were due during the pause are skipped.
-    Resume(ScheduleArgs),
+    Resume(ResumeArgs),
     /// Remove an obsolete schedule or partition group.
     ///
     /// Removes it from listings and the web UI, and deletes its run history. Its fencing token and any pause
@@ -625,9 +633,10 @@ pub(crate) struct JobsArgs {
 }
 
 #[derive(Debug, Args)]
+#[command(mut_arg("prefix", |prefix| prefix.requires("owed").conflicts_with("at")))]
 pub(crate) struct TriggerArgs {
-    /// Name of the schedule.
-    pub(crate) name: LeaseName,
+    #[command(flatten)]
+    pub(crate) jobs: TargetArgs,
     /// Run the job for this past time, such as 2026-12-23T03:00:00+01:00. The command gets it in
     /// SIMBA_SCHEDULED_AT. If it succeeds, no scheduled run starts for that time.
     #[arg(long, value_name = "TIME", value_parser = simba::jobs::text::time)]
@@ -643,6 +652,9 @@ pub(crate) struct TriggerArgs {
     /// Do not prompt before running all failed and missed times.
     #[arg(long, requires = "owed")]
     pub(crate) yes: bool,
+    /// With --prefix: repair up to COUNT jobs at a time.
+    #[arg(long, value_name = "COUNT", default_value = "32", conflicts_with = "name", value_parser = clap::value_parser!(u16).range(1..))]
+    pub(crate) parallel: u16,
     /// Wait for the run to finish, and exit with the command's exit code.
     #[arg(long)]
     pub(crate) wait: bool,

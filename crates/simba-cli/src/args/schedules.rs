@@ -103,15 +103,42 @@ pub(crate) struct MarkDoneArgs {
 }
 
 #[derive(Debug, Args)]
+#[command(mut_arg("prefix", |prefix| prefix.requires("reason")))]
 pub(crate) struct PauseArgs {
-    /// Name of the schedule.
-    pub(crate) name: LeaseName,
+    #[command(flatten)]
+    pub(crate) jobs: TargetArgs,
     /// Resume automatically after this long. [default: stay paused until `simba resume`]
     #[arg(long = "for", value_name = "DURATION", value_parser = duration::parse)]
     pub(crate) duration: Option<Duration>,
     /// Reason for the pause, shown in `simba jobs` and the web UI.
     #[arg(long, value_name = "TEXT")]
     pub(crate) reason: Option<String>,
+    /// With --prefix: do not prompt for confirmation.
+    #[arg(long, conflicts_with = "name")]
+    pub(crate) yes: bool,
+}
+
+#[derive(Debug, Args)]
+#[command(mut_arg("prefix", |prefix| prefix.requires("reason")))]
+pub(crate) struct ResumeArgs {
+    #[command(flatten)]
+    pub(crate) jobs: TargetArgs,
+    /// With --prefix: lift only the pauses that have exactly this reason.
+    #[arg(long, value_name = "TEXT", conflicts_with = "name")]
+    pub(crate) reason: Option<String>,
+    /// With --prefix: do not prompt for confirmation.
+    #[arg(long, conflicts_with = "name")]
+    pub(crate) yes: bool,
+}
+
+#[derive(Debug, Args)]
+#[group(required = true, multiple = false)]
+pub(crate) struct TargetArgs {
+    /// Name of the schedule.
+    pub(crate) name: Option<LeaseName>,
+    /// Select all existing schedules whose names start with PREFIX. Lists them, and asks first.
+    #[arg(long, value_name = "PREFIX")]
+    pub(crate) prefix: Option<String>,
 }
 
 #[derive(Debug, Args)]

@@ -4,8 +4,8 @@ use std::{process::ExitCode, time::Duration};
 
 use serde_json::json;
 use simba::{
-    Error, Inspector, LeaseName, PlannedInstant,
-    schedule::{CancelError, PauseOptions, RunOutcome, repair_command},
+    Error, Inspector, LeaseName, Owner, PlannedInstant,
+    schedule::{CancelError, PauseOptions, Paused, RunOutcome, repair_command},
 };
 use simba_axum::view::skipped_by_pause;
 
@@ -121,8 +121,7 @@ fn offer_repair(settings: &Settings, name: &LeaseName, scheduled: PlannedInstant
     }
 }
 
-pub(crate) fn pause(settings: &Settings, args: &PauseArgs, format: Format) -> Result<ExitCode, Exit> {
-    let name = args.name.as_str();
+pub(super) fn pause_options(args: &PauseArgs) -> Result<PauseOptions, Exit> {
     let mut options = PauseOptions::default().by(&operator());
     if let Some(duration) = args.duration {
         if duration.is_zero() {
@@ -136,8 +135,19 @@ pub(crate) fn pause(settings: &Settings, args: &PauseArgs, format: Format) -> Re
     if let Some(reason) = &args.reason {
         options = options.reason(reason);
     }
+    Ok(options)
+}
 
-    let paused = with_schedule(settings, &args.name, async |store| {
+pub(crate) fn pause(
+    settings: &Settings,
+    job: &LeaseName,
+    args: &PauseArgs,
+    format: Format,
+) -> Result<ExitCode, Exit> {
+    let name = job.as_str();
+    let options = pause_options(args)?;
+
+    let paused = with_schedule(settings, job, async |store| {
         let paused = store.pause_schedule(name, options.clone()).await?;
         if paused.ignored_by.is_empty() {
             return Ok(paused);
@@ -149,8 +159,13 @@ pub(crate) fn pause(settings: &Settings, args: &PauseArgs, format: Format) -> Re
         again.discarded_times = paused.discarded_times;
         Ok(again)
     });
-    let paused = paused.map_err(|exit| with_advice_for_service(exit, &args.name))?;
+    let paused = paused.map_err(|exit| with_advice_for_service(exit, job))?;
 
+    report_pause(name, &paused, format);
+    Ok(ExitCode::SUCCESS)
+}
+
+pub(super) fn report_pause(name: &str, paused: &Paused, format: Format) {
     let until = paused.pause.until;
     let instants = |times: &[PlannedInstant]| Vec::from_iter(times.iter().copied().map(output::instant));
     let ignored_by: Vec<String> = paused.ignored_by.iter().map(ToString::to_string).collect();
@@ -182,20 +197,24 @@ pub(crate) fn pause(settings: &Settings, args: &PauseArgs, format: Format) -> Re
             "the pause discards the run for {time}, which was waiting to start; to run it anyway: simba trigger {name}{flags} --wait"
         ));
     }
-    if let Some(times) = skipped_by_pause(&paused) {
+    if let Some(times) = skipped_by_pause(paused) {
         log::info(format!("the pause skips {times}"));
     }
     if paused.running {
         log::info("a run is in progress and will continue");
     }
+    warn_if_ignored(&format!("{name:?}"), &paused.ignored_by);
+}
+
+pub(super) fn warn_if_ignored(jobs: &str, processes: &[Owner]) {
+    let ignored_by: Vec<String> = processes.iter().map(ToString::to_string).collect();
     if !ignored_by.is_empty() {
         log::warn(format!(
-            "these processes would ignore the pause if they run {name:?}: {}\nthey run an older version of simba, or lack the privileges to read \
+            "these processes would ignore the pause if they run {jobs}: {}\nthey run an older version of simba, or lack the privileges to read \
              the store's records; stop or upgrade them, or check `simba schema grants`",
             ignored_by.join(", ")
         ));
     }
-    Ok(ExitCode::SUCCESS)
 }
 
 /// Only a schedule can be paused, but an operator may try it on a service of `simba lead`.
@@ -209,9 +228,14 @@ fn with_advice_for_service(mut exit: Exit, name: &LeaseName) -> Exit {
     exit
 }
 
-pub(crate) fn resume(settings: &Settings, args: &ScheduleArgs, format: Format) -> Result<ExitCode, Exit> {
-    let name = args.name.as_str();
-    let was_paused = with_schedule(settings, &args.name, async |store| store.resume_schedule(name).await)?;
+pub(crate) fn resume(settings: &Settings, job: &LeaseName, format: Format) -> Result<ExitCode, Exit> {
+    let name = job.as_str();
+    let was_paused = with_schedule(settings, job, async |store| store.resume_schedule(name).await)?;
+    report_resume(name, was_paused, format);
+    Ok(ExitCode::SUCCESS)
+}
+
+pub(super) fn report_resume(name: &str, was_paused: bool, format: Format) {
     match format {
         Format::Json => {
             output::json(&json!({ "v": 1, "name": name, "paused": false, "was_paused": was_paused }))
@@ -220,7 +244,6 @@ pub(crate) fn resume(settings: &Settings, args: &ScheduleArgs, format: Format) -
             output::line(format!("{name}: {}", if was_paused { "resumed" } else { "was not paused" }))
         }
     };
-    Ok(ExitCode::SUCCESS)
 }
 
 pub(crate) fn retire(settings: &Settings, args: &ScheduleArgs, format: Format) -> Result<ExitCode, Exit> {

@@ -6,6 +6,7 @@
 //! | `lead`, `every`, `cron`, `join`, `check` | a file each, `absence.rs` for `join`, and `cron_plan.rs` for `cron --plan` |
 //! | `jobs`, `history`, `trigger`, `mark-done`, `health` | a file each |
 //! | `cancel`, `pause`, `resume`, `retire` | `manage.rs` |
+//! | `pause`, `resume` and `trigger` with `--prefix` | `prefix` |
 //! | `step-down`, `drain` | `handover.rs`, and `holders.rs` for the processes that could not be asked |
 //! | `status`, `who`, `wait`, `watch`, `nodes` | a file each, and `leases.rs` for what they share |
 //! | `groups`, `resize` | `groups.rs`, and `slots.rs` for semaphores |
@@ -41,6 +42,7 @@ pub(crate) mod manual;
 pub(crate) mod mark_done;
 pub(crate) mod nodes;
 mod owed;
+pub(crate) mod prefix;
 mod raise_parts;
 mod repair;
 pub(crate) mod resize;

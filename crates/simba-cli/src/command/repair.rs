@@ -1,6 +1,9 @@
 //! Chooses the times for `simba trigger NAME --owed` without `--at`.
 
-use simba::{PlannedInstant, schedule::ScheduleRecord};
+use simba::{
+    PlannedInstant,
+    schedule::{OwedTime, ScheduleRecord},
+};
 
 use super::{
     confirm::Confirm,
@@ -19,6 +22,30 @@ pub(super) fn choose_times(
     confirm: Confirm,
     format: Format,
 ) -> Result<Vec<PlannedInstant>, Exit> {
+    let name = job.name.as_str();
+    let chosen = times_to_repair(job)?;
+    if chosen.is_empty() {
+        log::info(format!("{name:?} has no failed or missed time to run"));
+        return Ok(Vec::new());
+    }
+
+    let rows = chosen.iter().map(|time| row(job, time));
+    match format {
+        Format::Text => output::table(["SCHEDULED", "OUTCOME", "DETAIL"], rows, &[]),
+        Format::Json => rows.for_each(|row| log::info(row.join("  "))),
+    }
+
+    confirm.ask(&format!("Run {name:?} for {}?", output::count(chosen.len(), "time", "times")))?;
+    Ok(chosen.iter().map(|time| time.scheduled).collect())
+}
+
+pub(super) fn row(job: &ScheduleRecord, time: &OwedTime) -> [String; 3] {
+    let detail = if time.had_started() { "had started: check whether its work was done" } else { "" };
+    [job.local(time.scheduled), time.state().replace('_', " "), detail.to_owned()]
+}
+
+/// Logs what it leaves out.
+pub(super) fn times_to_repair(job: &ScheduleRecord) -> Result<Vec<OwedTime>, Exit> {
     let name = job.name.as_str();
     if let Some(why) = why_unknown(job) {
         return Err(Exit::new(UNAVAILABLE, format!("{why}; nothing ran")));
@@ -40,20 +67,5 @@ pub(super) fn choose_times(
             )
         ));
     }
-    if chosen.is_empty() {
-        log::info(format!("{name:?} has no failed or missed time to run"));
-        return Ok(Vec::new());
-    }
-
-    let rows = chosen.iter().map(|time| {
-        let detail = if time.had_started() { "had started: check whether its work was done" } else { "" };
-        [job.local(time.scheduled), time.state().replace('_', " "), detail.to_owned()]
-    });
-    match format {
-        Format::Text => output::table(["SCHEDULED", "OUTCOME", "DETAIL"], rows, &[]),
-        Format::Json => rows.for_each(|row| log::info(row.join("  "))),
-    }
-
-    confirm.ask(&format!("Run {name:?} for {}?", output::count(chosen.len(), "time", "times")))?;
-    Ok(chosen.iter().map(|time| time.scheduled).collect())
+    Ok(chosen.into_iter().copied().collect())
 }

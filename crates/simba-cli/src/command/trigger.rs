@@ -7,7 +7,7 @@ use std::{
 
 use serde::Serialize;
 use simba::{
-    Error, Inspector, PlannedInstant, Simba,
+    Error, Inspector, LeaseName, PlannedInstant, Simba,
     schedule::{Refusal, Refused, RunEnd, RunOutcome, ScheduleRecord, Trigger, TriggerError, TriggeredRun},
 };
 use simba_axum::view::times_in_words;
@@ -46,6 +46,7 @@ struct TriggerJson<'a> {
 
 pub(crate) fn trigger(
     settings: &Settings,
+    name: &LeaseName,
     args: &TriggerArgs,
     no_input: bool,
     format: Format,
@@ -53,7 +54,7 @@ pub(crate) fn trigger(
     let never = || {
         let text = format!(
             "no process has ever led {:?} on this store; `simba jobs` lists the schedules",
-            args.name.as_str()
+            name.as_str()
         );
         Exit::new(BUSY, text)
     };
@@ -64,17 +65,17 @@ pub(crate) fn trigger(
 
     block_on(async {
         let inspector = store::inspector(settings)?;
-        if inspector.who(args.name.as_str()).await?.is_none() {
+        if inspector.who(name.as_str()).await?.is_none() {
             return Err(never());
         }
 
-        let find = async |store: &Inspector| store.existing(args.name.as_str()).await;
-        let job = match find_schedule(&inspector, &args.name, find).await {
+        let find = async |store: &Inspector| store.existing(name.as_str()).await;
+        let job = match find_schedule(&inspector, name, find).await {
             Err(error @ Error::NoSchedule(_)) => return Err(Exit::new(BUSY, error.to_string())),
             job => job?,
         };
 
-        refuse_own_run(&inspector, args).await?;
+        refuse_own_run(&inspector, name.as_str(), args).await?;
         warn_of_pause(&job);
         if let Some(time) = args.at
             && !args.unless_cleared
@@ -112,7 +113,7 @@ pub(crate) fn trigger(
 }
 
 /// Names the time at which a bulk repair has stopped, and those after it.
-fn report_stop(job: &ScheduleRecord, rest: &[Option<PlannedInstant>]) {
+pub(super) fn report_stop(job: &ScheduleRecord, rest: &[Option<PlannedInstant>]) {
     let rest: Vec<_> = rest.iter().copied().flatten().collect();
 
     if let [last, untried @ ..] = &rest[..]
@@ -149,8 +150,7 @@ fn warn_of_time(job: &ScheduleRecord, time: PlannedInstant, is_repair: bool) {
 }
 
 /// The command of a job would wait for its own end. A process that it leaves behind may trigger the job.
-async fn refuse_own_run(inspector: &Inspector, args: &TriggerArgs) -> Result<(), Exit> {
-    let name = args.name.as_str();
+async fn refuse_own_run(inspector: &Inspector, name: &str, args: &TriggerArgs) -> Result<(), Exit> {
     let run_id = var("SIMBA_RUN_ID").unwrap_or_default();
     let Some(scheduled) = run_id.strip_prefix(&format!("{name}@")) else { return Ok(()) };
     // No run waits for a hook, which has no socket.
@@ -175,19 +175,19 @@ async fn refuse_own_run(inspector: &Inspector, args: &TriggerArgs) -> Result<(),
 }
 
 /// The request for one run.
-struct Request<'a> {
+pub(super) struct Request<'a> {
     /// As the user has seen it.
-    job: &'a ScheduleRecord,
-    args: &'a TriggerArgs,
-    time: Option<PlannedInstant>,
-    waits: bool,
-    format: Format,
+    pub(super) job: &'a ScheduleRecord,
+    pub(super) args: &'a TriggerArgs,
+    pub(super) time: Option<PlannedInstant>,
+    pub(super) waits: bool,
+    pub(super) format: Format,
 }
 
 impl Request<'_> {
     /// Returns the exit code.
-    async fn send(&self, client: &Simba, signals: &mut Signals) -> Result<u8, Exit> {
-        let trigger = client.trigger(self.args.name.as_str())?;
+    pub(super) async fn send(&self, client: &Simba, signals: &mut Signals) -> Result<u8, Exit> {
+        let trigger = client.trigger(self.job.name.as_str())?;
         let trigger = match self.time {
             Some(time) if self.args.owed => trigger.repair(self.job, time).map_err(exit)?,
             Some(time) => trigger.at(time).map_err(exit)?,
@@ -199,7 +199,8 @@ impl Request<'_> {
             biased;
             signal = signals.ending() => {
                 let was_waiting = trigger.withdraw().await.map_err(exit)?;
-                log::info(if was_waiting { "cancelled the request; nothing ran" } else { "the run may have started" });
+                let state = if was_waiting { "cancelled the request; nothing ran" } else { "the run may have started" };
+                log::info(format!("\"{}\": {state}", self.job.name));
                 return Err(Exit::by_signal(signal));
             }
             started = trigger.start(self.args.timeout) => started,
@@ -209,7 +210,7 @@ impl Request<'_> {
             biased;
             code = self.follow(client, &trigger, started) => code.map_err(exit),
             signal = signals.ending() => {
-                log::info("the run continues");
+                log::info(format!("\"{}\": the run continues", self.job.name));
                 Err(Exit::by_signal(signal))
             }
         }
@@ -221,7 +222,7 @@ impl Request<'_> {
         trigger: &Trigger,
         started: Result<TriggeredRun, TriggerError>,
     ) -> Result<u8, TriggerError> {
-        let name = self.args.name.as_str();
+        let name = self.job.name.as_str();
         let leader = started.as_ref().ok().and_then(TriggeredRun::leader).map(ToString::to_string);
         let place = leader.as_ref().map_or_else(String::new, |leader| format!(" on {leader}"));
         let for_time = match self.time {
@@ -232,7 +233,7 @@ impl Request<'_> {
         match &started {
             Ok(_) => log::info(format!("{name:?} started{for_time}{place}")),
             Err(TriggerError::Refused(refused)) if self.waits && refused.reason == Refusal::Running => {
-                log::info(format!("another run{for_time} is in progress; waiting for its result"));
+                log::info(format!("{name:?}: another run{for_time} is in progress; waiting for its result"));
             }
             Err(_) => {}
         }
@@ -294,7 +295,7 @@ impl Request<'_> {
     }
 
     fn json(&self, state: &'static str) -> TriggerJson<'_> {
-        let name = self.args.name.as_str();
+        let name = self.job.name.as_str();
         let scheduled = self.time.map(output::instant);
         TriggerJson { v: 1, name, state, exit_code: None, leader: None, scheduled, reason: None }
     }

@@ -129,6 +129,22 @@ async fn a_client_that_closes_records_the_run_that_it_interrupts() {
     );
 }
 
+#[tokio::test(start_paused = true)]
+async fn a_conditional_pause_or_resume_leaves_another_pause_alone() {
+    let lab = Lab::new();
+    let a = lab.node("a");
+    drop(Log::default().start(job(&a, "every 60s"), secs(1)));
+    lab.run_for(secs(1)).await;
+    pause(&a, PauseOptions::default().duration(HOUR).reason("dispute")).await;
+    let before = record(&a, "job").await.pause;
+
+    let store = a.inspect();
+    let paused = soon("the pause", store.pause_unless("job", PauseOptions::default(), |_, _| true)).await;
+    let resumed = soon("the resume", store.resume_if(&name("job"), |pause| pause.reason.is_none())).await;
+    assert!(paused.unwrap().kept_longer && !resumed.unwrap());
+    assert_eq!(record(&a, "job").await.pause, before);
+}
+
 // Guarantee: A history that cannot be written delays no run.
 #[tokio::test(start_paused = true)]
 async fn a_history_that_cannot_be_written_delays_no_run() {

@@ -212,6 +212,7 @@ const TABLE: &[Allowed] = &[
             "crossterm",
             "futures-channel",
             "futures-core",
+            "futures-util",
             "getrandom",
             "hyper",
             "hyper-util",

@@ -8,6 +8,7 @@ mod examples;
 #[cfg(feature = "server-tests")]
 mod nodejs;
 mod pages;
+mod prefix;
 mod recipes;
 #[cfg(feature = "server-tests")]
 mod tutorial;
@@ -40,8 +41,19 @@ const QUOTED: &[&str] = &[
 
 /// Arguments with which a command cannot run on a private SQLite store, or opens a fixed port. Such a command
 /// is only parsed.
-const ONLY_PARSED: &[&str] =
-    &["check", "progress", "fence-test", "forget", "grants", "serve", "watch", "health", "cron", "--listen"];
+const ONLY_PARSED: &[&str] = &[
+    "check",
+    "progress",
+    "fence-test",
+    "forget",
+    "grants",
+    "serve",
+    "watch",
+    "health",
+    "cron",
+    "--listen",
+    "--prefix",
+];
 
 const BEFORE_COMMAND: &[&str] = &["--", "-c"];
 

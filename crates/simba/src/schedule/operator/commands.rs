@@ -123,6 +123,25 @@ impl Inspector {
     /// # Cancel safety
     /// If you drop the future, the schedule may be paused. You can safely repeat the call.
     pub async fn pause_schedule(&self, name: &str, options: PauseOptions) -> Result<Paused, Error> {
+        let mut paused = self.pause_unless(name, options, Pause::outlasts).await?;
+
+        for owner in self.processes_that_ignore_pauses().await? {
+            if !paused.ignored_by.contains(&owner) {
+                paused.ignored_by.push(owner);
+            }
+        }
+        Ok(paused)
+    }
+
+    /// Pauses a schedule, unless the pause in force `stays` instead of the new one. `kept_longer` then
+    /// reports that. It does not list all leases, so `ignored_by` has at most the leader.
+    #[doc(hidden)]
+    pub async fn pause_unless(
+        &self,
+        name: &str,
+        options: PauseOptions,
+        stays: fn(&Pause, &Pause) -> bool,
+    ) -> Result<Paused, Error> {
         let before = self.existing(name).await?;
         let lease = before.name.clone();
         let now = self.wall_clock();
@@ -137,18 +156,17 @@ impl Inspector {
         self.update_record(RecordKind::PAUSE, &lease, None, |found| {
             let active = history::pause(found).filter(|last| last.is_active(now));
             pause.since = active.as_ref().map_or(now, |active| active.since);
-            longer = active.filter(|active| active.outlasts(&pause));
+            longer = active.filter(|active| stays(active, &pause));
             longer.is_none().then(|| history::pause_text(&pause))
         })
         .await?;
 
-        let mut ignored_by = self.processes_without(READS_PAUSES).await?;
+        let mut ignored_by = Vec::new();
         let schedule = self.existing(name).await?;
         if let Some(leader) = &schedule.leader
             && !schedule.is_recorded_by_leader()
         {
-            ignored_by.retain(|owner| *owner != *leader.owner);
-            ignored_by.insert(0, (*leader.owner).clone());
+            ignored_by.push((*leader.owner).clone());
         }
 
         // The leader may have noticed the pause already, or have claimed the run just before it.
@@ -181,12 +199,27 @@ impl Inspector {
     /// # Cancel safety
     /// If you drop the future, the schedule may be resumed. You can safely repeat the call.
     pub async fn resume_schedule(&self, name: &str) -> Result<bool, Error> {
-        let name = self.existing(name).await?.name;
+        self.resume_if(&self.existing(name).await?.name, |_| true).await
+    }
+
+    /// Lifts a pause only if it `is_meant` at the moment of the write. Returns whether it has lifted one that
+    /// was in force.
+    #[doc(hidden)]
+    pub async fn resume_if(
+        &self,
+        name: &LeaseName,
+        is_meant: impl Fn(&Pause) -> bool,
+    ) -> Result<bool, Error> {
         let mut was_paused = false;
-        self.update_record(RecordKind::PAUSE, &name, None, |found| {
+        self.update_record(RecordKind::PAUSE, name, None, |found| {
             let now = self.wall_clock();
             // Also a pause that has expired by this clock: the leader's may be behind.
             let mut pause = history::pause(found).filter(|pause| pause.resumed.is_none())?;
+            if !is_meant(&pause) {
+                was_paused = false;
+                return None;
+            }
+
             was_paused = pause.is_active(now);
             pause.resumed = Some(pause.until.map_or(now, |until| until.min(now)));
             Some(history::pause_text(&pause))
@@ -204,6 +237,11 @@ impl Inspector {
         let pauses =
             records.iter().filter_map(|record| Some((record.name.clone(), history::pause(Some(record))?)));
         Ok(pauses.filter(|(_, pause)| pause.is_active(now)).collect())
+    }
+
+    #[doc(hidden)]
+    pub async fn processes_that_ignore_pauses(&self) -> Result<Vec<Owner>, Error> {
+        self.processes_without(READS_PAUSES).await
     }
 
     /// The holders of any lease whose version lacks this mark of a feature.

@@ -1,0 +1,112 @@
+//! Pauses and resumes many jobs. The reason tells the pauses of one incident from all others.
+
+use std::process::ExitCode;
+
+use simba::schedule::{Pause, ScheduleRecord};
+
+use super::{Failures, count_jobs, find_jobs, report_skip, skip_if_paused};
+use crate::{
+    args::{PauseArgs, ResumeArgs},
+    command::{
+        confirm::Confirm,
+        manage::{pause_options, report_pause, report_resume, warn_if_ignored},
+    },
+    exit::{Exit, NO, USAGE},
+    log,
+    output::Format,
+    runtime::block_on,
+    settings::Settings,
+};
+
+/// The store keeps only the start of a longer reason, which `resume` would not recognize.
+const LONGEST_REASON: usize = 500;
+
+pub(crate) fn pause(
+    settings: &Settings,
+    args: &PauseArgs,
+    no_input: bool,
+    format: Format,
+) -> Result<ExitCode, Exit> {
+    check_reason(args.reason.as_deref())?;
+    let options = pause_options(args)?;
+
+    block_on(async {
+        let (store, mut jobs) = find_jobs(settings, &args.jobs).await?;
+        jobs.retain(|job| !skip_if_paused(job));
+        warn_if_ignored("these jobs", &store.processes_that_ignore_pauses().await?);
+        ask("pause", &jobs, Confirm { yes: args.yes, no_input })?;
+
+        let mut failures = Failures::default();
+        for ScheduleRecord { name, .. } in &jobs {
+            match store.pause_unless(name.as_str(), options.clone(), |_, _| true).await {
+                Ok(paused) if paused.kept_longer => report_skip(name, &paused.pause),
+                Ok(paused) => report_pause(name.as_str(), &paused, format),
+                Err(error) => failures.add(name, &error.into()),
+            }
+        }
+
+        log::info("a job that is added later is not paused; repeat this command for it");
+        failures.finish("pause")
+    })
+}
+
+pub(crate) fn resume(
+    settings: &Settings,
+    args: &ResumeArgs,
+    no_input: bool,
+    format: Format,
+) -> Result<ExitCode, Exit> {
+    let reason = check_reason(args.reason.as_deref())?;
+    let is_meant = |pause: &Pause| pause.resumed.is_none() && pause.reason == args.reason;
+
+    block_on(async {
+        let (store, jobs) = find_jobs(settings, &args.jobs).await?;
+        let (jobs, others): (Vec<_>, Vec<_>) =
+            jobs.into_iter().partition(|job| job.pause.as_ref().is_some_and(is_meant));
+
+        // After a typo in the reason, no job has ever had it. After an earlier call, the lifted pauses do.
+        let is_known = others.iter().flat_map(|job| &job.pause).any(|pause| pause.reason == args.reason);
+        for job in &others {
+            skip_if_paused(job);
+        }
+        if jobs.is_empty() && !is_known {
+            return Err(Exit::new(
+                NO,
+                format!("none of these jobs was paused for {reason:?}; `simba jobs` shows the reasons"),
+            ));
+        }
+        ask("resume", &jobs, Confirm { yes: args.yes, no_input })?;
+
+        let mut failures = Failures::default();
+        for ScheduleRecord { name, .. } in &jobs {
+            match store.resume_if(name, is_meant).await {
+                Ok(true) => report_resume(name.as_str(), true, format),
+                Ok(false) => log::notice(format!("skipping \"{name}\", whose pause has ended or changed")),
+                Err(error) => failures.add(name, &error.into()),
+            }
+        }
+        failures.finish("resume")
+    })
+}
+
+fn check_reason(reason: Option<&str>) -> Result<&str, Exit> {
+    match reason {
+        Some(reason) if !reason.trim().is_empty() && reason.len() <= LONGEST_REASON => Ok(reason),
+        _ => Err(Exit::new(
+            USAGE,
+            format!("--reason identifies the pauses of --prefix; give a text of 1 to {LONGEST_REASON} bytes"),
+        )),
+    }
+}
+
+fn ask(verb: &str, jobs: &[ScheduleRecord], confirm: Confirm) -> Result<(), Exit> {
+    if jobs.is_empty() {
+        log::info(format!("no job is left to {verb}"));
+        return Ok(());
+    }
+
+    for job in jobs {
+        log::notice(format!("will {verb} \"{}\"", job.name));
+    }
+    confirm.ask(&format!("Really {verb} {}?", count_jobs(jobs.len())))
+}
