@@ -15,8 +15,8 @@ use crate::{
     site::{Report, Setup, Site, WALL, Wakes, ms},
 };
 
-const EVENTS: &str = "close, two steps, stop of the set, error in a stop, hang in a stop, retry in a stop, \
-                      success in a stop, error before a stop";
+const EVENTS: &str = "one step, two steps, stop of the set, error in a stop, hang in a stop, \
+                      retry in a stop, success in a stop, error before a stop";
 
 const TENANTS: u64 = 6;
 const PERIOD: u64 = 600_000;
@@ -104,7 +104,12 @@ impl Service {
                 self.site.state().violate("a stop waits for a retry that cannot start".into());
             }
         }
-        sleep(ms(140_000)).await;
+
+        sleep(ms(20_000)).await;
+        if self.bills.lock().unwrap().len() as u64 != TENANTS {
+            // A long retry delay.
+            sleep(ms(120_000)).await;
+        }
     }
 
     fn start(&self) -> Replica {
@@ -126,7 +131,7 @@ impl Service {
     }
 
     async fn stop(&self, Replica { node, simba, set, closes_at }: Replica, rng: &mut Rng) {
-        let way = rng.pick(&["close", "two steps", "stop of the set"]);
+        let way = rng.pick(&["one step", "two steps", "stop of the set"]);
         self.site.state().count(way);
         self.site.state().log(format_args!("* {way}: n{node}"));
         closes_at.set(self.site.time.elapsed() + rng.pick(&[0, 2_000])).unwrap();
@@ -149,7 +154,7 @@ impl Service {
         let duration = self.site.state().rng.below(LONGEST_RUN);
         sleep(ms(duration)).await;
 
-        let is_unlucky = self.site.state().rng.chance(300);
+        let is_unlucky = self.site.state().rng.chance(400);
         let has_retry = tick.retry() == 0 && self.retries > 0 && self.retry_delay < PERIOD;
         let is_closed = closes_at.get().map(|at| *at <= self.site.time.elapsed());
 
