@@ -531,7 +531,7 @@ pub(crate) struct EveryArgs {
     pub(crate) retry_delay: Option<Duration>,
     /// After a stop signal, let a run in progress continue for this long before passing the signal on. A
     /// second signal cuts the wait short, and Ctrl-C skips it.
-    #[arg(long, value_name = "DURATION", default_value = "0s", value_parser = duration::parse)]
+    #[arg(long, value_name = "DURATION", default_value = "0s", value_parser = duration::parse, help_heading = "Stopping the command")]
     pub(crate) grace: Duration,
     /// Wait for this lock before each run. It keeps jobs apart on all hosts, and excludes `simba run NAME`.
     #[arg(long, value_name = "NAME")]

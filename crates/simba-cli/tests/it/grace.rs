@@ -60,8 +60,8 @@ fn a_run_is_interrupted_by_default_after_the_grace_period_and_by_a_second_signal
 
 #[test]
 fn a_stop_does_not_wait_for_a_retry_after_the_grace_period() {
-    const EVERY: &str = "every job --every=36500d --retries=1 --retry-delay=1h -c false";
-    const FILE: &str = "[jobs.job]\nevery = '36500d'\nretries = 1\nretry_delay = '1h'\ncommand = 'false'\n";
+    const EVERY: &str = "every job --every=365d --retries=1 --retry-delay=1h -c false";
+    const FILE: &str = "[jobs.job]\nevery = '365d'\nretries = 1\nretry_delay = '1h'\ncommand = 'false'\n";
 
     let cases = [
         (EVERY, "", "failed"),
