@@ -14,6 +14,7 @@ data:
     tz = "Europe/Berlin"
     command = ["/usr/local/bin/backup"]
     retries = 2
+    latest_only = true
 ---
 apiVersion: apps/v1
 kind: Deployment

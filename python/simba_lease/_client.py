@@ -164,6 +164,7 @@ class BaseClient:
         preempt_delay: Duration = 60,
         overdue_after: Duration | None = None,
         remind_after: Duration | None = None,
+        latest_only: bool = False,
     ) -> Callable[[JobT], JobT]:
         """Registers the decorated function, which runs on one node at each scheduled time after `start`.
 
@@ -191,6 +192,7 @@ class BaseClient:
             preempt_delay: How long this node stands by before a leader hands over to it.
             overdue_after: How late a run may start before views and metrics show the job as overdue.
             remind_after: Repeats an alert at this interval while the job is still failing, overdue or hung.
+            latest_only: For pollers and backups: after a scheduled success, earlier runs are no longer owed.
         """
         if not isinstance(name, str):
             raise TypeError('the first argument is the name; write @client.schedule("NAME", cron="..")')
@@ -215,6 +217,7 @@ class BaseClient:
             preempt_delay=preempt_delay,
             overdue_after=overdue_after,
             remind_after=remind_after,
+            latest_only=latest_only,
         )
         schedule = checked_schedule(name, options)
 

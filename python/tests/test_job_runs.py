@@ -68,6 +68,21 @@ def test_a_run_for_a_past_time_is_cancelled(connect, name, is_async):
             operator.trigger(name, at=wrong)
 
 
+def test_with_latest_only_a_success_clears_the_failed_runs(connect, name):
+    owner = connect("owner")
+    broken = [True]
+
+    @owner.schedule(name, every=0.5, latest_only=True)
+    def poll(tick):
+        if broken:
+            raise RuntimeError("the feed is down")
+
+    owner.start()
+    until(lambda: any(job.owed for job in owner.jobs(name)))
+    broken.clear()
+    until(lambda: [job.owed for job in owner.jobs(name)] == [0])
+
+
 def test_owed_times_are_listed_repaired_once_and_marked(connect, name, caplog):
     owner = connect("owner")
     operator = connect("operator")

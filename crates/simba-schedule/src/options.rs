@@ -47,6 +47,8 @@ pub struct ScheduleOptions {
     pub overdue_after: Option<Duration>,
     /// After how long an alert is repeated while its trouble lasts.
     pub remind_after: Option<Duration>,
+    /// Whether a scheduled success clears the earlier runs that are owed.
+    pub latest_only: bool,
 }
 
 /// One option by its type, so that a reader of settings or a binding needs code for each type only.
@@ -100,6 +102,7 @@ keys! {
     preempt_delay: Duration,
     overdue_after: Duration,
     remind_after: Duration,
+    latest_only: Flag,
 }
 
 impl ScheduleOptions {

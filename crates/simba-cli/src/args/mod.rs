@@ -515,6 +515,10 @@ pub(crate) struct EveryArgs {
     /// younger=DURATION: like once, unless the latest missed run is older than DURATION.
     #[arg(long, value_name = "POLICY", default_value = "once", conflicts_with = "after", value_parser = simba::jobs::text::missed, verbatim_doc_comment)]
     pub(crate) missed: Missed,
+    /// Only the latest run counts, as for a poller or a backup: once a scheduled run has succeeded, earlier
+    /// ones are no longer owed. This does not change which runs start.
+    #[arg(long)]
+    pub(crate) latest_only: bool,
     /// Let the next leader repeat a run whose completion was not recorded, because the command was
     /// interrupted or the store was unreachable. A run that `simba trigger` has started is not repeated.
     #[arg(long, conflicts_with = "after")]
@@ -604,6 +608,7 @@ impl EveryArgs {
     pub(crate) fn schedule_options(&self) -> ScheduleOptions {
         let mut options = ScheduleOptions::default();
         options.missed = self.missed;
+        options.latest_only = self.latest_only;
         options.at_least_once = self.at_least_once;
         options.max_restarts = self.max_restarts;
         options.retries = Some(self.retries);

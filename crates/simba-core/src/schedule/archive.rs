@@ -26,6 +26,9 @@ pub(super) struct Archive {
     /// The start of the last manual run that has succeeded for the present.
     #[cfg_attr(feature = "serde", serde(rename = "cleared_ms"))]
     pub(super) cleared_until: Option<PlannedInstant>,
+    /// The scheduled time of the last scheduled success that has left the history.
+    #[cfg_attr(feature = "serde", serde(rename = "succeeded_ms", skip_serializing_if = "Option::is_none"))]
+    pub(super) succeeded: Option<PlannedInstant>,
 }
 
 /// It is stored as an array, because the names of its fields would double its size.
@@ -67,6 +70,7 @@ impl Archive {
             entries: unpaid.iter().map(Entry::of).collect(),
             cut_until: unpaid.get(UNPAID - 1).and_then(|oldest| just_before(oldest.scheduled)),
             cleared_until: None,
+            succeeded: None,
         }
     }
 
@@ -89,6 +93,10 @@ impl Archive {
     pub(super) fn add(&mut self, run: &Run) {
         if run.retried || (run.manual && !run.backfill) {
             return;
+        }
+
+        if run.is_scheduled_success() {
+            self.succeeded = Some(run.scheduled);
         }
 
         let key = |run: &Run| (run.scheduled, run.manual, run.outcome.is_skipped());

@@ -107,6 +107,21 @@ impl OwedList {
     }
 }
 
+impl History {
+    /// Under [`latest_only`](super::RecordedPlan::latest_only), the scheduled time of the last scheduled
+    /// success. The runs that were given up before it are not owed.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn superseded_before(&self) -> Option<PlannedInstant> {
+        if !self.plan.as_ref()?.latest_only {
+            return None;
+        }
+
+        let success = self.runs.iter().find(|run| run.is_scheduled_success());
+        success.map(|run| run.scheduled).or_else(|| self.archive().succeeded)
+    }
+}
+
 impl<C: Calendar> Account<C> {
     /// What is owed `now`. `former` are the calendars of the [earlier expressions](History::former_patterns).
     /// `may_restart` is false only for a leader that has given up the last run, and may not have recorded it.
@@ -149,6 +164,11 @@ impl<C: Calendar> Account<C> {
             time.started = attempt.started;
             time.is_manual = attempt.manual;
             time.is_final &= attempt.outcome != RunOutcome::Running;
+        }
+
+        if let Some(success) = history.superseded_before() {
+            times.retain(|_, time| !time.needs_repair || time.scheduled > success);
+            list.cut_until.take_if(|until| *until <= success);
         }
 
         let cleared_until = history.cleared_until();

@@ -217,6 +217,13 @@ impl Run {
         (self.scheduled..=self.last_time()).contains(&time)
     }
 
+    /// Whether it has succeeded, and was not triggered manually.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn is_scheduled_success(&self) -> bool {
+        !self.manual && self.outcome == RunOutcome::Succeeded
+    }
+
     /// Whether it is a success for a past time.
     pub(super) fn is_repair(&self) -> bool {
         self.backfill && self.outcome == RunOutcome::Succeeded

@@ -137,6 +137,16 @@ impl Schedule {
         self
     }
 
+    /// Says that only the latest run counts, as for a poller or a backup. A scheduled run that succeeds then
+    /// clears all earlier ones that were given up, so they are no longer [owed](super::OwedList). By default
+    /// each run is owed until it has succeeded or is marked as done.
+    ///
+    /// It does not change which runs start, and the history keeps its entries.
+    pub const fn latest_only(mut self) -> Self {
+        self.options.latest_only = true;
+        self
+    }
+
     /// Calls `report` with the final outcome of each run. The schedule waits for it, so it must not
     /// block.
     ///

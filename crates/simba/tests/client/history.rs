@@ -8,6 +8,7 @@ mod exits;
 mod failing_stops;
 mod forgotten;
 mod grace;
+mod latest_only;
 mod outcomes;
 mod owed;
 #[cfg(feature = "cron")]

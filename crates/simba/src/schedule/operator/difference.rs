@@ -41,6 +41,7 @@ impl Difference {
         compare("initial_delay", time(plan.initial_delay), time(options.initial_delay));
         compare("timeout", time(plan.timeout), time(options.timeout));
         compare("max_restarts", count(plan.max_restarts), count(options.max_restarts));
+        compare("latest_only", Some(plan.latest_only.to_string()), Some(options.latest_only.to_string()));
 
         // An older leader has recorded none of these.
         if let Some((missed, did_restart)) = plan.missed.clone().zip(plan.restarts) {

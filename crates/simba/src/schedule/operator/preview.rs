@@ -84,6 +84,7 @@ impl Preview {
         options.initial_delay = plan.initial_delay;
         options.timeout = plan.timeout;
         options.overdue_after = plan.overdue_after;
+        options.latest_only = plan.latest_only;
 
         Some(Self::of_hash(Some(job), job.when.as_ref()?, &options, plan.definition.as_ref(), now))
     }

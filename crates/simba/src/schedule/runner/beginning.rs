@@ -233,6 +233,7 @@ impl Lead<'_> {
         plan.restarts = Some(restarts(self.options, &self.plan.when));
         plan.missed = Some(missed_text(self.options.missed));
         plan.overdue_after = self.options.overdue_after;
+        plan.latest_only = self.options.latest_only;
         plan.elected = Some(self.began_at);
         plan.lock.clone_from(&self.options.lock);
         plan.node = Some(self.shared.node.clone());
