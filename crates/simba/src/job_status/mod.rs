@@ -301,6 +301,7 @@ impl Facts<'_> {
 
         // Times that passed during a successful run are not late, unless one is still to be caught up.
         let failed = failing_since.filter(|failed| Some(*failed) >= settled);
+        let failed = failed.and_then(|since| self.first_unrepaired(since, account));
         let triggered = self.history.last_trigger().map(end);
         let overtaken = account.first_open().filter(|time| Some(*time) <= settled && Some(*time) > triggered);
         let waiting = account.owed().or(overtaken).map(|time| time.max(settled.unwrap_or(time)));
@@ -310,6 +311,13 @@ impl Facts<'_> {
         // No random delay is to come for a time that was given up.
         let spread = if Some(first) <= account.given_up() { Duration::ZERO } else { self.spread(first) };
         later(first, spread).max(resumed)
+    }
+
+    /// The first run that still lacks a success, of a job that has been failing `since` this scheduled time.
+    fn first_unrepaired(self, since: PlannedInstant, account: &Account<When>) -> Option<PlannedInstant> {
+        let failures = self.history.runs.iter().filter(|run| run.has_failed() && !run.manual);
+        let times = failures.map(|run| run.scheduled).chain([since]);
+        times.filter(|time| *time >= since && !account.has_succeeded(*time)).min()
     }
 
     /// A new leader starts the delay again. That excuses one more delay, however many leaders there are.

@@ -316,3 +316,23 @@ fn a_run_whose_end_the_store_has_lost_does_not_hang() {
     job.history.settle(None, |_| true);
     assert_eq!(job.status(620).state, State::Ok);
 }
+
+#[test]
+fn lateness_does_not_count_from_a_repaired_run() {
+    let mut job = Job::new(When::every(secs(PERIOD)).expect("a schedule"), 0, 1, 1);
+    for time in [300, 600] {
+        job.start(time, time, false);
+        job.finish(time + 1, RunOutcome::Failed);
+    }
+
+    let mut repair = Run::new(at(300), job.token(), RunOutcome::Succeeded);
+    repair.manual = true;
+    repair.backfill = true;
+    repair.started = Some(at(650));
+    job.history.record(repair);
+    assert_eq!(job.status(700).overdue, secs(100));
+
+    job.when = When::every(secs(86_400)).expect("a schedule");
+    job.elect(750);
+    assert_eq!(job.status(800).overdue, secs(200), "a new expression does not hide the second failure");
+}
