@@ -127,6 +127,10 @@ pub struct Run {
     /// should run. The [note](Self::note) says why.
     #[cfg_attr(feature = "serde", serde(default, skip_serializing_if = "core::ops::Not::not"))]
     pub uncertain: bool,
+    /// Whether these missed times need an alert even if a later run succeeds first.
+    #[cfg_attr(feature = "serde", serde(default, skip_serializing_if = "core::ops::Not::not"))]
+    #[doc(hidden)]
+    pub lost_days: bool,
     /// Whether a later leader has found it interrupted, and has decided not to restart it.
     #[cfg_attr(feature = "serde", serde(default, skip_serializing_if = "core::ops::Not::not"))]
     #[doc(hidden)]
@@ -182,6 +186,7 @@ impl Run {
             missed: 0,
             until: None,
             uncertain: false,
+            lost_days: false,
             given_up: false,
             spell: Spell(None),
             note: None,

@@ -130,6 +130,11 @@ impl JobWording<'_> {
             message.details += "\nReminder:  no scheduled run has succeeded since";
         }
 
+        if let Some(run) = change.run.as_ref().filter(|run| run.lost_days && run.missed > 1) {
+            let [first, last] = [run.scheduled, run.last_time()].map(|time| self.local(time));
+            message.details += &format!("\nMissed:    {} runs, from {first} to {last}", run.missed);
+        }
+
         // That list has only scheduled times.
         if self.when.delay().is_none() && (!change.is_manual() || alert.has_lost_times) {
             message.details += &format!("\nOwed:      {}", command_line(self.name, "history --owed"));

@@ -23,6 +23,7 @@
 //! |---|---|
 //! | `view.rs` | what a job's records show, by its leader's clock and settings |
 //! | `record.rs` | which of that is news |
+//! | `lost_days.rs` | which missed runs are news even after a later success |
 //! | `deliveries.rs` | which alerts each route still needs |
 //! | `job.rs` | whether this node sends them now, and when it checks again |
 //! | `outage.rs` | when the node reports trouble with the store |
@@ -42,6 +43,7 @@ mod change;
 mod deliveries;
 mod driver;
 mod job;
+mod lost_days;
 mod message;
 mod outage;
 mod record;
@@ -54,6 +56,7 @@ pub use advice::Advice;
 pub use change::{Change, Condition};
 pub(super) use driver::forget;
 pub use driver::{Alerts, JobAlert, JobBehind, NodeAlert, WatchedJob};
+pub(super) use lost_days::are_lost_days;
 pub use message::{Alert, AlertKind, JobWording, NodeWording, list, of_node};
 pub use resend::resend_delay;
 pub use route::{Route, node_routes};

@@ -19,6 +19,7 @@ use crate::{
     election::{AttemptLink, Interrupt, Leftovers, Scope},
     job_status::{Facts, SHORTEST_HANG, between, later},
     schedule::{
+        alerts::are_lost_days,
         operator::cancel,
         outcome::{self, StopReason},
         plan::restarts,
@@ -422,7 +423,9 @@ impl Lead<'_> {
 
     pub(super) fn record_missed(&self, times: Option<Span>) {
         if let Some(times) = times {
-            self.record_skipped(Run::skipped(times, self.term.token(), RunOutcome::Missed));
+            let mut run = Run::skipped(times, self.term.token(), RunOutcome::Missed);
+            run.lost_days = are_lost_days(&run, &self.plan.when, self.options, self.began_at);
+            self.record_skipped(run);
         }
     }
 

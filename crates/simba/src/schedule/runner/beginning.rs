@@ -14,6 +14,7 @@ use crate::{
     driver::Event,
     job_status::later,
     schedule::{
+        alerts::are_lost_days,
         lost_claim::lost_claim,
         plan::{missed_text, restarts},
         queue::QueueStage,
@@ -93,6 +94,9 @@ impl Lead<'_> {
         plan.gave_up = gave_up;
         plan.inherited = inherited;
         skipped.retain(|run| run.outcome != RunOutcome::Missed || !history.covers_skipped(run));
+        for run in &mut skipped {
+            run.lost_days = are_lost_days(run, &self.plan.when, self.options, self.began_at);
+        }
         self.journal.lead(self.term, plan, claimed, &skipped);
 
         notices.iter().for_each(|(time, what)| self.notice(Some(*time), what));

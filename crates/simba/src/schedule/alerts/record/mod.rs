@@ -9,6 +9,7 @@ use simba_core::schedule::{Run, RunOutcome};
 use super::{
     change::{Change, Condition, Position},
     deliveries::Deliveries,
+    lost_days::LostDays,
     route::Route,
     rules::Rules,
     view::View,
@@ -152,12 +153,28 @@ impl AlertRecord {
     /// The oldest change that no alert covers. `grace` replaces the default minute by which a run may be
     /// late.
     pub(super) fn next_change(&self, view: &View<'_>, rules: Rules, grace: Duration) -> Option<Change> {
-        let mut unreported = view.runs_after(self.position.unwrap_or_default());
-        let by_run = unreported.find_map(|(position, run)| self.change_by(run, *position, view, rules));
-        by_run
+        self.change_in_history(view, rules)
             .or_else(|| self.hang(view, rules))
             .or_else(|| self.lasting_failure(view, rules))
             .or_else(|| self.overdue(view, rules, grace))
+    }
+
+    fn change_in_history(&self, view: &View<'_>, rules: Rules) -> Option<Change> {
+        let mut previous = self.position.unwrap_or_default();
+        let lost_days = LostDays::find(view, previous, self.covers);
+
+        for (position, run) in view.runs_after(previous) {
+            if let Some(days) = &lost_days
+                && days.are_hidden_by(run)
+            {
+                return Some(days.change(previous));
+            }
+            if let Some(change) = self.change_by(run, *position, view, rules) {
+                return Some(change);
+            }
+            previous = *position;
+        }
+        None
     }
 
     fn change_by(&self, run: &Run, position: Position, view: &View<'_>, rules: Rules) -> Option<Change> {
