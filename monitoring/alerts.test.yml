@@ -1,6 +1,6 @@
-# Tests of alerts.yml: promtool test rules monitoring/alerts.test.yml
+# Tests of alerts.yml and owed.yml: promtool test rules monitoring/alerts.test.yml
 
-rule_files: [alerts.yml]
+rule_files: [alerts.yml, owed.yml]
 evaluation_interval: 1m
 
 tests:
@@ -279,3 +279,20 @@ tests:
             exp_annotations:
               summary: "Some partitions of mail have no owner"
               description: "Run `simba groups mail`, and look for `the group member cannot continue` in the logs."
+
+  - name: payroll owes a run until it is repaired
+    interval: 1m
+    input_series:
+      - {series: 'simba_store_job_owed_times{job="shop", instance="serve", name="payroll"}', values: '1x90 0x30'}
+      - {series: 'simba_job_owed_times{job="shop", instance="standby", name="payroll"}', values: '0x120'}
+      - {series: 'simba_store_job_owed_times{job="shop", instance="serve", name="poller"}', values: '9x120'}
+    alert_rule_test:
+      - {eval_time: 50m, alertname: SimbaRunsOwed}
+      - eval_time: 70m
+        alertname: SimbaRunsOwed
+        exp_alerts:
+          - exp_labels: {severity: warning, job: shop, name: payroll}
+            exp_annotations:
+              summary: "payroll owes runs that will not start by themselves"
+              description: "Run `simba history payroll --owed`, then repair or mark each run."
+      - {eval_time: 95m, alertname: SimbaRunsOwed}

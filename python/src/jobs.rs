@@ -188,7 +188,7 @@ impl Jobs {
             let job = store.existing(&name).await.map_err(of_client)?;
             if !job.knows_owed_times() {
                 let message = format!(
-                    "cannot tell which times \"{name}\" owes: its history is unreadable, or its leader records none"
+                    "cannot tell which runs \"{name}\" owes: its history is unreadable, or its leader records none"
                 );
                 return Err(raise("SimbaError", (message,)));
             }

@@ -176,7 +176,7 @@ fn detail(job: &ScheduleRecord, status: &Status, owed: &OwedList, now: PlannedIn
     let count = owed.count();
     if count > 0 {
         let bound = if owed.cut_until.is_some() { "at least " } else { "" };
-        parts.push(format!("owes {bound}{count} {}", if count == 1 { "time" } else { "times" }));
+        parts.push(format!("owes {bound}{count} {}", if count == 1 { "run" } else { "runs" }));
     }
 
     if job.leader.is_none() && job.history.moved().is_some_and(|moved| moved.is_recent(now)) {

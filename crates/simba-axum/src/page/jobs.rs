@@ -312,7 +312,7 @@ fn buttons(html: &mut Html, job: &JobState) {
         let times = &job.owed_summary.in_words;
         html.attribute(
             "data-note",
-            format_args!("A success clears these owed times without running them: {times}."),
+            format_args!("A success clears these owed runs without repeating them: {times}."),
         );
     }
     if job.leader.is_none() || job.status.is_running {

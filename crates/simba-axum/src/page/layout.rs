@@ -230,7 +230,7 @@ fn owing_jobs(html: &mut Html, fleet: &Fleet) {
     if count > 0 {
         html.raw("<p id='owing'><a href='?state=owing#jobs'>").text(count);
         html.raw(if count == 1 { " job owes" } else { " jobs owe" });
-        html.raw("</a> scheduled times that will not run by themselves.</p>");
+        html.raw("</a> runs that will not start by themselves.</p>");
     }
 }
 

@@ -12,7 +12,7 @@ impl Page<'_> {
             return;
         }
 
-        html.section("owed", "Owed times", job.owed);
+        html.section("owed", "Owed runs", job.owed);
         html.table("owed", &["Scheduled", "Outcome", if self.has_actions { "Actions" } else { "To run it" }]);
         for (at, time) in list.rows.iter().enumerate() {
             self.owed_row(html, job, time, at >= job.owed);
@@ -25,7 +25,7 @@ impl Page<'_> {
         }
         if let Some(until) = list.cut_until {
             html.element(
-                "<p class='none'>This list is cut: times up to ",
+                "<p class='none'>This list is cut: runs up to ",
                 job.time(until),
                 " may be missing.</p>",
             );

@@ -101,7 +101,7 @@ try {
   await one.getByText("2 jobs owe").click();
   await pictures(one, "overview");
   assert.deepEqual(await one.locator("#job-billing button").allTextContents(), ["Repair", "Run now", "Pause"]);
-  await inBoth((tab) => tab.locator("#job-billing", { hasText: "owes 2 times" }).locator("th a").click());
+  await inBoth((tab) => tab.locator("#job-billing", { hasText: "owes 2 runs" }).locator("th a").click());
   await one.locator("#owed").waitFor();
   await pictures(one, "owed");
 
@@ -116,7 +116,7 @@ try {
   const replies = await inBoth(confirm);
   assert.match(replies.toSorted().join("|"), /^\|did not run/);
   await press(tabs[replies.findIndex(Boolean)], "Close");
-  await inBoth((tab) => tab.getByText("owes 1 time").waitFor());
+  await inBoth((tab) => tab.getByText("owes 1 run").waitFor());
 
   // The second night, from a dialog that has stayed open since before the repair.
   await inBoth((tab) => press(tab, "Run for this time"));

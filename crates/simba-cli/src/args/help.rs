@@ -24,7 +24,7 @@ pub(super) const TASKS: &[(&str, &[Examples])] = &[
         ("progress", "simba progress || exit"),
     ]),
     ("Manage schedules", &[
-        ("jobs", "simba jobs\nsimba jobs report --json"),
+        ("jobs", "simba jobs\nsimba jobs report --json\nsimba jobs payroll --check --owed"),
         ("trigger", "simba trigger report --wait\nsimba trigger report --at 2026-12-23T03:00:00+01:00 --owed --unless-cleared --wait\n\
                      simba trigger report --owed"),
         ("cancel", "simba cancel report"),

@@ -632,9 +632,15 @@ pub(crate) struct JobsArgs {
     /// List only schedules whose names start with PREFIX.
     #[arg(value_name = "PREFIX", default_value = "")]
     pub(crate) prefix: String,
-    /// List their scheduled times that still lack a success instead.
+    /// List their runs that still lack a success instead. Consecutive runs with one reason share a line.
     #[arg(long)]
     pub(crate) owed: bool,
+    /// Exit with 1 if a listed job is failing, overdue or without a leader, if its history is unreadable, or
+    /// if no job is listed.
+    ///
+    /// With --owed, also if a run is left to an operator, or only a trigger without --at has cleared it.
+    #[arg(long)]
+    pub(crate) check: bool,
 }
 
 #[derive(Debug, Args)]

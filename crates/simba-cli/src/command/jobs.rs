@@ -1,4 +1,4 @@
-//! `simba jobs`: lists schedules, or the times that they owe.
+//! `simba jobs`: lists schedules, or the runs that they owe, and checks them.
 
 use std::{collections::BTreeMap, process::ExitCode};
 
@@ -6,7 +6,7 @@ use simba::{
     PlannedInstant,
     clock::{BootClock, Clock},
     presence,
-    schedule::ScheduleRecord,
+    schedule::{ScheduleRecord, State},
 };
 use simba_axum::{
     overview::JobState,
@@ -19,7 +19,7 @@ use super::{
 };
 use crate::{
     args::JobsArgs,
-    exit::Exit,
+    exit::{Exit, NO},
     log,
     output::{self, Format},
     screen::printable,
@@ -33,14 +33,58 @@ pub(crate) fn jobs(settings: &Settings, args: &JobsArgs, format: Format) -> Resu
     })?;
 
     let now = PlannedInstant::from_millis(BootClock.unix_millis()).unwrap_or(PlannedInstant::MAX);
-    if args.owed {
-        list_owed(&jobs, now, format);
-        return Ok(ExitCode::SUCCESS);
-    }
-
     let drained: BTreeMap<_, _> =
         drained.iter().map(|node| (node.owner.node.as_str(), output::instant(node.until))).collect();
 
+    if args.owed {
+        list_owed(&jobs, now, format, args.check);
+    } else {
+        list(&jobs, &drained, now, format);
+    }
+
+    Ok(if args.check { check(&jobs, args, now) } else { ExitCode::SUCCESS })
+}
+
+/// Logs each reason for which these jobs fail `--check`.
+fn check(jobs: &[ScheduleRecord], args: &JobsArgs, now: PlannedInstant) -> ExitCode {
+    let mut problems: Vec<_> = jobs.iter().flat_map(|job| problems_of(job, args.owed, now)).collect();
+    if jobs.is_empty() {
+        problems.push(format!(
+            "no job's name starts with {:?}; check the name and the store, and whether the job was retired",
+            args.prefix
+        ));
+    }
+
+    for problem in &problems {
+        log::error(&format!("check failed: {problem}"), NO);
+    }
+    if problems.is_empty() { ExitCode::SUCCESS } else { ExitCode::from(NO) }
+}
+
+fn problems_of(job: &ScheduleRecord, counts_owed: bool, now: PlannedInstant) -> Vec<String> {
+    let name = job.name.as_str();
+    let mut problems = Vec::from_iter(owed::why_unknown(job));
+
+    match job.status(now).state {
+        State::NoLeader => problems.push(format!("{name:?} has no leader; start it on a host")),
+        state @ (State::Failing | State::Overdue) => {
+            problems.push(format!("{name:?} is {state}; see `simba history {name}`"));
+        }
+        _ => {}
+    }
+
+    if counts_owed {
+        let list = job.owed_list(now);
+        let count = list.count() + list.cleared.len();
+        if count > 0 {
+            let runs = output::count(count, "run", "runs");
+            problems.push(format!("{name:?} has {runs} to repair or mark as done; see `simba history {name} --owed`"));
+        }
+    }
+    problems
+}
+
+fn list(jobs: &[ScheduleRecord], drained: &BTreeMap<&str, String>, now: PlannedInstant, format: Format) {
     match format {
         Format::Json => {
             let jobs: Vec<_> = jobs.iter().map(|job| Job::new(job, now)).collect();
@@ -49,20 +93,20 @@ pub(crate) fn jobs(settings: &Settings, args: &JobsArgs, format: Format) -> Resu
         Format::Text => {
             if jobs.is_empty() {
                 log::info("there are no schedules in this store");
-                return Ok(ExitCode::SUCCESS);
+                return;
             }
             output::table(
                 ["JOB", "STATE", "SCHEDULE", "LAST RUN", "RESULT", "NEXT RUN", "LEADER", "DETAIL"],
                 jobs.iter().map(|job| row(job, now)),
                 &[],
             );
-            for (node, until) in &drained {
+            for (node, until) in drained {
                 output::line(format_args!("{node} is drained until {until}, and starts no runs"));
             }
         }
     }
 
-    for job in &jobs {
+    for job in jobs {
         for other in &job.others {
             log::warn(format!(
                 "{:?}: {} stands by with a different schedule, {:?}, which has no effect until it leads; start all hosts with the same schedule",
@@ -72,11 +116,13 @@ pub(crate) fn jobs(settings: &Settings, args: &JobsArgs, format: Format) -> Resu
             ));
         }
     }
-    Ok(ExitCode::SUCCESS)
 }
 
-fn list_owed(jobs: &[ScheduleRecord], now: PlannedInstant, format: Format) {
-    jobs.iter().filter_map(owed::why_unknown).for_each(log::warn);
+/// A check reports unknown lists itself. It is silent if nothing is owed, because cron mails any output.
+fn list_owed(jobs: &[ScheduleRecord], now: PlannedInstant, format: Format, is_check: bool) {
+    if !is_check {
+        jobs.iter().filter_map(owed::why_unknown).for_each(log::warn);
+    }
 
     if format == Format::Json {
         let jobs: Vec<_> = jobs.iter().map(|job| owed::to_json(job, now)).collect();
@@ -88,15 +134,15 @@ fn list_owed(jobs: &[ScheduleRecord], now: PlannedInstant, format: Format) {
     for job in jobs {
         let list = job.owed_list(now);
         owed::warn_if_cut(job, &list);
-        for [time, outcome, detail] in owed::rows(job, &list, now) {
+        for [time, outcome, detail] in owed::grouped_rows(job, &list, now) {
             rows.push([job.name.to_string(), time, outcome, detail]);
         }
     }
 
     if !rows.is_empty() {
         output::table(["JOB", "SCHEDULED", "OUTCOME", "DETAIL"], rows, &[]);
-        log::info("to run a time: simba trigger JOB --at TIME --owed --wait");
-    } else if jobs.iter().all(ScheduleRecord::knows_owed_times) {
+        log::info("to repair a run: simba trigger JOB --at TIME --owed --unless-cleared --wait");
+    } else if !is_check && jobs.iter().all(ScheduleRecord::knows_owed_times) {
         log::info("no scheduled time in the jobs' histories lacks a success");
     }
 }

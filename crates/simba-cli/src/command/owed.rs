@@ -5,7 +5,7 @@ use std::process::ExitCode;
 use serde_json::{Value, json};
 use simba::{
     PlannedInstant,
-    schedule::{OwedList, OwedTime, Preview, RunOutcome, ScheduleRecord},
+    schedule::{Calendar, OwedList, OwedTime, Preview, RunOutcome, ScheduleRecord, When},
 };
 
 use super::manage::with_schedule;
@@ -42,13 +42,13 @@ pub(super) fn list(settings: &Settings, args: &HistoryArgs, format: Format) -> R
     if rows.is_empty() {
         log::info(format!("no scheduled time in the history of {name:?} lacks a success"));
     } else {
-        output::table(["SCHEDULED", "OUTCOME", "DETAIL"], rows, &[]);
+        output::table(["SCHEDULED", "OUTCOME", "DETAIL"], rows.into_iter().map(|row| [row.time, row.outcome, row.detail]), &[]);
     }
 
     warn_if_cut(&job, &list);
     if list.times.iter().any(|time| time.is_final) {
         log::info(format!(
-            "to run a time: simba trigger {name} --at TIME --owed --wait; if its work is done: simba mark-done {name} --at TIME --reason TEXT"
+            "to repair a run: simba trigger {name} --at TIME --owed --unless-cleared --wait; if its work is done: simba mark-done {name} --at TIME --reason TEXT"
         ));
     }
     Ok(ExitCode::SUCCESS)
@@ -62,7 +62,7 @@ pub(super) fn why_unknown(job: &ScheduleRecord) -> Option<String> {
 
     let name = job.name.as_str();
     Some(format!(
-        "cannot tell which times {name:?} owes: its history is unreadable, or its leader records none; \
+        "cannot tell which runs {name:?} owes: its history is unreadable, or its leader records none; \
          see `simba history {name}` and `simba doctor`"
     ))
 }
@@ -95,8 +95,38 @@ pub(super) fn to_json(job: &ScheduleRecord, now: PlannedInstant) -> Value {
     })
 }
 
-/// Each time, its outcome and what becomes of it, oldest first.
-pub(super) fn rows(job: &ScheduleRecord, list: &OwedList, now: PlannedInstant) -> Vec<[String; 3]> {
+/// An owed run, and its cells in a table.
+struct Row {
+    scheduled: PlannedInstant,
+    time: String,
+    outcome: String,
+    detail: String,
+}
+
+/// The cells of the [`rows`], with one line for consecutive runs that have the same outcome and detail.
+pub(super) fn grouped_rows(job: &ScheduleRecord, list: &OwedList, now: PlannedInstant) -> Vec<[String; 3]> {
+    let former = job.history.former_patterns().filter_map(|pattern| pattern.parse().ok());
+    let calendars: Vec<When> = former.chain(job.when.clone()).collect();
+
+    let continues = |row: &Row, next: &Row| {
+        let has_same_reason = row.outcome == next.outcome && row.detail == next.detail;
+        let is_next = |when: &When| when.delay().is_some() || when.next_after(row.scheduled) == Some(next.scheduled);
+        let is_between = |time| row.scheduled < time && time < next.scheduled;
+        has_same_reason && calendars.iter().any(is_next) && !job.history.successes().any(is_between)
+    };
+
+    let line = |group: &[Row]| {
+        let Row { time, outcome, detail, .. } = &group[0];
+        match group {
+            [_, .., last] => [format!("{time} to {}", last.time), format!("{outcome}, {} runs", group.len()), detail.clone()],
+            _ => [time, outcome, detail].map(String::clone),
+        }
+    };
+    rows(job, list, now).chunk_by(continues).map(line).collect()
+}
+
+/// Each run, its outcome and what becomes of it, oldest first.
+fn rows(job: &ScheduleRecord, list: &OwedList, now: PlannedInstant) -> Vec<Row> {
     let Some(when) = &job.when else { return Vec::new() };
     let preview = Preview::of_unchanged(job, now);
 
@@ -116,7 +146,7 @@ pub(super) fn rows(job: &ScheduleRecord, list: &OwedList, now: PlannedInstant) -
             Fate::Collapses(run) => &format!("the run for {} stands for it", output::local(when, run)),
             Fate::Open => "may still run by itself",
         };
-        [output::local(when, time.scheduled), time.state().replace('_', " ") + cause, detail.to_owned()]
+        Row { scheduled: time.scheduled, time: output::local(when, time.scheduled), outcome: time.state().replace('_', " ") + cause, detail: detail.to_owned() }
     };
     times.into_iter().map(row).collect()
 }
@@ -124,7 +154,7 @@ pub(super) fn rows(job: &ScheduleRecord, list: &OwedList, now: PlannedInstant) -
 pub(super) fn warn_if_cut(job: &ScheduleRecord, list: &OwedList) {
     if let Some((when, until)) = job.when.as_ref().zip(list.cut_until) {
         log::warn(format!(
-            "the list of {:?} is cut: it may lack times up to {}, because the history has limited room; check the job's logs for those",
+            "the list of {:?} is cut: it may lack runs up to {}, because the history has limited room; check the job's logs for those",
             job.name.as_str(),
             output::local(when, until)
         ));

@@ -37,6 +37,7 @@ mod guard_search;
 mod hand_over;
 mod history;
 mod identity;
+mod job_checks;
 mod jobs;
 mod join;
 mod keyed;

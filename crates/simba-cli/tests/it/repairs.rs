@@ -19,7 +19,7 @@ const PAY: &str = r#"
 fn owing_job(stage: &Stage) -> (Running, [String; 2]) {
     let flags = ["--every=1s", "--missed=last=100", "--node=web-1", "-c", PAY];
     let job = stage.spawn(&[&["every", "job", LONG_LEASE, OFTEN][..], &flags].concat());
-    until("two failures", || stage.run(&["jobs"]).out.contains("owes 2 times").then_some(()));
+    until("two failures", || stage.run(&["jobs"]).out.contains("owes 2 runs").then_some(()));
 
     says(&stage.run(&["pause", "job", "--for=10m"]), 0, "the pause skips");
     fs::write(stage.path("tried"), "").unwrap();

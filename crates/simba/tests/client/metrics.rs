@@ -256,7 +256,7 @@ async fn rules_dashboard_and_manual_name_the_metrics_that_exist() {
     let source = read("crates/simba-axum/src/metrics.rs");
     let of_serve = names(&source);
 
-    for path in ["monitoring/alerts.yml", "monitoring/dashboard.json"] {
+    for path in ["monitoring/alerts.yml", "monitoring/owed.yml", "monitoring/dashboard.json"] {
         let file = read(path);
         let file = file.replace("(store_)?", "") + &file.replace("(store_)?", "store_");
         let unknown = names(&file).into_iter().map(|name| {

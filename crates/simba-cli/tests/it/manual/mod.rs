@@ -10,6 +10,7 @@ mod nodejs;
 mod pages;
 mod prefix;
 mod recipes;
+mod reminder;
 #[cfg(feature = "server-tests")]
 mod tutorial;
 
@@ -36,6 +37,7 @@ const QUOTED: &[&str] = &[
     "examples/django/ledger/settings.py",
     "examples/django/ledger/views.py",
     "internal/xtask/programs/Cargo.toml",
+    "monitoring/owed.yml",
     "monitoring/prometheus.yml",
 ];
 
