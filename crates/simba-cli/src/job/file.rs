@@ -58,8 +58,9 @@ const PROCESS_KEYS: [&str; 3] = ["lease", "renew", "max_running"];
 /// The keys in which the hosts of a job may differ.
 const HOST_KEYS: [&str; 3] = ["enabled", "priority", "preempt_delay"];
 
-/// The keys that say who hears of a run, and not how it runs.
-const REPORT_KEYS: [&str; 8] = [
+/// The keys that say how a run is reported, and not how it runs.
+const REPORT_KEYS: [&str; 9] = [
+    "latest_only",
     "on_failure",
     "on_success",
     "on_alert",

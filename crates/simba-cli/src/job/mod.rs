@@ -68,10 +68,11 @@ impl Job {
         self.definition == other.definition && self.runs_like(other)
     }
 
-    /// Whether the two differ at most in their hooks, alerts and mail.
+    /// Whether the two differ at most in how their runs are reported.
     fn runs_like(&self, other: &Self) -> bool {
         let mut options = self.options.clone();
         options.remind_after = other.options.remind_after;
+        options.latest_only = other.options.latest_only;
 
         self.run_definition == other.run_definition
             && options == other.options

@@ -111,7 +111,7 @@ fn a_reload_that_changes_only_the_alerts_keeps_the_retries() {
     let cron = start(&stage, &[]);
     stage.until_there("began");
 
-    write(&stage, &format!("{job}remind_after = '24h'\nstore_alerts = false"));
+    write(&stage, &format!("{job}remind_after = '24h'\nlatest_only = true\nstore_alerts = false"));
     cron.signal(Signal::HUP);
     cron.until_it_says("1 changed");
 
