@@ -79,7 +79,10 @@ All hosts need the same store: set --url, SIMBA_URL or /etc/simba.toml.";
 /// their struct.
 const FLAGS_BY_TASK: [(&str, &str); 7] = [
     ("Schedule", "every offset cron tz after spread initial-delay next"),
-    ("Missed and failed runs", "missed latest-only at-least-once max-restarts retries retry-delay success-codes"),
+    (
+        "Missed and failed runs",
+        "missed latest-only at-least-once max-restarts retries retry-delay success-codes",
+    ),
     ("Concurrency", "lock slots"),
     ("Alerts and mail", "on-alert mail-to mail-from overdue-after remind-after test-alert"),
     ("Hooks and history", "on-failure on-success hook-timeout history-stderr"),

@@ -78,7 +78,9 @@ fn problems_of(job: &ScheduleRecord, counts_owed: bool, now: PlannedInstant) -> 
         let count = list.count() + list.cleared.len();
         if count > 0 {
             let runs = output::count(count, "run", "runs");
-            problems.push(format!("{name:?} has {runs} to repair or mark as done; see `simba history {name} --owed`"));
+            problems.push(format!(
+                "{name:?} has {runs} to repair or mark as done; see `simba history {name} --owed`"
+            ));
         }
     }
     problems

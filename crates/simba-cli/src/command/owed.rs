@@ -42,7 +42,11 @@ pub(super) fn list(settings: &Settings, args: &HistoryArgs, format: Format) -> R
     if rows.is_empty() {
         log::info(format!("no scheduled time in the history of {name:?} lacks a success"));
     } else {
-        output::table(["SCHEDULED", "OUTCOME", "DETAIL"], rows.into_iter().map(|row| [row.time, row.outcome, row.detail]), &[]);
+        output::table(
+            ["SCHEDULED", "OUTCOME", "DETAIL"],
+            rows.into_iter().map(|row| [row.time, row.outcome, row.detail]),
+            &[],
+        );
     }
 
     warn_if_cut(&job, &list);
@@ -110,7 +114,8 @@ pub(super) fn grouped_rows(job: &ScheduleRecord, list: &OwedList, now: PlannedIn
 
     let continues = |row: &Row, next: &Row| {
         let has_same_reason = row.outcome == next.outcome && row.detail == next.detail;
-        let is_next = |when: &When| when.delay().is_some() || when.next_after(row.scheduled) == Some(next.scheduled);
+        let is_next =
+            |when: &When| when.delay().is_some() || when.next_after(row.scheduled) == Some(next.scheduled);
         let is_between = |time| row.scheduled < time && time < next.scheduled;
         has_same_reason && calendars.iter().any(is_next) && !job.history.successes().any(is_between)
     };
@@ -118,7 +123,11 @@ pub(super) fn grouped_rows(job: &ScheduleRecord, list: &OwedList, now: PlannedIn
     let line = |group: &[Row]| {
         let Row { time, outcome, detail, .. } = &group[0];
         match group {
-            [_, .., last] => [format!("{time} to {}", last.time), format!("{outcome}, {} runs", group.len()), detail.clone()],
+            [_, .., last] => [
+                format!("{time} to {}", last.time),
+                format!("{outcome}, {} runs", group.len()),
+                detail.clone(),
+            ],
             _ => [time, outcome, detail].map(String::clone),
         }
     };
@@ -146,7 +155,12 @@ fn rows(job: &ScheduleRecord, list: &OwedList, now: PlannedInstant) -> Vec<Row> 
             Fate::Collapses(run) => &format!("the run for {} stands for it", output::local(when, run)),
             Fate::Open => "may still run by itself",
         };
-        Row { scheduled: time.scheduled, time: output::local(when, time.scheduled), outcome: time.state().replace('_', " ") + cause, detail: detail.to_owned() }
+        Row {
+            scheduled: time.scheduled,
+            time: output::local(when, time.scheduled),
+            outcome: time.state().replace('_', " ") + cause,
+            detail: detail.to_owned(),
+        }
     };
     times.into_iter().map(row).collect()
 }

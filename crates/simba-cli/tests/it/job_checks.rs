@@ -46,14 +46,17 @@ fn consecutive_owed_runs_share_a_line_and_fail_the_check_until_they_are_marked()
 fn with_latest_only_the_same_failures_pass_the_check() {
     let stage = Stage::new();
     let poller = start(&stage, "poller", &["--latest-only"]);
-    until("a check that passes", || (stage.run(&["jobs", "--check", "--owed"]).code == Some(0)).then_some(()));
+    until("a check that passes", || {
+        (stage.run(&["jobs", "--check", "--owed"]).code == Some(0)).then_some(())
+    });
     poller.end();
 }
 
 #[test]
 fn a_failure_no_leader_an_unreadable_history_and_no_job_each_fail_the_check() {
     let stage = Stage::new();
-    let host = stage.spawn(&["every", "job", "--cron=0 3 29 2 *", LONG_LEASE, OFTEN, "-c", "test ! -e broken"]);
+    let host =
+        stage.spawn(&["every", "job", "--cron=0 3 29 2 *", LONG_LEASE, OFTEN, "-c", "test ! -e broken"]);
     stage.until_held("job");
     let trigger = || stage.run(&["trigger", "job", "--wait", "--timeout=60s"]).code;
 

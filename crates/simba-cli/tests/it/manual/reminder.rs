@@ -23,7 +23,9 @@ fn the_check_reminds_until_payroll_is_marked_and_notices_that_it_is_dropped() {
     stage.sendmail();
     let serve = |jobs: &str| {
         fs::write(stage.path("jobs.toml"), jobs).unwrap();
-        let line = format!("PATH=$PWD:$PATH exec simba cron jobs.toml --url=sqlite:$PWD/simba.db {LONG_LEASE} {OFTEN}");
+        let line = format!(
+            "PATH=$PWD:$PATH exec simba cron jobs.toml --url=sqlite:$PWD/simba.db {LONG_LEASE} {OFTEN}"
+        );
         Running::of(shell(&stage, "sh").args(["-c", &line]))
     };
     let count = |part: &str| stage.read("mailbox").matches(part).count();

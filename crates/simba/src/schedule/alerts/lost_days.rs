@@ -71,7 +71,8 @@ impl<'a> LostDays<'a> {
             if !entry.lost_days || entry.scheduled <= covers || !is_after(view, index, known) {
                 continue;
             }
-            if let Some(owed) = facts.owed_list(view.at).given_up().find(|owed| entry.covers(owed.scheduled)) {
+            if let Some(owed) = facts.owed_list(view.at).given_up().find(|owed| entry.covers(owed.scheduled))
+            {
                 return Some(Self { entry, first_owed: owed.scheduled });
             }
         }

@@ -159,7 +159,10 @@ impl ScheduleRecord {
         let why = if self.has_succeeded(time, now) {
             self.success_in_words(time)
         } else if Some(time) < self.history.superseded_before() {
-            format!("{} is not owed: the job has latest_only, and a later run has succeeded", self.local(time))
+            format!(
+                "{} is not owed: the job has latest_only, and a later run has succeeded",
+                self.local(time)
+            )
         } else if self.when.as_ref()?.last_until(time) == Some(time) {
             format!("{} is not owed, and may have succeeded earlier than the history shows", self.local(time))
         } else {

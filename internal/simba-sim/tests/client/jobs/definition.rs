@@ -124,6 +124,7 @@ fn draw_options(rng: &mut Rng, slots: Slots) -> ScheduleOptions {
     options.priority = rng.chance(200).then_some(1);
     options.preempt_delay = seconds(rng, 700, &[5, 20]);
     options.overdue_after = seconds(&mut side_stream(rng), 150, &[10, 150]);
+    options.latest_only = side_stream(&side_stream(rng)).chance(250);
     options
 }
 

@@ -244,6 +244,8 @@ pub(crate) struct View {
     pub(crate) history: Vec<Entry>,
     /// The times that lack a success, each with whether Simba will never start it.
     pub(crate) owed: Vec<(u64, bool)>,
+    /// Whether the last leader has recorded that option.
+    pub(crate) latest_only: bool,
     /// The job whose retry keeps the lock that this one waits for.
     pub(crate) waits_behind: Option<String>,
     /// The recorded expression, and when a leader first recorded it, by its own clock.
@@ -268,6 +270,7 @@ impl View {
             is_late: status.overdue > status.overdue_after,
             history: history.collect(),
             owed: job.owed(now).iter().map(|time| (time.scheduled.as_millis(), time.is_final)).collect(),
+            latest_only: job.history.plan.as_ref().is_some_and(|plan| plan.latest_only),
             waits_behind: job
                 .history
                 .waiting()

@@ -3,7 +3,10 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use simba::schedule::{OwedList, OwedTime};
+use simba::{
+    PlannedInstant,
+    schedule::{Alert, OwedList, OwedTime, When},
+};
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(super) struct Debt {
@@ -25,6 +28,9 @@ pub(super) struct Books {
     pub(super) alerted_doubts: Vec<u64>,
     /// Whether a pause has ended since the last of those alerts. The job is overdue again from then on.
     pub(super) was_resumed: bool,
+    pub(super) alerts: Vec<Alert>,
+    /// The first time of each stretch that was missed before a catch-up, and how many alerts must name it.
+    pub(super) gaps: Vec<(u64, usize)>,
     pub(super) violations: Vec<String>,
 }
 
@@ -64,8 +70,15 @@ impl Books {
         self.owed.values_mut().for_each(|debt| debt.is_cleared = true);
     }
 
-    pub(super) const fn lacks_alert(&self) -> bool {
+    fn alerts_about_gap(&self, first: u64) -> usize {
+        let first = utc(first);
+        let names_it = |alert: &&Alert| alert.details.contains(&format!("due since {first}"));
+        self.alerts.iter().filter(names_it).count()
+    }
+
+    pub(super) fn lacks_alert(&self) -> bool {
         self.alerted_doubts.len() < self.doubts.len()
+            || self.gaps.iter().any(|(first, expected)| self.alerts_about_gap(*first) < *expected)
     }
 
     /// Compares the books with the list of an idle job.
@@ -91,9 +104,22 @@ impl Books {
         if !self.due.is_empty() {
             self.violations.push(format!("{:?} did not run", self.due));
         }
+        for &(first, expected) in &self.gaps {
+            let sent = self.alerts_about_gap(first);
+            if sent != expected {
+                self.violations
+                    .push(format!("{sent} alerts name the nights lost from {first}, not {expected}"));
+            }
+        }
         if self.doubts != self.alerted_doubts {
             self.violations
                 .push(format!("of the uncertain {:?}, alerts name {:?}", self.doubts, self.alerted_doubts));
         }
     }
+}
+
+/// A time as alerts print it.
+fn utc(time: u64) -> String {
+    let local = When::cron("@daily", "UTC").unwrap().local(PlannedInstant::from_millis(time).unwrap());
+    local.unwrap().replace("+00:00", "Z")
 }

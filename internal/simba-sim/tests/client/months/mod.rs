@@ -5,6 +5,7 @@
 
 mod books;
 mod days;
+mod lost_days;
 mod nights;
 mod service;
 mod world;
@@ -20,7 +21,7 @@ use crate::{
 
 const EVENTS: &str = "good night, failed night, crash, outage, pause, move, rollback, suspension, neighbour, deploy, \
     trigger, mark-done, repair, failed repair, crashed repair, stale repair, refused repair, stable labels, \
-    shared labels, new labels, set, trimmed time, cleared time, over ten trimmed times";
+    shared labels, new labels, set, trimmed time, cleared time, over ten trimmed times, latest only, lost nights";
 
 #[test]
 fn more_worlds_of_a_month_owe_what_the_checker_has_listed() {

@@ -94,6 +94,11 @@ impl World {
         let (missed, due) = times.split_at(times.len().saturating_sub(caught_up));
         self.service.books().skip(missed, "missed");
         self.service.books().due.extend(due);
+
+        if !missed.is_empty() && !due.is_empty() {
+            self.service.note("lost nights");
+            self.service.books().gaps.push((missed[0], usize::from(!self.service.options.latest_only)));
+        }
     }
 
     fn skip(&mut self, nights: u64, state: &'static str) {

@@ -23,9 +23,16 @@ pub(super) const RUN_TIME: u64 = 4_000;
 pub(super) struct SkippingClock {
     time: Time,
     skipped: AtomicU64,
+    suspended: AtomicU64,
 }
 
 impl SkippingClock {
+    /// Advances the monotonic clock too.
+    pub(super) fn suspend_for(&self, millis: u64) {
+        self.skipped.fetch_add(millis, Ordering::Relaxed);
+        self.suspended.fetch_add(millis, Ordering::Relaxed);
+    }
+
     pub(super) fn skip_to(&self, time: u64) {
         self.skipped.fetch_add(time.saturating_sub(self.unix_millis()), Ordering::Relaxed);
     }
@@ -33,7 +40,7 @@ impl SkippingClock {
 
 impl Clock for SkippingClock {
     fn now(&self) -> simba::Instant {
-        self.time.now()
+        self.time.now().saturating_add(ms(self.suspended.load(Ordering::Relaxed)))
     }
 
     fn unix_millis(&self) -> u64 {
@@ -56,7 +63,11 @@ impl Service {
     pub(super) fn new(site: &Site, options: ScheduleOptions, is_set: bool) -> Arc<Self> {
         Arc::new(Self {
             site: site.clone(),
-            clock: Arc::new(SkippingClock { time: site.time, skipped: AtomicU64::new(0) }),
+            clock: Arc::new(SkippingClock {
+                time: site.time,
+                skipped: AtomicU64::new(0),
+                suspended: AtomicU64::new(0),
+            }),
             options,
             is_set,
             is_suspended: AtomicBool::new(false),
@@ -97,11 +108,16 @@ impl Service {
         }
 
         self.books().pay(time);
+        if self.options.latest_only && !tick.is_by_hand() {
+            self.site.count("latest only");
+            self.books().owed.retain(|owed, _| *owed > time);
+        }
         Ok(())
     }
 
     async fn page(self: Arc<Self>, alert: Alert) {
         self.note(alert.kind.as_str());
+        self.books().alerts.push(alert.clone());
         let Some(run) = alert.run.filter(|run| run.uncertain) else { return };
         let time = run.scheduled.as_millis();
 

@@ -40,6 +40,7 @@ impl World {
         options.missed = rng.pick(&[Missed::Once, Missed::Skip, up_to(2)]);
         options.max_restarts = rng.pick(&[None, None, Some(0), Some(3)]);
         options.at_least_once = options.max_restarts.is_some();
+        options.latest_only = seed % 7 == 3;
 
         // Any six seeds in a row have each combination.
         let service = Service::new(site, options, seed.is_multiple_of(2));

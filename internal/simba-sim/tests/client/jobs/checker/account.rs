@@ -3,14 +3,26 @@
 
 use super::{
     Exemption, LAG, Verdict, ensure,
-    evidence::{Attempt, Cause, Entry, Outcome, Plan, TermEnd},
+    evidence::{Attempt, Cause, Entry, Outcome, Plan, TermEnd, View},
     timeline::{Job, Reign},
 };
+
+/// Whether `latest_only` applies to this time, because a later scheduled run has succeeded.
+fn is_superseded(view: &View, time: u64) -> bool {
+    let success = view.history.iter().find(|entry| entry.outcome == "succeeded");
+    view.latest_only && success.is_some_and(|success| success.scheduled > time)
+}
 
 /// The list has no time that has succeeded, and a time that it calls final never starts.
 pub(super) fn listed_times_are_owed(job: &Job<'_>) -> Verdict {
     for view in &job.views {
         for &(time, is_final) in &view.owed {
+            ensure!(
+                !is_final || !is_superseded(view, time),
+                "{time} is owed at {} despite latest_only",
+                view.at
+            );
+
             let is_lost =
                 (Exemption::STORE_FORGOT, job.has_lost_write(time.min(view.at) - job.skew - LAG, u64::MAX));
 
@@ -62,7 +74,7 @@ pub(super) fn listed_times_are_owed(job: &Job<'_>) -> Verdict {
     Ok(())
 }
 
-/// The list has each time whose entry lacks a success, unless a repair or a plain trigger has served it.
+/// The list has each time whose entry lacks a success, unless a later run or a mark has served it.
 pub(super) fn owed_times_are_listed(job: &Job<'_>) -> Verdict {
     for view in &job.views {
         let lacks_success = |entry: &&Entry| {
@@ -83,7 +95,8 @@ pub(super) fn owed_times_are_listed(job: &Job<'_>) -> Verdict {
         }
 
         for entry in view.history.iter().take(10).filter(lacks_success) {
-            let is_served = job.repair_of(entry.scheduled).is_some()
+            let is_served = is_superseded(view, entry.scheduled)
+                || job.repair_of(entry.scheduled).is_some()
                 || job.attempts.iter().any(|run| {
                     run.cause == Cause::Trigger
                         && run.outcome == Outcome::Succeeded
