@@ -6,9 +6,9 @@
 //! * *Add a condition to the alert record.* An older node resets a record that it cannot read.
 //!
 //! # The idea
-//! The leader that gives the runs up flags their entry in the history, so a crash loses nothing. Any node
-//! then reports the entry as an ordinary `overdue`, just before the success that follows it. That success is
-//! the recovery, and moves the alert record past the entry.
+//! The leader that gives the runs up flags their entry in the history, and writes it before it catches up.
+//! Any node then reports the entry as an ordinary `overdue`, just before the success that follows it. That
+//! success is the recovery, and moves the alert record past the entry.
 //!
 //! # Limits
 //! An older process drops the flag when it writes the history, and so does the history's archive.

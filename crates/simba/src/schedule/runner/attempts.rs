@@ -423,9 +423,30 @@ impl Lead<'_> {
 
     pub(super) fn record_missed(&self, times: Option<Span>) {
         if let Some(times) = times {
-            let mut run = Run::skipped(times, self.term.token(), RunOutcome::Missed);
-            run.lost_days = are_lost_days(&run, &self.plan.when, self.options, self.began_at);
-            self.record_skipped(run);
+            self.record_skipped(self.missed_entry(times));
+        }
+    }
+
+    fn missed_entry(&self, times: Span) -> Run {
+        let mut run = Run::skipped(times, self.term.token(), RunOutcome::Missed);
+        run.lost_days = are_lost_days(&run, &self.plan.when, self.options, self.began_at);
+        run
+    }
+
+    /// Writes lost days before a claim passes over them, since no later leader could find them after a crash.
+    /// Other missed times are not worth delaying a run.
+    pub(super) async fn save_lost_days(&self, missed: Option<Span>) {
+        if let Some(entry) = missed.map(|times| self.missed_entry(times))
+            && entry.lost_days
+        {
+            self.record_skipped(entry);
+        }
+
+        // The takeover may have found some too.
+        if self.journal.has_unsaved_decision() && self.journal.history().runs.iter().any(|run| run.lost_days)
+        {
+            // The journal reports a failure.
+            drop(self.journal.saved().await);
         }
     }
 

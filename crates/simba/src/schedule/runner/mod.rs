@@ -228,6 +228,7 @@ impl Lead<'_> {
         missed: u32,
     ) -> Result<(), Over> {
         let missed_times = if missed > 0 { agenda.account().unclaimed_before(planned) } else { None };
+        self.save_lost_days(missed_times).await;
         if agenda.account().has_succeeded(planned) {
             return self.pass_repaired(agenda, planned, missed_times).await;
         }

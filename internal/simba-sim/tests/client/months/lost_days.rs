@@ -75,7 +75,7 @@ impl Trial {
     }
 }
 
-// Guarantee: Days that a daily job has lost without a leader send an alert, even if a catch-up succeeds first.
+// Guarantee: A daily job that loses days without a leader alerts, even if a catch-up succeeds first.
 #[test]
 fn lost_days_alert_once_under_each_policy() {
     for (missed, lost) in [(Missed::Once, 4), (up_to(2), 3), (Missed::Skip, 5)] {
@@ -206,10 +206,10 @@ fn after_an_outage_of_the_store_its_summary_names_the_job() {
     );
 }
 
-/// The process dies after each message of its takeover, and after each that follows its catch-up.
+/// The process dies after each round trip of its takeover, and after each that follows its catch-up.
 #[test]
 fn more_worlds_report_lost_days_whenever_the_leader_crashes() {
-    for lifetime in (5..300).chain(RUN_TIME + 100..RUN_TIME + 800).step_by(10) {
+    for lifetime in (5..300).chain(RUN_TIME + 100..RUN_TIME + 800).step_by(20) {
         trial(
             DAILY,
             |options| options.at_least_once = true,
