@@ -104,7 +104,7 @@ pub fn times_in_words(times: &[PlannedInstant], format: impl Fn(PlannedInstant) 
 
     match times {
         [first, .., last] if times.len() > MOST_NAMED => {
-            format!("{} times from {} to {}", times.len(), format(*first), format(*last))
+            format!("{} runs from {} to {}", times.len(), format(*first), format(*last))
         }
         _ => times.iter().copied().map(format).collect::<Vec<_>>().join(", "),
     }
@@ -408,7 +408,7 @@ pub(crate) fn outcome_in_words(run: &schedule::Run) -> String {
         (outcome @ (RunOutcome::Cancelled | RunOutcome::Interrupted), Some(code)) => {
             format!("{} before its retry, code {code}", outcome.as_str())
         }
-        (RunOutcome::Missed, _) if run.missed > 1 => format!("missed {} times", run.missed),
+        (RunOutcome::Missed, _) if run.missed > 1 => format!("missed {} runs", run.missed),
         (RunOutcome::Paused, _) => format!("paused, {} skipped", run.missed),
         _ if run.awaits_retry() => "waiting to retry".to_owned(),
         (RunOutcome::Abandoned, _) => "restart limit reached".to_owned(),
