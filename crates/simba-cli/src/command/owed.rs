@@ -52,7 +52,8 @@ pub(super) fn list(settings: &Settings, args: &HistoryArgs, format: Format) -> R
     warn_if_cut(&job, &list);
     if list.times.iter().any(|time| time.is_final) {
         log::info(format!(
-            "to repair a run: simba trigger {name} --at TIME --owed --unless-cleared --wait; if its work is done: simba mark-done {name} --at TIME --reason TEXT"
+            "to repair a run: simba trigger {name} --at TIME --owed --unless-cleared --wait; \
+             if its work is done: simba mark-done {name} --at TIME --reason TEXT"
         ));
     }
     Ok(ExitCode::SUCCESS)
