@@ -129,6 +129,11 @@ fn recipes_on_redis() {
 }
 
 #[test]
+fn examples_of_the_rules() {
+    with_sqlite(&["test_rules.py"]);
+}
+
+#[test]
 fn on_mariadb() {
     with_mariadb(&["test_fencing.py", "test_transactions.py", "test_settings.py"]);
 }

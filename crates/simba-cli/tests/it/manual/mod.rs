@@ -1,7 +1,7 @@
 //! The code blocks of the README and the user pages. A block in a language that nothing checks fails.
 //!
-//! Only the tutorial, the move from cron and the recipes for jobs run as they are written. Elsewhere `simba`
-//! gets a private store and a stub as its command, and other programs are only parsed.
+//! Only the tutorial, the move from cron, the recipes for jobs and the rules run as they are written.
+//! Elsewhere `simba` gets a private store and a stub as its command, and other programs are only parsed.
 
 mod cron;
 mod examples;
@@ -11,6 +11,8 @@ mod pages;
 mod prefix;
 mod recipes;
 mod reminder;
+mod rules;
+mod transcript;
 #[cfg(feature = "server-tests")]
 mod tutorial;
 
@@ -87,6 +89,10 @@ fn every_block_is_checked() {
                     compiled.contains(&format!("{:?}", block.page)),
                     "{block}: add the page to simba-docs"
                 );
+            }
+            "python" if block.page.starts_with("docs/reference/") => {
+                let is_run = read("python/tests/test_rules.py").contains(&block.page);
+                assert!(is_run, "{block}: add the page to test_rules.py");
             }
             "python" => {
                 let recipes = read("python/tests/test_recipes.py");
@@ -171,7 +177,8 @@ fn check_toml(stage: &Stage, block: &Block) {
 /// The commands of a page run in its order, on one store. A service runs until the next one starts.
 #[test]
 fn every_simba_command_runs_or_is_parsed() {
-    side_by_side(pages().into_iter().filter(|page| page != cron::PAGE), |page| {
+    let has_own_test = |page: &str| page == cron::PAGE || rules::PAGES.contains(&page);
+    side_by_side(pages().into_iter().filter(|page| !has_own_test(page)), |page| {
         let stage = Stage::new();
         let mut service = None::<Running>;
         for block in blocks_of(&page) {

@@ -24,6 +24,8 @@ pub(super) fn pages() -> Vec<String> {
 pub(super) struct Block {
     pub(super) page: String,
     pub(super) line: usize,
+    /// The last heading above it.
+    pub(super) section: String,
     pub(super) language: String,
     pub(super) text: String,
 }
@@ -38,11 +40,21 @@ pub(super) fn blocks_of(page: &str) -> Vec<Block> {
     let source = read(page);
     let mut blocks = Vec::new();
     let mut lines = source.lines().zip(1..);
+    let mut section = "";
     while let Some((first, line)) = lines.next() {
+        if first.starts_with('#') {
+            section = first.trim_start_matches(['#', ' ']);
+        }
         let Some((indent, language)) = first.split_once("```") else { continue };
         let body = lines.by_ref().map(|(text, _)| text.strip_prefix(indent).unwrap_or(text));
         let text = body.take_while(|text| *text != "```").flat_map(|text| [text, "\n"]).collect();
-        blocks.push(Block { page: page.into(), line, language: language.into(), text });
+        blocks.push(Block {
+            page: page.into(),
+            line,
+            section: section.into(),
+            language: language.into(),
+            text,
+        });
     }
     blocks
 }
@@ -110,6 +122,13 @@ impl Block {
         }
         commands
     }
+}
+
+/// On the page, `...` stands for any text.
+pub(super) fn matches(line: &str, shown: &str) -> bool {
+    let Some((start, shown_rest)) = shown.split_once("...") else { return line == shown };
+    let Some(rest) = line.strip_prefix(start) else { return false };
+    (0..=rest.len()).filter_map(|at| rest.get(at..)).any(|rest| matches(rest, shown_rest))
 }
 
 /// The arguments of a command that calls `simba`.

@@ -5,7 +5,7 @@ use std::{io::Write, process::ChildStdin};
 use simba_services::Postgres;
 
 use super::{
-    pages::{blocks_of, read},
+    pages::{blocks_of, matches, read},
     shell,
 };
 use crate::stage::{Running, Stage, until};
@@ -46,13 +46,6 @@ impl Terminal {
         };
         self.lines_read += lines.iter().map(find).max().map_or(0, |last| last + 1);
     }
-}
-
-/// On the page, `...` stands for any text.
-fn matches(line: &str, shown: &str) -> bool {
-    let Some((start, shown_rest)) = shown.split_once("...") else { return line == shown };
-    let Some(rest) = line.strip_prefix(start) else { return false };
-    (0..=rest.len()).filter_map(|at| rest.get(at..)).any(|rest| matches(rest, shown_rest))
 }
 
 #[test]
