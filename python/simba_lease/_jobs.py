@@ -95,9 +95,9 @@ class OwedList:
 
     times: list[OwedTime]
     cleared: list[OwedTime]
-    """The times that a successful `trigger` without `at` has followed."""
+    """The runs that a successful `trigger` without `at` has followed."""
     cut_until: datetime | None
-    """If the list is cut, times up to this one may be missing."""
+    """If the list is cut, runs up to this one may be missing."""
     to_repair: list[OwedTime] = field(default_factory=list, compare=False)
     """Those of `times` that `simba trigger --owed` runs: none that is due, paused, cancelled or uncertain."""
 
@@ -174,7 +174,7 @@ def _report_mark(name: str, was_owed: bool, remark: str | None, ignored_by: Sequ
     if remark and not was_owed:
         logger.warning("the mark has not changed %r: %s", name, remark)
     for owner in ignored_by:
-        logger.warning("%s could still run that time of %r if it leads it; upgrade or stop it", owner, name)
+        logger.warning("%s could still start that run of %r if it leads it; upgrade or stop it", owner, name)
     return was_owed
 
 
@@ -224,7 +224,7 @@ class Jobs(_Base):
         when the run has succeeded, or raises `RunFailed`. If you interrupt the call, the run may still start.
 
         With `at`, the run gets that past time as `tick.planned`. If it succeeds, no scheduled run starts for
-        that time. It runs even if it has succeeded before, so use `repair` for a time that has failed.
+        that time. It runs even if it has succeeded before, so use `repair` for a run that has failed.
         """
         wait_for(self._trigger(name, wait, timeout, at))
 
@@ -241,14 +241,14 @@ class Jobs(_Base):
         timeout: Duration = 30,
         unless_cleared: bool = False,
     ) -> bool:
-        """Runs an owed time like `trigger`, but is safe to repeat. Returns whether this call has run it.
+        """Starts an owed run like `trigger`, but is safe to repeat. Returns whether this call has run it.
 
-        It returns only once the time has succeeded, also in somebody else's run, or raises `RunFailed`. With
-        `wait=False`, it returns when its run has started. It raises `Busy` if the time may still run without
+        It returns only once the run has succeeded, also at another's request, or raises `RunFailed`. With
+        `wait=False`, it returns when its run has started. It raises `Busy` if the run may still start without
         this call, and `SimbaError` if it is not owed.
 
         With `unless_cleared`, it also raises `SimbaError` if a `trigger` without `at` has succeeded since
-        that time, because that run may have done its work.
+        this run, because the manual one may have done its work.
         """
         time = _time_text(at)
         if pause := wait_for(self._jobs().pause_warning(name)):
@@ -256,9 +256,9 @@ class Jobs(_Base):
         return wait_for(_of_caller(self._jobs().repair(name, time, timeout, wait, unless_cleared)))
 
     def mark_done(self, name: str, at: datetime, *, reason: str) -> bool:
-        """Records that the work of a past time was done outside Simba, and returns whether it was owed.
+        """Records that the work of a past run was done outside Simba, and returns whether it was owed.
 
-        You cannot undo that. Raises `Busy` if a run for that time is in progress.
+        You cannot undo that. Raises `Busy` if that run is in progress.
         """
         return _report_mark(name, *wait_for(self._jobs().mark_done(name, _time_text(at), reason)))
 

@@ -278,7 +278,7 @@ async fn mark_done(
     }
 
     let warning =
-        |owner| format!("Marked, but {owner} runs an older version, and could still run that time.");
+        |owner| format!("Marked, but {owner} runs an older version, and could still start that run.");
     Ok(Done { state: "marked", warnings: marked.ignored_by.iter().take(1).map(warning).collect() })
 }
 

@@ -79,8 +79,8 @@ pub(crate) enum Command {
     /// Exits with 69 if the store fails or does not answer. The leader may then still run the job, so check
     /// `simba history` before you repeat the command.
     ///
-    /// To repair a failed or missed time, add --owed. A time that has succeeded then does not run again, and
-    /// with --wait the exit code is 0 only if the time has succeeded.
+    /// To repair a failed or missed run, add --owed. A run that has succeeded is then not repeated, and
+    /// with --wait the exit code is 0 only if the run has succeeded.
     ///
     /// With --prefix and --owed, repairs many jobs side by side, and skips those that are paused. One job's
     /// failure does not stop the others, but the exit code is then 1.
@@ -93,10 +93,10 @@ pub(crate) enum Command {
     Cancel(CancelArgs),
     /// List the last 20 runs of a schedule, newest first.
     History(HistoryArgs),
-    /// Record that a scheduled time was done outside Simba.
+    /// Record that a scheduled run was done outside Simba.
     ///
     /// It counts like a successful `simba trigger --at`, but runs nothing and needs no leader. Simba never
-    /// starts that time afterwards. Exits with 64 for a future time, with 75 if its run is in progress, and
+    /// starts that run afterwards. Exits with 64 for a future run, with 75 if it is in progress, and
     /// with 69 if the leader is too old.
     MarkDone(MarkDoneArgs),
     /// Pause a schedule on all hosts.
@@ -648,19 +648,19 @@ pub(crate) struct JobsArgs {
 pub(crate) struct TriggerArgs {
     #[command(flatten)]
     pub(crate) jobs: TargetArgs,
-    /// Run the job for this past time, such as 2026-12-23T03:00:00+01:00. The command gets it in
-    /// SIMBA_SCHEDULED_AT. If it succeeds, no scheduled run starts for that time.
+    /// Run the job for this past scheduled time, such as 2026-12-23T03:00:00+01:00. The command gets it in
+    /// SIMBA_SCHEDULED_AT. If it succeeds, Simba does not catch up on that run.
     #[arg(long, value_name = "TIME", value_parser = simba::jobs::text::time)]
     pub(crate) at: Option<simba::PlannedInstant>,
-    /// Run the time of --at only if it is still owed, so that the command is safe to repeat. Without --at,
-    /// run all failed and missed times, oldest first, and wait for each.
+    /// Start the run of --at only if it is still owed, so that the command is safe to repeat. Without --at,
+    /// repair all failed and missed runs, oldest first, and wait for each.
     #[arg(long)]
     pub(crate) owed: bool,
-    /// Also refuse the time of --at if a trigger without --at ("Run now") has succeeded since, because that
+    /// Also refuse the run of --at if a trigger without --at ("Run now") has succeeded since, because that
     /// run may have done its work.
     #[arg(long, requires = "owed")]
     pub(crate) unless_cleared: bool,
-    /// Do not prompt before running all failed and missed times.
+    /// Do not prompt before repairing all failed and missed runs.
     #[arg(long, requires = "owed")]
     pub(crate) yes: bool,
     /// With --prefix: repair up to COUNT jobs at a time.

@@ -115,7 +115,7 @@ fn exit(error: MarkDoneError) -> Exit {
 }
 
 fn unconfirmed(exit: &Exit) -> Exit {
-    Exit::new(exit.code, format!("{}\nthe time may still run; repeat this command", exit.message))
+    Exit::new(exit.code, format!("{}\nthe run may still start; repeat this command", exit.message))
 }
 
 fn report(name: &str, time: PlannedInstant, marked: MarkedDone, format: Format) {
@@ -146,12 +146,12 @@ fn report(name: &str, time: PlannedInstant, marked: MarkedDone, format: Format) 
     }
     if !marked.was_owed {
         log::warn(format!(
-            "{scheduled} was not among the times that lack a success, so the job's state is unchanged; if you meant another, see `simba history {name} --owed`"
+            "{scheduled} was not among the runs that lack a success, so the job's state is unchanged; if you meant another, see `simba history {name} --owed`"
         ));
     }
     if !ignored_by.is_empty() {
         log::warn(format!(
-            "these processes run an older version of simba, and could still run that time if they lead {name:?}: {}; upgrade or stop them",
+            "these processes run an older version of simba, and could still start that run if they lead {name:?}: {}; upgrade or stop them",
             ignored_by.join(", ")
         ));
     }

@@ -25,7 +25,7 @@ pub(super) fn choose_times(
     let name = job.name.as_str();
     let chosen = times_to_repair(job)?;
     if chosen.is_empty() {
-        log::info(format!("{name:?} has no failed or missed time to run"));
+        log::info(format!("{name:?} has no failed or missed run to repair"));
         return Ok(Vec::new());
     }
 
@@ -35,7 +35,10 @@ pub(super) fn choose_times(
         Format::Json => rows.for_each(|row| log::info(row.join("  "))),
     }
 
-    confirm.ask(&format!("Run {name:?} for {}?", output::count(chosen.len(), "time", "times")))?;
+    confirm.ask(&format!(
+        "Run {name:?} for {}?",
+        output::count(chosen.len(), "scheduled time", "scheduled times")
+    ))?;
     Ok(chosen.iter().map(|time| time.scheduled).collect())
 }
 

@@ -145,7 +145,7 @@ fn warn_of_time(job: &ScheduleRecord, time: PlannedInstant, is_repair: bool) {
         && time <= now
         && let Some(why) = job.why_not_owed(time, now)
     {
-        log::warn(format!("{why}; running the given time anyway, which --owed would prevent"));
+        log::warn(format!("{why}; running it anyway, which --owed would prevent"));
     }
 }
 

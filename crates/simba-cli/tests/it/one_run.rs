@@ -46,7 +46,7 @@ fn cancel_terminates_the_command_without_a_retry_or_a_hook() {
     stage.until_there("ran");
 
     let other = stage.run(&["cancel", "job", "--at=2020-01-01T00:00:00Z"]);
-    assert!(other.code == Some(1) && other.err.contains("for another time"), "{other:?}");
+    assert!(other.code == Some(1) && other.err.contains("for another scheduled time"), "{other:?}");
 
     let history = stage.run(&["history", "job", "--json"]).json();
     let at = history["runs"][0]["scheduled"].as_str().unwrap();

@@ -39,7 +39,7 @@ fn a_repair_reports_its_failure_and_never_repeats_a_success() {
 
     says(&repair(&first), 3, "failed with code 3");
     fs::write(stage.path("fixed"), "").unwrap();
-    says(&repair("2020-01-01 01:00:00.5 +01:00"), 1, &format!("the nearest owed time is {first}"));
+    says(&repair("2020-01-01 01:00:00.5 +01:00"), 1, &format!("the nearest owed run is {first}"));
     says(&repair(&first.replace('T', " ").replace('Z', " UTC")), 0, "started");
 
     let again = repair(&first);
@@ -49,7 +49,7 @@ fn a_repair_reports_its_failure_and_never_repeats_a_success() {
     assert_eq!(stage.read("tried"), format!("{first}\n").repeat(2));
 
     let plain = |time| stage.run(&["trigger", "job", "--at", time, "--wait"]);
-    says(&plain(&first), 0, &format!("(succeeded); the nearest owed time is {second}"));
+    says(&plain(&first), 0, &format!("(succeeded); the nearest owed run is {second}"));
     says(&plain("2020-01-01T00:00:00.5Z"), 0, "not a scheduled time");
     assert_eq!(stage.read("tried"), format!("{first}\n").repeat(3));
     job.end();
@@ -70,7 +70,7 @@ fn a_bulk_repair_asks_first_and_runs_the_oldest_until_one_fails() {
     says(&repair_all(), 3, &format!("stopped at {first}, and did not try {second};"));
     fs::write(stage.path("fixed"), "").unwrap();
     says(&repair_all(), 0, "leaving out");
-    says(&repair_all(), 0, "no failed or missed time");
+    says(&repair_all(), 0, "no failed or missed run");
 
     assert_eq!(stage.read("tried"), format!("{first}\n{first}\n{second}\n"));
     job.end();

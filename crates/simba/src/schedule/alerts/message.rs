@@ -233,7 +233,7 @@ impl JobWording<'_> {
         let mut message = self.of_run(AlertKind::Recovered, run, "recovered", &why);
         if has_lost_times {
             // A webhook may post nothing but the subject.
-            message.subject += "; other times are still owed";
+            message.subject += "; other runs are still owed";
             message.details += &format!(
                 "\n\nOther scheduled times still lack a success, and Simba will not run them. To list them:\n  {}",
                 command_line(self.name, "history --owed")
@@ -244,7 +244,7 @@ impl JobWording<'_> {
 
     fn overdue(&self, since: PlannedInstant, was_missed: bool) -> Alert {
         let Self { name, node, .. } = self;
-        let cause = if was_missed { ": its time was missed, and is not caught up" } else { "" };
+        let cause = if was_missed { ": that run was missed, and is not caught up" } else { "" };
         let details = format!(
             "A successful run has been due since {}{cause}.\n\nSeen by:   {node}\nHistory:   {}",
             self.local(since),

@@ -297,7 +297,7 @@ pub enum CancelError {
     Simba(#[from] Error),
     /// The run in progress is not the one for the given time.
     #[error(
-        "the run of \"{0}\" that is in progress is for another time, so nothing was cancelled; see its history"
+        "the run of \"{0}\" that is in progress is for another scheduled time, so nothing was cancelled; see its history"
     )]
     OtherRun(LeaseName),
     /// A run is in progress, but not the attempt with the given start.

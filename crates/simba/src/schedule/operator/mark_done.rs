@@ -30,7 +30,7 @@ pub struct MarkedDone {
     /// manual run that has failed counts too. Any other time may be mistyped, so it has changed neither the
     /// job's state nor its runs in the history.
     pub was_owed: bool,
-    /// Processes of an older version, which could still run that time if they lead the schedule. One that
+    /// Processes of an older version, which could still start that run if they lead the schedule. One that
     /// holds no lease is invisible; the services of the `simba` command always hold one.
     pub ignored_by: Vec<Owner>,
     /// The success or else the latest attempt that this time had before, if the history still has it. If it
@@ -226,26 +226,26 @@ fn runs_of(job: &ScheduleRecord, scheduled: PlannedInstant) -> impl Iterator<Ite
 #[non_exhaustive]
 pub enum MarkDoneError {
     /// The time is in the future. Nothing was recorded.
-    #[error("cannot mark a future time of \"{0}\" as done; to skip future runs, pause the job")]
+    #[error("cannot mark a future run of \"{0}\" as done; to skip future runs, pause the job")]
     NotPast(LeaseName),
     /// The run for that time is in progress. Nothing was recorded.
     #[error(
-        "cannot mark that time of \"{0}\" as done, because its run is in progress; wait for its result, or cancel it first"
+        "cannot mark that run of \"{0}\" as done, because it is in progress; wait for its result, or cancel it first"
     )]
     Running(LeaseName),
     /// Somebody has triggered a run for that time, which has not started yet. Nothing was recorded.
     #[error(
-        "cannot mark that time of \"{0}\" as done, because a manual run for it waits to start; withdraw that request first, with Ctrl-C in its `simba trigger`"
+        "cannot mark that run of \"{0}\" as done, because a manual run for it waits to start; withdraw that request first, with Ctrl-C in its `simba trigger`"
     )]
     Requested(LeaseName),
     /// The time is marked, but its run had started a moment earlier.
     #[error(
-        "that time of \"{0}\" is marked as done, but its run had started a moment earlier; check the job's history, and cancel \
+        "that run of \"{0}\" is marked as done, but it had started a moment earlier; check the job's history, and cancel \
          the run if it must stop"
     )]
     StartedMeanwhile(LeaseName),
-    /// The leader could still run that time. Nothing was recorded.
-    #[error("cannot mark a time of \"{schedule}\" as done: its leader {leader} runs simba {}, which could still run that time; \
+    /// The leader could still start that run. Nothing was recorded.
+    #[error("cannot mark a run of \"{schedule}\" as done: its leader {leader} runs simba {}, which could still start that run; \
              upgrade it first", .leader.version)]
     LeaderTooOld {
         /// The schedule.

@@ -118,7 +118,7 @@ impl Refused {
                 job.why_not_owed(scheduled, now).unwrap_or_else(|| format!("{time} was not owed"))
             }
             Refusal::LeaderTooOld => format!(
-                "its leader runs an older version of simba, which cannot check that a time is owed; upgrade it, or \
+                "its leader runs an older version of simba, which cannot check that a run is owed; upgrade it, or \
                  check `{history}` yourself, and then run this only once: {}",
                 command_line(name, &format!("trigger --at {time} --wait"))
             ),
@@ -171,7 +171,7 @@ impl ScheduleRecord {
 
         let distance = |other: &PlannedInstant| other.as_millis().abs_diff(time.as_millis());
         Some(match list.times.iter().map(|owed| owed.scheduled).min_by_key(distance) {
-            Some(nearest) => format!("{why}; the nearest owed time is {}", self.local(nearest)),
+            Some(nearest) => format!("{why}; the nearest owed run is {}", self.local(nearest)),
             None => why,
         })
     }

@@ -401,11 +401,11 @@ impl Lead<'_> {
             return Ok(Retry::Cancelled(note));
         }
         if is_restart && self.has_succeeded_meanwhile(run.scheduled).await? {
-            return Ok(Retry::Skip("that time has succeeded already"));
+            return Ok(Retry::Skip("that run has succeeded already"));
         }
         let is_paused = self.active_pause().await?.is_some() && !run.manual;
         if self.is_needless_repair(run).await? {
-            return Ok(Retry::Skip("that time has succeeded meanwhile"));
+            return Ok(Retry::Skip("that run has succeeded meanwhile"));
         }
         self.wait_for_overdue_renewal().await?;
 

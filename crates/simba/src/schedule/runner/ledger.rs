@@ -126,7 +126,7 @@ impl Lead<'_> {
 
         let is_granted = self.claim(agenda, planned).await?;
         if is_granted {
-            self.notice(Some(planned), "not run, because that time has succeeded already");
+            self.notice(Some(planned), "not run, because that run has succeeded already");
             self.record_missed(missed);
             self.finish_run(agenda, planned, RunEnd::Succeeded).await?;
         }

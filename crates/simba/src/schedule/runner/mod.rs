@@ -301,7 +301,7 @@ impl Lead<'_> {
         run.note = self.cancellation(&run).await?;
 
         if self.has_succeeded_meanwhile(planned).await? {
-            self.notice(Some(planned), "not restarted, because that time has succeeded already");
+            self.notice(Some(planned), "not restarted, because that run has succeeded already");
             return Ok(Some(RunEnd::Succeeded));
         }
 

@@ -41,7 +41,7 @@ async fn one_node_reports_a_failure_and_its_recovery() {
     drop(log.start(job(&b, "every 60s"), secs(1)));
 
     lab.run_for(secs(500)).await;
-    assert_eq!(pager.subjects(), ["job failed on a", "job recovered on a; other times are still owed"]);
+    assert_eq!(pager.subjects(), ["job failed on a", "job recovered on a; other runs are still owed"]);
 
     let failing = &pager.all()[0];
     let run = failing.run.as_ref().unwrap();
@@ -160,7 +160,7 @@ async fn an_alert_that_is_delivered_during_a_close_is_not_repeated_and_delays_no
         lab.run_for(secs(70)).await;
         assert_eq!(
             pager.subjects(),
-            ["job failed on a", "job recovered on b; other times are still owed"],
+            ["job failed on a", "job recovered on b; other runs are still owed"],
             "{until_close:?}"
         );
     }

@@ -74,7 +74,7 @@ pub struct Trigger {
 
 impl Trigger {
     /// Asks for a run for a past time: [`Tick::planned`](crate::schedule::Tick::planned) is that time. If
-    /// it succeeds, no scheduled run starts for that time. Each such request gets a run of its own, even if
+    /// it succeeds, Simba does not catch up on that run. Each such request gets a run of its own, even if
     /// the time has succeeded before, so use [`repair`](Self::repair) for a failed time.
     ///
     /// # Errors
