@@ -69,8 +69,14 @@ pub fn missing() -> Vec<&'static str> {
     PROGRAMS.iter().filter(|(program, _)| find(program).is_none()).map(|(_, package)| *package).collect()
 }
 
-/// Installs the wanted ones of the missing packages, where this user may. Services are not started by it: the
-/// tests start their own.
+/// Debian's packages start their servers, and enable them at boot. With this option of apt, they find our
+/// stand-ins for the programs that do so. Unlike a `policy-rc.d`, it affects no other installation, and leaves
+/// nothing behind if it is interrupted.
+const INACTIVE: &str =
+    concat!("DPkg::Path=", env!("CARGO_MANIFEST_DIR"), "/inactive:/usr/sbin:/usr/bin:/sbin:/bin");
+
+/// Installs the wanted ones of the missing packages, where this user may. Their services are neither started
+/// nor enabled at boot: the tests start their own.
 ///
 /// # Errors
 /// Why [`missing`] packages could not be installed.
@@ -87,15 +93,15 @@ pub fn install(is_wanted: impl Fn(&str) -> bool) -> Result<(), String> {
     let apt = |args: &[&str]| {
         let mut command = Command::new("apt-get");
         command.args(args).env("DEBIAN_FRONTEND", "noninteractive");
-        // The packages' own servers are not wanted.
-        command.env("RUNLEVEL", "1").stdin(Stdio::null()).stdout(Stdio::null());
+        // Ubuntu would restart the machine's other services.
+        command.env("NEEDRESTART_SUSPEND", "1").stdin(Stdio::null()).stdout(Stdio::null());
         command.status().is_ok_and(|status| status.success())
     };
 
     if !apt(&["update", "-q"]) {
         return Err("apt-get update failed".to_owned());
     }
-    let mut args = vec!["install", "-y", "-q", "--no-install-recommends"];
+    let mut args = vec!["install", "-y", "-q", "--no-install-recommends", "--no-remove", "-o", INACTIVE];
     args.extend(&wanted);
     if apt(&args) { Ok(()) } else { Err(format!("apt-get could not install {list}")) }
 }

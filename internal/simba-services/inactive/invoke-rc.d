@@ -1,0 +1,3 @@
+#!/bin/sh
+# Neither starts nor stops a service.
+exit 0
