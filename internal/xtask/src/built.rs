@@ -9,6 +9,7 @@ use crate::{
     suites::{self, Program},
     tests,
     tiers::Tier,
+    toolchain,
 };
 
 pub(crate) struct Built {
@@ -46,7 +47,8 @@ impl Built {
             skips = installation.join().expect("the installation does not panic");
 
             // Somebody who asks for one store must not get a pass without it.
-            let may_skip = env::var_os("CI").is_none() && !matches!(tier, Tier::Part(_));
+            let may_skip =
+                env::var_os("CI").is_none() && !toolchain::is_strict() && !matches!(tier, Tier::Part(_));
             if may_skip { Vec::new() } else { mem::take(&mut skips.reasons) }
         });
 

@@ -75,7 +75,7 @@ impl Lane {
         }
 
         // The last tier starts whole clusters, and has time.
-        if matches!(tier, Tier::Thorough) || is_listed(program, test) {
+        if matches!(tier, Tier::Thorough) || program.is_listed(test, ALONE) {
             return Self::Alone;
         }
 
@@ -102,13 +102,6 @@ impl fmt::Display for Lane {
             Self::Background => "background",
         })
     }
-}
-
-fn is_listed(program: &Program, test: &str) -> bool {
-    let own = program.name();
-    let is_named = |name: &str| name.is_empty() || test.split("::").any(|part| part == name);
-
-    ALONE.iter().any(|(program, name)| *program == own && is_named(name))
 }
 
 #[cfg(test)]

@@ -23,6 +23,7 @@ mod suites;
 mod tests;
 mod tidy;
 mod tiers;
+mod toolchain;
 mod version;
 
 use std::{
@@ -38,7 +39,8 @@ use tiers::{FULL_BUILD, PARTS, THOROUGH, Tier};
 
 const HELP: &str = "cargo xtask COMMAND
 
-  test       check formatting and lints, and run the tests that need no server, and conformance on Redis and PostgreSQL
+  test       check formatting and lints, and test the engine, some simulated worlds, the CLI, and conformance on SQLite and PostgreSQL
+  check      run `test`, the other tests that need no server, and conformance on Redis: use it before a commit
   test NAME  run the tests of sqlite, postgres, mysql, redis, etcd, zookeeper, kubernetes, bucket or python
   ci         run what .ci/run runs: `test`, then every store, Python, the documentation, the test apparatus, `crates`, `portable` and `cross`
   crates     type-check each published crate by itself; --features checks each feature by itself
@@ -91,23 +93,22 @@ fn main() -> ExitCode {
         #[cfg(unix)]
         "services" => return services::services(rest.first().map_or("", String::as_str)),
         "chaos" => return chaos(&root, &rest),
-        "test" if rest.is_empty() && !cfg!(target_os = "linux") => platforms::test_host(&mut report),
+        "test" | "check" if rest.is_empty() && !cfg!(target_os = "linux") => {
+            platforms::test_host(&mut report)
+        }
         "host" => platforms::test_host(&mut report),
         "cross" => platforms::check(&mut report),
         "portable" => tests(&mut report, &root, Tier::Portable),
         "test" if rest.is_empty() => {
-            first(&mut report, &root);
-            let names: Vec<&str> = PARTS.iter().map(|part| part.name).collect();
-            report.leave_out(format!(
-                "the tests of each store, and Python: `cargo xtask test NAME`, with {}",
-                names.join(", ")
-            ));
+            first(&mut report, &root, Tier::First);
             report.leave_out(
-                "all of these, more simulated worlds, the documentation and the test apparatus: `cargo xtask ci`".into(),
+                "the library's tests, unit tests and more simulations: `cargo xtask check`".into(),
             );
-            report.leave_out(
-                "topologies, native clients, old versions, chaos and mutants: `cargo xtask all`".into(),
-            );
+            name_later_tiers(&mut report);
+        }
+        "check" => {
+            first(&mut report, &root, Tier::Check);
+            name_later_tiers(&mut report);
         }
         "test" => {
             let parts = rest.iter().map(|name| PARTS.iter().find(|part| part.name == name));
@@ -228,19 +229,32 @@ fn main() -> ExitCode {
 
 /// What every change needs, from cheap to dear. A step that fails does not keep the others from running.
 /// Returns the tests that ran.
-fn first(report: &mut Report, root: &Path) -> BTreeSet<String> {
-    checks(report);
+fn first(report: &mut Report, root: &Path, tier: Tier) -> BTreeSet<String> {
+    toolchain::check_sources(report);
 
     let mut done = BTreeSet::new();
-    Built::new(report, root, Tier::First).test(report, &mut done);
+    Built::new(report, root, tier).test(report, &mut done);
     done
+}
+
+fn name_later_tiers(report: &mut Report) {
+    let names: Vec<&str> = PARTS.iter().map(|part| part.name).collect();
+    report.leave_out(format!(
+        "the tests of each store, and Python: `cargo xtask test NAME`, with {}",
+        names.join(", ")
+    ));
+    report.leave_out(
+        "all of these, more simulated worlds, the documentation and the test apparatus: `cargo xtask ci`"
+            .into(),
+    );
+    report.leave_out("topologies, native clients, old versions, chaos and mutants: `cargo xtask all`".into());
 }
 
 /// Runs the README's command, then everything else that is not thorough. Steps that only compile or lint run
 /// in the background.
 fn ci(report: &mut Report, root: &Path) {
     let ((), (mut done, stores)) = background::steps_beside(report, standalone::check_crates, |report| {
-        let done = first(report, root);
+        let done = first(report, root, Tier::First);
         (done, Built::new(report, root, Tier::Ci))
     });
 
@@ -259,7 +273,7 @@ fn ci(report: &mut Report, root: &Path) {
 }
 
 fn thorough(report: &mut Report, root: &Path) {
-    checks(report);
+    toolchain::check_sources(report);
     // The compatibility tests need them, and have less time than these builds may take.
     let mut old = Command::new("internal/simba-promises/old.sh");
     old.arg("command");
@@ -310,11 +324,6 @@ fn sqlx(report: &mut Report) {
     let mut command = cargo(&["test", "--quiet", "-p", "simba-sqlx", "--all-features"]);
     suites::lint(&mut command);
     report.run("sqlx", command);
-}
-
-fn checks(report: &mut Report) {
-    report.run("formatting", cargo(&["fmt", "--all", "--check"]));
-    report.check("tidy", tidy::run);
 }
 
 /// Builds a tier with the lints, and runs its tests.

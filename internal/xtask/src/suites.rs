@@ -7,7 +7,7 @@ use std::{
 
 use serde_json::Value;
 
-use crate::steps::cargo;
+use crate::{steps::cargo, toolchain};
 
 /// No test program takes as long, in seconds, without its thorough tests.
 pub(crate) const ENDED_AFTER: &str = "1800";
@@ -62,6 +62,14 @@ impl Program {
         }
     }
 
+    /// Whether the list has this program with the name of the test or of one of its modules, or with `""`.
+    pub(crate) fn is_listed(&self, test: &str, list: &[(&str, &str)]) -> bool {
+        let own = self.name();
+        let is_named = |name: &str| name.is_empty() || test.split("::").any(|part| part == name);
+
+        list.iter().any(|(program, name)| *program == own && is_named(name))
+    }
+
     /// The names of its tests.
     pub(crate) fn tests(&self) -> Result<Vec<String>, String> {
         match self.command(ENDED_AFTER).arg("--list").output() {
@@ -88,7 +96,9 @@ impl Program {
 /// script also decides when to compile incrementally.
 pub(crate) fn lint(command: &mut Command) {
     let compiler = concat!(env!("CARGO_MANIFEST_DIR"), "/lint-rustc");
-    command.env("RUSTC_WORKSPACE_WRAPPER", compiler).env("CLIPPY_ARGS", "-Dwarnings");
+    let level = if toolchain::denies_warnings() { "-Dwarnings" } else { "--cap-lints=warn" };
+
+    command.env("RUSTC_WORKSPACE_WRAPPER", compiler).env("CLIPPY_ARGS", level);
     lean(command);
 }
 

@@ -116,7 +116,7 @@ fn jobs_of(
     let is_standard = program.has_standard_harness();
     // A conformance suite starts its server before it lists anything, so it is selected as a whole.
     let mut tests = if is_standard { program.tests()? } else { vec![String::new()] };
-    if matches!(tier, Tier::First)
+    if matches!(tier, Tier::First | Tier::Check)
         && program.package == "simba-cli"
         && let Some(test) = tests.iter().find(|test| tiers::needs_server(program, test))
     {

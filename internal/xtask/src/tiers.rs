@@ -53,15 +53,35 @@ pub(crate) const TOOLS: &[&str] = &["haproxy", "nodejs"];
 /// Tests that only the last tier runs have this word in their path.
 pub(crate) const THOROUGH: &str = "thorough";
 
-/// Simulations with this word in their path take too long for the first tier. CI runs them.
+/// Simulations with this word in their path take too long for `test` and `check`. CI runs them.
 const MORE_WORLDS: &str = "more_worlds";
 
 /// The arguments of `cargo test` that build every store.
 pub(crate) const FULL_BUILD: &[&str] = &["--workspace", "--all-features", "--exclude=simba-sqlx"];
 
-/// The arguments that build the first tier: no store but memory, SQLite, Redis and PostgreSQL, and only the
-/// programs that it runs.
-const FIRST_BUILD: &str = "--workspace --no-default-features
+/// The arguments that build the first tier. It has no unit tests, for which each crate is compiled again.
+const FIRST_BUILD: &str =
+    "--package=simba-core --package=simba-sim --package=simba-sql --package=simba-cli --package=xtask
+    --no-default-features --features=simba-cli/sqlite,simba-cli/postgres
+    --test=rules --test=worlds --test=it --test=tck --test=tck_postgres";
+
+/// The tests of those programs that the first tier leaves to `check` and CI.
+/// `tidy` checks that the names exist.
+pub(crate) const DEFERRED: &[(&str, &str)] = &[
+    // They have URLs of stores that the first tier does not compile.
+    ("simba-cli:it", "local_file"),
+    ("simba-cli:it", "urls"),
+    ("simba-cli:it", "a_server_is_not_ready_before_its_store_has_answered"),
+    ("simba-cli:it", "a_silent_server_is_named_without_its_password"),
+    ("simba-cli:it", "the_file_of_a_result_keeps_its_kind_its_place_and_its_mode"),
+    // They take about 20 s or more.
+    ("simba-cli:it", "a_host_that_has_a_job_disabled_reports_it"),
+    ("simba-sim:worlds", "worlds_that_found_a_fault_break_nothing_any_more"),
+];
+
+/// The arguments that build `check`: no store but memory, SQLite, Redis and PostgreSQL, and only the programs
+/// that it runs.
+const CHECK_BUILD: &str = "--workspace --no-default-features
     --features=simba-cli/sqlite,simba-cli/redis,simba-cli/postgres,simba-lease/macros,simba-lease/metrics
     --exclude=simba-etcd --exclude=simba-zookeeper --exclude=simba-kubernetes --exclude=simba-bucket --exclude=simba-sqlx
     --exclude=simba-python --exclude=simba-docs --exclude=simba-promises --exclude=simba-bench --exclude=simba-chaos
@@ -91,6 +111,8 @@ const PORTABLE: &[&str] = &[
 pub(crate) enum Tier {
     /// The README's command.
     First,
+    /// What a contributor runs before a commit.
+    Check,
     Part(&'static Part),
     /// Everything but the thorough tests: all parts, the documentation and the test apparatus.
     Ci,
@@ -110,6 +132,7 @@ impl Tier {
     pub(crate) const fn name(self) -> &'static str {
         match self {
             Self::First => "first tier",
+            Self::Check => "check",
             Self::Part(part) => part.name,
             Self::Ci => "all stores",
             Self::Thorough => "thorough",
@@ -120,6 +143,7 @@ impl Tier {
     pub(crate) fn build(self) -> Vec<&'static str> {
         match self {
             Self::First => FIRST_BUILD.split_whitespace().collect(),
+            Self::Check => CHECK_BUILD.split_whitespace().collect(),
             Self::Portable => PORTABLE_BUILD.split_whitespace().collect(),
             Self::Part(_) | Self::Ci | Self::Thorough => FULL_BUILD.to_vec(),
         }
@@ -140,7 +164,7 @@ impl Tier {
     /// Whether it runs the tests of this part, or some of them.
     pub(crate) fn covers(self, part: &str) -> bool {
         match self {
-            Self::First | Self::Portable => false,
+            Self::First | Self::Check | Self::Portable => false,
             Self::Part(own) => own.name == part,
             Self::Ci | Self::Thorough => true,
         }
@@ -148,6 +172,9 @@ impl Tier {
 
     pub(crate) fn packages(self) -> Vec<&'static str> {
         if matches!(self, Self::First) {
+            return vec!["postgresql"];
+        }
+        if matches!(self, Self::Check) {
             return vec!["postgresql", "redis-server", "redis-tools"];
         }
 
@@ -172,7 +199,8 @@ impl Tier {
             Self::Part(own) => {
                 PARTS.iter().rfind(|part| part.has(&path)).is_some_and(|part| part.name == own.name)
             }
-            Self::First => program.target.starts_with("tck") || !needs_server(program, test),
+            Self::First if program.is_listed(test, DEFERRED) => false,
+            Self::First | Self::Check => program.target.starts_with("tck") || !needs_server(program, test),
         }
     }
 }
@@ -216,6 +244,15 @@ mod tests {
         assert_eq!(tiers("simba-sim", "client", test), [""; 0]);
         assert!(Tier::Ci.runs(&simulation, test));
         assert!(Tier::Thorough.runs(&simulation, test));
+    }
+
+    #[test]
+    fn a_deferred_test_leaves_only_the_first_tier() {
+        for (name, test) in DEFERRED {
+            let (package, target) = name.split_once(':').unwrap();
+            let runs = |tier: Tier| tier.runs(&Program::named(package, target), test);
+            assert_eq!([Tier::First, Tier::Check, Tier::Ci].map(runs), [false, true, true], "{test}");
+        }
     }
 
     /// The tests of `simba-services` require them all, and a developer's machine has them already.

@@ -4,7 +4,7 @@
 //! Python file that the list in `pytest.rs` lacks.
 
 use super::Source;
-use crate::lanes::ALONE;
+use crate::{lanes::ALONE, tiers::DEFERRED};
 
 const LAUNCHER: &str = "python/tests/pytest.rs";
 
@@ -12,7 +12,7 @@ pub(super) fn check(sources: &[Source]) -> Vec<String> {
     let mut faults = python_files(sources);
     faults.extend(django_files(sources));
     faults.extend(rust_files(sources));
-    faults.extend(lanes(sources, ALONE));
+    faults.extend(lanes(sources, &[ALONE, DEFERRED].concat()));
     faults
 }
 
@@ -118,18 +118,18 @@ fn is_compiled(sources: &[Source], path: &str) -> bool {
     })
 }
 
-/// A renamed test would leave its lane without notice.
-fn lanes(sources: &[Source], alone: &[(&str, &str)]) -> Vec<String> {
+/// A renamed test would leave its lane or its tier without notice.
+fn lanes(sources: &[Source], listed: &[(&str, &str)]) -> Vec<String> {
     let mut faults = Vec::new();
 
-    for (program, name) in alone {
+    for (program, name) in listed {
         let declarations = [format!("fn {name}("), format!("fn {name}<"), format!("mod {name};")];
         let declares = |source: &Source| declarations.iter().any(|text| source.text.contains(text));
 
         let target = format!("/tests/{}", program.rsplit(':').next().unwrap_or_default());
         let mut files = sources.iter().filter(|source| source.path.contains(&target));
         if !files.any(|source| name.is_empty() || declares(source)) {
-            faults.push(format!("internal/xtask/src/lanes.rs: {program} has no test or module {name:?}"));
+            faults.push(format!("xtask's ALONE or DEFERRED: {program} has no test or module {name:?}"));
         }
     }
     faults
