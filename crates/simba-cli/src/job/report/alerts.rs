@@ -1,4 +1,4 @@
-//! Delivers the alerts of one job, and mails its output. [`simba::schedule::alerts`] decides which are owed.
+//! Delivers the alerts of one job, and mails its output. [`simba::schedule::alerts`] decides which are due.
 
 use std::{
     cell::{Cell, RefCell},
@@ -97,7 +97,7 @@ impl Sender<'_> {
 
     fn forget_delivered(&self) {
         if !self.outputs.borrow().is_empty()
-            && self.reporter.watched().is_none_or(|watched| !watched.state.owes_alerts())
+            && self.reporter.watched().is_none_or(|watched| !watched.state.has_undelivered_alerts())
         {
             self.outputs.take();
         }

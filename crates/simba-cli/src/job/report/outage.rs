@@ -151,7 +151,7 @@ impl Outages {
         }
     }
 
-    /// Sends what is still owed before this process exits, perhaps with this error, unless another signal
+    /// Sends what is still undelivered before this process exits, perhaps with this error, unless another signal
     /// asks it to end. Operators often restart services right after an outage.
     pub(crate) async fn finish(self: &Rc<Self>, exit: Option<&Exit>, signals: &mut Signals) {
         let finish = async {

@@ -63,12 +63,12 @@ impl Deliveries {
     }
 
     /// The alerts that this route needs, in their order.
-    pub(super) fn owed(&self, route: Route) -> impl Iterator<Item = &Change> {
+    pub(super) fn undelivered_to(&self, route: Route) -> impl Iterator<Item = &Change> {
         let is_concerned =
             self.recovery().is_none() || self.open.contains(route.name) || self.has_unheard_trouble();
-        let owed =
+        let undelivered =
             self.alerts.iter().filter(move |entry| is_concerned && !entry.reached.contains(route.name));
-        owed.map(|entry| &entry.change)
+        undelivered.map(|entry| &entry.change)
     }
 
     /// The failures that alerts have named.

@@ -265,7 +265,7 @@ impl JobState {
     }
 
     pub(super) fn lacking_routes(&self, record: &AlertRecord) -> impl Iterator<Item = Route> {
-        self.routes.iter().copied().filter(|route| record.deliveries.owed(*route).next().is_some())
+        self.routes.iter().copied().filter(|route| record.deliveries.undelivered_to(*route).next().is_some())
     }
 
     fn is_due(&self, route: Route, now: Instant) -> bool {
@@ -281,7 +281,7 @@ impl JobState {
         let is_meant =
             |route: &Route| action == Action::Send || (action == Action::Resend && self.is_due(*route, now));
         let routes = self.lacking_routes(record).filter(is_meant);
-        routes.map(|route| (route, record.deliveries.owed(route).cloned().collect())).collect()
+        routes.map(|route| (route, record.deliveries.undelivered_to(route).cloned().collect())).collect()
     }
 
     pub(super) const fn decided(&mut self, action: Action) {

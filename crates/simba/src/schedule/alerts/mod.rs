@@ -1,4 +1,4 @@
-//! Decides which alerts are owed, and to whom, for the CLI and for a program's callback. This module is not
+//! Decides which alerts are due, and to whom, for the CLI and for a program's callback. This module is not
 //! a stable API.
 //!
 //! # The problem

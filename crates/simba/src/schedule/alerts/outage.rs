@@ -23,9 +23,9 @@ pub(super) enum Access {
     Unreachable,
 }
 
-/// The alert that a node owes.
+/// The alert that a node has yet to deliver.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Owed {
+pub(super) enum Undelivered {
     Beginning(Access),
     /// Without `was_reported`, only the routes of the jobs that the outage has harmed need it.
     Summary {
@@ -89,27 +89,27 @@ impl Outage {
         self.changed_at = now;
     }
 
-    const fn owes_summary(&self) -> bool {
+    const fn has_undelivered_summary(&self) -> bool {
         self.was_reported || self.is_summary_wanted || self.inherited.is_some()
     }
 
     pub(super) fn observe(&mut self, access: Access, now: Instant) {
-        let owes_summary = self.owes_summary();
+        let has_undelivered_summary = self.has_undelivered_summary();
 
         // A process that was paused has not seen the end of the outage, so it counts until now.
-        let was_down = self.access != Access::Works && (self.has_worked || owes_summary);
+        let was_down = self.access != Access::Works && (self.has_worked || has_undelivered_summary);
         self.has_worked |= access == Access::Works;
 
         if access != self.access {
             // A store that returns for a moment has one outage.
-            self.span.take_if(|_| !was_down && !owes_summary);
+            self.span.take_if(|_| !was_down && !has_undelivered_summary);
             self.access = access;
             self.changed_at = now;
         }
 
         if access != Access::Works || was_down {
             self.span.get_or_insert((now, now)).1 = now;
-        } else if !owes_summary {
+        } else if !has_undelivered_summary {
             // By then the next leader has reported what a short outage has interrupted.
             self.span.take_if(|(_, ended)| now.saturating_since(*ended) > self.timing.renew() * 3);
         }
@@ -124,7 +124,7 @@ impl Outage {
     /// How long ago the store may have failed, if a summary can follow as soon as it works. A node notices
     /// that only when a renewal is overdue.
     pub(super) fn age(&self, now: Instant) -> Option<Duration> {
-        if self.access == Access::Unreadable || !(self.has_worked || self.owes_summary()) {
+        if self.access == Access::Unreadable || !(self.has_worked || self.has_undelivered_summary()) {
             return None;
         }
 
@@ -133,58 +133,59 @@ impl Outage {
     }
 
     pub(super) fn want_summary(&mut self, now: Instant) {
-        if self.span.is_some() && !self.owes_summary() {
+        if self.span.is_some() && !self.has_undelivered_summary() {
             self.is_summary_wanted = true;
             self.changed_at = now;
         }
     }
 
     /// The summary waits for a renew interval, in which the jobs catch up, unless the process `is_exiting`.
-    pub(super) fn owed(&self, is_exiting: bool, now: Instant) -> Option<Owed> {
-        let is_retry_due = |owed| self.notices.keys().any(|route| self.needs(*route, owed, now));
+    pub(super) fn undelivered(&self, is_exiting: bool, now: Instant) -> Option<Undelivered> {
+        let is_retry_due =
+            |undelivered| self.notices.keys().any(|route| self.needs(*route, undelivered, now));
 
         if self.access != Access::Works {
             let (began, ended) = self.span?;
             let is_long = self.access == Access::Unreadable
                 || ended.saturating_since(began) >= LONGEST_UNREPORTED.min(self.timing.lease() / 3);
 
-            let owed = Owed::Beginning(self.access);
-            let is_unheard = !self.was_reported || self.may_have_new_routes || is_retry_due(owed);
-            return (is_long && is_unheard).then_some(owed);
+            let undelivered = Undelivered::Beginning(self.access);
+            let is_unheard = !self.was_reported || self.may_have_new_routes || is_retry_due(undelivered);
+            return (is_long && is_unheard).then_some(undelivered);
         }
 
-        if self.owes_summary() {
+        if self.has_undelivered_summary() {
             let has_settled = is_exiting || now.saturating_since(self.changed_at) >= self.timing.renew();
             let was_reported = self.was_reported || self.inherited.is_some();
-            return has_settled.then_some(Owed::Summary { was_reported });
+            return has_settled.then_some(Undelivered::Summary { was_reported });
         }
-        is_retry_due(Owed::Repetition).then_some(Owed::Repetition)
+        is_retry_due(Undelivered::Repetition).then_some(Undelivered::Repetition)
     }
 
     /// Whether this route gets the alert now.
-    pub(super) fn needs(&self, route: Route, owed: Owed, now: Instant) -> bool {
-        match (owed, self.notices.get(&route)) {
-            (Owed::Beginning(_), Some(Notice::HasBeginning)) => false,
-            (Owed::Beginning(_), Some(Notice::LacksBeginning(resend))) => resend.is_due(now),
-            (Owed::Beginning(_), _) => true,
-            (Owed::Summary { was_reported }, _) => was_reported,
-            (Owed::Repetition, Some(Notice::LacksSummary(resend))) => resend.is_due(now),
-            (Owed::Repetition, _) => false,
+    pub(super) fn needs(&self, route: Route, undelivered: Undelivered, now: Instant) -> bool {
+        match (undelivered, self.notices.get(&route)) {
+            (Undelivered::Beginning(_), Some(Notice::HasBeginning)) => false,
+            (Undelivered::Beginning(_), Some(Notice::LacksBeginning(resend))) => resend.is_due(now),
+            (Undelivered::Beginning(_), _) => true,
+            (Undelivered::Summary { was_reported }, _) => was_reported,
+            (Undelivered::Repetition, Some(Notice::LacksSummary(resend))) => resend.is_due(now),
+            (Undelivered::Repetition, _) => false,
         }
     }
 
     /// Takes whether each route that was tried has delivered the alert. Other routes stay if they `exist`.
     pub(super) fn sent(
         &mut self,
-        owed: Owed,
+        undelivered: Undelivered,
         results: &[(Route, bool)],
         exists: impl Fn(&Route) -> bool,
         now: Instant,
     ) {
         self.notices.retain(|route, _| exists(route));
-        match owed {
-            Owed::Beginning(_) => self.was_reported = true,
-            Owed::Summary { was_reported } => {
+        match undelivered {
+            Undelivered::Beginning(_) => self.was_reported = true,
+            Undelivered::Summary { was_reported } => {
                 let notices = if was_reported { BTreeMap::new() } else { std::mem::take(&mut self.notices) };
                 *self = Self {
                     notices,
@@ -193,10 +194,10 @@ impl Outage {
                     ..Self::new(self.timing, now)
                 };
             }
-            Owed::Repetition => {}
+            Undelivered::Repetition => {}
         }
 
-        let is_beginning = matches!(owed, Owed::Beginning(_));
+        let is_beginning = matches!(undelivered, Undelivered::Beginning(_));
         self.last.1 |= !is_beginning && results.iter().any(|(_, is_delivered)| *is_delivered);
 
         for &(route, is_delivered) in results {

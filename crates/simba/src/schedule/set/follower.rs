@@ -260,7 +260,7 @@ async fn deliver_alerts(shared: &Arc<Shared>, trouble: &Mutex<Trouble>, loads: &
     let mut resend = Resend::default();
 
     while shared.check().is_ok() {
-        let Some(report) = lock(trouble).owed() else {
+        let Some(report) = lock(trouble).undelivered() else {
             loads.notified().await;
             continue;
         };

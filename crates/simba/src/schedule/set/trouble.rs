@@ -1,7 +1,7 @@
 //! What a node reports about the loads of a set. It does no I/O.
 //!
 //! No record is shared, so each node reports for itself: each problem once, and the end of the last one.
-//! The log gets a problem at once. The callback is owed it until an alert that names it is delivered.
+//! The log gets a problem at once. It stays undelivered until the callback accepts an alert that names it.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -138,7 +138,7 @@ impl Trouble {
     }
 
     /// The next alert for the callback.
-    pub(super) fn owed(&self) -> Option<Report> {
+    pub(super) fn undelivered(&self) -> Option<Report> {
         if self.is_known_to_fail && self.problems.is_empty() && self.undelivered.is_empty() {
             return Some(Report { alert: self.recovery(), named: Problems::new(), is_partial: false });
         }

@@ -75,7 +75,7 @@ impl Alerts {
         later(plan.when.next_after(last.at)?, just_overdue(plan.options.overdue_after.unwrap_or(GRACE)))
     }
 
-    /// Reads the job's state if that is due, and sends what is owed. `deliver` returns whether the route has
+    /// Reads the job's state if that is due, and sends what is undelivered. `deliver` returns whether the route has
     /// delivered the alert. It is called for several routes at once, and must have a time limit.
     /// It is no `AsyncFn`, because the compiler cannot tell whether the future of one is `Send`.
     pub async fn check<F: Future<Output = bool>>(
@@ -102,7 +102,7 @@ impl Alerts {
         }
     }
 
-    /// Takes what [`on_outcome`](crate::schedule::Schedule::on_outcome) has reported, and sends what is owed.
+    /// Takes what [`on_outcome`](crate::schedule::Schedule::on_outcome) has reported, and sends what is undelivered.
     pub async fn on_outcome<F: Future<Output = bool>>(
         &self,
         job: &WatchedJob,
@@ -130,7 +130,7 @@ impl Alerts {
         let history = Journal::of(client.shared(), &job.name).history();
         let when = self.started(job).map(|started| started.plan().when.clone());
         let view = View::of_outcome(&job.name, &history, when.as_ref(), run, self.wall());
-        self.send_owed(job, Some(&view), Occasion::Outcome, deliver).await;
+        self.send_undelivered(job, Some(&view), Occasion::Outcome, deliver).await;
     }
 
     /// Whether these missed times are late enough for an alert, and no later run is about to catch up.
@@ -166,10 +166,10 @@ impl Alerts {
         let view = found.as_ref().map(|found| self.view(job, found, moment.wall));
         lock(&job.state).checked(view.as_ref(), term, moment.now);
 
-        self.send_owed(job, view.as_ref(), occasion, deliver).await;
+        self.send_undelivered(job, view.as_ref(), occasion, deliver).await;
     }
 
-    async fn send_owed<F: Future<Output = bool>>(
+    async fn send_undelivered<F: Future<Output = bool>>(
         &self,
         job: &WatchedJob,
         view: Option<&View<'_>>,
@@ -177,7 +177,7 @@ impl Alerts {
         deliver: impl Fn(Route, JobAlert) -> F,
     ) {
         loop {
-            let (deliveries, store_error) = self.take_owed(job, view, occasion).await;
+            let (deliveries, store_error) = self.take_undelivered(job, view, occasion).await;
             if deliveries.is_empty() {
                 return;
             }
@@ -223,7 +223,7 @@ impl Alerts {
         unfinished: &AtomicUsize,
         deliver: &impl Fn(Route, JobAlert) -> F,
     ) {
-        let owed = alerts.len();
+        let undelivered = alerts.len();
         let mut delivered = Vec::new();
         for alert in alerts {
             let change = alert.change.clone();
@@ -239,7 +239,7 @@ impl Alerts {
             delivered.push(change);
         }
 
-        let is_hopeless = lock(&job.state).attempted(route, delivered.len() == owed, self.clock.now());
+        let is_hopeless = lock(&job.state).attempted(route, delivered.len() == undelivered, self.clock.now());
         let note = |record: &mut AlertRecord| {
             record.deliveries.delivered(route, &delivered);
             if is_hopeless {

@@ -55,7 +55,7 @@ pub struct WatchedJob {
 
 impl WatchedJob {
     /// Whether a route still lacks an alert, as far as this node knows.
-    pub fn owes_alerts(&self) -> bool {
+    pub fn has_undelivered_alerts(&self) -> bool {
         let state = lock(&self.state);
         state.lacking_routes(&state.record).next().is_some()
     }
@@ -192,7 +192,7 @@ impl Alerts {
     }
 
     /// Returns the alerts that this node must send now, and why it could not record that.
-    async fn take_owed(
+    async fn take_undelivered(
         &self,
         job: &WatchedJob,
         view: Option<&View<'_>>,

@@ -16,7 +16,7 @@ use crate::{
     schedule::alerts::{
         advice::Advice,
         job::{Delivery, Occasion},
-        outage::{Access, Owed, UNREADABLE_AFTER},
+        outage::{Access, UNREADABLE_AFTER, Undelivered},
         record::AlertRecord,
         route::{Route, node_routes},
         view::View,
@@ -126,14 +126,14 @@ impl Alerts {
         routes
     }
 
-    /// Sends the node's alert, if one is owed. `deliver` gets a route with the jobs that have it, and returns
+    /// Sends the node's alert, if one is undelivered. `deliver` gets a route with the jobs that have it, and returns
     /// whether it has delivered the alert. Two calls must not overlap.
     pub async fn report<F: Future<Output = bool>>(
         &self,
         is_exiting: bool,
         deliver: impl Fn(Route, Vec<LeaseName>, NodeAlert) -> F,
     ) {
-        let Some(owed) = lock(&self.outage).owed(is_exiting, self.clock.now()) else { return };
+        let Some(undelivered) = lock(&self.outage).undelivered(is_exiting, self.clock.now()) else { return };
         let lasted = lock(&self.outage).lasted();
 
         lock(&self.outage).may_have_new_routes = false;
@@ -148,7 +148,7 @@ impl Alerts {
 
         let mut results = BTreeMap::new();
         let mut affected = None;
-        if matches!(owed, Owed::Summary { .. }) && !routes.is_empty() {
+        if matches!(undelivered, Undelivered::Summary { .. }) && !routes.is_empty() {
             affected = self.affected_jobs(&routes).await;
             for jobs in affected.as_deref().unwrap_or_default().chunks(JOBS_PER_SUMMARY) {
                 self.summarize(jobs, &routes, &mut results, send).await;
@@ -156,8 +156,8 @@ impl Alerts {
         }
 
         let unreadable = self.unreadable_jobs();
-        let alert_for = |jobs: &[LeaseName]| match owed {
-            Owed::Beginning(Access::Unreadable) => NodeAlert::Unreadable {
+        let alert_for = |jobs: &[LeaseName]| match undelivered {
+            Undelivered::Beginning(Access::Unreadable) => NodeAlert::Unreadable {
                 jobs: unreadable
                     .iter()
                     .map(|(name, _)| name.clone())
@@ -165,21 +165,21 @@ impl Alerts {
                     .collect(),
                 cause: unreadable.first().map_or("unknown", |(_, why)| why).to_owned(),
             },
-            Owed::Beginning(_) => NodeAlert::Unreachable(earlier(self.wall(), lasted)),
-            Owed::Summary { .. } | Owed::Repetition => {
+            Undelivered::Beginning(_) => NodeAlert::Unreachable(earlier(self.wall(), lasted)),
+            Undelivered::Summary { .. } | Undelivered::Repetition => {
                 NodeAlert::Summary { lasted, jobs: affected.as_ref().map(|_| Vec::new()) }
             }
         };
 
         let now = self.clock.now();
         let others = routes.iter().filter(|(route, _)| {
-            !results.contains_key(*route) && lock(&self.outage).needs(**route, owed, now)
+            !results.contains_key(*route) && lock(&self.outage).needs(**route, undelivered, now)
         });
         let alerts = others.map(|(route, jobs)| (*route, alert_for(jobs))).collect();
         results.extend(send(alerts).await);
 
         let results: Vec<_> = results.into_iter().collect();
-        lock(&self.outage).sent(owed, &results, |route| routes.contains_key(route), self.clock.now());
+        lock(&self.outage).sent(undelivered, &results, |route| routes.contains_key(route), self.clock.now());
     }
 
     /// How late a job may be at the end of an outage, before the summary names it.
@@ -262,7 +262,7 @@ impl Alerts {
 
         // An earlier failure that a route still lacks keeps its own alert.
         let (mut deliveries, _) =
-            self.take_owed(job, Some(&view), Occasion::Summary(self.summary_grace(&view))).await;
+            self.take_undelivered(job, Some(&view), Occasion::Summary(self.summary_grace(&view))).await;
         for (_, changes) in &mut deliveries {
             changes.drain(..changes.len() - 1);
         }

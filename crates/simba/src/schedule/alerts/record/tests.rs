@@ -44,12 +44,12 @@ fn report(record: &mut AlertRecord, run: &Run, is_summary: bool) -> bool {
     change.map(|change| record.apply(change, is_summary, run.scheduled)).is_some()
 }
 
-fn owed(record: &AlertRecord, route: Route) -> Vec<Condition> {
-    record.deliveries.owed(route).map(|change| change.condition).collect()
+fn undelivered(record: &AlertRecord, route: Route) -> Vec<Condition> {
+    record.deliveries.undelivered_to(route).map(|change| change.condition).collect()
 }
 
 fn deliver(record: &mut AlertRecord, route: Route) {
-    let changes: Vec<_> = record.deliveries.owed(route).cloned().collect();
+    let changes: Vec<_> = record.deliveries.undelivered_to(route).cloned().collect();
     record.deliveries.delivered(route, &changes);
 }
 
@@ -68,7 +68,7 @@ fn told(base: &AlertRecord, run: &Run) -> AlertRecord {
 fn version_0_1_4_passes_an_alert_on_and_gets_it_back_until_it_has_reached_somebody() {
     let [mail, pager] = routes();
     let mut record = parse(UNDELIVERED);
-    assert_eq!(owed(&record, mail), [Condition::Failing]);
+    assert_eq!(undelivered(&record, mail), [Condition::Failing]);
     assert!(!record.has_failed, "it was a manual run");
 
     let old_fields = |record: &AlertRecord| {
@@ -79,8 +79,8 @@ fn version_0_1_4_passes_an_alert_on_and_gets_it_back_until_it_has_reached_somebo
     assert_eq!(old_fields(&record), record);
 
     deliver(&mut record, mail);
-    assert_eq!(owed(&parse(&record.to_text().unwrap()), pager), [Condition::Failing]);
-    assert_eq!(owed(&old_fields(&record), mail), []);
+    assert_eq!(undelivered(&parse(&record.to_text().unwrap()), pager), [Condition::Failing]);
+    assert_eq!(undelivered(&old_fields(&record), mail), []);
     assert!(old_fields(&record).deliveries.is_open());
 }
 
@@ -100,7 +100,7 @@ fn a_summary_needs_a_recovery_only_if_its_lost_run_has_succeeded() {
         deliver(&mut record, mail);
 
         report(&mut record, &run(hour, RunOutcome::Succeeded), false);
-        assert_eq!(owed(&record, mail), expected);
+        assert_eq!(undelivered(&record, mail), expected);
     }
 }
 
@@ -115,7 +115,7 @@ fn a_route_is_given_up_only_after_another_has_delivered_the_recovery() {
         record.deliveries.give_up(pager);
         deliver(&mut record, mail);
     }
-    assert_eq!(owed(&record, pager), [Condition::Failing, Condition::Healthy]);
+    assert_eq!(undelivered(&record, pager), [Condition::Failing, Condition::Healthy]);
 
     record.deliveries.give_up(pager);
     assert!(record.deliveries.is_empty());
@@ -147,12 +147,12 @@ fn a_recovery_that_arrives_after_new_trouble_is_followed_by_that_trouble() {
     let [mail, pager] = routes();
     let mut record = told(&AlertRecord::default(), &run(9, RunOutcome::Failed));
     report(&mut record, &run(33, RunOutcome::Succeeded), false);
-    let stalled: Vec<_> = record.deliveries.owed(pager).cloned().collect();
+    let stalled: Vec<_> = record.deliveries.undelivered(pager).cloned().collect();
 
     let mut record = told(&record, &run(57, RunOutcome::Failed));
     record.deliveries.delivered(pager, &stalled);
-    assert_eq!(owed(&record, pager), [Condition::Failing]);
-    assert_eq!(owed(&record, mail), []);
+    assert_eq!(undelivered(&record, pager), [Condition::Failing]);
+    assert_eq!(undelivered(&record, mail), []);
 }
 
 #[test]
