@@ -1,0 +1,156 @@
+//! What a leader leaves for the next one: its plan, the earlier expressions, and a run that waits.
+
+use alloc::string::String;
+
+use simba_backend::{FencingToken, PlannedInstant};
+
+use super::History;
+use crate::schedule::{moved::Moved, recorded_plan::RecordedPlan, waiting::Waiting};
+
+impl History {
+    /// The number of earlier expressions that are remembered.
+    const PATTERNS: usize = 4;
+
+    /// The history of a schedule that is retired after the term with this token.
+    #[cfg_attr(not(simba_interface), doc(hidden))]
+    #[must_use]
+    pub fn retired_after(token: FencingToken) -> Self {
+        Self { retired: Some(token), ..Self::default() }
+    }
+
+    /// Records that a term leads with this plan. The runs of all other terms are over.
+    #[cfg_attr(not(simba_interface), doc(hidden))]
+    pub fn lead(&mut self, mut plan: RecordedPlan) {
+        self.settle(None, |token| token == plan.token);
+        if let Some(before) = self.plan.as_ref().filter(|before| before.token == plan.token) {
+            plan.elected = before.elected;
+        }
+        match self.plan.take() {
+            Some(before) if before.pattern == plan.pattern => plan.since = before.since,
+            Some(before) => {
+                self.former_patterns.retain(|known| *known != plan.pattern);
+                self.former_patterns.insert(0, before.pattern.clone());
+                self.former_patterns.truncate(Self::PATTERNS);
+                self.other_pattern = Some((before.pattern, before.installed));
+            }
+            None => {}
+        }
+
+        // This leader has skipped the times at which the job was off. Its next takeover could not tell that
+        // another node had the job then, and would skip a time that is still due.
+        self.switched_off.retain(|(node, until)| until.is_none() || Some(node) != plan.node.as_ref());
+
+        self.plan = Some(plan);
+        self.retired = None;
+    }
+
+    /// Whether the history has gone back to before this plan, which a leader has recorded.
+    #[cfg_attr(not(simba_interface), doc(hidden))]
+    #[must_use]
+    pub fn has_lost(&self, plan: &RecordedPlan) -> bool {
+        match &self.plan {
+            Some(known) if known.token == plan.token => known.pattern != plan.pattern,
+            Some(known) => known.token < plan.token,
+            None => self.retired < Some(plan.token),
+        }
+    }
+
+    /// Records that a standby has had another expression than the leader since `started`.
+    #[cfg_attr(not(simba_interface), doc(hidden))]
+    pub fn stand_by(&mut self, pattern: &str, started: PlannedInstant) {
+        if self.other_pattern.as_ref().is_none_or(|(known, _)| known != pattern) {
+            self.other_pattern = Some((pattern.into(), Some(started)));
+        }
+    }
+
+    /// The expression that hosts last had beside or before that of the plan.
+    #[cfg_attr(not(simba_interface), doc(hidden))]
+    #[must_use]
+    pub fn other_pattern(&self) -> Option<&str> {
+        self.other_pattern.as_ref().map(|(pattern, _)| pattern.as_str())
+    }
+
+    /// The other expressions under which entries may have been written.
+    #[doc(hidden)]
+    pub fn former_patterns(&self) -> impl Iterator<Item = &str> {
+        self.former_patterns.iter().map(String::as_str).chain(self.other_pattern())
+    }
+
+    /// When the expression of a new leader was installed, if its node has had it since `started`. `None` is
+    /// long ago.
+    ///
+    /// An expression that hosts had earlier is either a rollback, which is a change like any other, or that
+    /// of a host which returns during a deploy. It keeps its first installation only if the recorded plan
+    /// `has_missed` a time too, so that a run is due under either.
+    #[must_use]
+    pub fn installed(
+        &self,
+        pattern: &str,
+        started: PlannedInstant,
+        has_missed: bool,
+    ) -> Option<PlannedInstant> {
+        match (&self.plan, &self.other_pattern) {
+            (None, _) => self.retired.map(|_| started),
+            (Some(plan), _) if plan.pattern == pattern => plan.installed,
+            (_, Some((other, installed))) if other == pattern && has_missed => {
+                (*installed).min(Some(started))
+            }
+            (Some(_), _) => Some(started),
+        }
+    }
+
+    /// The run that waits for its turn.
+    #[must_use]
+    pub fn waiting(&self) -> Option<&Waiting> {
+        self.waiting.as_ref().map(|(_, waiting)| waiting)
+    }
+
+    /// Records that a run of the term with this token waits, or waits no more. A former leader changes
+    /// nothing.
+    #[cfg_attr(not(simba_interface), doc(hidden))]
+    pub fn set_waiting(&mut self, token: FencingToken, waiting: Option<Waiting>) {
+        if self.plan.as_ref().is_some_and(|plan| plan.token == token) {
+            self.waiting = waiting.map(|waiting| (token, waiting));
+        }
+    }
+
+    /// The move with which the last leader has left the schedule.
+    #[cfg_attr(not(simba_interface), doc(hidden))]
+    #[must_use]
+    pub fn moved(&self) -> Option<Moved> {
+        self.plan.as_ref()?.moved
+    }
+
+    /// What the last leader has passed on, in a move or in any other graceful handover.
+    #[cfg_attr(not(simba_interface), doc(hidden))]
+    #[must_use]
+    pub fn handover(&self) -> Option<Moved> {
+        self.plan.as_ref()?.handed_over.or(self.moved())
+    }
+
+    /// Records that the term with this token has ended gracefully. If it was too short to record its plan, it
+    /// can still pass on a time that has arrived.
+    #[cfg_attr(not(simba_interface), doc(hidden))]
+    pub fn hand_over(&mut self, token: FencingToken, handover: Moved) {
+        let Some(plan) = &mut self.plan else { return };
+        if plan.token == token || (plan.token < token && handover.waiting_run().is_some()) {
+            plan.handed_over = Some(handover);
+            self.wait_passed_on = handover.waiting_run().and(Some(handover.at));
+        }
+    }
+
+    /// The scheduled time whose run waits for its turn, or for the next leader.
+    #[cfg_attr(not(simba_interface), doc(hidden))]
+    #[must_use]
+    pub fn waiting_time(&self) -> Option<PlannedInstant> {
+        self.waiting().and_then(|waiting| waiting.scheduled).or_else(|| self.handover()?.waiting_run())
+    }
+
+    /// Records that the term with this token moves the schedule, or does not after all.
+    #[cfg_attr(not(simba_interface), doc(hidden))]
+    pub fn set_moved(&mut self, token: FencingToken, moved: Option<Moved>) {
+        if let Some(plan) = self.plan.as_mut().filter(|plan| plan.token == token) {
+            plan.moved = moved;
+        }
+    }
+}

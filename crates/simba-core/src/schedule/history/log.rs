@@ -1,0 +1,253 @@
+//! The entries of recent runs: how they merge, and which restarts they allow.
+
+use alloc::vec::Vec;
+
+use simba_backend::{FencingToken, PlannedInstant};
+
+use super::{History, Restart};
+use crate::schedule::{
+    calendar::{Calendar, Span, contains, times_from},
+    run::{Run, RunOutcome, Spell},
+};
+
+impl History {
+    /// The latest scheduled time that has run or was skipped, if it is a time of this calendar. The repaired
+    /// times that directly follow it count too.
+    #[cfg_attr(not(simba_interface), doc(hidden))]
+    #[must_use]
+    pub fn last_settled_of(&self, calendar: &impl Calendar) -> Option<PlannedInstant> {
+        let last = self.runs.iter().filter(|run| !run.manual).map(Run::last_time).max()?;
+        if !contains(calendar, last) {
+            return None;
+        }
+
+        let is_settled = |time: &PlannedInstant| *time == last || self.repairs().any(|done| done == *time);
+        times_from(calendar, last).take_while(is_settled).last()
+    }
+
+    /// The latest scheduled time that has run, if it is a time of this calendar.
+    #[deprecated(
+        since = "0.1.5",
+        note = "use `last_settled_of`, which also counts the times that were skipped"
+    )]
+    #[cfg_attr(not(simba_interface), doc(hidden))]
+    #[must_use]
+    pub fn last_run_of(&self, calendar: &impl Calendar) -> Option<PlannedInstant> {
+        let scheduled = self.runs.iter().filter(|run| !run.manual && !run.outcome.is_skipped());
+        let last = scheduled.map(|run| run.scheduled).max()?;
+        contains(calendar, last).then_some(last)
+    }
+
+    /// Adds where the skipped times end that an older version has only counted. `calendar` is the plan's, and
+    /// cannot count the times of earlier expressions.
+    #[cfg_attr(not(simba_interface), doc(hidden))]
+    pub fn count_skipped(&mut self, calendar: &impl Calendar) {
+        let Some(plan) = &self.plan else { return };
+
+        for run in &mut self.runs {
+            if run.missed > 1
+                && run.until.is_none()
+                && Some(run.scheduled) > plan.installed.max(Some(plan.since))
+            {
+                let count = run.missed.min(Span::COUNTED) as usize;
+                run.until = times_from(calendar, run.scheduled).take(count).last();
+            }
+        }
+    }
+
+    /// The past times for which a manual run has succeeded, or that an operator has marked as done.
+    pub fn repairs(&self) -> impl Iterator<Item = PlannedInstant> {
+        let entries = self.runs.iter().filter(|run| run.is_repair()).map(|run| run.scheduled);
+        entries.chain(self.repaired.iter().copied())
+    }
+
+    /// The scheduled times that are known to have succeeded, including the [repairs](Self::repairs).
+    pub fn successes(&self) -> impl Iterator<Item = PlannedInstant> {
+        let entries = self.runs.iter().filter(|run| run.outcome == RunOutcome::Succeeded && !run.manual);
+        entries.map(|run| run.scheduled).chain(self.repairs())
+    }
+
+    /// Whether an entry for skipped times would say nothing new.
+    #[cfg_attr(not(simba_interface), doc(hidden))]
+    #[must_use]
+    pub fn covers_skipped(&self, run: &Run) -> bool {
+        let known =
+            self.runs.iter().find(|known| known.outcome == run.outcome && known.scheduled == run.scheduled);
+
+        // The count has a limit. Beyond it, the record of a pause still says which times it has skipped.
+        let covers = |known: &Run| {
+            known.missed >= run.missed
+                && (known.last_time() >= run.last_time() || run.outcome == RunOutcome::Paused)
+        };
+        let is_repaired = run.missed == 1 && self.successes().any(|time| time == run.scheduled);
+        known.is_some_and(covers) || is_repaired
+    }
+
+    /// Adds a run, or replaces what is known about it. Numbers its attempt.
+    #[cfg_attr(not(simba_interface), doc(hidden))]
+    pub fn record(&mut self, mut run: Run) {
+        let Some(at) = self.runs.iter().position(|known| known.is(&run)) else { return self.insert(run) };
+        let known = &self.runs[at];
+        run.attempt = known.attempt;
+        run.retries = known.retries;
+        run.given_up = known.given_up;
+        run.spell = if run.has_failed() { known.spell } else { Spell(None) };
+        let is_outdated = match run.outcome {
+            RunOutcome::Running => known.outcome != RunOutcome::Running,
+            RunOutcome::Interrupted => known.outcome == RunOutcome::Cancelled,
+            _ => false,
+        };
+        if is_outdated {
+            return;
+        }
+
+        // A leader may report the end after its successor has counted the run as interrupted.
+        let was_miscounted =
+            known.has_failed() && matches!(run.outcome, RunOutcome::Succeeded | RunOutcome::Cancelled);
+        if was_miscounted && Some(known.ended()) > self.served_until() {
+            self.failures = self.failures.saturating_sub(1);
+        }
+        if run.outcome != known.outcome && !(run.outcome.is_failure() && known.outcome.is_failure()) {
+            self.summarize(&mut run, at);
+        }
+
+        self.runs[at] = run;
+        self.trim();
+    }
+
+    fn insert(&mut self, mut run: Run) {
+        if !run.manual
+            && !run.outcome.is_skipped()
+            && let Some(before) = self.last_attempt(run.scheduled)
+            && !before.is_retry_of(&run)
+        {
+            run.attempt = before.attempt.saturating_add(u32::from(run.outcome != RunOutcome::Abandoned));
+            run.retries = before.retries.saturating_add(u32::from(before.token == run.token));
+        }
+        // A node that has lost the store may report a run long after its successors have reported theirs.
+        // And an operator may mark a time as done during another run, which is still the latest one.
+        let is_later =
+            |known: &&Run| known.follows(&run) || (run.is_repair() && known.outcome == RunOutcome::Running);
+        let at = self.runs.iter().take_while(is_later).count();
+        self.summarize(&mut run, at);
+        self.runs.insert(at, run);
+
+        if at <= Self::KEPT
+            && let Some(old) = self.runs.get(Self::KEPT)
+        {
+            let mut archive = self.archive();
+            archive.add(old);
+            self.set_archive(archive);
+        }
+        self.trim();
+    }
+
+    /// Adds what no leader has written: the run of the [last claim](Run::of_claim), and the interruption of
+    /// each run whose term is over. `lasts` says whether the term with a token may still be valid.
+    #[cfg_attr(not(simba_interface), doc(hidden))]
+    pub fn settle(&mut self, claimed: Option<Run>, lasts: impl Fn(FencingToken) -> bool) {
+        self.waiting.take_if(|(token, _)| !lasts(*token));
+
+        let is_over = |run: &Run| run.outcome == RunOutcome::Running && !lasts(run.token);
+        let mut claimed = claimed.filter(|claimed| !self.is_ahead_of(claimed));
+        if let Some(claim) = &claimed
+            && let Some(known) = self.runs.iter().find(|known| known.is(claim))
+        {
+            // An open claim says nothing of an attempt that has failed, and waited for its retry.
+            let exit_code =
+                if claim.outcome == RunOutcome::Running { known.exit_code } else { claim.exit_code };
+            let run = Run { outcome: claim.outcome, exit_code, ..known.clone() };
+            // A leader that still leads will write the result.
+            let is_news =
+                known.outcome == RunOutcome::Running && (is_over(known) || run.outcome != RunOutcome::Ended);
+            if is_news {
+                self.record(run);
+            }
+            claimed = None;
+        }
+
+        // Oldest first. The claim's run is newer than all of them.
+        let runs = self.runs.clone();
+        for (at, run) in runs.iter().enumerate().rev() {
+            if is_over(run) || has_lost_end(run, &runs[..at]) {
+                self.record(Run { outcome: RunOutcome::Interrupted, ..run.clone() });
+            }
+        }
+        if let Some(run) = claimed {
+            let outcome = if is_over(&run) { RunOutcome::Interrupted } else { run.outcome };
+            self.record(Run { outcome, ..run });
+        }
+    }
+
+    /// Whether a claim's run is too old to be added, or was never to start: a leader claims a repaired time
+    /// only to pass it.
+    fn is_ahead_of(&self, claimed: &Run) -> bool {
+        let is_later = |run: &Run| {
+            !run.outcome.is_skipped() && (run.token, run.scheduled) > (claimed.token, claimed.scheduled)
+        };
+        let is_known = self.runs.iter().any(|run| run.is(claimed));
+        let is_superseded = self.retired.is_some_and(|token| claimed.token <= token)
+            || self.plan.as_ref().is_some_and(|plan| claimed.token < plan.token);
+        let is_repaired = !claimed.manual && self.successes().any(|time| time == claimed.scheduled);
+        !is_known && (is_superseded || is_repaired || self.runs.iter().any(is_later))
+    }
+
+    /// How often a run for this scheduled time has started.
+    #[must_use]
+    pub fn attempts(&self, scheduled: PlannedInstant) -> u32 {
+        self.last_attempt(scheduled).map_or(0, |run| run.attempt)
+    }
+
+    fn last_attempt(&self, scheduled: PlannedInstant) -> Option<&Run> {
+        let is_attempt = |run: &&Run| run.scheduled == scheduled && !run.manual && !run.outcome.is_skipped();
+        self.runs.iter().filter(is_attempt).max_by_key(|run| run.attempt)
+    }
+
+    /// Whether the interrupted run for this scheduled time may start again.
+    #[cfg_attr(not(simba_interface), doc(hidden))]
+    #[must_use]
+    pub fn may_restart(&self, scheduled: PlannedInstant, max_restarts: u32) -> bool {
+        self.last_attempt(scheduled).map_or(1, |run| run.attempt.saturating_sub(run.retries)) <= max_restarts
+    }
+
+    /// Records that the term with this token restarts no run of an earlier one, except that for this time.
+    #[doc(hidden)]
+    pub fn give_up_interrupted(&mut self, token: FencingToken, except: Option<PlannedInstant>) {
+        let mut continued: Vec<_> = self.repairs().chain(except).collect();
+        for run in self.runs.iter_mut().filter(|run| !run.manual && !run.outcome.is_skipped()) {
+            let is_interrupted = run.outcome == RunOutcome::Interrupted && run.token < token;
+            run.given_up |= is_interrupted && !continued.contains(&run.scheduled);
+            continued.push(run.scheduled);
+        }
+    }
+
+    /// What leaders have recorded about the restart of this run: their decision, or else their settings.
+    /// `by_default` stands for the setting of a leader that records none.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn restart_of(&self, run: &Run, by_default: bool) -> Restart {
+        if !run.manual && self.attempts(run.scheduled) > run.attempt {
+            return Restart::Expected;
+        }
+
+        let plan = self.plan.as_ref();
+        let is_given_up = run.given_up || plan.is_some_and(|plan| plan.gave_up == Some(run.token));
+        let is_wanted = plan.and_then(|plan| plan.restarts).unwrap_or(by_default);
+        if run.manual || is_given_up || !is_wanted {
+            return Restart::Never;
+        }
+
+        match plan.and_then(|plan| plan.max_restarts) {
+            Some(limit) if !self.may_restart(run.scheduled, limit) => Restart::OverLimit,
+            _ => Restart::Expected,
+        }
+    }
+}
+
+/// Whether a run seems to be in progress, although its term has started a `newer` one. A term has one run at
+/// a time, so the store has lost the record of its end.
+fn has_lost_end(run: &Run, newer: &[Run]) -> bool {
+    // An operator may mark a time as done during a run.
+    let is_next = |next: &Run| next.token == run.token && next.started.is_some() && !next.is_repair();
+    run.outcome == RunOutcome::Running && newer.iter().any(|next| !next.outcome.is_skipped() && is_next(next))
+}

@@ -1,0 +1,119 @@
+//! What remains of entries that leave the log: the archive of owed runs, and the repaired ones.
+
+use alloc::vec::Vec;
+
+use simba_backend::PlannedInstant;
+
+use super::History;
+use crate::schedule::{
+    archive::Archive,
+    run::{Run, RunOutcome},
+};
+
+impl History {
+    /// The number of repaired times that are remembered besides the entries. They take a fifth of a record.
+    const REPAIRS: usize = 250;
+
+    /// Remembers a repaired time without an entry, for as long as the entries reach back to it.
+    #[cfg_attr(not(simba_interface), doc(hidden))]
+    pub fn add_repair(&mut self, time: PlannedInstant) {
+        if let Err(at) = self.repaired.binary_search(&time) {
+            self.repaired.insert(at, time);
+        }
+
+        let excess = self.repaired.len().saturating_sub(Self::REPAIRS);
+        self.repaired.drain(..excess);
+    }
+
+    /// The times up to this one may have been repaired, although the history does not say so.
+    pub(in crate::schedule) fn forgotten_until(&self) -> Option<PlannedInstant> {
+        if self.repaired.len() < Self::REPAIRS { None } else { self.repaired.first().copied() }
+    }
+
+    /// When the [last trigger](Self::last_trigger) started, even if its entry is gone.
+    pub(in crate::schedule) fn cleared_until(&self) -> Option<PlannedInstant> {
+        let started = self.last_trigger().map(|run| run.started.unwrap_or(run.scheduled));
+        started.max(self.archive.as_ref().and_then(|archive| archive.cleared_until))
+    }
+
+    pub(in crate::schedule) fn archive(&self) -> Archive {
+        self.archive.clone().unwrap_or_else(|| Archive::of_unpaid(&self.unpaid))
+    }
+
+    pub(super) fn set_archive(&mut self, archive: Archive) {
+        self.unpaid = archive.to_unpaid();
+        self.archive = (!archive.is_empty()).then_some(archive);
+    }
+
+    /// Makes the history smaller, and records that owed times may be missing. Returns whether it could.
+    #[doc(hidden)]
+    pub fn drop_oldest(&mut self) -> bool {
+        let mut archive = self.archive();
+        if !archive.drop_oldest() {
+            let Some(run) = self.runs.pop() else { return false };
+            archive.cut_until = archive.cut_until.max(Some(run.last_time()));
+            if run.is_repair() {
+                self.add_repair(run.scheduled);
+            }
+        }
+
+        self.set_archive(archive);
+        true
+    }
+
+    /// The entries of scheduled times and of manual runs for them, oldest first, with the archived ones.
+    pub(in crate::schedule) fn entries(&self) -> Vec<Run> {
+        let (recent, older) = self.runs.split_at(self.runs.len().min(Self::KEPT));
+
+        // Version 0.1.4 archives nothing. But the last failure may be so old that the success of its time has
+        // been dropped, so it counts only if it is known to lack one.
+        let latest = self.runs.iter().find(|run| !run.manual);
+        let is_failing = |run: &Run| self.failing_since.is_some_and(|since| since <= run.scheduled);
+        let reliable = older.iter().filter(|run| Some(*run) == latest || is_failing(run));
+
+        let mut entries: Vec<_> = reliable.rev().cloned().collect();
+        entries.extend(self.archive().runs().rev());
+        entries.extend(recent.iter().rev().cloned());
+        entries.retain(|run| !run.manual || run.backfill);
+        entries
+    }
+
+    pub(super) fn trim(&mut self) {
+        let mut entries = self.entries();
+        entries.retain(|run| !run.manual);
+
+        let mut archive = self.archive();
+        archive.cleared_until = self.cleared_until();
+        archive.retain(|run| run.missed > 1 || self.successes().all(|time| time != run.scheduled));
+        archive.retain(|run| !run.manual || entries.iter().any(|entry| entry.covers(run.scheduled)));
+        archive.truncate();
+        self.set_archive(archive);
+
+        let failure = self.runs.iter().position(Run::has_failed);
+        let success = self.runs.iter().position(|run| run.outcome == RunOutcome::Succeeded);
+
+        // Without their entries, the ledger would make these count again after a long backfill.
+        let claimed = self.runs.iter().position(|run| !run.backfill && !run.outcome.is_skipped());
+        let scheduled = self.runs.iter().position(|run| !run.manual);
+
+        let kept = [failure, success, claimed, scheduled];
+        for at in (Self::KEPT..self.runs.len()).rev().filter(|at| !kept.contains(&Some(*at))) {
+            let dropped = self.runs.remove(at);
+            if dropped.is_repair() || makes_up_for_skip(&dropped, &entries) {
+                self.add_repair(dropped.scheduled);
+            }
+        }
+
+        // The last run may still restart, however many entries have followed it.
+        let last_run = self.runs.iter().find(|run| !run.manual && !run.outcome.is_skipped());
+        let oldest = entries.iter().chain(last_run).map(|run| run.scheduled).min();
+        self.repaired.retain(|time| Some(*time) >= oldest);
+    }
+}
+
+/// Whether a scheduled run has succeeded for a time that another entry counts as skipped. That happens if a
+/// leader with a faster clock has given the time up.
+fn makes_up_for_skip(run: &Run, entries: &[Run]) -> bool {
+    let skips_it = |other: &Run| other.outcome.is_skipped() && other.covers(run.scheduled);
+    run.outcome == RunOutcome::Succeeded && !run.manual && entries.iter().any(skips_it)
+}

@@ -1,0 +1,91 @@
+//! The last success and the failures since then, which outlast their entries.
+
+use simba_backend::PlannedInstant;
+
+use super::History;
+use crate::schedule::run::{Run, RunOutcome, Spell};
+
+impl History {
+    /// The time up to which successful runs have served the schedule: the end of the last one, or the
+    /// scheduled time of a [backfill](Run::backfill).
+    #[must_use]
+    pub fn served_until(&self) -> Option<PlannedInstant> {
+        self.served.or(self.last_success)
+    }
+
+    /// Records that the report of a hung run stands for the times between these two.
+    #[doc(hidden)]
+    pub const fn block(&mut self, first: PlannedInstant, until: PlannedInstant) {
+        self.blocked = Some(first);
+        self.blocked_until = Some(until);
+    }
+
+    /// Whether that report stands for these missed times.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn was_blocked(&self, missed: &Run) -> bool {
+        let Some((first, until)) = self.blocked.zip(self.blocked_until) else { return false };
+        missed.covers(first) && missed.last_time() <= until
+    }
+
+    /// The first scheduled time of the spell of trouble in which this run has failed, if that was recorded.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn spell_of(&self, run: &Run) -> Option<PlannedInstant> {
+        self.runs.iter().find(|known| known.is(run))?.spell.0
+    }
+
+    /// The last manual run that has succeeded for the present, and so for all past times.
+    #[must_use]
+    pub fn last_trigger(&self) -> Option<&Run> {
+        self.runs.iter().find(|run| run.manual && !run.backfill && run.outcome == RunOutcome::Succeeded)
+    }
+
+    /// Counts the outcome of the entry at this index, and gives a failure its spell of trouble.
+    pub(super) fn summarize(&mut self, run: &mut Run, at: usize) {
+        if run.is_repair() {
+            return self.summarize_backfill(run);
+        }
+
+        let later = || self.runs[..at].iter().map(|later| later.outcome);
+        let is_latest = later().all(|later| matches!(later, RunOutcome::Running | RunOutcome::Paused));
+        // A failure may be recorded after the times that were missed since, which make up for nothing.
+        let is_last_result = later().all(|later| later == RunOutcome::Running || later.is_skipped());
+
+        // An operator may have marked a time as done before any leader found the earlier ones missed.
+        let serves_it =
+            |time| time == run.last_time() || (time > run.last_time() && Some(time) <= self.served_until());
+        let is_missed = run.outcome == RunOutcome::Missed && !self.repairs().any(serves_it);
+
+        if run.outcome == RunOutcome::Succeeded && is_latest {
+            self.served = None;
+            self.last_success = Some(run.ended());
+            self.failing_since = None;
+            self.failures = 0;
+        } else if run.outcome == RunOutcome::Succeeded {
+            self.served = self.served.map(|served| served.max(run.ended()));
+            self.last_success = self.last_success.max(Some(run.ended()));
+        } else if is_last_result && (run.has_failed() || is_missed) {
+            self.failures = self.failures.saturating_add(u32::from(run.outcome.is_failure()));
+            let owed = (!run.manual).then_some(run.scheduled);
+            self.failing_since = self.failing_since.into_iter().chain(owed).min();
+            if run.has_failed() {
+                run.spell = Spell(self.failing_since.or(Some(run.scheduled)));
+            }
+        }
+    }
+
+    /// A success for last week says nothing about today.
+    fn summarize_backfill(&mut self, run: &Run) {
+        self.served = self.served_until().max(Some(run.scheduled));
+        self.last_success = self.last_success.max(Some(run.ended()));
+
+        let failed =
+            self.runs.iter().filter(|other| other.has_failed() && !other.manual).map(|other| other.scheduled);
+        let last_owed = self.failing_since.and(failed.max()).max(self.failing_since);
+        if last_owed <= Some(run.scheduled) {
+            self.failing_since = None;
+            self.failures = 0;
+        }
+    }
+}
