@@ -70,8 +70,8 @@ pub fn missing() -> Vec<&'static str> {
 }
 
 /// Debian's packages start their servers, and enable them at boot. With this option of apt, they find our
-/// stand-ins for the programs that do so. Unlike a `policy-rc.d`, it affects no other installation, and leaves
-/// nothing behind if it is interrupted.
+/// stand-ins for the programs that do so. Unlike a `policy-rc.d`, it affects no other installation, and
+/// leaves nothing behind if it is interrupted.
 const INACTIVE: &str =
     concat!("DPkg::Path=", env!("CARGO_MANIFEST_DIR"), "/inactive:/usr/sbin:/usr/bin:/sbin:/bin");
 

@@ -151,8 +151,8 @@ impl Outages {
         }
     }
 
-    /// Sends what is still undelivered before this process exits, perhaps with this error, unless another signal
-    /// asks it to end. Operators often restart services right after an outage.
+    /// Sends what is still undelivered before this process exits, perhaps with this error, unless another
+    /// signal asks it to end. Operators often restart services right after an outage.
     pub(crate) async fn finish(self: &Rc<Self>, exit: Option<&Exit>, signals: &mut Signals) {
         let finish = async {
             self.send_due(true).await;

@@ -75,9 +75,9 @@ impl Alerts {
         later(plan.when.next_after(last.at)?, just_overdue(plan.options.overdue_after.unwrap_or(GRACE)))
     }
 
-    /// Reads the job's state if that is due, and sends what is undelivered. `deliver` returns whether the route has
-    /// delivered the alert. It is called for several routes at once, and must have a time limit.
-    /// It is no `AsyncFn`, because the compiler cannot tell whether the future of one is `Send`.
+    /// Reads the job's state if that is due, and sends what is undelivered. `deliver` returns whether the
+    /// route has delivered the alert. It is called for several routes at once, and must have a time limit. It
+    /// is no `AsyncFn`, because the compiler cannot tell whether the future of one is `Send`.
     pub async fn check<F: Future<Output = bool>>(
         &self,
         job: &WatchedJob,
@@ -102,7 +102,8 @@ impl Alerts {
         }
     }
 
-    /// Takes what [`on_outcome`](crate::schedule::Schedule::on_outcome) has reported, and sends what is undelivered.
+    /// Takes what [`on_outcome`](crate::schedule::Schedule::on_outcome) has reported, and sends what is
+    /// undelivered.
     pub async fn on_outcome<F: Future<Output = bool>>(
         &self,
         job: &WatchedJob,

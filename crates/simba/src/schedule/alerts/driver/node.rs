@@ -126,8 +126,8 @@ impl Alerts {
         routes
     }
 
-    /// Sends the node's alert, if one is undelivered. `deliver` gets a route with the jobs that have it, and returns
-    /// whether it has delivered the alert. Two calls must not overlap.
+    /// Sends the node's alert, if one is undelivered. `deliver` gets a route with the jobs that have it, and
+    /// returns whether it has delivered the alert. Two calls must not overlap.
     pub async fn report<F: Future<Output = bool>>(
         &self,
         is_exiting: bool,
