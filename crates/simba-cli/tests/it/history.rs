@@ -101,6 +101,11 @@ fn a_plan_and_the_owed_times_follow_a_time_that_is_marked_as_done() {
     assert_ne!(plan()["runs_now"][0]["scheduled"], first["scheduled"]);
     assert!(stage.run(&["history", "job"]).out.contains("paid by phone"));
 
+    // If the last run was slow, the stop has handed over a waiting one, which would survive the edit.
+    for run in owed().as_array().unwrap() {
+        assert_eq!(mark(run["scheduled"].as_str().unwrap()).code, Some(0));
+    }
+
     jobs("cron = \"0 3 1 1 *\"");
     assert_eq!((&plan()["change"], &plan()["runs_now"]), (&"changed".into(), &Value::Array(Vec::new())));
     assert_eq!(plan()["changes"].as_array().unwrap().len(), 1);
