@@ -90,7 +90,10 @@ const LOSSES: [(&str, &str); 4] = [
     ),
     ("simba_session", "all leases are free, and the store gets a new ID"),
     ("simba_fire", "schedules may repeat their last runs"),
-    ("simba_record", "the run history is gone, and paused jobs run again, as do the keys of `simba run --once`"),
+    (
+        "simba_record",
+        "the run history is gone, and paused jobs run again, as do the keys of `simba run --once`",
+    ),
 ];
 
 /// The objects that exist in the schema or database of Simba's tables.

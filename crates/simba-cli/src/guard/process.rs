@@ -368,10 +368,12 @@ impl GuardProcess {
             return;
         }
 
+        // A process is left even if the list is empty: it misses one that keeps forking, or whose first
+        // thread has exited.
         let left = self.tree.running();
         self.stop_within_grace(KillReason::LeftRunning);
+        self.report(Report::TerminatedChildren);
         if !left.is_empty() {
-            self.report(Report::TerminatedChildren);
             log::warn(self.name.left(&left));
         }
     }

@@ -189,6 +189,19 @@ fn a_signal_counts_even_if_the_command_has_exited_first() {
     site.assert_runs("v1");
 }
 
+/// The list of processes shows it as a zombie.
+#[test]
+fn a_terminated_child_counts_although_its_first_thread_has_exited() {
+    let work = "cc -pthread -o child -x c - <<END || exit 3
+#include <pthread.h>
+#include <unistd.h>
+void *work(void *unused) { sleep(600); return unused; }
+int main(void) { pthread_t thread; pthread_create(&thread, 0, work, 0); pthread_exit(0); }
+END
+./child &";
+    assert_exit(Site::new().call("v1", &[], work), 79, "terminated its background processes");
+}
+
 #[test]
 fn a_command_whose_children_were_terminated_is_not_done() {
     side_by_side(["sleep 600 &", "trap '' TERM; sleep 600 &"], |work| {
