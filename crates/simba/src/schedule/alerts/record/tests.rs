@@ -147,7 +147,7 @@ fn a_recovery_that_arrives_after_new_trouble_is_followed_by_that_trouble() {
     let [mail, pager] = routes();
     let mut record = told(&AlertRecord::default(), &run(9, RunOutcome::Failed));
     report(&mut record, &run(33, RunOutcome::Succeeded), false);
-    let stalled: Vec<_> = record.deliveries.undelivered(pager).cloned().collect();
+    let stalled: Vec<_> = record.deliveries.undelivered_to(pager).cloned().collect();
 
     let mut record = told(&record, &run(57, RunOutcome::Failed));
     record.deliveries.delivered(pager, &stalled);
