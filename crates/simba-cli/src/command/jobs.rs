@@ -94,7 +94,7 @@ fn list(jobs: &[ScheduleRecord], drained: &BTreeMap<&str, String>, now: PlannedI
         }
         Format::Text => {
             if jobs.is_empty() {
-                log::info("there are no schedules in this store");
+                log::info("found no schedules");
                 return;
             }
             output::table(

@@ -50,7 +50,7 @@ pub(crate) fn repair(
             }
         }
         if owing.is_empty() {
-            log::info("found no failed or missed run to repair");
+            log::info("found no failed or missed run to repair in the jobs that are not paused");
             return failures.finish("repair");
         }
 
