@@ -16,6 +16,10 @@ const HOLD = 'trap "" TERM INT; echo "$SIMBA_TOKEN $SIMBA_TERM_SOCK"; cat';
  * Simba cannot stop `work`: check `remainingMs()` before each step, and fence each write with `token`.
  */
 export async function withLock(name, flags, work) {
+  if (flags.some((flag) => /^--once(=|$)/.test(flag))) {
+    throw new Error("withLock cannot use --once, because simba does not learn whether the work succeeded; run the whole program under `simba run --once`");
+  }
+
   const child = spawn("simba", ["run", name, ...flags, "--pass-stdin", "-c", HOLD], {
     // In its own process group, so that Ctrl-C reaches only this program.
     detached: true,

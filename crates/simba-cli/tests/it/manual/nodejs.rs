@@ -191,3 +191,15 @@ fn a_killed_program_frees_the_lock_before_it_expires() {
     holder.program.signal(Signal::KILL);
     until("the release", || (!is_held(&stage)).then_some(()));
 }
+
+/// The child exits with 0 however the work ends.
+#[test]
+fn the_lock_never_records_a_key_as_done() {
+    let stage = stage_with(
+        r#"import { withLock } from "./lock.mjs";
+           await withLock("job", ["--once", "v1"], () => { throw new Error("the work failed"); });"#,
+    );
+    let ran = start(&stage, &[]).0.wait();
+    assert!(ran.err.contains("cannot use --once"), "{ran:?}");
+    assert_eq!(stage.run(&["run", "job", LONG_LEASE, "--once=v1", "-c", "echo ran"]).out, "ran\n");
+}
