@@ -35,6 +35,7 @@ def missed_period(url, *jobs, lead=2):
     period = due / 1000
 
     with simba.Client(url, **TIMING) as client:
+        client.ready(PATIENCE)
         for job in jobs:
             client.schedule(job, every=period)(id)
         until(lambda: {job.name for job in client.jobs() if job.next_run} >= set(jobs))

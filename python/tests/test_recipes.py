@@ -190,6 +190,7 @@ def own_store(tmp_path):
     """The environment for a store without the jobs of other tests, and a client of it."""
     url = f"sqlite:{tmp_path / 'own.db'}"
     with simba.Client(url, **TIMING) as client:
+        client.ready(PATIENCE)
         yield {"SIMBA_URL": url}, client
 
 
