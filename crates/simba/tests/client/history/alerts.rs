@@ -265,9 +265,10 @@ async fn the_alert_about_a_manual_run_says_how_to_repeat_it() {
     lab.run_for(secs(30)).await;
     let text = &pager.all()[0].details;
     assert!(
-        text.starts_with("A manual run failed: broken.") && text.ends_with("simba trigger job --wait"),
+        text.starts_with("A manual run failed: broken.") && text.ends_with("somebody has repeated it."),
         "{text}"
     );
+    assert!(!text.contains("simba trigger"), "a second reader would run it again: {text}");
     assert!(!text.contains("--owed"), "{text}");
 }
 
