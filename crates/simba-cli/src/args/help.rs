@@ -13,7 +13,7 @@ type Examples = (&'static str, &'static str);
 #[rustfmt::skip]
 pub(super) const TASKS: &[(&str, &[Examples])] = &[
     ("Run commands", &[
-        ("run", "simba run backup -- /usr/local/bin/backup\nsimba run migrate --once \"$RELEASE\" --wait 15m -- ./migrate up"),
+        ("run", "simba run backup -- /usr/local/bin/backup\nsimba run migrate --once v1.2.3 --wait 15m -- ./migrate up"),
         ("lead", "simba lead mailer -- ./mailer\nsimba lead api --advertise http://web-1:8080 -- ./api\nsimba lead relay --progress-timeout 30s -- ./relay.sh"),
         ("every", "simba every report --every 1h -- ./report\nsimba every payroll --cron '30 2 * * 1-5' --tz Europe/Berlin -- ./pay"),
         ("cron", "simba cron /etc/simba-jobs.toml\nsimba cron jobs.toml --check\nsimba cron --import /etc/crontab --system > jobs.toml"),
