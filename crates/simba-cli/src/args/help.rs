@@ -25,12 +25,11 @@ pub(super) const TASKS: &[(&str, &[Examples])] = &[
     ]),
     ("Manage schedules", &[
         ("jobs", "simba jobs\nsimba jobs report --json\nsimba jobs payroll --check --owed"),
-        ("trigger", "simba trigger report --wait\nsimba trigger report --at 2026-12-23T03:00:00+01:00 --owed --unless-cleared --wait\n\
+        ("trigger", "simba trigger report --wait\nsimba trigger report --at 2026-12-23T03:00Z --owed --unless-cleared --wait\n\
                      simba trigger report --owed"),
         ("cancel", "simba cancel report"),
         ("history", "simba history report\nsimba history report --owed"),
-        ("mark-done", "simba mark-done report --at 2026-12-23T03:00:00Z --reason 'sent manually'\n\
-            simba mark-done report --from 2026-12-20T03:00Z --until 2026-12-23T03:00Z --reason restored"),
+        ("mark-done", "simba mark-done report --at 2026-12-23T03:00:00Z --reason 'sent manually'"),
         ("pause", "simba pause report --for 2h --reason 'database migration'\nsimba pause --prefix invoices. --reason 'gateway down'"),
         ("resume", "simba resume report\nsimba resume --prefix invoices. --reason 'gateway down'"),
         ("retire", "simba retire report"),
