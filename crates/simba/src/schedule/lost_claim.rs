@@ -7,16 +7,20 @@
 use simba_backend::{Claim, PlannedInstant};
 use simba_core::schedule::{Calendar, History, Run, RunOutcome};
 use simba_schedule::When;
+use std::{cell::LazyCell, time::Duration};
 
-use super::runner::TOLERATED_SKEW;
+/// How far the last claim may lie ahead of this node's clock without a report. Clocks that are synchronized
+/// differ by much less.
+pub(super) const TOLERATED_SKEW: Duration = Duration::from_secs(60);
 
 /// The claim of the latest run in the history, if the ledger's `last` claim is older.
 pub(crate) fn lost_claim(last: Option<Claim>, history: &History, now: PlannedInstant) -> Option<Claim> {
+    let expressions = LazyCell::new(|| claiming_expressions(history));
     let is_lost = |run: &&Run| {
         let is_newer = last.is_none_or(|last| last.planned < run.scheduled);
         // A claim from a clock that was far ahead would hold up every run.
         let has_arrived = run.scheduled.saturating_since(now) <= TOLERATED_SKEW;
-        is_newer && has_arrived && was_claimed(run, history)
+        is_newer && has_arrived && was_claimed(run, &expressions)
     };
     let run = history.runs.iter().rev().filter(is_lost).max_by_key(|run| run.scheduled)?;
 
@@ -24,15 +28,20 @@ pub(crate) fn lost_claim(last: Option<Claim>, history: &History, now: PlannedIns
     Some(Claim { planned: run.scheduled, token: run.token, finished: !is_unfinished || run.given_up })
 }
 
-/// Whether this is the run of a scheduled time. A fixed delay has none, and claims nothing.
-fn was_claimed(run: &Run, history: &History) -> bool {
-    if run.manual || run.outcome.is_skipped() {
-        return false;
-    }
-
+/// The expressions whose runs were claimed. A fixed delay has no scheduled times, and claims nothing.
+fn claiming_expressions(history: &History) -> Vec<When> {
     let patterns = history.plan.iter().map(|plan| plan.pattern.as_str()).chain(history.former_patterns());
     patterns
         .filter_map(|pattern| pattern.parse::<When>().ok())
         .take_while(|when| when.delay().is_none())
-        .any(|when| when.last_until(run.scheduled) == Some(run.scheduled))
+        .collect()
+}
+
+/// Whether this is the run of a scheduled time.
+fn was_claimed(run: &Run, expressions: &[When]) -> bool {
+    if run.manual || run.outcome.is_skipped() {
+        return false;
+    }
+
+    expressions.iter().any(|when| when.last_until(run.scheduled) == Some(run.scheduled))
 }

@@ -36,6 +36,7 @@ use std::{sync::Arc, time::Duration};
 use self::admission::{Admission, NOTICEABLE_WAIT, Purpose};
 use super::{
     handover::NextRun,
+    lost_claim::TOLERATED_SKEW,
     plan::{Context, Plan},
     progress::ProgressReporter,
     queue::QueueStage,
@@ -51,9 +52,6 @@ use crate::{
 /// The longest sleep without reading the wall clock. If the clock is set forward, a run starts at most this
 /// late, well before it [counts as missed](Agenda::LATE).
 const WALL_CLOCK_CHECK: Duration = Duration::from_secs(10);
-/// How far the last claim may lie ahead of this node's clock without a report. Clocks that are synchronized
-/// differ by much less.
-pub(super) const TOLERATED_SKEW: Duration = Duration::from_secs(60);
 
 /// The term is over, or this definition of the schedule has nothing more to do in it.
 struct Over(Flow<()>);
