@@ -65,8 +65,8 @@ pub(super) fn times_to_repair(job: &ScheduleRecord) -> Result<Vec<OwedTime>, Exi
             "leaving out {}; see `simba history {name} --owed`, and add --at to run one",
             output::count(
                 left_out,
-                "paused, cancelled or uncertain time",
-                "paused, cancelled or uncertain times"
+                "paused, cancelled or uncertain run",
+                "paused, cancelled or uncertain runs"
             )
         ));
     }

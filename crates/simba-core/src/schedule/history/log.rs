@@ -28,7 +28,7 @@ impl History {
     /// The latest scheduled time that has run, if it is a time of this calendar.
     #[deprecated(
         since = "0.1.5",
-        note = "use `last_settled_of`, which also counts the times that were skipped"
+        note = "use `last_settled_of`, which also counts the runs that were skipped"
     )]
     #[cfg_attr(not(simba_interface), doc(hidden))]
     #[must_use]

@@ -193,7 +193,7 @@ impl JobWording<'_> {
         let reminder =
             self.remind_after.map_or_else(String::new, |after| format!(", or {} has passed", Roughly(after)));
         let outlook = if is_final {
-            format!("Further failures send no alert until a run has succeeded{reminder}.")
+            format!("Further scheduled runs that fail send no alert until a run has succeeded{reminder}.")
         } else {
             let next = if run.manual { "The schedule continues" } else { "Simba restarts the run" };
             format!(
@@ -349,7 +349,7 @@ fn advice(job: &LeaseName, advice: &Advice, holders: &[Arc<Owner>], has_lost_run
             "The job is on schedule again, but that does not make up for a lost run.".to_owned()
         }
         Advice::Running if has_lost_run => {
-            "A run is in progress. It does not make up for a lost run of another time.".to_owned()
+            "A run is in progress. It does not make up for a lost run with another scheduled time.".to_owned()
         }
         Advice::CaughtUp => "The job has caught up since.".to_owned(),
         Advice::Running => "A run is in progress.".to_owned(),

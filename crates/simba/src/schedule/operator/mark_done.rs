@@ -184,7 +184,7 @@ fn settled_in_words(job: &ScheduleRecord, run: &Run) -> String {
         Some((node, started)) => {
             format!("the mark makes up for the {outcome} run that {node} started at {}", job.local(started))
         }
-        None => format!("the mark makes up for the {outcome} run of that time"),
+        None => format!("the mark makes up for the {outcome} run"),
     }
 }
 
