@@ -135,6 +135,10 @@ simba trigger refunds --at "$(head -1 "$files/refunds")" --owed --wait
 simba trigger refunds --wait
 kill $! && wait $! || true
 
+# A key of --once that is done, and one whose command has failed.
+simba run migrate --once v1 -- true
+simba run migrate --once v2 -- false || true
+
 # A resized group, which has a token floor.
 for count in 1 2; do
     simba resize shards --partitions $count
