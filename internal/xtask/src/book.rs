@@ -3,8 +3,9 @@
 use std::{env, process::Command};
 
 use crate::{
-    install::{conda_programs, is_missing},
+    install::conda_programs,
     steps::{Report, cargo},
+    toolchain::is_missing,
 };
 
 /// Writes the references, and builds the book.

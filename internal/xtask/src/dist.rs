@@ -2,7 +2,7 @@
 
 use std::process::Command;
 
-use crate::{platforms::with_toolchain, steps::Report, suites};
+use crate::{platforms::with_toolchain, steps::Report, suites, tiers::FULL_BUILD};
 
 /// The oldest glibc on which the files for Linux run: that of RHEL 8 and Debian 10.
 const GLIBC: &str = "2.28";
@@ -49,9 +49,11 @@ pub(crate) fn publish(report: &mut Report, args: &[String]) {
 
 /// Packs the programs of the test build instead. Only the source distribution is compiled.
 pub(crate) fn rehearse(report: &mut Report) {
-    let build = ["test", "--no-run", "--quiet", "--workspace", "--all-features", "--exclude=simba-sqlx"];
+    let build = [&["test", "--no-run", "--quiet"], FULL_BUILD].concat();
     pack_and_check(report, "target/dist-test", &build, |command| {
         suites::lint(command);
+        // `lint-rustc` links at a fixed address.
+        command.env("ALLOWED_LINTIAN_TAGS", "hardening-no-pie");
         // xz needs half a minute for an unoptimized binary.
         command.env("DPKG_DEB_COMPRESSOR_TYPE", "gzip").env("DPKG_DEB_COMPRESSOR_LEVEL", "1");
     });

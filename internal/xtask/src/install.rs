@@ -1,8 +1,6 @@
 //! Installs what the tests of a tier need, and lists the tests that cannot run, because a server is missing
 //! or the user is not root.
 
-use std::process::Command;
-
 use crate::{
     python,
     tiers::{PARTS, TOOLS, Tier},
@@ -80,10 +78,10 @@ pub(crate) fn install(tier: Tier) -> Skips {
         skips.install_mysql();
     }
 
-    if matches!(tier, Tier::Thorough) && is_missing("curl") {
+    if matches!(tier, Tier::Thorough) && crate::toolchain::is_missing("curl") {
         skips.add(&["with_curl"], "the tests that need curl; run: sudo apt-get install curl".into());
     }
-    if matches!(tier, Tier::Thorough) && is_missing("npm") {
+    if matches!(tier, Tier::Thorough) && crate::toolchain::is_missing("npm") {
         let reason = "the tests on Azurite; run: sudo apt-get install nodejs npm";
         skips.add(&["azurite"], reason.into());
     }
@@ -101,10 +99,6 @@ pub(crate) fn install_sql_servers() -> Skips {
     skips.install_packages(&["postgresql", "pgbouncer", "mariadb-server"]);
     skips.install_mysql();
     skips
-}
-
-pub(crate) fn is_missing(program: &str) -> bool {
-    Command::new(program).arg("--version").output().is_err()
 }
 
 #[cfg(unix)]

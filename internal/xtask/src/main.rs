@@ -102,7 +102,8 @@ fn main() -> ExitCode {
         "test" if rest.is_empty() => {
             first(&mut report, &root, Tier::First);
             report.leave_out(
-                "the library's tests, unit tests and more simulations: `cargo xtask check`".into(),
+                "the library's tests, unit tests, more of the CLI and more simulations: `cargo xtask check`"
+                    .into(),
             );
             name_later_tiers(&mut report);
         }
@@ -253,10 +254,12 @@ fn name_later_tiers(report: &mut Report) {
 /// Runs the README's command, then everything else that is not thorough. Steps that only compile or lint run
 /// in the background.
 fn ci(report: &mut Report, root: &Path) {
-    let ((), (mut done, stores)) = background::steps_beside(report, standalone::check_crates, |report| {
-        let done = first(report, root, Tier::First);
-        (done, Built::new(report, root, Tier::Ci))
-    });
+    background::steps_beside(report, standalone::check_crates, |report| test_every_store(report, root));
+}
+
+fn test_every_store(report: &mut Report, root: &Path) {
+    let mut done = first(report, root, Tier::First);
+    let stores = Built::new(report, root, Tier::Ci);
 
     let lints_and_portable = |report: &mut Report| {
         stores.lint_python(report);
@@ -302,7 +305,7 @@ fn everything(report: &mut Report, root: &Path) {
 /// The rules of `deny.toml` that need no database of advisories.
 fn deny() -> Result<Command, String> {
     let mut program = PathBuf::from("cargo-deny");
-    if Command::new(&program).arg("--version").output().is_err() {
+    if toolchain::is_missing("cargo-deny") {
         program = install::conda_programs("cargo-deny", &["cargo-deny=0.19"])
             .map_err(|why| format!("no cargo-deny ({why}); run: cargo install cargo-deny"))?
             .join(program);

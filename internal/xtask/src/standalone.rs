@@ -62,11 +62,6 @@ fn check(package: &str, features: &[&str]) -> Result<(), String> {
     let mut command = cargo(&["check", "--quiet", "--target-dir=target/standalone", "--package", package]);
     suites::lean(command.args(features));
 
-    // Their build scripts compile C even for a check.
-    for library in ["libsqlite3-sys", "ring"] {
-        command.arg(format!("--config=profile.dev.package.{library}.opt-level=0"));
-    }
-
     // Without its feature `standalone`, the Kubernetes store leaves this choice to the program.
     if matches!((package, features), ("simba-kubernetes", [_]) | ("simba-lease", [.., "kubernetes"])) {
         command.env("K8S_OPENAPI_ENABLED_VERSION", "1.33");

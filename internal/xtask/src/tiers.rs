@@ -56,8 +56,13 @@ pub(crate) const THOROUGH: &str = "thorough";
 /// Simulations with this word in their path take too long for `test` and `check`. CI runs them.
 const MORE_WORLDS: &str = "more_worlds";
 
-/// The arguments of `cargo test` that build every store.
-pub(crate) const FULL_BUILD: &[&str] = &["--workspace", "--all-features", "--exclude=simba-sqlx"];
+/// The arguments of `cargo test` that build every store. Optimizing tokio pays only with all simulations.
+pub(crate) const FULL_BUILD: &[&str] = &[
+    "--workspace",
+    "--all-features",
+    "--exclude=simba-sqlx",
+    "--config=profile.dev.package.tokio.opt-level=1",
+];
 
 /// The arguments that build the first tier. It has no unit tests, for which each crate is compiled again.
 const FIRST_BUILD: &str =
@@ -65,18 +70,19 @@ const FIRST_BUILD: &str =
     --no-default-features --features=simba-cli/sqlite,simba-cli/postgres
     --test=rules --test=worlds --test=it --test=tck --test=tck_postgres";
 
-/// The tests of those programs that the first tier leaves to `check` and CI.
+/// The modules of the CLI's tests in the first tier: the main commands, and the supervision of their work.
+const FIRST_OF_CLI: &str = "alerts contention cron demo every first_steps guard join keyed once verbs";
+
+/// The tests among all these that the first tier leaves to `check` and CI.
 /// `tidy` checks that the names exist.
 pub(crate) const DEFERRED: &[(&str, &str)] = &[
-    // They have URLs of stores that the first tier does not compile.
-    ("simba-cli:it", "local_file"),
-    ("simba-cli:it", "urls"),
-    ("simba-cli:it", "a_server_is_not_ready_before_its_store_has_answered"),
+    // It has URLs of stores that the first tier does not compile.
     ("simba-cli:it", "a_silent_server_is_named_without_its_password"),
-    ("simba-cli:it", "the_file_of_a_result_keeps_its_kind_its_place_and_its_mode"),
-    // They take about 20 s or more.
+    // They take about 20 s, or much CPU time.
+    ("simba-cli:it", "fence_test_tells_which_rule_a_resource_breaks"),
     ("simba-cli:it", "a_host_that_has_a_job_disabled_reports_it"),
     ("simba-sim:worlds", "worlds_that_found_a_fault_break_nothing_any_more"),
+    ("simba-sim:worlds", "worlds_of_several_servers_break_nothing"),
 ];
 
 /// The arguments that build `check`: no store but memory, SQLite, Redis and PostgreSQL, and only the programs
@@ -200,6 +206,9 @@ impl Tier {
                 PARTS.iter().rfind(|part| part.has(&path)).is_some_and(|part| part.name == own.name)
             }
             Self::First if program.is_listed(test, DEFERRED) => false,
+            Self::First if program.package == "simba-cli" => {
+                FIRST_OF_CLI.split(' ').any(|module| test.starts_with(&format!("{module}::")))
+            }
             Self::First | Self::Check => program.target.starts_with("tck") || !needs_server(program, test),
         }
     }
@@ -226,6 +235,8 @@ mod tests {
     #[test]
     fn a_test_is_selected_by_its_path() {
         assert_eq!(tiers("simba-core", "rules", "queues::a"), ["first"]);
+        assert_eq!(tiers("simba-cli", "it", "guard::a"), ["first"]);
+        assert_eq!(tiers("simba-cli", "it", "guard_search::a"), [""; 0]);
         assert_eq!(tiers("simba-sql", "tck", ""), ["first", "sqlite"]);
         assert_eq!(tiers("simba-sql", "tck_postgres", ""), ["first", "postgres"]);
         assert_eq!(tiers("simba-sql", "lib", "postgres::url::a"), ["first", "postgres"]);

@@ -26,26 +26,30 @@ fn is_our_rust(version: &str) -> bool {
 }
 
 /// `None` if the program is missing. For a component that it lacks, rustup has a stand-in that fails.
-pub(crate) fn version_of(program: &str) -> Option<String> {
+fn version_of(program: &str) -> Option<String> {
     let output = Command::new(program).arg("--version").output().ok()?;
     output.status.success().then(|| String::from_utf8_lossy(&output.stdout).into_owned())
+}
+
+pub(crate) fn is_missing(program: &str) -> bool {
+    version_of(program).is_none()
 }
 
 /// Checks the formatting and the repository's rules. The lints are a part of the build.
 pub(crate) fn check_sources(report: &mut Report) {
     if !denies_warnings() {
         skip(report, "formatting, and warnings as errors", &format!("they need Rust {OUR_RUST}"));
-    } else if version_of("rustfmt").is_none() {
+    } else if is_missing("rustfmt") {
         skip(report, "formatting", "rustfmt is missing; run: rustup component add rustfmt");
     } else {
         report.run("formatting", cargo(&["fmt", "--all", "--check"]));
     }
 
-    if version_of("clippy-driver").is_none() {
+    if is_missing("clippy-driver") {
         skip(report, "clippy's lints", "clippy is missing; run: rustup component add clippy");
     }
 
-    if Path::new(".git").exists() && version_of("git").is_some() {
+    if Path::new(".git").exists() && !is_missing("git") {
         report.check("tidy", tidy::run);
     } else {
         skip(report, "tidy", "it needs git, and a clone with its .git directory");

@@ -7,12 +7,11 @@ use super::Source;
 const PAGE: &str = "docs/contributing/guarantees.md";
 const HEADING: &str = "| guarantee | tests |";
 
-pub(crate) fn check(sources: &[Source]) -> Vec<String> {
+pub(crate) fn check(sources: &[Source], words: &HashSet<&str>) -> Vec<String> {
     let Some(page) = sources.iter().find(|source| source.path == PAGE) else {
         return vec![format!("{PAGE} is missing")];
     };
 
-    let words = words(sources);
     let mut faults = Vec::new();
     let mut rows = 0;
     let mut inside = false;
@@ -59,7 +58,8 @@ mod tests {
     fn faults(row: &str) -> String {
         let rust = Source { path: "a/src/x.rs".into(), text: "fn shown() {}\ncase(\"C1_named\")\n".into() };
         let text = format!("{HEADING}\n|---|---|\n{row}\n\n| a | b |\n|---|---|\n| c | d |\n");
-        check(&[Source { path: PAGE.into(), text }, rust]).join("; ")
+        let sources = [Source { path: PAGE.into(), text }, rust];
+        check(&sources, &words(&sources)).join("; ")
     }
 
     #[test]
@@ -69,8 +69,10 @@ mod tests {
         assert!(faults("| one owner | `name` |").contains("no test name"));
         assert!(faults("| one owner | missing |").contains("names no test"));
         assert!(
-            check(&[Source { path: PAGE.into(), text: "nothing\n".into() }]).join("").contains("no table")
+            check(&[Source { path: PAGE.into(), text: "nothing\n".into() }], &words(&[]))
+                .join("")
+                .contains("no table")
         );
-        assert!(check(&[]).join("").contains("missing"));
+        assert!(check(&[], &words(&[])).join("").contains("missing"));
     }
 }

@@ -36,11 +36,11 @@ pub(crate) fn run() -> Vec<String> {
     faults.extend(sources.iter().flat_map(text::check));
     faults.extend(sources.iter().flat_map(release::check));
     faults.extend(sources.iter().flat_map(shell::check));
-    faults.extend(guarantees::check(&sources));
+    let words = guarantees::words(&sources);
+    faults.extend(guarantees::check(&sources, &words));
     faults.extend(limits::check(&sources));
     faults.extend(links::check(&sources));
     faults.extend(test_files::check(&sources));
-    let words = guarantees::words(&sources);
     faults.extend(crate::mutants::check(std::path::Path::new("."), |test| words.contains(test)));
     faults
 }
