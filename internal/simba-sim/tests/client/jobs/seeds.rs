@@ -20,7 +20,7 @@ use super::{
     },
 };
 
-/// A world in which a fault of the product breaks a rule. The checker has no exemption for it.
+/// A world in which a fault of the product, or of the checker, breaks a rule. It has no exemption.
 #[derive(Debug)]
 pub(super) struct KnownRed {
     pub(super) seed: u64,
@@ -105,6 +105,30 @@ pub(super) const KNOWN_RED: &[KnownRed] = &[
             }],
             events: &[(62, BreakWrites(60)), (62, DenyClaims(20)), (115, Partition(100)), (221, Crash(100))],
         }),
+    },
+    KnownRed {
+        seed: 912_000_000_101,
+        rule: "skipped_times_do_not_run",
+        reason: "the checker misses a move whose own node wins the lease back, and then fails",
+        script: None,
+    },
+    KnownRed {
+        seed: 912_000_000_745,
+        rule: "owed_times_run",
+        reason: "after an edit, a waiting run is withheld as repaired, yet reported as missed",
+        script: None,
+    },
+    KnownRed {
+        seed: 912_000_001_965,
+        rule: "hung_runs_are_delivered",
+        reason: "a node crashes while it sends an alert, and a hung run ends before alerts resume",
+        script: None,
+    },
+    KnownRed {
+        seed: 2_000_912_000_482,
+        rule: "missed_times_are_delivered",
+        reason: "a node crashes while it sends `recovered`, and a success hides the next missed runs",
+        script: None,
     },
 ];
 

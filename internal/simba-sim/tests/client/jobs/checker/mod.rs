@@ -60,8 +60,11 @@ const LAG: u64 = 3_000;
 /// So many of a hundred scheduled times must get a verdict.
 const LEAST_JUDGED: u64 = 90;
 
-/// For a hundred delivered alerts, so many may be excused as missing, late, repeated or untrue.
-const MOST_EXCUSED: u64 = 15;
+/// For a hundred delivered alerts, so many may be excused as missing, late, repeated or untrue. A few
+/// worlds with a long outage can dominate a small sample.
+const fn most_excused(delivered: u64) -> u64 {
+    if delivered < 5_000 { 15 } else { 10 }
+}
 
 /// The first violation of a rule.
 type Verdict = Result<(), String>;
@@ -240,7 +243,10 @@ pub(crate) fn summarize(counts: &BTreeMap<&'static str, u64>) -> (String, bool) 
     }
 
     let [delivered, excused] = [DELIVERED_ALERTS, EXCUSED_ALERTS].map(|name| counts.get(name).unwrap_or(&0));
-    (lines.join("\n"), per_mille >= 10 * LEAST_JUDGED && excused * 100 <= delivered * MOST_EXCUSED)
+    (
+        lines.join("\n"),
+        per_mille >= 10 * LEAST_JUDGED && excused * 100 <= delivered * most_excused(*delivered),
+    )
 }
 
 impl Job<'_> {
