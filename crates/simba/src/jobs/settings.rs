@@ -37,6 +37,9 @@ fn is_misspelled(variable: &str) -> bool {
 
 /// Settings that override the attributes of jobs. If a key is set twice, the last setting wins.
 ///
+/// A `delay` also removes the `missed`, `at_least_once` and `max_restarts` of earlier sources, because a job
+/// with a fixed delay has no scheduled times. Its interrupted runs are then not repeated.
+///
 /// ```
 /// use simba::jobs::JobSettings;
 ///
