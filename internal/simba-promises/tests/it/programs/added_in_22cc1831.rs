@@ -76,6 +76,9 @@ async fn a_pause_names_the_run_that_it_discards() -> Done {
 
     let inspector = simba.inspect();
     let waits = async {
+        while inspector.schedule("report").await?.is_none() {
+            tokio::time::sleep(POLL).await;
+        }
         while inspector.history("report").await?.waiting_time().is_none() {
             tokio::time::sleep(POLL).await;
         }
