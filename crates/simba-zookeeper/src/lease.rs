@@ -46,8 +46,8 @@ struct AcquireResults {
     left_out: usize,
     /// The names of the last batches that are free, but reserved for their queue.
     kept: Vec<LeaseName>,
-    /// The names whose first waiter has missed its turn.
-    passed: Vec<LeaseName>,
+    /// The names whose first waiter has missed its turn, each with the session's own place.
+    passed: BTreeMap<LeaseName, Option<String>>,
 }
 
 /// The names for which an acquire does not wait; `None` if it waits for none.
@@ -154,10 +154,10 @@ impl Session {
             batch = next;
         };
 
-        for name in std::mem::take(&mut progress.passed) {
+        for (name, own) in std::mem::take(&mut progress.passed) {
             if let Some(Outcome::Won { .. }) = progress.outcomes.get(&name) {
                 // If this fails, the stale place delays the next handover by one more turn.
-                drop(remove_first(connection, &self.layout.lease(&name), deadline).await);
+                drop(remove_first(connection, &self.layout.lease(&name), own.as_deref(), deadline).await);
             }
         }
 
@@ -169,7 +169,8 @@ impl Session {
     fn open_to_us(&self, mut free: Vec<LeaseNodes>, progress: &mut AcquireResults) -> Vec<LeaseNodes> {
         free.retain(|LeaseNodes { name, lease, waiting, .. }| {
             let Some(version) = lease.map(|lease| i64::from(lease.version)) else { return true };
-            let has_place = self.place(name).is_some();
+            let place: Option<String> = self.place(name);
+            let has_place = place.is_some();
             if *waiting <= usize::from(has_place) || (!has_place && self.places.is_full(self.id)) {
                 return true;
             }
@@ -185,7 +186,7 @@ impl Session {
                 return false;
             }
             if !reservation.is_first {
-                progress.passed.push(name.clone());
+                progress.passed.entry(name.clone()).or_insert(place);
             }
             true
         });

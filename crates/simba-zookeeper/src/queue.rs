@@ -69,13 +69,24 @@ impl Session {
 }
 
 /// Removes the first place of a queue, whose session has missed its turn.
+///
+/// That place may be gone already. So this spares those behind `own`, the place that the new owner had.
 pub(crate) async fn remove_first(
     connection: &Connection,
     queue: &str,
+    own: Option<&str>,
     deadline: Deadline,
 ) -> Result<bool, Fault> {
-    let Some(first) = list(connection, queue, deadline).await?.into_iter().next() else { return Ok(false) };
-    connection.try_commit(&[Op::Delete(first, ANY)], deadline).await
+    let own: Option<&str> = own.and_then(|path| path.rsplit('/').next());
+    let mut places: Vec<String> = connection.children(queue, deadline).await?;
+    places.extend(own.map(str::to_owned));
+
+    match in_order(places).first() {
+        Some(first) if Some(first.as_str()) != own => {
+            connection.try_commit(&[Op::Delete(format!("{queue}/{first}"), ANY)], deadline).await
+        }
+        _ => Ok(false),
+    }
 }
 
 /// Removes the first place of a queue after a while, unless it is `own`, or a term begins after the lease was

@@ -1,10 +1,10 @@
 //! Queues, in which those who wait find out by themselves that it is their turn.
 
-use simba_backend::LeaseName;
+use simba_backend::{Acquired, LeaseName, Outcome};
 use simba_proxy::Direction;
 use simba_tck::trouble;
 
-use crate::rig::{PLENTY, SHORT, Shared, eventually, open, operator, wait};
+use crate::rig::{Node, PLENTY, SHORT, Shared, eventually, name, open, operator, wait};
 
 #[test]
 fn a_waiter_for_very_many_leases_is_notified_of_each_release() {
@@ -12,6 +12,39 @@ fn a_waiter_for_very_many_leases_is_notified_of_each_release() {
     let owner = open(&server.url());
     let waiter = open(&server.url());
     trouble::who_waits_for_very_many_leases_hears_of_each(&owner, &waiter, || {});
+}
+
+/// Nobody watches the queue, so the second waiter does not learn that it has become the first.
+#[test]
+fn a_waiter_that_passes_the_first_removes_nobody_behind_itself() {
+    let server = Shared::new();
+    let operator = operator(&server);
+
+    for (lease, first_leaves) in [("first-is-silent", false), ("first-is-gone", true)] {
+        let [owner, first, second, third] = [(); 4].map(|()| open(&server.url()));
+        let names = [name(lease)];
+        let wins = |node: &Node| {
+            let answer = wait(node.store.acquire_or_queue(node.session, &names, &[], PLENTY)).unwrap();
+            matches!(answer, Acquired::Judged { outcomes, .. } if matches!(outcomes[0], Outcome::Won { .. }))
+        };
+        let queue = || wait(operator.list_children(&format!("{}/lease/{lease}", server.base))).unwrap();
+
+        let token = owner.take(lease, PLENTY).unwrap();
+        assert!(!wins(&first) && !wins(&second));
+        let ahead = queue();
+        assert!(!wins(&third));
+        let mut behind = queue();
+        behind.retain(|place| !ahead.contains(place));
+        assert_eq!((ahead.len(), behind.len()), (2, 1));
+
+        owner.release(lease, token, PLENTY).unwrap();
+        if first_leaves {
+            wait(first.store.leave_queues(first.session, &names, PLENTY)).unwrap();
+        }
+        eventually("the second waiter has the lease", || wins(&second));
+
+        assert_eq!(queue(), behind, "{lease}");
+    }
 }
 
 /// No reply arrives, so an acquire that read first would never write.
