@@ -214,32 +214,44 @@ async fn a_lease_is_kept_for_a_moment_only(store: Shared) -> Verdict {
     Ok(())
 }
 
+/// A silent waiter that stays in the queue makes the last one second in every trial. A single such trial
+/// proves nothing: a waiter that reads the queue before the lease may see the release, but not the removal.
 async fn who_lets_a_turn_pass_delays_the_others_once(store: Shared) -> Verdict {
-    while !is_passed_once(&store).await? {}
-    Ok(())
+    const TRIALS: usize = 5;
+
+    let mut calls: Vec<usize> = Vec::new();
+    while calls.len() < TRIALS {
+        match calls_of_the_last(&store).await? {
+            Some(1) => return Ok(()),
+            more => calls.extend(more),
+        }
+    }
+    Err(format!("the last one was called {calls:?} times in {TRIALS} trials, and it had one turn in each"))
 }
 
-/// Returns `false` if the test itself was too slow: after three turns a backend may notice a stall, and move
+/// Returns `None` if the test itself was too slow: after three turns a backend may notice a stall, and move
 /// the last one up.
-async fn is_passed_once(store: &Shared) -> Result<bool, String> {
+async fn calls_of_the_last(store: &Shared) -> Result<Option<usize>, String> {
     let (owner, token, sleeps, next) = queued(store).await?;
     let last = Waiter::new(store, "last").await?;
     last.waits().await?;
+
     let released = now();
     owner.release("job", token).await?;
     next.is_called(Turn::NEXT_AFTER).await?;
     let_a_turn_pass(store).await;
     let token = next.wins().await?;
     let is_late: bool = released.elapsed() >= Turn::LASTS * 3;
+
     next.node.release("job", token).await?;
     last.is_called(Duration::ZERO).await?;
     let heard = last.turns.lock().len();
-    ensure!(heard == 1 || is_late, "the last one was called {heard} times, and it had one turn");
     last.wins().await?;
+
     for node in [&sleeps.node, &last.node] {
         node.close().await?;
     }
-    Ok(heard == 1)
+    Ok(if is_late && heard > 1 { None } else { Some(heard) })
 }
 
 /// How many neighbours in a queue are paused.
