@@ -152,8 +152,9 @@ fn main() -> ExitCode {
             report.run("contention", command);
         }
         "nights" => {
-            let test = ["test", "-q", "--workspace", "--all-features", "--test", "client", "nights_at"];
-            let mut command = cargo(&[&test[..], &["--", "--nocapture"]].concat());
+            let test = ["test", "-q", "--test", "client", "nights_at"];
+            let mut command = cargo(&[&test, FULL_BUILD, &["--", "--nocapture"]].concat());
+            suites::lint(&mut command);
             command.env("SIMBA_NIGHTS", rest.first().map_or("500", String::as_str));
             report.run("nights", command);
         }

@@ -71,7 +71,8 @@ const FIRST_BUILD: &str =
     --test=rules --test=worlds --test=it --test=tck --test=tck_postgres";
 
 /// The modules of the CLI's tests in the first tier: the main commands, and the supervision of their work.
-const FIRST_OF_CLI: &str = "alerts contention cron demo every first_steps guard join keyed once verbs";
+pub(crate) const FIRST_OF_CLI: &str =
+    "alerts contention cron demo every first_steps guard join keyed once verbs";
 
 /// The tests among all these that the first tier leaves to `check` and CI.
 /// `tidy` checks that the names exist.

@@ -4,7 +4,10 @@
 //! Python file that the list in `pytest.rs` lacks.
 
 use super::Source;
-use crate::{lanes::ALONE, tiers::DEFERRED};
+use crate::{
+    lanes::ALONE,
+    tiers::{DEFERRED, FIRST_OF_CLI},
+};
 
 const LAUNCHER: &str = "python/tests/pytest.rs";
 
@@ -12,7 +15,9 @@ pub(super) fn check(sources: &[Source]) -> Vec<String> {
     let mut faults = python_files(sources);
     faults.extend(django_files(sources));
     faults.extend(rust_files(sources));
-    faults.extend(lanes(sources, &[ALONE, DEFERRED].concat()));
+
+    let first: Vec<(&str, &str)> = FIRST_OF_CLI.split(' ').map(|module| ("simba-cli:it", module)).collect();
+    faults.extend(lanes(sources, &[ALONE, DEFERRED, &first].concat()));
     faults
 }
 
@@ -129,7 +134,7 @@ fn lanes(sources: &[Source], listed: &[(&str, &str)]) -> Vec<String> {
         let target = format!("/tests/{}", program.rsplit(':').next().unwrap_or_default());
         let mut files = sources.iter().filter(|source| source.path.contains(&target));
         if !files.any(|source| name.is_empty() || declares(source)) {
-            faults.push(format!("xtask's ALONE or DEFERRED: {program} has no test or module {name:?}"));
+            faults.push(format!("xtask's lanes or tiers: {program} has no test or module {name:?}"));
         }
     }
     faults
