@@ -513,7 +513,7 @@ async fn an_operator_repairs_marks_and_cancels_from_the_page_of_a_job() -> Teste
     };
 
     let text = page(operator()).await;
-    assert_eq!(text.matches(">Run for this time<").count(), 2, "{text}");
+    assert_eq!(text.matches(">Repair<").count(), 2, "{text}");
     for part in [" 2 runs</small>", "clears these owed runs", "in the log on a", "history_stderr"] {
         assert!(text.contains(part), "{part}: {text}");
     }

@@ -48,7 +48,7 @@ impl Page<'_> {
             return;
         }
 
-        repair_button(html.cell("buttons"), job, time, is_cleared).raw(">Run for this time</button>");
+        repair_button(html.cell("buttons"), job, time, is_cleared).raw(">Repair</button>");
         button(html, "mark-done", job, time, is_cleared).raw(">Mark done</button>");
     }
 }

@@ -112,14 +112,14 @@ try {
   await press(one, "Close");
 
   // The first night, from both tabs at once.
-  await inBoth((tab) => press(tab, "Run for this time"));
+  await inBoth((tab) => press(tab, "Repair"));
   const replies = await inBoth(confirm);
   assert.match(replies.toSorted().join("|"), /^\|did not run/);
   await press(tabs[replies.findIndex(Boolean)], "Close");
   await inBoth((tab) => tab.getByText("owes 1 run").waitFor());
 
   // The second night, from a dialog that has stayed open since before the repair.
-  await inBoth((tab) => press(tab, "Run for this time"));
+  await inBoth((tab) => press(tab, "Repair"));
   assert.equal(await confirm(one), "");
   await one.locator("#owed").waitFor({ state: "detached" });
   assert.match(await confirm(two), /has already run on web-1/);

@@ -253,7 +253,7 @@ impl Takeover<'_> {
         let has_begun = start.agenda.first_unclaimed().is_some();
         if let Some(skipped) = start.agenda.skipped_by_installation().filter(|_| has_begun) {
             let what = format!(
-                "skipped, because the schedule changed from {:?} to {pattern:?} after that time",
+                "skipped, because the schedule changed from {:?} to {pattern:?} after it was due",
                 former_plan.pattern
             );
             start.notices.push((skipped, what));
