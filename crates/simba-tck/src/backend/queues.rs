@@ -214,28 +214,17 @@ async fn a_lease_is_kept_for_a_moment_only(store: Shared) -> Verdict {
     Ok(())
 }
 
-/// A silent waiter that stays in the queue makes the last one second in every trial. A single such trial
-/// proves nothing: a waiter that reads the queue before the lease may see the release, but not the removal.
 async fn who_lets_a_turn_pass_delays_the_others_once(store: Shared) -> Verdict {
-    const TRIALS: usize = 5;
-
-    let mut calls: Vec<usize> = Vec::new();
-    while calls.len() < TRIALS {
-        match calls_of_the_last(&store).await? {
-            Some(1) => return Ok(()),
-            more => calls.extend(more),
-        }
-    }
-    Err(format!("the last one was called {calls:?} times in {TRIALS} trials, and it had one turn in each"))
+    while !is_passed_once(&store).await? {}
+    Ok(())
 }
 
-/// Returns `None` if the test itself was too slow: after three turns a backend may notice a stall, and move
+/// Returns `false` if the test itself was too slow: after three turns a backend may notice a stall, and move
 /// the last one up.
-async fn calls_of_the_last(store: &Shared) -> Result<Option<usize>, String> {
+async fn is_passed_once(store: &Shared) -> Result<bool, String> {
     let (owner, token, sleeps, next) = queued(store).await?;
     let last = Waiter::new(store, "last").await?;
     last.waits().await?;
-
     let released = now();
     owner.release("job", token).await?;
     next.is_called(Turn::NEXT_AFTER).await?;
@@ -243,15 +232,18 @@ async fn calls_of_the_last(store: &Shared) -> Result<Option<usize>, String> {
     let token = next.wins().await?;
     let is_late: bool = released.elapsed() >= Turn::LASTS * 3;
 
+    // The last one may be reading the queue, and then the lease. A release between the two would show it a
+    // free lease with the silent waiter still ahead.
+    let_a_turn_pass(store).await;
     next.node.release("job", token).await?;
     last.is_called(Duration::ZERO).await?;
     let heard = last.turns.lock().len();
+    ensure!(heard == 1 || is_late, "the last one was called {heard} times, and it had one turn");
     last.wins().await?;
-
     for node in [&sleeps.node, &last.node] {
         node.close().await?;
     }
-    Ok(if is_late && heard > 1 { None } else { Some(heard) })
+    Ok(heard == 1)
 }
 
 /// How many neighbours in a queue are paused.
