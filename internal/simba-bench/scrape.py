@@ -4,7 +4,7 @@
     scrape.py target/release/simba
     scrape.py target/release/simba --metric-set alerts --jobs 2000
 
-The store is in memory, because a scrape does not call it. It prints one row.
+The store is a SQLite file, which a scrape does not read. It prints one row.
 """
 
 import argparse
@@ -95,7 +95,7 @@ def main() -> None:
         Path(home, "jobs.toml").write_text(f'[defaults]\ncommand = "true"\ntz = "UTC"\n{jobs}')
 
         command = [args.simba.resolve(), "cron", "jobs.toml", "--config=/dev/null", f"--listen={port}"]
-        env = {"PATH": os.defpath, "SIMBA_URL": "memory:", "SIMBA_RUN_DIR": f"{home}/run"}
+        env = {"PATH": os.defpath, "SIMBA_URL": f"sqlite:{home}/simba.db", "SIMBA_RUN_DIR": f"{home}/run"}
         # Versions without this setting ignore it.
         env["SIMBA_METRIC_SET"] = args.metric_set
 
