@@ -6,6 +6,7 @@ import re
 import runpy
 import signal
 import socket
+import subprocess
 import sys
 import threading
 import time
@@ -261,6 +262,41 @@ def test_the_payroll_survives_a_deploy(notes, spawn, own_store, tmp_path, moment
     assert len({run.planned for run in operator.history("payroll")}) == 1
     assert len({key for key, _ in notes("pay")}) == 2
     assert [pid for key, pid in notes("pay") if key.startswith("bob")] == [new.pid]
+
+
+@pytest.mark.parametrize("stop", ["a deploy", "a cancellation"])
+def test_the_processes_of_a_backup_end_with_its_run(notes, spawn, own_store, tmp_path, stop):
+    environment, operator = own_store
+    (tmp_path / "backup.py").write_text(SNIPPETS["backup.py"].replace("grace=60", "grace=0.1, lease=300"))
+    # A grandchild holds a file lock until the test closes its input.
+    (tmp_path / "backup.sh").write_text("#!/bin/sh\nflock dump sh -c 'echo dumping; cat'\nexit\n")
+    (tmp_path / "backup.sh").chmod(0o755)
+    worker = spawn(sys.executable, "backup.py", env=environment)
+
+    until(lambda: operator.jobs("backup"))
+    operator.trigger("backup", timeout=PATIENCE)
+    assert worker.stdout.readline() == "dumping\n"
+
+    if stop == "a deploy":
+        worker.terminate()
+        assert worker.wait(PATIENCE) == 0
+    else:
+        assert operator.cancel("backup", timeout=PATIENCE)
+
+    with worker.stdin:
+        subprocess.run(["flock", tmp_path / "dump", "true"], check=True, timeout=PATIENCE)
+
+
+def test_a_backup_has_the_outcome_of_its_script(notes, spawn, own_store, tmp_path):
+    environment, operator = own_store
+    (tmp_path / "backup.sh").write_text("#!/bin/sh\nmkdir only-once\n")
+    (tmp_path / "backup.sh").chmod(0o755)
+    spawn(sys.executable, "backup.py", env=environment)
+
+    until(lambda: operator.jobs("backup"))
+    operator.trigger("backup", wait=True, timeout=PATIENCE)
+    with pytest.raises(simba.RunFailed):
+        operator.trigger("backup", wait=True, timeout=PATIENCE)
 
 
 def test_two_operators_repair_tenants_side_by_side_and_once(notes, spawn, own_store):
