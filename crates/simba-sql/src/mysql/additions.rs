@@ -7,13 +7,12 @@ use simba_store::{Deadline, Stays};
 
 use super::{
     connection::{Access, ConnectionPool, MysqlConnector, run},
-    repair::is_usable,
     schema,
 };
 use crate::{
     additions::{Addition, Installer},
     blockers::Dialect,
-    inventory::objects,
+    inventory::{Object, objects},
 };
 
 /// All that `simba schema apply` installs. `schema.rs` lists their statements and grants too.
@@ -80,6 +79,25 @@ impl Installer for MysqlConnector {
 
     async fn may_install(pool: &ConnectionPool, deadline: Deadline) -> bool {
         may_create(pool, deadline).await
+    }
+}
+
+/// Whether this user can read a table or call a procedure. MySQL's catalog ignores a role's privileges on
+/// single procedures.
+pub(super) async fn is_usable(
+    pool: &ConnectionPool,
+    object: Object,
+    deadline: Deadline,
+) -> Result<bool, Failure> {
+    // No procedure runs: each has arguments, which the server counts after it has checked the privilege.
+    let probe = match object.kind {
+        "procedure" => format!("call {}()", object.name),
+        _ => format!("select 1 from {} limit 0", object.name),
+    };
+
+    match run(pool, probe, Access::Probe, deadline.left()).await {
+        Err(failure) if matches!(failure.kind, FailureKind::Denied | FailureKind::Unsuitable) => Ok(false),
+        result => result.map(|_| true),
     }
 }
 

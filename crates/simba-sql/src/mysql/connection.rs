@@ -183,6 +183,8 @@ async fn kill(pool: ConnectionPool, id: u32, server: Arc<Server>) -> Result<(), 
 /// The kind of access that a call needs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Access {
+    /// As `Server`, and a call with the wrong number of arguments (error 1318) succeeds without results.
+    Probe,
     /// A connection only; the tables need not exist.
     Server,
     Read,
@@ -283,6 +285,7 @@ pub(crate) async fn attempt(
 
         let mut results = match results {
             Ok(results) => results,
+            Err(Error::Server(error)) if access == Access::Probe && error.code == 1318 => Vec::new(),
             // No transaction has begun, so there is nothing to clean up.
             Err(error) if throttle::is_rejection(&error) => {
                 return Ok(Attempt::Blocked(during(&connector.config, &error)));

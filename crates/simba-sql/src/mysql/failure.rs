@@ -7,9 +7,6 @@ use simba_store::Endpoint;
 use super::{config::MysqlConfig, throttle};
 use crate::server::OWNER_IS_WORKING;
 
-/// The advice for a call with the wrong number of arguments.
-pub(crate) const OTHER_ARGUMENTS: &str = "compare the procedure with `simba schema print`";
-
 /// An error before the call was sent: nothing has changed.
 pub(crate) fn before(config: &MysqlConfig, error: &Error) -> Failure {
     Failure { effect: Effect::None, ..during(config, error) }
@@ -147,7 +144,7 @@ fn of_server(error: &ServerError) -> (FailureKind, Effect, &'static str) {
             (FailureKind::Busy, NONE, "the server is not ready yet; retrying")
         }
         1021 | 1114 => (FailureKind::Busy, NONE, "its disk or table is full: free some space"),
-        1318 => (FailureKind::Unsuitable, NONE, OTHER_ARGUMENTS),
+        1318 => (FailureKind::Unsuitable, NONE, "compare the procedure with `simba schema print`"),
         1665 => (FailureKind::Unsuitable, NONE, "set binlog_format to ROW or MIXED"),
         1644 if error.state == "45001" || error.state == throttle::NO_SLOT => {
             (FailureKind::Busy, NONE, "retrying")

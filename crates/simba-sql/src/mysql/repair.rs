@@ -1,13 +1,12 @@
 //! `simba schema check` and `apply`: compares each object of the schema, which a node's login does not.
 
-use simba_backend::{Failure, FailureKind, Finding};
+use simba_backend::{Failure, Finding};
 use simba_store::Deadline;
 
 use super::{
-    additions::{self, lock_schema, may_create},
+    additions::{self, is_usable, lock_schema, may_create},
     catalog,
     connection::{Access, ConnectionPool, run},
-    failure::OTHER_ARGUMENTS,
     schema,
     tables::{self, LIST_META, MOVE_AWAY, list_objects},
 };
@@ -32,27 +31,6 @@ pub(crate) async fn inventory(pool: &ConnectionPool, deadline: Deadline) -> Resu
         }
     }
     Ok(found)
-}
-
-/// Whether this user can read a table or call a procedure. MySQL's catalog ignores a role's privileges on
-/// single procedures.
-pub(super) async fn is_usable(
-    pool: &ConnectionPool,
-    object: Object,
-    deadline: Deadline,
-) -> Result<bool, Failure> {
-    // No procedure runs: each has arguments, which the server counts after it has checked the privilege.
-    let probe = match object.kind {
-        "procedure" => format!("call {}()", object.name),
-        _ => format!("select 1 from {} limit 0", object.name),
-    };
-
-    match run(pool, probe, Access::Server, deadline.left()).await {
-        Err(failure) if matches!(failure.kind, FailureKind::Denied | FailureKind::Unsuitable) => {
-            Ok(failure.message.ends_with(OTHER_ARGUMENTS))
-        }
-        result => result.map(|_| true),
-    }
 }
 
 pub(crate) async fn missing(pool: &ConnectionPool, found: &Inventory, deadline: Deadline) -> Vec<Object> {
