@@ -12,10 +12,10 @@ use std::{
 use redis::{Cmd, FromRedisValue, RedisWrite, Value};
 use simba_backend::{
     AcquireReport, Acquired, Backend, Capabilities, Claim, Claimed, Claims, Examination, Failure,
-    FencingToken, Forced, ForgetQuery, Forgotten, Grant, GuardedClaim, HintSink, Identity, IdentityState,
-    IfRecords, InspectQuery, Inspection, KeepAlive, LeaseName, Opened, Owner, PlannedInstant, Profile,
-    RecordKind, RecordPage, RecordQuery, RecordVersion, RecordWrite, ReleaseReport, Released, Repeat, Schema,
-    SessionId, StoreId, Version,
+    FailureKind, FencingToken, Forced, ForgetQuery, Forgotten, Grant, GuardedClaim, HintSink, Identity,
+    IdentityState, IfRecords, InspectQuery, Inspection, KeepAlive, LeaseName, Opened, Owner, PlannedInstant,
+    Profile, RecordKind, RecordPage, RecordQuery, RecordVersion, RecordWrite, ReleaseReport, Released,
+    Repeat, Schema, SessionId, StoreId, Version,
 };
 use simba_store::{
     Deadline, Link, Need, Pool, Stays, again_if_cut, lease_micros, new_session_id, next_token,
@@ -231,14 +231,18 @@ impl Backend for RedisBackend {
         if let Some(version) = known {
             call.arg(version.0);
         }
-        let call = &call;
-        let renew =
-            |pool, limit| async move { connection::call(&pool, limit, |open| script.run(open, call)).await };
+
+        let was_redirected = AtomicBool::new(false);
+        let note = |error: &_| was_redirected.store(is_redirection(error), Ordering::Relaxed);
+        let send = |open| async { script.run(open, &call).await.inspect_err(note) };
+        let renew = |pool, limit| async move { connection::call(&pool, limit, send).await };
 
         let deadline = Deadline::after(limit);
         let answer = match self.0.pool.hedged(limit, renew).await {
             // The old master can name the new one now, and may be retired before the next renewal.
-            Err(failure) if is_redirection(&failure) => self.0.pool.hedged(deadline.left(), renew).await?,
+            Err(failure) if failure.kind == FailureKind::Busy && was_redirected.load(Ordering::Relaxed) => {
+                self.0.pool.hedged(deadline.left(), renew).await?
+            }
             answer => answer?,
         };
         let answer = self.parsed(replies::keep_alive(answer))?;

@@ -74,10 +74,8 @@ pub(crate) fn during(config: &RedisConfig, error: &RedisError) -> Failure {
     Failure::new(kind, effect, format!("{at}: {error}; {advice}"))
 }
 
-const SLOT_HAS_MOVED: &str = "the hash slot has moved; the next call looks for its master";
-
-pub(crate) fn is_redirection(failure: &Failure) -> bool {
-    failure.message.ends_with(SLOT_HAS_MOVED)
+pub(crate) fn is_redirection(error: &RedisError) -> bool {
+    matches!(error.code(), Some("MOVED" | "ASK" | "TRYAGAIN"))
 }
 
 /// Whether only a node of a Cluster gives this error.
@@ -173,7 +171,7 @@ const fn of_server(kind: ServerErrorKind, code: Option<&str>) -> (FailureKind, &
             (FailureKind::Busy, "retrying")
         }
         ServerErrorKind::Moved | ServerErrorKind::Ask | ServerErrorKind::TryAgain => {
-            (FailureKind::Busy, SLOT_HAS_MOVED)
+            (FailureKind::Busy, "the hash slot has moved; the next call looks for its master")
         }
         ServerErrorKind::CrossSlot => {
             (FailureKind::Unsuitable, "use redis+cluster: with a prefix that has one {tag}")

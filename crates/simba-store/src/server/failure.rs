@@ -4,6 +4,10 @@ use std::{error::Error, fmt::Display, iter::successors};
 
 use simba_backend::{Effect, Failure, FailureKind};
 
+/// Marks the failure for a rejected certificate. Programs construct a [`Failure`] and match on its kind, so
+/// it can gain neither a field nor a kind.
+pub(super) const SERVER_CERTIFICATE: &str = "the server's certificate";
+
 /// The server `at` did not answer within the call's limit.
 ///
 /// ```

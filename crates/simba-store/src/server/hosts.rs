@@ -24,7 +24,7 @@ use tokio::{
     time::{sleep, timeout, timeout_at},
 };
 
-use super::call::Deadline;
+use super::{call::Deadline, failure::SERVER_CERTIFICATE};
 
 /// How long an attempt runs before the next one starts beside it.
 const STAGGER: Duration = Duration::from_millis(200);
@@ -133,7 +133,7 @@ impl Hosts {
 /// as unreachable.
 pub(crate) fn is_final(failure: &Failure) -> bool {
     matches!(failure.kind, FailureKind::Denied | FailureKind::Unsuitable)
-        || failure.message.contains("'s certificate")
+        || failure.message.contains(SERVER_CERTIFICATE)
 }
 
 /// A refused login says more than a standby, and a standby more than no server.

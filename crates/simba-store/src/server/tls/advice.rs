@@ -5,6 +5,7 @@ use std::{error::Error, io, iter::successors};
 use rustls::CertificateError as Fault;
 
 use super::Tls;
+use crate::server::failure::SERVER_CERTIFICATE;
 
 impl Tls {
     /// Says what is wrong and what to do, if a certificate is the cause of a driver's error.
@@ -57,7 +58,7 @@ impl Tls {
             other => &format!("is invalid ({other}); reissue it"),
         };
 
-        Some(format!("the server's certificate {why}"))
+        Some(format!("{SERVER_CERTIFICATE} {why}"))
     }
 }
 
