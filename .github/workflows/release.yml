@@ -3,6 +3,8 @@ name: release
 on:
   push:
     tags: ["v*"]
+  # A rehearsal: it tests and builds, and publishes nothing, even if it is started on a tag.
+  workflow_dispatch:
 
 permissions:
   contents: read
@@ -13,6 +15,7 @@ env:
 
 jobs:
   tag:
+    if: github.event_name == 'push'
     runs-on: ubuntu-latest
     steps:
       - uses: actions/checkout@v5
@@ -20,6 +23,19 @@ jobs:
 
   test:
     uses: ./.github/workflows/test.yml
+
+  portability:
+    runs-on: ubuntu-latest
+    timeout-minutes: 60
+    container:
+      image: rust:1.95-bookworm
+      options: --init --privileged
+    steps:
+      - uses: actions/checkout@v5
+      - uses: mamba-org/setup-micromamba@v2
+      - run: git config --system --add safe.directory "$PWD"
+      - run: rustup component add clippy
+      - run: cargo xtask all crates cross portable
 
   linux:
     runs-on: ubuntu-latest
@@ -89,7 +105,8 @@ jobs:
           path: target/dist
 
   publish:
-    needs: [tag, test, linux, arm, musl, macos]
+    if: github.event_name == 'push'
+    needs: [tag, test, portability, linux, arm, musl, macos]
     runs-on: ubuntu-latest
     environment: release
     permissions:

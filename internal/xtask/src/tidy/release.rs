@@ -46,4 +46,18 @@ mod tests {
         assert!(faults("python/README.md", "[a](../docs/a.md)").contains("cannot follow"));
         assert!(faults("python/README.md", "It is not published.").contains("remove"));
     }
+
+    #[cfg(target_os = "linux")]
+    #[test]
+    fn any_page_that_calls_simba_unpublished_stops_the_publication() {
+        let tree = tempfile::tempdir().unwrap();
+        let script = r#"cp -r "$0/../../packaging" . && mkdir -p docs/deep && echo "$1" >docs/deep/page.md
+            printf 'version = "1.0.0"\nrepository = "address"\n' >Cargo.toml && packaging/publish v1.0.0"#;
+
+        for (page, code) in [("Install it.", 0), ("# Not published yet", 64), ("not yet\npublished", 64)] {
+            let mut check = std::process::Command::new("sh");
+            check.args(["-c", script, env!("CARGO_MANIFEST_DIR"), page]).current_dir(&tree);
+            assert_eq!(check.output().unwrap().status.code(), Some(code), "{page}");
+        }
+    }
 }
