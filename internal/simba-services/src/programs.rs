@@ -6,7 +6,7 @@ use std::{
 };
 
 /// A program, and the system's package that holds it.
-const PROGRAMS: [(&str, &str); 13] = [
+const PROGRAMS: [(&str, &str); 15] = [
     ("sqlite3", "sqlite3"),
     ("postgres", "postgresql"),
     ("pgbouncer", "pgbouncer"),
@@ -18,6 +18,8 @@ const PROGRAMS: [(&str, &str); 13] = [
     ("etcd", "etcd-server"),
     ("etcdctl", "etcd-client"),
     ("node", "nodejs"),
+    ("curl", "curl"),
+    ("jq", "jq"),
     ("java", "default-jre-headless"),
     ("zookeeper.jar", "libzookeeper-java"),
 ];

@@ -21,16 +21,14 @@ pub(crate) fn beside<B: Send, F>(
 }
 
 /// As [`beside`], for steps of one report.
-pub(crate) fn steps_beside<B: Send, F>(
+pub(crate) fn steps_beside(
     report: &mut Report,
-    background: impl FnOnce(&mut Report) -> B + Send,
-    foreground: impl FnOnce(&mut Report) -> F,
-) -> (B, F) {
+    background: impl FnOnce(&mut Report) + Send,
+    foreground: impl FnOnce(&mut Report),
+) {
     let mut own = report.for_background();
-    let results = beside(|| background(&mut own), || foreground(report));
-
+    beside(|| background(&mut own), || foreground(report));
     report.append(own);
-    results
 }
 
 /// On Linux each thread has its own priority, and the processes that it starts inherit it.

@@ -4,13 +4,20 @@ use std::{collections::BTreeSet, env, mem, path::Path, thread};
 
 use crate::{
     install::{self, Skips},
-    platforms, python,
+    python,
     steps::Report,
     suites::{self, Program},
     tests,
-    tiers::Tier,
+    tiers::{FULL_BUILD, Group, Tier},
     toolchain,
 };
+
+/// Builds a tier with the lints, and runs its tests.
+pub(crate) fn test(report: &mut Report, root: &Path, tier: Tier) {
+    let built = Built::new(report, root, tier);
+    built.lint_python(report);
+    built.test(report, &mut BTreeSet::new());
+}
 
 pub(crate) struct Built {
     tier: Tier,
@@ -23,19 +30,14 @@ impl Built {
     /// Builds the tests with the lints.
     pub(crate) fn new(report: &mut Report, root: &Path, tier: Tier) -> Self {
         // The installation waits for the network and the disk, the build for the processor.
-        let installation = thread::spawn(move || {
-            // `cross` runs beside the tests, and unpacking a toolchain would slow their writes to the disk.
-            if matches!(tier, Tier::Ci) {
-                platforms::install_toolchain();
-            }
-            install::install(tier)
-        });
+        let installation = thread::spawn(move || install::install(tier));
 
         let mut programs = Vec::new();
         report.check(&format!("{}: lints and build", tier.name()), || {
-            match suites::build(root, &tier.build(), |cargo| tier.compile(cargo)) {
+            let build = |args: Vec<&str>| suites::build(root, &args, |cargo| tier.compile(cargo));
+            match tier.builds().into_iter().map(build).collect::<Result<Vec<_>, _>>() {
                 Ok(built) => {
-                    programs = built;
+                    programs = built.concat();
                     Vec::new()
                 }
                 Err(fault) => vec![fault],
@@ -54,13 +56,14 @@ impl Built {
 
         let built = Self { tier, programs, skips };
         if built.has_python() {
-            python::install_wheels(report, &tier.build());
+            python::install_wheels(report, FULL_BUILD);
         }
         built
     }
 
     pub(crate) fn lint_python(&self, report: &mut Report) {
-        if self.has_python() {
+        let is_other_group = matches!(self.tier, Tier::Thorough(group) if group != Group::Python);
+        if self.has_python() && !is_other_group {
             python::lint(report);
         }
     }

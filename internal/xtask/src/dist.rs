@@ -7,14 +7,22 @@ use crate::{platforms::with_toolchain, steps::Report, suites, tiers::FULL_BUILD}
 /// The oldest glibc on which the files for Linux run: that of RHEL 8 and Debian 10.
 const GLIBC: &str = "2.28";
 
+/// Where the files of the test build go.
+const REHEARSAL: &str = "target/dist-test";
+
 /// Builds the real files. The command and the Python module share one build, so each dependency is compiled
 /// once.
 pub(crate) fn release(report: &mut Report) {
     let build = ["build", "--locked", "--profile=wheel", "--package=simba-cli", "--package=simba-python"];
-    pack_and_check(report, "target/dist", &build, |command| {
-        suites::lean(command);
+    let script = |path: &str, args: &[&str]| {
+        let mut command = Command::new(path);
+        suites::lean(command.arg("target/dist").args(args));
         command.envs(cfg!(target_os = "linux").then_some(("GLIBC", GLIBC)));
-    });
+        command
+    };
+
+    report.run("release files", script("packaging/dist", &build));
+    report.run("their jobs", script("packaging/check", &[]));
 }
 
 /// Builds the CLI for x86-64 and Arm without shared libraries. `build` replaces the arguments for cargo.
@@ -49,22 +57,28 @@ pub(crate) fn publish(report: &mut Report, args: &[String]) {
 
 /// Packs the programs of the test build instead. Only the source distribution is compiled.
 pub(crate) fn rehearse(report: &mut Report) {
-    let build = [&["test", "--no-run", "--quiet"], FULL_BUILD].concat();
-    pack_and_check(report, "target/dist-test", &build, |command| {
-        suites::lint(command);
-        // `lint-rustc` links at a fixed address.
-        command.env("ALLOWED_LINTIAN_TAGS", "hardening-no-pie");
-        // xz needs half a minute for an unoptimized binary.
-        command.env("DPKG_DEB_COMPRESSOR_TYPE", "gzip").env("DPKG_DEB_COMPRESSOR_LEVEL", "1");
-    });
-}
-
-fn pack_and_check(report: &mut Report, directory: &str, build: &[&str], adjust: impl Fn(&mut Command)) {
-    let mut pack = Command::new("packaging/dist");
-    adjust(pack.arg(directory).args(build));
-    report.run("release files", pack);
+    report.run("release files", pack_test_build());
 
     let mut check = Command::new("packaging/check");
-    adjust(check.arg(directory));
+    suites::lint(check.arg(REHEARSAL));
+    // `lint-rustc` links at a fixed address.
+    check.env("ALLOWED_LINTIAN_TAGS", "hardening-no-pie");
     report.run("their jobs", check);
+}
+
+/// Runs the Debian package of the test build in a virtual machine.
+pub(crate) fn under_systemd(report: &mut Report) {
+    report.run("release files", pack_test_build());
+
+    let mut check = Command::new("packaging/check-systemd");
+    check.arg(format!("{REHEARSAL}/simba_{}_amd64.deb", env!("CARGO_PKG_VERSION")));
+    report.run("under systemd", check);
+}
+
+fn pack_test_build() -> Command {
+    let mut pack = Command::new("packaging/dist");
+    suites::lint(pack.args([REHEARSAL, "test", "--no-run", "--quiet"]).args(FULL_BUILD));
+    // xz needs half a minute for an unoptimized binary.
+    pack.env("DPKG_DEB_COMPRESSOR_TYPE", "gzip").env("DPKG_DEB_COMPRESSOR_LEVEL", "1");
+    pack
 }

@@ -74,14 +74,11 @@ pub(crate) fn install(tier: Tier) -> Skips {
     {
         skips.add(&["valkey"], format!("the tests on Valkey ({why}); install micromamba"));
     }
-    if matches!(tier, Tier::Thorough) {
+    if matches!(tier, Tier::Thorough(_)) {
         skips.install_mysql();
     }
 
-    if matches!(tier, Tier::Thorough) && crate::toolchain::is_missing("curl") {
-        skips.add(&["with_curl"], "the tests that need curl; run: sudo apt-get install curl".into());
-    }
-    if matches!(tier, Tier::Thorough) && crate::toolchain::is_missing("npm") {
+    if matches!(tier, Tier::Thorough(_)) && crate::toolchain::is_missing("npm") {
         let reason = "the tests on Azurite; run: sudo apt-get install nodejs npm";
         skips.add(&["azurite"], reason.into());
     }

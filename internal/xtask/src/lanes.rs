@@ -75,7 +75,7 @@ impl Lane {
         }
 
         // The last tier starts whole clusters, and has time.
-        if matches!(tier, Tier::Thorough) || program.is_listed(test, ALONE) {
+        if matches!(tier, Tier::Thorough(_)) || program.is_listed(test, ALONE) {
             return Self::Alone;
         }
 
@@ -124,7 +124,7 @@ mod tests {
 
     #[test]
     fn the_last_tier_shares_cores_only_with_simulations() {
-        assert_eq!(lane("simba-cli", "it", "verbs::a", Tier::Thorough), Lane::Alone);
-        assert_eq!(lane("simba-sim", "worlds", "a", Tier::Thorough), Lane::Background);
+        assert_eq!(lane("simba-cli", "it", "verbs::a", Tier::Thorough(tiers::Group::Rest)), Lane::Alone);
+        assert_eq!(lane("simba-sim", "worlds", "a", Tier::Thorough(tiers::Group::Rest)), Lane::Background);
     }
 }

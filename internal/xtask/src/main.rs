@@ -2,6 +2,7 @@
 
 #![cfg_attr(windows, expect(dead_code, unused_imports, reason = "the test servers need Unix"))]
 
+mod all;
 mod background;
 mod book;
 mod built;
@@ -16,7 +17,9 @@ mod python;
 mod rustdoc;
 #[cfg(unix)]
 mod services;
+mod simulations;
 mod size;
+mod sources;
 mod standalone;
 mod steps;
 mod suites;
@@ -35,24 +38,23 @@ use std::{
 
 use built::Built;
 use steps::{Report, cargo};
-use tiers::{FULL_BUILD, PARTS, THOROUGH, Tier};
+use tiers::{FULL_BUILD, PARTS, Tier};
 
 const HELP: &str = "cargo xtask COMMAND
 
-  test       check formatting and lints, and test the engine, some simulated worlds, the CLI, and conformance on SQLite and PostgreSQL
+  test       check formatting and lints, and test the engine, some simulated worlds, the library, the CLI, and conformance on SQLite and PostgreSQL
   check      run `test`, the other tests that need no server, and conformance on Redis: use it before a commit
   test NAME  run the tests of sqlite, postgres, mysql, redis, etcd, zookeeper, kubernetes, bucket or python
-  ci         run what .ci/run runs: `test`, then every store, Python, the documentation, the test apparatus, `crates`, `portable` and `cross`
+  ci         run what .ci/run runs: `test`, then every store, Python, the documentation and the test apparatus
   crates     type-check each published crate by itself; --features checks each feature by itself
   portable   run the SQLite and supervision tests with the code for macOS, on Linux
   cross      lint for macOS and Windows, and lint the GitHub workflows
   host       run what `test` runs on macOS and Windows: the tests that need neither Linux nor a server
-  thorough   run every test on every topology (the first part of `all`)
-  all        run the thorough tests, mutants, loom, the long simulation and the API compatibility check
+  all [PART] run every check of a release, which takes hours, or only the parts that you name: see below
   tidy       check the repository rules that the compiler cannot
   deny       check the licences, duplicates and sources of the dependencies
   size [REV] count the lines of product code per crate, and the change since REV
-  sqlx       test the fenced writers for sqlx, which `test` skips
+  sqlx       test the fenced writers for sqlx, which CI skips
   package    test the packaged crates in standalone programs, with the latest dependencies
   dist       build the release files in target/dist, install them, and run a job with each;
              --static builds static binaries instead, and --musl the wheels for Alpine
@@ -98,13 +100,10 @@ fn main() -> ExitCode {
         }
         "host" => platforms::test_host(&mut report),
         "cross" => platforms::check(&mut report),
-        "portable" => tests(&mut report, &root, Tier::Portable),
+        "portable" => built::test(&mut report, &root, Tier::Portable),
         "test" if rest.is_empty() => {
             first(&mut report, &root, Tier::First);
-            report.leave_out(
-                "the library's tests, unit tests, more of the CLI and more simulations: `cargo xtask check`"
-                    .into(),
-            );
+            report.leave_out("unit tests, more of the CLI and more simulations: `cargo xtask check`".into());
             name_later_tiers(&mut report);
         }
         "check" => {
@@ -117,34 +116,39 @@ fn main() -> ExitCode {
                 eprintln!("xtask: no such store among {rest:?}\n\n{HELP}");
                 return ExitCode::from(64);
             };
-            parts.into_iter().for_each(|part| tests(&mut report, &root, Tier::Part(part)));
+            parts.into_iter().for_each(|part| built::test(&mut report, &root, Tier::Part(part)));
         }
         "ci" => ci(&mut report, &root),
         "crates" if rest.is_empty() => standalone::check_crates(&mut report),
         "crates" if rest == ["--features"] => standalone::check_features(&mut report),
-        "thorough" => thorough(&mut report, &root),
-        "all" => everything(&mut report, &root),
+        "all" => match all::select(&rest) {
+            Ok(parts) => all::run(&mut report, &root, &parts),
+            Err(unknown) => {
+                eprintln!("xtask: `all` has no part {unknown:?}\n\n{}", all::help());
+                return ExitCode::from(64);
+            }
+        },
         "tidy" => report.check("tidy", tidy::run),
-        "deny" => report.try_run("dependencies", deny()),
+        "deny" => report.try_run("dependencies", sources::deny()),
         "size" => return size::run(rest.first().map(String::as_str)),
         "sim"
             if rest.first().is_some_and(|word| {
                 matches!(word.as_str(), "client" | "jobs" | "sets" | "months" | "rounds" | "failing-stops")
             }) =>
         {
-            let mut command = client_simulation(match rest[0].as_str() {
+            let test = match rest[0].as_str() {
                 "jobs" => "no_run_vanish",
                 "months" => "worlds_of_a_month",
                 "sets" => "replicas_that_disagree",
                 "failing-stops" => "failing_stops::work_that",
                 "rounds" => "rounds::deploys_during",
                 _ => "clients_are",
-            });
-            command.args(["--", "--nocapture"]);
+            };
+            let mut command = simulations::client(&[test]);
             command.env("SIMBA_SEEDS", rest.get(1).map_or("0..10000", String::as_str));
             report.run("simulation", command);
         }
-        "sim" => report.run("simulation", simulator(if rest.is_empty() { vec!["run".into()] } else { rest })),
+        "sim" => simulations::engine(&mut report, &rest),
         "contention" => {
             let mut command =
                 cargo(&["test", "-q", "-p", "simba-cli", "--test", "it", "contention", "--", "--nocapture"]);
@@ -158,8 +162,8 @@ fn main() -> ExitCode {
             command.env("SIMBA_NIGHTS", rest.first().map_or("500", String::as_str));
             report.run("nights", command);
         }
-        "loom" => loom(&mut report),
-        "sqlx" => sqlx(&mut report),
+        "loom" => simulations::loom(&mut report),
+        "sqlx" => all::sqlx(&mut report),
         "package" => package::run(&mut report, &root),
         "dist" if rest.is_empty() => dist::release(&mut report),
         "dist" if rest[0] == "--static" => dist::static_binaries(&mut report, &rest[1..]),
@@ -167,12 +171,7 @@ fn main() -> ExitCode {
         "set-version" => version::set(&mut report, &rest),
         "publish" if rest == ["--rehearse"] => dist::rehearse_publication(&mut report),
         "publish" => dist::publish(&mut report, &rest),
-        "mutants" => {
-            for reason in install::install(Tier::Thorough).reasons {
-                eprintln!("xtask: cannot run {reason}");
-            }
-            report.check("mutants", || mutants::run(&root, &rest));
-        }
+        "mutants" => all::mutants(&mut report, &root, &rest),
         "bench" if rest.first().is_some_and(|part| part == "idle" || part == "deploy") => {
             report.run("build", cargo(&["build", "--release", "--quiet", "-p", "simba-cli"]));
 
@@ -217,7 +216,7 @@ fn main() -> ExitCode {
         "book" if rest == ["--check"] => book::check(&mut report),
         "docs" => docs(&mut report),
         _ => {
-            println!("{HELP}");
+            println!("{HELP}\n\n{}", all::help());
             return if command == "help" || command == "--help" {
                 ExitCode::SUCCESS
             } else {
@@ -232,7 +231,7 @@ fn main() -> ExitCode {
 /// What every change needs, from cheap to dear. A step that fails does not keep the others from running.
 /// Returns the tests that ran.
 fn first(report: &mut Report, root: &Path, tier: Tier) -> BTreeSet<String> {
-    toolchain::check_sources(report);
+    sources::check(report);
 
     let mut done = BTreeSet::new();
     Built::new(report, root, tier).test(report, &mut done);
@@ -252,89 +251,16 @@ fn name_later_tiers(report: &mut Report) {
     report.leave_out("topologies, native clients, old versions, chaos and mutants: `cargo xtask all`".into());
 }
 
-/// Runs the README's command, then everything else that is not thorough. Steps that only compile or lint run
-/// in the background.
+/// Runs the README's command, then everything else that is not thorough. The linters run in the background.
 fn ci(report: &mut Report, root: &Path) {
-    background::steps_beside(report, standalone::check_crates, |report| test_every_store(report, root));
-}
-
-fn test_every_store(report: &mut Report, root: &Path) {
     let mut done = first(report, root, Tier::First);
     let stores = Built::new(report, root, Tier::Ci);
 
-    let lints_and_portable = |report: &mut Report| {
+    let lints = |report: &mut Report| {
         stores.lint_python(report);
         book::check(report);
-        platforms::check(report);
-
-        // It writes the largest files, so it comes last, after the tests with short deadlines.
-        Built::new(report, root, Tier::Portable)
     };
-    let (portable, ()) =
-        background::steps_beside(report, lints_and_portable, |report| stores.test(report, &mut done));
-
-    portable.test(report, &mut BTreeSet::new());
-}
-
-fn thorough(report: &mut Report, root: &Path) {
-    toolchain::check_sources(report);
-    // The compatibility tests need them, and have less time than these builds may take.
-    let mut old = Command::new("internal/simba-promises/old.sh");
-    old.arg("command");
-    report.run("the old commands", old);
-    tests(report, root, Tier::Thorough);
-    report.run("large simulations", client_simulation(THOROUGH));
-}
-
-fn everything(report: &mut Report, root: &Path) {
-    report.try_run("dependencies", deny());
-    thorough(report, root);
-    book::check(report);
-    dist::rehearse(report);
-    dist::rehearse_publication(report);
-    tests(report, root, Tier::Portable);
-    standalone::check_features(report);
-    platforms::check(report);
-    report.check("mutants", || mutants::run(root, &[]));
-    loom(report);
-    report.run("simulation", simulator(vec!["run".into()]));
-    report.run("public interface", Command::new("internal/simba-promises/interface.sh"));
-    sqlx(report);
-    package::run(report, root);
-}
-
-/// The rules of `deny.toml` that need no database of advisories.
-fn deny() -> Result<Command, String> {
-    let mut program = PathBuf::from("cargo-deny");
-    if toolchain::is_missing("cargo-deny") {
-        program = install::conda_programs("cargo-deny", &["cargo-deny=0.19"])
-            .map_err(|why| format!("no cargo-deny ({why}); run: cargo install cargo-deny"))?
-            .join(program);
-    }
-
-    let mut command = Command::new(program);
-    command.args(["--locked", "check", "licenses", "bans", "sources"]);
-    Ok(command)
-}
-
-/// The fenced writers for sqlx. To build sqlx takes half a minute of processor time, which is too much for
-/// every change.
-fn sqlx(report: &mut Report) {
-    report.check("sqlx: servers", || {
-        let reasons = install::install_sql_servers().reasons;
-        reasons.iter().map(|reason| format!("cannot run {reason}")).collect()
-    });
-
-    let mut command = cargo(&["test", "--quiet", "-p", "simba-sqlx", "--all-features"]);
-    suites::lint(&mut command);
-    report.run("sqlx", command);
-}
-
-/// Builds a tier with the lints, and runs its tests.
-fn tests(report: &mut Report, root: &Path, tier: Tier) {
-    let built = Built::new(report, root, tier);
-    built.lint_python(report);
-    built.test(report, &mut BTreeSet::new());
+    background::steps_beside(report, lints, |report| stores.test(report, &mut done));
 }
 
 /// Builds the fault test as a part of the test suite, so that both share one build, and runs it.
@@ -353,26 +279,6 @@ fn chaos(root: &Path, args: &[String]) -> ExitCode {
             ExitCode::FAILURE
         }
     }
-}
-
-fn simulator(args: Vec<String>) -> std::process::Command {
-    let mut command = cargo(&["run", "--quiet", "--profile", "sim", "-p", "simba-sim", "--"]);
-    command.args(args);
-    command
-}
-
-/// Runs the simulations of the real client that have this word in their names.
-///
-/// The build of the other tests is not optimized, and too slow for thousands of jobs.
-fn client_simulation(word: &str) -> Command {
-    cargo(&["test", "--quiet", "--profile=sim", "-p", "simba-sim", "--test=client", word])
-}
-
-fn loom(report: &mut Report) {
-    let mut command = cargo(&["test", "--quiet", "-p", "simba-core", "--test", "loom", "--profile=bench"]);
-    // Other flags need another directory, or every later build would begin again.
-    command.env("RUSTFLAGS", "--cfg loom").env("CARGO_TARGET_DIR", "target/loom");
-    report.run("loom", command);
 }
 
 fn docs(report: &mut Report) {

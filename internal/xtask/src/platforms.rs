@@ -45,11 +45,6 @@ pub(crate) fn with_toolchain(program: &str, targets: &[&str]) -> Result<Command,
     Ok(command)
 }
 
-/// Installs the toolchain of [`check`] ahead of time. If that fails, `check` tries again and reports it.
-pub(crate) fn install_toolchain() {
-    drop(with_toolchain("cargo", &[MACOS, WINDOWS]));
-}
-
 fn clippy(target: &str, args: &[&str]) -> Result<Command, String> {
     let mut command = with_toolchain("cargo", &[MACOS, WINDOWS])?;
     command

@@ -54,7 +54,7 @@ fn needs_check(package: &str, feature: &str) -> bool {
         return feature == "sqlite";
     }
 
-    feature != "default"
+    !matches!(feature, "default" | "server-tests")
 }
 
 fn check(package: &str, features: &[&str]) -> Result<(), String> {

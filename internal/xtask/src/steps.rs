@@ -2,6 +2,7 @@
 
 use std::{
     io::{BufRead, BufReader},
+    panic::{AssertUnwindSafe, catch_unwind},
     process::{Command, ExitCode, Stdio},
     sync::{Arc, Mutex, mpsc},
     thread,
@@ -11,7 +12,12 @@ use std::{
 /// Prints a line. Whoever read it may have gone, which is no fault of a check.
 macro_rules! say {
     ($($text:tt)*) => {
-        drop(std::io::Write::write_fmt(&mut std::io::stdout(), format_args!("{}\n", format_args!($($text)*))))
+        // The test harness captures only `println`.
+        if cfg!(test) {
+            println!($($text)*)
+        } else {
+            drop(std::io::Write::write_fmt(&mut std::io::stdout(), format_args!("{}\n", format_args!($($text)*))))
+        }
     };
 }
 pub(crate) use say;
@@ -167,6 +173,7 @@ impl Report {
 
     /// Records a step that has just finished. It prints the time at once, for a log that is cut off later.
     pub(crate) fn add(&mut self, name: &str, ok: bool, start: Instant, counted: Counted) {
+        let ok = ok && counted.failed == 0 && counted.ignored == 0;
         let took = start.elapsed();
         say!("---- {name}: {} after {:.1}s", if ok { "ok" } else { "FAILED" }, took.as_secs_f64());
 
@@ -182,15 +189,48 @@ impl Report {
 
     /// Names what is not run, and why.
     pub(crate) fn leave_out(&mut self, what: String) {
-        self.left_out.push(what);
+        if !self.left_out.contains(&what) {
+            self.left_out.push(what);
+        }
     }
 
-    /// Prints the summary. A step counts as one, besides the tests that it ran.
-    pub(crate) fn close(mut self) -> ExitCode {
-        say!("\n==== summary");
-        let mut passed = 0;
-        let mut failed = 0;
+    /// Runs steps that have a summary of their own, and records them here as one.
+    pub(crate) fn part(&mut self, name: &str, steps: impl FnOnce(&mut Self)) {
+        say!("\n======== {name}");
+        let mut own = Self::new();
+        if catch_unwind(AssertUnwindSafe(|| steps(&mut own))).is_err() {
+            own.check("xtask", || vec!["it has panicked; the message is above".into()]);
+        }
+        own.print_table();
 
+        let mut counted = Counted::default();
+        own.steps.iter().for_each(|step| counted.add(step.counted));
+        self.add(name, own.steps.iter().all(|step| step.ok), own.begun, counted);
+        own.left_out.into_iter().for_each(|what| self.leave_out(what));
+    }
+
+    /// How many tests have passed, and how many failed. A step that fails without a failed test counts as
+    /// one failure.
+    fn totals(&self) -> (u64, u64) {
+        let passed = self.steps.iter().map(|step| step.counted.passed).sum();
+        let failed = self.steps.iter().map(|step| step.counted.failed.max(u64::from(!step.ok))).sum();
+        (passed, failed)
+    }
+
+    /// Prints the summary.
+    pub(crate) fn close(mut self) -> ExitCode {
+        self.print_table();
+        for what in &self.left_out {
+            say!("not run: {what}");
+        }
+
+        let (passed, failed) = self.totals();
+        say!("{passed} passed, {failed} failed");
+        if failed == 0 { ExitCode::SUCCESS } else { ExitCode::FAILURE }
+    }
+
+    fn print_table(&mut self) {
+        say!("\n==== summary");
         self.steps.sort_by_key(|step| step.started_after);
         say!("{:6}  {:28} {:>6} {:>8}", "", "step", "start", "took");
         for Step { name, ok, is_background, started_after, took, counted } in &self.steps {
@@ -205,19 +245,14 @@ impl Report {
             );
 
             if counted.ignored > 0 {
-                say!("        {} tests of it are marked as ignored, which none may be", counted.ignored);
+                say!(
+                    "        {} of its tests were ignored; only sweeps named `thorough` may be",
+                    counted.ignored
+                );
             }
-            let whole = *ok && counted.failed == 0 && counted.ignored == 0;
-            passed += counted.passed + u64::from(whole);
-            failed += counted.failed + u64::from(!whole);
         }
 
         say!("{:6}  {:28} {:6} {:7.1}s", "", "total", "", self.begun.elapsed().as_secs_f64());
-        for what in &self.left_out {
-            say!("not run: {what}");
-        }
-        say!("{passed} passed, {failed} failed");
-        if failed == 0 { ExitCode::SUCCESS } else { ExitCode::FAILURE }
     }
 }
 
@@ -241,5 +276,30 @@ mod tests {
         counted.take("test result: FAILED. 3 passed; 2 failed; 0 ignored; 0 measured");
         counted.take("test sessions::a ... ok");
         assert_eq!(counted, Counted { passed: 91, failed: 2, ignored: 1 });
+    }
+
+    #[test]
+    fn only_tests_pass_but_any_step_can_fail() {
+        let totals = |ok, passed, failed, ignored| {
+            let mut report = Report::new();
+            report.add("step", ok, clock(), Counted { passed, failed, ignored });
+            report.totals()
+        };
+
+        assert_eq!(totals(true, 3, 0, 0), (3, 0));
+        assert_eq!(totals(false, 3, 2, 0), (3, 2));
+        assert_eq!(totals(false, 0, 0, 0), (0, 1));
+        assert_eq!(totals(true, 3, 0, 1), (3, 1));
+    }
+
+    #[test]
+    fn a_failed_part_does_not_stop_the_next() {
+        let mut report = Report::new();
+        report.part("fails", |own| own.check("step", || vec!["a fault".into()]));
+        report.part("panics", |_| panic!("a bug"));
+        report.part("passes", |own| own.check("step", Vec::new));
+
+        assert_eq!(Vec::from_iter(report.steps.iter().map(|step| step.ok)), [false, false, true]);
+        assert_eq!(report.close(), ExitCode::FAILURE);
     }
 }

@@ -16,7 +16,7 @@ use crate::{
     rustdoc,
     steps::{Counted, Report, cargo, clock, say},
     suites::{self, ENDED_AFTER, Program, THOROUGH_ENDED_AFTER},
-    tiers::{self, THOROUGH, Tier},
+    tiers::{self, FULL_BUILD, Group, THOROUGH, Tier},
 };
 
 /// How many of the slowest tests are named.
@@ -48,8 +48,8 @@ pub(crate) fn run(
     done: &mut BTreeSet<String>,
 ) {
     let mut jobs = Vec::new();
-    if matches!(tier, Tier::Ci | Tier::Thorough) {
-        jobs.push(examples(&tier.build()));
+    if matches!(tier, Tier::Ci | Tier::Thorough(Group::Rest)) {
+        jobs.push(examples());
     }
     report.check(&format!("{}: list", tier.name()), || {
         let add = |program| jobs_of(program, tier, skips, done).map(|more| jobs.extend(more)).err();
@@ -95,8 +95,8 @@ fn run_all(jobs: Vec<Job>, at_once: usize) -> Vec<Outcome> {
     })
 }
 
-fn examples(documented: &[&str]) -> Job {
-    let mut command = cargo(&[&["test", "--doc"], documented].concat());
+fn examples() -> Job {
+    let mut command = cargo(&[&["test", "--doc"], FULL_BUILD].concat());
     suites::lint(&mut command);
     rustdoc::stand_before(&mut command);
     Job { name: "examples in the documentation".into(), command, lane: Lane::Alone }
@@ -138,7 +138,7 @@ fn jobs_of(
 
     let job = |(lane, tests): (Lane, Vec<String>)| {
         // The background gets no processor time for as long as the others need it.
-        let is_long = matches!(tier, Tier::Thorough) || lane == Lane::Background;
+        let is_long = matches!(tier, Tier::Thorough(_)) || lane == Lane::Background;
         let mut command = program.command(if is_long { THOROUGH_ENDED_AFTER } else { ENDED_AFTER });
 
         if is_standard {
@@ -147,7 +147,7 @@ fn jobs_of(
             command.arg(format!("--test-threads={}", lane.tests_per_core() * cores()));
             command.arg("--exact").args(tests);
         } else {
-            let thorough = (!matches!(tier, Tier::Thorough)).then_some(&THOROUGH);
+            let thorough = (!matches!(tier, Tier::Thorough(_))).then_some(&THOROUGH);
             command.args(skips.words.iter().chain(thorough).flat_map(|word| ["--skip", word]));
         }
         Job { name: program.name(), command, lane }

@@ -48,7 +48,7 @@ pub(crate) const PARTS: &[Part] = &[
 ];
 
 /// The Debian packages of no part. A test that needs one has its name in its path.
-pub(crate) const TOOLS: &[&str] = &["haproxy", "nodejs"];
+pub(crate) const TOOLS: &[&str] = &["haproxy", "nodejs", "curl", "jq"];
 
 /// Tests that only the last tier runs have this word in their path.
 pub(crate) const THOROUGH: &str = "thorough";
@@ -64,11 +64,17 @@ pub(crate) const FULL_BUILD: &[&str] = &[
     "--config=profile.dev.package.tokio.opt-level=1",
 ];
 
-/// The arguments that build the first tier. It has no unit tests, for which each crate is compiled again.
+/// The packages and features of the first tier.
 const FIRST_BUILD: &str =
-    "--package=simba-core --package=simba-sim --package=simba-sql --package=simba-cli --package=xtask
-    --no-default-features --features=simba-cli/sqlite,simba-cli/postgres
-    --test=rules --test=worlds --test=it --test=tck --test=tck_postgres";
+    "--package=simba-core --package=simba-lease --package=simba-sql --package=simba-cli --package=xtask
+    --no-default-features --features=simba-cli/sqlite,simba-cli/postgres";
+
+/// Its programs. It has no unit tests, for which each crate is compiled again. The simulator needs a second
+/// call of cargo, because it has a large program that is also named `client`.
+const FIRST_PROGRAMS: [&str; 2] = [
+    "--test=rules --test=client --test=it --test=tck --test=tck_postgres",
+    "--package=simba-sim --test=worlds",
+];
 
 /// The modules of the CLI's tests in the first tier: the main commands, and the supervision of their work.
 pub(crate) const FIRST_OF_CLI: &str =
@@ -123,9 +129,38 @@ pub(crate) enum Tier {
     Part(&'static Part),
     /// Everything but the thorough tests: all parts, the documentation and the test apparatus.
     Ci,
-    Thorough,
+    /// Every test of a group.
+    Thorough(Group),
     /// SQLite and supervision, with the variants that macOS uses.
     Portable,
+}
+
+/// Divides the last tier, which takes hours. Each test is in exactly one group.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Group {
+    Library,
+    Topologies,
+    Cli,
+    CliOnServers,
+    Stores,
+    Python,
+    Promises,
+    Rest,
+}
+
+impl Group {
+    fn of(program: &Program, test: &str) -> Self {
+        match program.package.trim_start_matches("simba-") {
+            "lease" if program.target == "stores" && test.starts_with("thorough::") => Self::Topologies,
+            "lease" => Self::Library,
+            "cli" if needs_server(program, test) => Self::CliOnServers,
+            "cli" => Self::Cli,
+            "sql" | "redis" | "etcd" | "zookeeper" | "kubernetes" | "bucket" => Self::Stores,
+            "python" => Self::Python,
+            "promises" => Self::Promises,
+            _ => Self::Rest,
+        }
+    }
 }
 
 impl Part {
@@ -142,17 +177,19 @@ impl Tier {
             Self::Check => "check",
             Self::Part(part) => part.name,
             Self::Ci => "all stores",
-            Self::Thorough => "thorough",
+            Self::Thorough(_) => "thorough",
             Self::Portable => "portable",
         }
     }
 
-    pub(crate) fn build(self) -> Vec<&'static str> {
+    /// The arguments for each call of `cargo test` that builds its programs.
+    pub(crate) fn builds(self) -> Vec<Vec<&'static str>> {
+        let words = |text: &'static str| Vec::from_iter(text.split_whitespace());
         match self {
-            Self::First => FIRST_BUILD.split_whitespace().collect(),
-            Self::Check => CHECK_BUILD.split_whitespace().collect(),
-            Self::Portable => PORTABLE_BUILD.split_whitespace().collect(),
-            Self::Part(_) | Self::Ci | Self::Thorough => FULL_BUILD.to_vec(),
+            Self::First => FIRST_PROGRAMS.map(|more| [words(FIRST_BUILD), words(more)].concat()).into(),
+            Self::Check => vec![words(CHECK_BUILD)],
+            Self::Portable => vec![words(PORTABLE_BUILD)],
+            Self::Part(_) | Self::Ci | Self::Thorough(_) => vec![FULL_BUILD.to_vec()],
         }
     }
 
@@ -173,7 +210,7 @@ impl Tier {
         match self {
             Self::First | Self::Check | Self::Portable => false,
             Self::Part(own) => own.name == part,
-            Self::Ci | Self::Thorough => true,
+            Self::Ci | Self::Thorough(_) => true,
         }
     }
 
@@ -186,16 +223,16 @@ impl Tier {
         }
 
         let parts = PARTS.iter().filter(|part| self.covers(part.name));
-        let tools = if matches!(self, Self::Ci | Self::Thorough) { TOOLS } else { &[] };
+        let tools = if matches!(self, Self::Ci | Self::Thorough(_)) { TOOLS } else { &[] };
         parts.flat_map(|part| part.packages).chain(tools).copied().collect()
     }
 
     pub(crate) fn runs(self, program: &Program, test: &str) -> bool {
         let path = program.path_of(test);
         match self {
-            // They run in a step of their own, in an optimized build.
-            Self::Thorough if program.name() == "simba-sim:client" => !test.contains(THOROUGH),
-            Self::Thorough => true,
+            // They run in parts of their own, in an optimized build.
+            Self::Thorough(_) if program.name() == "simba-sim:client" && test.contains(THOROUGH) => false,
+            Self::Thorough(group) => Group::of(program, test) == group,
             _ if test.contains(THOROUGH) => false,
             Self::Ci => true,
             _ if path.contains(MORE_WORLDS) => false,
@@ -236,6 +273,7 @@ mod tests {
     #[test]
     fn a_test_is_selected_by_its_path() {
         assert_eq!(tiers("simba-core", "rules", "queues::a"), ["first"]);
+        assert_eq!(tiers("simba-lease", "client", "locks::a"), ["first"]);
         assert_eq!(tiers("simba-cli", "it", "guard::a"), ["first"]);
         assert_eq!(tiers("simba-cli", "it", "guard_search::a"), [""; 0]);
         assert_eq!(tiers("simba-sql", "tck", ""), ["first", "sqlite"]);
@@ -255,7 +293,7 @@ mod tests {
 
         assert_eq!(tiers("simba-sim", "client", test), [""; 0]);
         assert!(Tier::Ci.runs(&simulation, test));
-        assert!(Tier::Thorough.runs(&simulation, test));
+        assert!(Tier::Thorough(Group::Rest).runs(&simulation, test));
     }
 
     #[test]
@@ -274,13 +312,5 @@ mod tests {
         for package in simba_services::packages() {
             assert!(Tier::Ci.packages().contains(&package), "{package}");
         }
-    }
-
-    #[test]
-    fn the_last_tier_leaves_out_only_the_large_simulations() {
-        let runs = |package: &str, test: &str| Tier::Thorough.runs(&Program::named(package, "client"), test);
-        assert!(!runs("simba-sim", "placement::thorough_a"));
-        assert!(runs("simba-sim", "placement::a"));
-        assert!(runs("simba-lease", "thorough_a"));
     }
 }

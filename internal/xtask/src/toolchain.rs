@@ -1,15 +1,9 @@
-//! Which checks this machine can make. The tests need only Rust and a C compiler, so a check whose tool is
-//! missing is skipped and named.
+//! Which tools this machine has, and whether their warnings count.
 
-use std::{env, path::Path, process::Command};
-
-use crate::{
-    steps::{Report, cargo},
-    tidy,
-};
+use std::{env, process::Command};
 
 /// The version of Rust whose lints and formatting the code satisfies.
-const OUR_RUST: &str = env!("CARGO_PKG_RUST_VERSION");
+pub(crate) const OUR_RUST: &str = env!("CARGO_PKG_RUST_VERSION");
 
 /// Whether each warning and each skipped check is a failure, as in `.ci/run`.
 pub(crate) fn is_strict() -> bool {
@@ -33,35 +27,6 @@ fn version_of(program: &str) -> Option<String> {
 
 pub(crate) fn is_missing(program: &str) -> bool {
     version_of(program).is_none()
-}
-
-/// Checks the formatting and the repository's rules. The lints are a part of the build.
-pub(crate) fn check_sources(report: &mut Report) {
-    if !denies_warnings() {
-        skip(report, "formatting, and warnings as errors", &format!("they need Rust {OUR_RUST}"));
-    } else if is_missing("rustfmt") {
-        skip(report, "formatting", "rustfmt is missing; run: rustup component add rustfmt");
-    } else {
-        report.run("formatting", cargo(&["fmt", "--all", "--check"]));
-    }
-
-    if is_missing("clippy-driver") {
-        skip(report, "clippy's lints", "clippy is missing; run: rustup component add clippy");
-    }
-
-    if Path::new(".git").exists() && !is_missing("git") {
-        report.check("tidy", tidy::run);
-    } else {
-        skip(report, "tidy", "it needs git, and a clone with its .git directory");
-    }
-}
-
-fn skip(report: &mut Report, check: &str, reason: &str) {
-    if is_strict() {
-        report.check(check, || vec![reason.to_owned()]);
-    } else {
-        report.leave_out(format!("{check}: {reason}"));
-    }
 }
 
 #[cfg(test)]

@@ -20,7 +20,6 @@ const BANNED: &[(&str, &[&str], &str)] = &[
     ("", &["todo", "!("], "finish it, or leave it out"),
     ("", &["unimplemented", "!("], "finish it, or leave it out"),
     ("", &["dbg", "!("], "take it out"),
-    ("", &["#[ign", "ore"], "a test runs, or is not there"),
     ("", &["/work", "/main"], "a path of one machine is of no use on another"),
     ("", &["crates", ".io/"], "name the package, not where it comes from"),
     ("crates/simba-core/", &["thread::", "sleep"], "advance the time manually"),
@@ -28,6 +27,9 @@ const BANNED: &[(&str, &[&str], &str)] = &[
     ("crates/simba-core/src/", &["std", "::time"], "use core::time; the engine reads no clock"),
     ("crates/simba-backend/src/", &["tokio", "::"], "the contract has no runtime"),
 ];
+
+/// The only directory with ignored tests: the sweeps, which would keep a plain `cargo test` busy for hours.
+const SWEEPS: &str = "internal/simba-sim/tests/client/";
 
 /// The only files that read a clock of the operating system.
 const CLOCKS: &[&str] = &[
@@ -117,6 +119,10 @@ fn rust(source: &Source, fault: &mut impl FnMut(String)) {
         }
     }
 
+    if source.text.contains(concat!("#[ign", "ore")) && !source.path.starts_with(SWEEPS) {
+        fault(format!("ignores a test; only the sweeps in {SWEEPS} may be ignored"));
+    }
+
     let reads_clock =
         ["clock_gettime(", "Instant::now()", "SystemTime::now()"].iter().any(|c| source.text.contains(c));
     let test = source.path.contains("/tests/");
@@ -140,6 +146,8 @@ mod tests {
         assert!(faults("crates/a/src/utils.rs", "//! x\n").contains("says nothing"));
         assert!(faults("a.rs", "//! x").contains("does not end"));
         assert!(faults("a.rs", "\tx\n").contains("tab"));
+        assert!(faults("a.rs", concat!("#[ign", "ore]\n")).contains("ignores a test"));
+        assert_eq!(faults(&format!("{SWEEPS}a.rs"), concat!("#[ign", "ore]\n")), "");
         for (within, parts, _) in BANNED {
             assert!(faults(&format!("{within}a.rs"), &format!("{}\n", parts.concat())).contains("holds"));
         }
