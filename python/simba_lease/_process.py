@@ -11,13 +11,16 @@ import atexit
 import concurrent.futures.thread
 import logging
 import os
+import sys
 import threading
+import time
 from collections.abc import Callable
 from contextlib import suppress
 from contextvars import Context
 from dataclasses import dataclass, field
+from functools import cache
 from typing import Any, TypeAlias
-from weakref import WeakKeyDictionary
+from weakref import WeakKeyDictionary, WeakSet
 
 from . import _native
 from ._grant import Lease
@@ -34,7 +37,7 @@ Work: TypeAlias = Callable[[Any], object]
 logger = logging.getLogger("simba_lease")
 
 
-@dataclass
+@dataclass(eq=False)
 class Runner:
     """A started election, schedule or group, with its function."""
 
@@ -50,6 +53,9 @@ class Runner:
     lock: Lease | None = None
     replaced: dict[_native.Schedule, Runner] = field(default_factory=dict)
     """Earlier definitions. A run that was claimed under their options must call their function."""
+
+    def __post_init__(self) -> None:
+        self.session.runners.add(self)
 
 
 @dataclass
@@ -79,6 +85,7 @@ class Session:
         self.locks = Locks(native, settings)
         self.elections: dict[str, _native.Worker] = {}
         """The running calls of `AsyncClient.lead`."""
+        self.runners: WeakSet[Runner] = WeakSet()
         self.is_started = False
         self.loop: asyncio.AbstractEventLoop | None = None
         """Where an `AsyncClient` was started."""
@@ -173,24 +180,74 @@ def _write_log(log: _native.Log) -> None:
 def _finish_runs() -> None:
     """Lets the runs in progress finish while thread pools still accept work, which ends before `atexit`.
 
-    The main thread has ended, but the program continues while it has a plain thread, or a call in a pool.
+    The main thread has ended, but the program continues while it has a plain thread. Unless it has crashed,
+    it also continues for a call in a pool.
     """
-    if _has_plain_thread() or not _sessions_with_jobs():
-        return
+    # A pool lists a new thread only after it has started.
+    has_pools = bool(pool_calls() or pool_queues())
+    if has_pools or _working_sessions():
+        with suppress(RuntimeError):
+            threading.Thread(target=_watch_pools, name="simba-exit", daemon=True).start()
 
-    _wait_for_pool_calls()
+    if _sessions_with_jobs() and not _has_plain_thread() and not _has_crashed():
+        _wait_for_pool_calls()
     if _has_plain_thread():
         return
 
-    stops = [session.begin_shutdown() for session in _sessions_with_jobs()]
-    for stop in stops:
+    if _has_crashed() and has_pools and _working_sessions():
+        _stop_after_crash()
+    elif sessions := _sessions_with_jobs():
+        _shut_down(sessions)
+        _warn_of_child_processes()
+        if pool_calls():
+            _warn("the jobs have stopped because the main thread has ended, but a thread pool is still busy")
+
+
+def _watch_pools() -> None:
+    """Acts when only pools keep the work running. Python has no hook for the end of the last plain thread."""
+    while True:
+        time.sleep(1)
+        if _has_plain_thread() or not _working_sessions():
+            continue
+
+        if _has_crashed():
+            _stop_after_crash()
+        elif pool_calls():
+            _warn("the exit waits for a call in a thread pool, and the jobs and leaders continue meanwhile")
+            return
+
+
+def _has_crashed() -> bool:
+    """pytest and Tkinter also store the errors that they catch, but those have not left the first frame."""
+    traceback = getattr(sys, "last_traceback", None)
+    return traceback is not None and traceback.tb_frame.f_back is None
+
+
+def _stop_after_crash() -> None:
+    _warn("stopping the jobs and leaders, because the main thread has ended with an uncaught exception")
+    _shut_down(_working_sessions() + _sessions_with_jobs())
+
+
+def _shut_down(sessions: list[Session]) -> None:
+    for stop in [session.begin_shutdown() for session in sessions]:
         wait(stop)
 
-    if stops and pool_calls():
-        logger.warning(
-            "the jobs have stopped because the main thread has ended, but a thread pool is still busy; if "
-            "they should continue, end the main thread with client.run()"
-        )
+
+def _warn_of_child_processes() -> None:
+    multiprocessing = sys.modules.get("multiprocessing")
+    if multiprocessing and any(not child.daemon for child in multiprocessing.active_children()):
+        _warn("the jobs and leaders have stopped with the main thread, but a child process is still running")
+
+
+@cache
+def _warn(text: str) -> None:
+    """Logs each text once."""
+    logger.warning("%s; to choose when they stop, use `with client:` or `client.run()`", text)
+
+
+def _working_sessions() -> list[Session]:
+    sessions = list(this_process().sessions.values())
+    return [session for session in sessions if session.runners and not session.is_stopping]
 
 
 def _has_plain_thread() -> bool:
@@ -236,9 +293,13 @@ with suppress(AttributeError, RuntimeError):
 @atexit.register
 def _close_all() -> None:
     process = this_process()
+    had_work = bool(_working_sessions())
     closing = [(session, session.close()) for session in list(process.sessions.values())]
     for session, closed in closing:
         session.release_own_locks()
         wait(closed)
+
+    if had_work:
+        _warn_of_child_processes()
     while process.log and (record := process.log.take()):
         logger.log(record[0], "%s", record[1])

@@ -16,6 +16,8 @@ begun, exiting = threading.Event(), threading.Event()
 threading._register_atexit(exiting.set)
 """
 
+ADVICE = "`with client:` or `client.run()`"
+
 
 def output(script, code):
     process = script(code, first=HEAD, stderr=subprocess.PIPE)
@@ -136,3 +138,132 @@ def test_a_later_call_that_outlives_the_jobs_is_reported(script):
     """
     process = script(code, first=HEAD, stderr=subprocess.PIPE)
     assert "the jobs have stopped" in process.stderr.readline()
+
+
+# Simba cannot see the term in a list.
+RELAYS = {
+    "a job": "client.schedule('job', every=0.05)(lambda tick: pool.submit(relay, [tick.term]).result())",
+    "a leader": "client.lead('leader', lambda term: pool.submit(relay, [term]).result())",
+    "a partition": "client.join('group', 1, lambda part: pool.submit(relay, [part.term]).result())",
+}
+
+
+def crash(script, code):
+    process = script(code, first=HEAD, stderr=subprocess.PIPE)
+    lines, errors = process.communicate(timeout=PATIENCE)
+    assert process.returncode != 0 and errors.count("Traceback") == 1, errors
+    assert errors.count("an uncaught exception") == errors.count(ADVICE) == 1, errors
+    return lines.split()
+
+
+@pytest.mark.parametrize("error", ["ConnectionError", "KeyboardInterrupt"])
+@pytest.mark.parametrize("work", RELAYS)
+def test_after_a_crash_a_call_keeps_no_work_running(script, work, error):
+    code = f"""
+        def relay(terms):
+            begun.set()
+            print(terms[0].wait())
+
+        client.start()
+        {RELAYS[work]}
+        begun.wait()
+        raise {error}
+    """
+    assert crash(script, code) == ["True"]
+
+
+def test_after_a_crash_a_run_has_its_grace_period_and_a_call_its_locks(script):
+    code = """
+        client = simba.Client("memory:", lease=300, grace=300)
+
+        def consume():
+            while not client.is_shutting_down:
+                time.sleep(0.01)
+            with client.lock("a"):
+                print("locked")
+
+        @client.schedule("job", every=0.05)
+        def job(tick):
+            begun.set()
+            consumer.result()
+            tick.term.sleep(0.3)
+            pool.submit(print, "finished").result()
+
+        consumer = pool.submit(consume)
+        client.start()
+        begun.wait()
+        raise ConnectionError
+    """
+    assert crash(script, code) == ["locked", "finished"]
+
+
+@pytest.mark.parametrize("work", RELAYS)
+def test_after_a_crash_a_plain_thread_keeps_the_work_until_it_ends(script, work):
+    code = f"""
+        def relay(terms):
+            threading.Thread(target=consume, args=terms, daemon=False).start()
+            begun.set()
+            print(terms[0].wait())
+
+        def consume(term):
+            exiting.wait()
+            print(term.wait(1.5))
+
+        client.start()
+        {RELAYS[work]}
+        begun.wait()
+        raise ConnectionError
+    """
+    assert crash(script, code) == ["False", "True"]
+
+
+EXITS = {
+    "a return": "pass",
+    "an exit code": "sys.exit(3)",
+    "a caught error": "import code; one = code.InteractiveInterpreter(); one.write = id; one.runcode('1/0')",
+    "a plain thread": "threading.Thread(target=lambda: exiting.wait() and time.sleep(0.3)).start()",
+}
+
+
+@pytest.mark.parametrize("end", EXITS)
+@pytest.mark.parametrize("work", ["a job", "a leader"])
+def test_any_other_exit_waits_for_a_call_and_says_so_once(script, work, end):
+    code = f"""
+        def relay(terms):
+            begun.set()
+            input()
+            print(terms[0].wait(1.2))
+
+        client.start()
+        {RELAYS[work].replace("pool.submit", "begun.is_set() or pool.submit")}
+        begun.wait()
+        {EXITS[end]}
+    """
+    process = script(code, first=HEAD, stderr=subprocess.PIPE)
+    warning = process.stderr.readline()
+    assert "the exit waits for a call" in warning and ADVICE in warning
+    assert process.communicate("\n", timeout=PATIENCE) == ("False\n", "")
+
+
+@pytest.mark.parametrize(
+    ("work", "daemon", "warnings"),
+    [
+        ("client.schedule('job', every=60)(id)", False, 1),
+        ("client.lead('leader', simba.Term.wait)", False, 1),
+        ("client.schedule('job', every=60)(id)", True, 0),
+        ("client.lock('a').acquire()", False, 0),
+    ],
+)
+def test_work_that_stops_beside_a_living_process_is_reported_once(script, work, daemon, warnings):
+    # The child lives until Simba's exit hooks have run.
+    child = f"""
+import atexit, multiprocessing
+context = multiprocessing.get_context("fork")
+done = context.Semaphore(0)
+context.Process(target=done.acquire, daemon={daemon}).start()
+atexit.register(done.release)
+"""
+    process = script(f"client.start(); {work}", first=child + HEAD, stderr=subprocess.PIPE)
+    errors = process.communicate(timeout=PATIENCE)[1]
+    assert process.returncode == 0, errors
+    assert errors.count("a child process is still running") == errors.count(ADVICE) == warnings
