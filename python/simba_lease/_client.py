@@ -183,6 +183,7 @@ class BaseClient:
             replace: Replaces a schedule of this name. A run in progress is told to stop, and keeps the lease
                 until it returns.
             retries: How often a run that raises or times out is repeated, until the next scheduled time.
+                With `missed="last=N"`, a run that catches up counts that time from its start.
                 Retries stay on one node, so only `at_least_once` carries them over a deploy.
             retry_delay: The time from a failed attempt to its retry.
             lock: A lock that each run waits for and holds, so that jobs which share it never overlap.
@@ -192,7 +193,8 @@ class BaseClient:
             preempt_delay: How long this node stands by before a leader hands over to it.
             overdue_after: How late a run may start before views and metrics show the job as overdue.
             remind_after: Repeats an alert at this interval while the job is still failing, overdue or hung.
-            latest_only: For pollers and backups: after a scheduled success, earlier runs are no longer owed.
+            latest_only: For pollers and backups: once a scheduled run or a repair has succeeded, earlier
+                runs are no longer owed.
         """
         if not isinstance(name, str):
             raise TypeError('the first argument is the name; write @client.schedule("NAME", cron="..")')

@@ -73,12 +73,12 @@ class Job:
     waiting: str | None = None
     """What a run that is due waits for."""
     owed: int = 0
-    """How many scheduled times lack a success, and will not run by themselves."""
+    """How many runs are owed, and will not run by themselves."""
 
 
 @dataclass(frozen=True)
 class OwedTime:
-    """A scheduled time that lacks a success."""
+    """An owed run: a scheduled time whose run has not succeeded."""
 
     planned: datetime
     outcome: str
@@ -229,7 +229,7 @@ class Jobs(_Base):
         wait_for(self._trigger(name, wait, timeout, at))
 
     def owed(self, name: str) -> OwedList:
-        """Returns the scheduled times of a schedule that lack a success."""
+        """Returns the runs that a schedule owes."""
         return _owed_list(*wait_for(self._jobs().owed(name)))
 
     def repair(
@@ -270,7 +270,10 @@ class Jobs(_Base):
         return wait_for(_of_caller(self._jobs().cancel(name, timeout)))
 
     def pause(self, name: str, duration: Duration | None = None, *, reason: str | None = None) -> None:
-        """Pauses a schedule on all nodes, for `duration` or until `resume`. A run in progress continues."""
+        """Pauses a schedule on all nodes, for `duration` or until `resume`. A run in progress continues.
+
+        A second pause keeps the later end, and appends its reason to the first one.
+        """
         _report_pause(name, wait_for(self._jobs().pause(name, duration, reason)))
 
     def resume(self, name: str) -> bool:

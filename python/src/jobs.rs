@@ -324,6 +324,7 @@ impl Jobs {
         }
 
         Ok(Operation::new(async move {
+            first_attempt(&simba).await;
             if !is_own && store.schedule(&name).await.map_err(of_client)?.is_none() {
                 return Err(of_client(name.parse().map_or_else(Error::Name, Error::NoSchedule)));
             }

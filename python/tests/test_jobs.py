@@ -129,3 +129,11 @@ def test_a_run_that_raises_is_retried(connect, name):
     assert [(tick.planned, tick.token) for tick in ticks] == [(ticks[0].planned, ticks[0].token)] * 3
     attempts = [(3, "succeeded"), (2, "failed"), (1, "failed")]
     until(lambda: [(run.attempt, run.outcome) for run in client.history(name)] == attempts)
+
+
+def test_the_first_trigger_waits_until_a_new_store_exists(tmp_path):
+    for attempt in range(20):
+        client = simba.Client(f"sqlite:{tmp_path / str(attempt)}.db", **TIMING)
+        with client, pytest.raises(simba.SimbaError, match="nightly") as unknown:
+            client.trigger("nightly")
+        assert not isinstance(unknown.value, simba.StoreDown)
