@@ -1,13 +1,19 @@
 // A distributed lock for Node.js 18 or later. A child `simba run` holds it until its input is closed.
 // See docs/guides/other-languages.md.
 
-import { spawn } from "node:child_process";
+import { spawn, spawnSync } from "node:child_process";
 import { once } from "node:events";
 import net from "node:net";
 import { constants } from "node:os";
 import { createInterface } from "node:readline";
 
 const HOLD = 'trap "" TERM INT; echo "$SIMBA_TOKEN $SIMBA_TERM_SOCK"; cat';
+const ASK = 'require("node:net").connect(process.argv[1]).pipe(process.stdout)';
+
+const DEFAULT_LEASE_MS = 15000;
+const REPLY_TIMEOUT_MS = 1000;
+// After a stop signal, simba can release the lock this long before the deadline.
+const MARGIN_MS = 250;
 
 /**
  * Calls `work({ token, remainingMs })` under the lock, and returns its result. `flags` are for `simba run`.
@@ -16,8 +22,17 @@ const HOLD = 'trap "" TERM INT; echo "$SIMBA_TOKEN $SIMBA_TERM_SOCK"; cat';
  * Simba cannot stop `work`: check `remainingMs()` before each step, and fence each write with `token`.
  */
 export async function withLock(name, flags, work) {
-  if (flags.some((flag) => /^--once(=|$)/.test(flag))) {
+  if (valueOf(flags, "--once") !== undefined) {
     throw new Error("withLock cannot use --once, because simba does not learn whether the work succeeded; run the whole program under `simba run --once`");
+  }
+
+  // After --max-run, simba keeps the lock only for --kill-after. That must cover the last check's answer.
+  let longestAnswer = Infinity;
+  if (valueOf(flags, "--max-run") && !valueOf(flags, "--kill-after")) {
+    const lease = valueOf(flags, "--lease");
+    flags = [...flags, "--kill-after", lease ?? `${DEFAULT_LEASE_MS}ms`];
+    // Simba's settings may have a longer lease.
+    if (!lease) longestAnswer = DEFAULT_LEASE_MS - MARGIN_MS;
   }
 
   const child = spawn("simba", ["run", name, ...flags, "--pass-stdin", "-c", HOLD], {
@@ -38,8 +53,9 @@ export async function withLock(name, flags, work) {
   let result;
   try {
     const [, token, socket] = line.match(/^(\d+) (.+)$/);
+    const check = async () => Math.min(await remainingMs(socket), longestAnswer);
     // A token can be too large for a Number.
-    result = await work({ token: BigInt(token), remainingMs: () => remainingMs(socket) });
+    result = await work({ token: BigInt(token), remainingMs: check });
   } finally {
     child.stdin.end();
     await exited;
@@ -51,21 +67,49 @@ export async function withLock(name, flags, work) {
 }
 
 /** The milliseconds for which the lock remains valid. 0 means stop. */
-function remainingMs(path) {
+async function remainingMs(path) {
+  const asked = performance.now();
+  const reply = await ask(path);
+  let deadline = asked + reply;
+
+  // The reply has waited for a blocked event loop, and so might the next. A synchronous call cannot.
+  const askedAgain = performance.now();
+  if (reply > 0 && askedAgain - asked > REPLY_TIMEOUT_MS) {
+    const { stdout } = spawnSync(process.execPath, ["-e", ASK, path], {
+      env: { ...process.env, NODE_OPTIONS: "" },
+      timeout: 5 * REPLY_TIMEOUT_MS,
+    });
+    deadline = askedAgain + (Number(stdout) || 0);
+  }
+
+  return Math.max(0, Math.floor(deadline - MARGIN_MS - performance.now()));
+}
+
+/** The socket's reply, or 0 if there is none. */
+function ask(path) {
   return new Promise((resolve) => {
-    const asked = performance.now();
+    const socket = net.connect(path);
     let reply = "";
 
-    const socket = net.connect(path);
-    socket.setTimeout(1000, () => socket.destroy());
+    // After a blocked event loop, a single timer would fire before Node.js has read the reply.
+    let turns = 0;
+    const timer = setInterval(() => {
+      if (++turns === 10) socket.destroy();
+    }, REPLY_TIMEOUT_MS / 10);
+
     socket.on("data", (data) => (reply += data));
     socket.on("error", () => (reply = ""));
     socket.on("close", () => {
-      // The reply may have waited for a blocked event loop.
-      const age = Math.ceil(performance.now() - asked);
-      resolve(Math.max(0, (Number(reply) || 0) - age));
+      clearInterval(timer);
+      resolve(Number(reply) || 0);
     });
   });
+}
+
+/** The value in `--flag value` or `--flag=value`. */
+function valueOf(flags, flag) {
+  const words = flags.flatMap((word) => String(word).split("="));
+  return words.includes(flag) ? words[words.lastIndexOf(flag) + 1] : undefined;
 }
 
 async function firstLine(input) {

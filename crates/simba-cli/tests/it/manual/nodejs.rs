@@ -48,6 +48,15 @@ fn stage_with(program: &str) -> Stage {
     stage
 }
 
+/// On a busy machine the reply can take longer than a second.
+fn patient_stage_with(program: &str) -> Stage {
+    let stage = stage_with(program);
+    let patient =
+        stage.read("lock.mjs").replace("turns === 10", "turns === 600").replace("5 * REPLY", "60 * REPLY");
+    fs::write(stage.path("lock.mjs"), patient).unwrap();
+    stage
+}
+
 fn start(stage: &Stage, flags: &[&str]) -> (Running, ChildStdin) {
     let url = format!("sqlite:{}", stage.path("simba.db").display());
     Running::with_keyboard(shell(stage, "node").arg("main.mjs").args(flags).env("SIMBA_URL", url))
@@ -63,12 +72,15 @@ struct Holder {
 impl Holder {
     fn start(stage: &Stage, flags: &[&str]) -> Self {
         let (program, input) = start(stage, flags);
-        until("the lock", || program.out().contains("held").then_some(()));
-        let child = stage.run(&["who", "job", "--json"]).json()["owner"]["pid"].to_string().parse().unwrap();
-
-        let mut holder = Self { program, input, child };
+        let mut holder = Self::of(stage, program, input);
         holder.until_validity(true);
         holder
+    }
+
+    fn of(stage: &Stage, program: Running, input: ChildStdin) -> Self {
+        until("the lock", || program.out().contains("held").then_some(()));
+        let child = stage.run(&["who", "job", "--json"]).json()["owner"]["pid"].to_string().parse().unwrap();
+        Self { program, input, child }
     }
 
     fn is_valid_after(&mut self, blocked_ms: u32) -> bool {
@@ -102,10 +114,7 @@ fn the_guide_quotes_the_example_and_it_runs() {
         }
     }
 
-    // On a busy machine the reply can take longer than a second.
-    let stage = stage_with(&program);
-    fs::write(stage.path("lock.mjs"), stage.read("lock.mjs").replace("setTimeout(1000", "setTimeout(60000"))
-        .unwrap();
+    let stage = patient_stage_with(&program);
     let ran = start(&stage, &[]).0.wait();
     assert_eq!((ran.code, ran.out.matches("with token 1\n").count()), (Some(0), 3), "{ran:?}");
 }
@@ -148,6 +157,61 @@ fn an_event_loop_that_is_blocked_for_longer_than_the_lease_keeps_the_lock() {
     holder.is_valid_after(8_000);
     holder.until_validity(true);
     assert_eq!(holder.release(), Some(0));
+}
+
+#[test]
+fn a_check_stays_valid_while_other_code_blocks_each_turn_of_the_event_loop() {
+    let stage = stage_with(
+        r#"import { withLock } from "./lock.mjs";
+        const block = (ms) => Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, ms);
+        await withLock("job", process.argv.slice(2), async (lock) => {
+          const other = setInterval(block, 0, 1200);
+          const check = lock.remainingMs();
+          block(8000);
+          console.log((await check) > 0);
+          clearInterval(other);
+        });"#,
+    );
+    let ran = start(&stage, &[SHORT_LEASE]).0.wait();
+    assert_eq!((ran.code, ran.out.as_str()), (Some(0), "true\n"), "{ran:?}");
+}
+
+#[test]
+fn after_max_run_the_check_fails_and_the_lock_stays_for_the_last_step() {
+    let stage = patient_stage_with(HOLDER);
+    let (program, input) = start(&stage, &[LONG_LEASE, "--max-run", "3s"]);
+    let mut holder = Holder::of(&stage, program, input);
+    holder.until_validity(false);
+
+    // Longer than any default of --kill-after.
+    assert!(!holder.is_valid_after(11_000));
+    assert!(is_held(&stage));
+    assert_eq!(holder.release(), Some(124));
+}
+
+#[test]
+fn with_max_run_a_longer_lease_in_the_settings_does_not_lengthen_the_promise() {
+    let stage = patient_stage_with(
+        r#"import { withLock } from "./lock.mjs";
+        process.env.SIMBA_SESSION__LEASE_DURATION = "10m";
+        console.log(await withLock("job", ["--max-run=1h"], (lock) => lock.remainingMs()));"#,
+    );
+    assert_eq!(start(&stage, &[]).0.wait().out, "14750\n");
+}
+
+#[test]
+fn a_second_signal_to_the_child_frees_the_lock() {
+    let stage = stage_with(HOLDER);
+    let mut holder = Holder::start(&stage, &[LONG_LEASE]);
+    send(holder.child, Signal::TERM);
+    holder.until_validity(false);
+
+    // Two signals in quick succession count as one.
+    holder.is_valid_after(1_500);
+    send(holder.child, Signal::TERM);
+    until("the release", || (!is_held(&stage)).then_some(()));
+    assert!(!holder.is_valid_after(0));
+    assert_ne!(holder.release(), Some(0));
 }
 
 #[test]
