@@ -5,7 +5,7 @@ import subprocess
 from pathlib import Path
 
 import psycopg
-from conftest import BIN, PATIENCE
+from conftest import BIN, PATIENCE, until
 
 GUIDE = Path(__file__).parents[2] / "docs/guides/migrations.md"
 
@@ -63,3 +63,38 @@ def test_two_releases_and_the_rollback_all_start(url, spawn, tmp_path):
     without_key = start_pod("v1", recipe.replace('--once "$RELEASE"', ""))
     assert without_key.wait(PATIENCE) != 0
     assert "Can't locate revision" in without_key.stdout.read()
+
+    new_store = "export SIMBA_URL=sqlite:new.db"
+    record = re.search(r"^simba run .* -- true$", GUIDE.read_text(), re.MULTILINE)[0].replace("v1.2.2", "v1")
+    assert start_pod("v1", f"{new_store}; {recipe}").wait(PATIENCE) != 0
+    assert start_pod("v1", f"{new_store}; {record} && {recipe}").wait(PATIENCE) == 0
+
+
+def test_a_concurrent_index_is_valid_after_a_handover(url, name, spawn):
+    migration = re.search(r"^psql [^`]*", GUIDE.read_text(), re.MULTILINE)[0]
+
+    def start_replica():
+        command = BIN / "simba", "run", name, "--once=v1", "--wait", "--lease=10m", "-c", migration
+        return spawn(*command, env={"DATABASE_URL": url})
+
+    with psycopg.connect(url, autocommit=True) as db, psycopg.connect(url) as writer:
+        blocked = "select from pg_stat_activity where wait_event_type = 'Lock' and query ~ 'CONCURRENTLY'"
+        db.execute("create table orders (customer int)")
+        # The build waits for this transaction.
+        writer.execute("insert into orders values (1)")
+
+        first = start_replica()
+        until(lambda: db.execute(blocked).rowcount == 1)
+        first.terminate()
+        assert first.wait(PATIENCE) != 0
+
+        second = start_replica()
+        until(lambda: db.execute(blocked).rowcount == 2)
+        # The server looks for a deadlock once in each wait. After that, the first build is the victim.
+        has_looked = "select from pg_locks where waitstart < now() - interval '2 s'"
+        until(lambda: db.execute(has_looked).rowcount == 2)
+        writer.commit()
+
+        assert second.wait(PATIENCE) == 0 or start_replica().wait(PATIENCE) == 0
+        is_valid = "select indisvalid from pg_index where indexrelid = 'orders_customer'::regclass"
+        assert db.execute(is_valid).fetchall() == [(True,)]

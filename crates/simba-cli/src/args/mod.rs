@@ -2,6 +2,7 @@
 
 mod global;
 pub(crate) mod help;
+mod once_key;
 mod operations;
 mod schedules;
 pub(crate) mod short_help;
@@ -332,7 +333,7 @@ pub(crate) struct RunArgs {
     /// KEY must change with each release, so never use `latest`. It must not be empty, or contain whitespace
     /// or any of `$(){}%`.
     #[arg(long, value_name = "KEY", conflicts_with_all = ["key", "slots", "hold_at_least"])]
-    pub(crate) once: Option<crate::once::OnceKey>,
+    pub(crate) once: Option<once_key::OnceKey>,
     /// Allow up to COUNT commands to run concurrently. NAME is then a semaphore, separate from any lease with
     /// the same name.
     ///

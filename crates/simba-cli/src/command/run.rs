@@ -37,7 +37,8 @@ pub(crate) fn run(settings: Settings, args: &RunArgs) -> Result<ExitCode, Exit> 
         once::check_settings(&settings, args)?;
     }
 
-    let plan = Plan::new(&settings, &args.command)?;
+    let mut plan = Plan::new(&settings, &args.command)?;
+    plan.is_once = args.once.is_some();
     let run = block_on(connect_and_run(settings, args, plan, file.as_ref()));
     report(args, file.as_ref(), run)
 }

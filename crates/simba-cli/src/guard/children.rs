@@ -25,19 +25,22 @@ pub(crate) enum Children {
 
 /// Decides when to name the processes that a run waits for. The intervals double, so that the reports cannot
 /// fill the socket of a frozen keeper, and block the guard.
-#[derive(Default)]
 pub(super) struct WaitNotices {
-    checked_after: u64,
+    due_after: u64,
     named: String,
 }
 
 impl WaitNotices {
+    pub(super) const fn new(without_delay: bool) -> Self {
+        Self { due_after: if without_delay { 0 } else { FIRST_NOTICE }, named: String::new() }
+    }
+
     /// Returns the names if they are due after a wait of so many nanoseconds, and have changed.
     pub(super) fn next(&mut self, waited: u64, names: impl FnOnce() -> String) -> Option<String> {
-        if waited < self.checked_after.saturating_mul(2).max(FIRST_NOTICE) {
+        if waited < self.due_after {
             return None;
         }
-        self.checked_after = waited;
+        self.due_after = waited.saturating_mul(2);
 
         let names = names();
         if names.is_empty() || names == self.named {
@@ -54,7 +57,7 @@ mod tests {
 
     #[test]
     fn a_day_of_changing_processes_makes_few_reports() {
-        let mut notices = WaitNotices::default();
+        let mut notices = WaitNotices::new(false);
         let reports =
             (0..86_400).filter_map(|second| notices.next(second * 1_000_000_000, || second.to_string()));
         assert_eq!(reports.count(), 16);

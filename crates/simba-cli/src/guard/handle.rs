@@ -54,6 +54,7 @@ pub(crate) struct CommandSpec {
     pub(crate) stdin: Stdin,
     pub(crate) launch: Option<Launch>,
     pub(crate) children: Children,
+    pub(crate) is_once: bool,
 }
 
 /// Where a command writes. Without a pipe, it inherits the stream of this process.
@@ -161,6 +162,9 @@ impl GuardHandle {
             .args(["--stop-signal", &spec.stop_signal]);
         if let Some(limit) = spec.max_run {
             command.args(["--max-run-ms", &millis(limit).to_string()]);
+        }
+        if spec.is_once {
+            command.arg("--once");
         }
         if spec.notify {
             command.arg("--notify");

@@ -4,7 +4,10 @@
 use std::{env, ffi::OsStr, path::Path, time::Duration};
 
 use super::Launch;
-use crate::{duration::show, shorten::list};
+use crate::{
+    duration::show,
+    shorten::{list, shorten},
+};
 
 /// Why the guard kills what is left of a command.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -70,34 +73,47 @@ fn for_this_command(advice: String) -> String {
 
 /// A command, as people know it.
 #[derive(Debug)]
-pub(super) struct CommandName(String);
+pub(super) struct CommandName {
+    text: String,
+    is_once: bool,
+}
 
 impl CommandName {
-    pub(super) fn new(program: &OsStr, process: u32) -> Self {
+    pub(super) fn new(program: &OsStr, process: u32, is_once: bool) -> Self {
         let program = Path::new(program).file_name().unwrap_or(program).display();
         let lease = env::var("SIMBA_LEASE").unwrap_or_default();
-        Self(format!("the command for {lease:?} ({program}, process {process})"))
+        Self { text: format!("the command for {lease:?} ({program}, process {process})"), is_once }
     }
 
     /// The message about processes that were killed, unless the keeper reports it.
     pub(super) fn killed(&self, why: KillReason, since: Duration, has_ended: bool) -> Option<String> {
         let what = if has_ended { "the remaining processes of " } else { "" };
-        Some(format!("killed {what}{}{}", self.0, for_this_command(why.text(since)?)))
+        Some(format!("killed {what}{}{}", self.text, for_this_command(why.text(since)?)))
     }
 
     /// The message about processes that a command has left running, and that are asked to end.
     pub(super) fn left(&self, processes: &[String]) -> String {
+        // Under --once, a wait would record a failed background migration as done.
+        let advice = if self.is_once {
+            "stop them in your script"
+        } else {
+            "set --wait-for-children to let them finish, and run daemons as separate services"
+        };
         format!(
-            "{} has exited; terminating the processes it left running: {}; set {} to let them finish, and run daemons as separate services",
-            self.0,
-            list(processes),
-            for_this_command("--wait-for-children".to_owned())
+            "{} has exited; terminating the processes it left running: {}; {}",
+            self.text,
+            self.list(processes),
+            for_this_command(advice.to_owned())
         )
+    }
+
+    pub(super) fn list(&self, processes: &[String]) -> String {
+        if self.is_once { shorten(&processes.join(", ")).into_owned() } else { list(processes) }
     }
 
     /// The message about daemons that outlive their run.
     pub(super) fn left_daemons(&self, daemons: &[String]) -> String {
-        format!("{} has exited; its daemons keep running without the lease: {}", self.0, list(daemons))
+        format!("{} has exited; its daemons keep running without the lease: {}", self.text, list(daemons))
     }
 
     /// The message about processes that could not be killed.
@@ -105,7 +121,7 @@ impl CommandName {
         format!(
             "cannot kill {}, started by {}: they belong to another user or are in uninterruptible sleep, and keep running without the lease",
             list(processes),
-            self.0
+            self.text
         )
     }
 }
@@ -116,7 +132,7 @@ mod tests {
 
     #[test]
     fn a_kill_is_reported_with_advice() {
-        let name = CommandName("the command for \"job\" (sh, process 7)".to_owned());
+        let name = CommandName { text: "the command for \"job\" (sh, process 7)".to_owned(), is_once: false };
         let told = |why, has_ended| name.killed(why, Duration::from_secs(3), has_ended).unwrap_or_default();
         assert_eq!(
             told(KillReason::Asked, false),

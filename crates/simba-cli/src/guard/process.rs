@@ -32,7 +32,6 @@ use crate::{
     exit::{INTERNAL, NOT_EXECUTABLE},
     log,
     platform::{SHARES_JOB, Tree, adopt_orphans},
-    shorten::list,
     signals::stays_ignored,
     term_socket,
 };
@@ -87,6 +86,9 @@ pub(crate) struct GuardArgs {
     /// What to do with the processes that the command leaves behind.
     #[arg(long, value_enum, default_value_t)]
     children: Children,
+    /// Those processes fail or delay a release, so name each without delay.
+    #[arg(long)]
+    once: bool,
     /// The keeper is a shell's job, and the command may use its terminal.
     #[arg(long)]
     foreground: bool,
@@ -224,7 +226,7 @@ impl GuardProcess {
             keeper,
             children,
             unstarted,
-            name: CommandName::new(program, main),
+            name: CommandName::new(program, main, args.once),
             main,
             tree: Tree::new(Pid::from_child(&child), args.foreground),
             status: None,
@@ -239,7 +241,7 @@ impl GuardProcess {
             notify: args.notify,
             orphans: args.children,
             has_reported_exit: false,
-            wait_notices: WaitNotices::default(),
+            wait_notices: WaitNotices::new(args.once),
             is_output_closed: false,
             is_expiring: false,
             is_too_long: false,
@@ -362,7 +364,7 @@ impl GuardProcess {
                     _ => {}
                 }
             }
-            if let Some(names) = self.wait_notices.next(waited, || list(&self.tree.running())) {
+            if let Some(names) = self.wait_notices.next(waited, || self.name.list(&self.tree.running())) {
                 self.report(Report::WaitsFor(names));
             }
             return;

@@ -112,10 +112,13 @@ impl Keeper {
 
     /// Runs the command under a term until no process of it is left.
     pub(crate) async fn run(&self, term: &Term, variables: Variables, signals: &mut Signals) -> Finished {
-        // Under cron, a message would cause a mail.
+        // Under cron, a message would cause a mail. But with --once, a whole release waits.
         let on_wait = |processes| {
-            if io::stderr().is_terminal() || log::style().verbose {
-                log::info(format!("the command for \"{}\" has exited; waiting for {processes}", term.name()));
+            let text = format!("the command for \"{}\" has exited; waiting for {processes}", term.name());
+            if self.plan.is_once {
+                log::notice(format!("{text}; if one is a daemon, stop it in your script"));
+            } else if io::stderr().is_terminal() || log::style().verbose {
+                log::info(text);
             }
         };
 

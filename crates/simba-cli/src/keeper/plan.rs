@@ -51,6 +51,7 @@ pub(crate) struct Plan {
     pub(super) notify: bool,
     keep_url: bool,
     pub(crate) children: Children,
+    pub(crate) is_once: bool,
     stdin: Stdin,
     pub(super) foreground: bool,
     /// Only for the jobs of a file.
@@ -98,6 +99,7 @@ impl Plan {
             notify: args.on_loss == OnLoss::Notify,
             keep_url: args.keep_url,
             children: if args.wait_for_children { Children::Wait } else { Children::Terminate },
+            is_once: false,
             stdin: if passes_stdin { Stdin::Pass } else { Stdin::Null },
             foreground: is_job_of_a_shell(),
             launch: None,
@@ -213,6 +215,7 @@ impl Plan {
             max_run: self.max_run,
             stop_signal: self.stop_signal_name.clone(),
             notify: self.notify,
+            is_once: self.is_once,
             foreground: self.foreground,
             stdin: self.stdin.clone(),
             launch: self.launch.clone(),

@@ -32,7 +32,7 @@ use crate::{
     settings::Settings,
     signals::Signals,
 };
-pub(crate) use record::{Done, OnceKey};
+pub(crate) use record::Done;
 use record::{Entry, KIND, State};
 
 /// The pause before a failed write is tried again.
@@ -70,6 +70,13 @@ impl<'a> Once<'a> {
     /// Returns `None` without `--once`.
     pub(crate) fn of(node: &'a Node, args: &'a RunArgs) -> Result<Option<Self>, Exit> {
         let Some(key) = &args.once else { return Ok(None) };
+        if key.looks_unchanging() {
+            log::warn(format!(
+                "the key {:?} looks as if it never changes, so later releases would be skipped; pass a version or a commit",
+                key.abridged()
+            ));
+        }
+
         let record = key.record_name(&args.name).map_err(Exit::bug)?;
         Ok(Some(Self { node, args, key: key.abridged(), record }))
     }
@@ -121,7 +128,10 @@ impl<'a> Once<'a> {
         let (code, why) = if let Some(signal) = signals.received_ending() {
             (Exit::by_signal(signal).code, "a signal had asked it to stop")
         } else if run.terminated_children {
-            (LOST, "simba terminated its background processes (--wait-for-children lets them finish)")
+            (
+                LOST,
+                "simba terminated its background processes (stop them in your script, or wait for them there)",
+            )
         } else if !term.is_valid() {
             (LOST, "the lease was lost")
         } else {

@@ -218,3 +218,40 @@ fn a_command_whose_children_were_terminated_is_not_done() {
         site.assert_skips("v1");
     });
 }
+
+#[test]
+fn each_leftover_process_is_named_whether_it_is_terminated_or_awaited() {
+    let site = Site::new();
+    let work = "for n in 1 2 3 4 5 6 7; do setsid sleep 600 > /dev/null 2>&1 & echo $!; done > helpers";
+    let assert_named = |ran: &Ran| {
+        let helpers = site.stage.read("helpers");
+        let named = helpers.lines().filter(|pid| ran.err.contains(&format!("process {pid})")));
+        assert_eq!(named.count(), 7, "{ran:?}");
+    };
+
+    let failed = assert_exit(site.call("v1", &["--quiet"], work), 79, "stop them in your script");
+    assert_named(&failed);
+    assert!(!failed.err.contains("--wait-for-children"), "{failed:?}");
+
+    let waiting = site.call("v1", &["--quiet", "--wait-for-children"], work);
+    waiting.until_it_says("has exited; waiting for ");
+    for pid in site.stage.read("helpers").lines() {
+        send(pid.parse().unwrap(), Signal::TERM);
+    }
+    assert_named(&assert_exit(waiting, 0, "stop it in your script"));
+}
+
+#[test]
+fn a_key_that_never_changes_gets_a_warning_at_its_run_and_at_a_skip() {
+    let site = Site::new();
+    let unchanging = ["latest", "null", "app:latest", "app:", "host:5000/app:None", "app@"];
+    let changing = ["v1", "latest-3", "app:latest@sha256:0f", "main:v1"];
+
+    for key in unchanging.iter().chain(&changing) {
+        for message in ["", "is already done"] {
+            let ran = assert_exit(site.call(key, &[], WORK), 0, message);
+            assert_eq!(ran.err.contains("never changes"), unchanging.contains(key), "{key}: {ran:?}");
+        }
+    }
+    assert_eq!(site.runs(), unchanging.len() + changing.len());
+}

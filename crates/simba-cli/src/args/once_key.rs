@@ -1,0 +1,58 @@
+//! The key of `--once`.
+
+use std::str::FromStr;
+
+use sha2::{Digest, Sha256};
+use simba::{LeaseName, NameError};
+
+/// What shells, Kubernetes, systemd and templates leave behind when they do not expand a variable.
+const UNEXPANDED: [char; 6] = ['$', '(', ')', '{', '}', '%'];
+
+/// Tags that move, and what programs print for a missing value.
+const UNCHANGING: [&str; 7] = ["latest", "main", "master", "", "null", "none", "undefined"];
+
+/// How many characters of the key its record quotes.
+const QUOTED: usize = 512;
+
+/// The name of a release. A key that stays the same by mistake would skip every later release.
+#[derive(Clone, Debug)]
+pub(crate) struct OnceKey(String);
+
+impl FromStr for OnceKey {
+    type Err = String;
+
+    fn from_str(text: &str) -> Result<Self, String> {
+        if text.is_empty() {
+            return Err("the key is empty; check that its environment variable is set".to_owned());
+        }
+        if let Some(found) = text.chars().find(|found| UNEXPANDED.contains(found)) {
+            return Err(format!(
+                "the key contains {found:?}, like a variable that was not expanded; pass the release's name, such as v1.2.3"
+            ));
+        }
+        if text.contains(char::is_whitespace) {
+            return Err("the key contains whitespace; pass the release's name, such as v1.2.3".to_owned());
+        }
+        Ok(Self(text.to_owned()))
+    }
+}
+
+impl OnceKey {
+    /// Judges an image by its last part: the digest if it has one, or else the tag.
+    pub(crate) fn looks_unchanging(&self) -> bool {
+        let last = self.0.rsplit([':', '@']).next().unwrap_or_default();
+        UNCHANGING.iter().any(|word| last.eq_ignore_ascii_case(word))
+    }
+
+    /// Neither part contains a space, so different pairs hash different texts.
+    pub(crate) fn record_name(&self, lease: &LeaseName) -> Result<LeaseName, NameError> {
+        let digest = Sha256::digest(format!("{lease} {}", self.0));
+        let digits: Vec<String> = digest.iter().map(|byte| format!("{byte:02x}")).collect();
+        LeaseName::new(&digits.concat())
+    }
+
+    /// A key can be longer than a record.
+    pub(crate) fn abridged(&self) -> String {
+        self.0.chars().take(QUOTED).collect()
+    }
+}
