@@ -457,6 +457,8 @@ pub struct Job {
     pub state: &'static str,
     /// How long it has been [overdue](schedule::Status::overdue).
     pub overdue_ms: u64,
+    /// Since when its runs pass by because the last claim lies ahead of the leader's clock.
+    pub held_up_since_ms: Option<u64>,
     /// How many runs in a row have failed.
     pub failures: u32,
     /// How many scheduled times lack a success, and will not run by themselves.
@@ -530,6 +532,7 @@ impl Job {
             other_definitions: job.other_definitions.iter().map(Owner::from).collect(),
             waiting: job.history.waiting().cloned(),
             state: status.state.as_str(),
+            held_up_since_ms: job.history.held_up_since().map(PlannedInstant::as_millis),
             overdue_ms: millis(status.overdue),
             failures: status.failures,
             owed: job.owed_list(now).count(),

@@ -113,6 +113,7 @@ mod user_code;
 pub mod blocking;
 mod counters;
 mod job_status;
+mod last_claim;
 mod wait;
 
 mod driver;

@@ -161,6 +161,8 @@ fn detail(job: &ScheduleRecord, status: &Status, owed: &OwedList, now: PlannedIn
         parts.push(format!("{waiting} for {}", show(now.saturating_since(waiting.since))));
     } else if status.is_hung {
         parts.push("the run seems to hang".to_owned());
+    } else if job.history.held_up_since().is_some() {
+        parts.push("the last claimed run is ahead of the leader's clock".to_owned());
     } else if !status.is_running && status.next.is_some_and(|next| next < now) && status.overdue.is_zero() {
         parts.push("waiting for its random delay".to_owned());
     }

@@ -40,8 +40,10 @@ use super::{
     run::RunOutcome,
 };
 
-/// How far the clock of an earlier leader may have been ahead when it gave up a time.
-const TOLERATED_SKEW: Duration = Duration::from_secs(60);
+/// How far the clock of an earlier leader may have been ahead when it claimed or gave up a time. Clocks that
+/// are synchronized differ by much less.
+#[doc(hidden)]
+pub const TOLERATED_SKEW: Duration = Duration::from_secs(60);
 
 /// Which scheduled times of a schedule are settled, and which are pending.
 #[derive(Clone, Debug)]

@@ -55,7 +55,7 @@ use core::{num::NonZeroU32, time::Duration};
 use simba_backend::{Claim, Claimed, FencingToken, PlannedInstant, RecordVersion, Repeat};
 
 pub use self::{
-    account::Account,
+    account::{Account, TOLERATED_SKEW},
     calendar::{Calendar, Span},
     history::{History, Restart},
     last_run::{LastRun, RunEnd},

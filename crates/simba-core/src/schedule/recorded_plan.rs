@@ -39,7 +39,7 @@ pub struct RecordedPlan {
     /// The policy for missed runs, as a jobs file writes it. `None` under a leader before version 0.1.5.
     #[cfg_attr(feature = "serde", serde(default, skip_serializing_if = "Option::is_none"))]
     pub missed: Option<String>,
-    /// Whether a scheduled success clears the earlier runs that are owed.
+    /// Whether a scheduled success or a repair supersedes the earlier runs that are owed.
     #[cfg_attr(feature = "serde", serde(default, skip_serializing_if = "core::ops::Not::not"))]
     pub latest_only: bool,
     /// How late a run may start, if the user has set that.
@@ -89,6 +89,13 @@ pub struct RecordedPlan {
         serde(rename = "inherited_ms", default, skip_serializing_if = "Option::is_none")
     )]
     pub inherited: Option<PlannedInstant>,
+    /// The first scheduled time that has passed without a run because the last claim lies ahead of that
+    /// leader's clock.
+    #[cfg_attr(
+        feature = "serde",
+        serde(rename = "held_up_since_ms", default, skip_serializing_if = "Option::is_none")
+    )]
+    pub held_up_since: Option<PlannedInstant>,
     /// When an operator switched the job off on that leader's node.
     #[cfg_attr(
         feature = "serde",
@@ -142,6 +149,7 @@ impl RecordedPlan {
             first_run: None,
             gave_up: None,
             inherited: None,
+            held_up_since: None,
             switched_off: None,
             switched_off_by: None,
         }

@@ -4,6 +4,9 @@
 //! A success is *overdue* from the first scheduled time after the last one, whether that run failed, was
 //! missed, still runs or has no host. Only a success, a pause or a new pattern changes that. A restart, a
 //! failover, a failed manual run and a run for an earlier time do not.
+//!
+//! After a clock that was ahead, the last success lies in the future. The leader then records since when runs
+//! have passed by, and the job is overdue from that time.
 
 use std::{fmt, time::Duration};
 
@@ -11,7 +14,7 @@ use simba_backend::{Claim, PlannedInstant};
 use simba_core::schedule::{Account, Calendar, History, OwedList, Pause, Run, RunOutcome};
 use simba_schedule::When;
 
-use crate::{clock::millis, schedule::lost_claim::lost_claim};
+use crate::{clock::millis, last_claim::last_claim};
 
 /// By default a run may start this late before the state is [`State::Overdue`]. That covers a failover, and
 /// clocks that differ.
@@ -198,7 +201,7 @@ impl Facts<'_> {
 
     /// `None` if the expression is unknown.
     pub(crate) fn account(self, now: PlannedInstant) -> Option<Account<When>> {
-        let last = lost_claim(self.last_claim, self.history, now).or(self.last_claim);
+        let last = last_claim(self.last_claim, self.history, now);
         let mut account = Account::of_records(self.when?.clone(), last, self.history, self.pause, now);
         settle_counterparts(&mut account, self.history, now);
         Some(account)
@@ -305,8 +308,8 @@ impl Facts<'_> {
         let triggered = self.history.last_trigger().map(end);
         let overtaken = account.first_open().filter(|time| Some(*time) <= settled && Some(*time) > triggered);
         let waiting = account.owed().or(overtaken).map(|time| time.max(settled.unwrap_or(time)));
-        let first =
-            expected.into_iter().chain(failed).chain(self.missed_after(settled)).chain(waiting).min()?;
+        let late = [expected, failed, self.missed_after(settled), waiting, self.history.held_up_since()];
+        let first = late.into_iter().flatten().min()?;
 
         // No random delay is to come for a time that was given up.
         let spread = if Some(first) <= account.given_up() { Duration::ZERO } else { self.spread(first) };

@@ -76,7 +76,6 @@ mod companion;
 mod fitness;
 mod handover;
 mod local;
-pub(crate) mod lost_claim;
 mod metrics_source;
 mod operator;
 mod outcome;

@@ -3,6 +3,7 @@
 mod account;
 mod alerts;
 mod changes;
+mod claim_ahead;
 mod cut_short;
 mod exits;
 mod failing_stops;

@@ -114,6 +114,13 @@ impl History {
         }
     }
 
+    /// See [`RecordedPlan::held_up_since`].
+    #[doc(hidden)]
+    #[must_use]
+    pub fn held_up_since(&self) -> Option<PlannedInstant> {
+        self.plan.as_ref()?.held_up_since
+    }
+
     /// The move with which the last leader has left the schedule.
     #[cfg_attr(not(simba_interface), doc(hidden))]
     #[must_use]

@@ -41,6 +41,8 @@ pub enum Advice {
     OtherRunLost,
     /// New leaders keep restarting its fixed delay. The present one runs it at this time.
     Postponed(PlannedInstant),
+    /// The last claim lies ahead of the leader's clock.
+    ClaimAhead,
     /// Simba may still run it.
     Unknown,
 }
@@ -87,6 +89,7 @@ impl Advice {
             Some(time) if time.is_uncertain => uncertain(time.scheduled),
             Some(time) => Self::Trigger { at: time.scheduled, had_started: time.had_started() },
             None if job.leader.is_none() => Self::NoLeader,
+            None if job.history.held_up_since().is_some() => Self::ClaimAhead,
             None if !is_behind => Self::CaughtUp,
             None if has_failed_manually => Self::ManualRun,
             None if lost.is_some() => Self::OtherRunLost,

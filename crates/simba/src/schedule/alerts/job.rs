@@ -16,7 +16,7 @@ use super::{
     rules::Rules,
     view::View,
 };
-use crate::job_status::{GRACE, between};
+use crate::job_status::{GRACE, State, between};
 
 /// How often the state is read while a run is overdue.
 pub(super) const CHECK_INTERVAL: Duration = Duration::from_secs(20);
@@ -436,8 +436,12 @@ fn time_until_overdue(view: &View<'_>) -> Duration {
         return CHECK_INTERVAL;
     }
 
-    // Without a leader the status names no next run.
-    let next = status.next.or_else(|| job.when.as_ref()?.next_after(now));
+    // Without a leader the status names no next run. After a clock that was ahead, it names a distant one.
+    let coming = job.when.as_ref().and_then(|when| when.next_after(now));
+    let next = match status.state {
+        State::Paused => status.next.or(coming),
+        _ => status.next.into_iter().chain(coming).min(),
+    };
 
     // A time that was missed before a pause counts again from its end. And a new leader may start a fixed
     // delay that ends after the job is due.

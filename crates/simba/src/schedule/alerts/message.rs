@@ -378,6 +378,11 @@ fn advice(job: &LeaseName, advice: &Advice, holders: &[Arc<Owner>], has_lost_run
              If leaders change that often, use `every` instead of `after`, or set a short `initial_delay`.",
             utc(*next)
         ),
+        Advice::ClaimAhead => {
+            "The last claimed run is ahead of the leader's clock, and no scheduled run starts before that time.\n\
+             That clock is behind, or a leader's was ahead. Check the clocks; `simba jobs` shows the next run."
+                .to_owned()
+        }
         Advice::Unknown => {
             "Simba may still run the job by itself. See `simba jobs` and the leader's log.".to_owned()
         }

@@ -10,8 +10,8 @@ use simba_schedule::{ScheduleOptions, When, text};
 use super::{difference::Difference, listing::ScheduleRecord};
 use crate::{
     job_status::later,
+    last_claim::last_claim,
     schedule::{
-        lost_claim::lost_claim,
         plan::policy,
         stored::definition,
         takeover::{PauseRead, Predecessor, Takeover},
@@ -121,7 +121,7 @@ impl Preview {
 
         // All nodes get the job, so the last leader's node stands for them.
         let node = plan.and_then(|plan| plan.node.as_ref());
-        let last = lost_claim(job.last_claim, &job.history, now).or(job.last_claim);
+        let last = last_claim(job.last_claim, &job.history, now);
         let next_token = last.and_then(|claim| FencingToken::new(claim.token.get() + 1));
         let takeover = Takeover {
             history: &job.history,

@@ -13,9 +13,9 @@ use super::{Lead, Over};
 use crate::{
     driver::Event,
     job_status::later,
+    last_claim::last_claim,
     schedule::{
         alerts::are_lost_days,
-        lost_claim::lost_claim,
         plan::{missed_text, restarts},
         queue::QueueStage,
         takeover::{PauseRead, Predecessor, Start, Takeover},
@@ -57,15 +57,24 @@ impl Lead<'_> {
         }
 
         // `mark_done` writes the history, and then the pause. So this order misses neither.
-        let mut last = self.restore_ledger().await?;
+        let ledger = self.restore_ledger().await?;
         let pause = self.read_pause().await?;
-        let mut history = self.read_history(last).await?;
+        let mut history = self.read_history(ledger).await?;
 
-        if let Some(claim) = lost_claim(last, &history, self.now()) {
+        let mut last = last_claim(ledger, &history, self.now());
+        if let Some(claim) = last
+            && last != ledger
+        {
+            // The store has lost that term too, and has granted its token again. Only a later term restarts
+            // or reports its run.
+            if claim.token == self.term.token() && !self.is_replacement() {
+                self.still_leads()?;
+                return Err(self.raise_token(claim));
+            }
+
             let what = "the store has lost writes: the job's ledger lacks this run; restoring its claim from the history; \
                         check the store's persistence with `simba doctor`";
             self.notice(Some(claim.planned), what);
-            last = Some(claim);
         }
 
         // A retired schedule returns as a new one, without a run to restart.
@@ -93,6 +102,10 @@ impl Lead<'_> {
         let mut plan = self.recorded_plan(installed);
         plan.gave_up = gave_up;
         plan.inherited = inherited;
+        if last.is_some_and(|last| last.planned > self.now()) {
+            plan.held_up_since = history.held_up_since();
+        }
+
         skipped.retain(|run| run.outcome != RunOutcome::Missed || !history.covers_skipped(run));
         for run in &mut skipped {
             run.lost_days = are_lost_days(run, &self.plan.when, self.options, self.began_at);

@@ -12,11 +12,11 @@ use simba_backend::{
 };
 use simba_core::{
     FailureStreak,
-    schedule::{Agenda, LastRun, Pause, Run, RunEnd, Span, Verdict},
+    schedule::{Agenda, LastRun, Pause, Run, RunEnd, Span, TOLERATED_SKEW, Verdict},
 };
 use simba_schedule::When;
 
-use super::{Lead, Over, TOLERATED_SKEW};
+use super::{Lead, Over};
 use crate::{
     client::or_none,
     election::Flow,

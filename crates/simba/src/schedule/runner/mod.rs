@@ -23,9 +23,10 @@ mod ledger;
 mod manual;
 mod moves;
 mod pace;
+mod skew;
 mod supervisor;
 
-use simba_backend::{Claim, PlannedInstant, Roughly};
+use simba_backend::{Claim, PlannedInstant};
 use simba_core::{
     FailureStreak,
     schedule::{Agenda, Calendar, Run, RunEnd, RunOutcome, Span, Step},
@@ -36,7 +37,6 @@ use std::{sync::Arc, time::Duration};
 use self::admission::{Admission, NOTICEABLE_WAIT, Purpose};
 use super::{
     handover::NextRun,
-    lost_claim::TOLERATED_SKEW,
     plan::{Context, Plan},
     progress::ProgressReporter,
     queue::QueueStage,
@@ -155,7 +155,7 @@ impl Lead<'_> {
             Box::pin(self.sleep_and_serve(Some(&mut agenda), delay)).await?;
         }
 
-        let mut has_reported_skew = false;
+        let mut skew = skew::Skew::inherited_by(self);
         // A store that loses more than a lease duration of writes loses the session too. So one check after
         // that time finds the other losses.
         let mut check_ledger_at = None;
@@ -168,7 +168,10 @@ impl Lead<'_> {
                 Box::pin(self.learn_pause(&mut agenda)).await?;
             }
 
-            match self.step(&mut agenda) {
+            let step = self.step(&mut agenda);
+            skew.observe(self, step);
+
+            match step {
                 Step::Begin(mark) => Box::pin(self.begin(&mut agenda, mark)).await?,
                 Step::Claim { planned, missed } => {
                     Box::pin(self.run_scheduled(&mut agenda, planned, missed)).await?;
@@ -181,12 +184,7 @@ impl Lead<'_> {
                     self.wait_or_serve(Some(&mut agenda), Duration::ZERO, None).await?;
                 }
                 Step::Wait(until) => self.idle_until(&mut agenda, until).await?,
-                Step::Ahead { claimed, next } => {
-                    let skew = between(self.now(), claimed);
-                    if skew > TOLERATED_SKEW && !has_reported_skew {
-                        has_reported_skew = true;
-                        self.report_skew(skew);
-                    }
+                Step::Ahead { next, .. } => {
                     self.idle_until(&mut agenda, next.unwrap_or(PlannedInstant::MAX)).await?;
                 }
                 Step::Superseded(claim) => {
@@ -392,14 +390,6 @@ impl Lead<'_> {
             "the last {failures} runs failed on this node; stepping down so that another node can lead, then retrying"
         ));
         Err(Over(Flow::StepDown(FailureStreak::cooldown(self.shared.timing.renew()))))
-    }
-
-    fn report_skew(&self, skew: Duration) {
-        self.held_up(format!(
-            "the last claimed run is {} ahead of this node's clock: this clock is behind, or an earlier \
-             leader's was ahead; nothing runs before that time",
-            Roughly(skew)
-        ));
     }
 
     fn raise_token(&self, claim: Claim) -> Over {

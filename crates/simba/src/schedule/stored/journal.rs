@@ -55,6 +55,8 @@ pub(crate) enum Change {
     Moves(FencingToken, Option<Moved>),
     /// This term has ended gracefully, before this run.
     HandsOver(FencingToken, Moved),
+    /// A claim that lies ahead has held up this term's runs since this time, or does no more.
+    HeldUp(FencingToken, Option<PlannedInstant>),
     /// A hung run blocks the times between these two, and that has been reported.
     Blocks(PlannedInstant, PlannedInstant),
     /// The job is switched off on this node from this time on.
@@ -95,6 +97,11 @@ impl Change {
             Self::Waits(token, waiting) => history.set_waiting(*token, waiting.clone()),
             Self::Moves(token, moved) => history.set_moved(*token, *moved),
             Self::HandsOver(token, handover) => history.hand_over(*token, *handover),
+            Self::HeldUp(token, since) => {
+                if let Some(plan) = history.plan.as_mut().filter(|plan| plan.token == *token) {
+                    plan.held_up_since = *since;
+                }
+            }
             Self::Blocks(first, until) => history.block(*first, *until),
             Self::SwitchesOff(node, since) => history.switch_off_at(node, *since),
             Self::AttributesSwitch(node, term, by, at) => history.attribute_switch(node, *term, *by, *at),

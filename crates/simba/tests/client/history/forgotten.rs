@@ -169,3 +169,36 @@ async fn a_run_of_a_fixed_delay_never_counts_as_claimed() {
     }
     assert_eq!(log.seen(), []);
 }
+
+/// The store loses a whole term, so the next one gets its token again.
+#[tokio::test(start_paused = true)]
+async fn a_term_does_not_take_a_lost_claim_with_its_token_for_its_own() {
+    for (is_killed, restarts) in [(false, true), (true, true), (false, false), (true, false)] {
+        let lab = Lab::new();
+        let schedule = |simba: &Simba| if restarts { eager(simba) } else { job(simba, MINUTELY) };
+        drop(account::unled_until(&lab, MINUTELY, 50).await);
+        let mut replica = lab.store.inner.with_store(|store, _| store.clone());
+
+        let b = lab.killable_node("b");
+        drop(Log::default().start(schedule(&b.simba), HOUR));
+        until(&lab, 62).await;
+        if is_killed {
+            b.kill().await;
+        } else {
+            lab.run("the close", b.simba.close()).await;
+        }
+        lab.store.inner.with_store(|store, _| {
+            *replica.records() = store.records().clone();
+            *store = replica;
+        });
+
+        let c = lab.node("c");
+        let log = Log::default();
+        drop(log.start(schedule(&c), Duration::ZERO));
+        until(&lab, 110).await;
+
+        assert_eq!(log.seen(), vec![Some(60); usize::from(restarts)], "{is_killed}, {restarts}");
+        let owed = record(&c, "job").await.owed(now(&lab));
+        assert_eq!(Vec::from_iter(owed.iter().map(|time| time.is_final)), vec![true; usize::from(!restarts)]);
+    }
+}

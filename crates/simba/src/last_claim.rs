@@ -1,28 +1,25 @@
-//! Restores a claim that the store has lost, from the history.
+//! The last claim of a schedule: the ledger's, or one that the store has lost and the history proves.
 //!
 //! A store can lose the claim of a run in a failover, and then record that run's retry or end. Leaders, plans
 //! and views all derive the claim again, until the next run replaces it. Nobody writes it: it would get the
 //! token of a later term, and so stand for a second attempt.
 
 use simba_backend::{Claim, PlannedInstant};
-use simba_core::schedule::{Calendar, History, Run, RunOutcome};
+use simba_core::schedule::{Calendar, History, Run, RunOutcome, TOLERATED_SKEW};
 use simba_schedule::When;
-use std::{cell::LazyCell, time::Duration};
+use std::cell::LazyCell;
 
-/// How far the last claim may lie ahead of this node's clock without a report. Clocks that are synchronized
-/// differ by much less.
-pub(super) const TOLERATED_SKEW: Duration = Duration::from_secs(60);
-
-/// The claim of the latest run in the history, if the ledger's `last` claim is older.
-pub(crate) fn lost_claim(last: Option<Claim>, history: &History, now: PlannedInstant) -> Option<Claim> {
+/// The claim in the `ledger`, or that of the latest run in the history if that is newer.
+pub(crate) fn last_claim(ledger: Option<Claim>, history: &History, now: PlannedInstant) -> Option<Claim> {
     let expressions = LazyCell::new(|| claiming_expressions(history));
     let is_lost = |run: &&Run| {
-        let is_newer = last.is_none_or(|last| last.planned < run.scheduled);
+        let is_newer = ledger.is_none_or(|last| last.planned < run.scheduled);
         // A claim from a clock that was far ahead would hold up every run.
         let has_arrived = run.scheduled.saturating_since(now) <= TOLERATED_SKEW;
         is_newer && has_arrived && was_claimed(run, &expressions)
     };
-    let run = history.runs.iter().rev().filter(is_lost).max_by_key(|run| run.scheduled)?;
+    let latest = history.runs.iter().rev().filter(is_lost).max_by_key(|run| run.scheduled);
+    let Some(run) = latest else { return ledger };
 
     let is_unfinished = run.retried || matches!(run.outcome, RunOutcome::Running | RunOutcome::Interrupted);
     Some(Claim { planned: run.scheduled, token: run.token, finished: !is_unfinished || run.given_up })
