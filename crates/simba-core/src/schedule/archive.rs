@@ -26,7 +26,7 @@ pub(super) struct Archive {
     /// The start of the last manual run that has succeeded for the present.
     #[cfg_attr(feature = "serde", serde(rename = "cleared_ms"))]
     pub(super) cleared_until: Option<PlannedInstant>,
-    /// The scheduled time of the last scheduled success that has left the history.
+    /// The scheduled time of the last scheduled success or repair that has left the history.
     #[cfg_attr(feature = "serde", serde(rename = "succeeded_ms", skip_serializing_if = "Option::is_none"))]
     pub(super) succeeded: Option<PlannedInstant>,
 }
@@ -97,6 +97,8 @@ impl Archive {
 
         if run.is_scheduled_success() {
             self.succeeded = Some(run.scheduled);
+        } else if run.is_repair() && !run.is_mark() {
+            self.succeeded = self.succeeded.max(Some(run.scheduled));
         }
 
         let key = |run: &Run| (run.scheduled, run.manual, run.outcome.is_skipped());

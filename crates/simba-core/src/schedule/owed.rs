@@ -109,7 +109,8 @@ impl OwedList {
 
 impl History {
     /// Under [`latest_only`](super::RecordedPlan::latest_only), the scheduled time of the last scheduled
-    /// success. The runs that were given up before it are not owed.
+    /// success or repair. The runs that were given up before it are not owed. A mark has made no backup, so
+    /// it does not count.
     #[doc(hidden)]
     #[must_use]
     pub fn superseded_before(&self) -> Option<PlannedInstant> {
@@ -118,7 +119,8 @@ impl History {
         }
 
         let success = self.runs.iter().find(|run| run.is_scheduled_success());
-        success.map(|run| run.scheduled).or_else(|| self.archive().succeeded)
+        let repairs = self.runs.iter().filter(|run| run.is_repair() && !run.is_mark());
+        repairs.chain(success).map(|run| run.scheduled).chain(self.archive().succeeded).max()
     }
 }
 

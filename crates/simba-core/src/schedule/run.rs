@@ -234,6 +234,13 @@ impl Run {
         self.backfill && self.outcome == RunOutcome::Succeeded
     }
 
+    /// Whether it is the entry of `simba mark-done`, which has run on no node.
+    #[doc(hidden)]
+    #[must_use]
+    pub const fn is_mark(&self) -> bool {
+        self.backfill && self.node.is_none()
+    }
+
     /// What the last claim, made with `token`, says about its run.
     #[cfg_attr(not(simba_interface), doc(hidden))]
     #[must_use]

@@ -137,8 +137,8 @@ impl Schedule {
         self
     }
 
-    /// Says that only the latest run counts, as for a poller or a backup. A scheduled run that succeeds then
-    /// clears all earlier ones that were given up, so they are no longer [owed](super::OwedList). By default
+    /// Says that only the latest run counts, as for a poller or a backup. A scheduled run or a repair that
+    /// succeeds then supersedes all earlier runs, so they are no longer [owed](super::OwedList). By default
     /// each run is owed until it has succeeded or is marked as done.
     ///
     /// It does not change which runs start, and the history keeps its entries.

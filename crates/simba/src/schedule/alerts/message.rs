@@ -156,11 +156,11 @@ impl JobWording<'_> {
         let place = run.node.as_ref().map_or_else(String::new, |node| format!(" on {node}"));
 
         let mut details = format!("{why}\n\nScheduled: {}", self.local(run.scheduled));
-        if run.manual && !is_mark(run) {
+        if run.manual && !run.is_mark() {
             details += " (triggered manually)";
         }
         if let Some(duration) = run.duration
-            && !is_mark(run)
+            && !run.is_mark()
         {
             details += &format!("\nDuration:  {}", Roughly(duration));
         }
@@ -227,7 +227,7 @@ impl JobWording<'_> {
 
     fn recovered(&self, run: &Run, since: PlannedInstant, has_lost_times: bool) -> Alert {
         let event =
-            if is_mark(run) { "An operator has marked the run as done" } else { "A run has succeeded" };
+            if run.is_mark() { "An operator has marked the run as done" } else { "A run has succeeded" };
         let why = format!("{event}, {} after the last alert.", Roughly(self.now.saturating_since(since)));
 
         let mut message = self.of_run(AlertKind::Recovered, run, "recovered", &why);
@@ -335,11 +335,6 @@ impl NodeWording<'_> {
 #[must_use]
 pub fn of_node(kind: AlertKind, node: &NodeLabel, subject: String, details: String) -> Alert {
     Alert { kind, job: None, node: node.clone(), subject, details, run: None, affected: Vec::new() }
-}
-
-/// Whether the entry is that of `simba mark-done`, which has run on no node.
-const fn is_mark(run: &Run) -> bool {
-    run.backfill && run.node.is_none()
 }
 
 /// What happens next, or what the operator can do. `holders` have the lock that the job waits for.

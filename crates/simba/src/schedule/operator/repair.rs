@@ -170,7 +170,7 @@ impl ScheduleRecord {
         };
 
         let distance = |other: &PlannedInstant| other.as_millis().abs_diff(time.as_millis());
-        Some(match list.times.iter().map(|owed| owed.scheduled).min_by_key(distance) {
+        Some(match list.given_up().map(|owed| owed.scheduled).min_by_key(distance) {
             Some(nearest) => format!("{why}; the nearest owed run is {}", self.local(nearest)),
             None => why,
         })

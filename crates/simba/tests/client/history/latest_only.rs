@@ -1,4 +1,4 @@
-//! A job with `latest_only` owes nothing from before its last scheduled success.
+//! A job with `latest_only` owes nothing from before its last scheduled success or repair.
 
 use simba::schedule::{OwedList, Preview, TriggerError};
 
@@ -72,4 +72,27 @@ async fn a_gap_that_is_too_long_to_list_leaves_no_cut() {
         assert_eq!(record(&a, "job").await.owed_list(now(&lab)), OwedList::default());
         lab.run("the close", a.close()).await;
     }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_repair_supersedes_the_earlier_runs_for_good_and_a_mark_does_not() {
+    let lab = Lab::new();
+    let a = lab.node("a");
+    let work = |tick: Tick, ()| async move { if tick.is_by_hand() { Ok(()) } else { Err("no disk") } };
+    let _job = job(&a, "every 20s").latest_only().run((), work).unwrap();
+    until(&lab, 81).await;
+
+    let seen = record(&a, "job").await;
+    assert_eq!(seen.owed_list(now(&lab)).to_repair().count(), 4);
+    let repair = a.trigger("job").unwrap().repair(&seen, at(40)).unwrap();
+    let run = lab.run("the repair", repair.start(secs(30))).await.unwrap();
+    lab.run("its end", run.end()).await.unwrap();
+    assert_eq!(owed(&lab, &a).await[..2], [60, 80]);
+
+    lab.run("the mark", a.inspect().mark_done("job", at(80), "not needed", "ops")).await.unwrap();
+    assert_eq!(owed(&lab, &a).await[0], 60);
+
+    until(&lab, 610).await;
+    assert!(history(&a).await.runs.iter().all(|run| run.scheduled != at(40)));
+    assert_eq!(owed(&lab, &a).await[..2], [60, 100]);
 }
