@@ -553,3 +553,78 @@ async fn an_operator_repairs_marks_and_cancels_from_the_page_of_a_job() -> Teste
     a.close().await;
     Ok(())
 }
+
+/// A page as an operator sees it now.
+async fn operator_page(simba: &Simba, query: &str) -> String {
+    get(&nested(simba).layer(Extension(Operator::new("ada"))), &format!("/ops/simba{query}")).await.text
+}
+
+async fn pass(cluster: &Cluster, simba: &Simba, seconds: u64) {
+    let end = simba.now().saturating_add(Duration::from_secs(seconds));
+    until(cluster, "that time", || simba.now() >= end).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn with_latest_only_each_page_first_offers_the_repair_of_the_newest_run() -> Tested {
+    let cluster = Cluster::new();
+    let a = node(&cluster, "a")?;
+    let schedule = a.schedule("job", When::every(Duration::from_secs(20))?)?;
+    let _job = schedule.latest_only().run_fn(async |_| Err::<(), _>("no disk"))?;
+    pass(&cluster, &a, 50).await;
+    let newest = instant(a.inspect().history("job").await?.runs[0].scheduled);
+
+    for query in ["", "?job=job"] {
+        let text = operator_page(&a, query).await;
+        let (before, after) = text.split_once(">Repair<").expect("a button");
+        assert!(
+            before.contains(" 2 runs</small>") && before.contains(&format!("data-at=\"{newest}\"")),
+            "{before}"
+        );
+        assert!(!before.contains(">Run now<") && !before.contains("simba trigger"), "{before}");
+        assert!(after.contains(">Run now<"), "{after}");
+    }
+    Ok(())
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_overview_offers_no_run_for_an_uncertain_one() -> Tested {
+    let cluster = Cluster::new();
+    let a = node(&cluster, "a")?;
+    let start =
+        |when: &str| a.schedule("job", when.parse::<When>().expect("a schedule"))?.run_fn(async |_| ());
+
+    // An edit and its rollback skip the second 230.
+    for (when, seconds) in [("every 200s at 30s", 220), ("every 200s at 70s", 20)] {
+        let job = start(when)?;
+        pass(&cluster, &a, seconds).await;
+        job.stop().await;
+    }
+    let _job = start("every 200s at 30s")?;
+    pass(&cluster, &a, 100).await;
+
+    let overview = operator_page(&a, "").await;
+    assert!(overview.contains("may not have run"), "{overview}");
+    assert!(!overview.contains(">Repair<") && !overview.contains(">Run now<"), "{overview}");
+
+    let page = operator_page(&a, "?job=job").await;
+    assert!(page.contains("another run has done its work") && page.contains(">Repair<"), "{page}");
+    Ok(())
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_views_say_that_a_claim_ahead_of_the_clock_holds_up_a_job() -> Tested {
+    let cluster = Cluster::new();
+    let a = node(&cluster, "a")?;
+    let right_time = a.inspect().wall_clock().as_millis();
+    cluster.clock().set_unix_millis(right_time + 7_200_000);
+    let _job = a.schedule("job", When::every(Duration::from_secs(5))?)?.run_fn(async |_| ())?;
+    pass(&cluster, &a, 6).await;
+
+    cluster.clock().set_unix_millis(right_time);
+    pass(&cluster, &a, 70).await;
+
+    let job = &get(&nested(&a), "/ops/simba/api/v1/jobs").await.json()["jobs"][0];
+    assert_eq!(job["held_up_since_ms"], right_time + 5_000);
+    assert!(operator_page(&a, "").await.contains("the last claimed run is ahead"));
+    Ok(())
+}

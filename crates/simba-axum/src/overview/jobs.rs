@@ -46,7 +46,7 @@ pub struct JobState {
 pub(crate) struct OwedSummary {
     /// The times that need a repair, followed by those that a manual run has cleared.
     pub(crate) rows: Vec<OwedTime>,
-    /// The one whose repair the overview offers.
+    /// The one whose repair the overview offers. It is never uncertain, because its work may be done.
     pub(crate) first: Option<OwedTime>,
     pub(crate) omitted_rows: usize,
     pub(crate) cut_until: Option<PlannedInstant>,
@@ -58,9 +58,17 @@ impl OwedSummary {
     fn new(job: &ScheduleRecord, list: &OwedList) -> Self {
         let given_up: Vec<_> = list.given_up().map(|time| time.scheduled).collect();
 
+        let mut rows: Vec<_> = list.given_up().collect();
+        let mut first = list.to_repair().next();
+        if job.history.plan.as_ref().is_some_and(|plan| plan.latest_only) {
+            // The repair of the newest run supersedes the others.
+            rows.reverse();
+            first = None;
+        }
+
         Self {
-            rows: list.given_up().chain(&list.cleared).take(MOST_OWED_ROWS).copied().collect(),
-            first: list.to_repair().chain(list.given_up()).next().copied(),
+            first: first.or(rows.iter().copied().find(|time| !time.is_uncertain)).copied(),
+            rows: rows.into_iter().chain(&list.cleared).take(MOST_OWED_ROWS).copied().collect(),
             omitted_rows: (given_up.len() + list.cleared.len()).saturating_sub(MOST_OWED_ROWS),
             cut_until: list.cut_until,
             in_words: times_in_words(&given_up, |at| exact_time(job, at)),

@@ -100,6 +100,7 @@ fn problem(scan: &Scan, job: &JobState) -> Option<String> {
         State::NoLeader => format!("is not running on any host; {}", advice(scan, job.name.as_str())),
         State::Failing => format!("is failing: {}", failure.as_deref().unwrap_or("see its history")),
         State::Overdue if job.status.is_running => "is running much longer than usual".to_owned(),
+        State::Overdue if job.owed > 0 && job.owed_summary.first.is_none() => "may not have run".to_owned(),
         State::Overdue => "has not run".to_owned(),
         State::Overrunning => "takes longer than the time between its runs".to_owned(),
         _ => return None,

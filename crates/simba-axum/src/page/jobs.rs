@@ -7,7 +7,11 @@ use simba::{
     schedule::{History, Run, State},
 };
 
-use super::{Html, layout::Page, owed::repair_button};
+use super::{
+    Html,
+    layout::Page,
+    owed::{repair_button, run_button},
+};
 use crate::{
     overview::{Fleet, JobState, show},
     view::{instant, outcome_in_words},
@@ -74,7 +78,10 @@ impl Page<'_> {
                 if let Some(time) = &job.owed_summary.first {
                     repair_button(html, job, time, false).raw(">Repair</button>");
                 }
-                buttons(html, job);
+                if job.owed == 0 || job.owed_summary.first.is_some() {
+                    run_button(html, job);
+                }
+                pause_button(html, job);
             }
         }
         html.raw("</table>");
@@ -143,9 +150,13 @@ impl Page<'_> {
             html.element("<small class='address'>", address, "</small>");
         }
 
-        html.raw("</div></dl>").commands(&["history", "trigger", "cancel", "pause", "resume"], name);
+        html.raw("</div></dl>").commands(&["history", "cancel", "pause", "resume"], name);
         if self.has_actions {
-            buttons(html.raw("<p class='buttons'>"), job);
+            html.raw("<p class='buttons'>");
+            if job.owed == 0 {
+                run_button(html, job);
+            }
+            pause_button(html, job);
             if let Some(run) = job.running() {
                 html.button("cancel", name).attribute("data-at", instant(run.scheduled));
                 if let Some(started) = run.started
@@ -306,20 +317,7 @@ fn next_run(html: &mut Html, job: &JobState) {
     };
 }
 
-fn buttons(html: &mut Html, job: &JobState) {
-    html.button("run", &job.name).attribute("data-pause", job.pause_warning.as_deref().unwrap_or_default());
-    if job.owed > 0 {
-        let times = &job.owed_summary.in_words;
-        html.attribute(
-            "data-note",
-            format_args!("A success clears these owed runs without repeating them: {times}."),
-        );
-    }
-    if job.leader.is_none() || job.status.is_running {
-        html.raw(" disabled");
-    }
-    html.raw(">Run now</button>");
-
+fn pause_button(html: &mut Html, job: &JobState) {
     let (action, label) =
         if job.status.state == State::Paused { ("resume", "Resume") } else { ("pause", "Pause") };
     html.button(action, &job.name).element(">", label, "</button>");

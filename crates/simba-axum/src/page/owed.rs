@@ -1,4 +1,4 @@
-//! The times that a job owes, with the buttons that settle them.
+//! The times that a job owes, with the buttons that repair, mark or clear them.
 
 use simba::schedule::{OwedTime, RunOutcome, repair_command};
 
@@ -30,6 +30,10 @@ impl Page<'_> {
                 " may be missing.</p>",
             );
         }
+        if self.has_actions && job.owed > 0 {
+            run_button(html.raw("<p class='buttons'>"), job);
+            html.raw("</p>");
+        }
         html.raw("</section>");
     }
 
@@ -51,6 +55,22 @@ impl Page<'_> {
         repair_button(html.cell("buttons"), job, time, is_cleared).raw(">Repair</button>");
         button(html, "mark-done", job, time, is_cleared).raw(">Mark done</button>");
     }
+}
+
+/// A manual run clears the owed ones without doing their work, so this button always follows their repair.
+pub(super) fn run_button(html: &mut Html, job: &JobState) {
+    html.button("run", &job.name).attribute("data-pause", job.pause_warning.as_deref().unwrap_or_default());
+    if job.owed > 0 {
+        let times = &job.owed_summary.in_words;
+        html.attribute(
+            "data-note",
+            format_args!("A success clears these owed runs without repairing them: {times}."),
+        );
+    }
+    if job.leader.is_none() || job.status.is_running {
+        html.raw(" disabled");
+    }
+    html.raw(">Run now</button>");
 }
 
 /// Opens the tag of the button. Only somebody who has seen that a time is cleared may run it anyway.
