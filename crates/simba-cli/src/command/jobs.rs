@@ -6,7 +6,7 @@ use simba::{
     PlannedInstant,
     clock::{BootClock, Clock},
     presence,
-    schedule::{ScheduleRecord, State},
+    schedule::{ScheduleRecord, State, repair_template},
 };
 use simba_axum::{
     overview::JobState,
@@ -143,7 +143,7 @@ fn list_owed(jobs: &[ScheduleRecord], now: PlannedInstant, format: Format, is_ch
 
     if !rows.is_empty() {
         output::table(["JOB", "SCHEDULED", "OUTCOME", "DETAIL"], rows, &[]);
-        log::info("to repair a run: simba trigger JOB --at TIME --owed --unless-cleared --wait");
+        log::info(format!("to repair a run: {}", repair_template("JOB", "TIME")));
     } else if !is_check && jobs.iter().all(ScheduleRecord::knows_owed_times) {
         log::info("no scheduled time in the jobs' histories lacks a success");
     }

@@ -5,7 +5,9 @@ use std::{process::ExitCode, time::Duration};
 use serde_json::json;
 use simba::{
     Error, Inspector, LeaseName, Owner, PlannedInstant,
-    schedule::{CancelError, PauseOptions, Paused, RunOutcome, repair_command},
+    schedule::{
+        CancelError, PauseOptions, Paused, RunOutcome, command_line, repair_command, repair_template,
+    },
 };
 use simba_axum::view::skipped_by_pause;
 
@@ -184,17 +186,21 @@ pub(super) fn report_pause(name: &str, paused: &Paused, format: Format) {
 
     if paused.kept_longer {
         let by = paused.pause.by.as_deref().unwrap_or("an operator");
-        let reason = paused.pause.reason.as_deref().unwrap_or("no reason given");
+        let reason = paused.pause.reason_in_words();
         log::warn(printable(&format!(
             "{by} has already paused {name:?} for longer ({reason}), and that pause stays; to shorten it, run `simba resume {name}` first"
         )));
     }
+    if paused.has_other_reason {
+        advise_resume_by_name(name);
+    }
     if let Some(time) = paused.discarded.map(output::instant) {
         // A fixed delay has no scheduled time that could be owed.
-        let flags =
-            if paused.discarded_times.is_empty() { String::new() } else { format!(" --at {time} --owed") };
+        let is_owed = !paused.discarded_times.is_empty();
+        let command =
+            if is_owed { repair_template(name, &time) } else { command_line(name, "trigger --wait") };
         log::warn(format!(
-            "the pause discards the run for {time}, which was waiting to start; to run it anyway: simba trigger {name}{flags} --wait"
+            "the pause discards the run for {time}, which was waiting to start; to run it anyway: {command}"
         ));
     }
     if let Some(times) = skipped_by_pause(paused) {
@@ -204,6 +210,13 @@ pub(super) fn report_pause(name: &str, paused: &Paused, format: Format) {
         log::info("a run is in progress and will continue");
     }
     warn_if_ignored(&format!("{name:?}"), &paused.ignored_by);
+}
+
+pub(super) fn advise_resume_by_name(name: &str) {
+    log::warn(format!(
+        "{name:?} is paused for several reasons, so `resume --prefix` skips it; it needs a resume by name: {}",
+        command_line(name, "resume")
+    ));
 }
 
 pub(super) fn warn_if_ignored(jobs: &str, processes: &[Owner]) {

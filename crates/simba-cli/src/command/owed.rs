@@ -5,7 +5,10 @@ use std::process::ExitCode;
 use serde_json::{Value, json};
 use simba::{
     PlannedInstant,
-    schedule::{Calendar, OwedList, OwedTime, Preview, RunOutcome, ScheduleRecord, When},
+    schedule::{
+        Calendar, OwedList, OwedTime, Preview, RunOutcome, ScheduleRecord, When, command_line,
+        repair_template,
+    },
 };
 
 use super::manage::with_schedule;
@@ -52,8 +55,9 @@ pub(super) fn list(settings: &Settings, args: &HistoryArgs, format: Format) -> R
     warn_if_cut(&job, &list);
     if list.times.iter().any(|time| time.is_final) {
         log::info(format!(
-            "to repair a run: simba trigger {name} --at TIME --owed --unless-cleared --wait; \
-             if its work is done: simba mark-done {name} --at TIME --reason TEXT"
+            "to repair a run: {}; if its work is done: {}",
+            repair_template(name, "TIME"),
+            command_line(name, "mark-done --at TIME --reason TEXT")
         ));
     }
     Ok(ExitCode::SUCCESS)

@@ -98,7 +98,11 @@ pub(crate) fn trigger(
         client::with(settings, async |client| {
             for (index, time) in times.iter().enumerate() {
                 let request = Request { job: &job, args, time: *time, waits: args.wait || is_bulk, format };
-                let code = request.send(client, &mut signals).await;
+                let allowed = if is_bulk { refuse_new_pause(client, &job).await } else { Ok(()) };
+                let code = match allowed {
+                    Ok(()) => request.send(client, &mut signals).await,
+                    Err(exit) => Err(exit),
+                };
                 if !matches!(code, Ok(0)) {
                     if is_bulk {
                         report_stop(&job, &times[index..]);
@@ -110,6 +114,23 @@ pub(crate) fn trigger(
         })
         .await
     })
+}
+
+/// An operator may pause a job in order to repair it. But a pause or a reason that is newer than what the
+/// operator has `seen` means that somebody wants the repairs to stop.
+async fn refuse_new_pause(client: &Simba, seen: &ScheduleRecord) -> Result<(), Exit> {
+    let job = client.inspect().existing(seen.name.as_str()).await?;
+    let Some(pause) = job.pause.filter(|pause| pause.is_active(now())) else { return Ok(()) };
+    if seen.pause.as_ref().is_some_and(|known| known.since == pause.since && known.reason == pause.reason) {
+        return Ok(());
+    }
+
+    let message = format!(
+        "\"{}\" was paused during this repair ({}), so its other runs stay owed; repeat this command when they may run",
+        job.name,
+        pause.reason_in_words()
+    );
+    Err(Exit::new(NO, printable(&message)))
 }
 
 /// Names the time at which a bulk repair has stopped, and those after it.

@@ -17,7 +17,7 @@
 //! Older versions do not read the record. The end of a pause compares the clocks of the operator and the
 //! leader.
 
-use alloc::string::String;
+use alloc::{format, string::String};
 
 use simba_backend::{PlannedInstant, RecordVersion};
 
@@ -35,7 +35,7 @@ pub struct Pause {
     /// When an operator resumed the schedule.
     #[cfg_attr(feature = "serde", serde(rename = "resumed_ms"))]
     pub resumed: Option<PlannedInstant>,
-    /// The operator's reason.
+    /// The operator's reason. Each further pause appends its own, after a semicolon.
     pub reason: Option<String>,
     /// Who paused the schedule.
     pub by: Option<String>,
@@ -59,6 +59,20 @@ impl Pause {
     #[must_use]
     pub fn outlasts(&self, other: &Self) -> bool {
         other.until.is_some_and(|end| self.is_active(end))
+    }
+
+    /// Its reason for a message.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn reason_in_words(&self) -> &str {
+        self.reason.as_deref().unwrap_or("no reason given")
+    }
+
+    /// Whether this is its reason, or one of them.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn has_reason(&self, reason: &str) -> bool {
+        format!("; {}; ", self.reason_in_words()).contains(&format!("; {reason}; "))
     }
 
     /// When it ended or will expire. No scheduled time up to then is made up.

@@ -443,8 +443,8 @@ impl Inspector {
         self.checked_call(async move |store, limit| store.evict(session, limit).await).await
     }
 
-    /// The wall clock of the client, or of this host.
-    #[doc(hidden)]
+    /// The wall clock of the client, or of this host. Pass it as `now` to
+    /// [`ScheduleRecord::owed_list`](crate::schedule::ScheduleRecord::owed_list) and its neighbours.
     #[must_use]
     pub fn wall_clock(&self) -> PlannedInstant {
         match &self.access {

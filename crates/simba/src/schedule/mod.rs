@@ -118,7 +118,7 @@ pub use tick::Tick;
 
 // The plumbing of the CLI and Python.
 #[doc(hidden)]
-pub use operator::command_line::{command_line, repair_command};
+pub use operator::command_line::{command_line, repair_command, repair_template};
 #[cfg_attr(not(simba_interface), doc(hidden))]
 pub use {
     local::LocalSchedule,

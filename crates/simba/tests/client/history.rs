@@ -12,6 +12,7 @@ mod grace;
 mod latest_only;
 mod outcomes;
 mod owed;
+mod pauses;
 #[cfg(feature = "cron")]
 mod recipe;
 mod reloads;

@@ -9,7 +9,7 @@ use crate::{
     args::{PauseArgs, ResumeArgs},
     command::{
         confirm::Confirm,
-        manage::{pause_options, report_pause, report_resume, warn_if_ignored},
+        manage::{advise_resume_by_name, pause_options, report_pause, report_resume, warn_if_ignored},
     },
     exit::{Exit, NO, USAGE},
     log,
@@ -32,13 +32,16 @@ pub(crate) fn pause(
 
     block_on(async {
         let (store, mut jobs) = find_jobs(settings, &args.jobs).await?;
-        jobs.retain(|job| !skip_if_paused(job));
+        let wanted = options.clone().into_pause(store.wall_clock());
+        jobs.retain(|job| {
+            job.pause.as_ref().is_some_and(|pause| !stays(pause, &wanted)) || !skip_if_paused(job)
+        });
         warn_if_ignored("these jobs", &store.processes_that_ignore_pauses().await?);
         ask("pause", &jobs, Confirm { yes: args.yes, no_input })?;
 
         let mut failures = Failures::default();
         for ScheduleRecord { name, .. } in &jobs {
-            match store.pause_unless(name.as_str(), options.clone(), |_, _| true).await {
+            match store.pause_unless(name.as_str(), options.clone(), stays).await {
                 Ok(paused) if paused.kept_longer => report_skip(name, &paused.pause),
                 Ok(paused) => report_pause(name.as_str(), &paused, format),
                 Err(error) => failures.add(name, &error.into()),
@@ -48,6 +51,11 @@ pub(crate) fn pause(
         log::info("a job that is added later is not paused; repeat this command for it");
         failures.finish("pause")
     })
+}
+
+/// A pause by prefix changes another one only to extend it, and only if that has its reason.
+fn stays(active: &Pause, new: &Pause) -> bool {
+    !active.has_reason(new.reason_in_words()) || !new.outlasts(active)
 }
 
 pub(crate) fn resume(
@@ -65,9 +73,13 @@ pub(crate) fn resume(
             jobs.into_iter().partition(|job| job.pause.as_ref().is_some_and(is_meant));
 
         // After a typo in the reason, no job has ever had it. After an earlier call, the lifted pauses do.
-        let is_known = others.iter().flat_map(|job| &job.pause).any(|pause| pause.reason == args.reason);
+        let has_reason =
+            |job: &ScheduleRecord| job.pause.as_ref().is_some_and(|pause| pause.has_reason(reason));
+        let is_known = others.iter().any(has_reason);
         for job in &others {
-            skip_if_paused(job);
+            if skip_if_paused(job) && has_reason(job) {
+                advise_resume_by_name(job.name.as_str());
+            }
         }
         if jobs.is_empty() && !is_known {
             return Err(Exit::new(
@@ -105,8 +117,8 @@ fn ask(verb: &str, jobs: &[ScheduleRecord], confirm: Confirm) -> Result<(), Exit
         return Ok(());
     }
 
-    for job in jobs {
-        log::notice(format!("will {verb} \"{}\"", job.name));
-    }
+    // In one message, because the log drops what exceeds its queue.
+    let lines: Vec<_> = jobs.iter().map(|job| format!("will {verb} \"{}\"", job.name)).collect();
+    log::notice(format!("selected {}:\n{}", count_jobs(jobs.len()), lines.join("\n")));
     confirm.ask(&format!("Really {verb} {}?", count_jobs(jobs.len())))
 }

@@ -1,12 +1,14 @@
 //! The command lines that messages print, ready to paste into a shell.
 
+use std::fmt::Display;
+
 use jiff::Timestamp;
 use simba_backend::{LeaseName, PlannedInstant};
 
 /// The command for a job. `words` are the subcommand and its options.
 #[must_use]
-pub fn command_line(job: &LeaseName, words: &str) -> String {
-    if job.as_str().starts_with('-') {
+pub fn command_line(job: impl Display, words: &str) -> String {
+    if job.to_string().starts_with('-') {
         // The name would be taken for an option.
         return format!("simba {words} -- {job}");
     }
@@ -18,7 +20,13 @@ pub fn command_line(job: &LeaseName, words: &str) -> String {
 /// The repair of a scheduled time, in the form that is harmless late and twice.
 #[must_use]
 pub fn repair_command(job: &LeaseName, scheduled: PlannedInstant) -> String {
-    command_line(job, &format!("trigger --at {} --owed --unless-cleared --wait", utc(scheduled)))
+    repair_template(job.as_str(), &utc(scheduled))
+}
+
+/// The same from texts, which may be placeholders.
+#[must_use]
+pub fn repair_template(job: &str, time: &str) -> String {
+    command_line(job, &format!("trigger --at {time} --owed --unless-cleared --wait"))
 }
 
 pub(crate) fn utc(time: PlannedInstant) -> String {

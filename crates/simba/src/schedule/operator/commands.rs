@@ -40,6 +40,17 @@ impl PauseOptions {
         self.by = Some(history::head(operator));
         self
     }
+
+    /// The pause that would begin `now`.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn into_pause(self, now: PlannedInstant) -> Pause {
+        let mut pause = Pause::new(now);
+        pause.until = self.duration.map(|duration| later(now, duration).unwrap_or(PlannedInstant::MAX));
+        pause.reason = self.reason;
+        pause.by = self.by;
+        pause
+    }
 }
 
 /// The result of [`Inspector::pause_schedule`].
@@ -48,8 +59,11 @@ impl PauseOptions {
 pub struct Paused {
     /// The pause.
     pub pause: Pause,
-    /// Whether a longer pause was in force. Then nothing has changed, and `pause` is that one.
+    /// Whether a longer pause was in force. Then `pause` is that one, with the new reason appended.
     pub kept_longer: bool,
+    /// Whether `pause` also has the reason of an earlier one, so that a resume by prefix skips it.
+    #[doc(hidden)]
+    pub has_other_reason: bool,
     /// Whether a run that was claimed earlier is still in progress.
     pub running: bool,
     /// The scheduled time of a run that was due, and had not started. The pause discards that run.
@@ -95,8 +109,8 @@ impl Inspector {
     }
 
     /// Pauses a schedule on all nodes. After this returns, no scheduled run is claimed. A run in progress
-    /// continues, and a [trigger](crate::Simba::trigger) still starts one. A second pause replaces the first,
-    /// unless the first lasts longer.
+    /// continues, and a [trigger](crate::Simba::trigger) still starts one. A schedule has one pause: a second
+    /// call keeps the later end, and appends its reason.
     ///
     /// ```
     /// use simba::{Simba, schedule::{PauseOptions, When}};
@@ -123,7 +137,7 @@ impl Inspector {
     /// # Cancel safety
     /// If you drop the future, the schedule may be paused. You can safely repeat the call.
     pub async fn pause_schedule(&self, name: &str, options: PauseOptions) -> Result<Paused, Error> {
-        let mut paused = self.pause_unless(name, options, Pause::outlasts).await?;
+        let mut paused = self.pause_unless(name, options, |_, _| false).await?;
 
         for owner in self.processes_that_ignore_pauses().await? {
             if !paused.ignored_by.contains(&owner) {
@@ -146,18 +160,17 @@ impl Inspector {
         let lease = before.name.clone();
         let now = self.wall_clock();
 
-        let after = |duration| later(now, duration).unwrap_or(PlannedInstant::MAX);
-        let mut pause = Pause::new(now);
-        pause.until = options.duration.map(after);
-        pause.reason = options.reason;
-        pause.by = options.by;
-
-        let mut longer = None;
+        let wanted = options.into_pause(now);
+        let mut pause = wanted.clone();
+        let mut kept_longer = false;
         self.update_record(RecordKind::PAUSE, &lease, None, |found| {
             let active = history::pause(found).filter(|last| last.is_active(now));
-            pause.since = active.as_ref().map_or(now, |active| active.since);
-            longer = active.filter(|active| stays(active, &pause));
-            longer.is_none().then(|| history::pause_text(&pause))
+            (pause, kept_longer) = match &active {
+                Some(active) if stays(active, &wanted) => (active.clone(), true),
+                Some(active) => (merged(active, &wanted), active.outlasts(&wanted)),
+                None => (wanted.clone(), false),
+            };
+            (active.as_ref() != Some(&pause)).then(|| history::pause_text(&pause))
         })
         .await?;
 
@@ -182,9 +195,10 @@ impl Inspector {
         Ok(Paused {
             discarded: waiting_time(&before, now).filter(is_discarded),
             discarded_times: due.map(|time| time.scheduled).filter(is_discarded).collect(),
-            covered_times: covered_times(&before, longer.as_ref().unwrap_or(&pause), now),
-            kept_longer: longer.is_some(),
-            pause: longer.unwrap_or(pause),
+            covered_times: covered_times(&before, &pause, now),
+            kept_longer,
+            has_other_reason: pause.reason != wanted.reason,
+            pause,
             running: schedule.is_running(),
             ignored_by,
         })
@@ -261,6 +275,21 @@ impl Inspector {
         let lease = LeaseName::new(name)?;
         self.schedule(name).await?.ok_or(Error::NoSchedule(lease))
     }
+}
+
+/// One pause for both. It has both reasons, so that the end of one incident does not lift it.
+fn merged(active: &Pause, new: &Pause) -> Pause {
+    let mut pause = if active.outlasts(new) { active.clone() } else { new.clone() };
+    pause.since = active.since;
+
+    if active.has_reason(new.reason_in_words()) {
+        pause.reason.clone_from(&active.reason);
+    } else if active.reason.is_some() || active.outlasts(new) {
+        // The record has limited room, however often a script pauses the job.
+        let earlier = history::head(active.reason_in_words());
+        pause.reason = Some(format!("{earlier}; {}", new.reason_in_words()));
+    }
+    pause
 }
 
 fn covered_times(job: &ScheduleRecord, pause: &Pause, now: PlannedInstant) -> Vec<PlannedInstant> {

@@ -202,6 +202,9 @@ impl Inspector {
             found.entry(record.name.as_str()).and_modify(|found| found.warnings = Some(record));
         }
 
+        // The lease that announces the pattern of `invoices` begins with `invoices.` too.
+        found.retain(|name, _| name.starts_with(prefix));
+
         let names = found.keys().map(|name| LeaseName::new(name)).collect::<Result<Vec<_>, _>>()?;
         let claims = self.readable_claims_of(&names).await?;
 

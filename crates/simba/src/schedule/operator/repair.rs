@@ -192,7 +192,7 @@ impl ScheduleRecord {
     pub fn pause_warning(&self, now: PlannedInstant) -> Option<String> {
         let pause = self.pause.as_ref().filter(|pause| pause.is_active(now))?;
         let by = pause.by.as_deref().unwrap_or("an operator");
-        let reason = pause.reason.as_deref().unwrap_or("no reason given");
+        let reason = pause.reason_in_words();
         Some(format!(
             "\"{}\" is paused by {by} ({reason}), but a pause does not stop a manual run",
             self.name
