@@ -54,7 +54,8 @@ const UNCHANGED: &str = "unchanged";
 pub struct Operator(String);
 
 impl Operator {
-    /// Creates an operator. The name is recorded with pauses, marks, cancellations and events.
+    /// Creates an operator. The name is recorded with pauses, marks, cancellations and events. Each action
+    /// is also logged with it, as a `tracing` event at the level `INFO`.
     pub fn new(name: impl Into<String>) -> Self {
         Self(name.into())
     }
@@ -166,13 +167,15 @@ async fn perform(app: &App, name: &str, action: &str, by: &Operator, body: &str)
     }
 
     let store = app.store.inspector();
-    let Done { state, warnings } = match (action, at) {
-        ("run", None) => run(store, name).await?,
-        ("pause", None) => pause(store, name, &options, by).await?,
-        ("resume", None) => store.resume_schedule(name).await.map(|_| Done::new("resumed"))?,
-        ("repair", Some(at)) => repair(store, name, at, &options).await?,
-        ("mark-done", Some(at)) => mark_done(store, name, at, &options, by).await?,
-        ("cancel", _) => cancel(store, name, at, started, by).await?,
+    let result = match (action, at) {
+        ("run", None) => run(store, name).await,
+        ("pause", None) => pause(store, name, &options, by).await,
+        ("resume", None) => {
+            store.resume_schedule(name).await.map(|_| Done::new("resumed")).map_err(Refusal::from)
+        }
+        ("repair", Some(at)) => repair(store, name, at, &options).await,
+        ("mark-done", Some(at)) => mark_done(store, name, at, &options, by).await,
+        ("cancel", _) => cancel(store, name, at, started, by).await,
         ("run" | "pause" | "resume", Some(_)) => return Err(invalid(format!("{action} takes no \"at\""))),
         ("repair" | "mark-done", None) => {
             return Err(invalid(format!("{action} needs the scheduled time in \"at\"")));
@@ -184,8 +187,13 @@ async fn perform(app: &App, name: &str, action: &str, by: &Operator, body: &str)
         }
     };
 
+    // A run may have started although the reply was lost, so a failure is logged too.
+    let time = at.map_or_else(String::new, |at| format!(" for {}", instant(at)));
+    let outcome = result.as_ref().map_or_else(|Refusal(_, why)| why.as_str(), |done| done.state);
+    tracing::info!(name: "OperatorAction", "web UI: {action} of {name:?}{time} by {:?}: {outcome}", by.0);
+
+    let Done { state, warnings } = result?;
     if state != UNCHANGED {
-        let time = at.map_or_else(String::new, |at| format!(" for {}", instant(at)));
         app.journal.add(Note::new("action", Level::Info, format!("{state} by {}{time}", by.0)).of(name));
     }
 
@@ -217,6 +225,11 @@ async fn pause(store: &Inspector, name: &str, options: &Options, by: &Operator) 
         warnings.push(format!("Paused, but {owner} cannot read pauses and may still run the job."));
     } else if paused.kept_longer {
         warnings.push("The job is already paused for longer, and that pause stays.".to_owned());
+    }
+    if paused.has_other_reason {
+        warnings.push(
+            "The pause now has several reasons, so `simba resume --prefix` will skip this job.".to_owned(),
+        );
     }
     if let Some(time) = paused.discarded.map(instant) {
         warnings.push(format!("The pause discards the run for {time}, which was waiting to start."));

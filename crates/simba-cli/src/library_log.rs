@@ -1,7 +1,8 @@
 //! Passes the warnings and errors that Simba's crates write to `tracing` on to the log of this process.
 //!
 //! All of them pass, except for the events that the CLI reports in its own words. So a new warning needs no
-//! change here. With `--verbose`, so do the reasons why an alert was withheld.
+//! change here. So do the actions in the web UI, and with `--verbose` the reasons why an alert was
+//! withheld.
 
 use std::{
     fmt::{self, Write},
@@ -53,7 +54,8 @@ impl Subscriber for Forward {
     fn enabled(&self, metadata: &Metadata<'_>) -> bool {
         // The drivers' own logs may show secrets.
         let is_ours = metadata.is_event() && metadata.target().starts_with("simba");
-        let is_wanted = *metadata.level() <= Level::WARN || metadata.name() == "AlertWithheld";
+        let is_wanted =
+            *metadata.level() <= Level::WARN || matches!(metadata.name(), "AlertWithheld" | "OperatorAction");
         is_ours && is_wanted && !REPORTED.contains(&metadata.name())
     }
 
@@ -63,6 +65,7 @@ impl Subscriber for Forward {
         let level = match *event.metadata().level() {
             Level::ERROR => "error",
             Level::WARN => "warning",
+            Level::INFO => "info",
             _ if log::style().verbose => "debug",
             _ => return,
         };

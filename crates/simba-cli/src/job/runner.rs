@@ -5,7 +5,8 @@ use std::{ops::ControlFlow, process::ExitCode, rc::Rc, sync::Arc, time::Duration
 use futures_channel::mpsc;
 use simba::{
     Election, Interrupt, PlannedInstant, Simba,
-    schedule::{Schedule, StopReason, Tick},
+    backend::Roughly,
+    schedule::{Run, RunOutcome, Schedule, StopReason, Tick},
 };
 use tokio::task::{JoinHandle, JoinSet, spawn_local};
 
@@ -197,8 +198,7 @@ impl Runner {
 
     async fn run(&self, job: &Arc<Job>, tick: &Tick, signals: &mut Signals) -> Outcome {
         let name = job.name.as_str();
-        let cause = if tick.is_by_hand() { "triggered manually for" } else { "scheduled for" };
-        let run = format!("{name:?} {cause} {}", output::instant(tick.planned_instant()));
+        let run = describe_run(job, tick.planned_instant(), tick.is_by_hand());
         let missed = match tick.missed() {
             0 => String::new(),
             missed => format!(", after {missed} missed runs"),
@@ -271,7 +271,10 @@ fn schedule(client: &Simba, job: &Arc<Job>, outbox: &Arc<Outbox>) -> Result<Sche
     let mut schedule = client
         .schedule(name, job.when.clone())?
         .options(job.options.clone())
-        .on_outcome(move |run| outbox.report(&reported_job, run))
+        .on_outcome(move |run| {
+            log_success(&reported_job, run);
+            outbox.report(&reported_job, run);
+        })
         .check(move || program.check().map_err(|exit| exit.message))
         .reports_begin()
         .keep_failures()
@@ -286,6 +289,23 @@ fn schedule(client: &Simba, job: &Arc<Job>, outbox: &Arc<Outbox>) -> Result<Sche
         schedule = schedule.definition(definition);
     }
     Ok(schedule)
+}
+
+fn describe_run(job: &Job, scheduled: PlannedInstant, is_manual: bool) -> String {
+    let cause = if is_manual { "triggered manually for" } else { "scheduled for" };
+    format!("\"{}\" {cause} {}", job.name, output::instant(scheduled))
+}
+
+/// On a host that has lost the store, this line is the only record of a success. The exit code would not do,
+/// because a command that was stopped may exit with 0.
+fn log_success(job: &Job, run: &Run) {
+    if run.outcome == RunOutcome::Succeeded {
+        let lasted = Roughly(run.duration.unwrap_or_default());
+        log::info(format!(
+            "the run of {} succeeded in {lasted}",
+            describe_run(job, run.scheduled, run.manual)
+        ));
+    }
 }
 
 fn result(job: &Job, outcome: Outcome) -> Result<(), String> {

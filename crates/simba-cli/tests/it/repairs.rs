@@ -2,7 +2,10 @@
 
 use std::fs;
 
-use crate::stage::{LONG_LEASE, OFTEN, Ran, Running, Stage, until};
+use crate::{
+    page::{address, request},
+    stage::{LONG_LEASE, OFTEN, Ran, Running, Stage, until},
+};
 
 /// Its first two times fail until the file `fixed` exists. `tried` has all their attempts, which last
 /// while the file `slow` exists.
@@ -90,5 +93,79 @@ fn an_interrupted_bulk_repair_names_the_untried_time_and_a_mark_names_its_failed
 
     let marked = stage.run(&["mark-done", "job", "--at", &second, "--reason=paid"]);
     says(&marked, 0, "the mark makes up for the failed run that web-1 started at");
+    job.end();
+}
+
+#[test]
+fn a_bulk_repair_stops_at_a_new_pause_or_a_new_reason() {
+    for is_resumed in [true, false] {
+        let stage = Stage::new();
+        let (job, [first, second]) = owing_job(&stage);
+        fs::write(stage.path("fixed"), "").unwrap();
+        fs::write(stage.path("slow"), "").unwrap();
+        if is_resumed {
+            stage.run(&["resume", "job"]);
+        }
+
+        let repair = stage.spawn(&["trigger", "job", "--owed", "--yes"]);
+        repair.until_it_says("started for");
+        stage.run(&["pause", "job", "--for=5m", "--reason=wrong amounts"]);
+        fs::remove_file(stage.path("slow")).unwrap();
+        says(&repair.wait(), 1, "wrong amounts), so its other runs stay owed");
+        assert_eq!(stage.read("tried"), format!("{first}\n"));
+
+        says(&stage.run(&["trigger", "job", "--owed", "--yes"]), 0, "a pause does not stop a manual run");
+        assert_eq!(stage.read("tried"), format!("{first}\n{second}\n"));
+        job.end();
+    }
+}
+
+#[test]
+fn the_log_has_each_success_but_no_failure_and_no_stopped_command() {
+    let stage = Stage::new();
+    let script = r#"
+        echo $SIMBA_SCHEDULED_AT >>times
+        case $(wc -l <times) in *1) exit 3 ;; *2) exit 0 ;; esac
+        trap 'exit 0' TERM; touch third
+        while :; do sleep 0.1; done
+    "#;
+    let job = stage.spawn(&["every", "job", "--every=1s", LONG_LEASE, "-c", script]);
+    stage.until_there("third");
+    let log = job.end().err;
+
+    let times = stage.read("times");
+    let second = times.lines().nth(1).unwrap();
+    assert!(log.contains(&format!("the run of \"job\" scheduled for {second} succeeded in ")), "{log}");
+    assert_eq!(log.matches("succeeded").count(), 1, "{log}");
+    assert_eq!(stage.run(&["run", "other", "--", "true"]).err, "");
+}
+
+#[test]
+fn the_web_ui_logs_who_has_repaired_or_triggered_a_run() {
+    let stage = Stage::new();
+    let (job, [first, _]) = owing_job(&stage);
+    fs::write(stage.path("fixed"), "").unwrap();
+    let mut serve = stage.simba(&["serve", "--listen=0", "--allow-actions"]);
+    let server = Running::of(serve.env("SIMBA_LISTEN__PASSWORD", "open sesame"));
+
+    for (action, body, line) in [
+        (
+            "repair",
+            format!(r#"{{"at": "{first}"}}"#),
+            format!(r#"repair of "job" for {first} by "ada": triggered"#),
+        ),
+        ("run", "{}".to_owned(), r#"run of "job" by "ada": triggered"#.to_owned()),
+    ] {
+        // The login is `ada:open sesame`. The line break that ends the request belongs to the body.
+        let rest = format!(
+            "Host: localhost\r\nAuthorization: Basic YWRhOm9wZW4gc2VzYW1l\r\nContent-Type: application/json\r\n\
+             Content-Length: {}\r\n\r\n{body}",
+            body.len() + 2
+        );
+        let reply = request(&address(&server), &format!("POST /api/v1/jobs/job/{action}"), &rest);
+        assert!(reply.starts_with("HTTP/1.1 200"), "{reply}");
+        server.until_it_says(&line);
+    }
+    server.end();
     job.end();
 }
