@@ -176,7 +176,7 @@ fn of_store(scan: Option<&Scan>, is_up: bool, journal: &Journal, set: MetricSet)
         let owed = scan.jobs.iter().map(|job| (name(&job.name), job.owed_list(scan.now).count() as f64));
         gauge(
             "simba_store_job_owed_times",
-            "Number of scheduled times that lack a success and will not run by themselves.",
+            "Number of owed runs that will not run by themselves.",
             owed.collect(),
         );
     }

@@ -13,7 +13,10 @@ impl Page<'_> {
         }
 
         html.section("owed", "Owed runs", job.owed);
-        html.table("owed", &["Scheduled", "Outcome", if self.has_actions { "Actions" } else { "To run it" }]);
+        html.table(
+            "owed",
+            &["Scheduled", "Outcome", if self.has_actions { "Actions" } else { "To repair it" }],
+        );
         for (at, time) in list.rows.iter().enumerate() {
             self.owed_row(html, job, time, at >= job.owed);
         }
@@ -111,7 +114,7 @@ fn caution(time: &OwedTime, is_cleared: bool) -> &'static str {
     if is_running(time) {
         ""
     } else if is_cleared {
-        "It was followed by a manual run, which may have done its work."
+        "It was cleared by a manual run, which may have done its work."
     } else if time.is_uncertain {
         "The job has changed, so check whether another run has done its work."
     } else if time.had_started() {

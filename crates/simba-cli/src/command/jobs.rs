@@ -67,6 +67,9 @@ fn problems_of(job: &ScheduleRecord, counts_owed: bool, now: PlannedInstant) -> 
 
     match job.status(now).state {
         State::NoLeader => problems.push(format!("{name:?} has no leader; start it on a host")),
+        State::Overdue if job.history.held_up_since().is_some() => {
+            problems.push(format!("{name:?} is {}; check the hosts' clocks", JobState::new(job, now).detail));
+        }
         state @ (State::Failing | State::Overdue) => {
             problems.push(format!("{name:?} is {state}; see `simba history {name}`"));
         }
@@ -145,7 +148,7 @@ fn list_owed(jobs: &[ScheduleRecord], now: PlannedInstant, format: Format, is_ch
         output::table(["JOB", "SCHEDULED", "OUTCOME", "DETAIL"], rows, &[]);
         log::info(format!("to repair a run: {}", repair_template("JOB", "TIME")));
     } else if !is_check && jobs.iter().all(ScheduleRecord::knows_owed_times) {
-        log::info("no scheduled time in the jobs' histories lacks a success");
+        log::info("the jobs' histories have no owed run");
     }
 }
 

@@ -35,11 +35,20 @@ pub(super) fn with_schedule<T>(
     name: &LeaseName,
     call: impl AsyncFn(&Inspector) -> Result<T, Error>,
 ) -> Result<T, Exit> {
+    Ok(try_with_schedule(settings, name, call)??)
+}
+
+/// The same for a caller that explains the call's error itself.
+fn try_with_schedule<T>(
+    settings: &Settings,
+    name: &LeaseName,
+    call: impl AsyncFn(&Inspector) -> Result<T, Error>,
+) -> Result<Result<T, Error>, Exit> {
     if store_is_missing(settings) {
-        return Err(Error::NoSchedule(name.clone()).into());
+        return Ok(Err(Error::NoSchedule(name.clone())));
     }
     let store = store::inspector(settings)?;
-    block_on(async { Ok(find_schedule(&store, name, call).await?) })
+    block_on(async { Ok(find_schedule(&store, name, call).await) })
 }
 
 pub(super) async fn find_schedule<T>(
@@ -117,7 +126,7 @@ fn offer_repair(settings: &Settings, name: &LeaseName, scheduled: PlannedInstant
     // If the store has failed, the repair finds out.
     if is_owed.unwrap_or(true) {
         log::warn(format!(
-            "that run will not start again by itself. Check what it has done; to repeat it: {}",
+            "that run will not start again by itself. Check what it has done; to repair it: {}",
             repair_command(name, scheduled)
         ));
     }
@@ -149,7 +158,7 @@ pub(crate) fn pause(
     let name = job.as_str();
     let options = pause_options(args)?;
 
-    let paused = with_schedule(settings, job, async |store| {
+    let paused = try_with_schedule(settings, job, async |store| {
         let paused = store.pause_schedule(name, options.clone()).await?;
         if paused.ignored_by.is_empty() {
             return Ok(paused);
@@ -161,7 +170,7 @@ pub(crate) fn pause(
         again.discarded_times = paused.discarded_times;
         Ok(again)
     });
-    let paused = paused.map_err(|exit| with_advice_for_service(exit, job))?;
+    let paused = paused?.map_err(with_advice_for_service)?;
 
     report_pause(name, &paused, format);
     Ok(ExitCode::SUCCESS)
@@ -231,8 +240,9 @@ pub(super) fn warn_if_ignored(jobs: &str, processes: &[Owner]) {
 }
 
 /// Only a schedule can be paused, but an operator may try it on a service of `simba lead`.
-fn with_advice_for_service(mut exit: Exit, name: &LeaseName) -> Exit {
-    if exit.message == Error::NoSchedule(name.clone()).to_string() {
+fn with_advice_for_service(error: Error) -> Exit {
+    let mut exit = Exit::from(error.clone());
+    if let Error::NoSchedule(name) = error {
         exit.message += &format!(
             "\na service of `simba lead` cannot be paused. On its host, `simba step-down {name}` hands it over to a standby, and \
              `simba drain` hands over all work; to stop it everywhere, stop its processes, the standbys first"

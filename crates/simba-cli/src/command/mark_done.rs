@@ -146,7 +146,7 @@ fn report(name: &str, time: PlannedInstant, marked: MarkedDone, format: Format) 
     }
     if !marked.was_owed {
         log::warn(format!(
-            "{scheduled} was not among the runs that lack a success, so the job's state is unchanged; if you meant another, see `simba history {name} --owed`"
+            "{scheduled} was not owed, so the job's state is unchanged; if you meant another, see `simba history {name} --owed`"
         ));
     }
     if !ignored_by.is_empty() {

@@ -43,7 +43,7 @@ pub(super) fn list(settings: &Settings, args: &HistoryArgs, format: Format) -> R
     let list = job.owed_list(now);
     let rows = rows(&job, &list, now);
     if rows.is_empty() {
-        log::info(format!("no scheduled time in the history of {name:?} lacks a success"));
+        log::info(format!("the history of {name:?} has no owed run"));
     } else {
         output::table(
             ["SCHEDULED", "OUTCOME", "DETAIL"],
@@ -53,7 +53,7 @@ pub(super) fn list(settings: &Settings, args: &HistoryArgs, format: Format) -> R
     }
 
     warn_if_cut(&job, &list);
-    if list.times.iter().any(|time| time.is_final) {
+    if list.times.iter().chain(&list.cleared).any(|time| time.is_final) {
         log::info(format!(
             "to repair a run: {}; if its work is done: {}",
             repair_template(name, "TIME"),
@@ -151,7 +151,7 @@ fn rows(job: &ScheduleRecord, list: &OwedList, now: PlannedInstant) -> Vec<Row> 
     let row = |(time, fate): (&OwedTime, Fate)| {
         let cause = if time.is_manual { " (triggered manually)" } else { "" };
         let detail = match fate {
-            Fate::Cleared => "followed by a manual run",
+            Fate::Cleared => "cleared by a manual run; mark it done, or repair it without --unless-cleared",
             Fate::Final if time.is_uncertain => "will not run by itself; check whether it should",
             Fate::Final => "will not run by itself",
             Fate::Running => "in progress",

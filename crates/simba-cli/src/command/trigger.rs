@@ -159,7 +159,7 @@ fn warn_of_pause(job: &ScheduleRecord) {
 fn warn_of_time(job: &ScheduleRecord, time: PlannedInstant, is_repair: bool) {
     let now = now();
     if job.owed_list(now).cleared.iter().any(|owed| owed.scheduled == time) {
-        log::warn(format!("{} was followed by a manual run, which may have done its work", job.local(time)));
+        log::warn(format!("{} was cleared by a manual run, which may have done its work", job.local(time)));
     }
 
     if !is_repair

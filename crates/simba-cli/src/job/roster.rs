@@ -157,7 +157,7 @@ impl Roster {
             self.jobs.reconcile(enabled.into_iter().map(|(name, job)| (name, Ok(job))).collect());
         for name in changes.removed.iter().filter(|name| !disabled.contains_key(*name)) {
             log::notice(format!(
-                "\"{name}\" was removed; once no host has it, it sends no alerts, and only the Prometheus rules \
+                "\"{name}\" was removed; once no host has it, it sends no alerts, and only `simba jobs --check` and the Prometheus rules \
                  notice that it does not run; if that is intended, then run: simba retire {name}"
             ));
         }

@@ -233,7 +233,7 @@ fn an_outage_of_redis_that_kills_all_jobs_sends_two_alerts() {
     recipients.sort_unstable();
     assert_eq!(recipients, ["To: dev", "To: dev", "To: ops", "To: ops"]);
 
-    assert!(mailbox.contains("runs were lost: a\n"), "each mail names only its own jobs: {mailbox}");
+    assert!(mailbox.contains("runs are owed: a\n"), "each mail names only its own jobs: {mailbox}");
 }
 
 #[cfg(feature = "server-tests")]

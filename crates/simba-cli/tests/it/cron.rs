@@ -150,7 +150,11 @@ fn a_reload_lets_runs_finish_and_keeps_unchanged_leases() {
     assert!(stage.read("slow").starts_with("old\nnew\n"), "{}", cron.err());
     assert_eq!((token(), stage.run(&["who", "gone"]).code), (before, Some(1)));
     let log = cron.end().err;
-    assert!(log.contains("simba retire gone") && log.contains("only the Prometheus rules"), "{log}");
+    assert!(
+        log.contains("simba retire gone")
+            && log.contains("only `simba jobs --check` and the Prometheus rules"),
+        "{log}"
+    );
 }
 
 #[test]

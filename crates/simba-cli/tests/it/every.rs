@@ -151,7 +151,7 @@ fn an_interrupted_run_that_is_not_repeated_is_reported() {
     let next = stage.spawn(&every);
     until("another run", || (runs(&stage).len() == 2).then_some(()));
     let err = next.end().err;
-    let told = err.lines().filter(|line| line.contains("will not be repeated")).count();
+    let told = err.lines().filter(|line| line.contains("will not be restarted")).count();
     assert_eq!(told, 1, "{err}");
     assert_ne!(runs(&stage)[0].0, runs(&stage)[1].0, "another instant");
 }

@@ -134,7 +134,7 @@ fn a_time_that_a_trigger_has_cleared_is_still_shown_with_its_latest_attempt() {
     assert_ne!(list()["owed"][0]["scheduled"], time);
     assert_eq!(list()["cut"], false);
     let table = stage.run(&["history", "job", "--owed"]).out;
-    assert!(table.contains("failed (triggered manually)  followed by a manual run"), "{table}");
+    assert!(table.contains("failed (triggered manually)  cleared by a manual run"), "{table}");
 }
 
 #[test]

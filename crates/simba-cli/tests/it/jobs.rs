@@ -106,7 +106,7 @@ fn a_record_that_was_edited_manually_hides_no_job_and_can_be_retired() {
         let one = stage.run(&["history", "broken", "--owed"]);
         assert_eq!(one.code, Some(69), "{one:?}");
         for ran in [one, stage.run(&["jobs", "--owed"])] {
-            assert!(ran.err.contains("cannot tell") && !ran.err.contains("lacks a success"), "{ran:?}");
+            assert!(ran.err.contains("cannot tell") && !ran.err.contains("no owed run"), "{ran:?}");
         }
         let all = stage.run(&["jobs", "--owed", "--json"]).json();
         assert_eq!([&all["jobs"][0]["known"], &all["jobs"][1]["known"]], [false, true]);

@@ -280,7 +280,7 @@ events! {
     }
     RunCutOff = "run_cut_off" {
         { name, planned } => WARN(lease = %name, planned = %date(planned)), Warning.says(format!(
-            "{} was interrupted, or its completion was not recorded; it will not be repeated",
+            "{} was interrupted, or its completion was not recorded; it will not be restarted",
             run(planned)
         )).lease(name);
     }

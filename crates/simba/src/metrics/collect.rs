@@ -156,7 +156,7 @@ impl InUse {
             },
             Family {
                 name: "simba_job_owed_times",
-                help: "Number of scheduled times that lack a success and will not run by themselves; 0 on a standby.",
+                help: "Number of owed runs that will not run by themselves; 0 on a standby.",
                 samples: schedules(|job| Some(job.owed_times as f64)),
             },
             Family {

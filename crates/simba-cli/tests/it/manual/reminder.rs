@@ -34,7 +34,7 @@ fn the_check_reminds_until_payroll_is_marked_and_notices_that_it_is_dropped() {
     let host = serve(&format!("{recipe}{PAYROLL}"));
     until_mailed("to repair or mark", 1);
     assert_eq!(stage.run(&["trigger", "payroll", "--wait", "--timeout=60s"]).code, Some(0));
-    until_mailed("followed by a manual run", 1);
+    until_mailed("cleared by a manual run", 1);
     until_mailed("check-payroll failed", count("check-payroll failed") + 2);
 
     let recoveries = count("check-payroll recovered");

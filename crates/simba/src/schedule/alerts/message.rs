@@ -218,7 +218,7 @@ impl JobWording<'_> {
         let why = format!(
             "The run has lasted {}, and no other run starts before it ends.\n\
              Stop it with `{}`{limit}.\n\
-             Simba does not repeat a cancelled run. If it is owed then, that command prints its repair.",
+             Simba does not restart a cancelled run. If it is owed then, that command prints its repair.",
             Roughly(self.now.saturating_since(started)),
             command_line(self.name, &cancel)
         );
@@ -235,7 +235,7 @@ impl JobWording<'_> {
             // A webhook may post nothing but the subject.
             message.subject += "; other runs are still owed";
             message.details += &format!(
-                "\n\nOther scheduled times still lack a success, and Simba will not run them. To list them:\n  {}",
+                "\n\nOther runs are still owed, and will not run by themselves. To list them:\n  {}",
                 command_line(self.name, "history --owed")
             );
         }
@@ -300,7 +300,7 @@ impl NodeWording<'_> {
     pub fn summary(&self, lasted: Duration, jobs: Option<&[JobBehind]>) -> Alert {
         // A webhook may post nothing but the subject.
         let mut subject = format!("{} can reach the store again", self.node);
-        for (has_lost_run, label) in [(true, "runs were lost"), (false, "still behind")] {
+        for (has_lost_run, label) in [(true, "runs are owed"), (false, "still behind")] {
             let named = jobs.into_iter().flatten().filter(|job| job.has_lost_run == has_lost_run);
             let names: Vec<_> = named.map(|job| job.name.to_string()).collect();
             if !names.is_empty() {
@@ -323,7 +323,7 @@ impl NodeWording<'_> {
 
         let details = format!(
             "The outage lasted about {}.\n{aftermath}\n\
-             A job that has caught up may have lost runs without an alert. `simba jobs --owed` lists them all.",
+             A job that has caught up may owe runs without an alert. `simba jobs --owed` lists them all.",
             Roughly(lasted)
         );
         let affected = jobs.into_iter().flatten().map(|job| job.name.clone()).collect();
@@ -341,10 +341,10 @@ pub fn of_node(kind: AlertKind, node: &NodeLabel, subject: String, details: Stri
 fn advice(job: &LeaseName, advice: &Advice, holders: &[Arc<Owner>], has_lost_run: bool) -> String {
     match advice {
         Advice::CaughtUp if has_lost_run => {
-            "The job is on schedule again, but that does not make up for a lost run.".to_owned()
+            "The job is on schedule again, but that does not repair an owed run.".to_owned()
         }
         Advice::Running if has_lost_run => {
-            "A run is in progress. It does not make up for a lost run with another scheduled time.".to_owned()
+            "A run is in progress. It does not repair an owed run with another scheduled time.".to_owned()
         }
         Advice::CaughtUp => "The job has caught up since.".to_owned(),
         Advice::Running => "A run is in progress.".to_owned(),
@@ -353,8 +353,8 @@ fn advice(job: &LeaseName, advice: &Advice, holders: &[Arc<Owner>], has_lost_run
                 .to_owned()
         }
         Advice::ManualRun => {
-            "Simba does not repeat a manual run, and shows the job as failing until a run succeeds.\n\
-             Before you start another, check whether its work was done, or somebody has repeated it."
+            "Simba does not restart a manual run, and shows the job as failing until a run succeeds.\n\
+             Before you start another, check whether its work was done, or somebody has triggered it again."
                 .to_owned()
         }
         Advice::OtherRunLost => {
@@ -395,9 +395,9 @@ fn advice(job: &LeaseName, advice: &Advice, holders: &[Arc<Owner>], has_lost_run
         }
         Advice::Trigger { at, had_started } => {
             let why = if *had_started {
-                "The run had started, so check first whether its work was done. To repeat it"
+                "The run had started, so check first whether its work was done. To repair it"
             } else {
-                "Simba will not run the following time. To run it"
+                "The run is owed, and will not run by itself. To repair it"
             };
             format!("{why}:\n  {}", repair_command(job, *at))
         }

@@ -111,7 +111,7 @@ impl Refused {
                 format!("{time} may still run by itself; `simba jobs` shows what it waits for")
             }
             Refusal::Cleared => format!(
-                "a manual run has succeeded after {time}, and may have done its work; see `{history}`. To run it anyway: {}",
+                "a manual run has cleared {time}, and may have done its work; see `{history}`. To repair it anyway: {}",
                 command_line(name, &format!("trigger --at {} --owed --wait", utc(scheduled)))
             ),
             Refusal::NotOwed => {

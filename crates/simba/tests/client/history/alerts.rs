@@ -179,7 +179,7 @@ async fn a_late_alert_does_not_call_a_lost_run_caught_up() {
     lab.run_until("the alert", || !pager.all().is_empty()).await;
 
     let failing = &pager.all()[0];
-    assert!(failing.details.ends_with("does not make up for a lost run."), "{failing}");
+    assert!(failing.details.ends_with("does not repair an owed run."), "{failing}");
 }
 
 #[tokio::test(start_paused = true)]
@@ -265,7 +265,8 @@ async fn the_alert_about_a_manual_run_says_how_to_repeat_it() {
     lab.run_for(secs(30)).await;
     let text = &pager.all()[0].details;
     assert!(
-        text.starts_with("A manual run failed: broken.") && text.ends_with("somebody has repeated it."),
+        text.starts_with("A manual run failed: broken.")
+            && text.ends_with("somebody has triggered it again."),
         "{text}"
     );
     assert!(!text.contains("simba trigger"), "a second reader would run it again: {text}");

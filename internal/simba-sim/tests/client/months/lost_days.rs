@@ -201,7 +201,7 @@ fn after_an_outage_of_the_store_its_summary_names_the_job() {
             sleep(ms(QUIET_TIME)).await;
 
             assert_eq!(trial.kinds(), [StoreDown, StoreUp]);
-            assert!(trial.text(1).contains(&format!("runs were lost: {JOB}")), "{}", trial.text(1));
+            assert!(trial.text(1).contains(&format!("runs are owed: {JOB}")), "{}", trial.text(1));
         },
     );
 }
