@@ -1,6 +1,6 @@
 //! The code blocks of the README and the user pages. A block in a language that nothing checks fails.
 //!
-//! Only the tutorial, the move from cron, the recipes for jobs and the rules run as they are written.
+//! Only the tutorials, the move from cron, and the guides and rules for jobs run as they are written.
 //! Elsewhere `simba` gets a private store and a stub as its command, and other programs are only parsed.
 
 mod cron;
@@ -12,6 +12,8 @@ mod prefix;
 mod recipes;
 mod reminder;
 mod rules;
+#[cfg(feature = "server-tests")]
+mod skipped;
 mod transcript;
 #[cfg(feature = "server-tests")]
 mod tutorial;
@@ -33,7 +35,6 @@ const QUOTED: &[&str] = &[
     "crates/simba-axum/examples/keyed_accounts.rs",
     "crates/simba-axum/src/lib.rs",
     "crates/simba-sqlx/tests/page.rs",
-    "crates/simba/tests/client/history/recipe.rs",
     "examples/django/ledger/jobs.py",
     "examples/django/ledger/models.py",
     "examples/django/ledger/settings.py",
@@ -41,6 +42,7 @@ const QUOTED: &[&str] = &[
     "internal/xtask/programs/Cargo.toml",
     "monitoring/owed.yml",
     "monitoring/prometheus.yml",
+    "python/tests/payouts/listing.rs",
 ];
 
 /// Arguments with which a command cannot run on a private SQLite store, or opens a fixed port. Such a command
@@ -58,6 +60,8 @@ const ONLY_PARSED: &[&str] = &[
     "--listen",
     "--prefix",
 ];
+
+const JOBS_TUTORIAL: &str = "docs/tutorial-jobs.md";
 
 const BEFORE_COMMAND: &[&str] = &["--", "-c"];
 
@@ -177,7 +181,8 @@ fn check_toml(stage: &Stage, block: &Block) {
 /// The commands of a page run in its order, on one store. A service runs until the next one starts.
 #[test]
 fn every_simba_command_runs_or_is_parsed() {
-    let has_own_test = |page: &str| page == cron::PAGE || rules::PAGES.contains(&page);
+    let has_own_test =
+        |page: &str| [cron::PAGE, JOBS_TUTORIAL].contains(&page) || rules::PAGES.contains(&page);
     side_by_side(pages().into_iter().filter(|page| !has_own_test(page)), |page| {
         let stage = Stage::new();
         let mut service = None::<Running>;

@@ -1,13 +1,18 @@
-//! The examples in the rules of schedules and of alerts. Each test sets up what a section's text describes.
+//! The examples in the pages on schedules, repairs and alerts. Each test sets up what a section describes.
 
 use simba::sqlite::rusqlite::Connection;
 
 use super::{pages::blocks_of, transcript::Transcript};
-use crate::stage::{LONG_LEASE, OFTEN, SHORT_LEASE};
+use crate::stage::{OFTEN, SHORT_LEASE};
 
 const SCHEDULES: &str = "docs/reference/schedules.md";
 const ALERTS: &str = "docs/reference/alerts.md";
-pub(super) const PAGES: [&str; 2] = [SCHEDULES, ALERTS];
+const GUIDE: &str = "docs/guides/schedules.md";
+const REPAIRS: &str = "docs/guides/repairs.md";
+pub(super) const PAGES: [&str; 3] = [SCHEDULES, ALERTS, REPAIRS];
+
+/// `prefix.rs` and `skipped.rs` run these sections.
+const MANY_JOBS: [&str; 2] = ["Repair many jobs", "Pause them meanwhile"];
 
 /// A command that never finishes on the first host.
 const STUCK: &str = "touch started; [ $SIMBA_NODE = web-2 ] || exec sleep 600";
@@ -15,14 +20,14 @@ const STUCK: &str = "touch started; [ $SIMBA_NODE = web-2 ] || exec sleep 600";
 #[test]
 fn each_section_with_commands_has_a_test() {
     for block in PAGES.into_iter().flat_map(blocks_of).filter(|block| !block.script().is_empty()) {
-        assert!(include_str!("rules.rs").contains(&format!("{:?}", block.section)), "{block}: add a test");
+        let is_here = include_str!("rules.rs").contains(&format!("{:?}", block.section));
+        assert!(MANY_JOBS.contains(&block.section.as_str()) || is_here, "{block}: add a test");
     }
 }
 
 #[test]
 fn the_commands_without_a_store_print_what_the_page_shows() {
     let page = Transcript::of(SCHEDULES);
-    page.check("Cron expressions");
     page.check("Daylight saving time (DST)");
     page.check("A host that cannot run the job");
 }
@@ -30,10 +35,8 @@ fn the_commands_without_a_store_print_what_the_page_shows() {
 #[test]
 fn one_night_ends_as_the_pages_show() {
     for (page, section) in [
-        (SCHEDULES, "What the command gets"),
-        (SCHEDULES, "Run history"),
-        (SCHEDULES, "Retries"),
-        (ALERTS, "The state of a job"),
+        (GUIDE, "Run history"),
+        (GUIDE, "Retry a run that fails or hangs"),
         (ALERTS, "Late runs"),
         (ALERTS, "Delivery"),
     ] {
@@ -46,27 +49,37 @@ fn one_night_ends_as_the_pages_show() {
 
 #[test]
 fn missed_nights_are_listed_repaired_and_marked() {
-    let page = Transcript::of(SCHEDULES).after_downtime(4);
+    let page = Transcript::of(GUIDE).after_downtime(4);
     let leader = page.start("Missed runs", "web-1");
-    for section in ["Missed runs", "Owed runs", "Repairs", "Marks"] {
+    page.check("Missed runs");
+
+    let page = page.turn_to(REPAIRS);
+    for section in ["Owed runs", "Repair a run", "Mark a run as done"] {
         page.check(section);
     }
+    assert_eq!(page.stage.run(&["history", "billing", "--owed"]).out.matches("missed").count(), 1);
     leader.end();
 }
 
 #[test]
 fn an_operator_edits_triggers_pauses_and_moves_a_job() {
-    let page = Transcript::of(SCHEDULES).after_downtime(1);
+    let page = Transcript::of(GUIDE).after_downtime(1);
     let leader = page.start("Missed runs", "web-1");
-    for section in ["Changing a job", "Manual runs", "Pauses", "Handovers"] {
-        page.check(section);
-    }
+    let page = page.turn_to(SCHEDULES);
+    page.check("Changing a job");
+
+    let page = page.turn_to(GUIDE);
+    page.check("Run it now");
+    page.check("Pause and retire a job");
+
+    let page = page.turn_to(SCHEDULES);
+    page.check("Handovers");
     leader.end();
 }
 
 #[test]
 fn the_next_leader_restarts_an_interrupted_run() {
-    let page = Transcript::of(SCHEDULES).after_downtime(1).with_command(STUCK);
+    let page = Transcript::of(GUIDE).after_downtime(1).with_command(STUCK);
     let first = page.start("Interrupted runs", "web-1");
     page.stage.until_there("started");
     first.end();
@@ -77,35 +90,26 @@ fn the_next_leader_restarts_an_interrupted_run() {
 }
 
 #[test]
-fn a_run_waits_for_its_lock_and_is_cancelled() {
-    let page = Transcript::of(SCHEDULES).after_downtime(1).with_command(STUCK);
-    let holder = page.stage.spawn(&["run", "db", LONG_LEASE, "--", "sleep", "600"]);
-    page.stage.until_held("db");
-    let leader = page.start("Runs that wait", "web-1");
-    page.check("Runs that wait");
-
-    holder.end();
+fn a_run_in_progress_is_cancelled() {
+    let page = Transcript::of(GUIDE).after_downtime(1).with_command(STUCK);
+    let leader = page.start("Missed runs", "web-1");
     page.stage.until_there("started");
-    page.check("Cancelled runs");
-    leader.end();
-}
-
-#[test]
-fn new_hosts_are_not_ready() {
-    let page = Transcript::of(SCHEDULES);
-    let leader = page.start("Placement", "web-1");
-    let standby = page.start("Placement", "web-2");
-    page.check("Placement");
-    standby.end();
+    page.check("Cancel a run");
     leader.end();
 }
 
 #[test]
 fn lost_days_alert_and_fail_the_check() {
     let page = Transcript::of(ALERTS).after_downtime(4);
-    let leader = page.start("Lost days", "web-1");
-    page.check("Lost days");
-    page.check("Checks from outside");
+    let leader = page.start("Missed days", "web-1");
+    page.check("Missed days");
+
+    let checked = page.stage.run(&["jobs", "billing", "--check", "--owed"]);
+    assert_eq!(checked.code, Some(1), "{checked:?}");
+    assert!(
+        checked.out.contains("missed, 3 runs") && checked.err.contains("3 runs to repair"),
+        "{checked:?}"
+    );
     leader.end();
 }
 

@@ -52,6 +52,11 @@ impl Transcript {
         Self { stage: Stage::new(), page, last_night }.with_command("true")
     }
 
+    /// Continues on another page, with the same store.
+    pub(super) fn turn_to(self, page: &'static str) -> Self {
+        Self { page, ..self }
+    }
+
     /// Sets what `./bill` does.
     pub(super) fn with_command(self, script: &str) -> Self {
         fs::write(self.stage.path("bill"), script).unwrap();
@@ -170,10 +175,11 @@ fn pattern(line: &str) -> String {
     let word = |word: &str| {
         let is_measured =
             word.starts_with(char::is_numeric) && word.trim_end_matches([',', '.', ';', ')']).len() > 1;
+        let is_scheduled = night(word).is_some() && word.contains(":00Z");
         if is_measured && word.contains('+') {
             // In the output of `--next`, only the date depends on today.
             format!("...{}", &word["2027-01-01".len()..])
-        } else if (is_measured && night(word).is_none()) || word == "web-1)" {
+        } else if (is_measured && !is_scheduled) || word == "web-1)" {
             "...".to_owned()
         } else if word.starts_with("web-1/") {
             "web-1/...".to_owned()

@@ -1,14 +1,20 @@
-//! Types the tutorial into two shells, and waits for each line of output that it shows.
+//! Types the tutorials into shells, and waits for each line of output that they show.
 
-use std::{io::Write, process::ChildStdin};
+use std::{fs, io::Write, process::ChildStdin};
 
+use base64::{Engine, prelude::BASE64_STANDARD};
+use serde_json::json;
 use simba_services::Postgres;
 
 use super::{
-    pages::{blocks_of, matches, read},
+    JOBS_TUTORIAL,
+    pages::{Block, blocks_of, matches, read},
     shell,
 };
-use crate::stage::{Running, Stage, until};
+use crate::{
+    page::{get, request},
+    stage::{Running, Stage, until},
+};
 
 const PAGE: &str = "docs/tutorial.md";
 
@@ -37,14 +43,18 @@ impl Terminal {
         });
     }
 
-    /// Waits for these lines. Simba's log and the service's output may overtake each other.
-    fn shows(&mut self, lines: &[&str]) {
-        let find = |shown: &&str| {
-            until(shown, || {
-                self.shell.out().lines().skip(self.lines_read).position(|line| matches(line, shown))
-            })
-        };
-        self.lines_read += lines.iter().map(find).max().map_or(0, |last| last + 1);
+    /// Passes the block's output, if all of it has come. Simba's log and the service's output may overtake
+    /// each other.
+    fn pass(&mut self, block: &Block) -> Option<()> {
+        let unpadded = |line: &str| Vec::from_iter(line.split_whitespace()).join(" ");
+        let printed = Vec::from_iter(self.shell.out().lines().skip(self.lines_read).map(unpadded));
+
+        let mut passed = 0;
+        for shown in block.text.lines().filter(|line| !line.starts_with("$ ")).map(unpadded) {
+            passed = passed.max(printed.iter().position(|line| matches(line, &shown))? + 1);
+        }
+        self.lines_read += passed;
+        Some(())
     }
 }
 
@@ -61,10 +71,65 @@ fn it_works_as_written_up_to_postgres() {
         terminal
             .run(&block.script().replace("postgres://USER:PASSWORD@HOST/DATABASE", &server.url("postgres")));
         if block.language == "console" {
-            terminal.shows(&block.text.lines().filter(|line| !line.starts_with("$ ")).collect::<Vec<_>>());
+            until(&block.text, || terminal.pass(&block));
         }
     }
     let writes = |text: &str| text.matches(": accepted\n").count();
     assert_eq!(writes(&terminals.map(|terminal| terminal.shell.out()).concat()), writes(&page));
     until("the end of all services", || stage.processes_of("billing").is_empty().then_some(()));
+}
+
+/// Opens the tutorial's link, and sends what the button "Repair" on that page sends.
+fn press_repair(terminal: &Terminal) {
+    let between =
+        |text: &str, start: &str, end: char| Some(text.split_once(start)?.1.split_once(end)?.0.to_owned());
+    let address = until("the web UI", || between(&terminal.shell.out(), "http://", '/'));
+    let link = between(&read(JOBS_TUTORIAL), "<http://127.0.0.1:7462", '>').unwrap();
+    let login =
+        format!("Host: localhost\r\nAuthorization: Basic {}\r\n", BASE64_STANDARD.encode("ada:tutorial"));
+
+    let scheduled = until("the button", || {
+        let page = get(&address, &link, &login).replace('\'', "\"");
+        let (_, button) = page.split_once(">Repair</button>")?.0.rsplit_once("<button")?;
+        between(button, "data-at=\"", '"')
+    });
+
+    let body = json!({ "at": scheduled, "unless_cleared": true }).to_string();
+    let length = body.len() + "\r\n".len();
+    let rest = format!("{login}Content-Type: application/json\r\nContent-Length: {length}\r\n\r\n{body}");
+    let answer = request(&address, "POST /api/v1/jobs/billing/repair", &rest);
+    assert!(answer.starts_with("HTTP/1.1 2"), "{answer}");
+}
+
+#[test]
+fn the_jobs_of_the_readme_survive_a_crash_and_a_failure() {
+    let stage = Stage::new();
+    let mut terminal = Terminal::open(&stage);
+
+    for block in blocks_of(JOBS_TUTORIAL) {
+        let script = block.script();
+        if block.language == "toml" {
+            assert!(read("README.md").contains(&block.text), "{block}: the README has another file");
+            fs::write(stage.path("jobs.toml"), &block.text).unwrap();
+        } else if script.contains("simba serve") {
+            terminal.run(&script.replace("--listen 7462", "--listen 0"));
+            press_repair(&terminal);
+        } else if block.language == "sh" {
+            terminal.run(&script);
+        } else if script.starts_with("simba ") {
+            // These only read. Unlike a person, the test can ask before the leader has written.
+            until(&block.text, || {
+                terminal.run(&script);
+                terminal.pass(&block)
+            });
+        } else {
+            terminal.run(&script);
+            until(&block.text, || terminal.pass(&block));
+        }
+    }
+
+    let alerts = stage.read("alerts.txt");
+    let failed = alerts.split_whitespace().skip_while(|word| *word != "--at").nth(1).unwrap();
+    assert_eq!(stage.read("bills.txt").matches(failed).count(), 1, "{alerts}");
+    assert!(!alerts.contains("backup"), "{alerts}");
 }
