@@ -53,19 +53,24 @@ pub fn run(sections: &[Section]) -> Result<()> {
 
     let wanted = Wanted::new(arguments)?;
     let mut page = Page::read(&std::fs::read_to_string(FILE)?);
+    let mut only_printed = Page::read(ONLY_PRINTED);
     for Section(title, measure) in sections {
         let mut rows = Vec::new();
         measure(&mut rows, &wanted)?;
+
+        let target = if only_printed.table(title).is_ok() { &mut only_printed } else { &mut page };
         if wanted.is_all() {
-            page.clear(title)?;
+            target.clear(title)?;
         }
         for row in &rows {
-            page.put(title, row)?;
+            target.put(title, row)?;
         }
+        let table = target.table(title)?;
+
         std::fs::write(FILE, page.to_string())?;
         #[expect(clippy::print_stdout, reason = "the tables are what the program is for")]
         if !rows.is_empty() {
-            println!("## {title}\n\n{}\n", page.table(title)?);
+            println!("## {title}\n\n{table}\n");
         }
     }
     for (path, svg) in chart::all(&page)? {
@@ -113,6 +118,17 @@ fn stores(rows: &mut Vec<Row>, wanted: &Wanted) -> Result<()> {
     servers::all(rows, wanted)?;
     quorum::all(rows, wanted)
 }
+
+/// The heads of the tables that the page only summarises.
+const ONLY_PRINTED: &str = "## Locks over a slow link
+| round trips: median, 99th percentile | 20 ms, 5 a second | 20 ms, 200 | 100 ms, 5 | 100 ms, 200 | 120 ms, 30 |
+|---|---|---|---|---|---|
+## Closing under contention
+| what | measured | note |
+|---|---|---|
+## Engine and clock
+| what | measured | note |
+|---|---|---|";
 
 const FILE: &str = "docs/contributing/benchmarks.md";
 const STORES: [&str; 7] = ["memory", "sqlite", "redis", "postgres", "mariadb", "zookeeper", "etcd"];
