@@ -65,6 +65,8 @@
 //! * A [client](Simba) has one **session** on the store. One keep-alive (a heartbeat) renews it, however many
 //!   leases the client holds. The client runs on a dedicated thread, so your code cannot delay a keep-alive,
 //!   even if it blocks every other thread.
+//! * Each keep-alive moves the session's **deadline**, which the client keeps on its own clock. If none
+//!   succeeds in time, all terms expire at that deadline, before the store frees their leases.
 //! * An [election](Simba::election) keeps competing for a named lease until you stop it.
 //! * A [`Term`] is one period in which this node owns the lease. It has a [token](Term::token), and ends
 //!   once, with a [reason](RevokeReason). [`Term::is_valid`] is accurate on the first call after any process

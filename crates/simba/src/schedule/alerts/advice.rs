@@ -1,7 +1,7 @@
 //! What an operator can do about a job without making it run twice.
 //!
 //! An alert may be read days later, and by several people. So it offers only a repair, which the leader
-//! checks again, and only that of its own run. `docs/contributing/advice.md` lists the commands.
+//! checks again, and only that of its own run. `docs/contributing/adr/0058-alerts.md` lists the commands.
 
 use std::time::Duration;
 
