@@ -178,6 +178,8 @@ pub struct Agenda<C> {
     moved: Option<Moved>,
     /// When that move ended. Later times follow the policy.
     taken_over: PlannedInstant,
+    /// How much earlier the next run would have started without [overtime](Self::add_overtime).
+    overtime: Duration,
 }
 
 /// The number of instants from one to another, both included. It saves [`Missed::UpTo`] from counting them
@@ -220,6 +222,7 @@ impl<C: Calendar> Agenda<C> {
             superseded: None,
             moved: None,
             taken_over: PlannedInstant::default(),
+            overtime: Duration::ZERO,
         };
         if let Some(last) = last {
             agenda.found(last);
@@ -285,6 +288,12 @@ impl<C: Calendar> Agenda<C> {
     /// since collapse into one run, unless the policy is [`Missed::UpTo`].
     pub const fn keep_due(&mut self, planned: PlannedInstant) {
         self.account.owe(planned);
+    }
+
+    /// Takes the time that a run has spent on retries for which later runs had to wait. [`Missed::UpTo`]
+    /// selects its runs as if that time had not passed, so even a retry that hangs makes none of them missed.
+    pub const fn add_overtime(&mut self, time: Duration) {
+        self.overtime = self.overtime.saturating_add(time);
     }
 
     /// A time that runs whatever the policy, because only a wait or a handover has made it late.
@@ -373,6 +382,9 @@ impl<C: Calendar> Agenda<C> {
         }
         let Some(first) = next else { return Step::Never };
 
+        // No run would have started before its time, so the overtime ends with the backlog.
+        self.overtime = self.overtime.min(now.saturating_since(first));
+
         let is_catching_up = now.as_millis() <= self.taken_over.as_millis() + CATCH_UP_MILLIS;
         let is_after_move = first > now || (first > self.taken_over && !is_catching_up);
         self.moved.take_if(|moved| is_after_move || (first >= moved.next_run && !moved.owes(first, now)));
@@ -409,13 +421,23 @@ impl<C: Calendar> Agenda<C> {
         let age = self.account.attended_since.unwrap_or(now).saturating_since(last);
 
         match self.policy.missed {
-            Missed::UpTo(most) => Some(self.back(first, last, most)),
+            Missed::UpTo(most) => {
+                let last = self.last_without_overtime(now).unwrap_or(last).clamp(first, last);
+                Some(self.back(first, last, most))
+            }
             _ if self.account.has_succeeded(last) => pending.or(Some(last)),
             _ if pending.is_some() => Some(last),
             Missed::Once => Some(last),
             Missed::Skip => None,
             Missed::YoungerThan(limit) => (age <= limit).then_some(last),
         }
+    }
+
+    /// The last time that would be due if no retry had delayed the schedule.
+    fn last_without_overtime(&self, now: PlannedInstant) -> Option<PlannedInstant> {
+        let overtime = u64::try_from(self.overtime.as_millis()).ok()?;
+        let undelayed = PlannedInstant::from_millis(now.as_millis().saturating_sub(overtime))?;
+        self.account.calendar.last_until(undelayed)
     }
 
     /// Takes the schedule's pause, as a read that was sent at `asked_at` has returned it `now`. Read it when

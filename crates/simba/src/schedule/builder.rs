@@ -111,6 +111,9 @@ impl Schedule {
     /// after the next scheduled time, and a pause cancels those of a scheduled run. If the term ends between
     /// two attempts, the run counts as interrupted. Retries stay on one node, so only
     /// [`at_least_once`](Self::at_least_once) carries the run over a deploy.
+    ///
+    /// With [`up_to`](super::up_to), a run that catches up is retried although later runs are due, as long as
+    /// it is among the last ones. Those wait for it, for at most one period and one attempt.
     pub const fn retries(mut self, retries: u32) -> Self {
         self.options.retries = Some(retries);
         self

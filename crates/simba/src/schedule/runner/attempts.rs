@@ -106,6 +106,8 @@ impl Lead<'_> {
         let first_attempt = entry.run.clone();
         let missed = missed + turn.collapsed;
 
+        let next_time = self.plan.when.next_after(first_attempt.scheduled);
+        let mut overtime_since = None;
         let mut retry = 0;
         let mut leftovers = Leftovers::default();
         let (end, returned_at, time_limit) = loop {
@@ -116,7 +118,13 @@ impl Lead<'_> {
             // Other jobs may run during the delay.
             drop(turn);
 
-            match self.wait_for_retry(&mut entry.run, &first_attempt, retry, is_restart).await? {
+            let waits_since = self.shared.clock.now();
+            let next_turn = self.wait_for_retry(&mut entry.run, &first_attempt, retry, is_restart).await?;
+            if next_time.is_some_and(|next| next <= self.now()) {
+                overtime_since.get_or_insert(waits_since);
+            }
+
+            match next_turn {
                 Some(next_turn) => turn = next_turn,
                 None => break (end, returned_at, time_limit),
             }
@@ -140,6 +148,8 @@ impl Lead<'_> {
             entry = self.journal.start(next);
         };
 
+        let overtime =
+            overtime_since.map_or(Duration::ZERO, |since| self.shared.clock.now().saturating_since(since));
         self.conclude_run(&mut entry.run, retry, time_limit);
         let run = entry.run.clone();
         drop(entry);
@@ -156,7 +166,7 @@ impl Lead<'_> {
         if is_over {
             self.report(&run);
         }
-        Ok(EndedRun { _guard: guard, is_over, end, returned_at, failures })
+        Ok(EndedRun { _guard: guard, is_over, end, returned_at, overtime, failures })
     }
 
     /// Leaves a run that has failed during a stop to the next leader, if that would restart it.
@@ -372,9 +382,17 @@ impl Lead<'_> {
         is_restart: bool,
     ) -> Result<Retry<'_>, Over> {
         let retries = self.plan.retries();
+        let when = &self.plan.when;
+        let started = first_attempt.started.unwrap_or(run.scheduled);
+        let lasted = run.duration.unwrap_or_default();
+
         // A manual run may be for a time long ago.
-        let due = first_attempt.started.filter(|_| run.manual).unwrap_or(run.scheduled);
-        let allows = |start| retries.allows(&self.plan.when, due, done, start);
+        let (due, late_deadline) = if run.manual {
+            (started, None)
+        } else {
+            (run.scheduled, self.options.missed.retry_deadline(when, run.scheduled, started, lasted))
+        };
+        let allows = |start| retries.allows(when, due, done, start) || Some(start) < late_deadline;
         if !later(self.now(), retries.delay).is_some_and(allows) {
             return Ok(Retry::Skip(NEXT_RUN_FIRST));
         }
@@ -386,7 +404,7 @@ impl Lead<'_> {
         self.context.runs.retry_planned(self.shared.clock.now().saturating_add(retries.delay));
         self.sleep(retries.delay).await?;
 
-        let next_run = self.plan.when.next_after(due);
+        let next_run = when.next_after(due).max(late_deadline);
         let until_next_run = next_run.map(|next| between(self.now(), next)).unwrap_or_default();
         let turn = tokio::select! {
             biased;

@@ -68,6 +68,8 @@ struct EndedRun<'a> {
     end: RunEnd,
     /// When the work returned for the last time.
     returned_at: PlannedInstant,
+    /// The time spent on retries for which later runs had to wait.
+    overtime: Duration,
     /// The number of failures in a row, if the node steps down for them.
     failures: Option<u32>,
 }
@@ -283,6 +285,7 @@ impl Lead<'_> {
         if run.is_over {
             // Only the times that passed while the work ran are missed, not those during a retry delay.
             agenda.account_mut().attend(run.returned_at, self.now());
+            agenda.add_overtime(run.overtime);
             self.finish_run(agenda, planned, run.end).await?;
 
             // A handover or a manual run may follow at once, and must know which run it delays.
