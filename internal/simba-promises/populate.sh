@@ -135,6 +135,25 @@ simba trigger refunds --at "$(head -1 "$files/refunds")" --owed --wait
 simba trigger refunds --wait
 kill $! && wait $! || true
 
+# Only the second run of a latest_only job succeeds. So many failures follow that the archive notes that success.
+"$program" every backup --every 1s --latest-only --missed last=100 --lease 1h --renew 2s --node old-1 \
+    -c "echo >> $files/backup; wc -l < $files/backup | tee -a $files/backups | grep -qx 2" &
+await_file '^24$' backups
+kill $! && wait $! || true
+
+# Two edits leave a run of a yearly job in doubt, which counts as lost days.
+taxes=(every taxes --lease 1h --renew 2s --node old-1)
+for days in 363 364; do
+    "$program" "${taxes[@]}" --every ${days}d -- true &
+    await '"leader":{' jobs taxes
+    sleep 10
+    passed=${passed:-$((($(date +%s) - 2) % (365 * 24 * 3600)))}
+    kill $! && wait $! || true
+done
+"$program" "${taxes[@]}" --every 365d --offset "${passed}s" -- true &
+await '"uncertain":true' history taxes
+kill $! && wait $! || true
+
 # A key of --once that is done, and one whose command has failed.
 simba run migrate --once v1 -- true
 simba run migrate --once v2 -- false || true

@@ -13,6 +13,7 @@ mod added_in_655664d8;
 mod added_in_738f9b85;
 mod added_in_7b17a35;
 mod added_in_c2cbd256;
+mod added_in_ce969460;
 mod client;
 mod contract;
 mod examples;

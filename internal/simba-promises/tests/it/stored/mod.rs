@@ -1,7 +1,7 @@
 //! What the command of an earlier commit stored opens whole: held and free leases with their tokens, the last
 //! claim of a schedule, the size of a partition group and, where the commit has them, the identity, schedule
 //! notes, a queue, records, alerts, a move, a run that was handed over, owed and repaired times, a keyed
-//! lock and a semaphore.
+//! lock, a semaphore and the keys of `--once`.
 
 mod alerts;
 mod clockless;
@@ -93,6 +93,15 @@ async fn opens_whole(commit: &str, kind: &str, url: &str, is_queued: impl AsyncF
     }
     if let Some(expected) = stored.get("refunds") {
         owed::keeps_what_was_cleared_or_repaired(url, expected)?;
+    }
+    if let Some(expected) = stored.get("backup") {
+        owed::owes_only_the_latest_runs(&inspector, url, expected).await?;
+    }
+    if let Some(expected) = stored["lost_day_ms"].as_u64() {
+        owed::keeps_the_lost_day(&inspector, url, expected).await?;
+    }
+    if stored["tokens"].get("migrate").is_some() {
+        operations::runs_only_the_unfinished_key(url);
     }
     if stored["tokens"].get("shards.m:").is_some() {
         operations::continues_the_resized_group(url, [last("shards.0"), last("shards.1")]);

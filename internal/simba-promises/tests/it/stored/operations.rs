@@ -1,4 +1,7 @@
-//! The records of alerts, cancellations, runs for past times, handovers, resizes and moves.
+//! The records of alerts, cancellations, runs for past times, handovers, resizes, moves and `--once`.
+//!
+//! The yearly jobs with alerts get `latest_only`. Otherwise they would rightly report lost days, once a dump
+//! is old enough to have missed two runs.
 
 use std::fs;
 
@@ -27,8 +30,8 @@ pub(super) async fn has_the_runs(inspector: &Inspector, expected: &Value) -> Don
 pub(super) fn continues_the_alert_and_repeats_no_request(url: &str) {
     let shell = Shell::on(today(), url);
     shell.succeed(
-        "simba every payroll --every 365d --lease 5m --renew 1s --on-alert 'echo $SIMBA_ALERT >> alerts' \
-           -c 'echo $SIMBA_SCHEDULED_AT >> runs' & \
+        "simba every payroll --every 365d --latest-only --lease 5m --renew 1s \
+           --on-alert 'echo $SIMBA_ALERT >> alerts' -c 'echo $SIMBA_SCHEDULED_AT >> runs' & \
          simba wait payroll --held \
            && simba trigger payroll --at 2020-02-29T03:00:00Z --wait --timeout 50s \
            && simba trigger payroll --wait --timeout 50s \
@@ -42,6 +45,7 @@ pub(super) fn continues_the_alert_and_repeats_no_request(url: &str) {
 const OPEN_JOBS: &str = r#"
 [jobs.audit]
 every = "365d"
+latest_only = true
 command = "true"
 on_alert = 'echo "$SIMBA_ALERT" >> alerts'
 
@@ -83,7 +87,7 @@ pub(super) fn continues_what_was_left_open(url: &str, waiting: u64) {
 pub(super) fn continues_the_alert_of_each_route(url: &str) {
     let shell = Shell::on(today(), url);
     shell.succeed(
-        "simba every export --every 365d --lease 5m --renew 1s --mail-to ops@example.com \
+        "simba every export --every 365d --latest-only --lease 5m --renew 1s --mail-to ops@example.com \
            --on-alert 'echo $SIMBA_ALERT >> alerts; echo \"$SIMBA_SUBJECT\" > $SIMBA_ALERT' -- true & \
          simba wait export --held && simba trigger export --wait --timeout 50s \
            && await test -s recovered && await grep -sFf recovered mail && kill $! && wait",
@@ -120,4 +124,12 @@ pub(super) async fn has_the_move(inspector: &Inspector, expected: &Value) -> Don
     let priorities: Vec<_> = job.candidates.iter().map(|candidate| candidate.priority).collect();
     assert_eq!(priorities, [Some(10)]);
     Ok(())
+}
+
+/// The key `v1` of `migrate` is done. The command of `v2` has failed, so it runs once more.
+pub(super) fn runs_only_the_unfinished_key(url: &str) {
+    let printed = Shell::on(today(), url).succeed(
+        "for key in v1 v2 v2; do simba run migrate --once $key --wait 50s --lease 5m -- echo $key || exit; done",
+    );
+    assert_eq!(printed, "v2\n");
 }

@@ -1,11 +1,13 @@
-//! What the job `invoices` owes: times that have failed, were interrupted or were missed. The history no
-//! longer has an entry for the oldest. Of two further failures, one was repaired and one marked as done.
+//! What the stored jobs owe.
+//!
+//! The job `invoices` owes times that have failed, were interrupted or were missed. The history no longer has
+//! an entry for the oldest. Of two further failures, one was repaired and one marked as done.
 
 use serde_json::{Value, json};
 use simba::{
     Inspector, PlannedInstant,
     clock::{BootClock, Clock},
-    schedule::RunOutcome,
+    schedule::{RunOutcome, ScheduleRecord},
 };
 
 use super::Done;
@@ -13,6 +15,10 @@ use crate::shell::{Shell, today};
 
 /// It was marked as done although it was never owed, so it has no entry.
 const MISTYPED: u64 = 1_580_439_600_000;
+
+fn now() -> PlannedInstant {
+    PlannedInstant::from_millis(BootClock.unix_millis()).expect("the current time")
+}
 
 fn entries(list: &Value) -> &[Value] {
     list.as_array().expect("a list")
@@ -25,10 +31,9 @@ fn time(entry: &Value) -> u64 {
 /// Compares the list up to the last expected time. Later ones have become due since the dump.
 async fn owes(inspector: &Inspector, expected: &[Value]) -> Done {
     let job = inspector.schedule("invoices").await?.ok_or("the job is lost")?;
-    let now = PlannedInstant::from_millis(BootClock.unix_millis()).ok_or("the current time")?;
     let last = expected.last().map(time).ok_or("an owed time")?;
 
-    let stored = job.owed(now).into_iter().filter(|owed| owed.scheduled.as_millis() <= last);
+    let stored = job.owed(now()).into_iter().filter(|owed| owed.scheduled.as_millis() <= last);
     let found = stored.map(|owed| {
         json!({
             "scheduled_ms": owed.scheduled.as_millis(),
@@ -92,5 +97,45 @@ pub(super) fn keeps_what_was_cleared_or_repaired(url: &str, expected: &Value) ->
         json!({ "scheduled_ms": run["scheduled_ms"], "outcome": run["outcome"], "uncertain": run["uncertain"] })
     });
     assert_eq!(cleared.collect::<Value>(), expected["cleared"]);
+    Ok(())
+}
+
+/// A job as it was stored, and after today's command has rewritten its history for an unrelated mark.
+async fn stored_and_rewritten(
+    inspector: &Inspector,
+    url: &str,
+    name: &str,
+) -> Result<[ScheduleRecord; 2], Box<dyn std::error::Error>> {
+    let stored = inspector.schedule(name).await?.ok_or("the job is lost")?;
+
+    let mark = format!("simba mark-done {name} --at @{} --reason typo", MISTYPED / 1_000);
+    Shell::on(today(), url).succeed(&mark);
+
+    let rewritten = inspector.schedule(name).await?.ok_or("the job is lost")?;
+    assert!(rewritten.history.repairs().any(|time| time.as_millis() == MISTYPED), "{rewritten:?}");
+    Ok([stored, rewritten])
+}
+
+/// `backup` has `latest_only`, and one success, which its archive has noted. The failure before that is not
+/// owed, but the later ones are.
+pub(super) async fn owes_only_the_latest_runs(inspector: &Inspector, url: &str, expected: &Value) -> Done {
+    for job in stored_and_rewritten(inspector, url, "backup").await? {
+        let failed = job.owed(now()).into_iter().filter(|owed| owed.outcome == Some(RunOutcome::Failed));
+        assert_eq!(failed.map(|owed| owed.scheduled.as_millis()).collect::<Value>(), expected["failed_ms"]);
+        assert_eq!(serde_json::to_value(&job.history)?["archive"]["succeeded_ms"], expected["succeeded_ms"]);
+    }
+    Ok(())
+}
+
+/// Two edits of `taxes` have skipped a yearly run. It is owed, and still flagged for an alert.
+pub(super) async fn keeps_the_lost_day(inspector: &Inspector, url: &str, expected: u64) -> Done {
+    for job in stored_and_rewritten(inspector, url, "taxes").await? {
+        let flagged = job.history.runs.iter().filter(|run| run.lost_days);
+        assert_eq!(flagged.map(|run| run.scheduled.as_millis()).collect::<Vec<_>>(), [expected]);
+
+        let oldest = job.owed(now()).into_iter().next().ok_or("an owed run")?;
+        assert_eq!(oldest.scheduled.as_millis(), expected);
+        assert!(oldest.is_uncertain);
+    }
     Ok(())
 }
