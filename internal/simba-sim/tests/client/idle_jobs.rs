@@ -21,6 +21,12 @@ use crate::{
 
 const RENEW: u64 = 5_000;
 
+/// The alerts of a node look for due checks at this interval, counted from its start.
+const CHECK_INTERVAL: u64 = 20_000;
+
+/// More than a sweep of the alerts reads at once.
+const MANY_JOBS: usize = 120;
+
 fn job(simba: &Simba, name: &str, definition: &str) -> Schedule {
     simba.schedule(name, "every 86400s at 40000s".parse().unwrap()).unwrap().definition(definition)
 }
@@ -38,10 +44,15 @@ async fn node(site: &Site, jobs: usize) -> Simba {
         let alerts = Arc::clone(&alerts);
         let watched =
             alerts.watch(&LeaseName::new(&name).unwrap(), Rules::default(), vec![Route::new("mail", (), ())]);
+        let site = site.clone();
         spawn_local(async move {
+            let deliver = async |_, _| {
+                *site.state().report.counts.entry("alert").or_default() += 1;
+                true
+            };
             loop {
                 sleep(alerts.time_until_check(&watched)).await;
-                alerts.check(&watched, async |_, _| true).await;
+                alerts.check(&watched, deliver).await;
             }
         });
     }
@@ -51,7 +62,12 @@ async fn node(site: &Site, jobs: usize) -> Simba {
 }
 
 fn run(read_batch: usize, world: impl AsyncFnOnce(&Site)) {
-    let mut setup = Setup { delay: (1, 1), has_only_jobs: true, ..Setup::default() };
+    run_with_delay(read_batch, 1, world);
+}
+
+/// Each message takes `delay` milliseconds.
+fn run_with_delay(read_batch: usize, delay: u64, world: impl AsyncFnOnce(&Site)) {
+    let mut setup = Setup { delay: (delay, delay), has_only_jobs: true, ..Setup::default() };
     setup.profile = setup.profile.batching_reads(read_batch);
 
     let world = async |site: &Site| LocalSet::new().run_until(world(site)).await;
@@ -125,5 +141,64 @@ fn idle_nodes_notice_a_pause_and_a_new_definition() {
         let metrics = leader.metrics();
         let is_paused = |line: &&str| line.contains("paused") && line.ends_with(" 1");
         assert!(metrics.lines().filter(is_paused).any(|line| line.contains("job-19")), "{metrics}");
+    });
+}
+
+/// The listings of leases since the last call. A job's own check makes them, and a sweep does not.
+fn take_listings(site: &Site) -> u64 {
+    take_reads(site)[2]
+}
+
+#[test]
+fn a_check_during_a_handover_reads_no_job_by_itself() {
+    // The standby's first check is due anyway, and its second only for the new terms.
+    for check in [CHECK_INTERVAL, 2 * CHECK_INTERVAL] {
+        for stop_at in [check - 500, check + 500] {
+            run_with_delay(100, 50, async |site| {
+                let leader = node(site, MANY_JOBS).await;
+                let stop = async {
+                    sleep(ms(stop_at)).await;
+                    take_listings(site);
+                    leader.close().await;
+                };
+
+                let (_standby, ()) = tokio::join!(node(site, MANY_JOBS), stop);
+                sleep(ms(2 * CHECK_INTERVAL)).await;
+                assert_eq!(take_listings(site), 0, "a stop after {stop_at} ms");
+            });
+        }
+    }
+}
+
+#[test]
+fn a_job_that_no_sweep_covers_still_gets_its_check() {
+    run(100, async |site| {
+        let leader = node(site, MANY_JOBS).await;
+        let _standby = node(site, MANY_JOBS).await;
+
+        // The standby cannot record its plans.
+        site.state().nodes[1].writes_break_until = u64::MAX;
+        leader.close().await;
+
+        take_listings(site);
+        sleep(ms(CHECK_INTERVAL + RENEW)).await;
+        assert!(take_listings(site) >= MANY_JOBS as u64);
+    });
+}
+
+#[test]
+fn a_failure_that_a_sweep_finds_waits_for_no_other_sweep() {
+    run(100, async |site| {
+        // This leader has no alerts, so it leaves the failure unreported.
+        let leader = node(site, 0).await;
+        let fail = |_| async { Err::<(), _>(std::io::Error::other("disk full")) };
+        let _election = job(&leader, "job-0", "same").run_fn(fail).unwrap();
+        sleep(ms(RENEW)).await;
+        leader.trigger("job-0").unwrap().start(ms(2 * RENEW)).await.unwrap().end().await.unwrap();
+        leader.close().await;
+
+        // The first check finds it, and a second look confirms it 5 s later.
+        let _successor = node(site, MANY_JOBS).await;
+        assert_eq!(site.state().report.counts.get("alert"), Some(&1));
     });
 }

@@ -91,6 +91,8 @@ pub(super) struct JobState {
     /// Whether a success was overdue at that time, even if a run was in progress.
     was_overdue: bool,
     pause_version: RecordVersion,
+    /// Until when the next check waits for a sweep, if the job stays quiet.
+    pub(super) put_off_until: Option<Instant>,
 }
 
 /// What to send.
@@ -113,6 +115,7 @@ impl JobState {
             leader: None,
             was_overdue: false,
             pause_version: RecordVersion::NONE,
+            put_off_until: None,
         }
     }
 
@@ -308,6 +311,7 @@ impl JobState {
         self.checked_at = now;
         self.viewed_at = view.map_or(PlannedInstant::MAX, |view| view.at);
         self.term = term;
+        self.put_off_until = None;
 
         let stored = view.and_then(|view| view.stored);
         self.leader = stored.and_then(|(job, _)| job.token);
@@ -328,6 +332,11 @@ impl JobState {
             && !self.check_delay.is_zero()
             && self.unreadable.is_none()
             && self.lacking_routes(&self.record).next().is_none()
+    }
+
+    /// Whether this node has a term that no check has seen.
+    pub(super) fn is_new_term(&self, term: Option<FencingToken>) -> bool {
+        term.is_some() && term != self.term
     }
 
     /// Whether a check would neither send nor write anything.
@@ -377,17 +386,18 @@ impl JobState {
         let elapsed = now.saturating_since(self.checked_at);
         let is_newly_unreadable =
             self.unreadable.as_ref().is_some_and(|(since, _)| now.saturating_since(*since) < CHECK_INTERVAL);
-        let has_new_term = term.is_some() && term != self.term;
         let must_resend = self.must_resend(&self.record, now);
 
         let delay = if self.last_action != Action::Rest || is_newly_unreadable || self.check_delay.is_zero() {
             SECOND_LOOK
-        } else if has_new_term || must_resend || self.unreadable.is_some() {
+        } else if self.is_new_term(term) || must_resend || self.unreadable.is_some() {
             self.check_delay.min(CHECK_INTERVAL)
         } else {
             self.check_delay.max(elapsed.saturating_add(safe_for)).min(self.longest_delay())
         };
-        delay.saturating_sub(elapsed)
+
+        let earliest = if self.is_quiet() { self.put_off_until.unwrap_or(now) } else { now };
+        delay.saturating_sub(elapsed).max(earliest.saturating_since(now))
     }
 
     /// A reminder needs a check. One that a run or a pause has put off may be a tenth of its interval late.

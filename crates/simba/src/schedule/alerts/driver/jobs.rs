@@ -94,6 +94,7 @@ impl Alerts {
         }
         if lock(&job.state).is_quiet() {
             self.sweep().await;
+            self.leave_to_next_sweep(job);
         }
 
         if self.time_until_check(job).is_zero() {

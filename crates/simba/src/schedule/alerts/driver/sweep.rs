@@ -12,6 +12,7 @@ use simba_backend::{FencingToken, InspectQuery, LeaseName, LeaseRecord, Record};
 use super::{ALERT, Alerts, WatchedJob};
 use crate::{
     client::Inspector,
+    driver::RECORD_PAGE,
     error::Error,
     schedule::{
         ScheduleRecord,
@@ -53,6 +54,19 @@ impl Alerts {
         for batch in jobs.chunks(store.record_batch()) {
             // The checks of the jobs report the failure.
             let Ok(()) = Box::pin(self.sweep_batch(&store, batch)).await else { break };
+        }
+    }
+
+    /// A sweep in the middle of a handover misses the jobs whose terms or plans come a moment later. If that
+    /// can be many, each waits for one more sweep before it takes a check of its own.
+    pub(super) fn leave_to_next_sweep(&self, job: &WatchedJob) {
+        let has_many_jobs = lock(&self.jobs).len() > RECORD_PAGE as usize;
+        let can_sweep = self.store().is_some_and(|store| store.record_batch() > 1);
+        let term = self.term(job);
+
+        let mut state = lock(&job.state);
+        if has_many_jobs && can_sweep && state.is_new_term(term) {
+            state.put_off_until.get_or_insert(self.clock.now().saturating_add(CHECK_INTERVAL / 2));
         }
     }
 
@@ -119,6 +133,9 @@ impl Alerts {
         if state.has_no_news(&record, &view, moment) {
             state.set_record(record, None, true, moment.now);
             state.checked(Some(&view), own_term, moment.now);
+        } else {
+            // News does not wait for another sweep.
+            state.put_off_until = Some(moment.now);
         }
         Ok(())
     }
