@@ -50,6 +50,7 @@ mod runtime;
 mod screen;
 mod sd_notify;
 mod secret;
+mod service_home;
 mod settings;
 mod shell;
 mod shorten;

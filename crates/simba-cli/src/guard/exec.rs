@@ -38,7 +38,10 @@ pub(crate) fn exec(args: &ExecArgs) -> ExitCode {
 
     // Changing the user clears the parent-death signal, so it comes first.
     let error = match Launch::apply(&mut command, &stdin).and_then(|()| die_with(args.guard)) {
-        Ok(true) => command.args(rest).stdin(stdin).exec(),
+        Ok(true) => {
+            crate::service_home::supply(&mut command);
+            command.args(rest).stdin(stdin).exec()
+        }
         Ok(false) => return guard_has_exited(),
         Err(error) => error,
     };

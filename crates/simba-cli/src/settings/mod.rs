@@ -389,7 +389,8 @@ fn find_url(sources: &mut Sources, local_file: Option<&LocalFile>) -> Option<Fou
             Some(FoundUrl { url, origin: Some(format!("{} ({})", file.origin, file.text)), login })
         }
         (None, None) => {
-            let text = "there is no home directory for the default store; use --url sqlite:/path/to.db, or set SIMBA_URL or HOME";
+            let text = "no store is set, and there is no home directory for the default store; name the store that all hosts share, \
+                        as url in /etc/simba.toml or in SIMBA_URL (for a single host, \"sqlite:/var/lib/simba.db\")";
             let path = default_store().ok_or_else(|| sources.refuse(text)).ok()?;
             Some(FoundUrl { url: SqliteConfig::new(path).url(), ..FoundUrl::default() })
         }

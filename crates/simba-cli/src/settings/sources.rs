@@ -179,7 +179,7 @@ impl Sources {
     /// By the XDG specification, a relative directory is invalid. `sudo` can pass on somebody else's.
     fn add_users_file(&mut self) {
         let named = env::var_os("XDG_CONFIG_HOME").map(PathBuf::from);
-        let in_home = env::var_os("HOME").map(|home| Path::new(&home).join(".config"));
+        let in_home = crate::service_home::for_settings().map(|home| Path::new(&home).join(".config"));
         let Some(first) = named.clone().or(in_home.clone()) else { return };
 
         let directory = named.filter(|path| is_usable(path)).or(in_home.filter(|path| path.is_absolute()));
