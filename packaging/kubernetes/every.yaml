@@ -13,8 +13,8 @@ spec:
       labels:
         app: nightly
     spec:
-      # Longer than the lease. A run that is at work when its pod ends has at least 54s to finish.
-      terminationGracePeriodSeconds: 75
+      # Longer than --grace, a lease duration and a hook timeout together.
+      terminationGracePeriodSeconds: 210
       topologySpreadConstraints:
         - maxSkew: 1
           topologyKey: kubernetes.io/hostname
@@ -34,6 +34,8 @@ spec:
             - --tz=Europe/Berlin
             # Runs again what was cut off. Leave it out for work that must not run twice.
             - --at-least-once
+            # When its pod is terminated, a run has this long to finish.
+            - --grace=60s
             - --lease=60s
             - --renew=5s
             - --

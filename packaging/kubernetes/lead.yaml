@@ -13,7 +13,7 @@ spec:
       labels:
         app: reminders
     spec:
-      # Longer than the lease of 15s: until then the service may finish its work, and simba frees the lease.
+      # Longer than the lease duration of 15s. The service gets TERM at once, and has at least 9.5s to exit.
       terminationGracePeriodSeconds: 30
       topologySpreadConstraints:
         - maxSkew: 1

@@ -74,6 +74,7 @@ mod sources;
 mod stage;
 #[cfg(feature = "server-tests")]
 mod store_id;
+mod supervisors;
 mod terminal;
 mod units;
 mod verbs;
