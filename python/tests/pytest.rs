@@ -1,6 +1,8 @@
 //! Starts the servers, and runs pytest against the installed wheels, outside the checkout. The binding has no
 //! store logic, so a file runs on several stores only if it speaks to the database itself.
 
+#[cfg(target_os = "linux")]
+mod payouts;
 #[expect(dead_code, reason = "the example has a main function of its own")]
 #[path = "../../crates/simba/examples/tenants.rs"]
 mod tenants;
@@ -194,6 +196,20 @@ fn drill_in_rust(marker: &str) {
     let program = env::current_exe().unwrap();
     let service = format!("--service={}", program.display());
     with_postgres(&["test_tenants.py", "-m", marker, &service]);
+}
+
+/// This test is its own service too. Only Linux can preload the library that shifts the hosts' clocks.
+#[cfg(target_os = "linux")]
+#[test]
+fn payouts_on_postgres() {
+    if env::args().any(|word| word == "service") {
+        return tokio::runtime::Runtime::new().unwrap().block_on(payouts::serve()).unwrap();
+    }
+
+    let server = Postgres::start_with(&["max_connections=300"]);
+    server.create_database("app");
+    let service = format!("--service={}", env::current_exe().unwrap().display());
+    pytest(&server.url("app"), &["test_payouts.py", &service]);
 }
 
 #[test]

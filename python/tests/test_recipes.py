@@ -58,13 +58,11 @@ async def send_statements(gateway, planned):
     assert not gateway.is_closed
     note("report", planned.timestamp())
 
-def employees():
+def sellers_due(day):
     return "ada", "bob"
 
-def pay(employee, idempotency_key):
-    if os.path.exists("down"):
-        raise ConnectionError
-    note("pay", idempotency_key)
+def pay(seller, day, key):
+    note("pay", key)
 
 page = print
 
@@ -231,35 +229,30 @@ def test_a_deploy_leaves_a_job_its_child_and_its_client(notes, spawn, listener, 
     assert outcomes == {"succeeded"} and notes("report")
 
 
-@pytest.mark.parametrize("moment", ["a wait for a retry", "a wait for a lock"])
-def test_the_payroll_survives_a_deploy(notes, spawn, own_store, tmp_path, moment):
+def test_the_payouts_survive_a_deploy_during_a_wait_for_a_lock(notes, spawn, own_store, tmp_path):
+    """Adds a lock before the recipe's check of its term. `test_payouts.py` has the other faults."""
     environment, operator = own_store
-    program = tmp_path / "payroll.py"
-    period = missed_period(environment["SIMBA_URL"], "payroll")
-    quick = program.read_text().replace('cron="0 6 1 * *"', f"every={period}")
+    program = tmp_path / "payouts.py"
+    period = missed_period(environment["SIMBA_URL"], "payouts")
+    quick = program.read_text().replace('cron="0 6 * * *",\n    tz=ZONE', f"every={period}")
 
-    if moment == "a wait for a retry":
-        program.write_text(quick)
-        (tmp_path / "down").touch()
+    # The thread prints a line when the run's term has ended.
+    watch = "    Thread(target=lambda: print(tick.term.wait(), flush=True), daemon=True).start()\n"
+    loop = "    for seller in sellers_due(day):\n"
+    lock = "      with client.lock('account', key=seller):\n"
+    quick = quick.replace("grace=60", "grace=0.1").replace(loop, watch + loop + lock)
+    program.write_text("from threading import Thread\n" + quick)
+
+    with operator.lock("account", key="bob"):
         old = spawn(sys.executable, program, env=environment)
-        until(lambda: operator.jobs() and any(run.error for run in operator.history("payroll")))
-        (tmp_path / "down").unlink()
+        until(lambda: notes("pay"))
         old.terminate()
-    else:
-        # The thread prints a line when the run's term has ended.
-        watch = "    Thread(target=lambda: print(tick.term.wait(), flush=True), daemon=True).start()\n"
-        quick = quick.replace("grace=60", "grace=0.1").replace("    for ", watch + "    for ")
-        program.write_text("from threading import Thread\n" + quick)
-        with operator.lock("account", key="bob"):
-            old = spawn(sys.executable, program, env=environment)
-            until(lambda: notes("pay"))
-            old.terminate()
-            old.stdout.readline()
+        old.stdout.readline()
 
     assert old.wait(PATIENCE) == 0
     new = spawn(sys.executable, program, env=environment)
-    until(lambda: operator.jobs()[0].last_success)
-    assert len({run.planned for run in operator.history("payroll")}) == 1
+    until(lambda: operator.jobs("payouts")[0].last_success)
+    assert len({run.planned for run in operator.history("payouts")}) == 1
     assert len({key for key, _ in notes("pay")}) == 2
     assert [pid for key, pid in notes("pay") if key.startswith("bob")] == [new.pid]
 

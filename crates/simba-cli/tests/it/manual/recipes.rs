@@ -1,12 +1,10 @@
-//! Runs the shell recipes of "Recipes for jobs" as real jobs.
+//! Runs the shell recipes of "Recipes for jobs" as real jobs. `python/tests/test_payouts.py` has the job that
+//! must not be lost.
 
 use std::fs;
 
 use super::pages::blocks_of;
-use crate::{
-    past::{YEARLY, begin_last_year},
-    stage::{LONG_LEASE, OFTEN, Running, Stage},
-};
+use crate::stage::{LONG_LEASE, OFTEN, Running, Stage};
 
 /// The first block that contains `part`, with its files in the working directory.
 fn block(part: &str) -> String {
@@ -33,25 +31,6 @@ fn run_for(stage: &Stage, time: &str) -> Option<i32> {
 }
 
 #[test]
-fn a_job_that_must_not_be_lost_survives_an_outage_a_failure_and_a_deploy() {
-    let stage = Stage::new();
-    let file = block("[jobs.payouts]").replace("cron = \"0 6 * * *\"", YEARLY);
-    fs::write(stage.path("jobs.toml"), file).unwrap();
-    fs::write(stage.path("page"), "cat >>alerts").unwrap();
-    fs::write(stage.path("pay-out"), "echo $2 >>failed; exit 1").unwrap();
-    begin_last_year(&format!("sqlite:{}", stage.path("simba.db").display()), &["payouts".into()]);
-
-    let host = || stage.spawn(&["cron", "jobs.toml", LONG_LEASE, OFTEN]);
-    let old = host();
-    old.until_it_says("retry 1 of 3");
-    assert!(old.end().err.contains("not waiting for its retry"));
-
-    fs::write(stage.path("pay-out"), "echo $2 >>paid").unwrap();
-    host().until("the payment", || stage.read("paid").starts_with("payouts@")).end();
-    assert_eq!(stage.read("paid"), stage.read("failed"));
-}
-
-#[test]
 fn a_job_gets_its_secret_and_fails_without_the_file() {
     let stage = Stage::new();
     fs::write(stage.path("backup"), "echo \"password: $BACKUP_PASSWORD\"").unwrap();
@@ -67,7 +46,7 @@ fn a_job_gets_its_secret_and_fails_without_the_file() {
 #[test]
 fn only_a_holiday_is_skipped() {
     let stage = Stage::new();
-    fs::write(stage.path("settle"), "echo settled").unwrap();
+    fs::write(stage.path("book"), "echo booked").unwrap();
     fs::write(stage.path("holidays"), "2020-12-25\n2021-01-01\n").unwrap();
     // This zone needs no time zone database on the host.
     let service = serve(&stage, &block("holidays=").replace("Europe/Berlin", "CET-1"));
@@ -75,7 +54,7 @@ fn only_a_holiday_is_skipped() {
     // In UTC, each of these is still the day before.
     assert_eq!(run_for(&stage, "2020-12-25T00:30:00+01:00"), Some(0));
     assert_eq!(run_for(&stage, "2020-12-26T00:30:00+01:00"), Some(0));
-    assert_eq!(service.end().out, "skipped: 2020-12-25 is a holiday\nsettled\n");
+    assert_eq!(service.end().out, "skipped: 2020-12-25 is a holiday\nbooked\n");
 }
 
 #[cfg(target_os = "linux")]

@@ -1,50 +1,44 @@
-//! Runs the recipe that reminds until payroll is paid. Its days last seconds.
+//! Runs the recipe for a backup, with the job that checks it. Its days last seconds.
 
 use std::fs;
 
 use super::{pages::blocks_of, shell};
 use crate::stage::{LONG_LEASE, OFTEN, Running, Stage, until};
 
-/// Only its first run fails.
-const PAYROLL: &str = r#"
-[jobs.payroll]
-every = "2s"
-missed = "last=100"
-command = "test -e unpaid || { echo $SIMBA_SCHEDULED_AT >unpaid; exit 3; }"
-"#;
-
 #[test]
-fn the_check_reminds_until_payroll_is_marked_and_notices_that_it_is_dropped() {
-    let mut blocks = blocks_of("docs/guides/job-alerts.md").into_iter();
-    let recipe = blocks.find(|block| block.text.contains("[jobs.check-payroll]")).unwrap().text;
-    let recipe = recipe.replace("cron = \"0 12 * * *\"", "every = \"2s\"").replace("24h", "1s");
+fn the_check_reminds_of_a_paused_backup_and_notices_that_it_is_dropped() {
+    let mut blocks = blocks_of("docs/guides/job-recipes.md").into_iter();
+    let recipe = blocks.find(|block| block.text.contains("[jobs.check-snapshot]")).unwrap().text;
+    let recipe = recipe
+        .replace("cron = \"0 3 * * *\"", "every = \"2s\"")
+        .replace("cron = \"0 12 * * *\"", "every = \"2s\"")
+        .replace("24h", "1s")
+        .replace("/srv/app/snapshot", "touch taken")
+        .replace("/srv/app/page", "cat >>alerts");
 
     let stage = Stage::new();
-    stage.sendmail();
     let serve = |jobs: &str| {
         fs::write(stage.path("jobs.toml"), jobs).unwrap();
-        let line = format!(
-            "PATH=$PWD:$PATH exec simba cron jobs.toml --url=sqlite:$PWD/simba.db {LONG_LEASE} {OFTEN}"
-        );
+        let line = format!("exec simba cron jobs.toml --url=sqlite:$PWD/simba.db {LONG_LEASE} {OFTEN}");
         Running::of(shell(&stage, "sh").args(["-c", &line]))
     };
-    let count = |part: &str| stage.read("mailbox").matches(part).count();
-    let until_mailed = |part: &str, times| until(part, || (count(part) >= times).then_some(()));
+    let count = |part: &str| stage.read("alerts").matches(part).count();
+    let until_paged = |part: &str, times| until(part, || (count(part) >= times).then_some(()));
 
-    let host = serve(&format!("{recipe}{PAYROLL}"));
-    until_mailed("to repair or mark", 1);
-    assert_eq!(stage.run(&["trigger", "payroll", "--wait", "--timeout=60s"]).code, Some(0));
-    until_mailed("cleared by a manual run", 1);
-    until_mailed("check-payroll failed", count("check-payroll failed") + 2);
+    let host = serve(&recipe);
+    stage.until_there("taken");
+    assert_eq!(stage.run(&["pause", "snapshot"]).code, Some(0));
+    until_paged("to repair or mark", count("to repair or mark") + 3);
+    assert_eq!(stage.run(&["jobs", "snapshot", "--check"]).code, Some(0));
 
-    let recoveries = count("check-payroll recovered");
-    let marked = stage.run(&["mark-done", "payroll", "--at", stage.read("unpaid").trim(), "--reason=paid"]);
-    assert_eq!(marked.code, Some(0), "{marked:?}");
-    until_mailed("check-payroll recovered", recoveries + 1);
+    // The next backup supersedes the skipped ones.
+    let recoveries = count("check-snapshot recovered");
+    assert_eq!(stage.run(&["resume", "snapshot"]).code, Some(0));
+    until_paged("check-snapshot recovered", recoveries + 1);
     host.end();
 
     let earlier = count("has no leader");
-    let host = serve(&recipe);
-    until_mailed("has no leader", earlier + 1);
+    let host = serve(&recipe.replace("[jobs.snapshot]", "[jobs.another]"));
+    until_paged("has no leader", earlier + 1);
     host.end();
 }

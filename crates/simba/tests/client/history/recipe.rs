@@ -1,4 +1,4 @@
-//! The Rust guide's job that must not be lost. The tests of the manual compare the page with this file.
+//! A deploy closes the client that a run uses. `python/tests/test_payouts.py` tests the manual's recipe.
 
 use std::{
     collections::BTreeSet,
