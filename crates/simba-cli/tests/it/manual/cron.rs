@@ -86,37 +86,66 @@ fn the_mail_has_the_outcome_and_the_output() {
 }
 
 #[cfg(feature = "server-tests")]
-mod thorough {
+mod with_curl_and_jq {
     use std::{
-        io::{Read, Write},
+        io::{BufRead, BufReader, Read, Write},
         net::TcpListener,
     };
 
     use super::*;
+    use crate::past::{YEARLY, begin_last_year};
+
+    /// Lets a scheduled run execute `command`. Returns the head and the body of the recipe's request.
+    fn request_of(recipe: &str, command: &str) -> (String, Vec<u8>) {
+        let server = TcpListener::bind("127.0.0.1:0").unwrap();
+        server.set_nonblocking(true).unwrap();
+        let local = format!("http://{}", server.local_addr().unwrap());
+        let recipe = block(recipe).replace("https://hooks.example.com", &local);
+        assert!(recipe.contains(&local), "{recipe}");
+
+        let stage = Stage::new();
+        begin_last_year(&format!("sqlite:{}", stage.path("simba.db").display()), &["backup".into()]);
+        let job = format!("[jobs.backup]\n{YEARLY}\ncommand = {command:?}\nenv.no_proxy = '*'");
+        let service = serve(&stage, &(recipe + &job));
+
+        let client = until("a request", || server.accept().ok()).0;
+        client.set_nonblocking(false).unwrap();
+        let mut client = BufReader::new(client);
+        let mut head = String::new();
+        while !head.ends_with("\r\n\r\n") {
+            assert_ne!(client.read_line(&mut head).unwrap(), 0, "{head}");
+        }
+
+        let length = head.lines().find_map(|line| line.strip_prefix("Content-Length: "));
+        let mut body = vec![0; length.unwrap_or("0").parse().unwrap()];
+        client.read_exact(&mut body).unwrap();
+        client.get_mut().write_all(b"HTTP/1.1 204 No Content\r\n\r\n").unwrap();
+
+        service.end();
+        (head, body)
+    }
 
     #[test]
-    fn the_webhook_and_the_dead_mans_switch_send_their_requests_with_curl() {
-        for (recipe, command, start, end) in [
-            ("Content-Type", "false", "POST /ops ", r#"{"text": "backup failed on web-1"}"#),
-            ("/ping/", "true", "GET /ping/backup ", "\r\n\r\n"),
+    fn the_webhook_sends_the_whole_alert_as_json() {
+        let (head, body) = request_of("Content-Type", r#"printf '"C:\\" is\t100%% full \377'; exit 3"#);
+        assert!(head.starts_with("POST /ops ") && head.contains("application/json"), "{head}");
+
+        let body: serde_json::Value = serde_json::from_slice(&body).unwrap();
+        let text = body["text"].as_str().unwrap();
+        for part in [
+            "simba trigger backup --at ",
+            "check first",
+            "\"C:\\\" is\t100% full",
+            "[production] backup failed on web-1\n",
+            "\nhttps://simba.example.com/?job=backup",
         ] {
-            let stage = Stage::new();
-            let server = TcpListener::bind("127.0.0.1:0").unwrap();
-            server.set_nonblocking(true).unwrap();
-            let local = format!("http://{}", server.local_addr().unwrap());
-            let recipe = block(recipe).replace("https://hooks.example.com", &local);
-            assert!(recipe.contains(&local), "{recipe}");
-
-            let service = trigger(&stage, &recipe, command);
-            let mut client = until("a request", || server.accept().ok()).0;
-            let mut request = String::new();
-            client.set_nonblocking(false).unwrap();
-            client.peek(&mut [0]).unwrap();
-            client.write_all(b"HTTP/1.1 204 No Content\r\n\r\n").unwrap();
-            client.read_to_string(&mut request).unwrap();
-
-            assert!(request.starts_with(start) && request.ends_with(end), "{request}");
-            service.end();
+            assert!(text.contains(part), "{part}: {text}");
         }
+    }
+
+    #[test]
+    fn the_dead_mans_switch_reports_a_success() {
+        let (head, _) = request_of("/ping/", "true");
+        assert!(head.starts_with("GET /ping/backup "), "{head}");
     }
 }
