@@ -260,7 +260,9 @@ def test_the_payouts_survive_a_deploy_during_a_wait_for_a_lock(notes, spawn, own
 @pytest.mark.parametrize("stop", ["a deploy", "a cancellation"])
 def test_the_processes_of_a_backup_end_with_its_run(notes, spawn, own_store, tmp_path, stop):
     environment, operator = own_store
-    (tmp_path / "backup.py").write_text(SNIPPETS["backup.py"].replace("grace=60", "grace=0.1, lease=300"))
+    (tmp_path / "backup.py").write_text(
+        SNIPPETS["backup.py"].replace("grace=60", "grace=0.1, lease=300, renew=5")
+    )
     # A grandchild holds a file lock until the test closes its input.
     (tmp_path / "backup.sh").write_text("#!/bin/sh\nflock dump sh -c 'echo dumping; cat'\nexit\n")
     (tmp_path / "backup.sh").chmod(0o755)
