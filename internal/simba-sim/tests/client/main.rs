@@ -28,6 +28,7 @@ use std::{
     io::Write,
     ops::Range,
     panic::catch_unwind,
+    sync::LazyLock,
 };
 
 use world::simulate;
@@ -69,10 +70,16 @@ fn announce(line: &str) {
     writeln!(std::io::stderr(), "{line}").ok();
 }
 
-/// Seeds that nobody has run.
+/// Seeds that nobody has run, unless `SIMBA_FIRST_SEED` repeats a sweep. All sweeps of a process begin with
+/// the same one.
 fn fresh_seeds(count: u64) -> Range<u64> {
-    let first = RandomState::new().hash_one(count) >> 24;
-    announce(&format!("{count} fresh worlds, from seed {first}"));
+    static FIRST: LazyLock<u64> = LazyLock::new(|| match std::env::var("SIMBA_FIRST_SEED") {
+        Ok(text) => text.parse().expect("SIMBA_FIRST_SEED is the number that a sweep has printed"),
+        Err(_) => RandomState::new().hash_one(()) >> 24,
+    });
+
+    let first = *FIRST;
+    announce(&format!("{count} fresh worlds; repeat them with SIMBA_FIRST_SEED={first}"));
     first..first + count
 }
 

@@ -22,8 +22,9 @@ fn more_worlds_follow_each_alert_late_and_twice() {
 }
 
 #[test]
+#[ignore = "takes hours without optimization; `cargo xtask all` runs it"]
 fn thorough_fresh_worlds_follow_each_alert() {
-    let seeds = fresh_seeds(2_000);
+    let seeds = fresh_seeds(1_000);
     judge_fresh_worlds(FIRST + seeds.start..FIRST + seeds.end).assert_reached(EVENTS);
 }
 

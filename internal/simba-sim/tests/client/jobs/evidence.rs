@@ -9,7 +9,7 @@ use std::{ops::Range, sync::Arc};
 
 use simba::{
     LeaseName, PlannedInstant,
-    schedule::{Run, ScheduleOptions, ScheduleRecord, When},
+    schedule::{Run, RunOutcome, ScheduleOptions, ScheduleRecord, When},
 };
 
 pub(crate) type Span = Range<u64>;
@@ -246,6 +246,8 @@ pub(crate) struct View {
     pub(crate) owed: Vec<(u64, bool)>,
     /// Whether the last leader has recorded that option.
     pub(crate) latest_only: bool,
+    /// The latest time for which the history lists a successful `trigger --at`.
+    pub(crate) last_repair: Option<u64>,
     /// The job whose retry keeps the lock that this one waits for.
     pub(crate) waits_behind: Option<String>,
     /// The recorded expression, and when a leader first recorded it, by its own clock.
@@ -262,8 +264,14 @@ impl View {
             count: run.missed as usize,
         });
 
+        // A mark has no node.
+        let is_repair =
+            |run: &&Run| run.backfill && run.outcome == RunOutcome::Succeeded && run.node.is_some();
+        let repairs = job.history.runs.iter().filter(is_repair);
+
         Self {
             at,
+            last_repair: repairs.map(|run| run.scheduled.as_millis()).max(),
             expression: job.history.plan.as_ref().map(|plan| (plan.pattern.clone(), plan.since.as_millis())),
             state: status.state.as_str(),
             is_running: status.is_running,

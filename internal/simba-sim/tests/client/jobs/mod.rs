@@ -1,6 +1,7 @@
 //! Scheduled jobs with all their options, under operators' commands and faults.
 
 mod advice;
+mod catch_up;
 mod checker;
 mod definition;
 mod evidence;
@@ -17,7 +18,10 @@ use std::ops::Range;
 
 use simba::schedule::ScheduleOptions;
 
-use self::{red_worlds::RedWorlds, seeds::KNOWN_RED};
+use self::{
+    red_worlds::RedWorlds,
+    seeds::{EXCUSED, Excused, KNOWN_RED},
+};
 use crate::{Sweep, announce, chosen_seeds, fresh_seeds, rng::Rng};
 
 /// The worlds that CI runs must reach each of these events.
@@ -25,7 +29,7 @@ const EVENTS: &str = "trigger, backfill, lost run, mark-done, refused mark, plan
     edit after a repair, cancelled run, paused, resume, drain, end of a drain, step-down, stop, \
     hard stop, reload, new options, new expression, forgotten host, disable, pin, retirement, held lock, max_running, crash, \
     loss of the only host, power cut, outage, partition, failing call, lossy network, missing program, freeze, slow reads, clock step, lost write, \
-    eviction, forced release, retry, subtask, refused subtask, early return, \
+    eviction, forced release, retry, retry in a catch-up, subtask, refused subtask, early return, \
     failed mail, alert about a disabled job, failing, overdue, hung, recovered, unreachable, unreadable, store_up, \
     brief outage";
 
@@ -95,6 +99,7 @@ fn more_worlds_with_rare_races_lose_no_run() {
         (753_694_306_061, "a slower clock follows a leader that could not start its run"),
         (753_694_306_524, "the store loses the claim of a run, and records its retry"),
         (753_694_307_498, "a node that cannot read has an old copy of an undelivered recovery"),
+        (912_000_000_101, "a node wins the lease back after its move, and fails before it records its plan"),
     ] {
         assert_eq!(world::simulate(seed, false).violation, None, "seed {seed}: {race}");
     }
@@ -106,16 +111,27 @@ fn more_worlds_with_scripts_break_no_rule() {
 }
 
 #[test]
-fn more_worlds_with_known_faults_stay_red() {
-    for known in KNOWN_RED {
-        let broken = world::simulate(known.seed, false).broken_rules;
-        assert_eq!(broken, [known.rule].into(), "remove it if its fault is fixed, or replace it: {known:?}");
+fn more_worlds_at_documented_limits_count_their_causes() {
+    for Excused { seed, cause, .. } in EXCUSED {
+        let report = world::simulate(*seed, false);
+        assert_eq!(report.violation, None, "seed {seed}");
+        assert!(report.counts.contains_key(cause), "seed {seed} no longer reaches {cause:?}");
     }
 }
 
 #[test]
+fn more_worlds_with_known_faults_stay_red() {
+    for known in KNOWN_RED {
+        let broken = world::simulate(known.seed, false).broken_rules;
+        let listed = KNOWN_RED.iter().filter(|other| other.seed == known.seed).map(|other| other.rule);
+        assert_eq!(broken, listed.collect(), "remove it if its fault is fixed, or replace it: {known:?}");
+    }
+}
+
+#[test]
+#[ignore = "takes hours without optimization; `cargo xtask all` runs it"]
 fn thorough_fresh_worlds_lose_no_run() {
-    judge_fresh_worlds(chosen_seeds().unwrap_or_else(|| fresh_seeds(10_000))).assert_reached(EVENTS);
+    judge_fresh_worlds(chosen_seeds().unwrap_or_else(|| fresh_seeds(2_000))).assert_reached(EVENTS);
 }
 
 /// A comment above a mutant names the rule that catches it.

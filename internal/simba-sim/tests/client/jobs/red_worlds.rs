@@ -2,13 +2,32 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::{checker::is_fatal, seeds::KnownRed};
+use super::{
+    checker::{is_fatal, rule_names},
+    seeds::{KNOWN_RED, KnownRed},
+};
 
 /// So many of a thousand fresh worlds may break rules that are not fatal.
 const BUDGET: u64 = 3;
 
 /// Stands for a panic, and for a violation that the world has noticed before the checker.
 const OUTSIDE_CHECKER: &str = "outside_the_checker";
+
+/// An overlap, a repeated run and a false success must be fixed, so no entry of a known seed excuses them.
+/// Neither does it excuse a world that the checker has not judged.
+const NEVER_KNOWN: &[&str] = &[
+    "runs_exclude_each_other",
+    "max_running_holds",
+    "no_time_runs_twice",
+    "repaired_times_stay_settled",
+    "given_up_times_stay_settled",
+    "moved_times_stay_settled",
+    "cancelled_runs_stay_cancelled",
+    "restarts_are_limited",
+    "advised_repairs_repeat_no_work",
+    "successes_did_all_steps",
+    OUTSIDE_CHECKER,
+];
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 enum Rank {
@@ -45,6 +64,7 @@ impl RedWorlds {
 
     fn add_violation(&mut self, seed: u64, rule: &'static str) -> String {
         let (rank, reason) = match self.known.iter().find(|known| (known.seed, known.rule) == (seed, rule)) {
+            Some(_) if NEVER_KNOWN.contains(&rule) => (Rank::Fatal, ": listed, but it must be fixed".into()),
             Some(known) => (Rank::Known, format!(": {}", known.reason)),
             None if is_fatal(rule) => (Rank::Fatal, String::new()),
             None => (Rank::Budgeted, String::new()),
@@ -124,6 +144,19 @@ fn a_known_seed_excuses_only_its_own_rule_in_its_own_world() {
         let mut red = RedWorlds::among_fresh(3_000, known);
         red.add(seed, &[rule].into());
         assert_eq!(red.are_tolerable(), is_tolerable, "{}", red.summary());
+    }
+}
+
+#[test]
+fn no_entry_excuses_an_overlap_a_repeated_run_or_a_false_success() {
+    for &rule in NEVER_KNOWN {
+        assert!(rule == OUTSIDE_CHECKER || rule_names().any(|name| name == rule), "there is no rule {rule}");
+        assert!(KNOWN_RED.iter().all(|known| known.rule != rule), "fix what breaks {rule}");
+
+        let known = vec![KnownRed { seed: 7, rule, reason: "a fault", script: None }];
+        let mut red = RedWorlds::among_fresh(3_000, known.leak());
+        red.add(7, &[rule].into());
+        assert!(!red.are_tolerable(), "{rule}");
     }
 }
 

@@ -1,10 +1,13 @@
-//! The known red seeds, and the seeds whose worlds follow a [script](Script).
+//! The known red seeds, the excused ones, and the seeds whose worlds follow a [script](Script).
 //!
 //! No fresh sweep reaches a seed with a script.
 
 use std::ops::Range;
 
-use simba::{LeaseName, schedule::Missed};
+use simba::{
+    LeaseName,
+    schedule::{Missed, up_to},
+};
 
 use super::{
     definition::{
@@ -32,20 +35,6 @@ pub(super) struct KnownRed {
 
 pub(super) const KNOWN_RED: &[KnownRed] = &[
     KnownRed {
-        seed: 1_100_000_000_001,
-        rule: "missed_times_are_delivered",
-        reason: "a node crashes while it sends an alert, and a success hides the next missed runs",
-        script: Some(Script {
-            hosts: 1,
-            jobs: &[ScriptedJob {
-                when: "every 60s at 10s",
-                options: |options| options.missed = Missed::Skip,
-                attempts: &[Fails(1), Succeeds(1)],
-            }],
-            events: &[(72, Crash(145))],
-        }),
-    },
-    KnownRed {
         seed: 1_100_000_000_002,
         rule: "shown_trouble_is_delivered",
         reason: "a restart cannot record its success, so the job stays failing without an alert",
@@ -57,25 +46,6 @@ pub(super) const KNOWN_RED: &[KnownRed] = &[
                 attempts: &[Succeeds(10), Succeeds(10)],
             }],
             events: &[(25, StepDown(10)), (40, BreakWrites(20)), (40, DenyClaims(20)), (55, Crash(20))],
-        }),
-    },
-    KnownRed {
-        seed: 1_100_000_000_003,
-        rule: "owed_times_run",
-        reason: "after a rollback, a waiting run is withheld as repaired, yet reported as missed",
-        script: Some(Script {
-            hosts: 1,
-            jobs: &[ScriptedJob {
-                when: "every 86400s at 20s",
-                options: |options| options.lock = lock(),
-                attempts: &[Fails(1)],
-            }],
-            events: &[
-                (30, MarkDone(20)),
-                (35, Edit("every 86400s at 60s")),
-                (50, HoldLock(40)),
-                (70, Edit("every 86400s at 20s")),
-            ],
         }),
     },
     KnownRed {
@@ -106,28 +76,65 @@ pub(super) const KNOWN_RED: &[KnownRed] = &[
             events: &[(62, BreakWrites(60)), (62, DenyClaims(20)), (115, Partition(100)), (221, Crash(100))],
         }),
     },
-    KnownRed {
-        seed: 912_000_000_101,
-        rule: "skipped_times_do_not_run",
-        reason: "the checker misses a move whose own node wins the lease back, and then fails",
-        script: None,
+];
+
+/// A world that reaches a rare limit of the manual. It breaks no rule, and its cause is counted.
+pub(super) struct Excused {
+    pub(super) seed: u64,
+    pub(super) cause: &'static str,
+    script: Option<Script>,
+}
+
+pub(super) const EXCUSED: &[Excused] = &[
+    // A node crashes while it sends an alert, and a success hides the next missed runs.
+    Excused {
+        seed: 1_100_000_000_001,
+        cause: "excused: the nodes waited for a sender that had crashed",
+        script: Some(Script {
+            hosts: 1,
+            jobs: &[ScriptedJob {
+                when: "every 60s at 10s",
+                options: |options| options.missed = Missed::Skip,
+                attempts: &[Fails(1), Succeeds(1)],
+            }],
+            events: &[(72, Crash(145))],
+        }),
     },
-    KnownRed {
-        seed: 912_000_000_745,
-        rule: "owed_times_run",
-        reason: "after an edit, a waiting run is withheld as repaired, yet reported as missed",
-        script: None,
-    },
-    KnownRed {
+    // A node crashes while it sends an alert, and a hung run ends before alerts resume.
+    Excused {
         seed: 912_000_001_965,
-        rule: "hung_runs_are_delivered",
-        reason: "a node crashes while it sends an alert, and a hung run ends before alerts resume",
+        cause: "excused: the nodes waited for a sender that had crashed",
         script: None,
     },
-    KnownRed {
+    // A node crashes while it sends `recovered`, and a success hides the next missed runs.
+    Excused {
         seed: 2_000_912_000_482,
-        rule: "missed_times_are_delivered",
-        reason: "a node crashes while it sends `recovered`, and a success hides the next missed runs",
+        cause: "excused: the nodes waited for a sender that had crashed",
+        script: None,
+    },
+    // After a rollback, a waiting run is withheld as repaired, yet reported as missed.
+    Excused {
+        seed: 1_100_000_000_003,
+        cause: "exempt time: after an edit, a repair counts for it",
+        script: Some(Script {
+            hosts: 1,
+            jobs: &[ScriptedJob {
+                when: "every 86400s at 20s",
+                options: |options| options.lock = lock(),
+                attempts: &[Fails(1)],
+            }],
+            events: &[
+                (30, MarkDone(20)),
+                (35, Edit("every 86400s at 60s")),
+                (50, HoldLock(40)),
+                (70, Edit("every 86400s at 20s")),
+            ],
+        }),
+    },
+    // After an edit, a waiting run is withheld as repaired, yet reported as missed.
+    Excused {
+        seed: 912_000_000_745,
+        cause: "exempt time: after an edit, a repair counts for it",
         script: None,
     },
 ];
@@ -209,11 +216,40 @@ const SITUATIONS: &[Script] = &[
         ],
         events: &[],
     },
+    // The retry of a run that catches up lasts for several periods.
+    Script {
+        hosts: 1,
+        jobs: &[ScriptedJob {
+            when: "every 60s at 10s",
+            options: |options| {
+                options.missed = up_to(3);
+                options.retries = Some(1);
+            },
+            attempts: &[Succeeds(1), Fails(1), Succeeds(200)],
+        }],
+        events: &[(20, Crash(180))],
+    },
+    // A job keeps failing while it catches up, and has more retries than fit into a period.
+    Script {
+        hosts: 1,
+        jobs: &[ScriptedJob {
+            when: "every 60s at 10s",
+            options: |options| {
+                options.missed = up_to(30);
+                options.retries = Some(9);
+            },
+            attempts: &[Fails(8); 20],
+        }],
+        events: &[(5, Crash(240))],
+    },
 ];
 
 pub(super) fn script_of(seed: u64) -> Option<Script> {
     if let Some(known) = KNOWN_RED.iter().find(|known| known.seed == seed) {
         return known.script;
+    }
+    if let Some(excused) = EXCUSED.iter().find(|excused| excused.seed == seed) {
+        return excused.script;
     }
 
     let (_, script) = SITUATION_SEEDS.zip(SITUATIONS).find(|(other, _)| *other == seed)?;

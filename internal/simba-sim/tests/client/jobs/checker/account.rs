@@ -7,10 +7,10 @@ use super::{
     timeline::{Job, Reign},
 };
 
-/// Whether `latest_only` applies to this time, because a later scheduled run has succeeded.
+/// Whether `latest_only` applies to this time, because a later run or its repair has succeeded.
 fn is_superseded(view: &View, time: u64) -> bool {
     let success = view.history.iter().find(|entry| entry.outcome == "succeeded");
-    view.latest_only && success.is_some_and(|success| success.scheduled > time)
+    view.latest_only && success.map(|success| success.scheduled).max(view.last_repair) > Some(time)
 }
 
 /// The list has no time that has succeeded, and a time that it calls final never starts.

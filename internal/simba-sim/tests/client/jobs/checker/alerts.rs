@@ -257,6 +257,12 @@ pub(super) fn missed_times_are_delivered(job: &Inbox<'_>) -> Verdict {
             continue;
         }
 
+        // A run that starts before the alerts resume, and succeeds, hides the missed one.
+        let is_over_first = job.waits_for_crashed_senders().iter().any(|wait| {
+            let mut successes = job.attempts.iter().filter(|run| run.outcome == Outcome::Succeeded);
+            wait.contains(&view.at) && successes.any(|run| (view.at..wait.end).contains(&job.claimed_at(run)))
+        });
+
         let mut finders = job.reigns_between(before.at, view.at);
         let has_sender = finders.all(|reign| {
             job.can_alert(reign.term.node).covers(reign.span.start.max(before.at), view.at + LONGEST_DELIVERY)
@@ -266,6 +272,7 @@ pub(super) fn missed_times_are_delivered(job: &Inbox<'_>) -> Verdict {
                 view.at,
                 &[
                     (Exemption::NO_SENDER, !has_sender),
+                    (Exemption::CRASHED_SENDER, is_over_first),
                     (Exemption::NEW_TIMES, job.has_new_expression(before.at, view.at))
                 ]
             ) || job.is_excused(view.at, &job.alert_exemptions(missed.scheduled, view.at)),

@@ -59,8 +59,9 @@ impl Job<'_> {
             return true;
         }
 
-        // Under `last=N` a time collapses only once it is no longer among the last N.
-        let now = self.clock_of(run.node, run.start) + self.skew;
+        // Under `last=N` a time collapses only once it is no longer among the last N, and not for a retry.
+        let (overtime, _) = self.overtime_before(run);
+        let now = self.clock_of(run.node, run.start) + self.skew - overtime;
         let backlog = self.times.iter().filter(|other| (time..=now).contains(&other.at)).count();
         let keeps_it = |missed| matches!(missed, Missed::UpTo(most) if backlog <= most.get() as usize);
         let mut leaders = self.reigns_between(time - self.skew, run.start);
@@ -157,7 +158,8 @@ pub(super) fn no_backlog_runs(job: &Job<'_>) -> Verdict {
         };
         let later =
             job.expected().filter(could_run).map(|(time, _)| time).filter(|time| *time > run.scheduled);
-        if later.take_while(|time| time + LAG < now).take(most).count() < most {
+        let (_, overtime) = job.overtime_before(run);
+        if later.take_while(|time| time + LAG + overtime < now).take(most).count() < most {
             continue;
         }
 

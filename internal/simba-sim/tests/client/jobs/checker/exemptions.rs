@@ -17,6 +17,7 @@ impl Exemption {
     pub(super) const SLOW_MOVE: Self = Self("exempt time: a slow handover may have been a move");
 
     pub(super) const NEW_EXPRESSION: Self = Self("exempt time: the expression changed before it could run");
+    pub(super) const REPAIRED_COUNTERPART: Self = Self("exempt time: after an edit, a repair counts for it");
     pub(super) const SWITCHED_OFF: Self = Self("exempt time: the job was switched off before it could run");
     pub(super) const LOST_WRITE: Self = Self("exempt time: the store lost a write about it");
     pub(super) const NO_CHANCE: Self = Self("exempt time: it had no clear chance to start");
@@ -42,6 +43,7 @@ impl Exemption {
         Self("excused: a first interruption, whose restart waits in a queue that moves");
     pub(super) const NO_SENDER: Self = Self("excused: no node could send the alert");
     pub(super) const DELAYED_ALERT: Self = Self("excused: a fault of its sender delayed the alert");
+    pub(super) const CRASHED_SENDER: Self = Self("excused: the nodes waited for a sender that had crashed");
     pub(super) const UNRECORDED_ALERT: Self = Self("excused: its sender could not record an alert");
     pub(super) const RETIRED: Self = Self("excused: the alert was on its way when the job was retired");
     pub(super) const SUPERSEDED: Self = Self("excused: new trouble has replaced an undelivered recovery");

@@ -68,10 +68,20 @@ pub(super) fn hung_runs_are_delivered(job: &Inbox<'_>) -> Verdict {
             continue;
         }
 
-        let is_delayed = !job.is_delivery_smooth(run.start - GRACE, run.start, deadline)
-            || job.has_crashed_sender(run.start - GRACE, deadline);
+        // A run that still hangs after that wait must be reported.
+        let is_reported_later =
+            job.of_kind("hung").any(|alert| alert.run == Some((run.token, run.scheduled)));
+        let awaits_sender = job.waits_for_crashed_senders().iter().any(|wait| {
+            let resumed = wait.end + 2 * LONGEST_DELIVERY;
+            wait.start < deadline && from < resumed && (job.led_until(run) < resumed || is_reported_later)
+        });
+
+        let exemptions = [
+            (Exemption::DELAYED_ALERT, !job.is_delivery_smooth(run.start - GRACE, run.start, deadline)),
+            (Exemption::CRASHED_SENDER, awaits_sender),
+        ];
         ensure!(
-            job.is_excused(from, &[(Exemption::DELAYED_ALERT, is_delayed)])
+            job.is_excused(from, &exemptions)
                 || job.is_excused(from, &job.alert_exemptions(run.start - LAG, deadline)),
             "no alert, although {run:?} hangs from {from}"
         );

@@ -18,6 +18,9 @@ pub(super) const PROMPT_ALERT: u64 = 120_000;
 /// How long a delivery takes at most.
 pub(super) const LONGEST_DELIVERY: u64 = 10_000 + LAG;
 
+/// A process leaves a job's alerts to another sender for a minute, and can take 25 s to look.
+const WAIT_FOR_SENDER: u64 = 85_000 + LAG;
+
 /// The names of two counts.
 pub(super) const DELIVERED_ALERTS: &str = "alerts that were delivered";
 pub(super) const EXCUSED_ALERTS: &str = "alerts that were excused";
@@ -170,12 +173,34 @@ impl Inbox<'_> {
             && !is_sender_faulty
     }
 
-    /// Whether a node has crashed just after one of its alerts, so that the others first leave the job to it.
-    pub(super) fn has_crashed_sender(&self, from: u64, to: u64) -> bool {
-        self.job.alerts.iter().any(|alert| {
-            let node = &self.world.nodes[alert.node];
-            node.has_crashed && (from..to.min(alert.at + LONGEST_DELIVERY)).contains(&node.life.end)
-        })
+    /// When the job's alerts were left to a node that had crashed while it sent one. Each process waits from
+    /// its own first look, so that lasts until one of them has stayed for long enough.
+    pub(super) fn waits_for_crashed_senders(&self) -> Spans {
+        let was_sending = |node: usize, at: u64| {
+            let is_recent = |alert: &Alert| alert.node == node && at < alert.at + LAG;
+            // After a run, a node records that it sends before the delivery begins.
+            let has_just_ended = |run: &Attempt| run.node == node && (at - LAG..at).contains(&run.end);
+
+            self.job.alerts.iter().any(is_recent)
+                || self.attempts.iter().any(has_just_ended)
+                || self
+                    .job
+                    .failed_deliveries
+                    .iter()
+                    .any(|(_, span)| (span.start..span.end + LAG).contains(&at))
+        };
+
+        let mut waits = Vec::new();
+        for load in &self.loads {
+            let node = &self.world.nodes[load.node];
+            let crash = node.life.end;
+            if node.has_crashed && was_sending(load.node, crash) {
+                let watchers = self.loads.iter().map(|other| self.can_alert(other.node));
+                let ends = watchers.filter_map(|watching| watching.first_stretch(crash, WAIT_FOR_SENDER));
+                waits.push(crash..ends.min().unwrap_or(self.world.end));
+            }
+        }
+        waits.into_iter().collect()
     }
 
     /// Whether this is the first alert after a summary that has reached only other routes of the job.

@@ -15,8 +15,8 @@
 //! | `outages` | each node reports an outage of the store, and its end |
 //! | `noise` | an alert is true, comes only once, and its advice is safe |
 //!
-//! `timeline` and `obstacles` work out who led a job, and when nothing kept it from running. A fault excuses
-//! only the node that it hit, and only for as long as it did.
+//! `timeline`, `obstacles` and `retries` work out who led a job, and when nothing kept it from running. A
+//! fault excuses only the node that it hit, and only for as long as it did.
 //!
 //! A rule is fatal, unless it is only about the timing or the number of alerts: see [`is_fatal`].
 
@@ -34,6 +34,7 @@ mod obstacles;
 mod outages;
 mod outcomes;
 mod progress;
+mod retries;
 mod spans;
 mod timeline;
 mod unasked;

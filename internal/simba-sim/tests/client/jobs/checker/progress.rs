@@ -37,18 +37,22 @@ pub(super) fn a_free_job_gets_a_leader(job: &Job<'_>) -> Verdict {
     Ok(())
 }
 
-/// A drain, a move and a graceful stop wait for the retries.
+/// A drain, a move and a graceful stop wait for the retries. They end in time, so they build up no backlog.
 pub(super) fn retries_happen(job: &Job<'_>) -> Verdict {
     for failed in job.scheduled() {
-        let Some(next_time) = job.retry_deadline(failed) else { continue };
+        let Some((earliest_end, latest_end)) = job.end_of_retries(failed) else { continue };
         let due = failed.end + job.settings_of(failed).retry_delay();
         let retry = job.next_attempt(failed).filter(|next| next.token == failed.token);
         ensure!(retry.is_none_or(|retry| retry.start >= due), "{retry:?} does not wait for its delay");
+        ensure!(
+            retry.is_none_or(|retry| retry.start - job.skew - job.world.precision < latest_end),
+            "{retry:?} keeps later runs waiting after {latest_end}"
+        );
 
         let Some(reign) = job.reigns_between(failed.start, failed.start).last() else { continue };
         let chances = Spans::of(due..job.world.end).without(&job.hindrances(reign));
         let Some(by) = chances.first_stretch(due, reign.reaction) else { continue };
-        if by + job.skew >= next_time || retry.is_some_and(|retry| retry.start <= by) {
+        if by + job.skew >= earliest_end || retry.is_some_and(|retry| retry.start <= by) {
             continue;
         }
 

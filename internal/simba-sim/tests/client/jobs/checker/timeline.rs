@@ -2,7 +2,10 @@
 
 use std::{cell::RefCell, collections::BTreeSet, iter::successors, ops::Deref};
 
-use simba::{PlannedInstant, schedule::Calendar};
+use simba::{
+    PlannedInstant,
+    schedule::{Calendar, Missed},
+};
 
 use super::{
     Judgement,
@@ -274,12 +277,18 @@ impl JobEvidence {
         self.terms.iter().find(|term| term.token == attempt.token).unwrap()
     }
 
-    /// If a retry may follow this attempt, the time from which it no longer does.
+    /// If a retry may follow this attempt, the time from which it certainly does not.
     pub(super) fn retry_deadline(&self, attempt: &Attempt) -> Option<u64> {
         let settings = self.settings_of(attempt);
         let due = if attempt.cause == Cause::Schedule { attempt.scheduled } else { attempt.start };
         let may_retry = attempt.has_failed() && attempt.retry < settings.options.retries.unwrap_or(0);
-        may_retry.then(|| settings.next_after(due).unwrap_or(u64::MAX))
+        let may_wait = match settings.options.missed {
+            Missed::UpTo(most) if attempt.cause == Cause::Schedule => most.get() as usize - 1,
+            _ => 0,
+        };
+
+        let mut later = successors(settings.next_after(due), |time| settings.next_after(*time));
+        may_retry.then(|| later.nth(may_wait).unwrap_or(u64::MAX))
     }
 
     /// How long the run may have waited for its retry after this attempt.

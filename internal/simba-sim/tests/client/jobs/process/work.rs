@@ -6,7 +6,7 @@ use std::{future::pending, sync::Arc};
 
 use simba::{
     Interrupt, RevokeReason,
-    schedule::{StopReason, Tick},
+    schedule::{Calendar, StopReason, Tick},
 };
 use tokio::time::{Instant, sleep_until};
 
@@ -100,6 +100,12 @@ impl Place {
         }
 
         let mut running = self.record_start(index, load, &tick);
+        let next_time = job.settings.when.next_after(tick.planned_instant());
+        let is_late = next_time.is_some_and(|next| next.as_millis() <= self.scene.now());
+        if is_late && tick.retry() > 0 && !tick.is_by_hand() {
+            self.scene.note("retry in a catch-up", format_args!("{}", job.name));
+        }
+
         let style = self.draw_style();
         let (duration, fails) = match job.scripted_attempts.get(running.attempt) {
             Some(Work::Succeeds(seconds)) => (seconds * 1_000, false),

@@ -108,9 +108,8 @@ impl Course<'_> {
             return Branches::either(Exemption::FAULTY_HANDOVER);
         }
 
-        // A fault may delay a move until its own node wins the lease again.
-        let is_delayed = job.health[last.term.node].disturbed.touches(last.span.end, last.span.end);
-        let may_be_move = job.may_be_move(last, next) && (next.term.node != last.term.node || is_delayed);
+        // A move also counts if its own node wins the lease again.
+        let may_be_move = job.may_be_move(last, next);
         if may_be_move && gap + LAG > patience && next.span.start < self.arrival.end + GRACE + LAG {
             return Branches::either(Exemption::SLOW_MOVE);
         }

@@ -215,9 +215,14 @@ impl<'a> Course<'a> {
         for (index, reign) in
             job.reigns.iter().enumerate().filter(|(_, reign)| reign.span.end >= self.around().0)
         {
-            if reign.expression != *expression && !self.follow_change(&mut branches, index) {
+            if reign.expression != *expression {
                 let ends = self.deadline_in(reign).unwrap_or(u64::MAX);
-                return (Expectation::Exempt(Exemption::NEW_EXPRESSION), ends);
+                if !self.follow_change(&mut branches, index) {
+                    return (Expectation::Exempt(Exemption::NEW_EXPRESSION), ends);
+                }
+                if branches.is_owed && self.has_repaired_counterpart(reign, ends) {
+                    return (Expectation::Exempt(Exemption::REPAIRED_COUNTERPART), ends);
+                }
             }
             if branches.is_missed {
                 until = self.apply_policy(&mut branches, reign).unwrap_or(until);
@@ -298,6 +303,15 @@ impl<'a> Course<'a> {
         branches.is_skipped = true;
         branches.doubt = Some(Exemption::NEW_EXPRESSION);
         true
+    }
+
+    /// A repair of a neighbouring time of this leader's expression may count for the waiting time too.
+    fn has_repaired_counterpart(&self, reign: &Reign<'_>, by: u64) -> bool {
+        let own = self.job.reigns[self.time.reign].settings;
+        let neighbours = [reign.settings.last_until(self.time.at), reign.settings.next_after(self.time.at)];
+
+        let mut repairs = self.job.repairs().filter(|repair| repair.began <= by.min(self.served_at));
+        repairs.any(|repair| neighbours.contains(&Some(repair.time)) && !own.has_time(repair.time))
     }
 
     /// A clock that is set back makes a time arrive again.
@@ -416,7 +430,12 @@ impl<'a> Course<'a> {
         // The last handover stays in the store until a leader has recorded its plan.
         let recording =
             Spans::of(reign.term.span.clone()).without(&self.job.health[reign.term.node].unrecorded);
-        let is_inherited = self.around().0 < reign.term.span.start;
+
+        // A move also passes on the times that come after this term has begun.
+        let last = self.job.reigns.iter().rfind(|last| last.term.token < reign.term.token);
+        let next = self.job.reigns.iter().find(|next| next.term.token > reign.term.token);
+        let is_within_move = last.zip(next).is_some_and(|(last, next)| self.job.may_be_move(last, next));
+        let is_inherited = self.around().0 < reign.term.span.start || is_within_move;
         let keeps_handover = is_inherited && recording.first_stretch(0, self.job.world.precision).is_none();
 
         if reign.term.end == TermEnd::Lost && keeps_handover {
