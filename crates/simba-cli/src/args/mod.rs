@@ -59,7 +59,7 @@ pub(crate) enum Command {
     /// Run a command on a schedule, once across all hosts.
     ///
     /// Start this on every host. The leader records each run in the store before starting it, so a run is not
-    /// repeated after a failover unless you pass --at-least-once. A failed run does not stop the schedule.
+    /// restarted after a failover unless you pass --at-least-once. A failed run does not stop the schedule.
     /// After three consecutive failures, the leader steps down so that another host can take over.
     #[command(override_usage = "simba every [OPTIONS] <NAME> <--every|--cron|--after> [-- <COMMAND>...]")]
     Every(Box<EveryArgs>),
@@ -80,23 +80,26 @@ pub(crate) enum Command {
     /// Exits with 69 if the store fails or does not answer. The leader may then still run the job, so check
     /// `simba history` before you repeat the command.
     ///
-    /// To repair a failed or missed run, add --owed. A run that has succeeded is then not repeated, and
-    /// with --wait the exit code is 0 only if the run has succeeded.
+    /// Without --at and --owed, this runs the job for the present, and repairs nothing. But its success
+    /// clears all owed runs, so that --owed no longer selects them.
+    ///
+    /// To repair an owed run, add --owed. A run that has succeeded then does not start again, and with --wait
+    /// the exit code is 0 only if the run has succeeded.
     ///
     /// With --prefix and --owed, repairs many jobs side by side, and skips those that are paused. One job's
     /// failure does not stop the others, but the exit code is then 1.
     Trigger(TriggerArgs),
     /// Stop the run of a job that is in progress, on any host.
     ///
-    /// The command gets its stop signal, and KILL after its grace period. The run is not retried, and later
+    /// The command gets its stop signal, and KILL after --kill-after. The run is not retried, and later
     /// runs start as usual. Exits with 1 if there was no run to cancel, with 75 if it has not stopped within
     /// --timeout, and with 69 if the leader is too old.
     Cancel(CancelArgs),
     /// List the last 20 runs of a schedule, newest first.
     History(HistoryArgs),
-    /// Record that a scheduled run was done outside Simba.
+    /// Mark an owed run as done, without running it.
     ///
-    /// It counts like a successful `simba trigger --at`, but runs nothing and needs no leader. Simba never
+    /// It counts like a successful repair, but needs no leader. Simba never
     /// starts that run afterwards. Exits with 64 for a future run, with 75 if it is in progress, and
     /// with 69 if the leader is too old.
     MarkDone(MarkDoneArgs),
@@ -105,11 +108,12 @@ pub(crate) enum Command {
     /// Once this command returns, no host claims another scheduled run. A run in progress continues, and
     /// `simba trigger` still works.
     ///
-    /// --prefix requires --reason, and leaves existing pauses alone. A job that is added later is not paused.
+    /// A second pause by name keeps the later end, and appends its reason. --prefix requires --reason, and
+    /// leaves pauses with other reasons alone. A job that is added later is not paused.
     Pause(PauseArgs),
     /// Resume a paused schedule.
     ///
-    /// The schedule continues at its next scheduled time. Runs that were due during the pause are skipped.
+    /// The schedule continues at its next scheduled time. Runs that were due during the pause stay owed.
     Resume(ResumeArgs),
     /// Remove an obsolete schedule or partition group.
     ///
@@ -186,7 +190,7 @@ pub(crate) enum Command {
     ///
     /// This user's processes (as root, all users') hand over their leases and acquire no new ones until the
     /// drain expires or you pass --end. Group members leave and rejoin afterwards. Services started during
-    /// the drain stand by, and `simba run` exits with 75 unless it has --wait.
+    /// the drain stand by, and `simba run` exits with 75 unless it has --wait. A reboot ends the drain.
     ///
     /// Waits up to --timeout for commands under `every`, `cron` and `run` to finish. If any are still running
     /// then, or the store still shows leases held by this host, lists them and exits with 75.
@@ -509,26 +513,26 @@ pub(crate) struct EveryArgs {
     pub(crate) after: Option<Duration>,
     /// What to do with missed runs: once, skip, last=N, younger=DURATION.
     ///
-    /// A run is missed if no host leads, the store is down, or the previous run is still in progress.
+    /// A run is missed (a misfire) if no host leads, the store is down, or the previous run continues.
     /// once: catch up with a single run.
     /// skip: do not catch up.
     /// last=N: catch up on the latest N missed runs, one at a time.
     /// younger=DURATION: like once, unless the latest missed run is older than DURATION.
     #[arg(long, value_name = "POLICY", default_value = "once", conflicts_with = "after", value_parser = simba::jobs::text::missed, verbatim_doc_comment)]
     pub(crate) missed: Missed,
-    /// Only the latest run counts, as for a poller or a backup: once a scheduled run has succeeded, earlier
-    /// ones are no longer owed. This does not change which runs start.
+    /// Only the latest run counts, as for a poller or a backup: once a scheduled run or a repair has
+    /// succeeded, earlier runs are no longer owed. This does not change which runs start.
     #[arg(long)]
     pub(crate) latest_only: bool,
-    /// Let the next leader repeat a run whose completion was not recorded, because the command was
-    /// interrupted or the store was unreachable. A run that `simba trigger` has started is not repeated.
+    /// Let the next leader restart a run whose completion was not recorded, because the command was
+    /// interrupted or the store was unreachable. A run that `simba trigger` has started is not restarted.
     #[arg(long, conflicts_with = "after")]
     pub(crate) at_least_once: bool,
     /// With --at-least-once: abandon a run after this many restarts. [default: no limit]
     #[arg(long, value_name = "COUNT", requires = "at_least_once")]
     pub(crate) max_restarts: Option<u32>,
-    /// Repeat a failed run up to COUNT times, with the same run ID. No retry starts at or after the next
-    /// scheduled time. Retries stay on one host, so only --at-least-once carries the run over a deploy.
+    /// Retry a failed run up to COUNT times, on the same host and with the same run ID. No retry starts at or
+    /// after the next scheduled time, except for a late run under --missed last=N.
     #[arg(long, value_name = "COUNT", default_value_t = 0)]
     pub(crate) retries: u32,
     /// With --retries: wait this long before each retry. [default: 10s]
@@ -633,13 +637,13 @@ pub(crate) struct JobsArgs {
     /// List only schedules whose names start with PREFIX.
     #[arg(value_name = "PREFIX", default_value = "")]
     pub(crate) prefix: String,
-    /// List their runs that still lack a success instead. Consecutive runs with one reason share a line.
+    /// List their owed runs instead. Consecutive runs with one reason share a line.
     #[arg(long)]
     pub(crate) owed: bool,
     /// Exit with 1 if a listed job is failing, overdue or without a leader, if its history is unreadable, or
     /// if no job is listed.
     ///
-    /// With --owed, also if a run is left to an operator, or only a trigger without --at has cleared it.
+    /// With --owed, also until each failed or skipped run is repaired or marked as done.
     #[arg(long)]
     pub(crate) check: bool,
 }
@@ -649,15 +653,15 @@ pub(crate) struct JobsArgs {
 pub(crate) struct TriggerArgs {
     #[command(flatten)]
     pub(crate) jobs: TargetArgs,
-    /// Run the job for this past scheduled time, such as 2026-12-23T03:00:00+01:00. The command gets it in
-    /// SIMBA_SCHEDULED_AT. If it succeeds, Simba does not catch up on that run.
+    /// Run the job for this past scheduled time (a backfill), such as 2026-12-23T03:00:00+01:00. The command
+    /// gets it in SIMBA_SCHEDULED_AT. If it succeeds, Simba does not catch up on that run.
     #[arg(long, value_name = "TIME", value_parser = simba::jobs::text::time)]
     pub(crate) at: Option<simba::PlannedInstant>,
     /// Start the run of --at only if it is still owed, so that the command is safe to repeat. Without --at,
-    /// repair all failed and missed runs, oldest first, and wait for each.
+    /// repair all failed and missed runs, oldest first, until one fails or somebody pauses the job.
     #[arg(long)]
     pub(crate) owed: bool,
-    /// Also refuse the run of --at if a trigger without --at ("Run now") has succeeded since, because that
+    /// Also refuse the run of --at if a trigger without --at ("Run now") has cleared it, because that
     /// run may have done its work.
     #[arg(long, requires = "owed")]
     pub(crate) unless_cleared: bool,

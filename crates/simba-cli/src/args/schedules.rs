@@ -15,8 +15,8 @@ pub(crate) struct CronArgs {
     /// Validate the file, print each job's next run, and exit. Does not contact the store.
     #[arg(long)]
     pub(crate) check: bool,
-    /// Print what would run or be skipped if all hosts loaded the file now, and exit. Reads the store, and
-    /// changes nothing.
+    /// Print what would run or be skipped if all hosts loaded the file now, and exit. This dry run reads
+    /// the store, and changes nothing.
     #[arg(long, conflicts_with_all = ["check", "import", "test_alert"])]
     pub(crate) plan: bool,
     /// Print a jobs file for the crontab in FILE, and exit. Use - for standard input.
@@ -75,7 +75,7 @@ pub(crate) struct ScheduleArgs {
 pub(crate) struct HistoryArgs {
     /// Name of the schedule.
     pub(crate) name: LeaseName,
-    /// List the scheduled times that still lack a success instead, oldest first.
+    /// List the owed runs instead, oldest first.
     #[arg(long)]
     pub(crate) owed: bool,
 }
