@@ -1,4 +1,4 @@
-//! Pauses, resumes and repairs many tenants, with the commands of "Incidents".
+//! Pauses, resumes and repairs many tenants, with the commands of "Repairs".
 
 use std::{collections::BTreeSet, fs, process::Command};
 
@@ -44,7 +44,7 @@ impl Incident {
 
     /// The page's command with this verb.
     fn command(&self, verb: &str, flags: &[&str]) -> Command {
-        let blocks = blocks_of("docs/guides/incidents.md");
+        let blocks = blocks_of("docs/guides/repairs.md");
         let mut commands = blocks.iter().flat_map(Block::commands);
         let words = commands.find(|words| words.contains(&"--prefix".into()) && words[1] == verb).unwrap();
 
@@ -130,6 +130,35 @@ fn a_tenant_that_is_paused_for_another_reason_stays_paused_and_a_failure_stops_n
     says(&again, 0, skipped);
     assert_eq!(again.json()["name"], "invoices.a");
     assert_eq!(incident.lines("invoices"), ["invoices.a", "invoices.c", "invoices.d"]);
+    incident.host.end();
+}
+
+#[test]
+fn a_prefix_extends_its_own_pauses_and_lifts_none_that_has_another_reason_too() {
+    let incident = Incident::small();
+    let run = |line: &str| incident.stage.run(&Vec::from_iter(line.split(' ')));
+    let end_of = |name: &str| {
+        run(&format!("jobs {name} --json")).json()["jobs"][0]["pause"]["until_ms"].as_u64().unwrap()
+    };
+    let by_name = "needs a resume by name: simba resume invoices.b";
+
+    run("pause invoices.c --for=1h --reason=audit");
+    run("pause --prefix=invoices. --for=2h --reason=outage --yes");
+    let names = ["invoices.a", "invoices.b", "invoices.c"];
+    let before = names.map(end_of);
+
+    says(&run("pause invoices.b --for=1h --reason=dispute"), 0, by_name);
+    says(&run("pause --prefix=invoices. --for=1h --reason=outage --yes"), 0, "no job is left");
+    assert_eq!(names.map(end_of), before);
+
+    run("pause --prefix=invoices. --for=5h --reason=outage --yes");
+    let added_hours = names.iter().zip(before).map(|(name, before)| (end_of(name) - before) / 3_600_000);
+    assert_eq!(Vec::from_iter(added_hours), [3, 3, 0]);
+
+    for prefix in ["invoices.", "invoices.b"] {
+        says(&run(&format!("resume --prefix={prefix} --reason=outage --yes")), 0, by_name);
+    }
+    assert_eq!(incident.paused(), ["invoices.b".into(), "invoices.c".into()].into());
     incident.host.end();
 }
 

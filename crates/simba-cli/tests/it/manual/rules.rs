@@ -28,8 +28,8 @@ fn each_section_with_commands_has_a_test() {
 #[test]
 fn the_commands_without_a_store_print_what_the_page_shows() {
     let page = Transcript::of(SCHEDULES);
-    page.check("Daylight saving time (DST)");
     page.check("A host that cannot run the job");
+    page.turn_to(GUIDE).check("Choose the schedule");
 }
 
 #[test]
