@@ -173,7 +173,7 @@ class BaseClient:
             every: A fixed period, counted from 1970.
             after: A delay between the end of one run and the start of the next.
             missed: Which missed runs to catch up on: `once`, `skip`, `last=N` or `younger=DURATION`.
-            at_least_once: Repeats a run whose term ended before it returned, `max_restarts` times at most.
+            at_least_once: Restarts a run whose term ended before it returned, `max_restarts` times at most.
             jitter: Delays each run by a random time below this.
             progress_timeout: Gives up the lease unless a run calls `tick.term.progress()` this often.
             timeout: The time limit of a run. Then a task is cancelled, and a thread's term reads invalid.
