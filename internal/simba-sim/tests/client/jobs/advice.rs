@@ -22,7 +22,7 @@ fn more_worlds_follow_each_alert_late_and_twice() {
 }
 
 #[test]
-#[ignore = "takes hours without optimization; `cargo xtask all` runs it"]
+#[ignore = "the sweep of a release, which needs an optimized build; `cargo xtask all` runs it"]
 fn thorough_fresh_worlds_follow_each_alert() {
     let seeds = fresh_seeds(1_000);
     judge_fresh_worlds(FIRST + seeds.start..FIRST + seeds.end).assert_reached(EVENTS);

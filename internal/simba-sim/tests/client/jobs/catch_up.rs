@@ -17,7 +17,7 @@ use crate::{
     site::{WALL, ms},
 };
 
-/// A job that is due at 10 s and then every minute, and whose host is down for a while. All times are seconds.
+/// A job that is due at 10 s and then every minute, and whose host is down for a while. Times are seconds.
 #[derive(Clone, Copy, Debug)]
 struct Outage {
     missed: Missed,

@@ -129,7 +129,7 @@ fn more_worlds_with_known_faults_stay_red() {
 }
 
 #[test]
-#[ignore = "takes hours without optimization; `cargo xtask all` runs it"]
+#[ignore = "the sweep of a release, which needs an optimized build; `cargo xtask all` runs it"]
 fn thorough_fresh_worlds_lose_no_run() {
     judge_fresh_worlds(chosen_seeds().unwrap_or_else(|| fresh_seeds(2_000))).assert_reached(EVENTS);
 }
