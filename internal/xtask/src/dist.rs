@@ -71,7 +71,7 @@ pub(crate) fn under_systemd(report: &mut Report) {
     report.run("release files", pack_test_build());
 
     let mut check = Command::new("packaging/check-systemd");
-    check.arg(format!("{REHEARSAL}/simba_{}_amd64.deb", env!("CARGO_PKG_VERSION")));
+    check.arg(format!("{REHEARSAL}/simba_{}_amd64.deb", env!("CARGO_PKG_VERSION").replacen('-', "~", 1)));
     report.run("under systemd", check);
 }
 
