@@ -317,8 +317,8 @@ impl Tick {
         self.term.token()
     }
 
-    /// Returns the scheduled time, not the current time. It is the same on whichever node the run happens, so
-    /// you can use it as an idempotency key for the run's results.
+    /// Returns the scheduled time, not the current time. It is the same on whichever node the run happens. A
+    /// manual run has its own, so make an idempotency key from its period, such as its day.
     #[must_use]
     pub fn planned(&self) -> SystemTime {
         UNIX_EPOCH + Duration::from_millis(self.planned_millis())

@@ -67,7 +67,8 @@ impl Alerts {
         let plan = started.plan();
         let last = LastRun::read(started.context.journal.last_seen.claim()?, Some(&plan.when))?;
 
-        // Times of a former expression may have been missed since that run. One that lies ahead holds up others.
+        // Times of a former expression may have been missed since that run. And a run that lies ahead of the
+        // clock holds up others.
         if !(plan.started_at..=self.wall()).contains(&last.at) || last.end != Some(RunEnd::Succeeded) {
             return None;
         }
