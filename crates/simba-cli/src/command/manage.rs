@@ -197,7 +197,7 @@ pub(super) fn report_pause(name: &str, paused: &Paused, format: Format) {
         let by = paused.pause.by.as_deref().unwrap_or("an operator");
         let reason = paused.pause.reason_in_words();
         log::warn(printable(&format!(
-            "{by} has already paused {name:?} for longer ({reason}), and that pause stays; to shorten it, run `simba resume {name}` first"
+            "{by} has already paused {name:?} for longer, and that end stays (reasons now: {reason}); to shorten it, run `simba resume {name}` first"
         )));
     }
     if paused.has_other_reason {
