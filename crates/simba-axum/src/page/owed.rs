@@ -33,11 +33,12 @@ impl Page<'_> {
                 " may be missing.</p>",
             );
         }
-        if self.has_actions && job.owed > 0 {
-            run_button(html.raw("<p class='buttons'>"), job);
-            html.raw("</p>");
-        }
         html.raw("</section>");
+
+        if self.has_actions && job.owed > 0 {
+            run_button(html.section("trigger", "Manual run", "repairs no owed run"), job);
+            html.raw("</section>");
+        }
     }
 
     fn owed_row(&self, html: &mut Html, job: &JobState, time: &OwedTime, is_cleared: bool) {
