@@ -74,7 +74,7 @@ pub(crate) fn install(tier: Tier) -> Skips {
     {
         skips.add(&["valkey"], format!("the tests on Valkey ({why}); install micromamba"));
     }
-    if matches!(tier, Tier::Thorough(_)) {
+    if tier.covers("mysql") {
         skips.install_mysql();
     }
 
