@@ -26,6 +26,8 @@ build() (
     # One build serves both: separate ones would have other features, and compile most dependencies twice.
     packages=(--package simba-cli)
     [ ! -d python ] || packages+=(--package simba-python)
+    # Each commit is built once, and nobody debugs it.
+    export CARGO_INCREMENTAL=0 CARGO_PROFILE_DEV_DEBUG=false
     # The test runner sets this environment variable, and build scripts take it for another compiler.
     env -u RUSTC_BOOTSTRAP cargo build --quiet --locked "${packages[@]}" --target-dir "$cache/build"
     if [ -d python ]; then
