@@ -38,6 +38,8 @@ pub(crate) enum Mode {
     RecordsDenied,
     /// The claim of a scheduled run fails; all else is done.
     Unclaimed,
+    /// A read of the ledger fails; all else is done.
+    LedgerUnread,
     /// A read of several names fails, as if one value were unreadable; all else is done.
     Unbatched,
     /// It is done, with a timer of the runtime's, as the driver of a server does it.
@@ -139,6 +141,13 @@ impl FaultStore {
         Ok(())
     }
 
+    fn check_ledger(&self) -> Result<(), Failure> {
+        if self.mode() == Mode::LedgerUnread {
+            return Err(Failure::new(FailureKind::Busy, Effect::None, "the table is locked"));
+        }
+        Ok(())
+    }
+
     async fn through<T>(&self, call: impl Future<Output = Result<T, Failure>>) -> Result<T, Failure> {
         self.calls.fetch_add(1, Ordering::SeqCst);
         let failure = |effect| Failure::new(FailureKind::Unreachable, effect, "the wire is cut");
@@ -150,6 +159,7 @@ impl FaultStore {
             | Mode::RecordedLate
             | Mode::RecordsDenied
             | Mode::Unbatched
+            | Mode::LedgerUnread
             | Mode::Unclaimed => call.await,
             Mode::Timed => {
                 tokio::time::sleep(millis(1)).await;
@@ -257,6 +267,7 @@ impl Backend for FaultStore {
         self.through(self.inner.finish(grant, planned, limit)).await
     }
     async fn last_claim(&self, name: &LeaseName, limit: Duration) -> Result<Option<Claim>, Failure> {
+        self.check_ledger()?;
         self.through(self.inner.last_claim(name, limit)).await
     }
     async fn read_records(
@@ -269,6 +280,7 @@ impl Backend for FaultStore {
 
     async fn claims_of(&self, names: &[LeaseName], limit: Duration) -> Result<Claims, Failure> {
         self.check_batch(names)?;
+        self.check_ledger()?;
         self.through(self.inner.claims_of(names, limit)).await
     }
 

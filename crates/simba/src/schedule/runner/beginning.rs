@@ -39,8 +39,8 @@ impl Lead<'_> {
         // Boxed, so that the new schedules that wait for their turn take little memory.
         let Inherited { mut agenda, initial_delay, pause, is_new } = Box::pin(self.inherit()).await?;
 
-        // A schedule begins before the initial delay, or what passes in it would have been before its time.
-        let first_step = is_new.then(|| agenda.step(self.now()));
+        // A schedule begins with its first term, so neither slow reads nor the initial delay cost it a run.
+        let first_step = is_new.then(|| agenda.step(self.began_at.min(self.now())));
         if let Some(Step::Begin(mark)) = first_step {
             let _turn = self.wait_to_begin(mark).await?;
             Box::pin(self.begin(&mut agenda, mark)).await?;

@@ -31,6 +31,25 @@ async fn the_store_may_be_gone_when_a_run_is_due() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_new_job_runs_the_time_that_comes_while_its_leader_reads() {
+    for missed in [Missed::Once, Missed::Skip, up_to(3)] {
+        let lab = Lab::new();
+        lab.clock.advance(secs(58));
+        lab.store.set(Mode::LedgerUnread);
+        let simba = lab.node("a");
+        let runs = Runs::default();
+        led(&start(&simba, "a", &runs, missed)).await;
+        lab.run_for(secs(4)).await;
+        assert_eq!(runs.count(), 0);
+
+        lab.store.set(Mode::Pass);
+        lab.run_until("the second time", || runs.seconds().contains(&120)).await;
+        assert_eq!(runs.seconds(), [60, 120], "{missed:?}");
+        soon("closed", simba.close()).await;
+    }
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_lost_answer_to_a_claim_costs_nothing() {
     lose_the_answer_to_a_claim(false).await;
 }
