@@ -109,7 +109,7 @@ pub(crate) fn mutants(report: &mut Report, root: &Path, wanted: &[String]) {
     report.check("mutants", || mutants::run(root, wanted));
 }
 
-/// The fenced writers for sqlx. They need a build of their own, for which CI has no time.
+/// The fenced writers for sqlx. They need a build of their own.
 pub(crate) fn sqlx(report: &mut Report) {
     report.check("sqlx: servers", || {
         let reasons = install::install_sql_servers().reasons;

@@ -54,7 +54,7 @@ const HELP: &str = "cargo xtask COMMAND
   tidy       check the repository rules that the compiler cannot
   deny       check the licences, duplicates and sources of the dependencies
   size [REV] count the lines of product code per crate, and the change since REV
-  sqlx       test the fenced writers for sqlx, which CI skips
+  sqlx       test the fenced writers for sqlx
   package    test the packaged crates in standalone programs, with the latest dependencies
   dist       build the release files in target/dist, install them, and run a job with each;
              --static builds static binaries instead, and --musl the wheels for Alpine
@@ -261,6 +261,7 @@ fn ci(report: &mut Report, root: &Path) {
         book::check(report);
     };
     background::steps_beside(report, lints, |report| stores.test(report, &mut done));
+    all::sqlx(report);
 }
 
 /// Builds the fault test as a part of the test suite, so that both share one build, and runs it.
