@@ -79,6 +79,7 @@ pub(crate) fn check(report: &mut Report) {
         "--lib",
         "--bins",
         "--test=client",
+        "--test=history",
     ];
     let macos = ["--package=simba-cli", "--package=simba-python", "--all-features"];
     report.try_run("macOS", clippy(MACOS, &[&library[..], &macos].concat()));
@@ -140,7 +141,8 @@ fn points_to_wsl(mut build: Command) -> Result<(), String> {
 
 /// The tests that need neither a server nor `/proc`.
 pub(crate) fn test_host(report: &mut Report) {
-    let mut client = cargo(&["test", "--quiet", "--package=simba-lease", "--test=client", WITHOUT_STORES]);
+    let mut client = cargo(&["test", "--quiet", "--package=simba-lease", "--test=client", "--test=history"]);
+    client.arg(WITHOUT_STORES);
     client.args(cfg!(unix).then_some("--features=sqlite")).args(["--", "--skip=thorough"]);
     report.run("client", client);
     if cfg!(unix) {

@@ -88,7 +88,7 @@ pub(crate) const DEFERRED: &[(&str, &str)] = &[
     // They take about 20 s, or much CPU time.
     ("simba-cli:it", "fence_test_tells_which_rule_a_resource_breaks"),
     ("simba-cli:it", "a_host_that_has_a_job_disabled_reports_it"),
-    ("simba-lease:client", "history"),
+    ("simba-sim:worlds", "worlds_of_the_first_seeds_break_nothing"),
     ("simba-sim:worlds", "worlds_that_found_a_fault_break_nothing_any_more"),
     ("simba-sim:worlds", "worlds_of_several_servers_break_nothing"),
 ];
@@ -101,7 +101,7 @@ const CHECK_BUILD: &str = "--workspace --no-default-features
     --exclude=simba-python --exclude=simba-docs --exclude=simba-promises --exclude=simba-bench --exclude=simba-chaos
     --exclude=simba-tck --exclude=simba-proxy --exclude=simba-services
     --lib --test=rules --test=worlds --test=exhaustive --test=simulation --test=client --test=log --test=routes --test=tls
-    --test=it --test=tck --test=tck_postgres";
+    --test=history --test=it --test=tck --test=tck_postgres";
 
 /// The arguments that build the portable variants. xtask's features let most dependencies stay as they are.
 const PORTABLE_BUILD: &str = "--package=simba-cli --package=simba-sql --package=xtask --no-default-features

@@ -18,7 +18,6 @@ mod forms;
 mod groups;
 mod habits;
 mod hidden_paths;
-mod history;
 #[cfg(all(feature = "macros", feature = "cron"))]
 mod jobs;
 mod leader;

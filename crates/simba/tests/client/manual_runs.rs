@@ -1,6 +1,6 @@
 //! Runs that somebody asks for, the records of schedules, and patterns that differ.
 
-use crate::{schedules::ORIGIN, support::*};
+use crate::support::*;
 use simba::schedule::{RunEnd, ScheduleRecord, Tick, TriggerError, TriggeredRun, When};
 use simba::{Election, Event, Simba};
 use std::sync::atomic::{AtomicBool, Ordering};

@@ -1,6 +1,6 @@
 //! A nightly job over three nodes, whose leader dies at some instant of each night.
 
-use crate::schedules::{ORIGIN, each_minute, wall};
+use crate::schedules::{each_minute, wall};
 use crate::support::*;
 use simba::Simba;
 use simba::schedule::Tick;

@@ -16,8 +16,6 @@ use tokio::sync::Notify;
 
 /// The time between two runs: enough for several keep-alives.
 const PERIOD: Duration = Duration::from_secs(60);
-/// Where the wall clock of a lab begins.
-pub(crate) const ORIGIN: u64 = 1_767_225_600_000;
 
 /// What has run: the planned instants in seconds since the lab began, the node, the token.
 #[derive(Clone, Default)]

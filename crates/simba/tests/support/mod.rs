@@ -30,6 +30,9 @@ pub(crate) const HOUR: Duration = Duration::from_secs(3_600);
 /// The virtual time between two checks of a condition.
 const STEP: Duration = Duration::from_millis(50);
 
+/// Where the wall clock of a lab begins.
+pub(crate) const ORIGIN: u64 = 1_767_225_600_000;
+
 pub(crate) fn secs(n: u64) -> Duration {
     Duration::from_secs(n)
 }

@@ -5,10 +5,7 @@ use std::{
     sync::{Arc, Mutex, OnceLock},
 };
 
-use crate::{
-    schedules::ORIGIN,
-    support::{Lab, secs},
-};
+use crate::support::{Lab, ORIGIN, secs};
 
 use simba::{
     Simba,

@@ -1,4 +1,6 @@
 //! Run history, pauses, retired schedules and the limit on restarts.
+//!
+//! They are not a part of `client`, so that `cargo xtask test` does not have to compile them.
 
 mod account;
 mod alerts;
@@ -20,9 +22,12 @@ mod repairs;
 mod sets;
 mod stopping;
 mod subtasks;
+#[expect(dead_code, reason = "each test program uses its part")]
+#[path = "../support/mod.rs"]
+mod support;
 mod turns;
 
-use crate::{schedules::ORIGIN, support::*};
+use crate::support::*;
 use simba::schedule::{History, Missed, PauseOptions, RunOutcome, Schedule, ScheduleRecord, Tick, When};
 use simba::{Election, Error, Event, Simba};
 use std::sync::{Arc, Mutex};
