@@ -364,7 +364,7 @@ async fn a_retry_delay_keeps_a_lock_but_no_slot() {
         let a = lab.node("a");
         let schedule = |name, when: &str| {
             let mut options = ScheduleOptions::default();
-            options.lock = Some(crate::support::name("db"));
+            options.lock = Some(support::name("db"));
             options.slots = slots;
             options.retries = Some(1);
             options.retry_delay = Some(secs(100));
