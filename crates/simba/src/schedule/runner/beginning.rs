@@ -232,7 +232,7 @@ impl Lead<'_> {
         let unreported = own.max(history.plan.as_ref().map(|plan| plan.token))..Some(token);
 
         for run in history.runs.iter().rev().filter(|run| run.outcome == RunOutcome::Interrupted) {
-            if unreported.contains(&Some(run.token)) && !restarts(run) {
+            if unreported.contains(&Some(run.token)) && !restarts(run) && !has_retry(run, history) {
                 self.report(run);
             }
         }
@@ -257,4 +257,12 @@ impl Lead<'_> {
         plan.definition.clone_from(&self.plan.extras.definition_hash);
         plan
     }
+}
+
+/// Whether a later attempt in the same term has the outcome of this run. This one then only looks
+/// interrupted, because the store lacks its end. Two backfills of one time may be separate runs.
+fn has_retry(attempt: &Run, history: &History) -> bool {
+    let identity = |run: &Run| (run.token, run.scheduled, run.manual, run.backfill);
+    let is_retry = |next: &Run| identity(next) == identity(attempt) && next.started > attempt.started;
+    !attempt.backfill && history.runs.iter().any(is_retry)
 }
