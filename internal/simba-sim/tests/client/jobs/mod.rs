@@ -95,11 +95,14 @@ fn more_worlds_with_rare_races_lose_no_run() {
         (1_050_336_895, "the history lacks the end of a run, and the ledger has a later one"),
         (1_050_336_924, "a time is given up between two manual runs that fail"),
         (1_050_338_775, "another job waits while the success of a repair cannot be written"),
+        (346_140_254_119, "the store loses the end of an attempt whose retry succeeds"),
+        (346_140_254_160, "several times pass in a move, after a term that could not record its plan"),
         (753_694_305_412, "a job with another route is enabled during an outage"),
         (753_694_306_061, "a slower clock follows a leader that could not start its run"),
         (753_694_306_524, "the store loses the claim of a run, and records its retry"),
         (753_694_307_498, "a node that cannot read has an old copy of an undelivered recovery"),
         (912_000_000_101, "a node wins the lease back after its move, and fails before it records its plan"),
+        (2_346_140_253_311, "a term ends in a freeze, and passes on a time that has come since"),
     ] {
         assert_eq!(world::simulate(seed, false).violation, None, "seed {seed}: {race}");
     }

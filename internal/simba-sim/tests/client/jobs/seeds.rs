@@ -137,6 +137,18 @@ pub(super) const EXCUSED: &[Excused] = &[
         cause: "exempt time: after an edit, a repair counts for it",
         script: None,
     },
+    // A leader abandons a run, and crashes before it can record that. The run stays `interrupted`.
+    Excused {
+        seed: 346_140_252_876,
+        cause: "excused: abandoned by a leader that could not write the history",
+        script: None,
+    },
+    // An `after` job looks idle during a long run, which its leader records minutes later.
+    Excused {
+        seed: 2_346_140_253_098,
+        cause: "excused: the run of a fixed delay had not reached the history yet",
+        script: None,
+    },
 ];
 
 const FIRST_SITUATION: u64 = 1_100_000_000_101;

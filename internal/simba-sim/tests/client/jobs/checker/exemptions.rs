@@ -29,6 +29,10 @@ impl Exemption {
 impl Exemption {
     pub(super) const STORE_FORGOT: Self = Self("excused: the store lost a write about it");
     pub(super) const UNRECORDED: Self = Self("excused: its node could not record it in time");
+    pub(super) const UNRECORDED_ABANDONMENT: Self =
+        Self("excused: abandoned by a leader that could not write the history");
+    pub(super) const UNRECORDED_DELAY: Self =
+        Self("excused: the run of a fixed delay had not reached the history yet");
     pub(super) const ADMITTED_BEFORE: Self =
         Self("excused: admitted before the command, and delayed by a fault");
     pub(super) const TAKEN_AND_LOST: Self = Self("excused: a trigger was taken, and its term ended");

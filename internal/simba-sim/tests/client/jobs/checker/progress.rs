@@ -1,5 +1,7 @@
 //! What must happen besides the first attempts at scheduled times.
 
+use simba::schedule::RunOutcome;
+
 use super::{
     Exemption, LAG, Verdict, ensure,
     evidence::{Attempt, Cause, Outcome, TermEnd, Trigger},
@@ -119,12 +121,29 @@ pub(super) fn restarts_happen(job: &Job<'_>) -> Verdict {
             continue;
         }
 
-        ensure!(
-            job.is_excused(by, &[(Exemption::STORE_FORGOT, job.has_lost_write(run.start - LAG, by))]),
-            "{run:?} has not restarted by {by}"
-        );
+        let exemptions = [
+            (Exemption::STORE_FORGOT, job.has_lost_write(run.start - LAG, by)),
+            (Exemption::UNRECORDED_ABANDONMENT, is_abandoned_without_record(job, run, by)),
+        ];
+        ensure!(job.is_excused(run.end, &exemptions), "{run:?} has not restarted by {by}");
     }
     Ok(())
+}
+
+/// Whether a leader has rightly reported this run as abandoned by then, while it could not write the history.
+fn is_abandoned_without_record(job: &Job<'_>, run: &Attempt, by: u64) -> bool {
+    let starts = job.scheduled().filter(|other| other.scheduled == run.scheduled && other.retry == 0).count();
+
+    job.reports.iter().flatten().any(|report| {
+        let leaders = job.reigns_between(report.at, report.at).filter(|reign| reign.term.node == report.node);
+        let mut limits = leaders.filter_map(|reign| reign.settings.options.max_restarts);
+
+        report.run.outcome == RunOutcome::Abandoned
+            && report.run.scheduled.as_millis() == run.scheduled
+            && (run.end..=by).contains(&report.at)
+            && limits.any(|limit| starts > limit as usize)
+            && job.health[report.node].unrecorded.touches(report.at, report.at + job.world.precision)
+    })
 }
 
 /// Neither a pause, the spread nor the initial delay holds a manual run.

@@ -39,10 +39,15 @@ impl Job<'_> {
         was_unrecorded && !could_record
     }
 
-    /// When an attempt ended for its node, which notices nothing while it is frozen.
+    /// When a node learned what happened at this time. It notices nothing while it is frozen.
+    pub(super) fn noticed_at(&self, node: usize, at: u64) -> u64 {
+        let mut freezes = self.world.nodes[node].freezes.iter();
+        freezes.find(|freeze| freeze.contains(&at)).map_or(at, |freeze| freeze.end)
+    }
+
+    /// When an attempt ended for its node.
     pub(super) fn noticed_end(&self, run: &Attempt) -> u64 {
-        let mut freezes = self.world.nodes[run.node].freezes.iter();
-        freezes.find(|freeze| freeze.contains(&run.end)).map_or(run.end, |freeze| freeze.end)
+        self.noticed_at(run.node, run.end)
     }
 
     /// How long after its time a run may be waiting for its spread or for the initial delay.
@@ -79,11 +84,9 @@ pub(super) fn every_time_is_accounted_for(job: &Job<'_>) -> Verdict {
             Some(run) if !job.health[run.node].unrecorded.touches(run.start, run.end) => run.end,
             _ => due.saturating_add(job.longest_grace() + job.own_delays() + 2 * job.skew),
         };
-        let Some(view) =
-            job.views_between(shown_from.saturating_add(LAG), served_at).find(|view| view.state == "ok")
-        else {
-            continue;
-        };
+        let ok_views =
+            || job.views_between(shown_from.saturating_add(LAG), served_at).filter(|view| view.state == "ok");
+        let Some(view) = ok_views().next() else { continue };
 
         // Cancelling a run also gives up the times before it.
         let is_given_up =
@@ -104,12 +107,19 @@ pub(super) fn every_time_is_accounted_for(job: &Job<'_>) -> Verdict {
             job.health[run.node].unrecorded.covers(run.start + LAG, run.end)
                 && job.entries.iter().all(|entry| entry.scheduled != time)
         });
+        let is_recorded_late = delayed.is_some_and(|run| {
+            ok_views().all(|view| {
+                job.health[run.node].unrecorded.covers(run.start + LAG, view.at)
+                    && view.history.iter().all(|entry| entry.scheduled != time)
+            })
+        });
         // The next leader then installs the expression again, after this time.
         let is_edit_lost =
             job.lost_writes.iter().any(|lost| job.has_new_expression(lost.start - LAG, lost.end))
                 && view.expression.as_ref().is_some_and(|(_, since)| time <= *since);
         let exemptions = [
             (Exemption::UNRECORDED, is_unrecorded),
+            (Exemption::UNRECORDED_DELAY, is_recorded_late),
             (Exemption::STORE_FORGOT, is_unstarted && is_edit_lost),
             (Exemption::NEW_TIMES, is_unstarted && job.has_new_expression(from, found_at.max(view.at))),
             (

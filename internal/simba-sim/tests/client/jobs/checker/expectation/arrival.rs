@@ -101,9 +101,10 @@ impl Course<'_> {
         let first = pauses.filter_map(|pause| pause.discarded).fold(first, u64::min);
         let still_tries = job.health[last.term.node].unrecorded.covers(last.span.end + LAG, from);
         let passed_on = if still_tries { first } else { self.time.at };
+        let first_try = job.noticed_at(last.term.node, last.span.end);
         if is_retried
             && from < last.span.end + job.world.lease
-            && passed_on < last.span.end + patience + self.skew + LAG
+            && passed_on < first_try + patience + self.skew + LAG
         {
             return Branches::either(Exemption::FAULTY_HANDOVER);
         }

@@ -39,6 +39,25 @@ impl Job<'_> {
         self.may_have_moved(last) && first_time.is_none_or(|time| next.span.start < time + GRACE + margin)
     }
 
+    /// Whether the `next` leader may continue the move of one that began `before` this time.
+    pub(super) fn may_find_move(&self, before: u64, next: &Reign<'_>) -> bool {
+        for last in self.reigns.iter().rev().filter(|reign| reign.span.start < before) {
+            if self.may_be_move(last, next) {
+                return true;
+            }
+            if !self.may_keep_handover(last) {
+                break;
+            }
+        }
+        false
+    }
+
+    /// The last handover stays in the store until a leader has recorded its plan.
+    pub(super) fn may_keep_handover(&self, reign: &Reign<'_>) -> bool {
+        let recording = Spans::of(reign.term.span.clone()).without(&self.health[reign.term.node].unrecorded);
+        recording.first_stretch(0, self.world.precision).is_none()
+    }
+
     fn may_have_moved(&self, reign: &Reign<'_>) -> bool {
         let term = reign.term;
         let end = term.span.end;

@@ -266,9 +266,8 @@ impl<'a> Course<'a> {
         });
 
         // Each time that has passed during a move runs, and so do the last N under `last=N`.
-        let last = job.reigns.iter().rfind(|reign| reign.span.start < to);
         let mut successors = job.reigns.iter().filter(|reign| (to..to + GRACE).contains(&reign.span.start));
-        let may_be_move = last.is_some_and(|last| successors.any(|next| job.may_be_move(last, next)));
+        let may_be_move = successors.any(|next| job.may_find_move(to, next));
         let mut later = job.reigns_between(from, self.served_at);
         let runs_several = later.any(|reign| matches!(reign.settings.options.missed, Missed::UpTo(_)));
 
@@ -427,16 +426,12 @@ impl<'a> Course<'a> {
         let is_too_short =
             reign.span.end < self.around().1.max(reign.term.span.start + self.job.world.precision);
 
-        // The last handover stays in the store until a leader has recorded its plan.
-        let recording =
-            Spans::of(reign.term.span.clone()).without(&self.job.health[reign.term.node].unrecorded);
-
         // A move also passes on the times that come after this term has begun.
         let last = self.job.reigns.iter().rfind(|last| last.term.token < reign.term.token);
         let next = self.job.reigns.iter().find(|next| next.term.token > reign.term.token);
         let is_within_move = last.zip(next).is_some_and(|(last, next)| self.job.may_be_move(last, next));
         let is_inherited = self.around().0 < reign.term.span.start || is_within_move;
-        let keeps_handover = is_inherited && recording.first_stretch(0, self.job.world.precision).is_none();
+        let keeps_handover = is_inherited && self.job.may_keep_handover(reign);
 
         if reign.term.end == TermEnd::Lost && keeps_handover {
             branches.may_be_missed(Exemption::FAULTY_LEADER);
