@@ -29,6 +29,22 @@ fn more_worlds_of_a_month_owe_what_the_checker_has_listed() {
 }
 
 #[test]
+fn more_worlds_with_rare_months_owe_what_the_checker_has_listed() {
+    for (seed, event) in [
+        // A repair supersedes an earlier run.
+        (376_353_441_621, "latest only"),
+        // The leader has stepped down just before the neighbours are to start.
+        (376_353_441_573, "neighbour"),
+        // Only new processes see the stopped sender, so their whole wait follows the outage.
+        (376_353_441_664, "excused: an alert waited for a sender that had stopped"),
+    ] {
+        let sweep = crate::Sweep::run(seed..seed + 1, |seed, _| simulate(seed, false));
+        sweep.assert_no_violation("months");
+        sweep.assert_reached(event);
+    }
+}
+
+#[test]
 fn thorough_months_owe_what_the_checker_has_listed() {
     run_worlds("months", crate::fresh_seeds(200), EVENTS, simulate);
 }

@@ -155,6 +155,10 @@ impl World {
 
     /// On each host, another service with the same label has the job disabled.
     async fn reboot_beside_neighbours(&mut self, nights: u64) {
+        // A leader steps down after three failures. If its successor took over after a neighbour's note, that
+        // would show that its host has the job, and the nights would be missed instead of uncertain.
+        sleep(ms(SETTLING_TIME)).await;
+
         for process in &self.processes {
             let neighbour = self.service.client(process.simba.node().as_str());
             switch_off(&neighbour);

@@ -108,7 +108,7 @@ impl Service {
         }
 
         self.books().pay(time);
-        if self.options.latest_only && !tick.is_by_hand() {
+        if self.options.latest_only {
             self.site.count("latest only");
             self.books().owed.retain(|owed, _| *owed > time);
         }

@@ -19,6 +19,10 @@ use crate::{
 /// Enough for a load, a handover and two runs.
 pub(super) const SETTLING_TIME: u64 = 20_000;
 
+/// A process leaves an alert to its sender for 90 s: 30 s to get a place, and a minute for the callback. The
+/// rest is for its next check and the delivery.
+const SENDER_TIME: u64 = 100_000;
+
 pub(super) struct World {
     pub(super) service: Arc<Service>,
     pub(super) rng: Rng,
@@ -132,7 +136,7 @@ impl World {
         let lacks_alert = self.service.books().lacks_alert();
         if lacks_alert && self.has_stopped_sender().await {
             self.service.site.count("excused: an alert waited for a sender that had stopped");
-            sleep(ms(70_000)).await;
+            sleep(ms(SENDER_TIME)).await;
         }
 
         let job = self.view().await;

@@ -1,4 +1,4 @@
-//! Judges a set by what its loaders, its work and its callbacks have seen. It reads nothing from the store.
+//! Judges a set by what its loaders, its work and its callbacks have seen. Only an excuse needs the store.
 
 use std::{collections::BTreeMap, ops::Range};
 
@@ -9,6 +9,8 @@ use crate::site::State;
 
 /// The key whose runs all fail.
 pub(super) const BROKEN: &str = "broken";
+
+pub(super) const SHARED_LABEL: &str = "excused: uncertain after an outage under a shared label";
 
 /// A replica has a key *throughout* a scheduled time if it has it from this long before that time,
 const BEFORE: u64 = 5_000;
@@ -32,6 +34,8 @@ pub(super) struct Evidence {
     pub(super) lives: BTreeMap<usize, Life>,
     pub(super) runs: Vec<Run>,
     pub(super) pages: Vec<Page>,
+    /// The times that are listed as owed and uncertain at the end, in a world with faults and one label.
+    pub(super) uncertain: Vec<(&'static str, u64)>,
 }
 
 pub(super) struct Life {
@@ -76,11 +80,33 @@ impl Life {
         }
         periods
     }
+
+    fn gains(&self, key: &str, span: &Range<u64>) -> bool {
+        let has_it = |load: &Load| load.rows.contains_key(key);
+        self.loads.iter().enumerate().any(|(index, load)| {
+            span.contains(&load.at) && has_it(load) && !self.loads[..index].last().is_some_and(has_it)
+        })
+    }
+
+    fn has_dropped(&self, key: &str, before: u64) -> bool {
+        let mut loads = self.loads.iter().skip_while(|load| !load.rows.contains_key(key));
+        loads.any(|load| load.at < before && !load.rows.contains_key(key))
+    }
 }
 
 impl Evidence {
     pub(super) fn is_anywhere(&self, key: &str, span: Range<u64>) -> bool {
         self.lives.values().any(|life| life.periods(key, &span).iter().any(Option::is_some))
+    }
+
+    /// The limit of "A job that returns" in `docs/reference/schedules.md`: replicas share a label, and one
+    /// has dropped the key. A successor that got the key only after this time must then list it as uncertain.
+    fn is_disputed(&self, key: &str, time: u64) -> bool {
+        let end = time + AFTER_FAULTS;
+
+        self.uncertain.iter().any(|listed| listed.0 == key && listed.1 == time)
+            && self.lives.values().any(|life| life.has_dropped(key, end))
+            && self.lives.values().any(|life| life.gains(key, &(time..end)))
     }
 
     fn runs_of(&self, key: &str) -> impl Iterator<Item = &Run> {
@@ -151,7 +177,12 @@ fn no_time_is_lost(evidence: &Evidence, key: &str, period: u64, state: &mut Stat
         }
 
         state.count(if keepers == 1 { "time of one replica" } else { "judged time" });
-        if !evidence.runs_of(key).any(|run| run.planned == time && run.is_finished) {
+        if evidence.runs_of(key).any(|run| run.planned == time && run.is_finished) {
+            continue;
+        }
+        if evidence.is_disputed(key, time) {
+            state.count(SHARED_LABEL);
+        } else {
             state.violate(format!("{key} has lost its run for {time}, although a replica had it throughout"));
         }
     }

@@ -11,19 +11,19 @@ use std::{
 };
 
 use simba::{
-    LeaseName, Simba,
+    LeaseName, PlannedInstant, Simba,
     schedule::{Missed, ScheduleOptions, up_to},
 };
 use tokio::time::{sleep, timeout};
 
 use self::{
-    checker::{BROKEN, Evidence, Rows},
+    checker::{BROKEN, Evidence, Rows, SHARED_LABEL},
     replica::{Loader, Replica},
 };
 use crate::{
     rng::Rng,
     run_worlds,
-    site::{Report, Setup, Site, Wakes, ms},
+    site::{Report, Setup, Site, WALL, Wakes, ms},
 };
 
 const EVENTS: &str = "new key, new period, deleted key, retirement, stale loader, failing loader, hanging loader, \
@@ -53,6 +53,15 @@ fn a_sample_of_replicas_repeats_and_loses_no_time() {
 #[test]
 fn more_worlds_of_replicas_that_disagree_repeat_and_lose_no_time() {
     run_worlds("sets", 0..25, EVENTS, simulate);
+}
+
+/// One replica drops a key, the leader crashes at a scheduled time, and a new process takes over.
+#[test]
+fn more_worlds_with_one_label_list_the_time_of_an_outage_as_uncertain() {
+    let seed = 376_353_443_370;
+    let sweep = crate::Sweep::run(seed..seed + 1, |seed, _| simulate(seed, false));
+    sweep.assert_no_violation("sets");
+    sweep.assert_reached(SHARED_LABEL);
 }
 
 #[test]
@@ -162,7 +171,22 @@ impl World {
 
         self.replicas.iter().for_each(|replica| replica.set_loader(Loader::Fresh));
         sleep(ms(200_000)).await;
+        if has_faults && self.has_one_label {
+            self.read_uncertain_times().await;
+        }
         checker::judge(&self.service.evidence.lock().unwrap(), &mut self.service.site.state());
+    }
+
+    async fn read_uncertain_times(&self) {
+        for key in KEYS {
+            let job = self.operator.inspect().schedule(&format!("bills.{key}")).await.unwrap();
+            let Some(job) = job else { continue };
+
+            let owed = job.owed_list(PlannedInstant::from_millis(WALL + self.service.now()).unwrap());
+            let uncertain = owed.times.iter().filter(|time| time.is_uncertain);
+            let times = uncertain.map(|time| (key, time.scheduled.as_millis() - WALL));
+            self.service.evidence.lock().unwrap().uncertain.extend(times);
+        }
     }
 
     fn start(&self, host: usize) -> Replica {
