@@ -263,6 +263,6 @@ impl Lead<'_> {
 /// interrupted, because the store lacks its end. Two backfills of one time may be separate runs.
 fn has_retry(attempt: &Run, history: &History) -> bool {
     let identity = |run: &Run| (run.token, run.scheduled, run.manual, run.backfill);
-    let is_retry = |next: &Run| identity(next) == identity(attempt) && next.started > attempt.started;
+    let is_retry = |next: &Run| identity(next) == identity(attempt) && next.attempt > attempt.attempt;
     !attempt.backfill && history.runs.iter().any(is_retry)
 }
