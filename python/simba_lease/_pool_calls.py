@@ -15,6 +15,7 @@ import queue
 import sys
 import threading
 from collections.abc import Hashable, Iterator
+from contextlib import nullcontext
 from contextvars import Context
 from types import CellType, FrameType, FunctionType
 from typing import Any, NamedTuple
@@ -74,7 +75,10 @@ def pool_calls() -> list[PoolCall]:
 def pool_queues() -> dict[threading.Thread, queue.SimpleQueue[object]]:
     """Returns the threads of all `ThreadPoolExecutor`s, each with the queue that it serves."""
     queues = getattr(concurrent.futures.thread, "_threads_queues", {})
-    return {thread: queues[thread] for thread in threading.enumerate() if thread in queues}
+
+    # A new thread makes its call before `submit` has listed it. `submit` holds this lock until then.
+    with getattr(concurrent.futures.thread, "_global_shutdown_lock", nullcontext()):
+        return {thread: queues[thread] for thread in threading.enumerate() if thread in queues}
 
 
 def submitted_calls() -> list[tuple[concurrent.futures.Future[object], Iterator[object]]]:

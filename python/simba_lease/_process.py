@@ -183,16 +183,17 @@ def _finish_runs() -> None:
     The main thread has ended, but the program continues while it has a plain thread. Unless it has crashed,
     it also continues for a call in a pool.
     """
-    # A pool lists a new thread only after it has started.
     has_pools = bool(pool_calls() or pool_queues())
     if has_pools or _working_sessions():
         with suppress(RuntimeError):
             threading.Thread(target=_watch_pools, name="simba-exit", daemon=True).start()
 
-    if _sessions_with_jobs() and not _has_plain_thread() and not _has_crashed():
-        _wait_for_pool_calls()
     if _has_plain_thread():
         return
+    if _sessions_with_jobs() and not _has_crashed():
+        _wait_for_pool_calls()
+        if _has_plain_thread():
+            return
 
     if _has_crashed() and has_pools and _working_sessions():
         _stop_after_crash()

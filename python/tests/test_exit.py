@@ -107,6 +107,28 @@ def test_a_call_that_waits_for_the_end_of_its_term_does_not_prevent_the_exit(scr
     assert output(script, code) == ["ended"]
 
 
+def test_the_exit_waits_for_a_call_whose_thread_the_pool_has_not_listed_yet(script):
+    code = """
+        def start_slowly(thread, start=threading.Thread.start):
+            start(thread)
+            if thread.name.startswith("ThreadPoolExecutor"):
+                exiting.wait()
+                time.sleep(0.3)
+
+        def consume():
+            begun.set()
+            exiting.wait()
+            time.sleep(0.6)
+            print(client.is_shutting_down)
+
+        threading.Thread.start = start_slowly
+        client.schedule("job", every=0.05)(lambda tick: begun.is_set() or pool.submit(consume).result())
+        client.start()
+        begun.wait()
+    """
+    assert output(script, code) == ["False"]
+
+
 def test_a_forked_child_does_not_wait_for_the_calls_of_its_parent(script):
     code = """
         pool.map(begun.wait, [None] * 3)
