@@ -88,6 +88,8 @@ pub(crate) const DEFERRED: &[(&str, &str)] = &[
     // They take about 20 s, or much CPU time.
     ("simba-cli:it", "fence_test_tells_which_rule_a_resource_breaks"),
     ("simba-cli:it", "a_host_that_has_a_job_disabled_reports_it"),
+    ("simba-lease:client", "groups"),
+    ("simba-lease:client", "metrics"),
     ("simba-sim:worlds", "worlds_of_the_first_seeds_break_nothing"),
     ("simba-sim:worlds", "worlds_that_found_a_fault_break_nothing_any_more"),
     ("simba-sim:worlds", "worlds_of_several_servers_break_nothing"),
