@@ -57,7 +57,11 @@ def restart_limit():
 
 
 @pytest.fixture(autouse=True)
-def limit():
+def limit(request):
+    # These can outlast `faulthandler_timeout` with busy threads. Its dump lacks the GIL, and may crash then.
+    if request.node.get_closest_marker("thorough"):
+        faulthandler.cancel_dump_traceback_later()
+
     def hangs(*_):
         faulthandler.dump_traceback(sys.__stderr__)
         pytest.fail("the test hangs")
