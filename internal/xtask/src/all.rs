@@ -35,8 +35,10 @@ const PARTS: &[Part] = &[
     ("python", "the Python package", Tests(Group::Python)),
     ("other-tests", "the engine, chaos, the remaining crates and the doctests", Tests(Group::Rest)),
     ("sqlx", "as the command `sqlx`", Steps(|report, _| sqlx(report))),
-    ("old-versions", "the builds that `promises` needs", Steps(|report, _| build_old_versions(report))),
-    ("promises", "old programs and stores, and old nodes beside new ones", Tests(Group::Promises)),
+    ("old-versions", "the builds that the next three need", Steps(|report, _| build_old_versions(report))),
+    ("promises", "old programs and stores, and rolling upgrades", Tests(Group::Promises)),
+    ("mixed-sql", "old nodes beside new ones, on the SQL stores", Tests(Group::MixedOnSql)),
+    ("mixed-others", "the same on the other stores", Tests(Group::MixedOnOthers)),
     ("interface", "the public Rust API against each old version", Steps(compare_interface)),
     ("job-worlds", "3,000 fresh simulated worlds with jobs", Sweeps(&[JOB_SWEEPS])),
     ("client-worlds", "the client's other large simulations", Sweeps(&[THOROUGH, "--skip", JOB_SWEEPS])),
@@ -71,7 +73,7 @@ pub(crate) fn run(report: &mut Report, root: &Path, parts: &[&Part]) {
         report.part(name, |report| match *work {
             Tests(group) => {
                 // These tests have less time than the builds may take.
-                if group == Group::Promises {
+                if matches!(group, Group::Promises | Group::MixedOnSql | Group::MixedOnOthers) {
                     build_old_versions(report);
                 }
                 built::test(report, root, Tier::Thorough(group));
@@ -138,6 +140,8 @@ mod tests {
             ("simba-etcd", "tck", "", Some("stores")),
             ("simba-python", "pytest", "a", Some("python")),
             ("simba-promises", "it", "a", Some("promises")),
+            ("simba-promises", "it", "side_by_side::servers::a_postgres", Some("mixed-sql")),
+            ("simba-promises", "it", "side_by_side::servers::a_etcd", Some("mixed-others")),
             ("simba-new", "lib", "a", Some("other-tests")),
         ] {
             let runs = |group| Tier::Thorough(group).runs(&Program::named(package, target), test);
