@@ -70,6 +70,7 @@ class _Call:
         self.lease = call.lease
         self.threads = Threads()
         self.has_started = False
+        self.dispatcher: asyncio.Task[object] | None = None
         self.term = Term(call.term)
 
         if call.tick:
@@ -80,6 +81,7 @@ class _Call:
         self.term._is_of_work = True
 
     def start_on(self, loop: asyncio.AbstractEventLoop) -> None:
+        self.dispatcher = asyncio.current_task()
         if inspect.iscoroutinefunction(self.runner.work):
             self.start_task(loop)
         else:
@@ -162,6 +164,9 @@ class _Call:
                 self.call.set_timed_out()
             # The event loop has not waited for the grace period.
             if isinstance(error, asyncio.CancelledError) and self.runner.session.is_stopping:
+                self.call.interrupt()
+            # A loop that ends cancels its tasks in any order, so the worker may not have stopped yet.
+            if self.dispatcher and self.dispatcher.cancelling():
                 self.call.interrupt()
             if follows_cancellation(error) or self.threads.was_cancelled:
                 patience = self.lease.remaining

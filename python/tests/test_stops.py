@@ -9,7 +9,7 @@ from conftest import PATIENCE, TIMING, missed_period, until
 import simba_lease as simba
 
 JOBS = """
-import asyncio, signal, subprocess, threading
+import asyncio, signal, subprocess, threading, time
 
 client = simba.{kind}(lease=300, grace=600)
 options = dict(every={period}, at_least_once=True)
@@ -21,6 +21,8 @@ def fails(tick):
     subprocess.run(command, check=True)
 
 async def fails_async(tick):
+    global work
+    work = asyncio.current_task()
     child = await asyncio.create_subprocess_exec(*command)
     raise RuntimeError(await child.wait())
 
@@ -47,6 +49,19 @@ async def main():
     await asyncio.to_thread(input)
 asyncio.run(main())
 """
+# `asyncio.run` cancels its tasks in any order. Here the work ends long before the others take a step.
+SLOW_END_OF_LOOP = """
+async def main():
+    client.start()
+    await asyncio.to_thread(input)
+    others = asyncio.all_tasks() - {work, asyncio.current_task()}
+    work.cancel()
+    asyncio.get_running_loop().call_soon(time.sleep, 1)
+    for task in others:
+        task.cancel()
+    await asyncio.wait(others)
+asyncio.run(main())
+"""
 
 
 def enter(process):
@@ -71,6 +86,7 @@ STOPS = {
         enter,
     ),
     "the end of the event loop": (END_OF_LOOP, enter),
+    "a slow end of the event loop": (SLOW_END_OF_LOOP, enter),
     "KeyboardInterrupt": ("client.run()", to_process(signal.SIGINT)),
     "KeyboardInterrupt, also in the children": ("client.run()", to_group(signal.SIGINT)),
     "SIGTERM": (ON_SIGNAL, to_process(signal.SIGTERM)),
@@ -99,7 +115,7 @@ def test_a_run_that_fails_during_a_stop_or_awaits_its_retry_is_repeated(script, 
 
         last = {job: new.history(job)[0] for job in REPEATED}
         assert [last[job].outcome for job in ("thread", "task", "set.a")] == ["interrupted"] * 3
-        if code != END_OF_LOOP:
+        if code not in (END_OF_LOOP, SLOW_END_OF_LOOP):
             assert new.history("at-most-once")[0].outcome == "failed"
 
         ticks = []
