@@ -205,6 +205,70 @@ async fn a_second_request_does_not_follow_a_repair_whose_start_was_never_recorde
     assert_eq!(payroll.attempts(), [30, 30], "the scheduled run, and one repair");
 }
 
+/// The ledger shows a failure before the history does, because claims go first in a busy store.
+#[tokio::test(start_paused = true)]
+async fn the_late_record_of_a_failure_is_not_another_attempt() {
+    for retries in [0, 1] {
+        let payroll = Payroll::new();
+        let host = payroll.lab.node("a");
+        drop(payroll.start(job(&host, MONTHLY).retries(retries)));
+
+        // With a retry, the history has the start of the first attempt.
+        sleep(secs(if retries == 0 { 25 } else { 35 })).await;
+        payroll.lab.store.set(Mode::Unrecorded);
+        sleep(secs(120)).await;
+        let (first, second) = (payroll.request(30).await, payroll.request(30).await);
+
+        payroll.lab.store.set(Mode::Pass);
+        sleep(secs(20)).await;
+        assert_eq!(outcome(first).await, Ok(false), "{retries}");
+        assert_eq!(outcome(second).await, Err(Refusal::Attempted), "{retries}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_repair_does_not_follow_a_scheduled_failure_that_its_sender_has_not_seen() {
+    for second in [10, 40] {
+        let payroll = Payroll::new();
+        let host = payroll.lab.node("a");
+        drop(payroll.start(job(&host, MONTHLY)));
+        sleep(secs(second)).await;
+        let seen = record(&payroll.operator, "job").await;
+
+        sleep(secs(60)).await;
+        let request = payroll.operator.trigger("job").unwrap().repair(&seen, at(30)).unwrap();
+        assert_eq!(outcome(request).await, Err(Refusal::Attempted), "{second}");
+    }
+}
+
+/// An older version drops the fields that it does not know when it rewrites the list of requests.
+#[tokio::test(start_paused = true)]
+async fn a_sender_finds_its_request_after_an_older_version_has_rewritten_it() {
+    let payroll = Payroll::new();
+    let host = payroll.lab.node("a");
+    drop(payroll.start(job(&host, MONTHLY).lock("bank").unwrap()));
+    sleep(secs(35)).await;
+    payroll.lab.store.set(Mode::Unrecorded);
+    sleep(secs(60)).await;
+    let request = payroll.request(30).await;
+
+    payroll.lab.store.set(Mode::Pass);
+    let lock = payroll.operator.lock("bank").unwrap().acquire().await.unwrap();
+    let repair = tokio::spawn(outcome(request));
+    sleep(secs(20)).await;
+
+    let drop_field = |text: &str| {
+        assert!(text.contains(",\"unrecorded\":true"), "{text}");
+        text.replace(",\"unrecorded\":true", "")
+    };
+    let store = payroll.operator.inspect();
+    let kind = RecordKind::new("repair");
+    store.update_record(kind, &name("job"), None, |found| Some(drop_field(&found?.text))).await.unwrap();
+
+    lock.release().await.unwrap();
+    assert_eq!(repair.await.unwrap(), Ok(false));
+}
+
 #[tokio::test(start_paused = true)]
 async fn a_time_that_runs_by_itself_is_not_repaired() {
     let payroll = Payroll::new();

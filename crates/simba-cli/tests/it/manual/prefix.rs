@@ -201,9 +201,13 @@ fn two_operators_bill_each_of_200_tenants_once_on_postgres() {
     // The default renew interval, which is how often a leader looks for requests.
     let incident = Incident::new(Stage::new(), server.url("postgres"), &names, "--renew=5s");
 
-    let operators = [(); 2].map(|()| incident.spawn("trigger", &["--yes"]));
+    let mut operators = [(); 2].map(|()| incident.spawn("trigger", &["--yes"]));
     for count in 1..=names.len() {
-        until("another invoice", || (incident.lines("invoices").len() >= count).then_some(()));
+        // If both have given up, their messages say why.
+        until("another invoice", || {
+            let have_ended = operators.iter_mut().all(Running::has_ended);
+            (have_ended || incident.lines("invoices").len() >= count).then_some(())
+        });
     }
     for operator in operators {
         says(&operator.wait(), 0, "succeeded");

@@ -30,14 +30,17 @@ use crate::schedule::stored::{
     repair::{Refusal, Seen},
 };
 
-/// What the list says about this time.
-pub(super) fn seen(list: &OwedList, time: PlannedInstant) -> Seen {
+/// What the job and its list say about this time.
+pub(super) fn seen(job: &ScheduleRecord, list: &OwedList, time: PlannedInstant) -> Seen {
+    let is_final = list.get(time).is_some_and(|owed| owed.is_final);
+
     Seen {
         started: list
             .get(time)
             .filter(|owed| owed.outcome != Some(RunOutcome::Running))
             .and_then(|owed| owed.started),
         is_cleared: list.cleared.iter().any(|owed| owed.scheduled == time),
+        is_unrecorded: is_final && job.run_for(time).is_some_and(|run| run.duration.is_none()),
     }
 }
 
@@ -61,13 +64,15 @@ pub(crate) fn refusal(
 
     let list = job.owed_list(now);
     let Some(owed) = list.get(time) else { return Some(Refusal::NotOwed) };
-    let present = seen(&list, time);
+    let present = seen(job, &list, time);
+    // The ledger can show a failure before the history has its start. After that, only operators start a run.
+    let is_late_record = before.is_unrecorded && !owed.is_manual;
 
     if owed.outcome == Some(RunOutcome::Running) || requests.is_repairing(time, job.token) {
         Some(Refusal::Running)
     } else if !owed.is_final {
         Some(Refusal::Pending)
-    } else if present.started != before.started {
+    } else if present.started != before.started && !is_late_record {
         Some(Refusal::Attempted)
     } else if present.is_cleared && !before.is_cleared {
         Some(Refusal::Cleared)

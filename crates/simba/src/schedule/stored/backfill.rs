@@ -117,7 +117,7 @@ impl Backfills {
                 return None;
             }
 
-            list.retain(|(known, _)| *known != request);
+            list.retain(|(known, _)| known.id != request.id);
             list.insert(0, (request, next));
             if request.repair.is_some() && matches!(next, BackfillState::Taken(_)) {
                 refuse_waiting(&mut list, request.scheduled);
@@ -198,6 +198,7 @@ fn parse(record: Option<&Record>) -> List {
     record.and_then(|record| serde_json::from_str(&record.text).ok()).unwrap_or_default()
 }
 
+/// Only the id identifies a request, because an older version drops the fields that it does not know.
 fn stage_in(list: &List, request: Backfill) -> Option<BackfillState> {
-    list.iter().find(|(known, _)| *known == request).map(|(_, stage)| *stage)
+    list.iter().find(|(known, _)| known.id == request.id).map(|(_, stage)| *stage)
 }

@@ -1,5 +1,7 @@
 //! What the request for a repair and its reply have beyond those of any run for a past time.
 
+use std::ops::Not;
+
 use serde::{Deserialize, Serialize};
 use simba_backend::PlannedInstant;
 
@@ -13,6 +15,9 @@ pub(crate) struct Seen {
     /// Whether a manual run for the present had succeeded after that time.
     #[serde(rename = "cleared")]
     pub(crate) is_cleared: bool,
+    /// Whether that attempt was final, but the history still lacked its end, and perhaps its start.
+    #[serde(default, rename = "unrecorded", skip_serializing_if = "Not::not")]
+    pub(crate) is_unrecorded: bool,
 }
 
 /// Why a [repair](crate::schedule::Trigger::repair) did not run.

@@ -106,7 +106,7 @@ impl Trigger {
     /// # Errors
     /// As for [`at`](Self::at).
     pub fn repair(self, job: &ScheduleRecord, scheduled: PlannedInstant) -> Result<Self, TriggerError> {
-        let seen = repair::seen(&job.owed_list(self.client.shared().clock.wall()), scheduled);
+        let seen = repair::seen(job, &job.owed_list(self.client.shared().clock.wall()), scheduled);
         self.for_past_time(scheduled, Some(seen))
     }
 
