@@ -118,9 +118,13 @@ pub(crate) fn sqlx(report: &mut Report) {
         reasons.iter().map(|reason| format!("cannot run {reason}")).collect()
     });
 
+    report.run("sqlx", cargo_test_sqlx(&[]));
+}
+
+pub(crate) fn cargo_test_sqlx(args: &[&str]) -> Command {
     let mut command = cargo(&["test", "--quiet", "-p", "simba-sqlx", "--all-features"]);
-    suites::lint(&mut command);
-    report.run("sqlx", command);
+    suites::lint(command.args(args));
+    command
 }
 
 #[cfg(test)]

@@ -256,11 +256,12 @@ fn ci(report: &mut Report, root: &Path) {
     let mut done = first(report, root, Tier::First);
     let stores = Built::new(report, root, Tier::Ci);
 
-    let lints = |report: &mut Report| {
+    let lints_and_builds = |report: &mut Report| {
         stores.lint_python(report);
         book::check(report);
+        report.run("sqlx: lints and build", all::cargo_test_sqlx(&["--no-run"]));
     };
-    background::steps_beside(report, lints, |report| stores.test(report, &mut done));
+    background::steps_beside(report, lints_and_builds, |report| stores.test(report, &mut done));
     all::sqlx(report);
 }
 
