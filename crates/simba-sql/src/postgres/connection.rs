@@ -158,7 +158,6 @@ where
 struct RunningCall<'a> {
     pool: &'a ConnectionPool,
     connection: SessionId,
-    is_direct: bool,
     runtime: Handle,
     /// `None` once the call has finished.
     on_close: Option<OnClose>,
@@ -167,8 +166,7 @@ struct RunningCall<'a> {
 impl<'a> RunningCall<'a> {
     fn new(pool: &'a ConnectionPool, open: &OpenConnection) -> Self {
         let on_close = Some(Arc::clone(&open.cancellation));
-        let is_direct = open.client.is_direct();
-        Self { pool, connection: open.client.id, is_direct, runtime: Handle::current(), on_close }
+        Self { pool, connection: open.client.id, runtime: Handle::current(), on_close }
     }
 
     fn finish(mut self) {
@@ -181,10 +179,9 @@ impl Drop for RunningCall<'_> {
         let Some(on_close) = &self.on_close else { return };
         self.pool.connector().logins.may_be_overdue.store(true, Ordering::Relaxed);
 
-        let Self { connection, is_direct, .. } = *self;
         let pool = self.pool.cancelling();
         let runtime = self.runtime.clone();
-        on_close.get_or_init(|| Box::new(Cancellation { pool, connection, is_direct, runtime }));
+        on_close.get_or_init(|| Box::new(Cancellation { pool, connection: self.connection, runtime }));
     }
 }
 
@@ -192,23 +189,13 @@ impl Drop for RunningCall<'_> {
 struct Cancellation {
     pool: ConnectionPool,
     connection: SessionId,
-    is_direct: bool,
     runtime: Handle,
 }
 
 impl Drop for Cancellation {
     fn drop(&mut self) {
-        if self.is_direct {
-            self.runtime.spawn(terminate(self.pool.clone(), self.connection));
-        } else {
-            self.runtime.spawn(cancel(self.pool.clone(), self.connection));
-        }
+        self.runtime.spawn(cancel(self.pool.clone(), self.connection));
     }
-}
-
-/// If it fails, the next connection cancels what is overdue.
-async fn terminate(pool: ConnectionPool, connection: SessionId) {
-    drop(call_server(&pool, CANCELLING, |client| async move { client.terminate(connection).await }).await);
 }
 
 /// The time that the server gets to stop a cancelled call, and to start the next one that it has received.
