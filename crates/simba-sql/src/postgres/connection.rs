@@ -158,6 +158,7 @@ where
 struct RunningCall<'a> {
     pool: &'a ConnectionPool,
     connection: SessionId,
+    is_direct: bool,
     runtime: Handle,
     /// `None` once the call has finished.
     on_close: Option<OnClose>,
@@ -166,7 +167,8 @@ struct RunningCall<'a> {
 impl<'a> RunningCall<'a> {
     fn new(pool: &'a ConnectionPool, open: &OpenConnection) -> Self {
         let on_close = Some(Arc::clone(&open.cancellation));
-        Self { pool, connection: open.client.id, runtime: Handle::current(), on_close }
+        let is_direct = open.client.is_direct();
+        Self { pool, connection: open.client.id, is_direct, runtime: Handle::current(), on_close }
     }
 
     fn finish(mut self) {
@@ -179,9 +181,10 @@ impl Drop for RunningCall<'_> {
         let Some(on_close) = &self.on_close else { return };
         self.pool.connector().logins.may_be_overdue.store(true, Ordering::Relaxed);
 
+        let Self { connection, is_direct, .. } = *self;
         let pool = self.pool.cancelling();
         let runtime = self.runtime.clone();
-        on_close.get_or_init(|| Box::new(Cancellation { pool, connection: self.connection, runtime }));
+        on_close.get_or_init(|| Box::new(Cancellation { pool, connection, is_direct, runtime }));
     }
 }
 
@@ -189,12 +192,13 @@ impl Drop for RunningCall<'_> {
 struct Cancellation {
     pool: ConnectionPool,
     connection: SessionId,
+    is_direct: bool,
     runtime: Handle,
 }
 
 impl Drop for Cancellation {
     fn drop(&mut self) {
-        self.runtime.spawn(cancel(self.pool.clone(), self.connection));
+        self.runtime.spawn(cancel(self.pool.clone(), self.connection, self.is_direct));
     }
 }
 
@@ -202,15 +206,21 @@ impl Drop for Cancellation {
 const NEXT_CANCEL: Duration = Duration::from_millis(50);
 
 /// If it fails, the server is out of reach, and the next connection cancels what is overdue.
-async fn cancel(pool: ConnectionPool, connection: SessionId) {
+async fn cancel(pool: ConnectionPool, connection: SessionId, is_direct: bool) {
     let deadline = Deadline::after(CANCELLING);
     while !deadline.left().is_zero() {
         let found =
             call_server(&pool, CANCELLING, |client| async move { client.cancel(connection).await }).await;
-        if found != Ok(true) {
-            return;
+        match found {
+            Ok(true) => sleep(NEXT_CANCEL).await,
+            Ok(false) => break,
+            Err(_) => return,
         }
-        sleep(NEXT_CANCEL).await;
+    }
+
+    // Usually the process has ended by now. One that is still there may have yet to read the call.
+    if is_direct {
+        call_server(&pool, CANCELLING, |client| async move { client.terminate(connection).await }).await.ok();
     }
 }
 
