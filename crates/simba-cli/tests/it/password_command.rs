@@ -40,7 +40,7 @@ mod on_servers {
     use super::*;
     use crate::stage::{LONG_LEASE, Running, until};
 
-    const COMMAND: &str = "echo >> runs; sleep $(cat delay); [ ! -e down ] && cat password";
+    const COMMAND: &str = "echo >> runs; sleep $(cat delay); [ ! -e down ] && tee delivered < password";
 
     /// `change` replaces the password of `ada`. `url` has `PORT` for the port.
     fn a_node_leads_through_lifetimes(
@@ -88,6 +88,10 @@ mod on_servers {
         for number in 1..=lifetimes {
             write("delay", if is_thorough && number % 3 == 0 { "3" } else { "0" });
             expire(number);
+
+            // A renewal over the old connection may be logged after its reset. If the command went down then,
+            // the node would never get this password.
+            until("the new password", || (stage.read("delivered") == stage.read("password")).then_some(()));
             renews();
         }
 
