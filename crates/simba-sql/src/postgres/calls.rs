@@ -6,8 +6,7 @@
 //! pooler:
 //!
 //! * A client that gives up a call cancels it over another connection, once the other calls on that
-//!   connection are over. The cancellation can overtake the call, and an idle server process ignores it. So
-//!   the client finally terminates the process of a direct connection, which serves nobody else.
+//!   connection are over.
 //! * A client that has ended cannot do that. So each new client cancels the calls whose limits have passed,
 //!   as does each new connection after a call was given up.
 //!
@@ -159,12 +158,7 @@ impl MarkedClient {
 
     /// Cancels the running call of another connection. Returns whether there was one.
     pub(crate) async fn cancel(&self, connection: SessionId) -> Result<bool, Error> {
-        self.cancel_where(&is_marked_by(connection)).await
-    }
-
-    /// Terminates the server process of a direct connection that is closed, whether it is idle or not.
-    pub(crate) async fn terminate(&self, connection: SessionId) -> Result<(), Error> {
-        self.signal_where("pg_terminate_backend", &is_marked_by(connection)).await.map(drop)
+        self.cancel_where(&format!("starts_with(query, '/* simba {connection} ')")).await
     }
 
     /// Cancels the calls whose limits have passed for a second, if the user may.
@@ -174,16 +168,12 @@ impl MarkedClient {
         self.cancel_where(overdue).await.ok();
     }
 
+    /// Returns whether it found any. Only the role of the login sees and cancels its calls, not a role that
+    /// it has taken.
     async fn cancel_where(&self, condition: &str) -> Result<bool, Error> {
-        self.signal_where("pg_cancel_backend", &format!("state = 'active' and {condition}")).await
-    }
-
-    /// Returns whether it found any process. Only the role of the login sees and signals its processes, not a
-    /// role that it has taken.
-    async fn signal_where(&self, function: &str, condition: &str) -> Result<bool, Error> {
         let sql = format!(
-            "set local role none; select {function}(pid) from pg_stat_activity \
-             where usename = session_user and datname = current_database() and {condition}"
+            "set local role none; select pg_cancel_backend(pid) from pg_stat_activity \
+             where usename = session_user and datname = current_database() and state = 'active' and {condition}"
         );
 
         Ok(self.exchange.batch(&self.marked(&sql)).await? > 0)
@@ -193,9 +183,4 @@ impl MarkedClient {
     pub(crate) async fn run_short(&self, sql: &str) -> Result<(), Error> {
         self.exchange.batch(sql).await.map(drop)
     }
-}
-
-/// The condition for a process whose current or last statement came from this connection.
-fn is_marked_by(connection: SessionId) -> String {
-    format!("starts_with(query, '/* simba {connection} ')")
 }

@@ -158,7 +158,6 @@ where
 struct RunningCall<'a> {
     pool: &'a ConnectionPool,
     connection: SessionId,
-    is_direct: bool,
     runtime: Handle,
     /// `None` once the call has finished.
     on_close: Option<OnClose>,
@@ -167,8 +166,7 @@ struct RunningCall<'a> {
 impl<'a> RunningCall<'a> {
     fn new(pool: &'a ConnectionPool, open: &OpenConnection) -> Self {
         let on_close = Some(Arc::clone(&open.cancellation));
-        let is_direct = open.client.is_direct();
-        Self { pool, connection: open.client.id, is_direct, runtime: Handle::current(), on_close }
+        Self { pool, connection: open.client.id, runtime: Handle::current(), on_close }
     }
 
     fn finish(mut self) {
@@ -181,10 +179,9 @@ impl Drop for RunningCall<'_> {
         let Some(on_close) = &self.on_close else { return };
         self.pool.connector().logins.may_be_overdue.store(true, Ordering::Relaxed);
 
-        let Self { connection, is_direct, .. } = *self;
         let pool = self.pool.cancelling();
         let runtime = self.runtime.clone();
-        on_close.get_or_init(|| Box::new(Cancellation { pool, connection, is_direct, runtime }));
+        on_close.get_or_init(|| Box::new(Cancellation { pool, connection: self.connection, runtime }));
     }
 }
 
@@ -192,13 +189,12 @@ impl Drop for RunningCall<'_> {
 struct Cancellation {
     pool: ConnectionPool,
     connection: SessionId,
-    is_direct: bool,
     runtime: Handle,
 }
 
 impl Drop for Cancellation {
     fn drop(&mut self) {
-        self.runtime.spawn(cancel(self.pool.clone(), self.connection, self.is_direct));
+        self.runtime.spawn(cancel(self.pool.clone(), self.connection));
     }
 }
 
@@ -206,21 +202,15 @@ impl Drop for Cancellation {
 const NEXT_CANCEL: Duration = Duration::from_millis(50);
 
 /// If it fails, the server is out of reach, and the next connection cancels what is overdue.
-async fn cancel(pool: ConnectionPool, connection: SessionId, is_direct: bool) {
+async fn cancel(pool: ConnectionPool, connection: SessionId) {
     let deadline = Deadline::after(CANCELLING);
     while !deadline.left().is_zero() {
         let found =
             call_server(&pool, CANCELLING, |client| async move { client.cancel(connection).await }).await;
-        match found {
-            Ok(true) => sleep(NEXT_CANCEL).await,
-            Ok(false) => break,
-            Err(_) => return,
+        if found != Ok(true) {
+            return;
         }
-    }
-
-    // Usually the process has ended by now. One that is still there may have yet to read the call.
-    if is_direct {
-        call_server(&pool, CANCELLING, |client| async move { client.terminate(connection).await }).await.ok();
+        sleep(NEXT_CANCEL).await;
     }
 }
 

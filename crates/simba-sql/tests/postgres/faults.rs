@@ -1,6 +1,6 @@
 //! One server: it restarts, stands still, cuts connections, is replaced by its standby.
 
-use std::{net::TcpListener, process::Command, thread};
+use std::{net::TcpListener, thread};
 
 use simba_backend::{Acquired, Effect, Failure, FailureKind, Hint, KeepAlive, LeaseName, Owned};
 use simba_services::{Postgres, wait_until};
@@ -211,15 +211,11 @@ fn without_its_standby(schema: &str) -> (Postgres, Node) {
     let server = Postgres::start_with(&["fsync=off"]);
     assert_eq!(server.sql("postgres", schema), "");
     let node = node(&server.url("postgres"));
-    require_an_absent_standby(&server);
-    wait_until("the server waits for the standby", || cancel_waits(&server, || node.keep_alive(PLENTY)).1);
-    (server, node)
-}
-
-fn require_an_absent_standby(server: &Postgres) {
     let absent = "alter system set synchronous_standby_names = 'absent'";
     assert_eq!(server.sql("postgres", absent), "");
     assert_eq!(server.sql("postgres", "select pg_reload_conf()"), "t");
+    wait_until("the server waits for the standby", || cancel_waits(&server, || node.keep_alive(PLENTY)).1);
+    (server, node)
 }
 
 /// Makes a call, and cancels each of its waits for a standby. Returns its result, and whether it has waited.
@@ -271,35 +267,6 @@ fn calls_that_were_given_up_do_not_wait_for_a_standby() {
     wait_until("no connection waits for the standby", || {
         server.sql("postgres", "select count(*) from pg_stat_activity where wait_event = 'SyncRep'") == "0"
     });
-}
-
-/// Its cancellation takes another connection, and so can arrive first.
-#[test]
-fn a_call_that_was_given_up_before_the_server_read_it_does_not_wait_for_a_standby() {
-    let server = Postgres::start_with(&["fsync=off"]);
-    let node = node(&server.url("postgres"));
-    require_an_absent_standby(&server);
-
-    let processes = |condition: &str| {
-        let simba = "select pid from pg_stat_activity where application_name = 'simba'";
-        server.sql("postgres", &format!("{simba} and {condition}"))
-    };
-    let reader: u32 = processes("true").parse().expect("one connection");
-    let signal = |name: &str| {
-        let sent = Command::new("sh").args(["-c", &format!("kill -{name} {reader}")]).status();
-        assert!(sent.expect("a shell").success());
-    };
-
-    signal("STOP");
-    let failure = fails(SHORT * 4, |limit| node.take("a", limit));
-    assert_eq!(failure.kind, FailureKind::TimedOut, "{failure:?}");
-    wait_until("the client has looked for its idle process", || {
-        let looked = "query like '%starts_with(query%' and query not like '%''active''%'";
-        !processes(&format!("state = 'idle' and {looked}")).is_empty()
-    });
-
-    signal("CONT");
-    wait_until("the call's process has ended", || processes(&format!("pid = {reader}")).is_empty());
 }
 
 /// Their clients have ended, so nobody else would cancel them.
