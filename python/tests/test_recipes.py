@@ -109,7 +109,7 @@ def test_each_example_has_a_test():
 
 
 @pytest.mark.parametrize(
-    "file", ["readme.py", "front_page.py", "transfer.py", "acquire.py", "bank.py", "commit_inside.py"]
+    "file", ["front_page.py", "transfer.py", "acquire.py", "bank.py", "commit_inside.py"]
 )
 def test_a_script_succeeds(notes, spawn, file):
     assert spawn(sys.executable, file).wait(PATIENCE) == 0

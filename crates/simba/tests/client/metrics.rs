@@ -267,7 +267,7 @@ async fn rules_dashboard_and_manual_name_the_metrics_that_exist() {
         assert!(unknown.is_empty(), "{path} has {unknown:?}");
     }
 
-    let manual = read("docs/guides/monitoring.md");
+    let manual = read("docs/reference/http.md");
     let rows: Vec<_> = manual.lines().filter(|line| line.starts_with("| `simba_")).collect();
     assert_eq!(names(&rows.join("\n")), families, "the table of the manual");
 }

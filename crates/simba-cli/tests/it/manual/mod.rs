@@ -313,7 +313,11 @@ fn the_scripts_work_until_their_term_is_over() {
 #[cfg(feature = "server-tests")]
 #[test]
 fn the_nodejs_program_continues_only_under_a_term() {
-    for block in blocks_in("js").into_iter().filter(|block| block.page != nodejs::PAGE) {
+    let mut blocks = blocks_in("js");
+    blocks.retain(|block| block.page != nodejs::PAGE || block.section == nodejs::SOCKET_SECTION);
+    assert!(!blocks.is_empty(), "the manual has no program that checks the socket");
+
+    for block in blocks {
         let stage = Stage::new();
         // On a busy machine the reply can take longer than a second.
         fs::write(stage.path("check.mjs"), block.text.replace("setTimeout(1000", "setTimeout(60000"))

@@ -12,6 +12,9 @@ use crate::stage::{LONG_LEASE, OFTEN, Running, SHORT_LEASE, Stage, send, side_by
 
 pub(super) const PAGE: &str = "docs/guides/other-languages.md";
 
+/// Its block does not quote the example, and runs by itself.
+pub(super) const SOCKET_SECTION: &str = "Check the lease from a program";
+
 /// Holds the lock until its input ends, and answers each line with a check. A line is the number of
 /// milliseconds for which it first blocks its event loop.
 const HOLDER: &str = r#"
@@ -107,7 +110,7 @@ fn is_held(stage: &Stage) -> bool {
 #[test]
 fn the_guide_quotes_the_example_and_it_runs() {
     let program = read("examples/nodejs/import.mjs");
-    for block in blocks_of(PAGE) {
+    for block in blocks_of(PAGE).into_iter().filter(|block| block.section != SOCKET_SECTION) {
         match block.text.split_once(" -c ") {
             Some((_, script)) => assert!(read("examples/nodejs/lock.mjs").contains(script.trim()), "{block}"),
             None => assert!(program.contains(&block.text), "{block}"),

@@ -102,14 +102,13 @@ fn press_repair(terminal: &Terminal) {
 }
 
 #[test]
-fn the_jobs_of_the_readme_survive_a_crash_and_a_failure() {
+fn the_jobs_of_the_tutorial_survive_a_crash_and_a_failure() {
     let stage = Stage::new();
     let mut terminal = Terminal::open(&stage);
 
     for block in blocks_of(JOBS_TUTORIAL) {
         let script = block.script();
         if block.language == "toml" {
-            assert!(read("README.md").contains(&block.text), "{block}: the README has another file");
             fs::write(stage.path("jobs.toml"), &block.text).unwrap();
         } else if script.contains("simba serve") {
             terminal.run(&script.replace("--listen 7462", "--listen 0"));
