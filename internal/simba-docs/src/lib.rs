@@ -13,9 +13,8 @@ pages! {
     Readme: "README.md"
     CustomStore: "docs/stores/custom.md"
     Fencing: "docs/guides/fencing.md"
-    KeyedLocks: "docs/guides/keyed-locks.md"
+    Locks: "docs/guides/locks.md"
     Rust: "docs/rust.md"
     RustReference: "docs/reference/rust.md"
-    Semaphores: "docs/guides/semaphores.md"
     Testing: "docs/guides/testing.md"
 }

@@ -223,9 +223,9 @@ pub(crate) enum Command {
     /// Test that a resource rejects stale fencing tokens.
     ///
     /// ADAPTER is a program that you write to access the resource. "ADAPTER write TOKEN VALUE" must exit with
-    /// 0 if the resource accepted the write, and with 10 if it rejected it. "ADAPTER read" must print the
-    /// current value. Each rule is tested on a separate resource, named in the environment variable
-    /// SIMBA_FENCE_RESOURCE.
+    /// 0 if the resource accepted the write, and with 10 if it rejected it. Any other exit code is an error.
+    /// "ADAPTER read" must print the current value, or nothing before the first write. Each rule is tested on
+    /// a new resource, named in the environment variable SIMBA_FENCE_RESOURCE.
     ///
     /// The test runs the adapter about 5,000 times, up to eight in parallel. Exits with 1 if the resource
     /// violates a rule.

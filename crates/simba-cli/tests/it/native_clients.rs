@@ -244,7 +244,7 @@ fn present(server: &Postgres, both: &Comparison, certificates: &Certificates) {
 fn thorough_a_postgres_url_means_what_it_means_to_psql() {
     let server = Postgres::start_with(&["log_connections=on", "fsync=off"]);
     let log = server.sql("postgres", "show data_directory") + "/../log";
-    let page = include_str!("../../../../docs/stores/postgresql.md");
+    let page = include_str!("../../../../docs/edge-cases/stores.md");
     let mut both = Comparison::new(page, ["connection authorized", "SSL enabled"], log);
     both.create_tables(&server.url("postgres"));
     for user in ["ada", "cat", "bob password 'a+b?'", &format!("eve password '{PASSWORD}'")] {
