@@ -11,7 +11,9 @@ pub(super) fn read(path: &str) -> String {
 
 pub(super) fn pages() -> Vec<String> {
     let mut pages = ["README.md", "examples/README.md", "python/README.md"].map(String::from).to_vec();
-    for directory in ["docs", "docs/explanation", "docs/guides", "docs/reference", "docs/stores"] {
+    for directory in
+        ["docs", "docs/edge-cases", "docs/explanation", "docs/guides", "docs/reference", "docs/stores"]
+    {
         let names =
             fs::read_dir(Path::new(ROOT).join(directory)).unwrap().map(|file| file.unwrap().file_name());
         pages.extend(
