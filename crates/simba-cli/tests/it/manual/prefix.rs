@@ -98,7 +98,7 @@ fn bad_input_and_a_missing_confirmation_change_nothing() {
         says(&incident.stage.run(&Vec::from_iter(line.split(' '))), 64, part);
     }
 
-    let unconfirmed = incident.spawn("trigger", &[]).wait();
+    let unconfirmed = incident.spawn("repair", &[]).wait();
     says(&unconfirmed, 64, "--yes");
     assert_eq!(unconfirmed.out.matches("had started").count(), 4, "{unconfirmed:?}");
     assert!(incident.paused().is_empty() && incident.lines("started").is_empty());
@@ -122,11 +122,11 @@ fn a_tenant_that_is_paused_for_another_reason_stays_paused_and_a_failure_stops_n
     assert_eq!(incident.paused(), ["invoices.b".into()].into());
 
     fs::write(stage.path("broken-invoices.a"), "").unwrap();
-    says(&incident.spawn("trigger", &["--yes", "--parallel=1"]).wait(), 1, "repair 1 job: invoices.a;");
+    says(&incident.spawn("repair", &["--yes", "--parallel=1"]).wait(), 1, "repair 1 job: invoices.a;");
     assert_eq!(incident.lines("invoices"), ["invoices.c", "invoices.d"]);
 
     fs::remove_file(stage.path("broken-invoices.a")).unwrap();
-    let again = incident.spawn("trigger", &["--yes", "--json"]).wait();
+    let again = incident.spawn("repair", &["--yes", "--json"]).wait();
     says(&again, 0, skipped);
     assert_eq!(again.json()["name"], "invoices.a");
     assert_eq!(incident.lines("invoices"), ["invoices.a", "invoices.c", "invoices.d"]);
@@ -165,7 +165,7 @@ fn a_prefix_extends_its_own_pauses_and_lifts_none_that_has_another_reason_too() 
 /// Returns once the first two tenants are running together.
 fn slow_repair(incident: &Incident) -> Running {
     fs::write(incident.stage.path("slow"), "").unwrap();
-    let repair = incident.spawn("trigger", &["--yes", "--parallel=2"]);
+    let repair = incident.spawn("repair", &["--yes", "--parallel=2"]);
     until("two runs", || (repair.err().matches("started for").count() >= 2).then_some(()));
     repair
 }
@@ -201,7 +201,7 @@ fn two_operators_bill_each_of_200_tenants_once_on_postgres() {
     // The default renew interval, which is how often a leader looks for requests.
     let incident = Incident::new(Stage::new(), server.url("postgres"), &names, "--renew=5s");
 
-    let mut operators = [(); 2].map(|()| incident.spawn("trigger", &["--yes"]));
+    let mut operators = [(); 2].map(|()| incident.spawn("repair", &["--yes"]));
     for count in 1..=names.len() {
         // If both have given up, their messages say why.
         until("another invoice", || {
@@ -213,7 +213,7 @@ fn two_operators_bill_each_of_200_tenants_once_on_postgres() {
         says(&operator.wait(), 0, "succeeded");
     }
 
-    says(&incident.spawn("trigger", &["--yes"]).wait(), 0, "no failed or missed run");
+    says(&incident.spawn("repair", &["--yes"]).wait(), 0, "no failed or missed run");
     assert_eq!(incident.lines("invoices"), names);
     incident.host.end();
 }

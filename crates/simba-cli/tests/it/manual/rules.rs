@@ -8,6 +8,7 @@ use crate::stage::{OFTEN, SHORT_LEASE};
 const SCHEDULES: &str = "docs/reference/schedules.md";
 const ALERTS: &str = "docs/reference/alerts.md";
 const GUIDE: &str = "docs/guides/schedules.md";
+const ALERTS_GUIDE: &str = "docs/guides/job-alerts.md";
 const REPAIRS: &str = "docs/guides/repairs.md";
 pub(super) const PAGES: [&str; 3] = [SCHEDULES, ALERTS, REPAIRS];
 
@@ -37,8 +38,7 @@ fn one_night_ends_as_the_pages_show() {
     for (page, section) in [
         (GUIDE, "Run history"),
         (GUIDE, "Retry a run that fails or hangs"),
-        (ALERTS, "Late runs"),
-        (ALERTS, "Delivery"),
+        (ALERTS_GUIDE, "When alerts fail"),
     ] {
         let page = Transcript::of(page).after_downtime(1);
         let leader = page.start(section, "web-1");
@@ -57,7 +57,12 @@ fn missed_nights_are_listed_repaired_and_marked() {
     for section in ["Owed runs", "Repair a run", "Mark a run as done"] {
         page.check(section);
     }
-    assert_eq!(page.stage.run(&["history", "billing", "--owed"]).out.matches("missed").count(), 1);
+    let missed = || page.stage.run(&["history", "billing", "--owed"]).out.matches("missed").count();
+    assert_eq!(missed(), 1);
+
+    page.check("Repair many runs");
+    assert_eq!(missed(), 0);
+    page.check("Backfill a past date");
     leader.end();
 }
 

@@ -99,7 +99,7 @@ impl Evidence {
         self.lives.values().any(|life| life.periods(key, &span).iter().any(Option::is_some))
     }
 
-    /// The limit of "A job that returns" in `docs/reference/schedules.md`: replicas share a label, and one
+    /// The limit of "A job that returns" in `docs/edge-cases/jobs.md`: replicas share a label, and one
     /// has dropped the key. A successor that got the key only after this time must then list it as uncertain.
     fn is_disputed(&self, key: &str, time: u64) -> bool {
         let end = time + AFTER_FAULTS;

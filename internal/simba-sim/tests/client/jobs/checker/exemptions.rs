@@ -1,5 +1,5 @@
 //! The cases that the rules do not judge. Each rests on a limit in `docs/explanation/guarantees.md`,
-//! `docs/reference/schedules.md` or `docs/reference/alerts.md`, or on events that are too close to tell their
+//! in the rules of schedules and alerts or in their edge cases, or on events that are too close to tell their
 //! order, and each is counted.
 
 /// Its text is also the name of its count.
