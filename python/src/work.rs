@@ -87,7 +87,7 @@ impl Call {
             .tick
             .get()?
             .as_ref()
-            .map(|tick| (tick.planned_millis(), tick.missed(), tick.is_by_hand(), tick.retry())))
+            .map(|tick| (tick.planned_millis(), tick.missed(), tick.is_manual(), tick.retry())))
     }
 
     /// The term for the package's own checks, which do not count for the outcome of a run.

@@ -69,7 +69,7 @@ async fn a_load_balancer_finds_the_leader() -> Tested {
     let on_a = nested(&a);
     let on_b = nested(&b);
     let leader = a.election("report")?.start()?;
-    until(&cluster, "a leads", || leader.leadership().is_leader()).await;
+    until(&cluster, "a leads", || leader.is_leader()).await;
     let _standby = b.election("report")?.start()?;
     let stands_by = || b.snapshot().election("report").is_some() && b.status() == SessionStatus::Live;
     until(&cluster, "b stands by", stands_by).await;
@@ -101,7 +101,7 @@ async fn the_json_and_the_page_show_the_whole_store() -> Tested {
     let b = node(&cluster, "web-b")?;
     let app = nested(&b);
     let leader = a.election("report")?.start()?;
-    until(&cluster, "a leads", || leader.leadership().is_leader()).await;
+    until(&cluster, "a leads", || leader.is_leader()).await;
     let work = |partition: Partition, ()| async move {
         partition.term().revoked().await;
         Ok::<_, String>(())
@@ -192,7 +192,7 @@ async fn a_reader_learns_why_a_term_was_lost_and_misses_nothing() -> Tested {
     let failing = a.election("broken")?.run_while_leader((), |_, ()| async {
         Err::<Flow<()>, _>("<script>alert('a')</script>\n\ndata: b")
     })?;
-    until(&cluster, "a leads", || leader.leadership().is_leader()).await;
+    until(&cluster, "a leads", || leader.is_leader()).await;
     let all = events_until(&app, Some("of another process"), "work_failed").await;
     let elected = all.iter().position(|(_, event)| event["event"] == "elected" && event["lease"] == "report");
     let (id, event) = &all[elected.expect("the election")];
@@ -200,7 +200,7 @@ async fn a_reader_learns_why_a_term_was_lost_and_misses_nothing() -> Tested {
     failing.stop().await;
 
     cluster.cut_off("a");
-    until(&cluster, "the term is lost", || !leader.leadership().is_leader()).await;
+    until(&cluster, "the term is lost", || !leader.is_leader()).await;
     let later = events_until(&app, Some(id), "deadline_passed").await;
     assert_eq!(
         all.get(elected.expect("the election") + 1).map(|next| &next.0),
@@ -258,7 +258,7 @@ async fn a_node_is_not_ready_after_a_failed_renewal() -> Tested {
     let a = node(&cluster, "a")?;
     let app = nested(&a);
     let leader = a.election("report")?.start()?;
-    until(&cluster, "a leads", || leader.leadership().is_leader()).await;
+    until(&cluster, "a leads", || leader.is_leader()).await;
     cluster.cut_off("a");
     until(&cluster, "a renewal fails", || a.status() == SessionStatus::Suspended).await;
     assert_eq!(get(&app, "/ops/simba/readyz").await.status, StatusCode::SERVICE_UNAVAILABLE);
@@ -332,7 +332,7 @@ async fn a_name_that_only_resembles_a_partition_is_shown() -> Tested {
     let a = node(&cluster, "a")?;
     let group = a.group("billing", 2)?.run((), |_, ()| std::future::pending::<()>())?;
     let similar = [a.election("billing.2026")?.start()?, a.election("billing.01")?.start()?];
-    let leads = || similar.iter().all(|election| election.leadership().is_leader());
+    let leads = || similar.iter().all(|election| election.is_leader());
     until(&cluster, "a owns all", || group.assignment().owned.len() == 2 && leads()).await;
     let page = get(&nested(&a), "/ops/simba").await.text;
     let is_shown = |name| page.contains(&format!("id=\"lease-{name}\""));
@@ -440,7 +440,7 @@ async fn the_pages_and_the_filter_reach_every_job() -> Tested {
     for name in &names {
         let schedule = a.schedule(name, When::every(Duration::from_secs(86_400))?)?;
         let job = schedule.run((), |_, ()| async { Ok::<(), String>(()) })?;
-        until(&cluster, "it leads", || job.leadership().is_leader()).await;
+        until(&cluster, "it leads", || job.is_leader()).await;
     }
     let app = simba_axum::router(&a);
 
@@ -495,7 +495,7 @@ async fn an_operator_repairs_marks_and_cancels_from_the_page_of_a_job() -> Teste
     let nightly = |name| a.schedule(name, When::every(Duration::from_secs(100)).expect("an interval"));
     let _job = nightly("job")?.lock("db")?.run(Arc::clone(&runs), |tick, runs| async move {
         runs.lock().push(instant(tick.planned_instant()));
-        if tick.is_by_hand() { Ok(()) } else { Err("no disk") }
+        if tick.is_manual() { Ok(()) } else { Err("no disk") }
     })?;
     until(&cluster, "two failures", || runs.lock().len() == 2).await;
     let [first, second] = [0, 1].map(|at| runs.lock()[at].clone());

@@ -75,6 +75,7 @@
 //!
 //! This crate is for authors of backends, and changes slowly. It is `no_std`, and has no dependency but
 //! `serde`, which only its feature brings.
+#![cfg_attr(docsrs, feature(doc_cfg))]
 #![no_std]
 extern crate alloc;
 #[cfg(test)]

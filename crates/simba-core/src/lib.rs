@@ -34,6 +34,7 @@
 //! | [`semaphore`] | which slot a task tries, and when it is a permit |
 //!
 //! [`Engine`] shows the loop around it.
+#![cfg_attr(docsrs, feature(doc_cfg))]
 #![no_std]
 extern crate alloc;
 #[cfg(test)]

@@ -9,6 +9,8 @@
 //! # Ok::<(), simba_kubernetes::UrlError>(())
 //! ```
 
+#![cfg_attr(docsrs, feature(doc_cfg))]
+
 mod config;
 mod connection;
 mod doctor;

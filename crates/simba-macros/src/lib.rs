@@ -4,6 +4,8 @@
 //!
 //! Use them through `simba::scheduled` and `simba::partitioned`. The table in `simba::jobs` lists their keys.
 
+#![cfg_attr(docsrs, feature(doc_cfg))]
+
 mod attribute;
 mod function;
 

@@ -4,6 +4,8 @@
 //! The attribute macros run in the compiler, and the client runs in the program. Both use this crate, so a
 //! job that compiles also starts. Users find it in `simba::schedule` and `simba::jobs`.
 
+#![cfg_attr(docsrs, feature(doc_cfg))]
+
 #[cfg(feature = "cron")]
 mod cron;
 #[cfg(feature = "text")]

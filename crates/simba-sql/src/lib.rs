@@ -7,6 +7,8 @@
 //! | `mysql` | `mysql` | MariaDB 10.6 or later, MySQL 8.0 or later | every host that reaches the server |
 //! | `postgres` | `postgres` | PostgreSQL 14 or later | every host that reaches the server |
 
+#![cfg_attr(docsrs, feature(doc_cfg))]
+
 #[cfg(any(feature = "postgres", feature = "mysql"))]
 mod additions;
 #[cfg(any(feature = "postgres", feature = "mysql"))]

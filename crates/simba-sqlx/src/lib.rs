@@ -61,6 +61,8 @@
 //! The statements are those of `simba-sql`, which has the writers for the drivers that Simba itself uses.
 //! Your program chooses the runtime and TLS of sqlx.
 
+#![cfg_attr(docsrs, feature(doc_cfg))]
+
 mod error;
 mod fence;
 #[cfg(feature = "mysql")]

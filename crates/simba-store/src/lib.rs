@@ -2,6 +2,8 @@
 //! `Connector` and its statements, and gets host selection, reconnects, hedged keep-alives and the check for
 //! two primaries. `simba-backend` says what a store promises.
 
+#![cfg_attr(docsrs, feature(doc_cfg))]
+
 #[cfg(feature = "credentials")]
 pub mod credentials;
 mod destination;

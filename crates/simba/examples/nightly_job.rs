@@ -20,9 +20,10 @@ pub(crate) async fn run(url: &str, nights: usize) -> Result<Vec<u64>, Box<dyn st
     // With the feature `cron`: When::cron("0 3 * * *", "Europe/Berlin")?
     let schedule = simba.schedule("nightly", When::every(Duration::from_secs(1))?)?;
     let task = schedule.missed(Missed::Once).run(told, |tick: Tick, told| async move {
-        println!("the night of {}, with token {}", tick.planned_millis(), tick.token());
+        let night = tick.planned_instant().as_millis();
+        println!("the night of {}, with token {}", night, tick.token());
         // Simba reports an error as an event, and the schedule continues.
-        told.send(tick.planned_millis()).map_err(|error| error.to_string())
+        told.send(night).map_err(|error| error.to_string())
     })?;
     let mut done = Vec::new();
     while done.len() < nights {

@@ -96,6 +96,7 @@
 //! `zookeeper`, `kubernetes`, `bucket`, `memory`. None is enabled by default. You can also implement
 //! [`backend::Backend`]; see [`Simba::builder`].
 
+#![cfg_attr(docsrs, feature(doc_cfg))]
 #![cfg_attr(windows, expect(dead_code, unused_imports, reason = "only the control socket uses these"))]
 
 pub mod rules;
@@ -220,6 +221,7 @@ pub use {
     simba_core::FailureStreak,
 };
 
+// Rustdoc would inline a module of another crate, and with it the whole driver that the module re-exports.
 #[cfg(feature = "bucket")]
 pub use simba_bucket as bucket;
 #[cfg(feature = "etcd")]
@@ -231,10 +233,13 @@ pub use simba_memory as memory;
 #[cfg(feature = "redis")]
 pub use simba_redis as redis;
 #[cfg(feature = "mysql")]
+#[doc(no_inline)]
 pub use simba_sql::mysql;
 #[cfg(feature = "postgres")]
+#[doc(no_inline)]
 pub use simba_sql::postgres;
 #[cfg(feature = "sqlite")]
+#[doc(no_inline)]
 pub use simba_sql::sqlite;
 #[cfg(feature = "zookeeper")]
 pub use simba_zookeeper as zookeeper;

@@ -26,7 +26,7 @@
 //! | [`Schedule::run_blocking`] (the handle) | as above | works, on a dedicated thread | as above |
 //! | [`GroupTask::stop`] | The stop continues. Call it again to await its end. | works | – |
 //! | [`blocking::wait`] | – | works; on a thread of a runtime it returns [`Error::InAsyncContext`] | The panic unwinds to the caller. |
-//! | [`Term::revoked`], [`Term::cancelled`], [`Term::sleep`] | Nothing is lost. | works | – |
+//! | [`Term::revoked`], [`Term::cancellation_token`], [`Term::sleep`] | Nothing is lost. | works | – |
 //! | [`Term::sleep_blocking`] | – | works; it blocks the thread, so do not call it in async code | – |
 //! | [`inspect`] | Nothing changes. | works | – |
 //!
@@ -66,7 +66,7 @@
 //!   A stop completes when the work stops blocking the thread. The term still ends in time, and other nodes
 //!   may lead. Run such work on a thread: use [`run_while_leader_blocking`] or [`Term::spawn_blocking`].
 //! * Simba ignores what work returns after its term has ended, and runs it again in the next term. So a plain
-//!   `return` upon [`Term::cancelled`] does not stop the election.
+//!   `return` upon [`Term::cancellation_token`] does not stop the election.
 //! * Running work, listeners, schedules and groups keep the client open, whatever handles you drop. To stop
 //!   them, call [`stop`] or [`close`].
 //!
@@ -97,8 +97,8 @@
 //! [`run_while_leader_blocking`]: crate::ElectionBuilder::run_while_leader_blocking
 //! [`listen`]: crate::ElectionBuilder::listen
 //! [`start`]: crate::ElectionBuilder::start
-//! [`watch`]: crate::ElectionBuilder::watch
-//! [`terms`]: crate::ElectionBuilder::terms
+//! [`watch`]: crate::Election::watch
+//! [`terms`]: crate::Election::terms
 //! [`abort_on_drop`]: crate::Election::abort_on_drop
 //! [`stop`]: crate::Election::stop
 //! [`step_down`]: crate::Election::step_down
@@ -128,7 +128,7 @@
 //! [`Term::revoked`]: crate::Term::revoked
 //! [`Term::sleep`]: crate::Term::sleep
 //! [`Term::sleep_blocking`]: crate::Term::sleep_blocking
-//! [`Term::cancelled`]: crate::Term::cancelled
+//! [`Term::cancellation_token`]: crate::Term::cancellation_token
 //! [`Terms::next`]: crate::Terms::next
 //! [`Events::next`]: crate::Events::next
 //! [`Simba::begin_shutdown`]: crate::Simba::begin_shutdown

@@ -21,14 +21,14 @@
 //! let cluster = Cluster::new();
 //! let (a, b) = (cluster.node("a").build()?, cluster.node("b").build()?);
 //! let billing = a.election("billing")?.start()?;
-//! cluster.until("a leads", || billing.leadership().is_leader()).await;
+//! cluster.until("a leads", || billing.is_leader()).await;
 //! let standby = b.election("billing")?.start()?;
 //!
 //! cluster.cut_off("a");
 //! // After its deadline a must not bill any more, and b takes over.
 //! cluster.advance(Duration::from_secs(16)).await;
-//! assert!(!billing.leadership().is_leader());
-//! cluster.until("b leads", || standby.leadership().is_leader()).await;
+//! assert!(!billing.is_leader());
+//! cluster.until("b leads", || standby.is_leader()).await;
 //! assert_eq!(cluster.holder("billing").as_deref(), Some("b"));
 //!
 //! cluster.heal("a");

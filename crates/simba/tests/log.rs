@@ -50,7 +50,7 @@ async fn the_log_warns_once_of_each_thing_and_names_lease_and_token() {
     lab.store.set(Mode::Fail);
     lab.run_until("lost", || simba.status() == SessionStatus::Opening).await;
     lab.store.set(Mode::Pass);
-    lab.run_until("leads again", || election.leadership().is_leader()).await;
+    lab.run_until("leads again", || election.is_leader()).await;
 
     // A server may have a limit of its own.
     lab.store.longest.store(9_000, Ordering::SeqCst);

@@ -32,7 +32,7 @@ async fn control(term: Term, maps: Api<ConfigMap>) {
     println!("leading with token {}", term.token());
     let retry = |_, _: &kube::Error, _| Action::requeue(Duration::from_secs(5));
     Controller::new(maps.clone(), watcher::Config::default().labels("key-counter"))
-        .graceful_shutdown_on(term.cancelled().cancelled_owned())
+        .graceful_shutdown_on(term.cancellation_token().cancelled_owned())
         .run(reconcile, retry, Arc::new((maps, term)))
         .for_each(async |result| match result {
             Ok((map, _)) => println!("reconciled {}", map.name),

@@ -32,7 +32,7 @@ pub(crate) fn node(url: &str) -> Result<()> {
         let mut stop = signal(SignalKind::terminate())?;
         let timing = Timing::builder().lease(LEASE).build()?;
         let client = Simba::builder_from_url(url)?.timing(timing).build()?;
-        let mut terms = client.election("bench")?.terms()?;
+        let mut terms = client.election("bench")?.start()?.terms();
         loop {
             tokio::select! {
                 event = terms.next() => match event {

@@ -125,7 +125,7 @@ impl Attempt<'_> {
 
 fn variables(tick: &Tick) -> Variables {
     let name = tick.term().name().as_str();
-    let mut variables = super::variables(name, tick.planned_instant(), tick.missed(), tick.is_by_hand());
+    let mut variables = super::variables(name, tick.planned_instant(), tick.missed(), tick.is_manual());
     variables.push(("SIMBA_RETRY", Some(tick.retry().to_string())));
 
     if let Some(lock) = tick.lock() {

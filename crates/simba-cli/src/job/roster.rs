@@ -105,7 +105,7 @@ impl Roster {
     /// The number of those that this process leads. A removed job may still be finishing its run.
     pub(crate) fn leading(&self) -> usize {
         let enabled = self.jobs.started().filter(|(name, _)| self.jobs.wanted().contains_key(*name));
-        enabled.filter(|(_, handle)| handle.election.leadership().is_leader()).count()
+        enabled.filter(|(_, handle)| handle.election.is_leader()).count()
     }
 
     /// Logs `status` with the job that runs next. A standby has to ask the store for its leader.

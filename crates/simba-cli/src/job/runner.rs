@@ -198,7 +198,7 @@ impl Runner {
 
     async fn run(&self, job: &Arc<Job>, tick: &Tick, signals: &mut Signals) -> Outcome {
         let name = job.name.as_str();
-        let run = describe_run(job, tick.planned_instant(), tick.is_by_hand());
+        let run = describe_run(job, tick.planned_instant(), tick.is_manual());
         let missed = match tick.missed() {
             0 => String::new(),
             missed => format!(", after {missed} missed runs"),

@@ -278,7 +278,7 @@ mod tests {
         let names = (0..40).map(|number| format!("payroll-{number}"));
         let elections = names.map(|name| node.election(&name).expect("a name").start().expect("an election"));
         let elections: Vec<_> = elections.collect();
-        cluster.until("it leads", || elections.iter().all(|one| one.leadership().is_leader())).await;
+        cluster.until("it leads", || elections.iter().all(|one| one.is_leader())).await;
         let overview = Observer::new(&node.inspect()).look(Duration::from_secs(60)).await;
         node.close().await;
         overview

@@ -137,7 +137,7 @@ pub enum Event {
         reason: RevokeReason,
     },
     /// A term was lost: this node did not give it up. Follows the [`Revoked`](Self::Revoked) of the term. A
-    /// [note](crate::Lock::note) has none.
+    /// presence marker has none.
     TermLost {
         /// The lease.
         name: LeaseName,

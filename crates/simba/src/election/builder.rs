@@ -163,6 +163,7 @@ impl ElectionBuilder {
     ///
     /// # Errors
     /// As for [`start`](Self::start).
+    #[deprecated(since = "0.1.9", note = "use `start()?.terms()`")]
     pub fn terms(self) -> Result<Terms, Error> {
         Ok(self.start()?.terms())
     }
@@ -171,6 +172,7 @@ impl ElectionBuilder {
     ///
     /// # Errors
     /// As for [`start`](Self::start).
+    #[deprecated(since = "0.1.9", note = "use `start()?.watch()`")]
     pub fn watch(self) -> Result<LeadershipWatch, Error> {
         Ok(self.start()?.watch())
     }
@@ -303,6 +305,7 @@ impl ElectionBuilder {
     ///
     /// # Errors
     /// As for [`start`](Self::start), and [`Error::NoRuntime`].
+    #[doc(alias = "run")]
     pub fn run_while_leader<S, F, Fut>(self, state: S, work: F) -> Result<Election, Error>
     where
         S: Clone + Send + 'static,

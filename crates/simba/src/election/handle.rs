@@ -67,6 +67,12 @@ impl Election {
         &self.0.client
     }
 
+    /// Returns `true` if this node leads and its term is valid now. It does not contact the store.
+    #[must_use]
+    pub fn is_leader(&self) -> bool {
+        self.leadership().is_leader()
+    }
+
     /// Whether this node leads, as the client knows it now.
     #[must_use]
     pub fn leadership(&self) -> Leadership {

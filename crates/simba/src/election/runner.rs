@@ -185,7 +185,7 @@ where
         });
         let own_term = scope.as_ref().map_or_else(|| term.clone(), |(scope, _)| term.in_scope(scope));
 
-        let ended = Box::pin(term.cancelled().cancelled_owned());
+        let ended = Box::pin(term.cancellation_token().cancelled_owned());
         let since = self.mailbox.contender().shared.clock.now();
         let work = (self.work)(own_term, guard);
         Some(CurrentRun { term, since, work, ended, scope })

@@ -262,6 +262,7 @@ impl Term {
     /// the term.
     ///
     /// `None` proves nothing if the release failed or was repeated. Kubernetes and buckets do not report it.
+    #[cfg_attr(not(simba_interface), doc(hidden))]
     #[must_use]
     pub fn loss_at_release(&self) -> Option<RevokeReason> {
         self.core.loss_at_release()
@@ -284,7 +285,7 @@ impl Term {
     /// Simba cannot see who reads the token. So a scheduled run that has taken one counts as interrupted if
     /// its term ends before it returns.
     #[must_use]
-    pub fn cancelled(&self) -> CancellationToken {
+    pub fn cancellation_token(&self) -> CancellationToken {
         if let Some(scope) = &self.scope {
             scope.hand_out_token();
         }
@@ -297,6 +298,13 @@ impl Term {
         let already_ended = CancellationToken::new();
         already_ended.cancel();
         already_ended
+    }
+
+    /// The former name of [`cancellation_token`](Self::cancellation_token).
+    #[deprecated(since = "0.1.9", note = "use `cancellation_token`, or `revoked` to wait for the end")]
+    #[must_use]
+    pub fn cancelled(&self) -> CancellationToken {
+        self.cancellation_token()
     }
 
     /// Returns a handle whose checks do not count for the outcome of a run. A binding makes its own checks on

@@ -162,7 +162,7 @@ async fn a_lease_that_is_merely_held_or_was_waited_for_leaves_nothing_behind() {
     let (shared, driver) = assembled();
     let running = tokio::spawn(driver.run());
     let simba = Simba::new(Arc::clone(&shared), None, None);
-    let mut terms = simba.election("job").unwrap().terms().unwrap();
+    let mut terms = simba.election("job").unwrap().start().unwrap().terms();
     let Some(TermEvent::Elected(term)) = terms.next().await else { panic!("elected") };
     assert_eq!(shared.terms.len(), 0, "held, and nothing else");
 

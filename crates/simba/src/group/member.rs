@@ -556,8 +556,7 @@ impl Member {
 
     /// The partitions that this member has a term of.
     fn owned(&self) -> BTreeSet<u32> {
-        let leads =
-            |(index, election): (&u32, &Election)| election.leadership().is_leader().then_some(*index);
+        let leads = |(index, election): (&u32, &Election)| election.is_leader().then_some(*index);
         self.elections.iter().filter_map(leads).collect()
     }
 

@@ -63,8 +63,9 @@ impl LockTerm {
     /// is free when the session closes or expires.
     ///
     /// # Errors
-    /// [`LockError::Lost`] if the term had ended before, or if the release
-    /// [finds the lease taken away](Term::loss_at_release).
+    /// [`LockError::Lost`] if the term had ended before, or if the release finds that the lease was taken
+    /// away after the last renewal. A release cannot find that on Kubernetes and buckets, or if its reply is
+    /// lost. Writes that you have committed stay committed.
     ///
     /// # Cancel safety
     /// If you drop the future, the release continues.

@@ -220,7 +220,7 @@ mod tests {
         let mut feed = Feed::new(simba.shared());
         let mut hand_over = || with_local_recorder(&kept, || feed.hand_over());
 
-        let mut terms = simba.election("job").unwrap().terms().unwrap();
+        let mut terms = simba.election("job").unwrap().start().unwrap().terms();
         assert!(terms.next().await.is_some());
         for _ in 0..3 {
             simba.lock("import").unwrap().acquire().await.unwrap().release().await.unwrap();

@@ -279,6 +279,7 @@ impl Tick {
     }
 
     /// Makes the [history](crate::Inspector::history) show this run as timed out, if it returns an error.
+    #[cfg_attr(not(simba_interface), doc(hidden))]
     pub fn set_timed_out(&self) {
         self.details.timed_out.get_or_init(|| ());
     }
@@ -293,8 +294,15 @@ impl Tick {
     /// Whether this run was [triggered manually](crate::Simba::trigger). Then [`planned`](Self::planned) is
     /// its start time, or the [past time](super::Trigger::at) that was asked for.
     #[must_use]
-    pub const fn is_by_hand(&self) -> bool {
+    pub const fn is_manual(&self) -> bool {
         self.manual
+    }
+
+    /// The former name of [`is_manual`](Self::is_manual).
+    #[deprecated(since = "0.1.9", note = "use `is_manual`")]
+    #[must_use]
+    pub const fn is_by_hand(&self) -> bool {
+        self.is_manual()
     }
 
     /// Adds an exit code to a run that fails, if it was a command.
@@ -331,6 +339,7 @@ impl Tick {
     }
 
     /// Returns the scheduled time in milliseconds since the Unix epoch.
+    #[cfg_attr(not(simba_interface), doc(hidden))]
     #[must_use]
     pub const fn planned_millis(&self) -> u64 {
         self.planned.as_millis()

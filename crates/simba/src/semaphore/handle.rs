@@ -78,6 +78,7 @@ impl Simba {
     /// Returns the [preemptible](Semaphore::preemptible) semaphores for which this client competes, each with
     /// the number of slots that it holds. A semaphore is listed from its first
     /// [`acquire`](Semaphore::acquire) until you drop its handle.
+    #[cfg_attr(not(simba_interface), doc(hidden))]
     #[must_use]
     pub fn permits(&self) -> BTreeMap<LeaseName, u32> {
         self.shared().permits()

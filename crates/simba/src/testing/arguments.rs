@@ -141,7 +141,7 @@ pub fn lose(term: &Term) {
 ///
 /// /// The function under test.
 /// async fn digest(tick: Tick) -> String {
-///     format!("digest {} with token {}", tick.planned_millis(), tick.token())
+///     format!("digest {:?} with token {}", tick.planned(), tick.token())
 /// }
 ///
 /// # tokio::runtime::Builder::new_current_thread().build()?.block_on(async {

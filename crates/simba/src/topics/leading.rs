@@ -7,9 +7,9 @@
 //! | state for the work | [`run_while_leader`](crate::ElectionBuilder::run_while_leader) |
 //! | work that borrows, or returns a value | [`lead`](crate::ElectionBuilder::lead) |
 //! | blocking work, without a runtime | [`run_blocking_fn`](crate::ElectionBuilder::run_blocking_fn) |
-//! | a stream of elected and revoked events | [`terms`](crate::ElectionBuilder::terms) |
+//! | a stream of elected and revoked events | [`terms`](crate::Election::terms) |
 //! | a [`Listener`] that is called for each term | [`listen`](crate::ElectionBuilder::listen) |
-//! | only to know whether this node leads | [`watch`](crate::ElectionBuilder::watch) |
+//! | only to know whether this node leads | [`is_leader`](crate::Election::is_leader) |
 //!
 //! Work that returns a value:
 //!
@@ -50,7 +50,7 @@
 //!
 //! # tokio::runtime::Builder::new_current_thread().build()?.block_on(async {
 //! let simba = Simba::connect("memory:").await?;
-//! let mut terms = simba.election("cache")?.terms()?;
+//! let mut terms = simba.election("cache")?.start()?.terms();
 //! while let Some(event) = terms.next().await {
 //!     match event {
 //!         TermEvent::Elected(term) => {

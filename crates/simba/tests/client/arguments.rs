@@ -70,7 +70,7 @@ async fn a_test_term_sleeps_with_and_without_a_runtime() {
 fn ticks_and_partitions_are_as_asked_for() {
     let planned = UNIX_EPOCH + secs(1_764_547_200);
     let tick = testing::tick_at(planned);
-    assert_eq!((tick.planned(), tick.missed(), tick.is_by_hand()), (planned, 0, false));
+    assert_eq!((tick.planned(), tick.missed(), tick.is_manual()), (planned, 0, false));
     assert!(testing::tick().planned() > planned && tick.term().is_valid());
 
     let partition = testing::partition(3, 4);

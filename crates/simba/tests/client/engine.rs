@@ -122,7 +122,7 @@ async fn a_store_that_hangs_panics_or_fails_costs_no_more_than_the_terms() {
         until("the session has ended", || simba.status() == SessionStatus::Opening).await;
 
         lab.store.set(Mode::Pass);
-        lab.run_until("leads again", || election.leadership().is_leader()).await;
+        lab.run_until("leads again", || election.is_leader()).await;
         assert!(led(&election).await.token() > term.token());
     }
 }
@@ -449,7 +449,7 @@ async fn the_first_read_after_a_pause_is_false_with_the_engine_frozen() {
     assert!(!term.is_valid(), "exactly at the deadline it is over");
     assert_eq!((term.remaining(), term.deadline(), term.end_reason()), (Duration::ZERO, None, None));
     assert!(matches!(election.leadership(), Leadership::Leader(_)), "the cached hint is behind");
-    assert!(!election.leadership().is_leader(), "but asks the term");
+    assert!(!election.is_leader(), "but asks the term");
     let error = term.ensure_valid(Duration::ZERO).unwrap_err().to_string();
     assert!(error.contains("has passed its deadline"), "{error}");
 
@@ -502,7 +502,7 @@ fn an_engine_whose_runtime_is_gone_leaves_no_valid_term_and_no_waiter() {
     let first = runtime();
     let (simba, election, mut terms, term, close) = first.block_on(async {
         let simba = Simba::builder(real_store()).timing(long_lease()).ambient_runtime().build().unwrap();
-        let terms = simba.election("job").unwrap().terms().unwrap();
+        let terms = simba.election("job").unwrap().start().unwrap().terms();
         let election = terms.election().clone();
         let term = led(&election).await;
         (simba.clone(), election, terms, term, simba.closed())
@@ -514,7 +514,7 @@ fn an_engine_whose_runtime_is_gone_leaves_no_valid_term_and_no_waiter() {
 
     runtime().block_on(async {
         assert_eq!(soon("revoked", term.revoked()).await, RevokeReason::Stopped);
-        soon("cancelled", term.cancelled().cancelled()).await;
+        soon("cancelled", term.cancellation_token().cancelled()).await;
         soon("closed", close).await;
         soon("ended", election.stop()).await;
         soon("stepped down", election.step_down(secs(1))).await;

@@ -33,7 +33,7 @@ async fn every_node_names_the_leader_and_many_callers_cost_one_call() {
 
     soon("stopped", first.stop()).await;
     assert!(soon("over", first.elected()).await.is_none());
-    lab.run_until("b leads", || standby.leadership().is_leader()).await;
+    lab.run_until("b leads", || standby.is_leader()).await;
     let there = leader(&standby).await.unwrap();
     assert!(there.is_this_client && there.token > term.token(), "{there:?}");
     lab.run_for(secs(1)).await;
@@ -42,6 +42,21 @@ async fn every_node_names_the_leader_and_many_callers_cost_one_call() {
         "b",
         "a finished election still names the leader"
     );
+}
+
+#[tokio::test(start_paused = true)]
+async fn is_leader_is_false_on_a_standby_and_right_after_a_pause() {
+    let cluster = simba::testing::Cluster::paused();
+    let first = cluster.node("a").build().unwrap().election("job").unwrap().start().unwrap();
+    led(&first).await;
+    let standby = cluster.node("b").build().unwrap().election("job").unwrap().start().unwrap();
+    cluster.advance(secs(1)).await;
+    assert_eq!((first.is_leader(), standby.is_leader()), (true, false));
+
+    // No task runs in between, so the client has not recorded the loss yet.
+    cluster.clock().advance_silently(secs(16));
+    assert!(matches!(first.leadership(), simba::Leadership::Leader(_)));
+    assert!(!first.is_leader());
 }
 
 #[tokio::test(start_paused = true)]
@@ -60,7 +75,7 @@ async fn a_term_that_has_ended_leads_no_more() {
     soon("works", inside.notified()).await;
 
     let stopped = election.stop();
-    until("revoked", || !election.leadership().is_leader()).await;
+    until("revoked", || !election.is_leader()).await;
     // The store still keeps the lease for the work.
     assert!(lab.is_held("job"));
     assert_eq!(leader(&election).await, None);

@@ -44,7 +44,7 @@ async fn a_listener_gets_paired_callbacks_and_none_after_the_stop() {
     led(&election).await;
     soon("stepped down", election.step_down(secs(1))).await;
     assert_eq!(lines(&log), ["elected 1", "revoked 1 stepped_down"], "told before the answer");
-    lab.run_until("leads again", || election.leadership().is_leader()).await;
+    lab.run_until("leads again", || election.is_leader()).await;
     soon("stopped", election.stop()).await;
     let all = ["elected 1", "revoked 1 stepped_down", "elected 2", "revoked 2 stopped"];
     assert_eq!(lines(&log), all);

@@ -45,7 +45,7 @@ async fn an_outage_is_reported_with_the_outcome_of_each_renewal() {
     assert_eq!((loss.unrenewed, loss.paused), (lasts, secs(0)));
 
     lab.store.set(Mode::Pass);
-    lab.run_until("leads again", || election.leadership().is_leader()).await;
+    lab.run_until("leads again", || election.is_leader()).await;
     soon("stopped", election.stop()).await;
     let ended = simba.ended_terms();
     assert_eq!(

@@ -8,6 +8,7 @@ mod cluster;
 mod conveniences;
 #[cfg(feature = "cron")]
 mod cron;
+mod deprecated;
 mod engine;
 mod errors;
 mod examples;

@@ -21,7 +21,7 @@ struct Job {
 impl Job {
     fn start(&self, simba: &Simba, node: &'static str, when: &str) -> Election {
         let work = move |tick: Tick, job: Self| async move {
-            let planned = (!tick.is_by_hand()).then(|| (tick.planned_millis() - ORIGIN) / 1_000);
+            let planned = (!tick.is_manual()).then(|| (tick.planned_millis() - ORIGIN) / 1_000);
             job.runs.lock().unwrap().push((node, planned));
             assert!(!job.is_busy.swap(true, Ordering::SeqCst), "two runs at once");
             while job.goes_on.load(Ordering::SeqCst) {
@@ -107,7 +107,7 @@ async fn a_leader_that_waits_for_its_first_run_takes_requests() {
         if let Some(delay) = initial_delay {
             schedule = schedule.initial_delay(delay);
         }
-        let election = schedule.run((), |tick: Tick, ()| async move { assert!(tick.is_by_hand()) });
+        let election = schedule.run((), |tick: Tick, ()| async move { assert!(tick.is_manual()) });
         led(&election.unwrap()).await;
         for _ in 0..2 {
             let run = ended(&lab, ask(&simba, 600)).await.unwrap();

@@ -18,7 +18,7 @@ async fn without_records_a_node_warns_once_and_still_leads() {
 
     let next = || tokio::task::unconstrained(events.next()).now_or_never().flatten();
     assert_eq!(from_fn(next).filter(|event| event.name() == "placement_unavailable").count(), 1);
-    assert!(election.leadership().is_leader());
+    assert!(election.is_leader());
 }
 
 #[tokio::test(start_paused = true)]

@@ -40,13 +40,13 @@ async fn a_hung_leader_steps_down_in_the_usual_order_and_says_why() {
     while soon("the event", events.next()).await.unwrap() != stalled {}
     lab.run_for(secs(9)).await;
     assert_eq!(lab.holder("job").as_deref(), Some("a"), "the work may still wake up");
-    lab.run_until("b leads", || standby.leadership().is_leader()).await;
+    lab.run_until("b leads", || standby.is_leader()).await;
 
     soon("stopped", standby.stop()).await;
     lab.run_for(secs(120)).await;
     assert_eq!(lab.holder("job"), None, "no second run beside the hung one");
     hangs.send_replace(false);
-    lab.run_until("a leads again", || election.leadership().is_leader()).await;
+    lab.run_until("a leads again", || election.is_leader()).await;
     assert!(!term.is_valid(), "late progress revives nothing");
 }
 

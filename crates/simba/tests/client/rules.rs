@@ -301,7 +301,7 @@ async fn a_panic_in_spawned_work_is_caught_and_the_election_steps_down() {
 
     until("released", || !lab.is_held("job")).await;
     lab.run_until("runs again", || runs.load(Ordering::SeqCst) == 2).await;
-    assert!(election.leadership().is_leader());
+    assert!(election.is_leader());
 }
 
 // --- stop, step_down, close
@@ -316,7 +316,7 @@ async fn the_operation_goes_on_when_its_future_is_dropped() {
     let term = led(&election).await;
     drop(election.step_down(secs(1)));
     assert_eq!(soon("revoked", term.revoked()).await, RevokeReason::SteppedDown);
-    lab.run_until("leads again", || election.leadership().is_leader()).await;
+    lab.run_until("leads again", || election.is_leader()).await;
     let term = led(&election).await;
     drop(election.stop());
     assert_eq!(soon("revoked", term.revoked()).await, RevokeReason::Stopped);
@@ -428,13 +428,13 @@ async fn a_dropped_next_loses_no_event() {
     let lab = Lab::new();
     lab.store.set(Mode::Fail);
     let simba = lab.node("a");
-    let mut terms = simba.election("job").unwrap().terms().unwrap();
+    let mut terms = simba.election("job").unwrap().start().unwrap().terms();
     for _ in 0..3 {
         let mut next = Box::pin(terms.next());
         assert!(next.as_mut().poll(&mut Context::from_waker(Waker::noop())).is_pending());
     }
     lab.store.set(Mode::Pass);
-    lab.run_until("leads", || terms.election().leadership().is_leader()).await;
+    lab.run_until("leads", || terms.election().is_leader()).await;
     soon("stopped", terms.election().stop()).await;
     let Some(TermEvent::Elected(term)) = terms.next().await else { panic!("the first is an elected") };
     let Some(TermEvent::Revoked { term: ended, reason }) = terms.next().await else { panic!("its revoked") };
@@ -519,7 +519,7 @@ async fn a_sub_task_runs_on_without_its_handle_and_its_panic_is_its_own() {
 async fn a_stream_dropped_without_a_stop_stops_the_election() {
     let lab = Lab::new();
     let simba = lab.node("a");
-    let mut terms = simba.election("job").unwrap().terms().unwrap();
+    let mut terms = simba.election("job").unwrap().start().unwrap().terms();
     let Some(TermEvent::Elected(term)) = soon("elected", terms.next()).await else { panic!("elected") };
     drop(terms);
     assert_eq!(soon("revoked", term.revoked()).await, RevokeReason::Stopped);

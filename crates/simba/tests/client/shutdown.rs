@@ -70,10 +70,10 @@ async fn serve(signal: fn(&Simba) -> simba::Completion) -> (usize, usize) {
         result.unwrap().unwrap();
     }
     let running: usize = requests.len();
-    assert!(election.leadership().is_leader());
+    assert!(election.is_leader());
 
     drop(signal(&simba));
-    until("no leader", || !election.leadership().is_leader()).await;
+    until("no leader", || !election.is_leader()).await;
     let failed: usize =
         lab.run("the requests", requests.join_all()).await.iter().filter(|result| result.is_err()).count();
     lab.run("closed", simba.close()).await;

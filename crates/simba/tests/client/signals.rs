@@ -29,7 +29,7 @@ async fn a_signal_closes_the_client_after_its_work_and_a_second_one_does_not_wai
     // The work has a receiver of its own.
     until("at work", || saves.receiver_count() == 2).await;
     kill_process(getpid(), Signal::TERM).unwrap();
-    until("revoked", || !election.leadership().is_leader()).await;
+    until("revoked", || !election.is_leader()).await;
     lab.run_for(secs(1)).await;
     assert!(lab.is_held("job") && !closed.is_complete(), "the work has not saved");
     saves.send_replace(true);
@@ -45,7 +45,7 @@ async fn a_signal_closes_the_client_after_its_work_and_a_second_one_does_not_wai
     until("at work", || saves.receiver_count() == 2).await;
     let first = BootClock.now();
     kill_process(getpid(), Signal::INT).unwrap();
-    until("revoked", || !election.leadership().is_leader()).await;
+    until("revoked", || !election.is_leader()).await;
     until("a later signal ends the wait", || {
         kill_process(getpid(), Signal::INT).unwrap();
         std::thread::sleep(millis(20));

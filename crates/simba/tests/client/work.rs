@@ -117,7 +117,7 @@ async fn cooperative_work_is_never_dropped_and_does_not_run_twice() {
     lab.run_for(secs(30)).await;
     assert!(!lab.is_held("job"), "no second run beside the first");
     go.notify_one();
-    lab.run_until("leads again", || election.leadership().is_leader()).await;
+    lab.run_until("leads again", || election.is_leader()).await;
 }
 
 #[tokio::test(start_paused = true)]
@@ -351,7 +351,7 @@ async fn graceful_work_takes_no_step_after_a_pause_beyond_its_handover() {
     until("a first step", || steps.load(Ordering::SeqCst) == 1).await;
     let left = term.remaining();
     let stop = election.stop();
-    until("the term has ended", || !election.leadership().is_leader()).await;
+    until("the term has ended", || !election.is_leader()).await;
     wake.notify_one();
     until("a step in the handover", || steps.load(Ordering::SeqCst) == 2).await;
     lab.clock.advance_silently(left);
@@ -493,8 +493,8 @@ async fn a_long_run_ends_a_row_of_failures() {
         lab.run_for(secs(lasting)).await;
         fail.notify_one();
         lab.run_until("fails", || failures.lock().unwrap().len() > n).await;
-        lab.run_until("steps down", || !election.leadership().is_leader()).await;
-        lab.run_until("leads again", || election.leadership().is_leader()).await;
+        lab.run_until("steps down", || !election.is_leader()).await;
+        lab.run_until("leads again", || election.is_leader()).await;
     }
     assert_eq!(*failures.lock().unwrap(), [1, 2, 1, 2]);
 }
@@ -536,7 +536,7 @@ async fn any_number_of_waiters_learn_of_the_end_also_after_it() {
             tokio::spawn(async move { term.revoked().await })
         })
         .collect();
-    let token = term.cancelled();
+    let token = term.cancellation_token();
     // One that goes away leaves nothing behind.
     drop(tokio::time::timeout(millis(1), term.revoked()).await);
 
@@ -544,7 +544,7 @@ async fn any_number_of_waiters_learn_of_the_end_also_after_it() {
     for waiter in waiters {
         assert_eq!(soon("told", waiter).await.unwrap(), RevokeReason::Stopped);
     }
-    assert!(token.is_cancelled() && term.cancelled().is_cancelled());
+    assert!(token.is_cancelled() && term.cancellation_token().is_cancelled());
     assert_eq!(soon("told after the end", term.revoked()).await, RevokeReason::Stopped);
 }
 
@@ -592,7 +592,7 @@ async fn graceful_work_keeps_the_lease_until_it_has_exited() {
     let term = led(&election).await;
 
     let stop = election.stop();
-    soon("told", term.cancelled().cancelled()).await;
+    soon("told", term.cancellation_token().cancelled()).await;
     assert!(!term.is_valid());
     lab.run_for(secs(3)).await;
     assert!(out.load(Ordering::SeqCst) == 0 && !stop.is_complete());
@@ -613,7 +613,7 @@ async fn the_result_of_interrupted_work_does_not_end_the_election() {
     let election = election
         .run_while_leader(Arc::clone(&runs), |term, runs| async move {
             runs.fetch_add(1, Ordering::SeqCst);
-            term.cancelled().cancelled().await;
+            term.cancellation_token().cancelled().await;
         })
         .unwrap();
     until("runs", || runs.load(Ordering::SeqCst) == 1).await;
@@ -621,5 +621,5 @@ async fn the_result_of_interrupted_work_does_not_end_the_election() {
     lab.run_for(millis(500)).await;
     assert!(!election.ended().is_complete(), "the election goes on");
     lab.run_until("runs again", || runs.load(Ordering::SeqCst) == 2).await;
-    assert!(election.leadership().is_leader());
+    assert!(election.is_leader());
 }

@@ -43,7 +43,7 @@ async fn a_run_that_learns_of_the_end_of_its_term_is_repeated() {
         |term| !term.remaining().is_zero(),
         |term| term.deadline().is_some(),
         |term| term.end_reason().is_none(),
-        |term| !term.cancelled().is_cancelled(),
+        |term| !term.cancellation_token().is_cancelled(),
     ];
 
     for interrupt in [Interrupt::Graceful, Interrupt::Cooperative] {
@@ -60,7 +60,7 @@ async fn a_run_that_learns_of_the_end_of_its_term_is_repeated() {
         assert_eq!(deploy(interrupt, sleeps).await, REPEATED);
         let waits = |tick: Tick| async move { _ = tick.term().revoked().await };
         assert_eq!(deploy(interrupt, waits).await, REPEATED);
-        let token = |tick: Tick| tick.term().cancelled().cancelled_owned();
+        let token = |tick: Tick| tick.term().cancellation_token().cancelled_owned();
         assert_eq!(deploy(interrupt, token).await, REPEATED);
     }
 }
@@ -230,7 +230,7 @@ async fn a_task_that_outlives_a_run_triggers_the_next_one() {
     let lab = Lab::new();
     let a = lab.node("a");
     let work = |tick: Tick, simba: Simba| async move {
-        if !tick.is_by_hand() {
+        if !tick.is_manual() {
             let trigger = simba.trigger("job").unwrap();
             drop(tick.term().spawn(async move { trigger.start(secs(30)).await }));
             sleep(millis(100)).await;

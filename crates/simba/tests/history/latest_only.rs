@@ -46,7 +46,7 @@ async fn a_success_that_has_left_the_history_still_clears() {
     let lab = Lab::new();
     let a = lab.node("a");
     let work = |tick: Tick, ()| async move {
-        if tick.is_by_hand() || tick.planned_instant() == at(40) { Ok(()) } else { Err("no disk") }
+        if tick.is_manual() || tick.planned_instant() == at(40) { Ok(()) } else { Err("no disk") }
     };
     let _job = job(&a, "every 20s").latest_only().run((), work).unwrap();
 
@@ -78,7 +78,7 @@ async fn a_gap_that_is_too_long_to_list_leaves_no_cut() {
 async fn a_repair_supersedes_the_earlier_runs_for_good_and_a_mark_does_not() {
     let lab = Lab::new();
     let a = lab.node("a");
-    let work = |tick: Tick, ()| async move { if tick.is_by_hand() { Ok(()) } else { Err("no disk") } };
+    let work = |tick: Tick, ()| async move { if tick.is_manual() { Ok(()) } else { Err("no disk") } };
     let _job = job(&a, "every 20s").latest_only().run((), work).unwrap();
     until(&lab, 81).await;
 

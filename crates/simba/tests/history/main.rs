@@ -41,7 +41,7 @@ impl Log {
     /// Starts a job whose runs take this long. Those at the second 120 fail.
     fn start(&self, schedule: Schedule, takes: Duration) -> Election {
         let work = move |tick: Tick, log: Self| async move {
-            let second = (!tick.is_by_hand()).then(|| (tick.planned_millis() - ORIGIN) / 1_000);
+            let second = (!tick.is_manual()).then(|| (tick.planned_millis() - ORIGIN) / 1_000);
             log.0.lock().unwrap().push(second);
             tokio::time::sleep(takes).await;
             if second == Some(120) { Err("no \0 disk") } else { Ok(()) }

@@ -438,7 +438,7 @@ impl Lead<'_> {
             return Ok(());
         }
 
-        let ended = self.term.cancelled();
+        let ended = self.term.cancellation_token();
         tokio::select! {
             biased;
             () = ended.cancelled() => Err(Over(Flow::Again)),

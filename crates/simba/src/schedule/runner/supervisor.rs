@@ -103,7 +103,7 @@ impl Supervisor {
         };
         self.tick.stop(reason);
 
-        if reason == StopReason::Cancelled && !self.tick.is_by_hand() {
+        if reason == StopReason::Cancelled && !self.tick.is_manual() {
             // If the term ends before the work does, no later term may restart the run. The runner repeats
             // this call when the work has returned.
             let grant = Grant { name: term.name().clone(), token: term.token() };

@@ -101,7 +101,7 @@ async fn a_run_is_finished_in_the_handover_and_not_done_again() {
     lab.run_until("it runs", || runs.count() == 1).await;
 
     let stop = election.stop();
-    until("the term has ended", || !election.leadership().is_leader()).await;
+    until("the term has ended", || !election.is_leader()).await;
     assert!(lab.is_held("nightly"), "the lease is kept for the work");
 
     go.notify_one();

@@ -88,7 +88,7 @@ fn an_advised_repair_runs_nothing_during_or_after_run_now() {
         run(async |site| {
             let simba = node(site);
             let runs = Runs::default();
-            let _job = runs.start(job(&simba, "every 3600s at 10s"), 20, |tick| !tick.is_by_hand());
+            let _job = runs.start(job(&simba, "every 3600s at 10s"), 20, |tick| !tick.is_manual());
             until(site, 40).await;
             simba.trigger("payroll").unwrap().start(ms(20_000)).await.unwrap();
 

@@ -107,7 +107,7 @@ fn a_lone_node_doubles_its_patience_although_tokens_have_gaps() {
 fn a_backfill_counts_only_for_its_own_time() {
     run(async |site| {
         let simba = node(site);
-        let _job = Runs::default().start(job(&simba, "every 3600s at 20s"), 0, |tick| !tick.is_by_hand());
+        let _job = Runs::default().start(job(&simba, "every 3600s at 20s"), 0, |tick| !tick.is_manual());
 
         for (now, time, expected) in [(30, 1, State::Failing), (60, 20, State::Ok)] {
             until(site, now).await;

@@ -94,13 +94,13 @@ impl Service {
 
     async fn work(self: Arc<Self>, tick: Tick) -> Result<(), &'static str> {
         let time = tick.planned_millis();
-        let is_for_the_present = tick.is_by_hand() && !time.is_multiple_of(HOUR);
+        let is_for_the_present = tick.is_manual() && !time.is_multiple_of(HOUR);
         if is_for_the_present {
             self.books().clear();
             return Ok(());
         }
 
-        self.books().start(time, tick.is_by_hand());
+        self.books().start(time, tick.is_manual());
         sleep(ms(RUN_TIME)).await;
         if self.is_broken.load(Ordering::Relaxed) {
             self.books().fail(time, "failed");

@@ -42,7 +42,7 @@ impl Simba {
     /// #     simba::clock::BootClock.now().as_nanos()
     /// # })).timing(timing).build()?;
     /// let nightly = When::every(Duration::from_secs(24 * 3_600))?;
-    /// simba.schedule("backup", nightly)?.run_fn(|tick| async move { assert!(tick.is_by_hand()) })?;
+    /// simba.schedule("backup", nightly)?.run_fn(|tick| async move { assert!(tick.is_manual()) })?;
     ///
     /// let run = simba.trigger("backup")?.start(Duration::from_secs(30)).await?;
     /// assert!(run.end().await?.is_success());

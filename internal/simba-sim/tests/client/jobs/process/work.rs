@@ -102,7 +102,7 @@ impl Place {
         let mut running = self.record_start(index, load, &tick);
         let next_time = job.settings.when.next_after(tick.planned_instant());
         let is_late = next_time.is_some_and(|next| next.as_millis() <= self.scene.now());
-        if is_late && tick.retry() > 0 && !tick.is_by_hand() {
+        if is_late && tick.retry() > 0 && !tick.is_manual() {
             self.scene.note("retry in a catch-up", format_args!("{}", job.name));
         }
 
@@ -205,7 +205,7 @@ impl Place {
         }
 
         // Readers need runs that hang.
-        let long_rate = if tick.is_by_hand() || self.scene.evidence().has_readers { 400 } else { 30 };
+        let long_rate = if tick.is_manual() || self.scene.evidence().has_readers { 400 } else { 30 };
 
         let rng = &mut self.scene.site.state().rng;
         let longest = if rng.chance(long_rate) { 120_000 } else { job.duration };
@@ -215,7 +215,7 @@ impl Place {
     fn record_start<'a>(&'a self, job: usize, load: usize, tick: &'a Tick) -> Running<'a> {
         let scheduled = tick.planned_millis();
         let evidence = &mut self.scene.evidence().jobs[job];
-        let cause = match tick.is_by_hand() {
+        let cause = match tick.is_manual() {
             false => Cause::Schedule,
             true if evidence.triggers.iter().any(|trigger| trigger.time == Some(scheduled)) => {
                 Cause::Backfill
