@@ -75,7 +75,9 @@ class BaseClient:
             password: A function that returns the store's password, for one that expires. It is called on
                 another thread: before the first login, every five minutes, and after a refusal.
             password_command: Like `password`, with a shell command that prints it.
-            env: Takes the settings that you do not pass from the CLI's environment variables.
+            env: Reads the CLI's environment variables for the settings that you do not pass. Without it, the
+                client warns if `SIMBA_NAMESPACE` is set, because its locks would not exclude the CLI's. A
+                client never reads a configuration file.
             lease: How long the leases of a crashed process stay held. The default is 15 seconds.
             renew: The time between two keep-alives. The default is a third of `lease`.
             drift: The largest difference in clock rate between node and store. The default is 0.01.
@@ -275,7 +277,10 @@ class BaseClient:
     def start(self) -> None:
         """Starts the schedules in this process, and from now on each new one. You may call it again.
 
-        It opens a closed client again, and raises `Closed` while the client is still shutting down.
+        Prefer `run` or `with client:`, which call this and also close the client.
+
+        It reopens a closed client, even in another event loop. That restarts the schedules, but not `lead` or
+        `join`. Other calls on a closed client raise `Closed`, and so does this one during the shutdown.
         """
         with this_process().lock:
             session = self._session()
@@ -307,10 +312,13 @@ class BaseClient:
     def shutdown_on_signal(self) -> None:
         """Begins the shutdown on SIGTERM or Ctrl-C. Call it in the main thread, in threaded or async code.
 
-        If the signal has a handler, such as that of uvicorn or gunicorn, it is called next, and you close
-        the client when the server has stopped. Otherwise the client closes after the handover, once no lock
-        is held, or one lease duration after the signal. Then `run` returns, and the program should exit. A
-        second signal terminates it, except a SIGTERM during the client's `grace`.
+        In a server such as uvicorn or gunicorn, call it after the server has installed its handlers. Simba
+        calls those next, and you close the client when the server has stopped.
+
+        Without another handler, the client closes after the handover, once no lock is held, or one lease
+        duration after the signal. The program must then exit by itself: `run` returns, and a loop of your own
+        can test `is_shutting_down`. A second signal terminates the program, except a SIGTERM during the
+        client's `grace`.
         """
         _signals.install(self, self._settings.lease)
 
@@ -342,7 +350,9 @@ class BaseClient:
 class Client(BaseClient, Locking, Jobs):
     """A client for threads. Create one, share it, and keep using it after a fork.
 
-    `with client:` starts the schedules and closes the client. A normal exit closes it too.
+    End a program that has jobs, leaders or partitions with `run`, or put its work inside `with client:`. Both
+    start the schedules and close the client. A program that only takes locks needs neither, because a normal
+    exit also closes the client.
     """
 
     def unschedule(self, name: str) -> None:

@@ -126,8 +126,12 @@ class FencedTable:
     """A table in which each row records the highest token that it has accepted.
 
     Each method takes a DB-API connection, Django's `connection`, or a SQLAlchemy `Connection` or `Session`,
-    on PostgreSQL, MySQL, MariaDB or SQLite. It runs in your transaction, and does not commit. It flushes a
-    `Session` first, and reloads the row's objects after a write.
+    on PostgreSQL, MySQL, MariaDB or SQLite. The supported DB-API drivers are `sqlite3`, psycopg and PyMySQL.
+    With async SQLAlchemy, pass the method to `run_sync`.
+
+    A method runs in your transaction and does not commit. It flushes a `Session` first, and reloads the row's
+    objects after a write. If the rollback of a savepoint undoes the write, it expires those objects, as
+    SQLAlchemy does after its own changes.
 
     `token` is a term, or its token. If it is that of a lock, a transaction of SQLAlchemy or Django keeps the
     lock until it ends.

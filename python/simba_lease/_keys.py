@@ -8,7 +8,14 @@ from typing import TypeAlias
 from uuid import UUID
 
 Key: TypeAlias = str | bytes | int | UUID
-"""Text is encoded as UTF-8. A number or a UUID is the same key as its text."""
+"""The key of a lock or a partition: a `str`, `bytes`, an `int` or a `UUID`. Text is encoded as UTF-8.
+
+A number or a UUID is the same key as its text, because an ID may come from a URL or from a row: `7` and `"7"`
+are one lock. So are keys that are equal in Python, such as `"eu"` and `Region.EU` of a `(str, Enum)`.
+
+Other types, and subclasses that define `__eq__`, raise `TypeError`. Convert them to a string. A partition
+also refuses a key whose text differs from its value, so pass `Region.EU.value` there.
+"""
 
 
 def spellings(key: Key) -> list[bytes]:

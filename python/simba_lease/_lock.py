@@ -74,6 +74,11 @@ class Lock(Generic[TermT]):
 
     If it names a transaction of SQLAlchemy or Django, or one was fenced with its token, the lock stays held
     until that ends.
+
+    It can decorate a `def` or an `async def`. It refuses to decorate a generator, whose body would run after
+    the release, so use `with` inside a generator.
+
+    Clients, locks and terms cannot be pickled, so only the process that acquired a lock can release it.
     """
 
     _key_count = 1
@@ -165,7 +170,7 @@ class Lock(Generic[TermT]):
         return term
 
     def release(self, term: object = None) -> None:
-        """Ends an `acquire`, on any thread. Raises `Lost` if the term ended before.
+        """Ends an `acquire`, from any thread or task. Raises `Lost` if the term ended before.
 
         `term` is what `acquire` returned. The default is the caller's own, or else the oldest.
         """

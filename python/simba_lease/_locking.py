@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from abc import ABC, abstractmethod
 from collections.abc import Callable, Iterable, Mapping
-from typing import Any, ClassVar, Generic, NoReturn, TypeAlias, TypeVar, cast
+from typing import TYPE_CHECKING, Any, ClassVar, Generic, NoReturn, TypeVar, cast
 
 from ._hold import Hold
 from ._keys import Key, spellings
@@ -14,12 +14,12 @@ from ._term import Duration, Permit, Term
 
 _NO_KEY: Any = object()
 
+KeyT = TypeVar("KeyT", bound=Key)
 _One = TypeVar("_One")
-_All = TypeVar("_All")
 _Slots = TypeVar("_Slots")
 
 
-class _Locking(ABC, Generic[_One, _All, _Slots]):
+class _Locking(ABC, Generic[_One, _Slots]):
     _lock_type: ClassVar[type[Lock[Any]]]
 
     @abstractmethod
@@ -40,8 +40,11 @@ class _Locking(ABC, Generic[_One, _All, _Slots]):
 
         Args:
             key: Gives each key, such as an account number, a lock of its own that leaves nothing in the
-                store. For a decorator, it may be a function of the decorated function's arguments.
-            wait: Limits the wait: 0 tries once, and `None` waits for ever.
+                store. For a decorator, it may be a function such as `lambda account: account`. That gets the
+                decorated function's arguments of the same names, or all arguments if its names differ.
+            wait: Limits the wait. 0 tries once. `None` waits indefinitely, even for a store that is down, but
+                raises `StoreDown` after about 6 seconds if the store refuses the client, for example because
+                of a wrong password.
             hold_at_most: Ends the term after this time. The lease is released when the block ends, or at the
                 deadline.
             idle_timeout: How long a transaction keeps the lock after the block and after its last statement.
@@ -72,22 +75,24 @@ class _Locking(ABC, Generic[_One, _All, _Slots]):
     def lock_all(
         self,
         name: str,
-        keys: Iterable[Key] | Callable[..., Iterable[Key]],
+        keys: Iterable[KeyT] | Callable[..., Iterable[KeyT]],
         *,
         wait: Duration | None = None,
         hold_at_most: Duration | None = None,
         idle_timeout: Duration | None = None,
         raise_on_loss: bool = True,
         transaction: object = None,
-    ) -> _All:
-        """Like `lock`, for all these keys or none. It gives the term of each key; one loss ends them all.
+    ) -> Lock[Mapping[KeyT, Term]]:
+        """Like `lock`, for all these keys or none. The block gets a mapping from each key to its term.
+
+        Losing one key ends all the terms. To mix keys of several types under mypy, declare a `list[Key]`.
 
         A caller keeps a key only with all that sort before it, so opposite transfers cannot deadlock.
         """
         options = lock_options(wait, hold_at_most, idle_timeout, raise_on_loss).naming(transaction)
         if not isinstance(keys, Iterable) and callable(keys):
-            return cast(_All, self._computed(name, options, keys, self._all))
-        return cast(_All, self._all(name, keys, options))
+            return self._computed(name, options, keys, self._all)
+        return self._all(name, keys, options)
 
     def _all(self, name: str, keys: Iterable[Key], options: LockOptions) -> Lock[Any]:
         if isinstance(keys, str | bytes):
@@ -117,7 +122,10 @@ class _Locking(ABC, Generic[_One, _All, _Slots]):
         raise_on_loss: bool = True,
         transaction: object = None,
     ) -> _Slots:
-        """Returns a lock that admits `slots` holders at a time. All nodes must give the same number."""
+        """Returns a lock that admits `slots` holders at a time.
+
+        All nodes must give the same number. Acquiring it with a different one raises `SimbaError`.
+        """
         options = lock_options(wait, hold_at_most, idle_timeout, raise_on_loss).naming(transaction)
         return cast(_Slots, self._lock_type(self._session, name, [], slots, options, _permit))
 
@@ -142,12 +150,23 @@ def _permit(hold: Hold) -> Permit:
     return permit
 
 
-_Terms: TypeAlias = Mapping[Key, Term]
-
-
-class Locking(_Locking[Lock[Term], Lock[_Terms], Lock[Permit]]):
+class Locking(_Locking[Lock[Term], Lock[Permit]]):
     _lock_type = Lock
 
 
-class AsyncLocking(_Locking[AsyncLock[Term], AsyncLock[_Terms], AsyncLock[Permit]]):
+class AsyncLocking(_Locking[AsyncLock[Term], AsyncLock[Permit]]):
     _lock_type = AsyncLock
+
+    if TYPE_CHECKING:
+        # A type parameter of the base class cannot stand for a lock that is generic in its keys.
+        def lock_all(
+            self,
+            name: str,
+            keys: Iterable[KeyT] | Callable[..., Iterable[KeyT]],
+            *,
+            wait: Duration | None = None,
+            hold_at_most: Duration | None = None,
+            idle_timeout: Duration | None = None,
+            raise_on_loss: bool = True,
+            transaction: object = None,
+        ) -> AsyncLock[Mapping[KeyT, Term]]: ...

@@ -24,7 +24,11 @@ class _ParsedUrl(Protocol):
 
 
 StoreUrl: TypeAlias = str | _SqlAlchemyUrl | _Secret | _ParsedUrl
-"""A string, a `URL` of SQLAlchemy, or a URL or secret of Pydantic."""
+"""A string, a `URL` of SQLAlchemy, or a URL or secret of Pydantic.
+
+The URL may name a driver, as in `postgresql+psycopg://`. Pass `engine.url` itself, because its `str()` hides
+the password. TLS options in SQLAlchemy's `connect_args` are not part of the URL, so add them to it.
+"""
 
 
 def read_settings(url: StoreUrl | None, env: bool, arguments: dict[str, Any]) -> _native.Settings:

@@ -252,7 +252,10 @@ class Worker:
         wait_unless_working(self._client, self._native.stop())
 
     def step_down(self, cooldown: Duration) -> None:
-        """Gives up an election's term as `stop` does, and competes again after `cooldown`."""
+        """Gives up an election's term as `stop` does, and competes again after `cooldown`.
+
+        Use it to move a leader, for example before a deploy. To move jobs, shut the client down.
+        """
         wait_unless_working(self._client, self._native.step_down(cooldown))
 
 

@@ -15,7 +15,7 @@ class Owner(NamedTuple):
 
 
 class SimbaError(Exception):
-    """The base class of Simba's exceptions."""
+    """The base class of Simba's exceptions. It is raised itself for errors without a more specific class."""
 
 
 class Busy(SimbaError):

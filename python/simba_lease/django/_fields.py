@@ -20,9 +20,12 @@ ModelT = TypeVar("ModelT", bound=models.Model)
 
 
 class TokenField(models.BigIntegerField):
-    """The highest fencing token that a row has accepted. No write of the ORM lowers it.
+    """The highest fencing token that a row has accepted.
 
-    `admit` checks a token and records it. Assigning to the field checks nothing.
+    No `save()`, `update()`, `bulk_update()` or fixture lowers it, and forms and the admin leave it out. Raw
+    SQL can still lower it, unless you add the trigger from the guide to fencing.
+
+    Only `fence`, `admit` and `FencedTable` reject a stale token. Assigning to the field checks nothing.
     """
 
     def __init__(self, *args: Any, **options: Any) -> None:
