@@ -21,9 +21,23 @@ from conftest import BIN, PATIENCE, TIMING, missed_period, until
 import simba_lease as simba
 
 ROOT = Path(__file__).parents[2]
-PAGES = "docs/python.md", "docs/guides/job-recipes.md", "README.md", "python/README.md"
+PAGES = [
+    "docs/python.md",
+    "docs/guides/python-locks.md",
+    "docs/guides/python-jobs.md",
+    "docs/guides/python-testing.md",
+    "docs/guides/job-recipes.md",
+    "README.md",
+    "python/README.md",
+]
 MANUAL = "".join((ROOT / page).read_text() for page in PAGES)
 SNIPPETS = dict(re.findall(r"```python\n# (\S+)\n(.*?)```", MANUAL, re.DOTALL))
+
+# The manual shows only an excerpt of each.
+JOBS = {
+    file: (ROOT / "examples/python-jobs" / file).read_text()
+    for file in ("payouts.py", "backup.py", "repair.py")
+}
 
 # The application's own functions that the recipes call.
 BILLING = """
@@ -73,7 +87,7 @@ def bill_accounts(partition):
 
 @pytest.fixture
 def notes(tmp_path):
-    for file, code in (SNIPPETS | {"billing.py": BILLING}).items():
+    for file, code in (SNIPPETS | JOBS | {"billing.py": BILLING}).items():
         (tmp_path / file).write_text(code)
     (tmp_path / "notes").touch()
 
@@ -109,13 +123,13 @@ def test_each_example_has_a_test():
 
 
 @pytest.mark.parametrize(
-    "file", ["front_page.py", "transfer.py", "acquire.py", "bank.py", "commit_inside.py"]
+    "file", ["front_page.py", "transfer.py", "decorated.py", "acquire.py", "bank.py", "commit_inside.py"]
 )
 def test_a_script_succeeds(notes, spawn, file):
     assert spawn(sys.executable, file).wait(PATIENCE) == 0
 
 
-@pytest.mark.parametrize("file", ["locks.py", "lost.py", "fenced.py", "name_transaction.py"])
+@pytest.mark.parametrize("file", ["locks.py", "finish.py", "lost.py", "fenced.py", "name_transaction.py"])
 def test_a_script_prints_what_the_manual_shows(notes, spawn, file):
     script = spawn(sys.executable, file)
     # Any slot may be the first.
@@ -144,6 +158,21 @@ def test_the_worker_leads_and_owns_its_partitions(notes, spawn, connect):
     worker.terminate()
     assert worker.wait(PATIENCE) == 0
     assert other.leader("reminders") is None
+
+
+@pytest.mark.parametrize("file", JOBS)
+def test_an_excerpt_of_a_job_is_part_of_its_example(file):
+    assert SNIPPETS[file] in JOBS[file]
+
+
+def test_the_example_of_payouts_runs_as_it_stands(spawn, own_store):
+    environment, operator = own_store
+    worker = spawn(sys.executable, "-B", ROOT / "examples/python-jobs/payouts.py", env=environment)
+    until(lambda: operator.jobs("payouts"))
+    operator.trigger("payouts", wait=True, timeout=PATIENCE)
+
+    worker.terminate()
+    assert "paying bob" in worker.communicate(timeout=PATIENCE)[0] and worker.returncode == 0
 
 
 def test_the_recipe_for_tenants_is_part_of_the_example():
@@ -261,7 +290,7 @@ def test_the_payouts_survive_a_deploy_during_a_wait_for_a_lock(notes, spawn, own
 def test_the_processes_of_a_backup_end_with_its_run(notes, spawn, own_store, tmp_path, stop):
     environment, operator = own_store
     (tmp_path / "backup.py").write_text(
-        SNIPPETS["backup.py"].replace("grace=60", "grace=0.1, lease=300, renew=5")
+        JOBS["backup.py"].replace("grace=60", "grace=0.1, lease=300, renew=5")
     )
     # A grandchild holds a file lock until the test closes its input.
     (tmp_path / "backup.sh").write_text("#!/bin/sh\nflock dump sh -c 'echo dumping; cat'\nexit\n")

@@ -43,7 +43,8 @@ def cli(directory: Path, shorter: dict[int, int]) -> list[str]:
 def python(directory: Path, shorter: dict[int, int]) -> list[str]:
     (directory / "billing.py").symlink_to(HERE / "application.py")
 
-    code = block("python.md", "python").replace("simba.Client(", "simba.Client(env=True, ")
+    code = (DOCS.parent / "examples/python-jobs/payouts.py").read_text()
+    code = code.replace("simba.Client(", "simba.Client(env=True, ")
     for written, seconds in shorter.items():
         code = code.replace(f"={written},", f"={seconds},")
     (directory / "payouts.py").write_text(code)
