@@ -136,6 +136,11 @@ fn examples_of_the_rules() {
 }
 
 #[test]
+fn types_of_the_manual() {
+    pytest("memory:", &["test_types.py"]);
+}
+
+#[test]
 fn on_mariadb() {
     with_mariadb(&["test_fencing.py", "test_transactions.py", "test_settings.py"]);
 }

@@ -60,7 +60,7 @@ pub(crate) fn install(tier: Tier) -> Skips {
     if tier.covers("python")
         && let Err(why) = python::install_tools()
     {
-        let reason = format!("the Python package ({why}); run: sudo apt-get install python3-venv");
+        let reason = format!("the Python package ({why}); run: sudo apt-get install python3-venv npm");
         skips.add(&["simba-python:", "python_node"], reason);
     }
     if ["kubernetes", "bucket", "python"].iter().any(|part| tier.covers(part))
