@@ -126,7 +126,7 @@ class FencedTable:
     """A table in which each row records the highest token that it has accepted.
 
     Each method takes a DB-API connection, Django's `connection`, or a SQLAlchemy `Connection` or `Session`,
-    on PostgreSQL, MySQL, MariaDB or SQLite. The supported DB-API drivers are `sqlite3`, psycopg and PyMySQL.
+    on PostgreSQL, MySQL, MariaDB or SQLite. DB-API drivers include `sqlite3`, psycopg and PyMySQL.
     With async SQLAlchemy, pass the method to `run_sync`.
 
     A method runs in your transaction and does not commit. It flushes a `Session` first, and reloads the row's
