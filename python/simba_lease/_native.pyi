@@ -80,7 +80,11 @@ class Term:
     def end_reason(self) -> str | None:
         """Why the term ended, once the client has recorded it."""
     def ensure_valid(self, duration: _Duration = ...) -> None:
-        """Raises `Lost` unless the term is valid for more than `duration`."""
+        """Raises `Lost` unless the term is valid for more than `duration`.
+
+        Ask for less than the lease duration minus the renew interval: at most 9.7 seconds by default. Work
+        that returns after a failed check has not finished: a run is interrupted, and a leader competes again.
+        """
     def progress(self) -> None:
         """Reports that the work is making progress, for `progress_timeout`."""
     def _sleep(self, duration: _Duration) -> Operation[object]: ...

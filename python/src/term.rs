@@ -104,6 +104,9 @@ impl Term {
     }
 
     /// Raises `Lost` unless the term is valid for more than `duration`. Call it before each step.
+    ///
+    /// Ask for less than the lease duration minus the renew interval: at most 9.7 seconds by default. Work
+    /// that returns after a failed check has not finished: a run is interrupted, and a leader competes again.
     #[pyo3(signature = (duration = Seconds(Duration::ZERO)))]
     fn ensure_valid(&self, duration: Seconds) -> PyResult<()> {
         self.joint()?.ensure_valid(duration.0).map_err(of_term)

@@ -65,6 +65,11 @@ fn sets_and_alerts() {
 }
 
 #[test]
+fn work_that_gives_up() {
+    pytest("memory:", &["test_giving_up.py"]);
+}
+
+#[test]
 fn shutdowns() {
     pytest("memory:", &["test_shutdown.py", "test_grace.py"]);
 }

@@ -269,6 +269,13 @@ impl Timing {
         (room < ROUND_TRIP).then_some(no_room).into_iter().collect()
     }
 
+    /// The validity that a term always has while each renewal succeeds at its first attempt.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn longest_step(&self) -> Duration {
+        self.validity(self.lease).saturating_sub(self.renew + ROUND_TRIP)
+    }
+
     /// See [`local_validity`](crate::local_validity).
     pub(crate) fn validity(&self, remaining: Duration) -> Duration {
         const BILLION: u128 = 1_000_000_000;

@@ -52,6 +52,12 @@ async fn the_log_warns_once_of_each_thing_and_names_lease_and_token() {
     lab.store.set(Mode::Pass);
     lab.run_until("leads again", || election.is_leader()).await;
 
+    let checks = |term: simba::Term| async move {
+        [9_700, 30_000, 10_000].into_iter().for_each(|step| drop(term.ensure_valid(millis(step))));
+        drop(term.ensure_valid(secs(1)));
+    };
+    soon("returned", simba.election("task").unwrap().run_fn(checks).unwrap().ended()).await;
+
     // A server may have a limit of its own.
     lab.store.longest.store(9_000, Ordering::SeqCst);
     let other = lab.node("b");
@@ -76,6 +82,9 @@ async fn the_log_warns_once_of_each_thing_and_names_lease_and_token() {
     assert_eq!(waits, ["lease=import", "lease=pool"]);
     assert!(has(&["INFO", "elected", "lease=job", "token=1"]), "{log:#?}");
     assert!(has(&["INFO", "revoked", "lease=job", "token=2", "reason=stopped"]), "{log:#?}");
+    assert!(has(&["INFO", "the election stops, because its work has returned", "lease=task"]), "{log:#?}");
+    assert!(has(&["WARN", "ensure_valid(30s)", "at most 9.7s", "lease_duration"]), "{log:#?}");
+    assert_eq!(log.iter().filter(|line| line.contains("ensure_valid")).count(), 1, "{log:#?}");
     let loss = [
         "WARN",
         "lost the lease",

@@ -74,6 +74,8 @@ pub(crate) struct Shared {
     pub(crate) seeds: AtomicU64,
     /// Each retry of a scheduled run has a clone while it waits for its lock.
     pub(crate) retries_that_wait: Arc<()>,
+    /// Whether the log has said that an `ensure_valid` asks for too much.
+    pub(crate) has_warned_of_long_step: AtomicBool,
     pub(crate) counters: Counters,
     pub(crate) renewals: Renewals,
     pub(crate) ended: EndedTerms,

@@ -136,6 +136,7 @@ impl Driver {
             standbys: Mutex::default(),
             seeds: seed.into(),
             retries_that_wait: Arc::default(),
+            has_warned_of_long_step: AtomicBool::new(false),
             counters: Counters::default(),
             renewals: Renewals::default(),
             ended: EndedTerms::default(),

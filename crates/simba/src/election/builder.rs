@@ -315,7 +315,7 @@ impl ElectionBuilder {
     {
         let executor = self.client.executor("run_while_leader (or the run of a schedule or a group)")?;
         let offer = Offer::new(executor, self.client.shared(), &self.name);
-        let policy = self.policy;
+        let policy = self.policy_for::<Fut::Output>();
 
         self.run_in_background(|mailbox, client| {
             let work = on_task(client, move |term| work(term, state.clone()));
@@ -341,13 +341,18 @@ impl ElectionBuilder {
         F: Fn(Term, S) -> R + Send + Sync + 'static,
         R: WorkOutput,
     {
-        let policy = Policy { interrupt: Interrupt::Cooperative, ..self.policy };
+        let policy = Policy { interrupt: Interrupt::Cooperative, ..self.policy_for::<R>() };
         let thread = format!("simba:{}", self.name);
 
         self.run_in_background(|mailbox, client| {
             let runner = Runner::new(mailbox, on_thread(client, state, work), policy);
             runtime::spawn(&thread, move || drop(block_on(runner.run())))
         })
+    }
+
+    fn policy_for<R: WorkOutput>(&self) -> Policy {
+        let may_give_up = !R::is_flow() && !matches!(self.finishes, Finishes::Work);
+        Policy { may_give_up, ..self.policy }
     }
 
     /// Starts the election, and lets `run` read its mailbox somewhere. `run` gets the client's id too.

@@ -35,6 +35,8 @@ pub(super) struct Policy {
     pub(super) on_error: OnError,
     /// Whether a panic unwinds to the caller of the election.
     pub(super) rethrows: bool,
+    /// Whether a return after a failed check means that the work has given up, instead of finished.
+    pub(super) may_give_up: bool,
 }
 
 /// How the whole loop ended.
@@ -120,6 +122,7 @@ where
                     None => self.interrupt(&mut run),
                     Some(outcome) => {
                         let Some(CurrentRun { term, since, scope, .. }) = run.take() else { continue };
+                        let lacks_time = scope.as_ref().is_some_and(|(scope, _)| scope.lacks_time());
                         if let Some((scope, _returned)) = scope
                             && !matches!(outcome, Outcome::Flow(_))
                         {
@@ -127,7 +130,7 @@ where
                         }
 
                         self.reset_failures_after_long_run(since);
-                        pause = self.after_run(&term, outcome);
+                        pause = self.after_run(&term, outcome, lacks_time);
                     }
                 },
                 () = pause_over(&mut pause), if pause.is_some() => {
@@ -144,7 +147,7 @@ where
             if let Some(outcome) = outcome
                 && let Some(term) = term
             {
-                drop(self.after_run(&term, outcome));
+                drop(self.after_run(&term, outcome, false));
             }
         } else {
             self.interrupt(&mut run);
@@ -230,7 +233,7 @@ where
     }
 
     /// Decides what follows the end of a run. Returns a pause if the work is to be called again in this term.
-    fn after_run(&mut self, term: &Term, outcome: Outcome<T, E>) -> Option<Pause> {
+    fn after_run(&mut self, term: &Term, outcome: Outcome<T, E>, lacks_time: bool) -> Option<Pause> {
         let interrupted = !term.is_valid();
         self.publish(Event::WorkFinished { name: term.name().clone(), token: term.token(), interrupted });
 
@@ -261,8 +264,15 @@ where
             }
             Outcome::Flow(flow) => {
                 self.failures = 0;
+                let shared = &self.mailbox.contender().shared;
                 match flow {
-                    Flow::Stop(value) => self.stop(WorkEnd::Value(value)),
+                    Flow::Stop(_) if lacks_time && self.policy.may_give_up => {
+                        self.step_down(shared.timing.renew())
+                    }
+                    Flow::Stop(value) => {
+                        tracing::info!(node = %shared.node, lease = %term.name(), "the election stops, because its work has returned");
+                        self.stop(WorkEnd::Value(value))
+                    }
                     Flow::StepDown(cooldown) => self.step_down(cooldown),
                     // Others get their turn in between, however quickly the work returns.
                     Flow::Again => Some(Box::pin(tokio::task::yield_now())),

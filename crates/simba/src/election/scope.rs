@@ -70,15 +70,19 @@ impl Scope {
         self.has_token.store(true, Ordering::SeqCst);
     }
 
-    /// Whether the last step that the work asked for was refused, because the deadline is near.
+    /// Whether the last step that the work asked for was refused.
     pub(super) fn set_lacks_time(&self, lacks_time: bool) {
         self.lacks_time.store(lacks_time, Ordering::SeqCst);
+    }
+
+    pub(crate) fn lacks_time(&self) -> bool {
+        self.lacks_time.load(Ordering::SeqCst)
     }
 
     /// Whether the work may have returned early because of Simba.
     pub(crate) fn is_cut_short(&self, has_term_ended: bool) -> bool {
         self.was_told.load(Ordering::SeqCst)
-            || self.lacks_time.load(Ordering::SeqCst)
+            || self.lacks_time()
             || (has_term_ended && self.has_token.load(Ordering::SeqCst))
     }
 

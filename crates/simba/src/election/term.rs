@@ -1,12 +1,12 @@
 //! Terms, as their users hold them.
 
-use simba_backend::{FencingToken, LeaseName};
+use simba_backend::{Exactly, FencingToken, LeaseName};
 use simba_core::{Instant, RevokeReason, TermId};
 use std::{
     fmt,
     future::Future,
     pin::Pin,
-    sync::Arc,
+    sync::{Arc, atomic::Ordering},
     task::{Context, Poll, ready},
     time::Duration,
 };
@@ -108,14 +108,40 @@ impl Term {
     /// Fails unless the term is valid for *more* than `min`. Call it before each step, with the time that the
     /// step may take.
     ///
+    /// ```
+    /// # #[tokio::main(flavor = "current_thread")]
+    /// # async fn main() -> Result<(), Box<dyn std::error::Error>> {
+    /// use std::time::Duration;
+    ///
+    /// let simba = simba::Simba::connect("memory:").await?;
+    /// let election = simba.election("report")?.start()?;
+    /// let term = election.elected().await.expect("the only candidate wins");
+    /// assert!(term.ensure_valid(Duration::from_secs(2)).is_ok());
+    ///
+    /// election.stop().await;
+    /// assert!(term.ensure_valid(Duration::from_secs(2)).is_err());
+    /// # Ok(())
+    /// # }
+    /// ```
+    ///
+    /// # The longest step
+    /// Just before a renewal, a term has only about the lease duration minus the renew interval left. With
+    /// the default [`Timing`](crate::Timing), you can ask for up to 9.7 seconds. A check for 10 seconds
+    /// sometimes fails on a healthy store, and one for 15 seconds always does. The client warns once about
+    /// such a value. For longer steps, raise the lease duration.
+    ///
+    /// # Work that gives up
+    /// During an outage this check fails shortly before the term expires, and your work can simply return.
+    /// Simba treats work as unfinished if its last check failed and asked for less than the lease duration.
+    /// A scheduled run is then recorded as [interrupted](crate::schedule#the-outcome-of-a-run), and a leader
+    /// [steps down and competes again](crate::WorkOutput).
+    ///
     /// # Errors
     /// [`TermExpired`].
     pub fn ensure_valid(&self, min: Duration) -> Result<(), TermExpired> {
         let remaining = self.remaining();
-        if !min.is_zero()
-            && let Some(scope) = &self.scope
-        {
-            scope.set_lacks_time(remaining <= min && self.is_renewal_overdue(remaining));
+        if !min.is_zero() {
+            self.note_check(min, remaining);
         }
 
         if remaining > min {
@@ -343,10 +369,23 @@ impl Term {
         }
     }
 
-    /// Whether the deadline is nearer than it ever is while renewals succeed.
-    fn is_renewal_overdue(&self, remaining: Duration) -> bool {
+    /// Records whether the work was refused a step, and warns about one that is too long for the timing.
+    fn note_check(&self, min: Duration, remaining: Duration) {
         let timing = &self.shared.timing;
-        remaining < timing.lease().saturating_sub(timing.renew() * 2).max(timing.renew() / 2)
+        if let Some(scope) = self.scope.as_ref().filter(|_| min < timing.lease()) {
+            scope.set_lacks_time(remaining <= min);
+        }
+
+        let longest = timing.longest_step();
+        if min > longest && !self.shared.has_warned_of_long_step.swap(true, Ordering::Relaxed) {
+            let [min, longest, lease] = [min, longest, timing.lease()].map(Exactly);
+            tracing::warn!(
+                node = %self.shared.node,
+                lease = %self.name(),
+                "ensure_valid({min}) can fail although the store is healthy, because a term may have only {longest} \
+                 left before its renewal; ask for at most {longest}, or raise the setting lease_duration from {lease}"
+            );
+        }
     }
 
     /// Whether this node has given the term up, and still keeps the lease for its work.

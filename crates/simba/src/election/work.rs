@@ -6,7 +6,8 @@ use std::{fmt, time::Duration};
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[must_use]
 pub enum Flow<T> {
-    /// The work is done. The election stops and returns this value.
+    /// The work is done. The election stops and returns this value, even after a failed
+    /// [`ensure_valid`](crate::Term::ensure_valid).
     Stop(T),
     /// Let another node lead. The election steps down, and competes again after this time.
     StepDown(Duration),
@@ -58,6 +59,11 @@ pub enum Interrupt {
 ///
 /// It may also return a count, such as the `u64` of `rows_affected()`. Simba discards the number, and treats
 /// it as `()`.
+///
+/// Returning `()` normally means that the work is done, and stops the election on this node. But work whose
+/// last [`ensure_valid`](crate::Term::ensure_valid) failed has only given up. The node then steps down for a
+/// renew interval and competes again, unless the work
+/// [ends by itself](crate::ElectionBuilder::ends_by_itself). Return [`Flow::Stop`] to stop in either case.
 #[diagnostic::on_unimplemented(
     message = "Simba cannot use `{Self}` as the result of work",
     note = "return `()`, a count, a `Flow<()>`, or a `Result` of one of them; discard any other value, as with `.map(drop)`"
@@ -65,6 +71,15 @@ pub enum Interrupt {
 pub trait WorkOutput: sealed::Sealed + Send + 'static {
     #[doc(hidden)]
     fn into_flow(self) -> Result<Flow<()>, String>;
+
+    /// Whether the work chooses its [`Flow`] explicitly.
+    #[doc(hidden)]
+    fn is_flow() -> bool
+    where
+        Self: Sized,
+    {
+        false
+    }
 }
 
 mod sealed {
@@ -117,10 +132,18 @@ impl WorkOutput for Flow<()> {
     fn into_flow(self) -> Result<Flow<()>, String> {
         Ok(self)
     }
+
+    fn is_flow() -> bool {
+        true
+    }
 }
 
 impl<T: WorkOutput, E: fmt::Display + Send + 'static> WorkOutput for Result<T, E> {
     fn into_flow(self) -> Result<Flow<()>, String> {
         self.map_err(|error| format!("{error:#}")).and_then(T::into_flow)
+    }
+
+    fn is_flow() -> bool {
+        T::is_flow()
     }
 }

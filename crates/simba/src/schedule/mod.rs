@@ -60,7 +60,7 @@
 //!
 //! * It has learned from [`Tick::term`] or [`Tick::lock`] that the term has ended: from `is_valid`, `sleep`,
 //!   `revoked` or any other method.
-//! * Its last `ensure_valid` has failed because renewals were overdue.
+//! * Its last [`ensure_valid`](crate::Term::ensure_valid) failed, and asked for less than the lease duration.
 //! * Simba has dropped or refused one of its [subtasks](Tick::spawn) before it returned.
 //!
 //! Graceful work that finishes without any of that succeeds, although its term has ended. A run that was

@@ -16,6 +16,7 @@ mod executors;
 mod fencing;
 #[cfg(feature = "serde")]
 mod forms;
+mod giving_up;
 mod groups;
 mod habits;
 mod hidden_paths;

@@ -101,6 +101,67 @@ async fn a_run_that_gives_up_while_renewals_are_overdue_is_repeated() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_run_whose_last_check_failed_is_repeated_unless_no_check_could_pass() {
+    let cases: [(u64, Mode, &[&str]); 8] = [
+        (2, Mode::Hang, &REPEATED),
+        (8, Mode::Hang, &REPEATED),
+        (10, Mode::Hang, &REPEATED),
+        (30, Mode::Hang, &["succeeded"]),
+        (2, Mode::Pass, &["succeeded"]),
+        (8, Mode::Pass, &["succeeded"]),
+        (10, Mode::Pass, &REPEATED),
+        (30, Mode::Pass, &["succeeded"]),
+    ];
+
+    for (step, mode, expected) in cases {
+        let lab = Lab::new();
+        let a = lab.node("a");
+        let work = move |tick: Tick, store: FaultStore| async move {
+            if tick.token().get() == 1 {
+                store.set(mode);
+                check_for_20_seconds(tick.term(), secs(step)).await;
+                store.set(Mode::Pass);
+            }
+        };
+        rare_job(&a).run(lab.store.clone(), work).unwrap().detach();
+
+        lab.run_for(secs(90)).await;
+        let outcomes: Vec<_> = outcomes(&a).await.into_iter().map(|(_, outcome)| outcome).collect();
+        assert_eq!(outcomes, expected, "{step} s, {mode:?}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_run_that_continues_after_a_failed_check_succeeds() {
+    let lab = Lab::new();
+    let a = lab.node("a");
+    let work = |tick: Tick| async move {
+        assert!(tick.term().ensure_valid(millis(14_900)).is_err());
+        assert!(tick.term().ensure_valid(secs(2)).is_ok());
+    };
+    rare_job(&a).run_fn(work).unwrap().detach();
+
+    lab.run_for(secs(30)).await;
+    assert_eq!(outcomes(&a).await, [(10, "succeeded")]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_run_that_always_gives_up_restarts_once_per_renew_interval_at_most() {
+    let lab = Lab::new();
+    let a = lab.node("a");
+    let starts = Arc::new(Mutex::new(0));
+    let work = |tick: Tick, starts: Arc<Mutex<u32>>| async move {
+        *starts.lock().unwrap() += 1;
+        assert!(tick.term().ensure_valid(millis(14_900)).is_err());
+    };
+    rare_job(&a).run(Arc::clone(&starts), work).unwrap().detach();
+
+    lab.run_for(secs(10 + 12)).await;
+    let starts = *starts.lock().unwrap();
+    assert!((2..=3).contains(&starts), "{starts} starts");
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_run_that_is_told_to_stop_keeps_the_first_reason() {
     for (limit, outcome) in [(secs(2), "timed_out"), (HOUR, "cancelled")] {
         let lab = Lab::new();

@@ -41,6 +41,16 @@ pub(crate) fn millis(n: u64) -> Duration {
     Duration::from_millis(n)
 }
 
+/// Checks the term before each of many steps, and gives up at the first refusal.
+pub(crate) async fn check_for_20_seconds(term: &Term, step: Duration) {
+    for _ in 0..400 {
+        if term.ensure_valid(step).is_err() {
+            return;
+        }
+        tokio::time::sleep(millis(50)).await;
+    }
+}
+
 pub(crate) fn name(text: &str) -> LeaseName {
     LeaseName::new(text).unwrap()
 }

@@ -110,7 +110,7 @@ impl Lead<'_> {
         let mut overtime_since = None;
         let mut retry = 0;
         let mut leftovers = Leftovers::default();
-        let (end, returned_at, time_limit) = loop {
+        let (end, returned_at, time_limit, lacks_time) = loop {
             let tick = self.tick(&first_attempt, &turn, missed, retry);
             let time_limit = tick.time_limit;
             let (end, scope) = self.attempt(&mut entry, &first_attempt, tick).await;
@@ -126,7 +126,7 @@ impl Lead<'_> {
 
             match next_turn {
                 Some(next_turn) => turn = next_turn,
-                None => break (end, returned_at, time_limit),
+                None => break (end, returned_at, time_limit, scope.lacks_time()),
             }
             retry += 1;
 
@@ -166,7 +166,7 @@ impl Lead<'_> {
         if is_over {
             self.report(&run);
         }
-        Ok(EndedRun { _guard: guard, is_over, end, returned_at, overtime, failures })
+        Ok(EndedRun { _guard: guard, is_over, lacks_time, end, returned_at, overtime, failures })
     }
 
     /// Leaves a run that has failed during a stop to the next leader, if that would restart it.

@@ -37,7 +37,7 @@ use std::{sync::Arc, time::Duration};
 use self::admission::{Admission, NOTICEABLE_WAIT, Purpose};
 use super::{
     handover::NextRun,
-    plan::{Context, Plan},
+    plan::{Context, Plan, restarts},
     progress::ProgressReporter,
     queue::QueueStage,
     stored::journal::Journal,
@@ -65,6 +65,8 @@ struct EndedRun<'a> {
     _guard: RunGuard<'a>,
     /// False if the run was interrupted, so that a later term must restart or report it.
     is_over: bool,
+    /// The last `ensure_valid` of its work has failed.
+    lacks_time: bool,
     end: RunEnd,
     /// When the work returned for the last time.
     returned_at: PlannedInstant,
@@ -384,7 +386,10 @@ impl Lead<'_> {
     fn step_down_after(&self, run: &EndedRun<'_>) -> Result<(), Over> {
         // The term outlives a lost lock, and only a later term restarts or reports the run.
         if !run.is_over {
-            return Err(Over(Flow::StepDown(Duration::ZERO)));
+            // An immediate restart would fail the same check, and use up the restarts.
+            let needs_renewal = run.lacks_time && restarts(self.options, &self.plan.when);
+            let cooldown = if needs_renewal { self.shared.timing.renew() } else { Duration::ZERO };
+            return Err(Over(Flow::StepDown(cooldown)));
         }
 
         self.withdraw_after(run);
