@@ -26,8 +26,8 @@ use crate::{
 /// Work that is being killed for a lost lease has ended within this time.
 const KILL_DURATION: Duration = Duration::from_secs(3);
 
-/// How often a drain checks whether a retry still waits for its lock.
-const RETRY_POLL: Duration = Duration::from_millis(250);
+/// How often a drain checks whether work in progress still waits for a lock.
+const EXEMPTION_POLL: Duration = Duration::from_millis(250);
 
 /// The most names in a text.
 const MOST_NAMES: usize = 5;
@@ -230,7 +230,7 @@ impl RequestHandler {
             let at_work = tasks.iter().find(|(_, task)| task.at_work().is_some());
             match at_work {
                 Some((_, task)) => Arc::clone(task).hand_over(pause, true).await,
-                None if self.client.has_waiting_retry() => sleep(RETRY_POLL).await,
+                None if self.client.has_drain_exemption() => sleep(EXEMPTION_POLL).await,
                 None => {
                     for (_, task) in tasks {
                         task.hand_over(pause, true).await;

@@ -15,9 +15,6 @@ pub(super) const CALLS: &[f64] =
     &[0.001, 0.0025, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1.0, 2.5, 5.0, 10.0];
 /// The bounds for waits for a lock.
 pub(super) const WAITS: &[f64] = &[0.001, 0.01, 0.1, 0.5, 1.0, 5.0, 15.0, 60.0, 300.0];
-/// The bounds for runs of a schedule.
-pub(super) const RUNS: &[f64] =
-    &[0.1, 1.0, 10.0, 60.0, 300.0, 900.0, 1_800.0, 3_600.0, 7_200.0, 21_600.0, 86_400.0];
 
 #[derive(Debug)]
 pub(crate) struct Histogram {

@@ -1,18 +1,15 @@
 //! The counters and histograms behind a client's metrics.
 //!
 //! Each counter is an atomic that exists from the start. So counting neither locks nor allocates, however
-//! many leases there are. A schedule has its own counters while it is started. Lease names have none.
+//! many leases there are. Lease names have no counters.
 
 mod histogram;
 mod timer;
 
 use simba_core::{Instant, RevokeReason};
-use std::sync::{
-    OnceLock, Weak,
-    atomic::{AtomicU64, Ordering},
-};
+use std::sync::atomic::{AtomicU64, Ordering};
 
-use crate::{clock::ClientClock, job_status::Reports};
+use crate::clock::ClientClock;
 
 pub(crate) use histogram::{Histogram, Reading};
 pub(crate) use timer::Timer;
@@ -84,21 +81,6 @@ const REASONS: [RevokeReason; 5] = [
     RevokeReason::SessionExpired,
     RevokeReason::TakenOver,
 ];
-
-/// The counters of one schedule, on one client.
-#[derive(Debug)]
-pub(crate) struct RunCounters {
-    pub(crate) times: Times,
-    /// Where its status comes from. The reference is weak, because its target keeps the client alive.
-    pub(crate) status: OnceLock<Weak<dyn Reports>>,
-}
-
-impl Default for RunCounters {
-    fn default() -> Self {
-        let outcomes = [Outcome::Succeeded, Outcome::Failed, Outcome::Interrupted];
-        Self { times: Times::new(outcomes, histogram::RUNS), status: OnceLock::new() }
-    }
-}
 
 /// The counters of one client.
 #[derive(Debug)]

@@ -34,7 +34,7 @@ impl Shared {
         let kind = match used_as {
             Use::Note => return,
             Use::Lock => LeaseKind::Lock,
-            Use::Schedule(_) => LeaseKind::Schedule,
+            Use::Schedule => LeaseKind::Schedule,
             Use::Election if self.group_of(name).is_some() => LeaseKind::Partition,
             Use::Election | Use::Group { .. } => LeaseKind::Election,
         };

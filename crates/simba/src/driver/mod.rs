@@ -30,7 +30,6 @@ mod measured;
 mod process;
 mod registration;
 mod registry;
-mod removals;
 mod renewals;
 mod shared;
 mod shutdown;

@@ -3,14 +3,14 @@
 use simba_backend::{BoxFuture, FencingToken, LeaseName};
 use simba_core::{Instant, group::slot_of};
 use std::{
+    any::Any,
     collections::HashMap,
     sync::{Arc, Weak},
     time::Duration,
 };
 use tokio_util::sync::CancellationToken;
 
-use super::lock_mailbox::LockKind;
-use crate::counters::RunCounters;
+use super::{lock_mailbox::LockKind, shared::Shared};
 
 /// The names of elections, schedules and groups, each with its registration.
 pub(crate) type Names = HashMap<LeaseName, Weak<dyn Registration>>;
@@ -18,8 +18,8 @@ pub(crate) type Names = HashMap<LeaseName, Weak<dyn Registration>>;
 /// Work that ends by itself, so that a handover can wait for it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum AtWork {
-    /// A run of a schedule. The schedule hands over after it.
-    Run,
+    /// One step of longer work. The handover follows it.
+    Step,
     /// All work of the term: that of a lock, or a command that runs once.
     Term,
 }
@@ -34,6 +34,11 @@ pub(crate) enum Pause {
 }
 
 impl Pause {
+    /// Whether it belongs to a drain that was ended early.
+    pub(crate) fn is_cancelled(self, client: &Shared) -> bool {
+        matches!(self, Self::Until(_)) && client.is_drain_cancelled()
+    }
+
     pub(crate) fn left(self, now: Instant) -> Duration {
         match self {
             Self::For(long) => long,
@@ -47,7 +52,7 @@ impl Pause {
 pub(crate) enum Use {
     /// An election, also that of a partition.
     Election,
-    Schedule(Arc<RunCounters>),
+    Schedule,
     Lock,
     /// A lease that shows something, and under which nobody works.
     Note,
@@ -69,7 +74,7 @@ impl Use {
 }
 
 /// An election, a lock, a schedule, or the membership in a group.
-pub(crate) trait Registration: Send + Sync {
+pub(crate) trait Registration: Any + Send + Sync {
     /// What its name is used for.
     fn used_as(&self) -> Use;
 
@@ -87,8 +92,8 @@ pub(crate) trait Registration: Send + Sync {
     /// The work that a handover would wait for.
     fn at_work(&self) -> Option<AtWork>;
 
-    /// If it is a schedule, it begins no further run.
-    fn stop_claiming(&self) {}
+    /// If its work consists of steps, it begins no further one.
+    fn stop_starting(&self) {}
 
     /// Whether work is in progress that may finish after a stop.
     fn has_work_to_finish(&self) -> bool {

@@ -67,15 +67,18 @@ impl Shared {
     /// Lists a semaphore in [`permits`](Self::permits) until this name is dropped.
     pub(crate) fn stand_by(&self, semaphore: &Arc<LeaseName>) {
         let new = Arc::downgrade(semaphore);
-        let mut standbys = lock(&self.standbys);
+        let mut standbys = lock(&self.semaphores.standbys);
         standbys.retain(|known| known.strong_count() > 0 && !known.ptr_eq(&new));
         standbys.push(new);
     }
 
     /// The preemptible semaphores in use, each with the number of slots that this client holds.
     pub(crate) fn permits(self: &Arc<Self>) -> BTreeMap<LeaseName, u32> {
-        let mut all: BTreeMap<LeaseName, u32> =
-            lock(&self.standbys).iter().filter_map(Weak::upgrade).map(|name| ((*name).clone(), 0)).collect();
+        let mut all: BTreeMap<LeaseName, u32> = lock(&self.semaphores.standbys)
+            .iter()
+            .filter_map(Weak::upgrade)
+            .map(|name| ((*name).clone(), 0))
+            .collect();
         for (name, registration) in if all.is_empty() { Vec::new() } else { self.registrations() } {
             if let Some(held) = slot_of(name.as_str()).and_then(|(semaphore, _)| all.get_mut(semaphore)) {
                 *held += u32::from(registration.token().is_some());

@@ -9,7 +9,7 @@ use std::{
     future::Future,
     sync::{
         Arc, Mutex, Weak,
-        atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering},
+        atomic::{AtomicBool, AtomicU64, Ordering},
     },
     time::Duration,
 };
@@ -25,6 +25,7 @@ use super::{
     process::Process,
     registration::{AtWork, Names},
     renewals::Renewals,
+    shutdown::Shutdown,
     terms::TermTable,
 };
 use crate::{clock::ClientClock, counters::Counters, error::Error, wait::lock};
@@ -60,30 +61,33 @@ pub(crate) struct Shared {
     /// A value to drop when the client has closed: the file of its control socket.
     pub(crate) at_close: Mutex<Option<Box<dyn Send>>>,
     pub(crate) locks: Locks,
-    /// The waiting tasks of each semaphore, whose type belongs to a higher layer.
-    pub(crate) semaphores: Mutex<HashMap<SemaphoreKey, Weak<dyn Any + Send + Sync>>>,
-    /// The per-client state of higher layers; see [`extension`](Self::extension).
+    pub(crate) semaphores: Semaphores,
+    /// One struct each for the scheduler, placement and metrics; see [`extension`](Self::extension).
     pub(super) extensions: Mutex<HashMap<TypeId, Arc<dyn Any + Send + Sync>>>,
-    /// The number of slots that some semaphores had when this client last read it. It only saves a read.
-    pub(crate) slot_counts: Mutex<HashMap<LeaseName, u32>>,
     /// The reads that have not gone out yet, by what they read.
     pub(super) waiting_reads: Arc<Mutex<HashMap<String, Weak<dyn Any + Send + Sync>>>>,
-    /// The preemptible semaphores in use.
-    pub(super) standbys: Mutex<Vec<Weak<LeaseName>>>,
     /// The seed of the next random choice outside the engine.
     pub(crate) seeds: AtomicU64,
-    /// Each retry of a scheduled run has a clone while it waits for its lock.
-    pub(crate) retries_that_wait: Arc<()>,
+    /// Work in progress keeps a clone while it waits for a lock, so that a drain does not deny that lock.
+    pub(crate) drain_exemptions: Arc<()>,
     /// Whether the log has said that an `ensure_valid` asks for too much.
     pub(crate) has_warned_of_long_step: AtomicBool,
     pub(crate) counters: Counters,
     pub(crate) renewals: Renewals,
     pub(crate) ended: EndedTerms,
-    /// The number of tasks for which a close waits.
-    pub(super) unfinished: AtomicUsize,
-    pub(super) closing: AtomicBool,
-    pub(super) shutting_down: AtomicBool,
+    pub(super) shutdown: Shutdown,
     pub(super) inputs: mpsc::UnboundedSender<Input>,
+}
+
+/// What the handles of a client's semaphores share.
+#[derive(Default)]
+pub(crate) struct Semaphores {
+    /// The waiting tasks of each semaphore, whose type belongs to a higher layer.
+    pub(crate) waiters: Mutex<HashMap<SemaphoreKey, Weak<dyn Any + Send + Sync>>>,
+    /// The number of slots that some semaphores had when this client last read it. It only saves a read.
+    pub(crate) slot_counts: Mutex<HashMap<LeaseName, u32>>,
+    /// The preemptible semaphores in use.
+    pub(super) standbys: Mutex<Vec<Weak<LeaseName>>>,
 }
 
 /// The session's state, for those who wait for a change.
@@ -138,20 +142,20 @@ impl Shared {
     }
 
     pub(crate) fn is_shutting_down(&self) -> bool {
-        self.shutting_down.load(Ordering::SeqCst)
+        self.shutdown.has_begun.load(Ordering::SeqCst)
     }
 
     /// Whether this client can be used.
     pub(crate) fn check(&self) -> Result<(), Error> {
         self.check_process()?;
-        if self.closing.load(Ordering::Acquire) {
+        if self.shutdown.is_closing.load(Ordering::Acquire) {
             return Err(Error::Closed);
         }
         Ok(())
     }
 
     pub(super) fn mark_closing(&self) {
-        self.closing.store(true, Ordering::Release);
+        self.shutdown.is_closing.store(true, Ordering::Release);
     }
 
     pub(crate) fn close(&self) {
@@ -185,15 +189,15 @@ impl Shared {
         (!self.has_task_at_work(locks)).then_some(left)
     }
 
-    /// Whether a run in progress needs a lock to finish.
-    pub(crate) fn has_waiting_retry(&self) -> bool {
-        Arc::strong_count(&self.retries_that_wait) > 1
+    /// Whether work in progress needs a lock to finish.
+    pub(crate) fn has_drain_exemption(&self) -> bool {
+        Arc::strong_count(&self.drain_exemptions) > 1
     }
 
     /// Whether a task works under one of so many held locks, or under an election whose work ends by itself.
     pub(super) fn has_task_at_work(&self, locks: usize) -> bool {
         locks > 0
-            || self.has_waiting_retry()
+            || self.has_drain_exemption()
             || lock(&self.names)
                 .values()
                 .filter_map(Weak::upgrade)
@@ -232,19 +236,19 @@ impl Shared {
     /// As [`spawn`](Self::spawn), and the close of a session waits for the task, within its own time limit.
     pub(crate) fn finish_before_close(self: &Arc<Self>, task: impl Future<Output = ()> + Send + 'static) {
         let shared = Arc::clone(self);
-        self.unfinished.fetch_add(1, Ordering::AcqRel);
+        self.shutdown.unfinished.fetch_add(1, Ordering::AcqRel);
         self.spawn(async move {
             task.await;
 
-            let was_last = shared.unfinished.fetch_sub(1, Ordering::AcqRel) == 1;
-            if was_last && shared.closing.load(Ordering::Acquire) {
+            let was_last = shared.shutdown.unfinished.fetch_sub(1, Ordering::AcqRel) == 1;
+            if was_last && shared.shutdown.is_closing.load(Ordering::Acquire) {
                 shared.report(Input::Nudge);
             }
         });
     }
 
     pub(super) fn has_unfinished_tasks(&self) -> bool {
-        self.unfinished.load(Ordering::Acquire) > 0
+        self.shutdown.unfinished.load(Ordering::Acquire) > 0
     }
 
     /// Has the store raise the token of a lease above `seen`, which a record of an earlier term has.

@@ -1,9 +1,12 @@
-//! The order in which a client stops: the grace period of its runs, the handover, and then the close.
+//! The order in which a client stops: the grace period of its work, the handover, and then the close.
 //!
 //! The close revokes all locks, so it comes after the work that may still need one.
 
 use std::{
-    sync::{Arc, Mutex, Weak, atomic::Ordering},
+    sync::{
+        Arc, Mutex, Weak,
+        atomic::{AtomicBool, AtomicUsize, Ordering},
+    },
     time::Duration,
 };
 
@@ -13,26 +16,31 @@ use tokio_util::sync::CancellationToken;
 use super::shared::Shared;
 use crate::wait::lock;
 
+/// How far a client has got with stopping.
 #[derive(Default)]
-struct Grace {
-    period: Mutex<Duration>,
-    /// Each stop that waits for a run has a receiver.
+pub(super) struct Shutdown {
+    grace: Mutex<Duration>,
+    /// Each stop that waits for work has a receiver.
     delayed_stops: watch::Sender<()>,
+    /// The number of tasks for which a close waits.
+    pub(super) unfinished: AtomicUsize,
+    pub(super) has_begun: AtomicBool,
+    pub(super) is_closing: AtomicBool,
 }
 
 impl Shared {
-    /// How long a stop lets a scheduled run continue in its term.
+    /// How long a stop lets a step of the work continue in its term.
     pub(crate) fn grace(&self) -> Duration {
-        *lock(&self.extension::<Grace>().period)
+        *lock(&self.shutdown.grace)
     }
 
     pub(crate) fn set_grace(&self, period: Duration) {
-        *lock(&self.extension::<Grace>().period) = period;
+        *lock(&self.shutdown.grace) = period;
     }
 
     /// The time limit of a close begins only when the result is dropped.
     pub(crate) fn delay_close(&self) -> watch::Receiver<()> {
-        self.extension::<Grace>().delayed_stops.subscribe()
+        self.shutdown.delayed_stops.subscribe()
     }
 
     /// The time until the session's present deadline.
@@ -47,11 +55,11 @@ impl Shared {
         let guard = done.clone().drop_guard();
 
         if self.check_process().is_ok() {
-            self.shutting_down.store(true, Ordering::SeqCst);
+            self.shutdown.has_begun.store(true, Ordering::SeqCst);
             let users = self.registrations();
 
-            // First for all, or the stop of one run would let the next in the queue begin.
-            users.iter().for_each(|(_, user)| user.stop_claiming());
+            // First for all, or the stop of one would let the next in the queue begin its work.
+            users.iter().for_each(|(_, user)| user.stop_starting());
             let others = users.iter().filter(|(_, user)| !user.is_task());
             let ends = others.filter_map(|(_, user)| user.shut_down()).collect();
 
@@ -70,7 +78,7 @@ impl Shared {
         }
 
         let mut users: Vec<_> = lock(&self.names).values().filter_map(Weak::upgrade).collect();
-        users.iter().for_each(|user| user.stop_claiming());
+        users.iter().for_each(|user| user.stop_starting());
 
         let is_handing_over = self.is_shutting_down() && users.iter().any(|user| !user.is_task());
         if !is_handing_over && !users.iter().any(|user| user.has_work_to_finish()) {
@@ -89,7 +97,7 @@ impl Shared {
 
         let shared = Arc::clone(self);
         self.spawn(async move {
-            shared.extension::<Grace>().delayed_stops.closed().await;
+            shared.shutdown.delayed_stops.closed().await;
 
             // A handover also waits for callbacks and for the store, which must not keep the session open.
             tokio::select! {

@@ -6,7 +6,7 @@ use std::{fmt, future::Future, sync::Arc, time::Duration};
 
 use super::{
     contender::Contender,
-    finish::{Finishes, Runs},
+    finish::{Finisher, Finishes},
     handle::{Election, LeadershipWatch, Terms},
     leader::advertise,
     listener::{Listener, dispatch},
@@ -124,9 +124,9 @@ impl ElectionBuilder {
         self
     }
 
-    /// Has a drain wait for the end of a run.
-    pub(crate) fn runs(mut self, runs: Arc<Runs>) -> Self {
-        self.finishes = Finishes::Run(runs);
+    /// Lets this decide when a stop, a step-down or a drain ends the term.
+    pub(crate) fn finisher(mut self, finisher: Arc<dyn Finisher>) -> Self {
+        self.finishes = Finishes::Step(finisher);
         self
     }
 

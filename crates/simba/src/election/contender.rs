@@ -11,11 +11,11 @@ use tokio::sync::{Notify, futures::Notified, mpsc, watch};
 use tokio_util::sync::{CancellationToken, DropGuard};
 
 use super::{
-    finish::{Finishes, HeldBack, Runs, StopTime},
+    finish::{Finisher, Finishes},
     term::Term,
 };
 use crate::{
-    driver::{AtWork, Event, FailedAttempt, Input, LateId, Pause, Registration, Shared, Use},
+    driver::{AtWork, FailedAttempt, Input, LateId, Pause, Registration, Shared, Use},
     error::Error,
     wait::{Completion, lock},
 };
@@ -154,7 +154,7 @@ impl Contender {
         if let Some(holder) = self.holder.get()
             && let FailedAttempt::Refused(held) = attempt()
         {
-            // Most refusals are no news, and must not wake a task for each schedule.
+            // Most refusals are no news, and must not wake a task for each election.
             holder.send_if_modified(|known| std::mem::replace(known, held).token != known.token);
         }
     }
@@ -168,59 +168,16 @@ impl Contender {
         self.changed.notified()
     }
 
-    /// Stops the election. A schedule first gives its run the [time that it may have](super::finish).
+    /// Stops the election, after its work has had the [time that it may have](super::finish).
     pub(crate) fn stop(&self) {
         // In a forked child, any mutex may be locked for ever.
-        let (Some(runs), Ok(())) = (self.runs(), self.shared.check()) else { return self.stop_now() };
+        let (Some(finisher), Ok(())) = (self.finisher(), self.shared.check()) else { return self.stop_now() };
         let Some(contender) = self.this.upgrade() else { return };
 
-        // Before the decision, so that a close on another thread does not miss this stop.
-        let delay = self.shared.delay_close();
-        let grace = self.shared.grace();
-
-        match runs.stop(self.shared.clock.now(), grace) {
-            StopTime::Now => self.stop_now(),
-            StopTime::AfterRun { is_starting } => self.shared.spawn(async move {
-                contender.let_run_finish(grace, is_starting).await;
-                contender.stop_now();
-                drop(delay);
-            }),
-            StopTime::Pending => {}
-        }
+        Arc::clone(finisher).stop(contender);
     }
 
-    /// Waits until a schedule's run has finished, or has had its time.
-    async fn let_run_finish(&self, grace: Duration, is_starting: bool) {
-        let Some(runs) = self.runs() else { return };
-
-        let grace_expired = self.shared.rest(grace);
-        let expired = async {
-            if is_starting {
-                runs.late_run_expired(&self.shared).await;
-            }
-            grace_expired.await;
-        };
-
-        let what = tokio::select! {
-            biased;
-            () = runs.nothing_claimed() => return,
-            () = self.term_ended() => return,
-            () = runs.retry_is_too_late(&self.shared, grace, is_starting) => {
-                "interrupting its run, because its retry is due after the client's grace period"
-            }
-            () = expired => "interrupting its run; increase the client's grace period to allow more time",
-        };
-
-        if !grace.is_zero() {
-            self.shared.events.publish(Event::ScheduleNotice {
-                name: self.name.clone(),
-                planned: None,
-                what: what.into(),
-            });
-        }
-    }
-
-    pub(super) fn stop_now(&self) {
+    pub(crate) fn stop_now(&self) {
         self.shared.send(Input::Stop(Arc::clone(&self.id)));
     }
 
@@ -236,34 +193,8 @@ impl Contender {
         Some(self.shared.command(|engine, now| act(engine, now, id)))
     }
 
-    /// The runs, if this is a schedule.
-    pub(crate) fn runs(&self) -> Option<&Runs> {
-        if let Finishes::Run(runs) = &self.finishes { Some(runs) } else { None }
-    }
-
-    /// Waits for a schedule's run in progress, and holds later runs back.
-    pub(super) async fn finish_run(&self) -> Option<HeldBack> {
-        let Finishes::Run(runs) = &self.finishes else { return None };
-        // Cancelling a drain lifts every hold.
-        loop {
-            let held_back = runs.hold_back();
-            if held_back.ended().await {
-                return Some(held_back);
-            }
-        }
-    }
-
-    /// Stops a schedule after the run in progress, for a caller that is part of that run.
-    pub(super) fn stop_after_own_run(self: &Arc<Self>) {
-        let Finishes::Run(runs) = &self.finishes else { return };
-        // Now, because the next run could begin before the task does.
-        runs.hold_back_for_good();
-
-        let contender = Arc::clone(self);
-        self.shared.spawn(async move {
-            let _held_back = contender.finish_run().await;
-            contender.stop();
-        });
+    pub(crate) const fn finisher(&self) -> Option<&Arc<dyn Finisher>> {
+        if let Finishes::Step(finisher) = &self.finishes { Some(finisher) } else { None }
     }
 
     pub(super) fn resume(&self) {
@@ -272,6 +203,11 @@ impl Contender {
             state.resumes = state.resumes.wrapping_add(1);
         }
         self.shared.send(Input::Resume(Arc::clone(&self.id)));
+    }
+
+    /// How often a cooldown was cancelled.
+    pub(crate) fn resumes(&self) -> u32 {
+        lock(&self.state).resumes
     }
 
     /// Steps down. The result completes when the election stops, at the latest.
@@ -283,33 +219,12 @@ impl Contender {
         Completion::new(stepped_down, self.shared.id)
     }
 
-    /// The same, but a run that is being claimed gets its time first, as at a stop.
-    pub(super) fn step_down_after_claim(self: &Arc<Self>, cooldown: Duration) -> Completion {
-        let (Finishes::Run(runs), Ok(())) = (&self.finishes, self.shared.check()) else {
-            return self.step_down(cooldown);
-        };
-
-        let held_back = runs.hold_back();
-        let at_once = if runs.is_starting() { None } else { Some(self.step_down(cooldown)) };
-        let pause = Pause::Until(self.shared.clock.now().saturating_add(cooldown));
-        let resumes = lock(&self.state).resumes;
-
-        let stepped_down = self.over.child_token();
-        let done = stepped_down.clone().drop_guard();
-        let contender = Arc::clone(self);
-
-        self.shared.spawn(async move {
-            if let Some(step_down) = at_once {
-                step_down.await;
-            } else {
-                contender.let_run_finish(Duration::ZERO, true).await;
-                let is_resumed = lock(&contender.state).resumes != resumes;
-                let left = if is_resumed { Duration::ZERO } else { pause.left(contender.shared.clock.now()) };
-                contender.step_down(left).await;
-            }
-            drop((held_back, done));
-        });
-        Completion::new(stepped_down, self.shared.id)
+    /// The same, but a step of the work that is about to begin gets its time first, as at a stop.
+    pub(crate) fn step_down_gracefully(self: &Arc<Self>, cooldown: Duration) -> Completion {
+        match (self.finisher(), self.shared.check()) {
+            (Some(finisher), Ok(())) => Arc::clone(finisher).step_down(self, cooldown),
+            _ => self.step_down(cooldown),
+        }
     }
 
     fn has_term(&self) -> bool {
@@ -317,7 +232,7 @@ impl Contender {
     }
 
     /// Waits until there is no term.
-    async fn term_ended(&self) {
+    pub(crate) async fn term_ended(&self) {
         loop {
             // Subscribe before the check, so that no change is missed.
             let changed = self.changed.notified();
@@ -409,7 +324,7 @@ impl Registration for Contender {
     fn used_as(&self) -> Use {
         match &self.finishes {
             Finishes::Nothing | Finishes::Work => Use::Election,
-            Finishes::Run(runs) => Use::Schedule(Arc::clone(&runs.counters)),
+            Finishes::Step(_) => Use::Schedule,
         }
     }
 
@@ -425,57 +340,44 @@ impl Registration for Contender {
         match &self.finishes {
             Finishes::Nothing => None,
             Finishes::Work => self.has_term().then_some(AtWork::Term),
-            Finishes::Run(runs) => runs.is_at_work().then_some(AtWork::Run),
+            Finishes::Step(finisher) => finisher.is_busy().then_some(AtWork::Step),
         }
     }
 
-    fn stop_claiming(&self) {
-        if let Some(runs) = self.runs() {
-            runs.hold_back_for_good();
+    fn stop_starting(&self) {
+        if let Some(finisher) = self.finisher() {
+            finisher.stop_starting();
         }
     }
 
     fn has_work_to_finish(&self) -> bool {
         let is_graceful = lock(&self.state).has_graceful_work;
-        match self.runs() {
-            Some(runs) => (is_graceful && runs.is_at_work()) || runs.delays_stop(self.shared.grace()),
+        match self.finisher() {
+            Some(finisher) => (is_graceful && finisher.is_busy()) || finisher.delays_stop(&self.shared),
             None => is_graceful,
         }
     }
 
     fn hand_over(self: Arc<Self>, pause: Pause, waits: bool) -> BoxFuture<'static, ()> {
+        if let Some(finisher) = self.finisher().cloned() {
+            return finisher.hand_over(self, pause, waits);
+        }
+
         Box::pin(async move {
-            // Held until the step-down is complete, so that no run begins in a term that is about to end.
-            let held_back = match &self.finishes {
-                Finishes::Run(runs) => Some(runs.hold_back()),
-                Finishes::Nothing | Finishes::Work => None,
-            };
-
-            // The drain may have ended before this task began, which has lifted no hold.
-            if matches!(pause, Pause::Until(_)) && self.shared.is_drain_cancelled() {
+            if pause.is_cancelled(&self.shared) {
                 return;
-            }
-
-            if let Some(held_back) = &held_back
-                && waits
-            {
-                let is_called_off = !held_back.ended().await;
-                if is_called_off {
-                    return;
-                }
             }
             if self.is_task() && waits {
                 self.term_ended().await;
             }
 
-            self.step_down_after_claim(pause.left(self.shared.clock.now())).await;
-            drop(held_back);
+            self.step_down(pause.left(self.shared.clock.now())).await;
         })
     }
 
     fn resume(&self) {
-        if let Finishes::Run(runs) = &self.finishes {
-            runs.recall();
+        if let Some(finisher) = self.finisher() {
+            finisher.resume();
         }
         Self::resume(self);
     }

@@ -1,28 +1,17 @@
 //! Work that a handover lets finish.
 //!
-//! Most leader work is endless, so a handover ends it at once. A run of a schedule that is interrupted may
-//! never run again, and a lock is held for one task. Both end by themselves, and the handover waits for that.
-//!
-//! A stop does interrupt a run, after the client's grace period. But a run that is being claimed has had no
-//! chance to do anything, and its claim keeps every other node from running it. So that run gets some time
-//! in a valid term, even without a grace period.
+//! Most leader work is endless, so a handover ends its term immediately. Other work ends by itself, and a
+//! stop, a step-down or a drain waits for it. An election does not know what that work consists of: it passes
+//! the whole operation to a [`Finisher`], which ends the term when the time has come.
 
-use simba_core::Instant;
-use std::{
-    sync::{Arc, Mutex},
-    time::Duration,
+use simba_backend::BoxFuture;
+use std::{any::Any, fmt::Debug, sync::Arc, time::Duration};
+
+use super::contender::Contender;
+use crate::{
+    driver::{Pause, Shared},
+    wait::Completion,
 };
-use tokio::sync::Notify;
-
-use crate::{counters::RunCounters, driver::Shared, wait::lock};
-
-/// How long the term stays valid for work that begins after a stop, unless the lease duration is shorter.
-/// With the default handover after it, that fits into the 30 seconds of Kubernetes and gunicorn.
-const LATE_RUN: Duration = Duration::from_secs(10);
-
-fn late_run(shared: &Shared) -> Duration {
-    LATE_RUN.min(shared.timing.lease())
-}
 
 /// What a handover waits for.
 #[derive(Clone, Debug, Default)]
@@ -32,248 +21,38 @@ pub(crate) enum Finishes {
     Nothing,
     /// The end of the term, of an election whose work ends by itself.
     Work,
-    /// The end of the present run.
-    Run(Arc<Runs>),
+    /// The end of the current step of the work.
+    Step(Arc<dyn Finisher>),
 }
 
-/// The runs of a schedule: at most one at a time, and none while a handover is about to end the term.
-#[derive(Debug, Default)]
-pub(crate) struct Runs {
-    pub(crate) counters: Arc<RunCounters>,
-    /// Notified while the schedule should move to another node.
-    pub(crate) move_due: Notify,
-    state: Mutex<RunState>,
-    changed: Notify,
-}
+/// Work that consists of steps which should not be interrupted. The scheduler implements it for its runs.
+pub(crate) trait Finisher: Any + Debug + Send + Sync {
+    /// Stops the election, after the step in progress has had its grace period.
+    fn stop(self: Arc<Self>, election: Arc<Contender>);
 
-#[derive(Debug, Default)]
-struct RunState {
-    is_at_work: bool,
-    /// The run may be claimed, and the user's work has not been called yet.
-    is_starting: bool,
-    /// Each try of its claim has failed without an effect, so the next leader can still run it.
-    is_unclaimed: bool,
-    /// The handovers that hold runs back.
-    handovers: u32,
-    /// How often all handovers were called off.
-    recalls: u64,
-    /// The schedule is about to stop, which nobody can call off.
-    is_stopping: bool,
-    /// A stop waits for the run.
-    is_stop_delayed: bool,
-    /// When the first stop began.
-    stopped_at: Option<Instant>,
-    /// When the latest retry of the run is due, or was.
-    retry_at: Option<Instant>,
-}
+    /// Steps down, after a step that is about to begin has had its time.
+    fn step_down(self: Arc<Self>, election: &Arc<Contender>, cooldown: Duration) -> Completion;
 
-/// When a stop ends the term of a schedule.
-pub(super) enum StopTime {
-    Now,
-    AfterRun {
-        is_starting: bool,
-    },
-    /// An earlier stop waits for the run, and its limit applies.
-    Pending,
-}
+    /// Steps down for a drain or an operator. If it `waits`, the step in progress finishes first.
+    fn hand_over(
+        self: Arc<Self>,
+        election: Arc<Contender>,
+        pause: Pause,
+        waits: bool,
+    ) -> BoxFuture<'static, ()>;
 
-/// A run in progress.
-#[derive(Debug)]
-pub(crate) struct RunGuard<'a>(&'a Runs);
+    /// Cancels the handovers that have not begun.
+    fn resume(&self);
 
-impl Drop for RunGuard<'_> {
-    fn drop(&mut self) {
-        {
-            let mut state = lock(&self.0.state);
-            state.is_at_work = false;
-            state.is_starting = false;
-            state.is_unclaimed = false;
-            state.retry_at = None;
-        }
-        self.0.changed.notify_waiters();
-    }
-}
+    /// Asks for a move to a preferred node, between two steps.
+    fn request_move(&self);
 
-impl Runs {
-    /// Begins a run, unless runs are held back.
-    pub(crate) fn begin(&self) -> Option<RunGuard<'_>> {
-        let mut state = lock(&self.state);
-        if state.handovers > 0 || state.is_stopping {
-            return None;
-        }
+    /// Begins no further step.
+    fn stop_starting(&self);
 
-        state.is_at_work = true;
-        state.is_starting = true;
-        Some(RunGuard(self))
-    }
+    /// Whether a step is in progress.
+    fn is_busy(&self) -> bool;
 
-    pub(crate) fn is_at_work(&self) -> bool {
-        lock(&self.state).is_at_work
-    }
-
-    pub(super) fn is_starting(&self) -> bool {
-        lock(&self.state).is_starting
-    }
-
-    pub(crate) fn set_unclaimed(&self, is_unclaimed: bool) {
-        lock(&self.state).is_unclaimed = is_unclaimed;
-        self.changed.notify_waiters();
-    }
-
-    /// The user's work is about to be called.
-    pub(crate) fn work_begins(&self) {
-        lock(&self.state).is_starting = false;
-        self.changed.notify_waiters();
-    }
-
-    pub(crate) fn retry_planned(&self, due: Instant) {
-        lock(&self.state).retry_at = Some(due);
-        self.changed.notify_waiters();
-    }
-
-    pub(crate) fn stopped_at(&self) -> Option<Instant> {
-        lock(&self.state).stopped_at
-    }
-
-    /// Begins no further run, and decides what becomes of the one in progress.
-    pub(super) fn stop(&self, now: Instant, grace: Duration) -> StopTime {
-        let mut state = lock(&self.state);
-        state.stopped_at.get_or_insert(now);
-        state.is_stopping = true;
-
-        if state.is_stop_delayed {
-            StopTime::Pending
-        } else if state.is_starting || (state.is_at_work && !grace.is_zero()) {
-            state.is_stop_delayed = true;
-            StopTime::AfterRun { is_starting: state.is_starting }
-        } else {
-            StopTime::Now
-        }
-    }
-
-    /// Whether a stop lets a run continue in its term.
-    pub(super) fn delays_stop(&self, grace: Duration) -> bool {
-        let state = lock(&self.state);
-        state.is_at_work && (state.is_starting || state.is_stop_delayed || !grace.is_zero())
-    }
-
-    /// Resolves when a run that was starting has had its time, or the store has not granted its claim by the
-    /// deadline.
-    pub(super) async fn late_run_expired(&self, shared: &Shared) {
-        tokio::select! {
-            biased;
-            () = self.until(|state| !state.is_starting) => shared.rest(late_run(shared)).await,
-            () = shared.rest(shared.time_to_deadline()) => {}
-        }
-    }
-
-    /// Resolves when the run waits for a retry that is not due within the time that a stop gives it.
-    pub(super) async fn retry_is_too_late(&self, shared: &Shared, grace: Duration, is_starting: bool) {
-        let mut limit = shared.clock.now().saturating_add(grace);
-        if is_starting {
-            self.until(|state| !state.is_starting).await;
-            limit = limit.max(shared.clock.now().saturating_add(late_run(shared)));
-        }
-
-        self.until(|state| state.retry_at.is_some_and(|due| due >= limit)).await;
-    }
-
-    /// Waits until no run is in progress.
-    pub(crate) async fn idle(&self) {
-        self.until(|state| !state.is_at_work).await;
-    }
-
-    /// Waits until the end of the term would cost no run.
-    pub(super) async fn nothing_claimed(&self) {
-        self.until(|state| !state.is_at_work || state.is_unclaimed).await;
-    }
-
-    async fn until(&self, holds: impl Fn(&RunState) -> bool) {
-        loop {
-            // Subscribe before the check, so that no change is missed.
-            let changed = self.changed.notified();
-            if holds(&lock(&self.state)) {
-                return;
-            }
-            changed.await;
-        }
-    }
-
-    /// From now on no run begins.
-    pub(super) fn hold_back(self: &Arc<Self>) -> HeldBack {
-        let mut state = lock(&self.state);
-        state.handovers += 1;
-        HeldBack { runs: Arc::clone(self), recalls: state.recalls }
-    }
-
-    pub(super) fn hold_back_for_good(&self) {
-        lock(&self.state).is_stopping = true;
-    }
-
-    /// Calls off all handovers that have not begun.
-    pub(super) fn recall(&self) {
-        {
-            let mut state = lock(&self.state);
-            state.handovers = 0;
-            state.recalls += 1;
-        }
-        self.changed.notify_waiters();
-    }
-}
-
-/// No run begins while this lives, unless the handover is called off.
-#[derive(Debug)]
-pub(super) struct HeldBack {
-    runs: Arc<Runs>,
-    recalls: u64,
-}
-
-impl HeldBack {
-    /// Waits for the end of the present run. Returns `false` if the handover is called off before that.
-    pub(super) async fn ended(&self) -> bool {
-        loop {
-            // Subscribe before the check, so that no change is missed.
-            let changed = self.runs.changed.notified();
-            {
-                let state = lock(&self.runs.state);
-                if state.recalls != self.recalls {
-                    return false;
-                }
-                if !state.is_at_work {
-                    return true;
-                }
-            }
-            changed.await;
-        }
-    }
-}
-
-impl Drop for HeldBack {
-    fn drop(&mut self) {
-        let mut state = lock(&self.runs.state);
-        if state.recalls == self.recalls {
-            state.handovers -= 1;
-        }
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[tokio::test]
-    async fn no_run_begins_while_a_handover_waits() {
-        let runs = Arc::new(Runs::default());
-        let run = runs.begin();
-        let one = runs.hold_back();
-        let other = runs.hold_back();
-        drop(run);
-        assert!(one.ended().await);
-        drop(one);
-        assert!(runs.begin().is_none(), "the other one still hands over");
-        runs.recall();
-        assert!(!other.ended().await);
-        drop(other);
-        assert!(runs.begin().is_some(), "the handover was called off");
-    }
+    /// Whether a stop would let a step continue in its term.
+    fn delays_stop(&self, client: &Shared) -> bool;
 }

@@ -16,14 +16,11 @@ use tokio::sync::mpsc;
 
 use super::{
     contender::{Contender, Leadership, TermEvent},
-    finish::Runs,
     leader::{LastReply, Leader},
-    scope::AttemptLink,
     term::Term,
 };
 use crate::{
     client::Simba,
-    driver::Registration,
     error::Error,
     placement,
     wait::{Completion, lock},
@@ -181,46 +178,12 @@ impl Election {
         self.ended()
     }
 
-    /// Makes a schedule begin no further run. Returns whether its work may be called once more, for a run
-    /// that is being claimed.
-    #[doc(hidden)]
-    #[must_use]
-    pub fn stop_claiming(&self) -> bool {
-        self.0.contender.stop_claiming();
-        self.0.contender.runs().is_some_and(Runs::is_starting)
-    }
-
-    /// Resolves when a schedule's run waits for a retry that is not due within `grace` from now.
-    #[doc(hidden)]
-    pub async fn retry_is_too_late(&self, grace: Duration) {
-        let contender = &self.0.contender;
-        let Some(runs) = contender.runs() else { return std::future::pending().await };
-        runs.retry_is_too_late(&contender.shared, grace, false).await;
-    }
-
-    /// Like [`stop`](Self::stop), but a schedule first finishes the run in progress, with its retries, and
-    /// starts no other. The lease is renewed meanwhile. Nothing happens until you await the result.
-    ///
-    /// If that run itself awaits it, it resolves at once, and the schedule stops when the run has finished.
-    ///
-    /// # Cancel safety
-    /// If you drop the future before the run has finished, the schedule continues.
-    pub async fn stop_after_run(&self) {
-        let contender = &self.0.contender;
-        if AttemptLink::of_caller_in(contender.shared.id, &contender.name).is_some() {
-            return contender.stop_after_own_run();
-        }
-
-        let _held_back = contender.finish_run().await;
-        self.stop().await;
-    }
-
     /// Gives up the term in the same order as [`stop`](Self::stop), and competes again only when `cooldown`
     /// has passed, counted from now. Without a term it only suspends competing.
     ///
     /// It interrupts a schedule's run without a grace period, so use [`stop`](Self::stop) for a deploy.
     pub fn step_down(&self, cooldown: Duration) -> Completion {
-        self.0.contender.step_down_after_claim(cooldown)
+        self.0.contender.step_down_gracefully(cooldown)
     }
 
     /// Cancels the cooldown of a [`step_down`](Self::step_down). The election competes again at once, or as

@@ -25,7 +25,7 @@ mod work;
 pub use builder::ElectionBuilder;
 pub(crate) use contender::Contender;
 pub use contender::{Leadership, TermEvent};
-pub(crate) use finish::{RunGuard, Runs};
+pub(crate) use finish::Finisher;
 pub use handle::{Election, LeadershipWatch, Terms};
 pub use leader::Leader;
 pub use listener::Listener;

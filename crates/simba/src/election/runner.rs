@@ -64,7 +64,7 @@ struct CurrentRun<R> {
     since: Instant,
     work: R,
     ended: Pin<Box<WaitForCancellationFutureOwned>>,
-    /// `None` for a schedule, whose attempts have scopes of their own.
+    /// `None` if the work gives each of its steps a scope.
     scope: Option<(Arc<Scope>, DropGuard)>,
 }
 
@@ -181,8 +181,8 @@ where
             });
         }
 
-        let is_schedule = self.mailbox.contender().runs().is_some();
-        let scope = (!is_schedule).then(|| {
+        let has_steps = self.mailbox.contender().finisher().is_some();
+        let scope = (!has_steps).then(|| {
             let returned = CancellationToken::new();
             (Scope::new(self.policy.interrupt, None, returned.clone()), returned.drop_guard())
         });

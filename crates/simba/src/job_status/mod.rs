@@ -129,22 +129,6 @@ pub struct Status {
     pub(crate) due: Option<PlannedInstant>,
 }
 
-/// What a node's metrics show of a schedule.
-#[derive(Clone, Copy, Debug, Default)]
-pub(crate) struct Reported {
-    /// `None` if another node has led since this one did.
-    pub(crate) status: Option<Status>,
-    /// 0 in that case.
-    pub(crate) owed_times: usize,
-    /// As far as this node knows.
-    pub(crate) last_success: Option<PlannedInstant>,
-}
-
-/// A started schedule, as the metrics see it.
-pub(crate) trait Reports: Send + Sync {
-    fn report(&self, now: PlannedInstant, leads: bool) -> Reported;
-}
-
 /// What the status is computed from.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Facts<'a> {

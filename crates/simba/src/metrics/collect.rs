@@ -2,11 +2,7 @@
 
 use simba_backend::LeaseName;
 use simba_core::SessionStatus;
-use std::{
-    collections::BTreeMap,
-    sync::{Arc, Weak},
-    time::Duration,
-};
+use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
 use super::{
     family::{Family, Labels, Samples, by_outcome, flag, label, seconds},
@@ -14,9 +10,9 @@ use super::{
     set::{self, MetricSet},
 };
 use crate::{
-    counters::{Counters, Histogram, RunCounters},
+    counters::{Counters, Histogram},
     driver::{Shared, Use},
-    job_status::{Reported, State},
+    schedule::{Reported, RunCounters, State, recent_removals},
     wait::lock,
 };
 
@@ -74,12 +70,12 @@ impl InUse {
                 Use::Group { partitions } => found.groups.entry(name).or_default().all = partitions,
                 Use::Note => {}
                 Use::Lock => found.locks_held += u32::from(leads),
-                Use::Schedule(runs) => {
+                Use::Schedule => {
                     found.leaders.insert(name.clone(), leads);
-                    let now = client.clock.wall();
-                    let reported =
-                        runs.status.get().and_then(Weak::upgrade).map(|source| source.report(now, leads));
-                    found.schedules.insert(name, Schedule { runs, reported: reported.unwrap_or_default() });
+                    if let Some(runs) = RunCounters::of(&*registration) {
+                        let reported = runs.report(client.clock.wall(), leads);
+                        found.schedules.insert(name, Schedule { runs, reported });
+                    }
                 }
                 Use::Election => match client.group_of(&name) {
                     Some(group) => found.groups.entry(group).or_default().owned += u32::from(leads),
@@ -88,7 +84,7 @@ impl InUse {
             }
         }
 
-        found.removed = client.recent_removals();
+        found.removed = recent_removals(client);
         found.removed.retain(|name| !found.leaders.contains_key(name));
         found
     }

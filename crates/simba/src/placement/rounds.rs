@@ -190,8 +190,8 @@ impl Rounds {
             let contender = lock(&self.state).entries.get(name).and_then(|entry| entry.contender.upgrade());
             let Some(contender) = contender else { continue };
 
-            if let Some(runs) = contender.runs() {
-                runs.move_due.notify_one();
+            if let Some(finisher) = contender.finisher() {
+                finisher.request_move();
             } else {
                 begin_move(&contender);
             }

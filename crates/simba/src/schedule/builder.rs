@@ -14,9 +14,11 @@ use tokio_util::sync::CancellationToken;
 
 use super::{
     alerts::callback,
+    client_state::ClientState,
     metrics_source::MetricsSource,
     plan::{Context, Extras, Plan},
     queue::Member,
+    runs::Runs,
     started::Started,
     stored::{definition, journal::Journal, last_seen::LastSeen, trigger_register::Requests},
     tick::Tick,
@@ -470,10 +472,10 @@ impl Schedule {
             runs: Arc::default(),
             requests: Requests::new(&self.client, &self.name),
         };
-        context.runs.counters.status.get_or_init(|| Arc::<MetricsSource>::downgrade(&context.metrics));
+        context.runs.counters.status.get_or_init(|| Arc::downgrade(&context.metrics));
 
         let mut election = ElectionBuilder::new(self.client.clone(), self.name.clone())
-            .runs(Arc::clone(&context.runs))
+            .finisher(Arc::<Runs>::clone(&context.runs))
             .interrupt(self.interrupt)
             .on_error(OnError::Restart);
         if let Some(timeout) = self.options.progress_timeout {
@@ -496,8 +498,9 @@ impl Schedule {
         let shared = client.shared();
         let replaced = CancellationToken::new();
         let last_seen = LastSeen::of(shared, &name);
-        let member = Member::join(shared.extension(), name, &when, &options, last_seen, ending.clone())
-            .map_err(Error::Schedule)?;
+        let queue = Arc::clone(&ClientState::of(shared).queue);
+        let member =
+            Member::join(queue, name, &when, &options, last_seen, ending.clone()).map_err(Error::Schedule)?;
         Ok(Plan { when, started_at: shared.clock.wall(), options, extras, work, member, replaced, ending })
     }
 }

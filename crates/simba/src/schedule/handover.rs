@@ -18,12 +18,11 @@ use simba_core::{
     schedule::{Missed, Moved},
 };
 
-use super::stored::journal::{Change, Journal};
-use crate::{
-    election::{Runs, Term},
-    job_status::between,
-    wait::lock,
+use super::{
+    runs::Runs,
+    stored::journal::{Change, Journal},
 };
+use crate::{election::Term, job_status::between, wait::lock};
 
 /// The next run of one term, whichever definitions of the schedule lead in it.
 pub(super) struct NextRun {

@@ -4,8 +4,9 @@
 //! leads, so that a lone node's alerts do not resolve while it steps down.
 
 use std::{
+    any::Any,
     sync::{
-        Arc, Mutex,
+        Arc, Mutex, OnceLock, Weak,
         atomic::{AtomicUsize, Ordering},
     },
     time::Duration,
@@ -15,13 +16,63 @@ use simba_backend::{FencingToken, LeaseName, PlannedInstant, RecordKind, RecordV
 use simba_core::schedule::{Pause, RunOutcome};
 use simba_schedule::When;
 
-use super::stored::{history, journal::Journal};
+use super::{
+    runs::Runs,
+    stored::{history, journal::Journal},
+};
 use crate::{
     client::{Inspector, or_none},
+    counters::{Outcome, Times},
+    driver::Registration,
+    election::Contender,
     error::Error,
-    job_status::{Facts, Reported, Reports},
+    job_status::{Facts, Status},
     wait::lock,
 };
+
+/// The bounds for runs of a schedule.
+const RUN_BUCKETS: &[f64] =
+    &[0.1, 1.0, 10.0, 60.0, 300.0, 900.0, 1_800.0, 3_600.0, 7_200.0, 21_600.0, 86_400.0];
+
+/// The counters of one schedule, on one client.
+#[derive(Debug)]
+pub(crate) struct RunCounters {
+    pub(crate) times: Times,
+    /// Where its status comes from. The reference is weak, because its target keeps the client alive.
+    pub(super) status: OnceLock<Weak<MetricsSource>>,
+}
+
+impl Default for RunCounters {
+    fn default() -> Self {
+        let outcomes = [Outcome::Succeeded, Outcome::Failed, Outcome::Interrupted];
+        Self { times: Times::new(outcomes, RUN_BUCKETS), status: OnceLock::new() }
+    }
+}
+
+impl RunCounters {
+    /// The counters of a name in use, if that is a schedule.
+    pub(crate) fn of(registration: &dyn Registration) -> Option<Arc<Self>> {
+        let registration: &dyn Any = registration;
+        let runs = Runs::of(registration.downcast_ref::<Contender>()?)?;
+        Some(Arc::clone(&runs.counters))
+    }
+
+    pub(crate) fn report(&self, now: PlannedInstant, leads: bool) -> Reported {
+        let source = self.status.get().and_then(Weak::upgrade);
+        source.map(|source| source.report(now, leads)).unwrap_or_default()
+    }
+}
+
+/// What a node's metrics show of a schedule.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct Reported {
+    /// `None` if another node has led since this one did.
+    pub(crate) status: Option<Status>,
+    /// 0 in that case.
+    pub(crate) owed_times: usize,
+    /// As far as this node knows.
+    pub(crate) last_success: Option<PlannedInstant>,
+}
 
 #[derive(Debug)]
 pub(super) struct MetricsSource {
@@ -122,9 +173,7 @@ impl MetricsSource {
             *lock(&self.last_term) = None;
         }
     }
-}
 
-impl Reports for MetricsSource {
     fn report(&self, now: PlannedInstant, leads: bool) -> Reported {
         let when = lock(&self.when).clone();
         let history = self.journal.history();

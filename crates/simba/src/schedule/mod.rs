@@ -72,6 +72,7 @@
 #[doc(hidden)]
 pub mod alerts;
 mod builder;
+mod client_state;
 mod companion;
 mod fitness;
 mod handover;
@@ -83,12 +84,15 @@ mod plan;
 mod poller;
 mod progress;
 mod queue;
+mod removals;
 mod retire;
 #[doc(hidden)]
 pub mod roster;
 mod runner;
+mod runs;
 mod set;
 mod started;
+mod stop;
 mod stored;
 mod takeover;
 mod throttle;
@@ -115,6 +119,12 @@ pub use simba_core::schedule::{
 pub use simba_schedule::{ScheduleError, ScheduleOptions, When};
 pub use stored::{repair::Refusal, warnings::Warning};
 pub use tick::Tick;
+
+// What the metrics read.
+pub(crate) use {
+    metrics_source::{Reported, RunCounters},
+    removals::recent_removals,
+};
 
 // The plumbing of the CLI and Python.
 #[doc(hidden)]

@@ -18,12 +18,13 @@ use super::{
     handover::NextRun,
     metrics_source::MetricsSource,
     queue::Member,
+    runs::Runs,
     stored::{journal::Journal, trigger_register::Requests},
     work::{Check, OnOutcome, Work},
 };
 use crate::{
     client::Simba,
-    election::{Contender, Interrupt, Runs},
+    election::{Contender, Interrupt},
 };
 
 /// What the user has set on a [`Schedule`](super::Schedule) beside its options.

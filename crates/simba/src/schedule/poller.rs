@@ -27,6 +27,7 @@ use std::{
 use simba_backend::{LeaseName, PlannedInstant, RecordKind, RecordVersion};
 use tokio::sync::oneshot;
 
+use super::client_state::ClientState;
 use crate::{
     driver::{Shared, record_batch},
     error::Error,
@@ -46,12 +47,12 @@ pub(super) fn rounds_per_poll(schedules: usize) -> usize {
 
 /// What one call can read. Each source has its own task, so that slow records delay no trigger.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-enum Source {
+pub(super) enum Source {
     Claims,
     Records(RecordKind),
 }
 
-struct Waiter {
+pub(super) struct Waiter {
     name: LeaseName,
     /// The time of the claim, or the version of the record.
     known: Option<u64>,
@@ -63,7 +64,7 @@ struct Waiter {
 pub(super) type Changed = oneshot::Receiver<()>;
 
 /// The waiters of one client, in the order of their next polls. A source has an entry while its task runs.
-type Waiters = Mutex<BTreeMap<Source, VecDeque<Waiter>>>;
+pub(super) type Waiters = Mutex<BTreeMap<Source, VecDeque<Waiter>>>;
 
 #[derive(Clone, Copy)]
 pub(super) struct Poller<'a> {
@@ -89,14 +90,14 @@ impl<'a> Poller<'a> {
 
     fn changed(self, source: Source, name: &LeaseName, known: Option<u64>) -> Changed {
         let Self { shared, read_batch } = self;
-        let waiters = shared.extension::<Waiters>();
+        let state = ClientState::of(shared);
         let start = || {
             shared.spawn(poll(Arc::clone(shared), source, read_batch));
             VecDeque::new()
         };
 
         let (wake, woken) = oneshot::channel();
-        lock(&waiters).entry(source).or_insert_with(start).push_back(Waiter {
+        lock(&state.poll_waiters).entry(source).or_insert_with(start).push_back(Waiter {
             name: name.clone(),
             known,
             wake,
@@ -107,14 +108,15 @@ impl<'a> Poller<'a> {
 
 /// Runs until nobody waits for this source.
 async fn poll(shared: Arc<Shared>, source: Source, read_batch: usize) {
-    let waiters = shared.extension::<Waiters>();
+    let state = ClientState::of(&shared);
+    let waiters = &state.poll_waiters;
     let batch_size = if source == Source::Claims { read_batch } else { record_batch(read_batch) };
 
     let mut tick = shared.rest(shared.timing.renew());
     loop {
         tick.await;
         tick = shared.rest(shared.timing.renew());
-        let Some(mut due) = take_due(&waiters, source) else { return };
+        let Some(mut due) = take_due(waiters, source) else { return };
 
         while !due.is_empty() {
             let mut batch: Vec<Waiter> = due.drain(..batch_size.min(due.len())).collect();
@@ -122,7 +124,7 @@ async fn poll(shared: Arc<Shared>, source: Source, read_batch: usize) {
             let Ok(values) = read(&shared, source, &batch).await else { break };
 
             batch.retain(|waiter| values.get(&waiter.name) == waiter.known.as_ref());
-            lock(&waiters).entry(source).or_default().extend(batch);
+            lock(waiters).entry(source).or_default().extend(batch);
         }
     }
 }

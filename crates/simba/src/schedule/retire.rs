@@ -5,6 +5,7 @@ use simba_core::schedule::History;
 
 use super::{
     alerts,
+    removals::note_removal,
     stored::history::{self, HISTORY},
 };
 use crate::{
@@ -49,7 +50,7 @@ impl Inspector {
         }
 
         if let Some(client) = self.own_client() {
-            client.shared().note_removal(&name);
+            note_removal(client.shared(), &name);
         }
         alerts::forget(self, &name).await
     }

@@ -9,6 +9,7 @@ use std::{collections::BTreeMap, fmt};
 
 use simba_backend::LeaseName;
 
+use super::removals::note_removal;
 use crate::client::Simba;
 
 /// Turns definitions into started schedules. Its owner reports the end of each to [`Roster::ended`].
@@ -158,7 +159,7 @@ impl<S: Starter> Roster<S> {
         match (phase, self.wanted.remove(name)) {
             (Some(Phase::Running), _) => return Ok(false),
             (_, Some(job)) => self.define(name, job)?,
-            (Some(Phase::Removed), None) => self.client.shared().note_removal(name),
+            (Some(Phase::Removed), None) => note_removal(self.client.shared(), name),
             (_, None) => {}
         }
         Ok(true)

@@ -9,6 +9,7 @@ use std::{
 use simba_backend::LeaseName;
 
 use super::{
+    client_state::ClientState,
     companion::Companion,
     fitness,
     plan::{Context, Plan},
@@ -23,7 +24,7 @@ use crate::{
 };
 
 /// The started schedules of one client.
-type Registry = Mutex<BTreeMap<LeaseName, Weak<Started>>>;
+pub(super) type Registry = Mutex<BTreeMap<LeaseName, Weak<Started>>>;
 
 pub(super) struct Started {
     pub(super) context: Arc<Context>,
@@ -48,17 +49,18 @@ impl Started {
     }
 
     pub(super) fn find(shared: &Shared, name: &LeaseName) -> Option<Arc<Self>> {
-        lock(&shared.extension::<Registry>()).get(name)?.upgrade()
+        lock(&ClientState::of(shared).started).get(name)?.upgrade()
     }
 
     pub(super) fn all(shared: &Shared) -> Vec<Arc<Self>> {
-        lock(&shared.extension::<Registry>()).values().filter_map(Weak::upgrade).collect()
+        lock(&ClientState::of(shared).started).values().filter_map(Weak::upgrade).collect()
     }
 
     /// Connects the schedule to its election, which has just started.
     pub(super) fn attach(self: &Arc<Self>, contender: &Arc<Contender>) {
         self.context.contender.get_or_init(|| Arc::clone(contender));
-        lock(&contender.shared.extension::<Registry>()).insert(contender.name.clone(), Arc::downgrade(self));
+        lock(&ClientState::of(&contender.shared).started)
+            .insert(contender.name.clone(), Arc::downgrade(self));
 
         // A node that is drained, or sees no leader, may not read the history for a long time.
         self.context.journal.switch_on(self.plan().started_at);

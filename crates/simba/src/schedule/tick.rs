@@ -14,13 +14,14 @@ use tokio_util::sync::{CancellationToken, DropGuard};
 
 use super::{
     outcome::{self, Ending, Standing, Stop, StopReason},
+    runs::Runs,
     stored::{
         history,
         journal::{Change, Journal},
     },
 };
 use crate::{
-    election::{AttemptLink, Interrupt, Runs, Scope, Subtask, Term},
+    election::{AttemptLink, Interrupt, Scope, Subtask, Term},
     error::Error,
     lock::LockTerm,
     runtime,

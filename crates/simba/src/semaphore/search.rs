@@ -253,7 +253,7 @@ impl Slots {
 
     /// Whether the count was this handle's own when the client last read it.
     fn is_count_known(&self) -> bool {
-        lock(&self.client.shared().slot_counts).get(&self.name) == Some(&self.count)
+        lock(&self.client.shared().semaphores.slot_counts).get(&self.name) == Some(&self.count)
     }
 
     /// The count, if the task needs no call for it. A winner takes only the one that came with its slot.
@@ -276,7 +276,7 @@ impl Slots {
     }
 
     fn remember(&self, count: Count) -> Count {
-        let mut counts = lock(&self.client.shared().slot_counts);
+        let mut counts = lock(&self.client.shared().semaphores.slot_counts);
         if counts.len() >= MAX_REMEMBERED_COUNTS {
             counts.clear();
         }

@@ -54,7 +54,7 @@ pub(super) struct Waiter {
 
 impl Waiter {
     pub(super) fn new(shared: &Arc<Shared>, key: SemaphoreKey) -> Self {
-        let mut table = lock(&shared.semaphores);
+        let mut table = lock(&shared.semaphores.waiters);
         if let Some(all) = table.get(&key).and_then(|all| all.upgrade()?.downcast().ok()) {
             return Self { all, search: None };
         }
@@ -113,7 +113,7 @@ impl Waiter {
 
 impl Drop for Waiters {
     fn drop(&mut self) {
-        let mut table = lock(&self.shared.semaphores);
+        let mut table = lock(&self.shared.semaphores.waiters);
         // A new task may have replaced the entry.
         if table.get(&self.key).is_some_and(|all| all.strong_count() == 0) {
             table.remove(&self.key);

@@ -28,6 +28,7 @@ use crate::{
     offer::{Idle, Offer},
     runtime,
     schedule::{
+        client_state::ClientState,
         started::Started,
         work::{OnOutcome, call_within},
     },
@@ -139,7 +140,7 @@ impl Simba {
         let callback = Arc::new(Callback { name, executor, call, places: Semaphore::new(CONCURRENT_ALERTS) });
 
         // Dropping it runs user code.
-        let _former = lock(&shared.extension::<State>()).callback.replace(Arc::clone(&callback));
+        let _former = lock(&ClientState::of(shared).alerts).callback.replace(Arc::clone(&callback));
 
         let _alerts = self.running_alerts(&callback);
         Started::all(shared).iter().for_each(|started| watch(started));
@@ -149,8 +150,8 @@ impl Simba {
     /// Starts the client's alerts if no task has them: at first, and after an executor has dropped its tasks.
     fn running_alerts(&self, callback: &Callback) -> Arc<Alerts> {
         let shared = self.shared();
-        let state = shared.extension::<State>();
-        let mut watching = lock(&state);
+        let state = ClientState::of(shared);
+        let mut watching = lock(&state.alerts);
         if let Some(alerts) = watching.alerts.upgrade() {
             return alerts;
         }
@@ -179,11 +180,11 @@ struct Callback {
     places: Semaphore,
 }
 
-type State = Mutex<Watching>;
+pub(crate) type AlertState = Mutex<Watching>;
 
 /// The callback of one client, and the jobs that it covers.
 #[derive(Default)]
-struct Watching {
+pub(crate) struct Watching {
     callback: Option<Arc<Callback>>,
     /// Weak, because it refers to the client. The tasks have it until the close.
     alerts: Weak<Alerts>,
@@ -200,7 +201,7 @@ struct Job {
 
 /// Passes an alert to the client's callback. Returns whether that has delivered it.
 pub(in crate::schedule) async fn deliver(shared: &Arc<Shared>, alert: Alert) -> bool {
-    let Some(callback) = lock(&shared.extension::<State>()).callback.clone() else { return false };
+    let Some(callback) = lock(&ClientState::of(shared).alerts).callback.clone() else { return false };
     let subject = alert.subject.clone();
 
     let _open = keep_open(shared);
@@ -242,10 +243,10 @@ pub(in crate::schedule) fn watch(started: &Started) {
     let Some(contender) = started.context.contender.get() else { return };
     let name = &contender.name;
 
-    let state = shared.extension::<State>();
-    let Some(callback) = lock(&state).callback.clone() else { return };
+    let state = ClientState::of(shared);
+    let Some(callback) = lock(&state.alerts).callback.clone() else { return };
     let alerts = client.running_alerts(&callback);
-    let mut watching = lock(&state);
+    let mut watching = lock(&state.alerts);
 
     let (sender, outcomes) = mpsc::channel(BACKLOG);
     let closing = Arc::clone(shared);
@@ -313,8 +314,8 @@ impl JobWatcher {
     }
 
     fn word(&self, alert: &JobAlert) -> Alert {
-        let state = self.client.shared().extension::<State>();
-        let watching = lock(&state);
+        let state = ClientState::of(self.client.shared());
+        let watching = lock(&state.alerts);
         let job = &watching.jobs[&self.name];
 
         let wording = JobWording {
@@ -332,8 +333,8 @@ impl JobWatcher {
 
 impl Drop for JobWatcher {
     fn drop(&mut self) {
-        let state = self.client.shared().extension::<State>();
-        let mut watching = lock(&state);
+        let state = ClientState::of(self.client.shared());
+        let mut watching = lock(&state.alerts);
         let Some(job) = watching.jobs.get_mut(&self.name) else { return };
 
         job.tasks -= 1;

@@ -15,10 +15,10 @@ use super::{
 };
 use crate::{
     driver::Event,
-    election::{Flow, RunGuard},
+    election::Flow,
     job_status::{between, usual_duration},
     lock::{LockError, LockTerm},
-    schedule::{queue::QueueStage, stored::journal::Change},
+    schedule::{queue::QueueStage, runs::RunGuard, stored::journal::Change},
     wait::lock,
 };
 
@@ -189,7 +189,7 @@ impl Lead<'_> {
         // A drain waits for the retries of a run, so it must let them take their lock.
         let is_retry = matches!(purpose, Purpose::Retry { .. });
         let needs_lock = is_retry && self.options.lock.is_some();
-        let _exemption = needs_lock.then(|| Arc::clone(&self.shared.retries_that_wait));
+        let _exemption = needs_lock.then(|| Arc::clone(&self.shared.drain_exemptions));
 
         let begun = self.shared.clock.now();
         let reported_time = (purpose == Purpose::Scheduled).then_some(time);

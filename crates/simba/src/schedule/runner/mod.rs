@@ -40,11 +40,12 @@ use super::{
     plan::{Context, Plan, restarts},
     progress::ProgressReporter,
     queue::QueueStage,
+    runs::RunGuard,
     stored::journal::Journal,
 };
 use crate::{
     driver::{Event, Shared},
-    election::{Flow, RunGuard, Term},
+    election::{Flow, Term},
     job_status::between,
     wait::lock,
 };

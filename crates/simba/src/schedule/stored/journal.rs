@@ -30,7 +30,10 @@ use crate::{
     driver::{Event, Shared},
     election::Term,
     error::Error,
-    schedule::throttle::{self, Turn},
+    schedule::{
+        client_state::ClientState,
+        throttle::{self, Turn},
+    },
     wait::lock,
 };
 
@@ -121,7 +124,7 @@ impl Change {
 }
 
 /// The journals of one client.
-type Journals = Mutex<BTreeMap<LeaseName, Weak<Journal>>>;
+pub(crate) type Journals = Mutex<BTreeMap<LeaseName, Weak<Journal>>>;
 
 /// The history of one schedule on this node.
 #[derive(Debug)]
@@ -247,8 +250,8 @@ impl Journal {
     /// A schedule that starts again continues the journal that still has changes to write, which keeps them
     /// in order.
     pub(crate) fn of(shared: &Arc<Shared>, name: &LeaseName) -> Arc<Self> {
-        let journals = shared.extension::<Journals>();
-        let mut journals = lock(&journals);
+        let client = ClientState::of(shared);
+        let mut journals = lock(&client.journals);
         if let Some(journal) = journals.get(name).and_then(Weak::upgrade) {
             return journal;
         }

@@ -14,6 +14,7 @@ use simba_backend::{Claim, FencingToken, LeaseName, PlannedInstant, Record, Reco
 use crate::{
     driver::{Event, Shared},
     error::Error,
+    schedule::client_state::ClientState,
     wait::lock,
 };
 
@@ -30,16 +31,16 @@ pub(crate) struct LastSeen {
 }
 
 /// What one client has seen.
-type BySchedule = Mutex<BTreeMap<LeaseName, Arc<LastSeen>>>;
+pub(crate) type BySchedule = Mutex<BTreeMap<LeaseName, Arc<LastSeen>>>;
 
 impl LastSeen {
     pub(crate) fn of(shared: &Shared, name: &LeaseName) -> Arc<Self> {
-        Arc::clone(lock(&shared.extension::<BySchedule>()).entry(name.clone()).or_default())
+        Arc::clone(lock(&ClientState::of(shared).last_seen).entry(name.clone()).or_default())
     }
 
     /// The number of schedules that a client has started.
     pub(crate) fn count(shared: &Shared) -> usize {
-        lock(&shared.extension::<BySchedule>()).len()
+        lock(&ClientState::of(shared).last_seen).len()
     }
 
     /// The latest claim that this client has made or read.

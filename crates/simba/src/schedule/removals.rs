@@ -1,0 +1,28 @@
+//! The jobs that a client has deliberately dropped. Their metrics vanish, as they do in a crash, so for a
+//! while a gauge tells the two apart.
+
+use std::{collections::BTreeMap, sync::Mutex, time::Duration};
+
+use simba_backend::LeaseName;
+use simba_core::Instant;
+
+use super::client_state::ClientState;
+use crate::{driver::Shared, wait::lock};
+
+/// Long enough for a few scrapes.
+const SHOWN_FOR: Duration = Duration::from_secs(600);
+
+pub(super) type Removals = Mutex<BTreeMap<LeaseName, Instant>>;
+
+pub(super) fn note_removal(client: &Shared, job: &LeaseName) {
+    lock(&ClientState::of(client).removals).insert(job.clone(), client.clock.now());
+}
+
+pub(crate) fn recent_removals(client: &Shared) -> Vec<LeaseName> {
+    let now = client.clock.now();
+    let state = ClientState::of(client);
+    let mut removals = lock(&state.removals);
+
+    removals.retain(|_, at| now.saturating_since(*at) < SHOWN_FOR);
+    removals.keys().cloned().collect()
+}
