@@ -6,29 +6,30 @@
 //! alive, and a misconfigured node may return first.
 //!
 //! # The idea
-//! The count is the last claim of the fire ledger under a lease, such as `GROUP.m:`. Its instant encodes a
-//! version and the count, so each change is a later instant. Only the holder of that lease can write it. The
+//! The count is the last claim of the fire ledger under a lease, such as `GROUP.m:`. Its number encodes a
+//! version and the count, so each change is a higher number. Only the holder of that lease can write it. The
 //! first node writes its own count, and only a resize changes it.
 //!
 //! `register.rs` says what a crash, a delay or a lost reply leaves behind. `group/gate.rs` and
 //! [`simba_core::semaphore`] say why a resize is safe.
 
-use simba_backend::{Effect, Failure, FailureKind, LeaseName, PlannedInstant};
+use simba_backend::{Effect, Failure, FailureKind, LeaseName};
 use simba_core::semaphore::Count;
 
 use crate::{
     client::Simba,
+    driver::StoredNumber,
     error::Error,
     lock::{LockError, LockTerm},
     register::{self, Unwritten},
 };
 
-/// The bits of an instant that hold the count.
+/// The bits of the stored number that hold the count.
 const BITS: u32 = 20;
 
-pub(crate) fn decode(instant: PlannedInstant) -> Count {
-    let version = instant.as_millis() >> BITS;
-    let low = instant.as_millis() & ((1 << BITS) - 1);
+pub(crate) fn decode(number: StoredNumber) -> Count {
+    let version = number.get() >> BITS;
+    let low = number.get() & ((1 << BITS) - 1);
     Count { version, value: u32::try_from(low).unwrap_or(u32::MAX) }
 }
 
@@ -57,9 +58,9 @@ async fn write(held: &LockTerm, last: Count, value: u32) -> Result<Count, LockEr
         let text = format!("cannot write the count in \"{}\": {why}", held.name());
         LockError::Simba(Failure::new(FailureKind::Unsuitable, Effect::None, text).into())
     };
-    let planned = PlannedInstant::from_millis((last.version + 1) << BITS | u64::from(value));
-    let planned = planned.ok_or_else(|| cannot("it was resized concurrently too many times".to_owned()))?;
-    register::write(held, planned).await.map_err(|error| match error {
+    let number = StoredNumber::new((last.version + 1) << BITS | u64::from(value));
+    let number = number.ok_or_else(|| cannot("it was resized concurrently too many times".to_owned()))?;
+    register::write(held, number).await.map_err(|error| match error {
         Unwritten::Refused(claim) => cannot(format!(
             "its record has token {}, but this term has token {}: the store has lost tokens; retry once new tokens exceed the recorded one",
             claim.token,
@@ -67,7 +68,7 @@ async fn write(held: &LockTerm, last: Count, value: u32) -> Result<Count, LockEr
         )),
         Unwritten::Failed(error) => error,
     })?;
-    Ok(decode(planned))
+    Ok(decode(number))
 }
 
 /// Sets the count under the lease `name`, and returns the one before.

@@ -8,7 +8,7 @@ use simba_core::{
     semaphore,
 };
 
-use crate::{client::Inspector, count, error::Error};
+use crate::{client::Inspector, count, driver::StoredNumber, error::Error};
 
 impl Inspector {
     /// Returns the partitions and slots of this name: those of the recorded count, even if nobody has held
@@ -30,7 +30,7 @@ impl Inspector {
         let leases = self.leases(prefix).await?;
         let used = leases.iter().filter_map(|lease| lease.name.as_str().strip_prefix(prefix)?.parse().ok());
         let mut numbers: BTreeSet<u32> = used.filter(|number| *number < MOST_PARTITIONS).collect();
-        numbers.extend(0..count::decode(claim.planned).value);
+        numbers.extend(0..count::decode(StoredNumber::of(claim)).value);
 
         numbers.iter().map(|number| Ok(LeaseName::new(&format!("{prefix}{number}"))?)).collect()
     }

@@ -8,10 +8,11 @@
 //! token is granted again, and a later holder reads what is there. A claim that arrives late is refused,
 //! because its lease belongs to another holder.
 
-use simba_backend::{Claim, Claimed, Effect, Grant, LeaseName, PlannedInstant, Repeat};
+use simba_backend::{Claim, Claimed, Effect, Grant, LeaseName, Repeat};
 
 use crate::{
     client::Simba,
+    driver::StoredNumber,
     error::Error,
     lock::{LockError, LockTerm},
 };
@@ -24,13 +25,13 @@ pub(crate) enum Unwritten {
     Failed(LockError),
 }
 
-pub(crate) async fn read(client: &Simba, name: &LeaseName) -> Result<Option<PlannedInstant>, Error> {
-    Ok(client.shared().last_claim(name.clone()).await?.map(|claim| claim.planned))
+pub(crate) async fn read(client: &Simba, name: &LeaseName) -> Result<Option<StoredNumber>, Error> {
+    Ok(client.shared().last_claim(name.clone()).await?.map(StoredNumber::of))
 }
 
-pub(crate) async fn write(held: &LockTerm, number: PlannedInstant) -> Result<(), Unwritten> {
+pub(crate) async fn write(held: &LockTerm, number: StoredNumber) -> Result<(), Unwritten> {
     let grant = Grant { name: held.name().clone(), token: held.token() };
-    let claim = || held.term().shared().claim(grant.clone(), number, Repeat::Never);
+    let claim = || held.term().shared().claim(grant.clone(), number.to_claim(), Repeat::Never);
     let claimed = match claim().await {
         // The effect is unknown. The claim is idempotent, so repeat it.
         Err(failure) if failure.effect != Effect::None => claim().await,

@@ -1,7 +1,7 @@
 //! What the caller of a lock and the driver exchange. They share only the request's mailbox, so they rarely
 //! contend for a mutex.
 
-use simba_backend::{Failure, FencingToken, Held, LeaseName, PlannedInstant};
+use simba_backend::{Failure, FencingToken, Held, LeaseName};
 use simba_core::{Instant, Term, Wait};
 use std::{
     sync::{Arc, Mutex},
@@ -9,6 +9,7 @@ use std::{
     time::Duration,
 };
 
+use super::stored_number::StoredNumber;
 use crate::error::Error;
 
 /// Rises with each request, so it also orders a queue.
@@ -65,7 +66,7 @@ pub(crate) enum Obstacle {
 pub(crate) struct CountRead {
     /// The token that the attempt has won.
     pub(super) after: Option<FencingToken>,
-    pub(super) count: PlannedInstant,
+    pub(super) count: StoredNumber,
 }
 
 pub(crate) type Mailbox = Arc<Mutex<Mail>>;

@@ -1,7 +1,7 @@
 //! The caller's side of a lock. It runs on any executor: it sends the driver two inputs, and parks its waker
 //! in a mailbox.
 
-use simba_backend::{FencingToken, PlannedInstant};
+use simba_backend::FencingToken;
 use simba_core::Term;
 use std::{
     future::{Future, poll_fn},
@@ -14,6 +14,7 @@ use super::{
     input::Input,
     lock_mailbox::{Demand, Mail, Mailbox, Obstacle, RequestId},
     shared::Shared,
+    stored_number::StoredNumber,
 };
 use crate::{error::Error, wait::lock};
 
@@ -100,7 +101,7 @@ impl LockRequest {
 
     /// The semaphore's count, if the store has read it after the grant of this token, or with `None` after a
     /// refusal.
-    pub(crate) fn count_after(&self, token: Option<FencingToken>) -> Option<PlannedInstant> {
+    pub(crate) fn count_after(&self, token: Option<FencingToken>) -> Option<StoredNumber> {
         lock(&self.mailbox).count.filter(|read| read.after == token).map(|read| read.count)
     }
 

@@ -4,7 +4,7 @@ use simba_backend::{AcquireReport, Acquired, LeaseName, Outcome, SessionId};
 use simba_core::semaphore::{record_name, slot_of};
 use std::collections::BTreeSet;
 
-use super::{lock_mailbox::CountRead, shared::Shared};
+use super::{lock_mailbox::CountRead, shared::Shared, stored_number::StoredNumber};
 use crate::wait::lock;
 
 /// The name under which the count of a slot's semaphore is recorded.
@@ -41,7 +41,8 @@ impl Shared {
                 Outcome::Held(_) => None,
             };
 
-            lock(&request.mailbox).count = claim.map(|(_, claim)| CountRead { after, count: claim.planned });
+            lock(&request.mailbox).count =
+                claim.map(|(_, claim)| CountRead { after, count: StoredNumber::of(*claim) });
         }
     }
 }

@@ -8,6 +8,7 @@ use super::view::{GroupRecord, groups};
 use crate::{
     client::{Inspector, or_none},
     count,
+    driver::StoredNumber,
     error::Error,
 };
 
@@ -44,7 +45,7 @@ impl Inspector {
                 continue;
             }
             if let Some(claim) = self.last_claim(lease).await? {
-                let partitions = count::decode(claim.planned).value;
+                let partitions = count::decode(StoredNumber::of(claim)).value;
                 let members = Vec::new();
                 let owners = BTreeMap::new();
                 all.push(GroupRecord { name: name.to_owned(), partitions, members, owners });

@@ -1,6 +1,6 @@
 //! Waiting for a lock: first in the queue of this client's tasks, then at the store.
 
-use simba_backend::{LeaseName, PlannedInstant};
+use simba_backend::LeaseName;
 use simba_core::{Instant, Wait};
 use std::{
     future::{Future, IntoFuture, poll_fn},
@@ -18,7 +18,7 @@ use super::{
 use crate::{
     client::Simba,
     counters::Outcome,
-    driver::{Demand, FailedAttempt, LockKind, LockRequest, Obstacle},
+    driver::{Demand, FailedAttempt, LockKind, LockRequest, Obstacle, StoredNumber},
     election::Term,
     error::{Error, ErrorKind},
 };
@@ -283,7 +283,7 @@ impl IntoFuture for Acquire {
 pub(crate) enum SlotAttempt {
     Won(LockTerm),
     /// With the count, if the store has read it too.
-    Refused(Option<PlannedInstant>),
+    Refused(Option<StoredNumber>),
     /// Another task of this client uses the slot.
     Collided,
 }

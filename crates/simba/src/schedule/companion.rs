@@ -29,7 +29,7 @@ use super::{
     throttle,
 };
 use crate::{
-    driver::Event,
+    driver::{Event, StoredNumber},
     election::{Contender, Leadership},
     job_status::between,
     lock::{LockError, LockTerm},
@@ -88,7 +88,7 @@ enum LeaderPattern {
 /// A schedule has nothing to do until one of these values changes in the store.
 #[derive(Default)]
 struct Idle {
-    register: Option<(LeaseName, Option<PlannedInstant>)>,
+    register: Option<(LeaseName, Option<StoredNumber>)>,
     pause: Option<RecordVersion>,
     history: Option<RecordVersion>,
 }
@@ -97,7 +97,8 @@ impl Idle {
     /// Asks the poller to watch these values.
     fn watch(self, poller: Poller<'_>, name: &LeaseName) -> [Option<Changed>; 3] {
         [
-            self.register.map(|(lease, number)| poller.claim_changed(&lease, number)),
+            self.register
+                .map(|(lease, number)| poller.claim_changed(&lease, number.map(StoredNumber::to_claim))),
             self.pause.map(|version| poller.record_changed(RecordKind::PAUSE, name, version)),
             self.history.map(|version| poller.record_changed(HISTORY, name, version)),
         ]

@@ -4,7 +4,7 @@ use simba_backend::{LeaseName, LeaseRecord};
 use simba_core::semaphore::{self, record_name};
 use std::collections::BTreeMap;
 
-use crate::{client::Inspector, count, error::Error};
+use crate::{client::Inspector, count, driver::StoredNumber, error::Error};
 
 /// A semaphore in the store.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -70,7 +70,7 @@ impl Inspector {
                     leases[at..].partition_point(|next| next.name.as_str().starts_with(lease.name.as_str()));
                 let holders = holders(name, &leases[at..at + length]);
 
-                let slots = count::decode(claim.planned).value;
+                let slots = count::decode(StoredNumber::of(claim)).value;
                 found.push(SemaphoreRecord { name: name.to_owned(), slots, holders });
             }
         }

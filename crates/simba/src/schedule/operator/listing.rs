@@ -13,6 +13,7 @@ use simba_schedule::When;
 
 use crate::{
     client::{Inspector, READS_PAUSES, or_none},
+    driver::StoredNumber,
     error::Error,
     job_status::{Facts, Status},
     placement::{self, Candidate},
@@ -322,7 +323,8 @@ impl Inspector {
         // With a plan, the announcements matter only if a standby has another pattern.
         let is_needed = plan.is_none() || found.patterns.iter().any(|(record, _)| record.held.is_some());
         for (record, pattern) in found.patterns.iter().filter(|_| is_needed) {
-            let led_by = self.last_claim(record.name.clone()).await?.map(|claim| LedBy::read(claim.planned));
+            let led_by =
+                self.last_claim(record.name.clone()).await?.map(|claim| LedBy::read(StoredNumber::of(claim)));
             if let Some(led_by) = led_by
                 && in_force.is_none_or(|(latest, _)| latest < led_by)
             {

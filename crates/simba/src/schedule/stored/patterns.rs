@@ -16,12 +16,13 @@
 //! # Limits
 //! A leader of an older version announces no pattern. A long pattern is cut, and ends with its hash.
 
-use simba_backend::{FencingToken, LeaseName, PlannedInstant};
+use simba_backend::{FencingToken, LeaseName};
 use simba_core::group::key_hash;
 
 use super::{definition, trigger_register::REQUESTS};
 use crate::{
     client::Simba,
+    driver::StoredNumber,
     lock::{LockError, LockTerm},
     register::{self, Unwritten},
 };
@@ -98,14 +99,14 @@ pub fn is_note(lease: &LeaseName) -> bool {
 
 /// A term that has led with a pattern. The latest one has the highest number.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) struct LedBy(PlannedInstant);
+pub(crate) struct LedBy(StoredNumber);
 
 impl LedBy {
     /// The bits for the term's token. A store can have tokens that are too high for a register, so these are
     /// bits of a hash.
     const BITS: u32 = 15;
 
-    pub(crate) const fn read(register: PlannedInstant) -> Self {
+    pub(crate) const fn read(register: StoredNumber) -> Self {
         Self(register)
     }
 
@@ -115,13 +116,13 @@ impl LedBy {
 
     /// A term that begins at this time, in seconds since 1970, after another one.
     fn after(last: Option<Self>, now: u64, token: FencingToken) -> Option<Self> {
-        let began_at = last.map_or(now, |last| now.max((last.0.as_millis() >> Self::BITS) + 1));
-        PlannedInstant::from_millis(began_at << Self::BITS | Self::hash(token)).map(Self)
+        let began_at = last.map_or(now, |last| now.max((last.0.get() >> Self::BITS) + 1));
+        StoredNumber::new(began_at << Self::BITS | Self::hash(token)).map(Self)
     }
 
     /// Whether this is the term with this token.
     pub(crate) fn is(self, token: FencingToken) -> bool {
-        self.0.as_millis() & ((1 << Self::BITS) - 1) == Self::hash(token)
+        self.0.get() & ((1 << Self::BITS) - 1) == Self::hash(token)
     }
 }
 

@@ -28,13 +28,14 @@
 
 use std::{sync::Mutex, time::Duration};
 
-use simba_backend::{FencingToken, LeaseName, PlannedInstant};
+use simba_backend::{FencingToken, LeaseName};
 use simba_core::schedule::RunEnd;
 use tokio::sync::Notify;
 
 use super::backfill::{Backfills, EXPIRY_SECONDS};
 use crate::{
     client::Simba,
+    driver::StoredNumber,
     error::Error,
     lock::{LockError, LockTerm},
     register::{self, Unwritten},
@@ -72,9 +73,9 @@ pub(crate) struct Request {
 }
 
 impl Request {
-    fn read(register: PlannedInstant) -> Self {
-        let asked_at = register.as_millis() >> BITS;
-        let code = register.as_millis() & ((1 << BITS) - 1);
+    fn read(register: StoredNumber) -> Self {
+        let asked_at = register.get() >> BITS;
+        let code = register.get() & ((1 << BITS) - 1);
         let progress = match code {
             0 => RequestState::Waiting,
             1 => RequestState::Taken,
@@ -88,7 +89,7 @@ impl Request {
     }
 
     /// Each progress has a higher number than those before it.
-    fn number(self) -> Option<PlannedInstant> {
+    fn number(self) -> Option<StoredNumber> {
         let code = match self.progress {
             RequestState::Waiting => 0,
             RequestState::Taken => 1,
@@ -96,7 +97,7 @@ impl Request {
             RequestState::Lost => 3,
             RequestState::Ended(end) => 4 + end.to_number(),
         };
-        PlannedInstant::from_millis(self.asked_at << BITS | code)
+        StoredNumber::new(self.asked_at << BITS | code)
     }
 
     /// A request at this time that follows another one.
@@ -160,7 +161,7 @@ impl RequestRegister {
         let Some(number) = next.filter(|_| next != last).and_then(Request::number) else { return Ok(last) };
         match register::write(held, number).await {
             Ok(()) => Ok(next),
-            Err(Unwritten::Refused(claim)) => Ok(Some(Request::read(claim.planned))),
+            Err(Unwritten::Refused(claim)) => Ok(Some(Request::read(StoredNumber::of(claim)))),
             Err(Unwritten::Failed(error)) => Err(error),
         }
     }
@@ -211,7 +212,7 @@ impl Requests {
     }
 
     /// The register's lease, and its number when a poll last found no request.
-    pub(crate) fn idle_register(&self) -> Option<(&LeaseName, Option<PlannedInstant>)> {
+    pub(crate) fn idle_register(&self) -> Option<(&LeaseName, Option<StoredNumber>)> {
         Some((&self.register.as_ref()?.lease, lock(&self.without_backfills).and_then(Request::number)))
     }
 
