@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
-# Fails if a program that was written against the libraries of a commit in commits.txt would not compile with those of this tree.
-# Arguments name other commits instead.
+# Fails if a program that was written against the libraries of the last release would not compile with those of this tree.
+# That release, the last line of commits.txt, has passed against the earlier ones. Arguments name other commits instead.
 #
 # cargo-semver-checks compares rustdoc's JSON of both. By itself it builds all dependencies for each crate and each side;
 # here one build serves all.
@@ -44,7 +44,7 @@ describe() {
 broken=()
 tree=$work/tree
 described=
-commits=${*:-$(<internal/simba-promises/commits.txt)}
+commits=${*:-$(tail -n 1 internal/simba-promises/commits.txt)}
 for commit in $commits; do
     original=$(internal/simba-promises/old.sh tree "$commit")
     rm -rf "$tree" && mkdir -p "$work" && cp -r "$original" "$tree"

@@ -39,7 +39,7 @@ const PARTS: &[Part] = &[
     ("promises", "old programs and stores, and rolling upgrades", Tests(Group::Promises)),
     ("mixed-sql", "old nodes beside new ones, on the SQL stores", Tests(Group::MixedOnSql)),
     ("mixed-others", "the same on the other stores", Tests(Group::MixedOnOthers)),
-    ("interface", "the public Rust API against each old version", Steps(compare_interface)),
+    ("interface", "the public Rust API against the last release", Steps(compare_interface)),
     ("job-worlds", "3,000 fresh simulated worlds with jobs", Sweeps(&[JOB_SWEEPS])),
     ("client-worlds", "the client's other large simulations", Sweeps(&[THOROUGH, "--skip", JOB_SWEEPS])),
     ("engine-worlds", "as the command `sim`", Steps(|report, _| simulations::engine(report, &[]))),
