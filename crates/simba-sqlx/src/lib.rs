@@ -22,7 +22,54 @@
 //! # }
 //! ```
 //!
-//! That [`Fence`] needs the leases in the same database. With any other store, fence a row of your table.
+//! The [`Fence`] `LeaseFence` needs the leases in the same PostgreSQL, MySQL or MariaDB database. If the
+//! store has a namespace or a schema, add `.namespace(..)` or `.schema(..)`. On PostgreSQL, the pool's role
+//! needs `select` on `simba_session`. It also needs `select` and `update` on `simba_lease`, whose row it
+//! locks.
+//!
+//! With any other store, fence rows of your table: pass `FencedTable::new("account", "id").row(&id)` as the
+//! fence, or `.rows([&from, &to])` together with `keyed_lock_all`. The rows must exist already.
+//!
+//! The work may return an error type of yours, as in `TransactionError<anyhow::Error>`.
+//! [`TransactionError::Lock`] means that the lock was busy, that the store was unavailable, or that the lock
+//! was lost during the work.
+//!
+//! The call fails if the work ignores a database error that has aborted the transaction. On PostgreSQL any
+//! error aborts it, so run a statement that may fail in a nested `tx.begin()`. The isolation level is the
+//! default of the pool's connections.
+//!
+//! # Under a leader's term
+//! A job or a leader passes its term instead of a lock, with a limit of zero:
+//!
+//! ```no_run
+//! # #[cfg(feature = "postgres")]
+//! # mod example {
+//! use simba::schedule::Tick;
+//! use simba_sqlx::{TransactionError, postgres::LeaseFence};
+//! use sqlx::PgPool;
+//! use std::time::Duration;
+//!
+//! async fn bill(tick: Tick, pool: PgPool) -> Result<(), TransactionError> {
+//!     let fence = LeaseFence::new();
+//!     simba_sqlx::transaction(tick.term(), Duration::ZERO, &pool, fence, async |tx, _term| {
+//!         if let Some(left) = tick.time_left() {
+//!             let limit = sqlx::query("select set_config('statement_timeout', $1, true)");
+//!             limit.bind(left.as_millis().max(1).to_string()).execute(&mut **tx).await?;
+//!         }
+//!         sqlx::query("call bill_open_orders()").execute(&mut **tx).await.map(drop)
+//!     })
+//!     .await
+//! }
+//! # }
+//! ```
+//!
+//! The fence does not stop a statement at the job's `timeout`, because the term continues. Each retry would
+//! then take another connection until the pool is full. To prevent that, give the job a `timeout` and pass
+//! `tick.time_left()` to `statement_timeout`, as above. The example uses `max(1)` because zero would turn the
+//! limit off.
+//!
+//! PostgreSQL applies the limit to each statement separately, so set it again before each slow one. The
+//! statement of a cancelled run also continues until that limit.
 //!
 //! # A fenced write
 //! A column of the table records the highest token that each row has accepted. A write is one conditional
@@ -56,7 +103,9 @@
 //! | `mysql` | `mysql` | MariaDB, MySQL |
 //! | `sqlite` | `sqlite` | SQLite |
 //!
-//! For statements of your own, bind a [`Token`].
+//! For statements of your own, bind a [`Token`], which a query can also return. With sqlx 0.8 and in
+//! `query!`, pass `term.token().as_i64()` instead. The modules `postgres` and `mysql` also
+//! have `check_lease`.
 //!
 //! The statements are those of `simba-sql`, which has the writers for the drivers that Simba itself uses.
 //! Your program chooses the runtime and TLS of sqlx.

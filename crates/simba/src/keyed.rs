@@ -45,6 +45,23 @@ impl Simba {
     /// unrelated to a [`lock`](Self::lock) of the same name. The store keeps one record for each family, so
     /// use a fixed set of them. The tokens of a key increase, but are not consecutive.
     ///
+    /// # Examples
+    /// A key is text or bytes, so convert a number first:
+    ///
+    /// ```
+    /// # #[tokio::main(flavor = "current_thread")]
+    /// # async fn main() -> Result<(), Box<dyn std::error::Error>> {
+    /// # let simba = simba::Simba::connect("memory:").await?;
+    /// let order = 4711;
+    /// let held = simba.keyed_lock("order", order.to_string())?.acquire().await?;
+    ///
+    /// assert!(simba.keyed_lock("order", "4711")?.try_acquire().await?.is_none());
+    /// assert!(simba.keyed_lock("order", "4712")?.try_acquire().await?.is_some());
+    /// held.release().await?;
+    /// # Ok(())
+    /// # }
+    /// ```
+    ///
     /// # Errors
     /// [`Error::Name`], [`Error::NoKeyedLocks`], [`Error::Closed`], [`Error::Forked`].
     pub fn keyed_lock(&self, family: &str, key: impl AsRef<[u8]>) -> Result<Lock, Error> {
@@ -53,6 +70,22 @@ impl Simba {
 
     /// Like [`lock_all`](Self::lock_all), for several keys of one family. The held locks are sorted by
     /// [`name`], so the first one need not be that of your first key.
+    ///
+    /// Acquiring free keys takes one round trip, except with a limit of zero or `try_acquire`, which take
+    /// them one by one. After a failure, the keys that Simba had already acquired are free a moment later, so
+    /// an immediate try can find them busy.
+    ///
+    /// # Examples
+    /// ```
+    /// # #[tokio::main(flavor = "current_thread")]
+    /// # async fn main() -> Result<(), Box<dyn std::error::Error>> {
+    /// # let simba = simba::Simba::connect("memory:").await?;
+    /// let held = simba.keyed_lock_all("account", ["bob", "ada"])?.acquire().await?;
+    /// assert!(simba.keyed_lock("account", "ada")?.try_acquire().await?.is_none());
+    /// held.release().await?;
+    /// # Ok(())
+    /// # }
+    /// ```
     ///
     /// # Errors
     /// [`Error::NamedTwice`], and those of [`keyed_lock`](Self::keyed_lock).
@@ -69,6 +102,17 @@ impl Simba {
 
     /// Returns a builder for an election on the lease of a [keyed lock](Self::keyed_lock), such as a leader
     /// for each tenant.
+    ///
+    /// # Examples
+    /// ```
+    /// # #[tokio::main(flavor = "current_thread")]
+    /// # async fn main() -> Result<(), Box<dyn std::error::Error>> {
+    /// # let simba = simba::Simba::connect("memory:").await?;
+    /// let election = simba.keyed_election("tenant", "acme")?.start()?;
+    /// assert!(election.elected().await.is_some());
+    /// # Ok(())
+    /// # }
+    /// ```
     ///
     /// # Errors
     /// As for [`keyed_lock`](Self::keyed_lock).

@@ -21,22 +21,25 @@
 //!
 //! # async fn send_batch(_: simba::FencingToken) {}
 //! # async fn migrate(_: Term) {}
-//! # tokio::runtime::Builder::new_current_thread().enable_all().build()?.block_on(async {
+//! # #[tokio::main(flavor = "current_thread")]
+//! # async fn main() -> Result<(), Box<dyn std::error::Error>> {
 //! // Connect. In production, this is a URL such as postgres://app@db.example/app.
 //! let simba = Simba::connect("memory:").await?;
 //!
 //! // Lead: one node runs the work, and another takes over if it dies.
-//! let _election = simba.election("reminders")?.run_fn(send_reminders)?;
+//! let _election = simba.election("reminders")?.graceful().run_fn(send_reminders)?;
 //!
 //! // Lock: wait up to 30 seconds, run the work, and release the lock.
 //! simba.lock("migration")?.with(Duration::from_secs(30), migrate).await?;
 //!
 //! // Stop: the work stops first, and then the leases are released.
 //! simba.close().await;
-//! # Ok::<(), Box<dyn std::error::Error>>(())
-//! # })?;
-//! # Ok::<(), Box<dyn std::error::Error>>(())
+//! # Ok(())
+//! # }
 //! ```
+//!
+//! By default, a close or a deploy drops the leader's work at whichever `await` it has reached. The next
+//! leader may then repeat half of a step. [`graceful`](ElectionBuilder::graceful) lets the step finish first.
 //!
 //! In a service, let [`Simba::shutdown_on_signal`] close the client. For work at scheduled times, use a
 //! [`schedule`]. To spread partitions of work over all nodes, use a [`group`].
@@ -54,12 +57,45 @@
 //! | [`Election`] | the handle that stops such work |
 //! | [`Schedule`](schedule::Schedule) | work that runs once for each scheduled time |
 //! | [`When`](schedule::When) | the interval or cron expression of a schedule |
+//! | [`Group`](group::Group) | work in partitions that all nodes share |
+//! | [`Listener`] | callbacks for when this node gains and loses a lease |
 //! | [`Term`] | tells your work whether it still owns the lease |
 //! | [`FencingToken`] | lets your database reject a former owner |
 //! | [`Error`] | why a call failed; locks have [`LockError`] |
 //!
 //! Their options and results, and the less common ways, are in [`connecting`], [`leading`], [`locking`],
 //! [`observing`] and [`inspecting`].
+//!
+//! # Cargo features
+//! The package is named `simba-lease`, and the library `simba`. No feature is enabled by default, so choose
+//! at least a store:
+//!
+//! ```toml
+//! [dependencies]
+//! simba = { package = "simba-lease", path = "../simba/crates/simba", features = ["postgres", "cron"] }
+//! ```
+//!
+//! | feature | provides |
+//! |---|---|
+//! | `postgres` | the store PostgreSQL |
+//! | `mysql` | the stores MariaDB and MySQL |
+//! | `sqlite` | the store SQLite, for the processes of one host |
+//! | `redis` | the stores Redis and Valkey |
+//! | `etcd` | the store etcd |
+//! | `zookeeper` | the store ZooKeeper |
+//! | `kubernetes` | the store Kubernetes Leases, for programs that choose a version feature of `k8s-openapi` |
+//! | `kubernetes-standalone` | the same store, for all other programs |
+//! | `bucket` | the stores S3, Google Cloud Storage and Azure Blob Storage |
+//! | `memory` | the store `memory:` and the module `testing`, for tests and these examples |
+//! | `cron` | `When::cron`: cron expressions in time zones |
+//! | `jobs` | the module `jobs`: settings from files and environment variables |
+//! | `macros` | the attributes `scheduled` and `partitioned`; it enables `jobs` |
+//! | `metrics` | reporting to the `metrics` crate; [`Simba::metrics`] works without it |
+//! | `serde` | [`Timing`], [`Snapshot`] and [`LeaseRecord`] in JSON and other formats |
+//!
+//! Each store has a module of the same name, with its configuration, its fenced writer if it has one, and the
+//! driver that this writer needs. You can also implement [`backend::Backend`] yourself; see
+//! [`Simba::builder`].
 //!
 //! # Concepts
 //! * A [client](Simba) has one **session** on the store. One keep-alive (a heartbeat) renews it, however many
@@ -90,11 +126,6 @@
 //!   cluster for testing your own service.
 //! * [`Inspector`]: who holds which lease.
 //! * [`Builder::drainable`]: lets `simba drain` and `simba step-down` reach your process.
-//!
-//! # Stores
-//! Each store is a feature and has a module of the same name: `sqlite`, `postgres`, `mysql`, `redis`, `etcd`,
-//! `zookeeper`, `kubernetes`, `bucket`, `memory`. None is enabled by default. You can also implement
-//! [`backend::Backend`]; see [`Simba::builder`].
 
 #![cfg_attr(docsrs, feature(doc_cfg))]
 #![cfg_attr(windows, expect(dead_code, unused_imports, reason = "only the control socket uses these"))]

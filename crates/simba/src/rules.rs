@@ -1,7 +1,8 @@
 //! What happens in edge cases: dropped futures and handles, calls outside of a runtime, panics, and calls
 //! from inside your own work.
 //!
-//! This module has no code. Tests check each rule.
+//! This module has no code. Tests check each rule. If the compiler rejects a call, see the
+//! [forms that do not compile](#forms-that-do-not-compile).
 //!
 //! # Calls and handles
 //!
@@ -48,8 +49,9 @@
 //!   callbacks of its own election. The same holds for one that blocks its thread, except on a
 //!   single-threaded runtime. The term still ends in time, and the lease is released without waiting for the
 //!   callback.
-//! * A stop or a step-down is complete after the last callback. After a completed stop no callback runs, and
-//!   you can use the name again.
+//! * A stop, a step-down or a close is complete after the last callback, however long that takes. After a
+//!   completed stop no callback runs, and you can use the name again.
+//! * A panic in `elected` is reported, but the node keeps the lease.
 //! * If the executor refuses the task of a listener or of work, the election steps down for one lease
 //!   duration, and then Simba offers the task again. A term of that time gets neither callback.
 //! * If the runtime is shut down, or the executor drops a task that has started, the client gives up its term
@@ -65,8 +67,10 @@
 //! * Simba cannot drop async work that blocks its thread, and cannot run callbacks of its election meanwhile.
 //!   A stop completes when the work stops blocking the thread. The term still ends in time, and other nodes
 //!   may lead. Run such work on a thread: use [`run_while_leader_blocking`] or [`Term::spawn_blocking`].
-//! * Simba ignores what work returns after its term has ended, and runs it again in the next term. So a plain
-//!   `return` upon [`Term::cancellation_token`] does not stop the election.
+//! * Simba ignores what work returns after its term has ended, and runs it again in the next term. A plain
+//!   `return` after [`Term::revoked`] therefore does not stop the election.
+//! * The same holds for work that gives up shortly before the end, because its last [`Term::ensure_valid`]
+//!   has failed. The node steps down for a renew interval and competes again; see [`WorkOutput`].
 //! * Running work, listeners, schedules and groups keep the client open, whatever handles you drop. To stop
 //!   them, call [`stop`] or [`close`].
 //!
@@ -84,6 +88,22 @@
 //!   that it awaits. If it awaits a [`close`], the close revokes the lock, and the work is dropped.
 //! * A [`close`] revokes the term of a held lock. Then it waits for you to drop the [`LockTerm`], but not
 //!   beyond the deadline. Tasks that wait for a lock get [`Error::Closed`].
+//!
+//! # Forms that do not compile
+//!
+//! | instead of | write |
+//! |---|---|
+//! | `simba.lock(format!(..))` | `simba.lock(&format!(..))` |
+//! | `simba.keyed_lock("order", 4711)` | `simba.keyed_lock("order", 4711.to_string())` |
+//! | `partition.holds("ada")` | `partition.holds(b"ada")`, or `key.as_bytes()` |
+//! | `term.cancellation_token().await` | `term.revoked().await` |
+//! | `leader.node` | `leader.owner.node` |
+//! | `fn elected(&self, term: Term)` in a listener | `async fn elected(&self, term: Term)` |
+//! | `run_fn(async move \|term\| ..)` that uses a captured `pool` | `run_while_leader(pool, async \|term, pool\| ..)` |
+//! | `lead(async \|term\| ..)` that changes a captured value | `lead(\|term\| async move { .. })`, with a reference to a `Cell` or `Mutex` |
+//! | `table.admit(&client, ..)` | `table.admit(&transaction, ..)` |
+//! | `table.write(&pool, ..)` with sqlx | `table.write(&mut *pool.acquire().await?, ..)` |
+//! | `.bind(term.token())` with sqlx | `.bind(simba_sqlx::Token(term.token()))` |
 //!
 //! # If the engine fails
 //! If the engine panics, or the runtime that it runs on is shut down, every term reads invalid at once. Every
@@ -120,12 +140,14 @@
 //! [`Group::run`]: crate::group::Group::run
 //! [`GroupTask::stop`]: crate::group::GroupTask::stop
 //! [`blocking::wait`]: crate::blocking::wait
+//! [`WorkOutput`]: crate::leading::WorkOutput
 //! [policy]: crate::OnError
 //! [executor]: crate::Builder::executor
 //! [`Error::NoRuntime`]: crate::Error::NoRuntime
 //! [`Term::spawn`]: crate::Term::spawn
 //! [`Term::spawn_blocking`]: crate::Term::spawn_blocking
 //! [`Term::revoked`]: crate::Term::revoked
+//! [`Term::ensure_valid`]: crate::Term::ensure_valid
 //! [`Term::sleep`]: crate::Term::sleep
 //! [`Term::sleep_blocking`]: crate::Term::sleep_blocking
 //! [`Term::cancellation_token`]: crate::Term::cancellation_token

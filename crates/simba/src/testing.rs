@@ -2,6 +2,8 @@
 //!
 //! [`term`], [`tick`] and [`partition`] return what a function under a lease expects, without a cluster.
 //!
+//! The paused cluster needs the feature `test-util` of tokio.
+//!
 //! # A cluster
 //! Its nodes share one memory store and one clock, which only your test moves. You can disconnect each node
 //! from the store. So a lease of fifteen seconds expires in less than one.

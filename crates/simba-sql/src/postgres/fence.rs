@@ -22,6 +22,12 @@
 //! # }
 //! ```
 //!
+//! An old token gives [`Written::Stale`], which `into_result()` turns into an error. A missing row or an
+//! unsuitable column is a [`FenceError`].
+//!
+//! To protect a read or several writes, begin a transaction and call
+//! `ledger.admit(&transaction, &"eu", token)` first. Unlike `write`, it does not accept a plain client.
+//!
 //! In other languages, use this statement:
 //!
 //! ```sql
@@ -32,6 +38,26 @@
 //! # The lease itself
 //! Tables in the database of the leases need no column. Call [`check_lease`] in the transaction of the work:
 //! no other client can acquire the lease before that transaction ends.
+//!
+//! ```no_run
+//! use simba_backend::{FencingToken, LeaseName}; // from term.token() and term.name()
+//! use simba_sql::postgres::{fence::check_lease, tokio_postgres::Client};
+//!
+//! async fn next_batch(
+//!     db: &mut Client,
+//!     lease: &LeaseName,
+//!     token: FencingToken,
+//! ) -> Result<(), Box<dyn std::error::Error>> {
+//!     let work = db.transaction().await?;
+//!     check_lease(&work, None, lease, token).await?.into_result()?;
+//!
+//!     let last: i64 = work.query_one("select last_batch from ledger where id = 'eu'", &[]).await?.get(0);
+//!     work.execute("update ledger set last_batch = $1 where id = 'eu'", &[&(last + 1)]).await?;
+//!     Ok(work.commit().await?)
+//! }
+//! ```
+//!
+//! For a keyed lock, the lease is also `term.name()`.
 
 use simba_backend::{FencingToken, LeaseName, Namespace};
 use tokio_postgres::{GenericClient, Transaction, types::ToSql};

@@ -28,15 +28,17 @@ use crate::{
     runtime,
 };
 
-/// Builds a [`Simba`].
+/// Configures a [`Simba`] client: its node label, its timing and its callbacks.
 ///
+/// Get one with [`Simba::builder_from_url`], and finish with [`build`](Self::build). If the defaults suit
+/// you, [`Simba::connect`] is shorter.
+///
+/// # Examples
 /// ```
-/// use simba::{Simba, Timing, memory::MemoryBackend};
-/// use simba::clock::{BootClock, Clock};
+/// use simba::{Simba, Timing};
 /// use std::time::Duration;
 ///
-/// let store = MemoryBackend::new(|| BootClock.now().as_nanos());
-/// let simba = Simba::builder(store)
+/// let simba = Simba::builder_from_url("memory:")?
 ///     .node("web-2")
 ///     .timing(Timing::builder().lease(Duration::from_secs(30)).build()?)
 ///     .on_event(|event| println!("{event:?}"))
@@ -63,12 +65,100 @@ pub struct Builder {
 }
 
 impl Simba {
-    /// Returns a builder for a client on this store.
+    /// Starts a client with the default settings, on the store at a URL.
+    ///
+    /// Most programs need only this function or [`builder_from_url`](Self::builder_from_url). The client
+    /// connects in the background. You can use it immediately, or wait for the store with
+    /// [`ready`](Self::ready).
+    ///
+    /// Each kind of store needs a feature of this crate:
+    ///
+    /// | URL | feature | store |
+    /// |---|---|---|
+    /// | `sqlite:PATH` | `sqlite` | a SQLite file, for the processes of one host |
+    /// | `postgres://USER@HOST/DATABASE` | `postgres` | PostgreSQL, also behind PgBouncer |
+    /// | `mysql://USER@HOST/DATABASE`, `mariadb://..` | `mysql` | MariaDB or MySQL |
+    /// | `redis://HOST`, `redis+sentinel://HOST,../MASTER`, `redis+cluster://HOST,..` | `redis` | Redis or Valkey |
+    /// | `etcd://HOST,HOST../NAMESPACE` | `etcd` | etcd, one member or a cluster |
+    /// | `zk://HOST,HOST,..[/PATH]` | `zookeeper` | ZooKeeper |
+    /// | `k8s:NAMESPACE` | `kubernetes` or `kubernetes-standalone` | Kubernetes Leases |
+    /// | `s3://BUCKET/PREFIX`, `gs://..`, `az://..` | `bucket` | object storage |
+    /// | `memory:` | `memory` | a new store in this process, for tests and examples |
+    ///
+    /// Each `memory:` client has a separate store. For several nodes in one test, use the `Cluster` of
+    /// `simba::testing`.
+    ///
+    /// # Examples
+    /// ```
+    /// use simba::Simba;
+    ///
+    /// # #[tokio::main(flavor = "current_thread")]
+    /// # async fn main() -> Result<(), Box<dyn std::error::Error>> {
+    /// let simba = Simba::connect("memory:").await?;
+    /// simba.close().await;
+    ///
+    /// let error = Simba::connect("carrier-pigeon:loft-3").await.unwrap_err();
+    /// assert!(error.to_string().contains("is not a known store type"));
+    /// # Ok(())
+    /// # }
+    /// ```
+    ///
+    /// # Errors
+    /// The errors of [`builder_from_url`](Self::builder_from_url) and of [`Builder::build`].
+    ///
+    /// # Cancel safety
+    /// It never waits. If you drop the future before the first poll, nothing happens.
+    #[expect(clippy::unused_async, reason = "a store may need to look before it can reply")]
+    pub async fn connect(url: &str) -> Result<Self, Error> {
+        Self::builder_from_url(url)?.build()
+    }
+
+    /// Returns a builder for a client on the store at a URL, for other settings than the defaults.
+    /// [`connect`](Self::connect) lists the URLs.
+    ///
+    /// # Examples
+    /// ```
+    /// let simba = simba::Simba::builder_from_url("memory:")?.node("web-2").build()?;
+    /// assert_eq!(simba.node().as_str(), "web-2");
+    /// # Ok::<(), Box<dyn std::error::Error>>(())
+    /// ```
+    ///
+    /// # Errors
+    /// [`Error::Url`]. [`Error::Store`] if the store is known to be unusable without connecting, such as a
+    /// SQLite file in a directory that does not exist.
+    pub fn builder_from_url(url: &str) -> Result<Builder, Error> {
+        Self::builder_with(url, &StoreOptions::default())
+    }
+
+    /// Like [`builder_from_url`](Self::builder_from_url), with options for the store, such as a namespace or
+    /// a password that changes.
+    ///
+    /// # Examples
+    /// Keep the leases of a staging system apart from others in the same database:
+    ///
+    /// ```
+    /// use simba::{Simba, StoreOptions};
+    ///
+    /// # let url = "memory:";
+    /// let options = StoreOptions::default().namespace("staging".parse()?);
+    /// let simba = Simba::builder_with(url, &options)?.node("web-2").build()?;
+    /// assert_eq!(simba.node().as_str(), "web-2");
+    /// # Ok::<(), Box<dyn std::error::Error>>(())
+    /// ```
+    ///
+    /// # Errors
+    /// As for [`builder_from_url`](Self::builder_from_url).
+    pub fn builder_with(url: &str, options: &StoreOptions) -> Result<Builder, Error> {
+        let builder = Self::builder_on(open_store(url, options)?);
+        Ok(Builder { location: Some(Location::new(url, options.namespace.as_ref())), ..builder })
+    }
+
+    /// Returns a builder for a client on a store that you have configured in code, or written yourself.
     pub fn builder(store: impl Backend) -> Builder {
         Self::builder_on(Arc::new(store))
     }
 
-    /// Like [`builder`](Self::builder), for a store that is chosen at run time.
+    /// Like [`builder`](Self::builder), for a store whose type is chosen at run time.
     pub fn builder_on(store: Arc<dyn DynBackend>) -> Builder {
         Builder {
             store,
@@ -87,72 +177,6 @@ impl Simba {
             location: None,
         }
     }
-
-    /// Like [`builder`](Self::builder), for the store at a URL; see [`connect`](Self::connect).
-    ///
-    /// # Errors
-    /// [`Error::Url`]. [`Error::Store`] if the store is known to be unusable without connecting, such as a
-    /// SQLite file in a directory that does not exist.
-    pub fn builder_from_url(url: &str) -> Result<Builder, Error> {
-        Self::builder_with(url, &StoreOptions::default())
-    }
-
-    /// Like [`builder_from_url`](Self::builder_from_url), with options for the store.
-    ///
-    /// ```
-    /// # #[cfg(feature = "memory")] {
-    /// let options = simba::StoreOptions::default().namespace("staging".parse()?);
-    /// # let options = simba::StoreOptions::default();
-    /// let simba = simba::Simba::builder_with("memory:", &options)?.build()?;
-    /// # }
-    /// # Ok::<(), Box<dyn std::error::Error>>(())
-    /// ```
-    ///
-    /// # Errors
-    /// As for [`builder_from_url`](Self::builder_from_url).
-    pub fn builder_with(url: &str, options: &StoreOptions) -> Result<Builder, Error> {
-        let builder = Self::builder_on(open_store(url, options)?);
-        Ok(Builder { location: Some(Location::new(url, options.namespace.as_ref())), ..builder })
-    }
-
-    /// Starts a client with default settings on the store at a URL. Each kind of store is a feature of this
-    /// crate:
-    ///
-    /// | URL | feature | store |
-    /// |---|---|---|
-    /// | `sqlite:PATH` | `sqlite` | a SQLite file, for the processes of one host |
-    /// | `postgres://USER@HOST/DATABASE` | `postgres` | PostgreSQL, also behind PgBouncer |
-    /// | `mysql://USER@HOST/DATABASE`, `mariadb://..` | `mysql` | MariaDB or MySQL |
-    /// | `redis://HOST`, `redis+sentinel://HOST,../MASTER`, `redis+cluster://HOST,..` | `redis` | Redis or Valkey |
-    /// | `etcd://HOST,HOST../NAMESPACE` | `etcd` | etcd, one member or a cluster |
-    /// | `zk://HOST,HOST,..[/PATH]` | `zookeeper` | ZooKeeper |
-    /// | `k8s:NAMESPACE` | `kubernetes` or `kubernetes-standalone` | Kubernetes Leases |
-    /// | `s3://BUCKET/PREFIX`, `gs://..`, `az://..` | `bucket` | object storage |
-    /// | `memory:` | `memory` | a new store in this process, for tests and examples |
-    ///
-    /// The client connects in the background. You can use it at once, or wait with [`ready`](Self::ready).
-    ///
-    /// ```
-    /// # tokio::runtime::Builder::new_current_thread().build()?.block_on(async {
-    /// let simba = simba::Simba::connect("memory:").await?;
-    /// simba.close().await;
-    ///
-    /// let error = simba::Simba::connect("carrier-pigeon:loft-3").await.unwrap_err();
-    /// assert!(error.to_string().contains("\"carrier-pigeon\""));
-    /// # Ok::<(), simba::Error>(())
-    /// # })?;
-    /// # Ok::<(), Box<dyn std::error::Error>>(())
-    /// ```
-    ///
-    /// # Errors
-    /// The errors of [`builder_from_url`](Self::builder_from_url) and of [`Builder::build`].
-    ///
-    /// # Cancel safety
-    /// It never waits. If you drop the future before the first poll, nothing happens.
-    #[expect(clippy::unused_async, reason = "a store may need to look before it can reply")]
-    pub async fn connect(url: &str) -> Result<Self, Error> {
-        Self::builder_from_url(url)?.build()
-    }
 }
 
 impl Builder {
@@ -160,8 +184,37 @@ impl Builder {
     ///
     /// A [group](crate::group) recognises a returning member by this label. If several processes of a host
     /// are members, give each its own label.
+    ///
+    /// # Examples
+    /// ```
+    /// let simba = simba::Simba::builder_from_url("memory:")?.node("web-2").build()?;
+    /// assert_eq!(simba.node().as_str(), "web-2");
+    /// # Ok::<(), Box<dyn std::error::Error>>(())
+    /// ```
     pub fn node(mut self, label: impl Into<String>) -> Self {
         self.node = Some(label.into());
+        self
+    }
+
+    /// Sets the lease duration, the renew interval and related settings. The default is [`Timing::default`].
+    ///
+    /// Timings that leave less than 100 ms for the round trip of a renewal can lose terms on a healthy store.
+    /// The client then logs a warning, which [`Timing::warnings`] also returns. If the store grants a shorter
+    /// lease duration than you asked for, the client renews more often and reports
+    /// [`Event::SessionLeaseShortened`].
+    ///
+    /// # Examples
+    /// ```
+    /// use simba::{Simba, Timing};
+    /// use std::time::Duration;
+    ///
+    /// let timing = Timing::builder().lease(Duration::from_secs(30)).build()?;
+    /// let simba = Simba::builder_from_url("memory:")?.timing(timing).build()?;
+    /// assert_eq!(simba.timing().renew(), Duration::from_secs(10));
+    /// # Ok::<(), Box<dyn std::error::Error>>(())
+    /// ```
+    pub const fn timing(mut self, timing: Timing) -> Self {
+        self.timing = timing;
         self
     }
 
@@ -172,19 +225,45 @@ impl Builder {
     ///
     /// The client publishes it at the start of each term of an election, schedule or partition, but not of a
     /// lock. The work does not wait for that. [`Event::NotAdvertised`] reports a failure.
+    ///
+    /// # Examples
+    /// ```
+    /// # #[tokio::main(flavor = "current_thread")]
+    /// # async fn main() -> Result<(), Box<dyn std::error::Error>> {
+    /// let simba = simba::Simba::builder_from_url("memory:")?.advertise("http://10.0.0.7:8080").build()?;
+    /// let election = simba.election("api")?.start()?;
+    /// election.elected().await;
+    ///
+    /// let leader = election.leader().await?.unwrap();
+    /// assert_eq!(leader.address.as_deref(), Some("http://10.0.0.7:8080"));
+    /// # Ok(())
+    /// # }
+    /// ```
     pub fn advertise(mut self, address: impl Into<String>) -> Self {
         self.address = Some(address.into());
         self
     }
 
-    /// Sets the lease duration, the renew interval and related settings. The default is [`Timing::default`].
-    pub const fn timing(mut self, timing: Timing) -> Self {
-        self.timing = timing;
-        self
-    }
-
     /// Calls a callback for each event, on a dedicated thread. A slow callback delays only itself. If it
     /// falls far behind, events are dropped and it gets an [`Event::Lagged`].
+    ///
+    /// # Examples
+    /// ```
+    /// use simba::{Event, Simba};
+    ///
+    /// let (sender, elected) = std::sync::mpsc::channel();
+    /// let simba = Simba::builder_from_url("memory:")?
+    ///     .on_event(move |event| {
+    ///         if let Event::Elected { name, .. } = event {
+    ///             sender.send(name.to_string()).ok();
+    ///         }
+    ///     })
+    ///     .build()?;
+    ///
+    /// let _election = simba.election("report")?.start()?;
+    /// assert_eq!(elected.recv()?, "report");
+    /// # Ok::<(), Box<dyn std::error::Error>>(())
+    /// ```
     pub fn on_event(mut self, function: impl FnMut(&Event) + Send + 'static) -> Self {
         self.hooks.push(Box::new(function));
         self
@@ -202,6 +281,7 @@ impl Builder {
     ///
     /// No callback delays a renewal, because the client runs on a dedicated thread.
     ///
+    /// # Examples
     /// ```
     /// # use simba::{Listener, RevokeReason, Simba, Term, blocking::wait};
     /// # struct Printer;
@@ -234,6 +314,9 @@ impl Builder {
     ///
     /// By default the client uses any store, and reports a new one with [`Event::StoreCreated`] and a changed
     /// identity with [`Event::StoreChanged`].
+    ///
+    /// The identity also applies to [`Simba::inspect`].
+    /// [`Failure::is_other_store`](crate::backend::Failure::is_other_store) identifies a mismatch.
     pub const fn store_id(mut self, id: StoreId) -> Self {
         self.store_id = Some(id);
         self

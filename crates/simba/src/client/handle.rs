@@ -12,18 +12,57 @@ use crate::{
     wait::{Completion, lock},
 };
 
-/// A client: one session on the store, and all elections, locks, schedules and groups of this node.
+/// A connection to a store, from which you create elections, locks, schedules and groups.
 ///
-/// Clones are handles to the same client. Elections, locks and running work hold a handle too. So a function
-/// may start work, drop everything and return.
+/// Get one with [`Simba::connect`], or with [`Simba::builder_from_url`] if you need other settings than the
+/// defaults. Build one client per process and clone it: clones are cheap handles to the same client, and all
+/// its leases share one session on the store.
 ///
-/// When the last handle is dropped, the client closes in the background, without blocking.
-/// [`close`](Self::close) closes it even if other handles exist, and reports when it is done.
+/// # Examples
+/// ```
+/// use simba::Simba;
+/// use std::time::Duration;
+///
+/// #[tokio::main]
+/// async fn main() -> Result<(), Box<dyn std::error::Error>> {
+///     // In production, use a URL such as postgres://app@db.example/app.
+///     let simba = Simba::connect("memory:").await?;
+///     simba.ready(Duration::from_secs(10)).await?;
+///
+///     let held = simba.lock("import")?.acquire().await?;
+///     assert!(held.is_valid());
+///     held.release().await?;
+///
+///     simba.close().await;
+///     Ok(())
+/// }
+/// ```
+///
+/// # Methods by task
+///
+/// | to | call |
+/// |---|---|
+/// | connect | [`connect`](Self::connect), [`builder_from_url`](Self::builder_from_url), [`ready`](Self::ready) |
+/// | run work on one node at a time | [`election`](Self::election) |
+/// | take a lock | [`lock`](Self::lock), [`keyed_lock`](Self::keyed_lock), [`lock_all`](Self::lock_all), [`semaphore`](Self::semaphore) |
+/// | run a job at scheduled times | [`schedule`](Self::schedule), [`schedule_each`](Self::schedule_each), [`on_alert`](Self::on_alert), [`trigger`](Self::trigger) |
+/// | spread work over all nodes | [`group`](Self::group) |
+/// | shut down | [`close`](Self::close), [`shutdown_on_signal`](Self::shutdown_on_signal), [`set_grace`](Self::set_grace) |
+/// | monitor this node | [`metrics`](Self::metrics), [`events`](Self::events), [`ping`](Self::ping), [`snapshot`](Self::snapshot) |
+/// | see who holds a lease | [`inspect`](Self::inspect) |
+///
+/// # Dropping a client
+/// Elections, locks and running work also hold a handle, so a function may start work, drop everything and
+/// return. When the last handle is dropped, the client closes in the background, without blocking. Await
+/// [`close`](Self::close) before your program exits. Otherwise other nodes must wait until its session
+/// expires.
 ///
 /// # After a fork
-/// A child process must not use the client of its parent. Its calls return [`Error::Forked`] and do not
-/// affect the parent's session. Its copies of terms are not updated after the fork and stay valid until the
-/// deadline they had then, so only the parent may rely on them.
+/// A child process must build a new client. On SQLite, that fails if the parent has the file open.
+///
+/// Calls on the parent's client return [`Error::Forked`] in the child and do not affect the parent's session.
+/// The child's copies of terms are not updated after the fork. They stay valid until the deadline that they
+/// had then, so only the parent may rely on them.
 #[derive(Clone)]
 pub struct Simba(Arc<OpenClient>);
 
@@ -108,6 +147,23 @@ impl Simba {
 
     /// Waits at most `limit` for a session with the store.
     ///
+    /// [`connect`](Self::connect) returns before the store has answered. Call this at startup to find out
+    /// about problems such as a wrong password.
+    ///
+    /// # Examples
+    /// ```
+    /// use simba::{Simba, observing::SessionStatus};
+    /// use std::time::Duration;
+    ///
+    /// # #[tokio::main(flavor = "current_thread")]
+    /// # async fn main() -> Result<(), Box<dyn std::error::Error>> {
+    /// let simba = Simba::connect("memory:").await?;
+    /// simba.ready(Duration::from_secs(10)).await?;
+    /// assert_eq!(simba.status(), SessionStatus::Live);
+    /// # Ok(())
+    /// # }
+    /// ```
+    ///
     /// # Errors
     /// [`Error::NotReady`] with the last failure, [`Error::Closed`], [`Error::Forked`]. After an error the
     /// client still tries to connect.
@@ -131,11 +187,57 @@ impl Simba {
         Err(Error::NotReady { waited: limit, last })
     }
 
+    /// Stops all work, releases all leases and closes the session, even if other handles to the client exist.
+    ///
+    /// Running jobs first get their [grace period](Self::set_grace). Simba then revokes the terms of
+    /// elections, schedules and groups, and waits for [graceful](crate::Interrupt::Graceful) work, at most
+    /// until the session's deadline. Locks keep working until then. Finally it revokes held locks, and waits
+    /// for you to drop them, again at most until the deadline.
+    ///
+    /// The close starts with the call, whether or not you await the result. The result resolves when the
+    /// store has closed the session and recorded the last runs. If the store is down, it resolves after a
+    /// timeout. You may call `close` again, even after it has completed.
+    ///
+    /// **The result also waits for the callbacks of each [`Listener`](crate::leading::Listener), without a
+    /// time limit.** A callback that never returns makes `close().await` hang, although the leases are
+    /// released. Put loops into [`run_fn`](crate::ElectionBuilder::run_fn) instead.
+    ///
+    /// # Examples
+    /// ```
+    /// # #[tokio::main(flavor = "current_thread")]
+    /// # async fn main() -> Result<(), Box<dyn std::error::Error>> {
+    /// # let simba = simba::Simba::connect("memory:").await?;
+    /// let election = simba.election("report")?.start()?;
+    /// let term = election.elected().await.unwrap();
+    ///
+    /// simba.close().await;
+    /// assert!(!term.is_valid());
+    /// assert_eq!(simba.lock("import").unwrap_err(), simba::Error::Closed);
+    /// # Ok(())
+    /// # }
+    /// ```
+    pub fn close(&self) -> Completion {
+        self.shared().close_after_handover();
+        self.closed()
+    }
+
     /// Returns once the engine has responded. The engine is the thread that renews the leases and starts all
     /// work. This does not contact the store.
     ///
     /// Use it in a liveness probe or a watchdog. While the engine hangs this never returns, so call it with a
     /// timeout, such as `tokio::time::timeout`.
+    ///
+    /// # Examples
+    /// ```
+    /// # use std::time::Duration;
+    /// # #[tokio::main(flavor = "current_thread")]
+    /// # async fn main() -> Result<(), Box<dyn std::error::Error>> {
+    /// # let simba = simba::Simba::connect("memory:").await?;
+    /// let answer = tokio::time::timeout(Duration::from_secs(10), simba.ping()).await;
+    /// assert!(matches!(answer, Ok(Ok(()))));
+    /// # Ok(())
+    /// # }
+    /// ```
     ///
     /// # Errors
     /// [`Error::Closed`], [`Error::Forked`].
@@ -158,23 +260,26 @@ impl Simba {
     ///
     /// The handover starts with the call, whether or not you await the result. The result resolves when its
     /// leases are released.
+    ///
+    /// # Examples
+    /// ```
+    /// # #[tokio::main(flavor = "current_thread")]
+    /// # async fn main() -> Result<(), Box<dyn std::error::Error>> {
+    /// # let simba = simba::Simba::connect("memory:").await?;
+    /// let election = simba.election("report")?.start()?;
+    /// let held = simba.lock("import")?.acquire().await?;
+    ///
+    /// simba.begin_shutdown().await;
+    /// assert!(!election.is_leader());
+    /// assert!(held.is_valid()); // a request can still finish
+    ///
+    /// held.release().await?;
+    /// simba.close().await;
+    /// # Ok(())
+    /// # }
+    /// ```
     pub fn begin_shutdown(&self) -> Completion {
         Completion::new(self.shared().begin_shutdown(), self.shared().id)
-    }
-
-    /// Closes the client: stops every election in the handover order and closes the session, which frees all
-    /// its leases at once.
-    ///
-    /// The close revokes held locks too. So it first waits for the [grace period](Self::set_grace) of the
-    /// runs, and then, until the deadline at most, for all work that a stop
-    /// [does not drop](crate::Interrupt). Locks keep working meanwhile.
-    ///
-    /// The close starts with the call, whether or not you await the result. The result resolves after the
-    /// last callback, when the store has closed the session and recorded the last runs, or its timeout has
-    /// passed. You may call it again, even after it has completed.
-    pub fn close(&self) -> Completion {
-        self.shared().close_after_handover();
-        self.closed()
     }
 
     /// Resolves when the client is closed, whoever closes it.
@@ -190,6 +295,21 @@ impl Simba {
 
     /// Returns the state of this client at one point in time, without contacting the store. Its cost grows
     /// with the number of elections.
+    ///
+    /// # Examples
+    /// ```
+    /// # #[tokio::main(flavor = "current_thread")]
+    /// # async fn main() -> Result<(), Box<dyn std::error::Error>> {
+    /// # let simba = simba::Simba::connect("memory:").await?;
+    /// let election = simba.election("report")?.start()?;
+    /// election.elected().await;
+    ///
+    /// let snapshot = simba.snapshot();
+    /// assert!(snapshot.election("report").is_some());
+    /// assert!(snapshot.election("billing").is_none());
+    /// # Ok(())
+    /// # }
+    /// ```
     #[must_use]
     pub fn snapshot(&self) -> Snapshot {
         let shared = self.shared();
@@ -214,29 +334,29 @@ impl Simba {
         self.shared().store.found()
     }
 
-    /// Returns the metrics of this client in the Prometheus text format: serve it as
-    /// `text/plain; version=0.0.4`. `docs/guides/monitoring.md` lists them.
+    /// Returns the metrics of this client in the Prometheus text format.
     ///
-    /// The text is computed with this call, from the same deadline as
-    /// [`Term::is_valid`](crate::Term::is_valid). So the gauge of a leader is never 1 after the deadline,
-    /// even right after a process pause.
+    /// Serve the text as `text/plain; version=0.0.4`. The manual lists the metrics in
+    /// `docs/reference/http.md`.
+    ///
+    /// This call computes the text from the same deadline as [`Term::is_valid`](crate::Term::is_valid). The
+    /// gauge of a leader is therefore never 1 after the deadline, even right after a process pause.
     ///
     /// An election, schedule or group has its own time series for as long as it is started. Locks are counted
     /// together, so that single-use names do not increase cardinality. With thousands of schedules, choose a
     /// smaller [set](crate::Builder::metric_set).
     ///
+    /// # Examples
     /// ```
-    /// # tokio::runtime::Builder::new_current_thread().build()?.block_on(async {
-    /// let simba = simba::Simba::connect("memory:").await?;
-    /// let mut watch = simba.election("report")?.start()?.watch();
-    /// while !watch.current().is_leader() {
-    ///     watch.changed().await;
-    /// }
+    /// # #[tokio::main(flavor = "current_thread")]
+    /// # async fn main() -> Result<(), Box<dyn std::error::Error>> {
+    /// # let simba = simba::Simba::connect("memory:").await?;
+    /// let election = simba.election("report")?.start()?;
+    /// election.elected().await;
+    ///
     /// assert!(simba.metrics().contains("simba_leader{name=\"report\"} 1\n"));
-    /// # simba.close().await;
-    /// # Ok::<(), Box<dyn std::error::Error>>(())
-    /// # })?;
-    /// # Ok::<(), Box<dyn std::error::Error>>(())
+    /// # Ok(())
+    /// # }
     /// ```
     ///
     /// # The `metrics` crate
@@ -255,7 +375,28 @@ impl Simba {
         self.shared().ended.all()
     }
 
-    /// Returns the events of this client from now on.
+    /// Returns the [events](crate::Event) of this client from now on. Simba also logs them with `tracing`.
+    /// [`Event::name`](crate::Event::name) is stable across versions.
+    ///
+    /// # Examples
+    /// ```
+    /// use simba::Event;
+    ///
+    /// # #[tokio::main(flavor = "current_thread")]
+    /// # async fn main() -> Result<(), Box<dyn std::error::Error>> {
+    /// # let simba = simba::Simba::connect("memory:").await?;
+    /// let mut events = simba.events();
+    /// let _election = simba.election("report")?.start()?;
+    ///
+    /// while let Some(event) = events.next().await {
+    ///     if let Event::Elected { name, .. } = event {
+    ///         assert_eq!(name.as_str(), "report");
+    ///         break;
+    ///     }
+    /// }
+    /// # Ok(())
+    /// # }
+    /// ```
     #[must_use]
     pub fn events(&self) -> Events {
         self.shared().events.subscribe()

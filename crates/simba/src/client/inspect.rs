@@ -38,8 +38,33 @@ const HIGHEST_RAISE: u64 = 1 << 62;
 /// A comparison of the hosts needs a login on each.
 const COMPARISON_LASTS: Duration = Duration::from_secs(5);
 
-/// Lists the leases of a store: who holds them, with which token, and for how long. During an incident it can
-/// also force-release them.
+/// Reads the leases and jobs of a store, whichever node holds them, and manages them as an operator would.
+///
+/// Get one with [`Simba::inspect`], or without a client with [`Inspector::from_url`].
+///
+/// # Examples
+/// ```
+/// # #[tokio::main(flavor = "current_thread")]
+/// # async fn main() -> Result<(), Box<dyn std::error::Error>> {
+/// let simba = simba::Simba::builder_from_url("memory:")?.node("web-2").build()?;
+/// let held = simba.lock("import")?.acquire().await?;
+///
+/// let lease = simba.inspect().who("import").await?.unwrap();
+/// assert_eq!(lease.token, held.token());
+/// assert_eq!(lease.held.unwrap().owner.node.as_str(), "web-2");
+/// # Ok(())
+/// # }
+/// ```
+///
+/// # Methods by task
+///
+/// | to | call |
+/// |---|---|
+/// | see who holds a lease | [`who`](Self::who), [`leases`](Self::leases), [`keyed_locks`](Self::keyed_locks) |
+/// | see how jobs are doing | [`schedules`](Self::schedules), [`schedule`](Self::schedule), [`history`](Self::history) |
+/// | pause or stop a job | [`pause_schedule`](Self::pause_schedule), [`resume_schedule`](Self::resume_schedule), [`cancel_run`](Self::cancel_run), [`retire_schedule`](Self::retire_schedule) |
+/// | settle an owed run | [`repair_schedule`](Self::repair_schedule), [`mark_done`](Self::mark_done) |
+/// | recover from an incident | [`force_release`](Self::force_release), [`evict`](Self::evict), [`raise_token`](Self::raise_token) |
 #[derive(Clone)]
 pub struct Inspector {
     access: Access,
@@ -89,6 +114,17 @@ impl OwnRuntime {
 impl Simba {
     /// Returns an inspector of the store's leases, whoever holds them. It uses this client's connections, and
     /// its [`store_id`](crate::Builder::store_id).
+    ///
+    /// # Examples
+    /// ```
+    /// # #[tokio::main(flavor = "current_thread")]
+    /// # async fn main() -> Result<(), Box<dyn std::error::Error>> {
+    /// # let simba = simba::Simba::connect("memory:").await?;
+    /// let _held = simba.lock("import")?.acquire().await?;
+    /// assert_eq!(simba.inspect().leases("").await?.len(), 1);
+    /// # Ok(())
+    /// # }
+    /// ```
     #[must_use]
     pub fn inspect(&self) -> Inspector {
         Inspector { wanted: self.shared().store.wanted, ..self.inspect_unchecked() }
@@ -113,6 +149,70 @@ impl Simba {
 }
 
 impl Inspector {
+    /// Returns one lease, or `None` if nobody has ever held it. A free [keyed lock](crate::keyed::name) is
+    /// `None` too.
+    ///
+    /// # Examples
+    /// ```
+    /// # #[tokio::main(flavor = "current_thread")]
+    /// # async fn main() -> Result<(), Box<dyn std::error::Error>> {
+    /// # let simba = simba::Simba::connect("memory:").await?;
+    /// assert!(simba.inspect().who("import").await?.is_none());
+    ///
+    /// // A released lease keeps its record and its last token.
+    /// simba.lock("import")?.acquire().await?.release().await?;
+    /// let lease = simba.inspect().who("import").await?.unwrap();
+    /// assert!(lease.held.is_none());
+    /// # Ok(())
+    /// # }
+    /// ```
+    ///
+    /// # Errors
+    /// [`Error::Name`], and those of [`page`](Self::page).
+    ///
+    /// # Cancel safety
+    /// As for [`page`](Self::page).
+    pub async fn who(&self, name: &str) -> Result<Option<LeaseRecord>, Error> {
+        let name = LeaseName::stored(name)?;
+        let page = self.list_page(LeaseQuery::one(&name)).await?;
+        let exists = |record: &LeaseRecord| record.held.is_some() || record.name.key().is_none();
+        Ok(page.leases.into_iter().next().filter(|record| record.name == name && exists(record)))
+    }
+
+    /// Returns every lease whose name begins with `prefix`, or all leases if it is empty. The store is read
+    /// page by page, so changes in between may be missed.
+    ///
+    /// # Examples
+    /// ```
+    /// # #[tokio::main(flavor = "current_thread")]
+    /// # async fn main() -> Result<(), Box<dyn std::error::Error>> {
+    /// # let simba = simba::Simba::connect("memory:").await?;
+    /// let _held = simba.lock_all(["import.eu", "import.us", "export"])?.acquire().await?;
+    ///
+    /// let imports = simba.inspect().leases("import.").await?;
+    /// assert_eq!(imports.len(), 2);
+    /// # Ok(())
+    /// # }
+    /// ```
+    ///
+    /// # Errors
+    /// As for [`page`](Self::page).
+    ///
+    /// # Cancel safety
+    /// As for [`page`](Self::page).
+    pub async fn leases(&self, prefix: &str) -> Result<Vec<LeaseRecord>, Error> {
+        Ok(self.listing(prefix).await?.leases)
+    }
+
+    /// Returns an inspector without a client, for the store at a URL; see [`Simba::connect`]. It opens no
+    /// session, and runs its calls as [`new`](Self::new) describes.
+    ///
+    /// # Errors
+    /// [`Error::Url`].
+    pub fn from_url(url: &str) -> Result<Self, Error> {
+        Ok(Self::new(store::open(url)?).compare_hosts(url.contains(',')))
+    }
+
     /// Returns an inspector without a client. It opens no session.
     ///
     /// Its calls run on the caller's tokio runtime, which must have its time and I/O drivers enabled. Without
@@ -126,14 +226,6 @@ impl Inspector {
             compared: None,
             outlasts_close: false,
         }
-    }
-
-    /// Like [`new`](Self::new), for the store at a URL; see [`Simba::connect`].
-    ///
-    /// # Errors
-    /// [`Error::Url`].
-    pub fn from_url(url: &str) -> Result<Self, Error> {
-        Ok(Self::new(store::open(url)?).compare_hosts(url.contains(',')))
     }
 
     /// Sets the timeout of each call to the store. The default is 5 seconds, or the renew interval of the
@@ -225,18 +317,6 @@ impl Inspector {
         self.check_listing(page).await
     }
 
-    /// Returns every lease whose name begins with `prefix`, or all leases if it is empty. The store is read
-    /// page by page, so changes in between may be missed.
-    ///
-    /// # Errors
-    /// As for [`page`](Self::page).
-    ///
-    /// # Cancel safety
-    /// As for [`page`](Self::page).
-    pub async fn leases(&self, prefix: &str) -> Result<Vec<LeaseRecord>, Error> {
-        Ok(self.listing(prefix).await?.leases)
-    }
-
     /// Like [`leases`](Self::leases), with the last owners of [expiring](Listing::expiring) leases. Only
     /// Kubernetes and buckets have any.
     ///
@@ -300,21 +380,6 @@ impl Inspector {
             .find(|record| record.name == name))
     }
 
-    /// Returns one lease, or `None` if nobody has ever held it. A free [keyed lock](crate::keyed::name) is
-    /// `None` too.
-    ///
-    /// # Errors
-    /// [`Error::Name`], and those of [`page`](Self::page).
-    ///
-    /// # Cancel safety
-    /// As for [`page`](Self::page).
-    pub async fn who(&self, name: &str) -> Result<Option<LeaseRecord>, Error> {
-        let name = LeaseName::stored(name)?;
-        let page = self.list_page(LeaseQuery::one(&name)).await?;
-        let exists = |record: &LeaseRecord| record.held.is_some() || record.name.key().is_none();
-        Ok(page.leases.into_iter().next().filter(|record| record.name == name && exists(record)))
-    }
-
     /// Describes the open transactions of former owners that prevent anyone from acquiring `lease`, and what
     /// to do about them. Without a lease, describes those that keep a later owner from writing a fenced row.
     /// Only PostgreSQL, MariaDB and MySQL have any.
@@ -338,6 +403,21 @@ impl Inspector {
     ///
     /// The old owner detects the loss at its next keep-alive. Until then two nodes may act as the owner, and
     /// only the fencing token protects the resource.
+    ///
+    /// # Examples
+    /// ```
+    /// use simba::inspecting::Forced;
+    ///
+    /// # #[tokio::main(flavor = "current_thread")]
+    /// # async fn main() -> Result<(), Box<dyn std::error::Error>> {
+    /// # let simba = simba::Simba::connect("memory:").await?;
+    /// let held = simba.lock("import")?.acquire().await?;
+    ///
+    /// let result = simba.inspect().force_release("import", held.token()).await?;
+    /// assert!(matches!(result, Forced::Freed { .. }));
+    /// # Ok(())
+    /// # }
+    /// ```
     ///
     /// # Errors
     /// [`Error::Name`], and those of [`page`](Self::page).
@@ -381,6 +461,7 @@ impl Inspector {
     /// It checks all these names first, and changes nothing if it finds a client with `tokens=counter`. The
     /// store reads them page by page, so other clients are barely affected.
     ///
+    /// # Examples
     /// ```
     /// use simba::{Inspector, blocking::wait};
     /// use std::time::Duration;

@@ -3,14 +3,16 @@
 #[macro_use]
 mod store_options;
 
+// Rustdoc lists methods in the order of their modules, so the most used ones come first.
+mod builder;
+mod handle;
+mod inspect;
+
 mod address;
 mod batches;
-mod builder;
 mod destination;
 mod driver_url;
 mod grace_period;
-mod handle;
-mod inspect;
 mod log;
 mod records;
 mod servers;

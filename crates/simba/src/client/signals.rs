@@ -29,6 +29,7 @@ impl Simba {
     /// may listen for the same signals. It works outside of a tokio runtime too. On Windows, the signals are
     /// Ctrl-C and Ctrl-Break.
     ///
+    /// # Examples
     /// ```no_run
     /// # tokio::runtime::Builder::new_current_thread().build()?.block_on(async {
     /// let simba = simba::Simba::connect("memory:").await?;
@@ -59,6 +60,7 @@ impl Simba {
     ///
     /// As with [`shutdown_on_signal`](Self::shutdown_on_signal), the signals no longer terminate the process.
     ///
+    /// # Examples
     /// ```no_run
     /// # async fn serve_until(signal: simba::Completion) {}
     /// # tokio::runtime::Builder::new_current_thread().build()?.block_on(async {

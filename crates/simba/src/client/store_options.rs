@@ -7,7 +7,7 @@ use simba_store::{
 };
 use std::{fmt, io, panic::AssertUnwindSafe, sync::Arc};
 
-/// Options for [`open_store`](crate::open_store), in addition to the URL.
+/// Options for [`Simba::builder_with`](crate::Simba::builder_with), in addition to the store's URL.
 ///
 /// ```
 /// let options = simba::StoreOptions::default().namespace("staging".parse()?).create(false);
@@ -138,7 +138,7 @@ impl StoreOptions {
     /// # std::fs::write(&file, "memory:")?;
     /// let url = std::fs::read_to_string(&file)?;
     /// let options = simba::StoreOptions::default().renewed_url(move || std::fs::read_to_string(&file));
-    /// let simba = simba::Simba::builder_on(simba::connecting::open_store(url.trim(), &options)?).build()?;
+    /// let simba = simba::Simba::builder_with(url.trim(), &options)?.build()?;
     /// # }
     /// # Ok::<(), Box<dyn std::error::Error>>(())
     /// ```

@@ -21,7 +21,7 @@ const LEADER_CACHE_TIME: Duration = Duration::from_secs(1);
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Leader {
-    /// The leading process: its node label, host, process id and version.
+    /// The leading process: its node label (`leader.owner.node`), host, process id and version.
     pub owner: Arc<Owner>,
     /// The fencing token of its term.
     pub token: FencingToken,

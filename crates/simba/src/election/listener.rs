@@ -9,36 +9,64 @@ use crate::{
     user_code::{caught, panic_text, within},
 };
 
-/// Callbacks for the terms of one election; see [`ElectionBuilder::listen`](crate::ElectionBuilder::listen).
+/// Callbacks for when this node gains and loses a lease. Register them with
+/// [`ElectionBuilder::listen`](crate::ElectionBuilder::listen).
 ///
-/// * The callbacks of an election run one after the other, on the runtime where you started it or on the
-///   client's [executor](crate::Builder::executor).
-/// * Each `elected` is followed by exactly one `revoked` for the same term, even if a callback panics. Simba
-///   reports the panic as an event.
-/// * A slow callback delays only the later callbacks of this election. So does one that blocks its thread,
-///   except on a single-threaded runtime. The client does not wait for a callback: the term may end and
-///   another node may lead while it still runs.
-/// * When the stop of the election is complete, no further callback runs.
+/// Implement both methods as `async fn`, and **return from them quickly**. Unlike client-go's
+/// `OnStartedLeading`, `elected` is not the place for the leader's loop. Simba never interrupts a callback,
+/// and a stop or a close waits for it without a time limit. Run such a loop with
+/// [`run_fn`](crate::ElectionBuilder::run_fn), or start it with [`Term::spawn`].
 ///
+/// # Examples
 /// ```
 /// use simba::{RevokeReason, Term, leading::Listener};
+/// use tokio::sync::mpsc::{UnboundedSender, unbounded_channel};
 ///
-/// struct Printer;
+/// struct Announcer(UnboundedSender<&'static str>);
 ///
-/// impl Listener for Printer {
-///     async fn elected(&self, term: Term) {
-///         println!("elected with token {}", term.token());
+/// impl Listener for Announcer {
+///     async fn elected(&self, _term: Term) {
+///         self.0.send("elected").ok();
 ///     }
-///     async fn revoked(&self, term: Term, reason: RevokeReason) {
-///         println!("token {} is over: {reason}", term.token());
+///
+///     async fn revoked(&self, _term: Term, reason: RevokeReason) {
+///         self.0.send(if reason.is_loss() { "lost" } else { "handed over" }).ok();
 ///     }
 /// }
+///
+/// # #[tokio::main(flavor = "current_thread")]
+/// # async fn main() -> Result<(), Box<dyn std::error::Error>> {
+/// # let simba = simba::Simba::connect("memory:").await?;
+/// let (sender, mut messages) = unbounded_channel();
+/// let election = simba.election("cache")?.listen(Announcer(sender))?;
+/// assert_eq!(messages.recv().await, Some("elected"));
+///
+/// election.stop().await;
+/// assert_eq!(messages.recv().await, Some("handed over"));
+/// # Ok(())
+/// # }
 /// ```
+///
+/// # Rules
+/// * The callbacks of an election run one after the other, on the runtime where you started it or on the
+///   client's [executor](crate::Builder::executor).
+/// * Each `elected` is followed by exactly one `revoked` for the same term, even if a callback panics.
+/// * A slow callback delays only the later callbacks of this election. The same holds for one that blocks its
+///   thread, except on a single-threaded runtime.
+/// * The lease does not wait for a callback: the term may end and another node may lead while the callback
+///   still runs.
+/// * When the stop of the election is complete, no further callback runs.
 pub trait Listener: Send + Sync + 'static {
-    /// A term has begun.
+    /// Called when a term has begun.
+    ///
+    /// **A panic here does not make the node step down.** Simba reports it as [`Event::ListenerPanicked`],
+    /// and the node keeps the lease although your service may not have started. If the setup can fail, do it
+    /// in [`run_fn`](crate::ElectionBuilder::run_fn), which steps down after an error or a panic.
     fn elected(&self, term: Term) -> impl Future<Output = ()> + Send;
 
-    /// The term of the last `elected` has ended.
+    /// Called when the term of the last `elected` has ended, after both a stop and a loss.
+    /// [`RevokeReason::is_loss`] distinguishes them. Another node may already lead, so only free local
+    /// resources here.
     fn revoked(&self, term: Term, reason: RevokeReason) -> impl Future<Output = ()> + Send;
 }
 

@@ -4,6 +4,9 @@
 //! (`contender`), and fills the `mailbox`, which one task reads: the `runner` of the work, or the dispatcher
 //! of a `listener`.
 
+// First, so that rustdoc lists the main methods of `Term` before those for subtasks.
+mod term;
+
 mod builder;
 mod contender;
 mod finish;
@@ -17,7 +20,6 @@ mod runner;
 mod scope;
 mod subtask;
 mod task;
-mod term;
 #[cfg(test)]
 mod tests;
 mod work;

@@ -34,6 +34,23 @@ impl Term {
     /// Tasks from plain `tokio::spawn` continue after the end of the term. That is the most common mistake in
     /// leader work.
     ///
+    /// # Examples
+    /// ```
+    /// # #[tokio::main(flavor = "current_thread")]
+    /// # async fn main() -> Result<(), Box<dyn std::error::Error>> {
+    /// # let simba = simba::Simba::connect("memory:").await?;
+    /// # let election = simba.election("report")?.start()?;
+    /// # let term = election.elected().await.unwrap();
+    /// let sum = term.spawn(async { 1 + 2 })?;
+    /// assert_eq!(sum.await?, Some(3));
+    ///
+    /// let endless = term.spawn(std::future::pending::<()>())?;
+    /// election.stop().await;
+    /// assert_eq!(endless.await?, None); // dropped at the end of the term
+    /// # Ok(())
+    /// # }
+    /// ```
+    ///
     /// # Errors
     /// [`Error::NoRuntime`] outside of a tokio runtime.
     pub fn spawn<F>(&self, future: F) -> Result<JoinHandle<Option<F::Output>>, Error>
@@ -56,6 +73,19 @@ impl Term {
     /// If a lock is released while the function still runs, the client reports
     /// [`Event::WorkOutlivedLock`](crate::Event::WorkOutlivedLock). To keep a lock for work that cannot stop
     /// early, move its [`LockTerm`](crate::LockTerm) into the function.
+    ///
+    /// # Examples
+    /// ```
+    /// # #[tokio::main(flavor = "current_thread")]
+    /// # async fn main() -> Result<(), Box<dyn std::error::Error>> {
+    /// # let simba = simba::Simba::connect("memory:").await?;
+    /// # let election = simba.election("report")?.start()?;
+    /// # let term = election.elected().await.unwrap();
+    /// let checksum = term.spawn_blocking(|| (1..=100).sum::<u32>())?;
+    /// assert_eq!(checksum.await?, Some(5_050));
+    /// # Ok(())
+    /// # }
+    /// ```
     ///
     /// # Errors
     /// [`Error::NoRuntime`] outside of a tokio runtime.

@@ -21,20 +21,46 @@ use crate::{
     wait::lock,
 };
 
-/// One period in which this node owns a lease.
+/// One period in which this node owns a lease. It tells your work whether it may continue, and carries the
+/// fencing token.
 ///
-/// [`is_valid`](Self::is_valid) compares the clock with the term's deadline. So it is accurate on the first
-/// call after any process pause, even if no other code has run since. Once it has returned `false`, it never
-/// returns `true` again.
+/// Simba passes a term to the work of an [election](crate::ElectionBuilder::run_fn) or a
+/// [lock](crate::Lock::with). A job gets it from [`Tick::term`](crate::schedule::Tick::term), and a [held
+/// lock](crate::LockTerm) dereferences to it. Clones are handles to the same term. You can send them
+/// anywhere, and they do not keep the client open.
 ///
+/// # Examples
+/// ```
+/// use simba::{FencedCell, Simba};
+/// use std::time::Duration;
+///
+/// # #[tokio::main(flavor = "current_thread")]
+/// # async fn main() -> Result<(), Box<dyn std::error::Error>> {
+/// let simba = Simba::connect("memory:").await?;
+/// let ledger = FencedCell::new(0); // stands in for your database
+///
+/// let election = simba.election("billing")?.start()?;
+/// let term = election.elected().await.unwrap();
+///
+/// // Before each step, check that there is time for it. Then write with the token.
+/// term.ensure_valid(Duration::from_secs(2))?;
+/// ledger.write(term.token(), |balance| *balance += 100)?;
+///
+/// election.stop().await;
+/// assert!(!term.is_valid());
+/// # Ok(())
+/// # }
+/// ```
+///
+/// # A valid term is not a guarantee
 /// A valid term tells you when to *start* a step. It does not prove that nobody else owns the lease, because
-/// your process may pause after the check. So pass the [`token`](Self::token) with every write, and let the
+/// your process may pause after the check. Pass the [`token`](Self::token) with every write, and let the
 /// resource reject a lower one.
 ///
-/// A scheduled run that learns from its term that the term has ended
-/// [counts as interrupted](crate::schedule#the-outcome-of-a-run), even if it returns no error.
-///
-/// Clones are handles to the same term. You can send them anywhere. They do not keep the client open.
+/// # In a scheduled job
+/// A run that learns from any method of its term that the term has ended [is recorded as
+/// interrupted](crate::schedule#the-outcome-of-a-run), even if it returns no error. Check the term before
+/// each step, and never after the last one.
 #[derive(Clone)]
 pub struct Term {
     core: simba_core::Term,
@@ -52,62 +78,40 @@ impl Term {
         self.core.id()
     }
 
-    /// Returns the name of the lease.
-    #[must_use]
-    pub const fn name(&self) -> &LeaseName {
-        self.core.name()
-    }
-
-    /// Returns the fencing token. Pass it with every write to the protected resource.
+    /// Returns the fencing token. Each term of a lease has a higher token than the terms before it.
+    ///
+    /// Pass it with every write to the protected resource, which must reject a token below the highest that
+    /// it has seen.
+    ///
+    /// # Examples
+    /// ```
+    /// use simba::FencedCell;
+    ///
+    /// # #[tokio::main(flavor = "current_thread")]
+    /// # async fn main() -> Result<(), Box<dyn std::error::Error>> {
+    /// # let simba = simba::Simba::connect("memory:").await?;
+    /// let ledger = FencedCell::new("empty"); // stands in for your database
+    /// let lock = simba.lock("ledger")?;
+    ///
+    /// let old = lock.acquire().await?;
+    /// let old_token = old.token();
+    /// old.release().await?;
+    ///
+    /// let new = lock.acquire().await?;
+    /// ledger.write(new.token(), |entry| *entry = "new")?;
+    /// assert!(ledger.write(old_token, |entry| *entry = "late").is_err());
+    /// # Ok(())
+    /// # }
+    /// ```
     #[must_use]
     pub fn token(&self) -> FencingToken {
         self.core.token()
     }
 
-    /// Returns a new `tracing` span `simba.term`, with the fields `lease` and `token`.
-    ///
-    /// Work that Simba calls runs in such a span already. If you hold a [lock](crate::LockTerm) yourself, use
-    /// `work.instrument(held.span())`.
-    #[must_use]
-    pub fn span(&self) -> tracing::Span {
-        // Users' filters name this target.
-        tracing::info_span!(target: "simba::election::run", "simba.term", lease = %self.name(), token = %self.token())
-    }
-
-    /// Whether the term has not ended and its deadline lies ahead. It costs one clock read and a few atomic
-    /// loads.
-    #[must_use]
-    #[inline]
-    pub fn is_valid(&self) -> bool {
-        let is_valid = self.core.is_valid(|| self.shared.clock.now());
-        self.note_end(!is_valid);
-        is_valid
-    }
-
-    /// Returns the time left until the local deadline, or zero if the term has ended. Each keep-alive extends
-    /// it.
-    #[must_use]
-    #[inline]
-    pub fn remaining(&self) -> Duration {
-        let remaining = self.core.remaining(|| self.shared.clock.now());
-        self.note_end(remaining.is_zero());
-        remaining
-    }
-
-    /// Returns the current deadline on the client's clock, or `None` if the term has ended.
-    ///
-    /// It is meant for a helper process that must enforce the deadline independently. On Linux it is in
-    /// nanoseconds of `CLOCK_BOOTTIME`, which every process of the host can read.
-    #[must_use]
-    pub fn deadline(&self) -> Option<Instant> {
-        let deadline = self.core.deadline(|| self.shared.clock.now());
-        self.note_end(deadline.is_none());
-        deadline
-    }
-
     /// Fails unless the term is valid for *more* than `min`. Call it before each step, with the time that the
     /// step may take.
     ///
+    /// # Examples
     /// ```
     /// # #[tokio::main(flavor = "current_thread")]
     /// # async fn main() -> Result<(), Box<dyn std::error::Error>> {
@@ -157,22 +161,59 @@ impl Term {
         })
     }
 
-    /// Waits for this time, but not beyond the end of the term. It needs no tokio runtime.
+    /// Returns `true` if the term has not ended and its deadline lies ahead.
+    ///
+    /// It compares the clock with the deadline, which makes it accurate on the first call after any process
+    /// pause, even if no other code has run since. Once it has returned `false`, it never returns `true`
+    /// again. It costs one clock read and a few atomic loads.
+    ///
+    /// **In a scheduled job, a result of `false` changes the outcome.** Simba assumes that the work has
+    /// stopped early, and [records the run as interrupted](crate::schedule#the-outcome-of-a-run) even if it
+    /// then returns `Ok`. With [`at_least_once`](crate::schedule::Schedule::at_least_once), the run is
+    /// repeated. Do not call this after your last step, not even for a log line.
+    ///
+    /// # Examples
+    /// ```
+    /// # #[tokio::main(flavor = "current_thread")]
+    /// # async fn main() -> Result<(), Box<dyn std::error::Error>> {
+    /// # let simba = simba::Simba::connect("memory:").await?;
+    /// # let election = simba.election("report")?.start()?;
+    /// # let term = election.elected().await.unwrap();
+    /// assert!(term.is_valid());
+    ///
+    /// election.stop().await;
+    /// assert!(!term.is_valid());
+    /// # Ok(())
+    /// # }
+    /// ```
+    #[must_use]
+    #[inline]
+    pub fn is_valid(&self) -> bool {
+        let is_valid = self.core.is_valid(|| self.shared.clock.now());
+        self.note_end(!is_valid);
+        is_valid
+    }
+
+    /// Waits for `time`, but not beyond the end of the term. It does not need a tokio runtime.
     ///
     /// Use it in work that Simba does not drop at the end of its term: [graceful](crate::Interrupt::Graceful)
-    /// or cooperative work, and work under a [`LockTerm`](crate::LockTerm). With `tokio::time::sleep` a stop
+    /// or cooperative work, and work under a [`LockTerm`](crate::LockTerm). With `tokio::time::sleep`, a stop
     /// would wait for the whole sleep.
     ///
+    /// # Examples
     /// ```
-    /// use simba::{Term, TermExpired};
-    /// use std::time::Duration;
+    /// # use std::time::Duration;
+    /// # #[tokio::main(flavor = "current_thread")]
+    /// # async fn main() -> Result<(), Box<dyn std::error::Error>> {
+    /// # let simba = simba::Simba::connect("memory:").await?;
+    /// # let election = simba.election("report")?.start()?;
+    /// # let term = election.elected().await.unwrap();
+    /// assert!(term.sleep(Duration::from_millis(10)).await.is_ok());
     ///
-    /// async fn poll(term: Term) -> Result<(), TermExpired> {
-    ///     loop {
-    ///         // Look for new orders here.
-    ///         term.sleep(Duration::from_secs(60)).await?;
-    ///     }
-    /// }
+    /// election.stop().await;
+    /// assert!(term.sleep(Duration::from_secs(3_600)).await.is_err()); // returns immediately
+    /// # Ok(())
+    /// # }
     /// ```
     ///
     /// # Errors
@@ -204,9 +245,98 @@ impl Term {
         self.ensure_valid(Duration::ZERO)
     }
 
+    /// Waits for the end of the term and returns its reason.
+    ///
+    /// Any number of tasks can wait, on any executor, even after the end. If the client's own runtime was
+    /// shut down, the term ends with [`RevokeReason::Stopped`].
+    ///
+    /// # Examples
+    /// ```
+    /// # #[tokio::main(flavor = "current_thread")]
+    /// # async fn main() -> Result<(), Box<dyn std::error::Error>> {
+    /// # let simba = simba::Simba::connect("memory:").await?;
+    /// # let election = simba.election("report")?.start()?;
+    /// # let term = election.elected().await.unwrap();
+    /// let (reason, ()) = tokio::join!(term.revoked(), election.stop());
+    ///
+    /// assert_eq!(reason, simba::RevokeReason::Stopped);
+    /// assert!(!reason.is_loss());
+    /// # Ok(())
+    /// # }
+    /// ```
+    ///
+    /// # Cancel safety
+    /// You may drop the future at any time.
+    pub fn revoked(&self) -> Revoked {
+        Revoked { term: self.clone(), end: None }
+    }
+
+    /// Returns the time left until the local deadline, or zero if the term has ended. Each keep-alive extends
+    /// it.
+    ///
+    /// **In a scheduled job, a result of zero changes the outcome:** as with [`is_valid`](Self::is_valid),
+    /// the run is recorded as interrupted even if it then returns `Ok`.
+    ///
+    /// # Examples
+    /// ```
+    /// # #[tokio::main(flavor = "current_thread")]
+    /// # async fn main() -> Result<(), Box<dyn std::error::Error>> {
+    /// # let simba = simba::Simba::connect("memory:").await?;
+    /// # let election = simba.election("report")?.start()?;
+    /// # let term = election.elected().await.unwrap();
+    /// assert!(term.remaining() <= simba.timing().lease());
+    ///
+    /// election.stop().await;
+    /// assert!(term.remaining().is_zero());
+    /// # Ok(())
+    /// # }
+    /// ```
+    #[must_use]
+    #[inline]
+    pub fn remaining(&self) -> Duration {
+        let remaining = self.core.remaining(|| self.shared.clock.now());
+        self.note_end(remaining.is_zero());
+        remaining
+    }
+
+    /// Returns the current deadline on the client's clock, or `None` if the term has ended.
+    ///
+    /// It is meant for a helper process that must enforce the deadline independently. On Linux it is in
+    /// nanoseconds of `CLOCK_BOOTTIME`, which every process of the host can read.
+    #[must_use]
+    pub fn deadline(&self) -> Option<Instant> {
+        let deadline = self.core.deadline(|| self.shared.clock.now());
+        self.note_end(deadline.is_none());
+        deadline
+    }
+
     /// Reports that the work is not hung; see
     /// [`ElectionBuilder::progress_timeout`](crate::ElectionBuilder::progress_timeout). It costs one clock
     /// read and one atomic write. Without a timeout, or after the end of the term, it has no effect.
+    ///
+    /// # Examples
+    /// ```
+    /// use simba::{Term, TermExpired};
+    /// use std::time::Duration;
+    ///
+    /// async fn import(term: Term) -> Result<(), TermExpired> {
+    ///     loop {
+    ///         term.sleep(Duration::from_secs(10)).await?; // import one batch here
+    ///         term.progress();
+    ///     }
+    /// }
+    ///
+    /// # #[tokio::main(flavor = "current_thread", start_paused = true)]
+    /// # async fn main() -> Result<(), Box<dyn std::error::Error>> {
+    /// # let simba = simba::testing::Cluster::paused().node("a").build()?;
+    /// let election = simba.election("import")?.progress_timeout(Duration::from_secs(30)).run_fn(import)?;
+    /// let term = election.elected().await.unwrap();
+    ///
+    /// tokio::time::sleep(Duration::from_secs(120)).await;
+    /// assert!(term.is_valid());
+    /// # Ok(())
+    /// # }
+    /// ```
     #[inline]
     pub fn progress(&self) {
         self.core.progress(self.shared.clock.now());
@@ -232,6 +362,7 @@ impl Term {
     /// interrupt. With `std::thread::sleep` a stop would wait for the whole sleep. Async work is dropped at
     /// the end of its term, and must not block.
     ///
+    /// # Examples
     /// ```
     /// use simba::{Simba, Term, TermExpired, blocking::wait};
     /// use std::time::Duration;
@@ -275,6 +406,21 @@ impl Term {
 
     /// Returns why the term ended, once the client has recorded it. A term that has passed its deadline may
     /// read invalid before that.
+    ///
+    /// # Examples
+    /// ```
+    /// # #[tokio::main(flavor = "current_thread")]
+    /// # async fn main() -> Result<(), Box<dyn std::error::Error>> {
+    /// # let simba = simba::Simba::connect("memory:").await?;
+    /// # let election = simba.election("report")?.start()?;
+    /// # let term = election.elected().await.unwrap();
+    /// assert_eq!(term.end_reason(), None);
+    ///
+    /// election.stop().await;
+    /// assert_eq!(term.end_reason(), Some(simba::RevokeReason::Stopped));
+    /// # Ok(())
+    /// # }
+    /// ```
     #[must_use]
     pub fn end_reason(&self) -> Option<RevokeReason> {
         let reason = self.core.end_reason();
@@ -294,22 +440,28 @@ impl Term {
         self.core.loss_at_release()
     }
 
-    /// Waits for the end of the term and returns its reason.
+    /// Returns a [`CancellationToken`] that is cancelled when the term ends, for code that accepts one. To
+    /// wait for the end yourself, await [`revoked`](Self::revoked). Cancelling the token does not end the
+    /// term.
     ///
-    /// Any number of tasks can wait, on any executor, even after the end. If the client's own runtime was
-    /// shut down, the term ends with [`RevokeReason::Stopped`].
+    /// Simba cannot see who reads the token. A scheduled run that has taken one is therefore recorded as
+    /// interrupted if its term ends before it returns.
     ///
-    /// # Cancel safety
-    /// You may drop the future at any time.
-    pub fn revoked(&self) -> Revoked {
-        Revoked { term: self.clone(), end: None }
-    }
-
-    /// Returns a cancellation token that is cancelled when the term ends. Pass it to code that accepts one.
-    /// Cancelling it yourself does not end the term.
+    /// # Examples
+    /// ```
+    /// # #[tokio::main(flavor = "current_thread")]
+    /// # async fn main() -> Result<(), Box<dyn std::error::Error>> {
+    /// # let simba = simba::Simba::connect("memory:").await?;
+    /// # let election = simba.election("report")?.start()?;
+    /// # let term = election.elected().await.unwrap();
+    /// let shutdown = term.cancellation_token();
+    /// assert!(!shutdown.is_cancelled());
     ///
-    /// Simba cannot see who reads the token. So a scheduled run that has taken one counts as interrupted if
-    /// its term ends before it returns.
+    /// election.stop().await;
+    /// assert!(shutdown.is_cancelled());
+    /// # Ok(())
+    /// # }
+    /// ```
     #[must_use]
     pub fn cancellation_token(&self) -> CancellationToken {
         if let Some(scope) = &self.scope {
@@ -324,6 +476,22 @@ impl Term {
         let already_ended = CancellationToken::new();
         already_ended.cancel();
         already_ended
+    }
+
+    /// Returns the name of the lease.
+    #[must_use]
+    pub const fn name(&self) -> &LeaseName {
+        self.core.name()
+    }
+
+    /// Returns a new `tracing` span `simba.term`, with the fields `lease` and `token`.
+    ///
+    /// Work that Simba calls runs in such a span already. If you hold a [lock](crate::LockTerm) yourself, use
+    /// `work.instrument(held.span())`.
+    #[must_use]
+    pub fn span(&self) -> tracing::Span {
+        // Users' filters name this target.
+        tracing::info_span!(target: "simba::election::run", "simba.term", lease = %self.name(), token = %self.token())
     }
 
     /// The former name of [`cancellation_token`](Self::cancellation_token).

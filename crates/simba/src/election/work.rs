@@ -34,7 +34,7 @@ pub enum OnError {
 
 /// What happens to async leader work when its term ends.
 ///
-/// In every case the term first reads invalid and [`Term::cancellation_token`](crate::Term::cancellation_token) fires.
+/// In every case the term first reads invalid, and [`Term::revoked`](crate::Term::revoked) resolves.
 ///
 /// A term can end because you gave it up (a stop, a step-down or a close), or because it was *lost* (its
 /// deadline passed or the store revoked it). Simba does not wait for the work of a lost term, because another

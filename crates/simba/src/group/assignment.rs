@@ -42,6 +42,15 @@ impl Partition {
     }
 
     /// Whether a key belongs to this partition; see [`partition_of`].
+    ///
+    /// # Examples
+    /// A key is bytes, so convert a string first:
+    ///
+    /// ```
+    /// let only = simba::testing::partition(0, 1);
+    /// let customer = String::from("ada");
+    /// assert!(only.holds(customer.as_bytes()));
+    /// ```
     #[must_use]
     pub fn holds(&self, key: &[u8]) -> bool {
         partition_of(key, self.of) == self.index

@@ -24,7 +24,38 @@ use crate::{
     wait::lock,
 };
 
-/// A partition group that this node has not joined yet: choose the options, then join it with the work.
+/// Work that is split into partitions, which Simba spreads evenly over all nodes that join the group.
+///
+/// Get one with [`Simba::group`], set its options, and join it with [`run_fn`](Self::run_fn) or
+/// [`run`](Self::run). The [module's page](crate::group) says when partitions move.
+///
+/// # Examples
+/// ```
+/// use simba::{Simba, group::Partition};
+///
+/// async fn bill(partition: Partition) {
+///     for customer in ["ada", "bob"] {
+///         if partition.holds(customer.as_bytes()) {
+///             println!("billing {customer} with token {}", partition.token());
+///         }
+///     }
+///     partition.term().revoked().await;
+/// }
+///
+/// # #[tokio::main(flavor = "current_thread")]
+/// # async fn main() -> Result<(), Box<dyn std::error::Error>> {
+/// let simba = Simba::connect("memory:").await?;
+/// let mut billing = simba.group("billing", 4)?.run_fn(bill)?;
+///
+/// // The only member gets all partitions.
+/// while billing.assignment().owned.len() < 4 {
+///     billing.changed().await;
+/// }
+/// assert_eq!(billing.assignment().members, 1);
+/// billing.stop().await;
+/// # Ok(())
+/// # }
+/// ```
 #[derive(Debug)]
 #[must_use = "a group is not joined until its work is given"]
 pub struct Group {
@@ -41,6 +72,23 @@ pub struct Group {
 impl Simba {
     /// Returns a group with this number of partitions, from 1 to [`MOST_PARTITIONS`]. Its name must differ
     /// from those of elections, locks and schedules.
+    ///
+    /// # Examples
+    /// ```
+    /// # #[tokio::main(flavor = "current_thread", start_paused = true)]
+    /// # async fn main() -> Result<(), Box<dyn std::error::Error>> {
+    /// # let simba = simba::testing::Cluster::paused().node("a").build()?;
+    /// let mut billing = simba.group("billing", 4)?.run_fn(async |partition| {
+    ///     partition.term().revoked().await; // work here until the partition moves
+    /// })?;
+    ///
+    /// while billing.assignment().owned.len() < 4 {
+    ///     billing.changed().await;
+    /// }
+    /// assert_eq!(billing.assignment().owned, [0, 1, 2, 3]);
+    /// # Ok(())
+    /// # }
+    /// ```
     ///
     /// # Errors
     /// [`Error::Name`]. [`Error::GroupName`] if the names of the group's leases would be too long.
@@ -66,53 +114,36 @@ impl Simba {
 }
 
 impl Group {
-    /// Sets how long the partitions of an absent member wait for its return. The default is zero.
+    /// Joins the group, and runs `work` for each partition that this member owns. It is [`run`](Self::run)
+    /// without state.
     ///
-    /// A returning member is recognised by its node's label, so give each node a label that survives a
-    /// restart. If several processes share a label, the grace period does not apply to one of them while
-    /// another is present.
-    pub const fn grace(mut self, grace: Duration) -> Self {
-        self.grace = grace;
-        self
-    }
-
-    /// Sets how many partitions this member hands over at a time, at least one. The default is a sixteenth of
-    /// all, and at least 4.
-    pub const fn moves_at_once(mut self, moves: usize) -> Self {
-        self.moves = if moves == 0 { 1 } else { moves };
-        self
-    }
-
-    /// Sets what happens to the work of a partition when its term ends. The default is [`Interrupt::Drop`].
-    pub const fn interrupt(mut self, interrupt: Interrupt) -> Self {
-        self.interrupt = interrupt;
-        self
-    }
-
-    /// Short for [`interrupt`](Self::interrupt) with [`Interrupt::Graceful`].
-    pub const fn graceful(self) -> Self {
-        self.interrupt(Interrupt::Graceful)
-    }
-
-    /// Sets what happens when the work of a partition fails or panics. The default is [`OnError::StepDown`].
+    /// # Examples
+    /// ```
+    /// # #[tokio::main(flavor = "current_thread", start_paused = true)]
+    /// # async fn main() -> Result<(), Box<dyn std::error::Error>> {
+    /// # let simba = simba::testing::Cluster::paused().node("a").build()?;
+    /// let mut billing = simba.group("billing", 2)?.run_fn(async |partition| {
+    ///     println!("billing partition {}", partition.index());
+    ///     partition.term().revoked().await;
+    /// })?;
     ///
-    /// [`OnError::Stop`] does the same here: the other members leave the partition to this one, so it must
-    /// run it again.
-    pub const fn on_error(mut self, on_error: OnError) -> Self {
-        self.on_error = on_error;
-        self
-    }
-
-    /// Revokes the term of a partition whose work does not call [`Term::progress`] at least this often, and
-    /// restarts it after a cooldown; see
-    /// [`ElectionBuilder::progress_timeout`](crate::ElectionBuilder::progress_timeout).
+    /// while billing.assignment().owned.len() < 2 {
+    ///     billing.changed().await;
+    /// }
+    /// assert_eq!(billing.assignment().owned, [0, 1]);
+    /// # Ok(())
+    /// # }
+    /// ```
     ///
-    /// The member leaves the group for four lease durations if a partition stalls twice in a row, if all its
-    /// partitions have stalled, or if stalled work does not return. It stays out until that work has
-    /// returned. The last member never leaves.
-    pub const fn progress_timeout(mut self, timeout: Duration) -> Self {
-        self.progress_timeout = Some(timeout);
-        self
+    /// # Errors
+    /// As for [`run`](Self::run).
+    pub fn run_fn<F, Fut>(self, work: F) -> Result<GroupTask, Error>
+    where
+        F: Fn(Partition) -> Fut + Send + Sync + 'static,
+        Fut: Future + Send + 'static,
+        Fut::Output: WorkOutput,
+    {
+        self.run((), move |partition, ()| work(partition))
     }
 
     /// Joins the group. It runs `work` on the caller's runtime or the client's
@@ -121,6 +152,27 @@ impl Group {
     ///
     /// The member stays in the group when you drop the handle, and keeps the client open. To leave, call
     /// [`GroupTask::stop`] or [close](Simba::close) the client.
+    ///
+    /// A group has no blocking variant, so run blocking steps with [`Term::spawn_blocking`]. Simba cannot
+    /// interrupt work that blocks its thread. After a loss, that partition stalls until the old work returns,
+    /// and Simba emits [`Event::GroupHeldUp`](crate::Event::GroupHeldUp).
+    ///
+    /// # Examples
+    /// ```
+    /// # #[tokio::main(flavor = "current_thread", start_paused = true)]
+    /// # async fn main() -> Result<(), Box<dyn std::error::Error>> {
+    /// # let simba = simba::testing::Cluster::paused().node("a").build()?;
+    /// let (sender, mut started) = tokio::sync::mpsc::unbounded_channel();
+    /// let billing = simba.group("billing", 4)?.run(sender, async |partition, sender| {
+    ///     sender.send(partition.index()).ok();
+    ///     partition.term().revoked().await;
+    /// })?;
+    ///
+    /// assert!(started.recv().await.unwrap() < 4);
+    /// billing.stop().await;
+    /// # Ok(())
+    /// # }
+    /// ```
     ///
     /// # Errors
     /// [`Error::AlreadyStarted`] if this client is a member already. [`Error::Closed`], [`Error::Forked`],
@@ -196,34 +248,57 @@ impl Group {
         Ok(GroupTask { assignment: told, stop, left, client: id })
     }
 
-    /// Like [`run`](Self::run), for work without state.
+    /// Short for [`interrupt`](Self::interrupt) with [`Interrupt::Graceful`].
+    pub const fn graceful(self) -> Self {
+        self.interrupt(Interrupt::Graceful)
+    }
+
+    /// Sets what happens to the work of a partition when its term ends. The default is [`Interrupt::Drop`].
+    pub const fn interrupt(mut self, interrupt: Interrupt) -> Self {
+        self.interrupt = interrupt;
+        self
+    }
+
+    /// Sets what happens when the work of a partition fails or panics. The default is [`OnError::StepDown`].
     ///
-    /// ```
-    /// use simba::group::Partition;
+    /// [`OnError::Stop`] does the same here: the other members leave the partition to this one, so it must
+    /// run it again.
+    pub const fn on_error(mut self, on_error: OnError) -> Self {
+        self.on_error = on_error;
+        self
+    }
+
+    /// Revokes the term of a partition whose work does not call [`Term::progress`] at least this often, and
+    /// restarts it after a cooldown; see
+    /// [`ElectionBuilder::progress_timeout`](crate::ElectionBuilder::progress_timeout).
     ///
-    /// async fn bill(partition: Partition) {
-    ///     println!("billing partition {}", partition.index());
-    ///     partition.term().revoked().await;
-    /// }
+    /// The member leaves the group for four lease durations if a partition stalls twice in a row, if all its
+    /// partitions have stalled, or if stalled work does not return. It stays out until that work has
+    /// returned. The last member never leaves.
+    pub const fn progress_timeout(mut self, timeout: Duration) -> Self {
+        self.progress_timeout = Some(timeout);
+        self
+    }
+
+    /// Reserves the partitions of an absent member for this time, in case it returns. The default is zero.
     ///
-    /// # tokio::runtime::Builder::new_current_thread().build()?.block_on(async {
-    /// # let simba = simba::Simba::connect("memory:").await?;
-    /// let billing = simba.group("billing", 16)?.run_fn(bill)?;
-    /// # simba.close().await;
-    /// # Ok::<(), simba::Error>(())
-    /// # })?;
-    /// # Ok::<(), Box<dyn std::error::Error>>(())
-    /// ```
+    /// **Nobody works on a reserved partition,** even after a clean stop. Set this only if moving a partition
+    /// costs more than that delay, for example because of a large local cache. It is unrelated to
+    /// [`Simba::set_grace`], which lets running jobs finish, and to [`graceful`](Self::graceful).
     ///
-    /// # Errors
-    /// As for [`run`](Self::run).
-    pub fn run_fn<F, Fut>(self, work: F) -> Result<GroupTask, Error>
-    where
-        F: Fn(Partition) -> Fut + Send + Sync + 'static,
-        Fut: Future + Send + 'static,
-        Fut::Output: WorkOutput,
-    {
-        self.run((), move |partition, ()| work(partition))
+    /// A returning member is recognised by its node's label, so give each node a label that survives a
+    /// restart. If several processes share a label, the reservation does not apply to one of them while
+    /// another is present.
+    pub const fn grace(mut self, grace: Duration) -> Self {
+        self.grace = grace;
+        self
+    }
+
+    /// Sets how many partitions this member hands over at a time, at least one. The default is a sixteenth of
+    /// all, and at least 4.
+    pub const fn moves_at_once(mut self, moves: usize) -> Self {
+        self.moves = if moves == 0 { 1 } else { moves };
+        self
     }
 
     /// Changes the group's number of partitions to that of this `Group`, even while members are running.
@@ -236,6 +311,17 @@ impl Group {
     /// A key is processed under only one partition count at a time. Afterwards it may belong to another
     /// partition, whose token is above every token from before the resize. On a custom store that cannot
     /// [raise tokens](crate::backend::Profile::raises_tokens) it may be lower, and the members log a warning.
+    ///
+    /// # Examples
+    /// ```
+    /// # #[tokio::main(flavor = "current_thread")]
+    /// # async fn main() -> Result<(), Box<dyn std::error::Error>> {
+    /// # let simba = simba::Simba::connect("memory:").await?;
+    /// assert_eq!(simba.group("billing", 16)?.resize().await?, None);
+    /// assert_eq!(simba.group("billing", 32)?.resize().await?, Some(16));
+    /// # Ok(())
+    /// # }
+    /// ```
     ///
     /// # Errors
     /// [`LockError::TimedOut`] if the lease of the record, `GROUP.m:`, is held for longer than a lease

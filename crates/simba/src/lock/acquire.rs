@@ -23,33 +23,47 @@ use crate::{
     error::{Error, ErrorKind},
 };
 
-/// A named distributed lock, which you can acquire any number of times.
+/// A mutex across nodes: at most one task, on all nodes together, holds the lock of a name.
 ///
-/// Locks share a namespace with elections and schedules: you cannot acquire a lock while an election of the
-/// same name is running on this client. A lock is not reentrant, neither in a task nor in a process.
+/// Get one with [`Simba::lock`], or with [`Simba::keyed_lock`] for a lock per account, order or file.
+/// Creating a `Lock` does not acquire it, and you can acquire the same `Lock` any number of times.
 ///
+/// # Examples
 /// ```
 /// use simba::Simba;
 /// use std::time::Duration;
 ///
-/// # fn write(token: u64) {}
-/// # tokio::runtime::Builder::new_current_thread().build()?.block_on(async {
+/// # #[tokio::main(flavor = "current_thread")]
+/// # async fn main() -> Result<(), Box<dyn std::error::Error>> {
 /// let simba = Simba::connect("memory:").await?;
 /// let import = simba.lock("import")?;
 ///
+/// // Wait up to ten seconds for the lock, run the work, and release the lock.
+/// let rows = import
+///     .with(Duration::from_secs(10), async |term| {
+///         println!("importing with token {}", term.token());
+///         42
+///     })
+///     .await?;
+/// assert_eq!(rows, 42);
+///
+/// // Or hold the lock yourself.
 /// let held = import.acquire().wait(Duration::from_secs(10)).await?;
 /// held.ensure_valid(Duration::from_secs(1))?;
-/// write(held.token().get());
 /// held.release().await?;
-///
-/// // Or with the work in a closure. Simba drops the work if the lock is lost.
-/// let rows = import.with(Duration::from_secs(10), |term| async move { term.token().get() }).await?;
-/// assert_eq!(rows, 2);
-/// # simba.close().await;
-/// # Ok::<(), Box<dyn std::error::Error>>(())
-/// # })?;
-/// # Ok::<(), Box<dyn std::error::Error>>(())
+/// # Ok(())
+/// # }
 /// ```
+///
+/// # Differences from a local mutex
+/// * You can lose a lock while you hold it, for example in a network outage. Pass its [token](Term::token)
+///   with every write, so that your database can reject a former owner.
+/// * Locks share their names with elections and schedules. You cannot acquire a lock while an election of the
+///   same name is running on this client.
+/// * A lock is not reentrant, neither in a task nor in a process.
+///
+/// After a lost session, another task of the same client gets the lock only when the old [`LockTerm`] is
+/// dropped, or at its [hold limit](Self::hold_at_most).
 #[derive(Clone, Debug)]
 #[must_use = "a lock does nothing until it is acquired"]
 pub struct Lock {
@@ -67,6 +81,24 @@ pub struct Lock {
 
 impl Simba {
     /// Returns a lock by its name, without acquiring it.
+    ///
+    /// The store keeps a small record for each name. For a lock per account or order, use
+    /// [`keyed_lock`](Self::keyed_lock) instead.
+    ///
+    /// # Examples
+    /// ```
+    /// # #[tokio::main(flavor = "current_thread")]
+    /// # async fn main() -> Result<(), Box<dyn std::error::Error>> {
+    /// # let simba = simba::Simba::connect("memory:").await?;
+    /// let region = "eu";
+    /// let lock = simba.lock(&format!("import.{region}"))?; // note the `&`
+    ///
+    /// let held = lock.acquire().await?;
+    /// assert_eq!(held.name().as_str(), "import.eu");
+    /// held.release().await?;
+    /// # Ok(())
+    /// # }
+    /// ```
     ///
     /// # Errors
     /// [`Error::Name`], [`Error::Closed`], [`Error::Forked`].
@@ -102,44 +134,81 @@ impl Lock {
         self
     }
 
-    /// Declares that no work runs under this lock, as with a presence marker. A
-    /// [drained](crate::Builder::drainable) client keeps it, and still acquires it.
-    #[cfg_attr(not(simba_interface), doc(hidden))]
-    pub const fn note(mut self) -> Self {
-        self.kind = LockKind::Note;
-        self
-    }
-
-    /// Limits how long the lock is held after each acquire. By default Simba renews it for as long as its
-    /// [`LockTerm`] exists, even if the task hangs or has leaked it.
+    /// Waits at most `limit` for the lock, runs `work`, and releases the lock. A limit of zero tries once.
     ///
-    /// At the limit the term is revoked as [`Stopped`](crate::RevokeReason::Stopped), and the client reports
-    /// [`Event::HeldTooLong`](crate::Event::HeldTooLong). The lease is released when you drop the `LockTerm`,
-    /// but not later than the deadline. So others wait at most one lease duration longer than the limit.
-    /// [`with`](Self::with) and [`LockTerm::release`] return [`LockError::Lost`].
-    pub const fn hold_at_most(mut self, limit: Duration) -> Self {
-        self.hold_limit = Some(limit);
-        self
+    /// If the lock is lost, Simba drops the work at its next await point. The same happens if the work awaits
+    /// a [close](Simba::close) of the client, because the close revokes the lock.
+    ///
+    /// # Examples
+    /// The outer result is that of the lock, and the inner one is that of the work:
+    ///
+    /// ```
+    /// use std::time::Duration;
+    ///
+    /// async fn migrate(term: simba::Term) -> std::io::Result<u32> {
+    ///     println!("migrating with token {}", term.token());
+    ///     Ok(3)
+    /// }
+    ///
+    /// # #[tokio::main(flavor = "current_thread")]
+    /// # async fn main() -> Result<(), Box<dyn std::error::Error>> {
+    /// # let simba = simba::Simba::connect("memory:").await?;
+    /// let applied = simba.lock("migration")?.with(Duration::from_secs(30), migrate).await??;
+    /// assert_eq!(applied, 3);
+    /// # Ok(())
+    /// # }
+    /// ```
+    ///
+    /// # Errors
+    /// As for [`acquire`](Self::acquire). [`LockError::Lost`] if the lock was lost, even if the work had just
+    /// finished.
+    ///
+    /// # Cancel safety
+    /// Dropping the future drops the work and releases the lock in the background.
+    ///
+    /// # Panics
+    /// A panic of the work unwinds to the caller. The lock is released in the background.
+    pub async fn with<T, F, Fut>(&self, limit: Duration, work: F) -> Result<T, LockError>
+    where
+        F: FnOnce(Term) -> Fut,
+        Fut: Future<Output = T>,
+    {
+        self.acquire().wait(limit).await?.run(work).await
     }
 
-    pub(crate) const fn client(&self) -> &Simba {
-        &self.client
-    }
-
-    /// Returns the name.
-    #[must_use]
-    pub const fn name(&self) -> &LeaseName {
-        &self.name
-    }
-
-    /// Waits for the lock, forever or as long as [`Acquire::wait`] says. The tasks of one client get the lock
-    /// in FIFO order.
+    /// Waits for the lock. Await the result to wait indefinitely, or set a timeout with [`Acquire::wait`]
+    /// first. The tasks of one client get the lock in FIFO order.
+    ///
+    /// Simba renews the lock until you [release](LockTerm::release) or drop the [`LockTerm`]. Bind it to a
+    /// name, because `let _ = lock.acquire().await?` releases the lock immediately.
+    ///
+    /// # Examples
+    /// ```
+    /// # use std::time::Duration;
+    /// # #[tokio::main(flavor = "current_thread")]
+    /// # async fn main() -> Result<(), Box<dyn std::error::Error>> {
+    /// # let simba = simba::Simba::connect("memory:").await?;
+    /// let lock = simba.lock("import")?;
+    /// let held = lock.acquire().wait(Duration::from_secs(10)).await?;
+    ///
+    /// // A second task times out. Its error says who holds the lock.
+    /// let error = lock.acquire().wait(Duration::from_millis(20)).await.unwrap_err();
+    /// assert!(error.is_contended());
+    ///
+    /// held.release().await?;
+    /// # Ok(())
+    /// # }
+    /// ```
+    ///
+    /// # Errors
+    /// [`LockError::TimedOut`] after the timeout, and [`LockError::Simba`] if the client is closed. An
+    /// unreachable store is not an error by itself: the wait continues.
+    ///
+    /// # Cancel safety
+    /// Dropping the future leaves the queue. If it has just won the lock, the client releases it in the
+    /// background.
     pub fn acquire(&self) -> Acquire {
         self.acquire_within(None)
-    }
-
-    pub(crate) fn acquire_within(&self, limit: Option<Duration>) -> Acquire {
-        Acquire { lock: self.clone(), limit }
     }
 
     /// Tries once to acquire the lock. Returns `None` if somebody holds it, or if this host is
@@ -148,6 +217,21 @@ impl Lock {
     ///
     /// On a store [without a clock](crate::backend::Expiry), if the owner seems to have crashed, it waits up
     /// to the owner's lease duration to confirm that.
+    ///
+    /// # Examples
+    /// ```
+    /// # #[tokio::main(flavor = "current_thread")]
+    /// # async fn main() -> Result<(), Box<dyn std::error::Error>> {
+    /// # let simba = simba::Simba::connect("memory:").await?;
+    /// let lock = simba.lock("import")?;
+    /// let held = lock.try_acquire().await?.expect("the lock is free");
+    /// assert!(lock.try_acquire().await?.is_none());
+    ///
+    /// held.release().await?;
+    /// assert!(lock.try_acquire().await?.is_some());
+    /// # Ok(())
+    /// # }
+    /// ```
     ///
     /// # Errors
     /// [`LockError::TimedOut`] if the store has failed, or has not replied within one lease duration.
@@ -165,26 +249,55 @@ impl Lock {
         }
     }
 
-    /// Waits at most `limit` for the lock, runs `work`, and releases the lock. A limit of zero tries once.
+    /// Limits how long the lock is held after each acquire. By default Simba renews it for as long as its
+    /// [`LockTerm`] exists, even if the task hangs or has leaked it.
     ///
-    /// If the lock is lost, Simba drops the work at its next await point. The same happens if the work awaits
-    /// a [close](Simba::close) of the client, because the close revokes the lock.
+    /// At the limit the term is revoked as [`Stopped`](crate::RevokeReason::Stopped), and the client reports
+    /// [`Event::HeldTooLong`](crate::Event::HeldTooLong). The lease is released when you drop the `LockTerm`,
+    /// but not later than the deadline. So others wait at most one lease duration longer than the limit.
+    /// [`with`](Self::with) and [`LockTerm::release`] return [`LockError::Lost`].
     ///
-    /// # Errors
-    /// As for [`acquire`](Self::acquire). [`LockError::Lost`] if the lock was lost, even if the work had just
-    /// finished.
+    /// # Examples
+    /// ```
+    /// use simba::LockError;
+    /// use std::time::Duration;
     ///
-    /// # Cancel safety
-    /// Dropping the future drops the work and releases the lock in the background.
+    /// # #[tokio::main(flavor = "current_thread", start_paused = true)]
+    /// # async fn main() -> Result<(), Box<dyn std::error::Error>> {
+    /// # let simba = simba::testing::Cluster::paused().node("a").build()?;
+    /// let lock = simba.lock("import")?.hold_at_most(Duration::from_secs(60));
     ///
-    /// # Panics
-    /// A panic of the work unwinds to the caller. The lock is released in the background.
-    pub async fn with<T, F, Fut>(&self, limit: Duration, work: F) -> Result<T, LockError>
-    where
-        F: FnOnce(Term) -> Fut,
-        Fut: Future<Output = T>,
-    {
-        self.acquire().wait(limit).await?.run(work).await
+    /// let hangs = async |_term| std::future::pending::<()>().await;
+    /// let result = lock.with(Duration::from_secs(10), hangs).await;
+    /// assert!(matches!(result, Err(LockError::Lost { .. })));
+    /// # Ok(())
+    /// # }
+    /// ```
+    pub const fn hold_at_most(mut self, limit: Duration) -> Self {
+        self.hold_limit = Some(limit);
+        self
+    }
+
+    /// Returns the name.
+    #[must_use]
+    pub const fn name(&self) -> &LeaseName {
+        &self.name
+    }
+
+    /// Declares that no work runs under this lock, as with a presence marker. A
+    /// [drained](crate::Builder::drainable) client keeps it, and still acquires it.
+    #[cfg_attr(not(simba_interface), doc(hidden))]
+    pub const fn note(mut self) -> Self {
+        self.kind = LockKind::Note;
+        self
+    }
+
+    pub(crate) const fn client(&self) -> &Simba {
+        &self.client
+    }
+
+    pub(crate) fn acquire_within(&self, limit: Option<Duration>) -> Acquire {
+        Acquire { lock: self.clone(), limit }
     }
 }
 

@@ -37,7 +37,20 @@ pub struct LockAll {
 }
 
 impl Simba {
-    /// Returns several locks by their names, without acquiring them.
+    /// Returns several locks by their names, without acquiring them. You can acquire them together without a
+    /// deadlock, whatever order other callers use. The held locks are sorted by name.
+    ///
+    /// # Examples
+    /// ```
+    /// # #[tokio::main(flavor = "current_thread")]
+    /// # async fn main() -> Result<(), Box<dyn std::error::Error>> {
+    /// # let simba = simba::Simba::connect("memory:").await?;
+    /// let held = simba.lock_all(["orders", "invoices"])?.acquire().await?;
+    /// assert_eq!(held[0].name().as_str(), "invoices");
+    /// held.release().await?;
+    /// # Ok(())
+    /// # }
+    /// ```
     ///
     /// # Errors
     /// [`Error::Name`], [`Error::NamedTwice`], [`Error::Closed`], [`Error::Forked`].

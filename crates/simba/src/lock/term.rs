@@ -62,6 +62,20 @@ impl LockTerm {
     /// If the store does not reply, the client releases the lock after a later keep-alive. At the latest it
     /// is free when the session closes or expires.
     ///
+    /// # Examples
+    /// ```
+    /// # #[tokio::main(flavor = "current_thread")]
+    /// # async fn main() -> Result<(), Box<dyn std::error::Error>> {
+    /// # let simba = simba::Simba::connect("memory:").await?;
+    /// let held = simba.lock("import")?.acquire().await?;
+    /// let term = held.term().clone();
+    ///
+    /// held.release().await?;
+    /// assert!(!term.is_valid());
+    /// # Ok(())
+    /// # }
+    /// ```
+    ///
     /// # Errors
     /// [`LockError::Lost`] if the term had ended before, or if the release finds that the lease was taken
     /// away after the last renewal. A release cannot find that on Kubernetes and buckets, or if its reply is

@@ -9,16 +9,6 @@ use super::{client_state::ClientState, started::Started, stored::journal::Journa
 use crate::{client::Simba, error::Error};
 
 impl Simba {
-    /// Limits how many of this client's schedules run at the same time. By default there is no limit.
-    ///
-    /// Further runs wait as for a [lock](super::Schedule::lock). Lowering the limit interrupts no run.
-    ///
-    /// Work that has outlived both its [time limit](super::Schedule::timeout) and its lease does not count.
-    /// That holds for at most `limit` such runs.
-    pub fn set_max_running(&self, limit: Option<NonZeroU32>) {
-        ClientState::of(self.shared()).queue.set_limit(limit);
-    }
-
     /// Sets the grace period of this client's schedules and sets: how long their runs may continue after a
     /// [shutdown](Self::begin_shutdown), a [close](Self::close) or a [stop](crate::Election::stop). The
     /// default is zero.
@@ -33,8 +23,41 @@ impl Simba {
     ///
     /// No other node would start a run that is being claimed at the stop. So that run gets at least 10
     /// seconds, or a lease duration if that is shorter.
+    ///
+    /// # Examples
+    /// ```
+    /// # use std::time::Duration;
+    /// # #[tokio::main(flavor = "current_thread", start_paused = true)]
+    /// # async fn main() -> Result<(), Box<dyn std::error::Error>> {
+    /// # let simba = simba::testing::Cluster::paused().node("a").build()?;
+    /// # let every_minute = simba::schedule::When::every(Duration::from_secs(60))?;
+    /// simba.set_grace(Duration::from_secs(60));
+    ///
+    /// let (sender, mut steps) = tokio::sync::mpsc::unbounded_channel();
+    /// let job = simba.schedule("export", every_minute)?.run(sender, async |_tick, sender| {
+    ///     sender.send("started")?;
+    ///     tokio::time::sleep(Duration::from_secs(20)).await;
+    ///     sender.send("finished")
+    /// })?;
+    ///
+    /// assert_eq!(steps.recv().await, Some("started"));
+    /// job.stop().await;
+    /// assert_eq!(steps.try_recv()?, "finished");
+    /// # Ok(())
+    /// # }
+    /// ```
     pub fn set_grace(&self, period: Duration) {
         self.shared().set_grace(period);
+    }
+
+    /// Limits how many of this client's schedules run at the same time. By default there is no limit.
+    ///
+    /// Further runs wait as for a [lock](super::Schedule::lock). Lowering the limit interrupts no run.
+    ///
+    /// Work that has outlived both its [time limit](super::Schedule::timeout) and its lease does not count.
+    /// That holds for at most `limit` such runs.
+    pub fn set_max_running(&self, limit: Option<NonZeroU32>) {
+        ClientState::of(self.shared()).queue.set_limit(limit);
     }
 
     /// Returns this node's side of a schedule, which need not be started.

@@ -55,8 +55,8 @@
 //!
 //! # The outcome of a run
 //!
-//! Work that is told to stop often returns early without an error. So a run that returns `Ok` still counts as
-//! interrupted, and [`at_least_once`](Schedule::at_least_once) repeats it, in these cases:
+//! Work that is told to stop often returns early without an error. In these cases, Simba therefore records a
+//! run that returns `Ok` as interrupted, and [`at_least_once`](Schedule::at_least_once) repeats it:
 //!
 //! * It has learned from [`Tick::term`] or [`Tick::lock`] that the term has ended: from `is_valid`, `sleep`,
 //!   `revoked` or any other method.
@@ -69,9 +69,11 @@
 //! One more rule holds for the scheduled runs of an `at_least_once` job. If the last attempt fails or times
 //! out after a stop has begun, the run is interrupted, even though its term is still valid.
 
+// First, so that rustdoc lists `Simba::schedule` before the other methods for jobs.
+mod builder;
+
 #[doc(hidden)]
 pub mod alerts;
-mod builder;
 mod client_state;
 mod companion;
 mod fitness;

@@ -28,7 +28,31 @@ use crate::{
     wait::lock,
 };
 
-/// The argument passed to a scheduled run: its term and its scheduled time.
+/// The argument of a scheduled run: the time that it is for, and the term under which it runs.
+///
+/// Simba passes one to the work of a [`Schedule`](super::Schedule) for each attempt. In a unit test, create
+/// one with `simba::testing::tick()`.
+///
+/// # Examples
+/// ```
+/// use simba::{TermExpired, schedule::Tick};
+/// use std::time::Duration;
+///
+/// async fn pay_out(tick: Tick) -> Result<(), TermExpired> {
+///     for seller in ["ada", "bob"] {
+///         // Check before each step, and never after the last one.
+///         tick.term().ensure_valid(Duration::from_secs(2))?;
+///         println!("paying {seller} for {:?} with token {}", tick.planned(), tick.token());
+///     }
+///     Ok(())
+/// }
+///
+/// # #[tokio::main(flavor = "current_thread")]
+/// # async fn main() -> Result<(), Box<dyn std::error::Error>> {
+/// assert!(pay_out(simba::testing::tick()).await.is_ok());
+/// # Ok(())
+/// # }
+/// ```
 #[derive(Clone, Debug)]
 pub struct Tick {
     term: Term,
@@ -161,28 +185,230 @@ impl Tick {
         (end, error)
     }
 
+    /// Returns the scheduled time, not the current time. It is the same on whichever node the run happens. A
+    /// manual run has its own, so make an idempotency key from its period, such as its day.
+    ///
+    /// # Examples
+    /// ```
+    /// use std::time::{Duration, UNIX_EPOCH};
+    ///
+    /// let noon = UNIX_EPOCH + Duration::from_secs(12 * 3_600);
+    /// assert_eq!(simba::testing::tick_at(noon).planned(), noon);
+    /// ```
+    #[must_use]
+    pub fn planned(&self) -> SystemTime {
+        UNIX_EPOCH + Duration::from_millis(self.planned_millis())
+    }
+
+    /// Returns the scheduled time as the store records it. Pass it to [`When::local`](super::When::local) for
+    /// the local date of a run, or to [`Trigger::repair`](super::Trigger::repair).
+    ///
+    /// # Examples
+    /// ```
+    /// # #[cfg(feature = "cron")] {
+    /// # let time = std::time::UNIX_EPOCH + std::time::Duration::from_secs(1_798_088_400);
+    /// # let tick = simba::testing::tick_at(time);
+    /// let each_morning = simba::schedule::When::cron("0 6 * * *", "Europe/Berlin")?;
+    /// let local = each_morning.local(tick.planned_instant()).unwrap();
+    /// assert_eq!(local, "2026-12-24T06:00:00+01:00");
+    /// # }
+    /// # Ok::<(), Box<dyn std::error::Error>>(())
+    /// ```
+    #[must_use]
+    pub const fn planned_instant(&self) -> PlannedInstant {
+        self.planned
+    }
+
+    /// Returns the leader's term. All runs of one leadership share it.
+    ///
+    /// A run that learns from this term that it has ended [is recorded as
+    /// interrupted](super#the-outcome-of-a-run), even if it returns `Ok`.
+    ///
+    /// # Examples
+    /// ```
+    /// let tick = simba::testing::tick();
+    /// assert!(tick.term().is_valid());
+    ///
+    /// simba::testing::lose(tick.term());
+    /// assert!(!tick.term().is_valid());
+    /// ```
+    #[must_use]
+    pub const fn term(&self) -> &Term {
+        &self.term
+    }
+
+    /// Returns the fencing token of the term. Pass it with every write to the protected resource.
+    ///
+    /// # Examples
+    /// ```
+    /// let tick = simba::testing::tick();
+    /// assert_eq!(tick.token(), tick.term().token());
+    /// ```
+    #[must_use]
+    pub fn token(&self) -> FencingToken {
+        self.term.token()
+    }
+
+    /// Whether this run was [triggered manually](crate::Simba::trigger). Then [`planned`](Self::planned) is
+    /// its start time, or the [past time](super::Trigger::at) that was asked for.
+    ///
+    /// # Examples
+    /// ```
+    /// # use std::time::Duration;
+    /// # #[tokio::main(flavor = "current_thread", start_paused = true)]
+    /// # async fn main() -> Result<(), Box<dyn std::error::Error>> {
+    /// # let simba = simba::testing::Cluster::paused().node("a").build()?;
+    /// # let daily = simba::schedule::When::every(Duration::from_secs(86_400))?;
+    /// # tokio::time::sleep(Duration::from_secs(120)).await;
+    /// let (sender, mut runs) = tokio::sync::mpsc::unbounded_channel();
+    /// let job = simba.schedule("backup", daily)?;
+    /// job.run(sender, async |tick, sender| sender.send(tick.is_manual()))?.detach();
+    ///
+    /// simba.trigger("backup")?.start(Duration::from_secs(30)).await?;
+    /// assert_eq!(runs.recv().await, Some(true));
+    /// # Ok(())
+    /// # }
+    /// ```
+    #[must_use]
+    pub const fn is_manual(&self) -> bool {
+        self.manual
+    }
+
+    /// Returns 0 in a term's first attempt at this run, 1 in its first [retry](super::Schedule::retries), and
+    /// so on.
+    ///
+    /// # Examples
+    /// ```
+    /// let first = simba::testing::tick();
+    /// assert_eq!(first.retry(), 0);
+    /// assert_eq!(simba::testing::retry_of(&first).retry(), 1);
+    /// ```
+    #[must_use]
+    pub const fn retry(&self) -> u32 {
+        self.retry
+    }
+
+    /// Returns how many scheduled times were skipped since the last claim. It counts up to 1,000.
+    #[must_use]
+    pub const fn missed(&self) -> u32 {
+        self.missed
+    }
+
+    /// Adds a remark to this run's entry in the [history](crate::Inspector::history). The first 500 bytes of
+    /// all remarks are kept.
+    ///
+    /// # Examples
+    /// ```
+    /// # use std::time::Duration;
+    /// # #[tokio::main(flavor = "current_thread", start_paused = true)]
+    /// # async fn main() -> Result<(), Box<dyn std::error::Error>> {
+    /// # let simba = simba::testing::Cluster::paused().node("a").build()?;
+    /// # let every_minute = simba::schedule::When::every(Duration::from_secs(60))?;
+    /// let job = simba.schedule("export", every_minute)?;
+    /// job.run_fn(async |tick| tick.add_note("42 rows"))?.detach();
+    ///
+    /// tokio::time::sleep(Duration::from_secs(90)).await;
+    /// let history = simba.inspect().history("export").await?;
+    /// assert_eq!(history.runs[0].note.as_deref(), Some("42 rows"));
+    /// # Ok(())
+    /// # }
+    /// ```
+    pub fn add_note(&self, note: &str) {
+        lock(&self.details.notes).push(history::head(note));
+    }
+
+    /// Returns the term of the schedule's [lock](super::Schedule::lock). A resource that several jobs share
+    /// needs this term's token, because the tokens of different schedules are not comparable.
+    #[must_use]
+    pub const fn lock(&self) -> Option<&Term> {
+        self.lock.as_ref()
+    }
+
+    /// Returns the time until the [time limit](super::Schedule::timeout), or `None` without one.
+    ///
+    /// # Examples
+    /// ```
+    /// # use std::time::Duration;
+    /// # #[tokio::main(flavor = "current_thread", start_paused = true)]
+    /// # async fn main() -> Result<(), Box<dyn std::error::Error>> {
+    /// # let simba = simba::testing::Cluster::paused().node("a").build()?;
+    /// # let every_minute = simba::schedule::When::every(Duration::from_secs(60))?;
+    /// let (sender, mut limits) = tokio::sync::mpsc::unbounded_channel();
+    /// let job = simba.schedule("export", every_minute)?.timeout(Duration::from_secs(30));
+    /// job.run(sender, async |tick, sender| sender.send(tick.time_left()))?.detach();
+    ///
+    /// let left = limits.recv().await.unwrap();
+    /// assert!(left.is_some_and(|left| left <= Duration::from_secs(30)));
+    /// # Ok(())
+    /// # }
+    /// ```
+    #[must_use]
+    pub fn time_left(&self) -> Option<Duration> {
+        Some(self.time_limit?.saturating_since(self.term.shared().clock.now()))
+    }
+
+    /// Returns why this run must [stop](Self::stopped), if it must. Check it before each step of blocking
+    /// work.
+    #[must_use]
+    pub fn stop_reason(&self) -> Option<StopReason> {
+        if self.time_left() == Some(Duration::ZERO) {
+            self.stop(StopReason::TimedOut);
+        }
+        self.details.stop.get().map(|stop| stop.reason)
+    }
+
+    /// Waits until this run must stop. It does not resolve at the end of the [term](Self::term).
+    ///
+    /// Simba then drops async work, unless it is [cooperative](crate::Interrupt::Cooperative). Cooperative
+    /// and blocking work must return. If it has not returned after a lease duration, the node steps
+    /// down. Tasks from [`spawn`](Self::spawn) are dropped. Those from [`Term::spawn`] belong to the term, so
+    /// they continue.
+    ///
+    /// # Cancel safety
+    /// You may drop the future at any time.
+    pub async fn stopped(&self) -> StopReason {
+        loop {
+            if let Some(reason) = self.stop_reason() {
+                return reason;
+            }
+            self.details.stopped.cancelled().await;
+        }
+    }
+
     /// Starts a task that belongs to this attempt. Await its handle if you need its work done.
     ///
-    /// Simba drops the task when the work returns or must [stop](Self::stopped). So it never runs beside a
-    /// retry, or without the job's [lock](super::Schedule::lock). It is also dropped when the lease is lost.
-    /// In a handover it continues as long as the work does, until the deadline at most.
+    /// Simba drops the task when the work returns or must [stop](Self::stopped), so that it never runs
+    /// concurrently with a retry, or without the job's [lock](super::Schedule::lock). It is also dropped when
+    /// the lease is lost. In a handover it continues as long as the work does, at most until the deadline.
     ///
-    /// The handle returns `None` if Simba has dropped or refused the task. Unless the work had returned by
-    /// then, the run is no success. If it had, Simba warns; abort a task that you no longer need.
+    /// The handle returns `None` if Simba has dropped or refused the task. If that happens before the work
+    /// returns, the run does not succeed. A run that returns first succeeds, with a warning and a note, so
+    /// abort a task that you no longer need.
     ///
-    /// The `Option` hides the task's own `Result` from the compiler's warning. So `.await?;` would discard
-    /// its error in silence. Unwrap all three layers:
+    /// Tasks from [`Term::spawn`] belong to the term instead. They outlive the attempt, and Simba warns if a
+    /// retry overlaps them.
+    ///
+    /// # Examples
+    /// The `Option` hides the task's `Result` from the compiler's warning, and a plain `.await?;` would
+    /// silently discard its error. Unwrap all three layers:
     ///
     /// ```
     /// use simba::schedule::Tick;
     ///
-    /// async fn export(tick: Tick) -> Result<(), Box<dyn std::error::Error + Send + Sync>> {
-    ///     let orders = tick.spawn(async { std::io::Result::Ok(()) /* export the orders */ })?;
-    ///     let customers = tick.spawn_blocking(|| { /* export the customers */ })?;
-    ///     orders.await?.ok_or("interrupted")??;
-    ///     customers.await?.ok_or("interrupted")?;
-    ///     Ok(())
+    /// async fn export(tick: Tick) -> Result<u32, Box<dyn std::error::Error + Send + Sync>> {
+    ///     let orders = tick.spawn(async { std::io::Result::Ok(40) })?;
+    ///     let customers = tick.spawn_blocking(|| 2)?;
+    ///
+    ///     let orders = orders.await?.ok_or("interrupted")??;
+    ///     let customers = customers.await?.ok_or("interrupted")?;
+    ///     Ok(orders + customers)
     /// }
+    ///
+    /// # #[tokio::main(flavor = "current_thread")]
+    /// # async fn main() -> Result<(), Box<dyn std::error::Error>> {
+    /// assert_eq!(export(simba::testing::tick()).await.unwrap(), 42);
+    /// # Ok(())
+    /// # }
     /// ```
     ///
     /// # Errors
@@ -222,53 +448,6 @@ impl Tick {
         )
     }
 
-    /// Waits until this run must stop. It does not resolve at the end of the [term](Self::term).
-    ///
-    /// Simba then drops async work, unless it is [cooperative](crate::Interrupt::Cooperative). Cooperative
-    /// and blocking work must return. If it has not returned after a lease duration, the node steps
-    /// down. Tasks from [`spawn`](Self::spawn) are dropped. Those from [`Term::spawn`] belong to the term, so
-    /// they continue.
-    ///
-    /// # Cancel safety
-    /// You may drop the future at any time.
-    pub async fn stopped(&self) -> StopReason {
-        loop {
-            if let Some(reason) = self.stop_reason() {
-                return reason;
-            }
-            self.details.stopped.cancelled().await;
-        }
-    }
-
-    /// Returns why this run must [stop](Self::stopped), if it must. Check it before each step of blocking
-    /// work.
-    #[must_use]
-    pub fn stop_reason(&self) -> Option<StopReason> {
-        if self.time_left() == Some(Duration::ZERO) {
-            self.stop(StopReason::TimedOut);
-        }
-        self.details.stop.get().map(|stop| stop.reason)
-    }
-
-    /// Returns the time until the [time limit](super::Schedule::timeout), or `None` without one.
-    #[must_use]
-    pub fn time_left(&self) -> Option<Duration> {
-        Some(self.time_limit?.saturating_since(self.term.shared().clock.now()))
-    }
-
-    /// Returns the term of the schedule's [lock](super::Schedule::lock). A resource that several jobs share
-    /// needs this term's token, because the tokens of different schedules are not comparable.
-    #[must_use]
-    pub const fn lock(&self) -> Option<&Term> {
-        self.lock.as_ref()
-    }
-
-    /// Adds a remark to this run's entry in the [history](crate::Inspector::history). The first 500 bytes of
-    /// all remarks are kept.
-    pub fn add_note(&self, note: &str) {
-        lock(&self.details.notes).push(history::head(note));
-    }
-
     /// Shows what this run is doing, as its note in the [history](crate::Inspector::history), until it
     /// returns. Each call writes to the store in the background, so use it for rare changes.
     #[cfg_attr(not(simba_interface), doc(hidden))]
@@ -292,13 +471,6 @@ impl Tick {
         self.details.stderr.get_or_init(|| history::tail(output).to_owned());
     }
 
-    /// Whether this run was [triggered manually](crate::Simba::trigger). Then [`planned`](Self::planned) is
-    /// its start time, or the [past time](super::Trigger::at) that was asked for.
-    #[must_use]
-    pub const fn is_manual(&self) -> bool {
-        self.manual
-    }
-
     /// The former name of [`is_manual`](Self::is_manual).
     #[deprecated(since = "0.1.9", note = "use `is_manual`")]
     #[must_use]
@@ -314,49 +486,11 @@ impl Tick {
         self.details.exit_code.get_or_init(|| code);
     }
 
-    /// Returns the leader's term. All runs of one leadership share it.
-    #[must_use]
-    pub const fn term(&self) -> &Term {
-        &self.term
-    }
-
-    /// Returns the fencing token of the term. Pass it with every write to the protected resource.
-    #[must_use]
-    pub fn token(&self) -> FencingToken {
-        self.term.token()
-    }
-
-    /// Returns the scheduled time, not the current time. It is the same on whichever node the run happens. A
-    /// manual run has its own, so make an idempotency key from its period, such as its day.
-    #[must_use]
-    pub fn planned(&self) -> SystemTime {
-        UNIX_EPOCH + Duration::from_millis(self.planned_millis())
-    }
-
-    /// Returns the scheduled time as the store records it.
-    #[must_use]
-    pub const fn planned_instant(&self) -> PlannedInstant {
-        self.planned
-    }
-
     /// Returns the scheduled time in milliseconds since the Unix epoch.
     #[cfg_attr(not(simba_interface), doc(hidden))]
     #[must_use]
     pub const fn planned_millis(&self) -> u64 {
         self.planned.as_millis()
-    }
-
-    /// Returns 0 in a term's first attempt at this run, 1 in its first [retry](super::Schedule::retries), and
-    /// so on.
-    #[must_use]
-    pub const fn retry(&self) -> u32 {
-        self.retry
-    }
-
-    /// Returns how many scheduled times were skipped since the last claim. It counts up to 1,000.
-    #[must_use]
-    pub const fn missed(&self) -> u32 {
-        self.missed
     }
 }
 

@@ -21,29 +21,35 @@ use crate::{
     lock::{LockError, LockTerm, wait_span},
 };
 
-/// A semaphore: at most [`slots`](Self::slots) tasks, on all nodes together, hold a [`Permit`].
+/// A limit on concurrent work: at most [`slots`](Self::slots) tasks, on all nodes together, hold a
+/// [`Permit`].
 ///
-/// The first acquire records the number of slots in the store. A node with a different number gets
-/// [`Error::SlotsDiffer`], until somebody calls [`resize`](Self::resize).
+/// Get one with [`Simba::semaphore`], and use it like a [`Lock`](crate::Lock).
 ///
+/// # Examples
 /// ```
 /// use simba::Simba;
 /// use std::time::Duration;
 ///
-/// # tokio::runtime::Builder::new_current_thread().build()?.block_on(async {
+/// # #[tokio::main(flavor = "current_thread")]
+/// # async fn main() -> Result<(), Box<dyn std::error::Error>> {
 /// let simba = Simba::connect("memory:").await?;
 /// let api = simba.semaphore("api", 2)?;
+///
 /// let one = api.acquire().wait(Duration::from_secs(10)).await?;
-/// let two = api.acquire().await?;
-/// assert_eq!(one.slot() + two.slot(), 1);
+/// let two = api.acquire().wait(Duration::from_secs(10)).await?;
 /// assert!(api.try_acquire().await?.is_none());
+///
 /// one.release().await?;
-/// # drop(two);
-/// # simba.close().await;
-/// # Ok::<(), Box<dyn std::error::Error>>(())
-/// # })?;
-/// # Ok::<(), Box<dyn std::error::Error>>(())
+/// two.release().await?;
+/// # Ok(())
+/// # }
 /// ```
+///
+/// # The number of slots
+/// The first acquire records the number of slots in the store. A node with a different number gets
+/// [`Error::SlotsDiffer`], until somebody calls [`resize`](Self::resize). After a resize, the first acquire
+/// of each `Semaphore` value also lists the slots, so reuse that value.
 #[derive(Clone, Debug)]
 #[must_use = "a semaphore does nothing until it is acquired"]
 pub struct Semaphore(Slots);
@@ -51,6 +57,18 @@ pub struct Semaphore(Slots);
 impl Simba {
     /// Returns a semaphore by its name, without acquiring it. It is independent of a lock or an election with
     /// the same name.
+    ///
+    /// # Examples
+    /// ```
+    /// # #[tokio::main(flavor = "current_thread")]
+    /// # async fn main() -> Result<(), Box<dyn std::error::Error>> {
+    /// # let simba = simba::Simba::connect("memory:").await?;
+    /// let permit = simba.semaphore("api", 4)?.acquire().await?;
+    /// assert!(permit.slot() < 4);
+    /// permit.release().await?;
+    /// # Ok(())
+    /// # }
+    /// ```
     ///
     /// # Errors
     /// [`Error::Name`], [`Error::Slots`], [`Error::Closed`], [`Error::Forked`].
@@ -86,62 +104,21 @@ impl Simba {
 }
 
 impl Semaphore {
-    /// Returns the name.
-    #[must_use]
-    pub const fn name(&self) -> &LeaseName {
-        &self.0.name
-    }
-
-    /// Returns the number of slots that this handle expects.
-    #[must_use]
-    pub const fn slots(&self) -> u32 {
-        self.0.count
-    }
-
-    /// Lets a [drain](crate::Builder::drainable) or a step-down revoke the permit, instead of waiting for its
-    /// release. Use it for work that never finishes by itself, and drop the permit when its term is
-    /// [revoked](Term::revoked).
-    ///
-    /// All acquires of such a handle count as one wait, so they continue after a [resize](Self::resize) to
-    /// more slots.
-    pub const fn preemptible(mut self) -> Self {
-        self.0.is_preemptible = true;
-        self
-    }
-
-    /// Limits how long a permit is held after each acquire; see
-    /// [`Lock::hold_at_most`](crate::Lock::hold_at_most).
-    pub const fn hold_at_most(mut self, limit: Duration) -> Self {
-        self.0.hold_limit = Some(limit);
-        self
-    }
-
-    pub(crate) const fn client(&self) -> &Simba {
-        &self.0.client
-    }
-
-    /// Waits for whichever slot is free first, forever or as long as [`AcquirePermit::wait`] says.
-    pub fn acquire(&self) -> AcquirePermit {
-        self.acquire_within(None)
-    }
-
-    pub(crate) fn acquire_within(&self, limit: Option<Duration>) -> AcquirePermit {
-        AcquirePermit { slots: self.0.clone(), limit }
-    }
-
-    /// Tries each slot once. Returns `None` if none is available.
-    ///
-    /// # Errors
-    /// [`Error::SlotsDiffer`], and those of [`Lock::try_acquire`](crate::Lock::try_acquire).
-    ///
-    /// # Cancel safety
-    /// As for [`acquire`](Self::acquire).
-    pub async fn try_acquire(&self) -> Result<Option<Permit>, LockError> {
-        Ok(self.0.try_acquire().instrument(wait_span(self.name())).await?.map(Permit::new))
-    }
-
     /// Waits at most `limit` for a permit, runs `work` with its term and slot, and releases it; see
     /// [`Lock::with`](crate::Lock::with).
+    ///
+    /// # Examples
+    /// ```
+    /// # use std::time::Duration;
+    /// # #[tokio::main(flavor = "current_thread")]
+    /// # async fn main() -> Result<(), Box<dyn std::error::Error>> {
+    /// # let simba = simba::Simba::connect("memory:").await?;
+    /// let gpus = simba.semaphore("gpu", 1)?;
+    /// let device = gpus.with(Duration::from_secs(10), async |_term, slot| format!("cuda:{slot}")).await?;
+    /// assert_eq!(device, "cuda:0");
+    /// # Ok(())
+    /// # }
+    /// ```
     ///
     /// # Errors
     /// As for [`acquire`](Self::acquire). [`LockError::Lost`] if the permit was lost. Simba then drops the
@@ -155,11 +132,63 @@ impl Semaphore {
         held.run(|term| work(term, slot)).await
     }
 
+    /// Waits for whichever slot is free first, forever or as long as [`AcquirePermit::wait`] says.
+    ///
+    /// # Examples
+    /// ```
+    /// # use std::time::Duration;
+    /// # #[tokio::main(flavor = "current_thread")]
+    /// # async fn main() -> Result<(), Box<dyn std::error::Error>> {
+    /// # let simba = simba::Simba::connect("memory:").await?;
+    /// let permit = simba.semaphore("api", 4)?.acquire().wait(Duration::from_secs(10)).await?;
+    /// assert!(permit.is_valid());
+    /// permit.release().await?;
+    /// # Ok(())
+    /// # }
+    /// ```
+    pub fn acquire(&self) -> AcquirePermit {
+        self.acquire_within(None)
+    }
+
+    /// Tries each slot once. Returns `None` if none is available.
+    ///
+    /// # Examples
+    /// ```
+    /// # #[tokio::main(flavor = "current_thread")]
+    /// # async fn main() -> Result<(), Box<dyn std::error::Error>> {
+    /// # let simba = simba::Simba::connect("memory:").await?;
+    /// let api = simba.semaphore("api", 1)?;
+    /// let _permit = api.try_acquire().await?.expect("a slot is free");
+    /// assert!(api.try_acquire().await?.is_none());
+    /// # Ok(())
+    /// # }
+    /// ```
+    ///
+    /// # Errors
+    /// [`Error::SlotsDiffer`], and those of [`Lock::try_acquire`](crate::Lock::try_acquire).
+    ///
+    /// # Cancel safety
+    /// As for [`acquire`](Self::acquire).
+    pub async fn try_acquire(&self) -> Result<Option<Permit>, LockError> {
+        Ok(self.0.try_acquire().instrument(wait_span(self.name())).await?.map(Permit::new))
+    }
+
     /// Records this handle's number of slots in the store, and returns the previous number.
     ///
     /// Existing permits stay valid. From now on only nodes with the new number get a permit, and only while
     /// fewer than that are held. The exception is a wait that began before a raise: it logs a warning, and
     /// continues for the slots that it knows.
+    ///
+    /// # Examples
+    /// ```
+    /// # #[tokio::main(flavor = "current_thread")]
+    /// # async fn main() -> Result<(), Box<dyn std::error::Error>> {
+    /// # let simba = simba::Simba::connect("memory:").await?;
+    /// simba.semaphore("api", 2)?.acquire().await?.release().await?;
+    /// assert_eq!(simba.semaphore("api", 8)?.resize().await?, Some(2));
+    /// # Ok(())
+    /// # }
+    /// ```
     ///
     /// # Errors
     /// [`LockError::TimedOut`] if another resize takes longer than a lease. [`LockError::Lost`],
@@ -169,6 +198,44 @@ impl Semaphore {
     /// If you drop the future, the number may or may not have changed. You can safely repeat the call.
     pub async fn resize(&self) -> Result<Option<u32>, LockError> {
         count::resize(&self.0.client, &record_name(self.name().as_str()), self.slots()).await
+    }
+
+    /// Limits how long a permit is held after each acquire; see
+    /// [`Lock::hold_at_most`](crate::Lock::hold_at_most).
+    pub const fn hold_at_most(mut self, limit: Duration) -> Self {
+        self.0.hold_limit = Some(limit);
+        self
+    }
+
+    /// Lets a [drain](crate::Builder::drainable) or a step-down revoke the permit, instead of waiting for its
+    /// release. Use it for work that never finishes by itself, and drop the permit when its term is
+    /// [revoked](Term::revoked).
+    ///
+    /// All acquires of such a handle count as one wait, so they continue after a [resize](Self::resize) to
+    /// more slots.
+    pub const fn preemptible(mut self) -> Self {
+        self.0.is_preemptible = true;
+        self
+    }
+
+    /// Returns the name.
+    #[must_use]
+    pub const fn name(&self) -> &LeaseName {
+        &self.0.name
+    }
+
+    /// Returns the number of slots that this handle expects.
+    #[must_use]
+    pub const fn slots(&self) -> u32 {
+        self.0.count
+    }
+
+    pub(crate) const fn client(&self) -> &Simba {
+        &self.0.client
+    }
+
+    pub(crate) fn acquire_within(&self, limit: Option<Duration>) -> AcquirePermit {
+        AcquirePermit { slots: self.0.clone(), limit }
     }
 }
 

@@ -68,6 +68,7 @@ impl Simba {
     /// It runs on the caller's runtime or the client's [executor](crate::Builder::executor), under no lease.
     /// A close waits for it, for a renew interval at most. After that, another node repeats the alert.
     ///
+    /// # Examples
     /// ```
     /// use simba::{Simba, schedule::{Alert, AlertKind, When}};
     /// use std::time::Duration;

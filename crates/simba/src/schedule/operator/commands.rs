@@ -81,6 +81,23 @@ pub struct Paused {
 impl Inspector {
     /// Returns the last runs of a schedule.
     ///
+    /// # Examples
+    /// ```
+    /// use simba::schedule::RunOutcome;
+    ///
+    /// # use std::time::Duration;
+    /// # #[tokio::main(flavor = "current_thread", start_paused = true)]
+    /// # async fn main() -> Result<(), Box<dyn std::error::Error>> {
+    /// # let simba = simba::testing::Cluster::paused().node("a").build()?;
+    /// # let every_minute = simba::schedule::When::every(Duration::from_secs(60))?;
+    /// # simba.schedule("backup", every_minute)?.run_fn(async |_| {})?.detach();
+    /// # tokio::time::sleep(Duration::from_secs(90)).await;
+    /// let history = simba.inspect().history("backup").await?;
+    /// assert!(history.runs.iter().any(|run| run.outcome == RunOutcome::Succeeded));
+    /// # Ok(())
+    /// # }
+    /// ```
+    ///
     /// # Errors
     /// [`Error::NoSchedule`], [`Error::NoRecords`], and those of [`schedule`](Self::schedule).
     ///
@@ -112,6 +129,7 @@ impl Inspector {
     /// continues, and a [trigger](crate::Simba::trigger) still starts one. A schedule has one pause: a second
     /// call keeps the later end, and appends its reason.
     ///
+    /// # Examples
     /// ```
     /// use simba::{Simba, schedule::{PauseOptions, When}};
     /// use std::time::Duration;

@@ -158,6 +158,21 @@ impl Inspector {
     /// A schedule of an older version is among them while a process leads it. A
     /// [retired](Self::retire_schedule) one is not.
     ///
+    /// # Examples
+    /// ```
+    /// # use std::time::Duration;
+    /// # #[tokio::main(flavor = "current_thread", start_paused = true)]
+    /// # async fn main() -> Result<(), Box<dyn std::error::Error>> {
+    /// # let simba = simba::testing::Cluster::paused().node("a").build()?;
+    /// # let every_minute = simba::schedule::When::every(Duration::from_secs(60))?;
+    /// # simba.schedule("backup", every_minute)?.run_fn(async |_| {})?.detach();
+    /// # tokio::time::sleep(Duration::from_secs(90)).await;
+    /// let jobs = simba.inspect().schedules("").await?;
+    /// assert_eq!(jobs[0].name.as_str(), "backup");
+    /// # Ok(())
+    /// # }
+    /// ```
+    ///
     /// # Errors
     /// As for [`page`](Self::page).
     ///
@@ -225,6 +240,24 @@ impl Inspector {
     }
 
     /// Returns one schedule, or `None` if it has never begun or is retired.
+    ///
+    /// # Examples
+    /// ```
+    /// # use std::time::Duration;
+    /// # #[tokio::main(flavor = "current_thread", start_paused = true)]
+    /// # async fn main() -> Result<(), Box<dyn std::error::Error>> {
+    /// # let simba = simba::testing::Cluster::paused().node("a").build()?;
+    /// # let every_minute = simba::schedule::When::every(Duration::from_secs(60))?;
+    /// # simba.schedule("backup", every_minute)?.run_fn(async |_| {})?.detach();
+    /// # tokio::time::sleep(Duration::from_secs(90)).await;
+    /// let inspector = simba.inspect();
+    /// let backup = inspector.schedule("backup").await?.unwrap();
+    ///
+    /// assert!(backup.leader.is_some());
+    /// assert_eq!(backup.owed_list(inspector.wall_clock()).count(), 0);
+    /// # Ok(())
+    /// # }
+    /// ```
     ///
     /// # Errors
     /// [`Error::Name`], and those of [`page`](Self::page).

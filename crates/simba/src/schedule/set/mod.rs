@@ -58,6 +58,7 @@ impl Simba {
     /// [retires](crate::Inspector::retire_schedule) a job. Do that where you delete the tenant, once every
     /// node has dropped its key.
     ///
+    /// # Examples
     /// ```
     /// use simba::{Simba, schedule::When};
     /// use std::time::Duration;

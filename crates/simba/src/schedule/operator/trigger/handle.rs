@@ -31,6 +31,7 @@ impl Simba {
     /// its own work between two scheduled runs, never concurrently with one. A manual run happens at most
     /// once, even in a schedule that is [`at_least_once`](crate::schedule::Schedule::at_least_once).
     ///
+    /// # Examples
     /// ```
     /// use simba::{Simba, schedule::When};
     /// use std::time::Duration;
