@@ -53,8 +53,5 @@ def python(directory: Path, shorter: dict[int, int]) -> list[str]:
 
 
 def rust(program: str, shorter: dict[int, int]) -> list[str]:
-    _comment, _import, compiled = (HERE / "listing.rs").read_text().split("\n\n", 2)
-    assert compiled == block("rust.md", "rs"), "copy the listing of docs/rust.md to listing.rs"
-
     durations = [f"SHORTEN_{written}={seconds}" for written, seconds in shorter.items()]
     return ["env", *durations, program, "--nocapture", "--exact", "payouts_on_postgres", "service"]

@@ -42,7 +42,7 @@ const QUOTED: &[&str] = &[
     "internal/xtask/programs/Cargo.toml",
     "monitoring/owed.yml",
     "monitoring/prometheus.yml",
-    "python/tests/payouts/listing.rs",
+    "examples/rust-jobs/payouts.rs",
 ];
 
 /// Arguments with which a command cannot run on a private SQLite store, or opens a fixed port. Such a command
