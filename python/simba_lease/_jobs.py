@@ -99,7 +99,7 @@ class OwedList:
     cut_until: datetime | None
     """If the list is cut, runs up to this one may be missing."""
     to_repair: list[OwedTime] = field(default_factory=list, compare=False)
-    """Those of `times` that `simba trigger --owed` runs: none that is due, paused, cancelled or uncertain."""
+    """Those of `times` that `simba repair JOB` runs: none that is due, paused, cancelled or uncertain."""
 
 
 @dataclass(frozen=True)

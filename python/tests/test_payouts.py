@@ -71,7 +71,7 @@ def until_check_alerts(site: Site, day: date) -> None:
 
 
 def repair_monday(site: Site) -> None:
-    site.type(f"simba trigger payouts --at {berlin(MONDAY).isoformat()} --owed --wait")
+    site.type(f"simba repair payouts --at {berlin(MONDAY).isoformat()}")
 
 
 @row("the run crashes each host that starts it")

@@ -518,10 +518,7 @@ async fn an_operator_repairs_marks_and_cancels_from_the_page_of_a_job() -> Teste
         assert!(text.contains(part), "{part}: {text}");
     }
     let text = page(nested(&a)).await;
-    assert!(
-        text.contains(&format!("--at {first} --owed --unless-cleared --wait"))
-            && !text.contains("data-action=\"")
-    );
+    assert!(text.contains(&format!("simba repair job --at {first}<")) && !text.contains("data-action=\""));
 
     let overview = get(&operator(), "/ops/simba").await.text;
     let (before, _) = overview.split_once(">Run now<").expect("a button");
@@ -580,7 +577,7 @@ async fn with_latest_only_each_page_first_offers_the_repair_of_the_newest_run() 
             before.contains(" 2 runs</small>") && before.contains(&format!("data-at=\"{newest}\"")),
             "{before}"
         );
-        assert!(!before.contains(">Run now<") && !before.contains("simba trigger"), "{before}");
+        assert!(!before.contains(">Run now<") && !before.contains("simba repair"), "{before}");
         assert!(after.contains(">Run now<"), "{after}");
     }
     Ok(())

@@ -64,7 +64,7 @@ pub use demo::history;
 
 use std::{env::args_os, process::ExitCode};
 
-use args::{Cli, Command, ConfigCommand};
+use args::{Cli, Command, ConfigCommand, TriggerArgs};
 use command::result_file;
 use exit::{Exit, USAGE};
 use log::Style;
@@ -141,6 +141,10 @@ fn dispatch(cli: Cli) -> Result<ExitCode, Exit> {
     let format = global.format();
     let no_input = global.no_input;
     let settings = || Settings::load(&global);
+    let trigger = |args: TriggerArgs| match &args.jobs.name {
+        Some(name) => command::trigger::trigger(&settings()?, name, &args, no_input, format),
+        None => command::prefix::repair(&settings()?, &args, no_input, format),
+    };
 
     match command {
         Command::Run(mut args) => {
@@ -158,10 +162,8 @@ fn dispatch(cli: Cli) -> Result<ExitCode, Exit> {
         Command::Cron(args) if args.plan => command::cron_plan::plan(&settings()?, &args, format),
         Command::Cron(args) => command::cron::cron(settings()?, &args),
         Command::Jobs(args) => command::jobs::jobs(&settings()?, &args, format),
-        Command::Trigger(args) => match &args.jobs.name {
-            Some(name) => command::trigger::trigger(&settings()?, name, &args, no_input, format),
-            None => command::prefix::repair(&settings()?, &args, no_input, format),
-        },
+        Command::Trigger(args) => trigger(args),
+        Command::Repair(args) => trigger(args.into()),
         Command::History(args) => command::history::history(&settings()?, &args, format),
         Command::MarkDone(args) => command::mark_done::mark_done(&settings()?, &args, no_input, format),
         Command::Cancel(args) => command::manage::cancel(&settings()?, &args, format),

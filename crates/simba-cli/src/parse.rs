@@ -162,6 +162,9 @@ fn tip(args: &[OsString], error: &clap::Error) -> Option<&'static str> {
             "--all" if verb == "resume" => Some(
                 "to resume each job, also those that others have paused: simba jobs --json | jq -r '.jobs[].name' | xargs -n1 simba resume",
             ),
+            "--wait" | "--owed" | "--unless-cleared" if verb == "repair" => {
+                Some("that is the default; omit the flag")
+            }
             "--at-most-once" if verb == "every" => Some("that is the default; omit the flag"),
             word if word.strip_prefix("--no-").is_some_and(|flag| has_flag(verb, flag)) => {
                 Some("that is the default; omit the flag")
@@ -303,6 +306,7 @@ mod tests {
             ("restart job", "simba trigger NAME"),
             ("every job --no-balance -- true", "that is the default"),
             ("run job --dry-run -- true", "no dry run"),
+            ("repair job --wait", "that is the default"),
             ("logs job", "simba history NAME"),
             ("list", "simba status"),
             ("unlock job", "simba force-release"),

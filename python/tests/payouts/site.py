@@ -142,7 +142,7 @@ class Site:
 
     def type(self, line: str, code: int = 0) -> str:
         """Runs an operator's command."""
-        if line.startswith("simba trigger"):
+        if line.startswith(("simba trigger", "simba repair")):
             line += f" --timeout={PATIENCE}s"
 
         done = subprocess.run(
@@ -159,7 +159,7 @@ class Site:
         return [alert for alert in self.bank.alerts if alert.startswith(start)]
 
     def follow(self, alert: str) -> None:
-        [command] = re.findall(r"^  (simba trigger .*)", alert, re.MULTILINE)
+        [command] = re.findall(r"^  (simba repair .*)", alert, re.MULTILINE)
         self.type(command)
 
     def attempts(self, day: date) -> list[simba.Run]:

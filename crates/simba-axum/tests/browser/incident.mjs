@@ -126,7 +126,7 @@ try {
   await pictures(two, "refused");
 
   // The command accepts a time that was copied from the page.
-  output(simba, "trigger", "billing", "--at", shown[0], "--owed", "--wait");
+  output(simba, "repair", "billing", "--at", shown[0], "--even-if-cleared");
   assert.deepEqual(lines("billed"), nights);
 
   output(simba, "trigger", "backup");

@@ -25,8 +25,9 @@ pub(super) const TASKS: &[(&str, &[Examples])] = &[
     ]),
     ("Manage schedules", &[
         ("jobs", "simba jobs\nsimba jobs report --json\nsimba jobs payroll --check --owed"),
-        ("trigger", "simba trigger report --wait\nsimba trigger report --at 2026-12-23T03:00Z --owed --unless-cleared --wait\n\
-                     simba trigger report --owed"),
+        ("trigger", "simba trigger report --wait                          # run now\n\
+                     simba trigger report --at 2026-12-23T03:00Z --wait   # backfill"),
+        ("repair", "simba repair report --at 2026-12-23T03:00Z\nsimba repair report\nsimba repair --prefix invoices. --yes"),
         ("cancel", "simba cancel report"),
         ("history", "simba history report\nsimba history report --owed"),
         ("mark-done", "simba mark-done report --at 2026-12-23T03:00:00Z --reason 'sent manually'"),

@@ -20,8 +20,8 @@ pub(crate) use self::{
     global::Global,
     operations::*,
     schedules::{
-        CancelArgs, CronArgs, HistoryArgs, MarkDoneArgs, PauseArgs, PlacementArgs, ResumeArgs, ScheduleArgs,
-        TargetArgs,
+        CancelArgs, CronArgs, HistoryArgs, MarkDoneArgs, PauseArgs, PlacementArgs, RepairArgs, ResumeArgs,
+        ScheduleArgs, TargetArgs,
     },
 };
 use crate::{address::Address, duration, exit::BUSY, mail};
@@ -80,15 +80,26 @@ pub(crate) enum Command {
     /// Exits with 69 if the store fails or does not answer. The leader may then still run the job, so check
     /// `simba history` before you repeat the command.
     ///
-    /// Without --at and --owed, this runs the job for the present, and repairs nothing. But its success
-    /// clears all owed runs, so that --owed no longer selects them.
+    /// Without --at, this runs the job for the present ("Run now"). That does not repair the job's owed runs,
+    /// but its success clears them, and `simba repair` then leaves them out.
     ///
-    /// To repair an owed run, add --owed. A run that has succeeded then does not start again, and with --wait
-    /// the exit code is 0 only if the run has succeeded.
-    ///
-    /// With --prefix and --owed, repairs many jobs side by side, and skips those that are paused. One job's
-    /// failure does not stop the others, but the exit code is then 1.
+    /// With --at, it runs the job for a past time (a backfill), even if that run has already succeeded. For a
+    /// failed or missed run, use `simba repair`, which is safe to repeat.
     Trigger(TriggerArgs),
+    /// Run a job's failed or missed runs again.
+    ///
+    /// Starts a run only if it is still owed, which makes this command safe to repeat. It waits for the
+    /// result, and exits with 0 if the run has succeeded, now or earlier. Otherwise it exits with the
+    /// command's exit code, with 1 if the repair was refused, with 75 if the run did not start, or with 79 if
+    /// it was interrupted. Exits with 69 if the store fails or the leader is too old.
+    ///
+    /// Without --at, lists the failed and missed runs and asks for confirmation. It then repairs them, oldest
+    /// first, until one fails or somebody pauses the job. It leaves out runs that were paused, cancelled,
+    /// uncertain or cleared by a manual run.
+    ///
+    /// With --prefix, repairs many jobs concurrently and skips those that are paused. One job's failure does
+    /// not stop the others, but the exit code is then 1.
+    Repair(RepairArgs),
     /// Stop the run of a job that is in progress, on any host.
     ///
     /// The command gets its stop signal, and KILL after --kill-after. The run is not retried, and later
@@ -296,8 +307,8 @@ pub(crate) struct CommandArgs {
     pub(crate) advertise: Option<String>,
     /// At startup, wait a random time, up to this long, before trying to acquire the lease. To delay each run
     /// of `simba every`, use --spread.
-    #[arg(long, value_name = "DURATION", value_parser = duration::parse)]
-    pub(crate) jitter: Option<Duration>,
+    #[arg(long, alias = "jitter", value_name = "DURATION", value_parser = duration::parse)]
+    pub(crate) startup_jitter: Option<Duration>,
     /// The command and its arguments.
     #[arg(last = true, value_name = "COMMAND", help_heading = None::<&str>)]
     pub(crate) command: Vec<OsString>,
@@ -657,8 +668,8 @@ pub(crate) struct TriggerArgs {
     /// gets it in SIMBA_SCHEDULED_AT. If it succeeds, Simba does not catch up on that run.
     #[arg(long, value_name = "TIME", value_parser = simba::jobs::text::time)]
     pub(crate) at: Option<simba::PlannedInstant>,
-    /// Start the run of --at only if it is still owed, so that the command is safe to repeat. Without --at,
-    /// repair all failed and missed runs, oldest first, until one fails or somebody pauses the job.
+    /// Start the run of --at only if it is still owed. Without --at, repair all failed and missed runs.
+    /// Prefer `simba repair`, which implies --owed, --unless-cleared and --wait.
     #[arg(long)]
     pub(crate) owed: bool,
     /// Also refuse the run of --at if a trigger without --at ("Run now") has cleared it, because that

@@ -1,11 +1,11 @@
-//! The arguments of `cron`, `history`, `cancel`, `mark-done`, `pause`, `resume` and `retire`.
+//! The arguments of `cron`, `history`, `repair`, `cancel`, `mark-done`, `pause`, `resume` and `retire`.
 
 use std::{path::PathBuf, time::Duration};
 
 use clap::Args;
 use simba::{LeaseName, PlannedInstant};
 
-use super::ListenArgs;
+use super::{ListenArgs, TriggerArgs};
 use crate::duration;
 
 #[derive(Debug, Args)]
@@ -41,8 +41,8 @@ pub(crate) struct CronArgs {
     #[arg(long, value_name = "URL")]
     pub(crate) advertise: Option<String>,
     /// Wait a random time, up to this long, before connecting to the store.
-    #[arg(long, value_name = "DURATION", value_parser = duration::parse)]
-    pub(crate) jitter: Option<Duration>,
+    #[arg(long, alias = "jitter", value_name = "DURATION", value_parser = duration::parse)]
+    pub(crate) startup_jitter: Option<Duration>,
     #[command(flatten)]
     pub(crate) placement: PlacementArgs,
     #[command(flatten)]
@@ -78,6 +78,35 @@ pub(crate) struct HistoryArgs {
     /// List the owed runs instead, oldest first.
     #[arg(long)]
     pub(crate) owed: bool,
+}
+
+#[derive(Debug, Args)]
+pub(crate) struct RepairArgs {
+    #[command(flatten)]
+    jobs: TargetArgs,
+    /// Repair only the run for this scheduled time. `simba history NAME --owed` lists the times.
+    #[arg(long, value_name = "TIME", value_parser = simba::jobs::text::time, conflicts_with = "prefix")]
+    at: Option<PlannedInstant>,
+    /// With --at: repair the run even if a manual run ("Run now") has cleared it. Check first whether that
+    /// run has done its work.
+    #[arg(long, requires = "at", conflicts_with = "prefix")]
+    even_if_cleared: bool,
+    /// Do not prompt before repairing all failed and missed runs.
+    #[arg(long)]
+    yes: bool,
+    /// With --prefix: repair up to COUNT jobs at a time.
+    #[arg(long, value_name = "COUNT", default_value = "32", conflicts_with = "name")]
+    #[arg(value_parser = clap::value_parser!(u16).range(1..))]
+    parallel: u16,
+    /// How long to wait for each run to start, for example while an earlier run finishes.
+    #[arg(long, value_name = "DURATION", default_value = "30s", value_parser = duration::parse)]
+    timeout: Duration,
+}
+
+impl From<RepairArgs> for TriggerArgs {
+    fn from(RepairArgs { jobs, at, even_if_cleared, yes, parallel, timeout }: RepairArgs) -> Self {
+        Self { jobs, at, owed: true, unless_cleared: !even_if_cleared, yes, parallel, wait: true, timeout }
+    }
 }
 
 #[derive(Debug, Args)]

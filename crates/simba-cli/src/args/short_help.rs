@@ -6,12 +6,13 @@ use super::help::{TASKS, is_among, with_examples};
 
 /// The common flags of the commands that have many, in their order. `shell` is `-c`. Other commands show all
 /// their own flags.
-const COMMON: [(&str, &str); 5] = [
+const COMMON: [(&str, &str); 6] = [
     ("run", "wait once busy-ok hold-at-least key slots max-run shell url lease"),
     ("lead", "on-exit priority advertise listen shell url lease"),
     ("every", "every cron tz after next at-least-once retries max-run lock mail-to shell url"),
     ("cron", "check plan import system test-alert listen url"),
     ("join", "partitions grace listen shell url lease"),
+    ("trigger", "at wait timeout url json"),
 ];
 
 /// Other commands show `--url` and `--json` too, except these.

@@ -57,7 +57,7 @@ pub(crate) fn cron(mut settings: Settings, args: &CronArgs) -> Result<ExitCode, 
 
         let service = std::path::absolute(&args.file)?;
         let outages = Outages::watch(&settings, &service.to_string_lossy(), jobs.jobs.values());
-        let start = Start { advertise: args.advertise.clone(), jitter: args.jitter };
+        let start = Start { advertise: args.advertise.clone(), jitter: args.startup_jitter };
         let node = outages.connect(settings, &start, &mut signals).await?;
 
         let mut roster = Roster::new(Rc::clone(&node), Rc::clone(&outages));

@@ -39,9 +39,9 @@ pub(crate) fn every(settings: Settings, args: &EveryArgs, format: Format) -> Res
         return send_test_alert(&[job], &settings);
     }
 
-    if let Some(jitter) = args.command.jitter {
+    if let Some(jitter) = args.command.startup_jitter {
         log::info(format!(
-            "--jitter delays the startup by up to {}; to delay each run, use --spread",
+            "--startup-jitter delays the startup by up to {}; to delay each run, use --spread",
             show(jitter)
         ));
     }

@@ -1,4 +1,4 @@
-//! Chooses the times for `simba trigger NAME --owed` without `--at`.
+//! Chooses the times for `simba repair NAME` without `--at`.
 
 use simba::{
     PlannedInstant,

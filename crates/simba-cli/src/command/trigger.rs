@@ -1,4 +1,4 @@
-//! `simba trigger NAME`: asks the leader of a schedule to run its command now, or for past times.
+//! `simba trigger` and `simba repair`: ask a job's leader to run its command now, or for past times.
 
 use std::{
     env::{var, var_os},
@@ -166,7 +166,7 @@ fn warn_of_time(job: &ScheduleRecord, time: PlannedInstant, is_repair: bool) {
         && time <= now
         && let Some(why) = job.why_not_owed(time, now)
     {
-        log::warn(format!("{why}; running it anyway, which --owed would prevent"));
+        log::warn(format!("{why}; running it anyway, which `simba repair` would not"));
     }
 }
 

@@ -103,7 +103,7 @@ impl Plan {
             stdin: if passes_stdin { Stdin::Pass } else { Stdin::Null },
             foreground: is_job_of_a_shell(),
             launch: None,
-            start: Start { advertise: args.advertise.clone(), jitter: args.jitter },
+            start: Start { advertise: args.advertise.clone(), jitter: args.startup_jitter },
         })
     }
 

@@ -46,12 +46,12 @@ fn after_run_now_the_repair_of_an_alert_only_says_how_to_run_it_anyway() {
     says(&stage.run(&["trigger", "--wait", "--", "-pay"]), 0, "wrong amounts");
     fs::write(stage.path("ran"), "").unwrap();
 
-    let repair = printed(&alert, "trigger");
+    let repair = printed(&alert, "repair");
     let refused = stage.run(&repair);
     says(&refused, 1, "may have done its work");
     assert_eq!(stage.read("ran"), "");
 
-    says(&stage.run(&printed(&refused.err, "trigger")), 0, "wrong amounts");
+    says(&stage.run(&printed(&refused.err, "repair")), 0, "wrong amounts");
     says(&stage.run(&repair), 0, "has already run");
     assert_eq!(stage.read("ran").lines().count(), 1);
     job.end();
@@ -67,7 +67,7 @@ fn the_cancel_of_an_alert_prints_the_repair_and_never_stops_it() {
     let cancelled = stage.run(&cancel);
     says(&cancelled, 0, "will not start again");
 
-    let repair = stage.spawn(&printed(&cancelled.err, "trigger"));
+    let repair = stage.spawn(&printed(&cancelled.err, "repair"));
     until("the repair", || stage.run(&printed(&alert, "history")).out.contains("running").then_some(()));
     says(&stage.run(&cancel), 1, "with that start");
 
@@ -89,7 +89,7 @@ fn cancel_accepts_what_the_history_shows_of_a_manual_run() {
     let cells: Vec<_> = row.split_whitespace().collect();
     let cancelled = stage.run(&["cancel", "job", "--at", cells[0], "--started", cells[1]]);
 
-    assert!(cancelled.code == Some(0) && !cancelled.err.contains("simba trigger"), "{cancelled:?}");
+    assert!(cancelled.code == Some(0) && !cancelled.err.contains("simba repair"), "{cancelled:?}");
     says(&trigger.wait(), 143, "was cancelled");
     job.end();
 }

@@ -32,8 +32,8 @@ fn log(stage: &Stage) -> Vec<String> {
 fn a_drain_reaches_a_service_that_is_just_starting() {
     let stage = Stage::new();
     let starting = [
-        &["lead", "a", "--jitter", "3s", "-c", "touch ran"][..],
-        &["every", "b", "--every", "1s", "--jitter", "3s", "-c", "touch ran"],
+        &["lead", "a", "--startup-jitter", "3s", "-c", "touch ran"][..],
+        &["every", "b", "--every", "1s", "--startup-jitter", "3s", "-c", "touch ran"],
         &["join", "c", "--partitions", "1", "--jitter", "3s", "-c", "touch ran"],
     ]
     .map(|args| {

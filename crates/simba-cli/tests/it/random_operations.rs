@@ -521,7 +521,7 @@ impl<'a> Trial<'a> {
 
             let offer = self.times_of(job).find_map(|time| {
                 let (before, _) =
-                    text.split_once(&format!("\n  simba trigger {name} --at {}", text_of(time)))?;
+                    text.split_once(&format!("\n  simba repair {name} --at {}", text_of(time)))?;
                 Some((time, before.lines().last()?.contains("check first")))
             });
             self.evidence.jobs[job].alerts.push(Alert {

@@ -38,7 +38,7 @@ fn says(ran: &Ran, code: i32, part: &str) {
 fn a_repair_reports_its_failure_and_never_repeats_a_success() {
     let stage = Stage::new();
     let (job, [first, second]) = owing_job(&stage);
-    let repair = |time: &str| stage.run(&["trigger", "job", "--at", time, "--owed", "--wait", "--json"]);
+    let repair = |time: &str| stage.run(&["repair", "job", "--at", time, "--json"]);
 
     says(&repair(&first), 3, "failed with code 3");
     fs::write(stage.path("fixed"), "").unwrap();
@@ -48,6 +48,8 @@ fn a_repair_reports_its_failure_and_never_repeats_a_success() {
     let again = repair(&first);
     says(&again, 0, "has already run on web-1");
     assert_eq!(again.json()["reason"], "succeeded");
+    let by_trigger = stage.run(&["trigger", "job", "--at", &first, "--owed", "--wait", "--json"]);
+    assert_eq!((by_trigger.code, by_trigger.json()), (again.code, again.json()));
     says(&stage.run(&["mark-done", "job", "--at", &first, "--reason=paid"]), 0, "has already run on web-1");
     assert_eq!(stage.read("tried"), format!("{first}\n").repeat(2));
 
@@ -65,11 +67,11 @@ fn a_bulk_repair_asks_first_and_runs_the_oldest_until_one_fails() {
     until("a paused time", || stage.run(&["jobs", "--owed"]).out.contains("paused").then_some(()));
     assert_eq!(stage.run(&["jobs", "--owed", "--json"]).json()["jobs"][0]["owed"][1]["scheduled"], *second);
 
-    let unconfirmed = stage.run(&["trigger", "job", "--owed"]);
+    let unconfirmed = stage.run(&["repair", "job"]);
     says(&unconfirmed, 64, "--yes");
     assert_eq!(unconfirmed.out.matches("had started").count(), 2, "{unconfirmed:?}");
 
-    let repair_all = || stage.run(&["trigger", "job", "--owed", "--yes"]);
+    let repair_all = || stage.run(&["repair", "job", "--yes"]);
     says(&repair_all(), 3, &format!("stopped at {first}, and did not try {second};"));
     fs::write(stage.path("fixed"), "").unwrap();
     says(&repair_all(), 0, "leaving out");
@@ -77,6 +79,49 @@ fn a_bulk_repair_asks_first_and_runs_the_oldest_until_one_fails() {
 
     assert_eq!(stage.read("tried"), format!("{first}\n{first}\n{second}\n"));
     job.end();
+}
+
+#[test]
+fn a_repair_by_prefix_runs_each_failed_run_once() {
+    let stage = Stage::new();
+    let (job, [first, second]) = owing_job(&stage);
+    fs::write(stage.path("fixed"), "").unwrap();
+    let repair_all = || stage.run(&["repair", "--prefix=jo", "--yes", "--parallel=2", "--timeout=60s"]);
+
+    says(&repair_all(), 0, "stays paused");
+    stage.run(&["resume", "job"]);
+    says(&repair_all(), 0, "succeeded");
+    says(&repair_all(), 0, "no failed or missed run");
+
+    assert_eq!(stage.read("tried"), format!("{first}\n{second}\n"));
+    job.end();
+}
+
+#[test]
+fn only_the_repair_of_one_run_accepts_a_cleared_run() {
+    let stage = Stage::new();
+    for (line, why) in [
+        ("repair job --even-if-cleared", "--at"),
+        ("repair --prefix=jo --even-if-cleared", "cannot be used"),
+        ("repair --prefix=jo --at=2020-01-01T00:00Z", "cannot be used"),
+        ("repair job --parallel=2", "cannot be used"),
+    ] {
+        says(&stage.run(&Vec::from_iter(line.split(' '))), 64, why);
+    }
+}
+
+#[test]
+fn the_help_shows_one_way_to_repair_and_one_name_of_the_startup_jitter() {
+    let stage = Stage::new();
+    let short = stage.run(&["trigger", "-h"]).out;
+    assert!(short.contains("--at") && !short.contains("--owed") && !short.contains("--prefix"), "{short}");
+    assert!(stage.run(&["trigger", "--help"]).out.contains("--unless-cleared"));
+
+    for command in ["run", "lead", "every", "cron", "join"] {
+        let help = stage.run(&[command, "--help"]).out;
+        assert!(help.contains("--startup-jitter") && !help.contains("--jitter"), "{help}");
+        says(&stage.run(&[command, "--jitter=x"]), 64, "for '--startup-jitter <DURATION>'");
+    }
 }
 
 #[test]

@@ -86,7 +86,7 @@ impl OwedList {
         self.times.iter().chain(&self.cleared).find(|time| time.scheduled == scheduled)
     }
 
-    /// The times that `simba trigger --owed` runs, oldest first: those that were given up, unless somebody
+    /// The times that `simba repair` runs, oldest first: those that were given up, unless somebody
     /// has paused or cancelled them, or they are [uncertain](OwedTime::is_uncertain) and may be done already.
     pub fn to_repair(&self) -> impl Iterator<Item = &OwedTime> {
         self.given_up().filter(|time| {

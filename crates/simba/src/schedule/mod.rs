@@ -130,7 +130,7 @@ pub(crate) use {
 
 // The plumbing of the CLI and Python.
 #[doc(hidden)]
-pub use operator::command_line::{command_line, repair_command, repair_template};
+pub use operator::command_line::{cleared_repair_template, command_line, repair_command, repair_template};
 #[cfg_attr(not(simba_interface), doc(hidden))]
 pub use {
     local::LocalSchedule,

@@ -90,8 +90,8 @@ async fn a_standby_reports_the_run_that_a_crash_has_interrupted() {
     a.kill().await;
     lab.run_for(secs(100)).await;
     assert_eq!(pager.subjects(), ["job was interrupted on a"]);
-    assert!(pager.all()[0].details.contains("simba trigger job --at"));
-    assert!(pager.all()[0].details.ends_with("Z --owed --unless-cleared --wait"));
+    assert!(pager.all()[0].details.contains("simba repair job --at"));
+    assert!(pager.all()[0].details.ends_with('Z'));
 }
 
 #[tokio::test(start_paused = true)]
@@ -270,6 +270,7 @@ async fn the_alert_about_a_manual_run_says_how_to_repeat_it() {
         "{text}"
     );
     assert!(!text.contains("simba trigger"), "a second reader would run it again: {text}");
+    assert!(!text.contains("simba repair"), "{text}");
     assert!(!text.contains("--owed"), "{text}");
 }
 

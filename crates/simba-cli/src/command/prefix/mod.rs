@@ -1,4 +1,4 @@
-//! `pause`, `resume` and `trigger --owed` for all jobs whose names start with `--prefix`.
+//! `pause`, `resume` and `repair` for all jobs whose names start with `--prefix`.
 //!
 //! Each is a loop over the jobs that exist, and the store keeps nothing about the prefix. The list that the
 //! user confirms may be old by then, so each step checks its job again. That also makes it safe to repeat a

@@ -133,7 +133,7 @@ mod with_curl_and_jq {
         let body: serde_json::Value = serde_json::from_slice(&body).unwrap();
         let text = body["text"].as_str().unwrap();
         for part in [
-            "simba trigger backup --at ",
+            "simba repair backup --at ",
             "check first",
             "\"C:\\\" is\t100% full",
             "[production] backup failed on web-1\n",

@@ -26,7 +26,14 @@ pub fn repair_command(job: &LeaseName, scheduled: PlannedInstant) -> String {
 /// The same from texts, which may be placeholders.
 #[must_use]
 pub fn repair_template(job: &str, time: &str) -> String {
-    command_line(job, &format!("trigger --at {time} --owed --unless-cleared --wait"))
+    command_line(job, &format!("repair --at {time}"))
+}
+
+/// The repair that also accepts a cleared run. It is only for somebody who has seen that the run is cleared,
+/// and never for an alert, which may be read after a manual run has done the work.
+#[must_use]
+pub fn cleared_repair_template(job: &str, time: &str) -> String {
+    command_line(job, &format!("repair --at {time} --even-if-cleared"))
 }
 
 pub(crate) fn utc(time: PlannedInstant) -> String {

@@ -22,7 +22,7 @@ use simba_backend::{LeaseName, PlannedInstant};
 use simba_core::schedule::{Calendar, OwedList, Run, RunOutcome};
 
 use super::{
-    command_line::{command_line, utc},
+    command_line::{cleared_repair_template, command_line, utc},
     listing::ScheduleRecord,
 };
 use crate::schedule::stored::{
@@ -117,7 +117,7 @@ impl Refused {
             }
             Refusal::Cleared => format!(
                 "a manual run has cleared {time}, and may have done its work; see `{history}`. To repair it anyway: {}",
-                command_line(name, &format!("trigger --at {} --owed --wait", utc(scheduled)))
+                cleared_repair_template(name.as_str(), &utc(scheduled))
             ),
             Refusal::NotOwed => {
                 job.why_not_owed(scheduled, now).unwrap_or_else(|| format!("{time} was not owed"))

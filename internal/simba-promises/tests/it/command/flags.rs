@@ -39,13 +39,20 @@ pub(super) fn missing(table: &str, shell: &Shell) -> String {
         let printed = shell.run(&format!("simba {command} --help"));
         let flags = parse_help(&printed.out);
         for (name, old) in common.iter().chain(&rows) {
-            match flags.get(name) {
+            match flags.get(name).or_else(|| flags.get(&alias_target(shell, command, name)?)) {
                 Some(new) if new.replaces(old) => {}
                 new => faults += &format!("simba {command} {name}: it was {old:?}, and is {new:?}\n"),
             }
         }
     }
     faults
+}
+
+/// The flag that a hidden alias stands for. The parser names it when it rejects an empty value.
+fn alias_target(shell: &Shell, command: &str, alias: &str) -> Option<String> {
+    let printed = shell.run(&format!("simba {command} {alias}="));
+    let (_, rest) = printed.err.split_once(" for '")?;
+    rest.split([' ', '\'']).next().map(str::to_owned)
 }
 
 /// The table: a command, and below it each flag as `-o, --output text|json = text`.

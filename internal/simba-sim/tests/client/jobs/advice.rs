@@ -50,7 +50,7 @@ fn an_uncertain_run_gets_the_last_success_and_no_trigger() {
 
         let [message] = messages(&pager).try_into().unwrap();
         assert!(message.contains("last success: 2026-01-01T00:01:4"), "{message}");
-        assert!(message.contains("simba history payroll") && !message.contains("simba trigger"), "{message}");
+        assert!(message.contains("simba history payroll") && !message.contains("--at"), "{message}");
     });
 }
 
@@ -72,11 +72,8 @@ fn a_failed_manual_run_offers_only_its_own_repair() {
             until(site, 300).await;
 
             let [_, message] = messages(&pager).try_into().unwrap();
-            let command = message.split_once("simba trigger ").map(|(_, command)| command.to_owned());
-            assert_eq!(
-                command,
-                offered.map(|time| format!("payroll --at {time} --owed --unless-cleared --wait"))
-            );
+            let command = message.split_once("simba repair ").map(|(_, command)| command.to_owned());
+            assert_eq!(command, offered.map(|time| format!("payroll --at {time}")));
             assert!(message.contains("simba history payroll --owed"), "{message}");
         });
     }

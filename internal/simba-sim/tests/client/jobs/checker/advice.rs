@@ -9,9 +9,10 @@ use super::{
 };
 
 pub(super) fn alerts_repair_only_their_own_run(job: &Job<'_>) -> Verdict {
-    for advised in job.advice.iter().filter(|advised| advised.has("trigger")) {
-        let (Some(time), true) = (advised.time("--at"), advised.has("--owed")) else {
-            return Err(format!("{advised:?} is a plain trigger"));
+    for advised in job.advice.iter().filter(|advised| advised.has("trigger") || advised.has("repair")) {
+        let is_safe = advised.has("repair") && !advised.has("--even-if-cleared");
+        let (Some(time), true) = (advised.time("--at"), is_safe) else {
+            return Err(format!("{advised:?} is not the safe repair of one run"));
         };
         ensure!(
             advised.run.as_ref().is_none_or(|run| run.covers(time) && !run.uncertain),

@@ -87,7 +87,7 @@ impl Readers {
     /// Some operators press "Run now" before anybody tries the repair.
     async fn respond(self, advised: Advised) {
         sleep(ms(self.draw(&[300, 5_000, 20_000]))).await;
-        if advised.has("trigger") && self.rng.borrow_mut().chance(300) {
+        if advised.has("repair") && self.rng.borrow_mut().chance(300) {
             self.trigger(&Advised { line: format!("trigger {}", self.name), run: None }).await;
         }
         self.follow(advised).await;
@@ -118,7 +118,7 @@ impl Readers {
         let began = self.scene.now();
         let command = async {
             match advised.line.split(' ').next() {
-                Some("trigger") => self.trigger(&advised).await,
+                Some("trigger" | "repair") => self.trigger(&advised).await,
                 Some("cancel") => self.cancel(&advised).await,
                 _ => panic!("nothing shows that `simba {}` is harmless", advised.line),
             }
@@ -142,14 +142,14 @@ impl Readers {
         let Ok(job) = self.client.inspect().existing(self.name.as_str()).await else { return };
         let trigger = self.client.trigger(self.name.as_str()).unwrap();
         let trigger = match advised.time("--at") {
-            Some(time) if advised.has("--owed") => trigger.repair(&job, time),
+            Some(time) if advised.has("repair") => trigger.repair(&job, time),
             Some(time) => trigger.at(time),
             None => Ok(trigger),
         };
 
         // A leader whose clock is ahead can offer a time that the operator has yet to reach.
         let Ok(mut trigger) = trigger else { return };
-        if advised.has("--unless-cleared") {
+        if !advised.has("--even-if-cleared") {
             trigger = trigger.unless_cleared();
         }
 
