@@ -116,8 +116,12 @@ pub(crate) fn history(settings: &Settings, args: &HistoryArgs, format: Format) -
     Ok(ExitCode::SUCCESS)
 }
 
-/// Says how many of the times that an entry has skipped are done all the same.
+/// Says whether the times that an entry has failed or skipped are done all the same.
 fn repairs(run: &Run, history: &History, when: Option<&When>) -> String {
+    if history.is_no_longer_owed(run) {
+        return "; no longer owed".to_owned();
+    }
+
     let is_skipped = |time: &PlannedInstant| {
         let is_scheduled = when.is_some_and(|when| when.last_until(*time) == Some(*time));
         run.outcome.is_skipped() && run.covers(*time) && (is_scheduled || run.missed == 1)

@@ -138,6 +138,25 @@ fn a_time_that_a_trigger_has_cleared_is_still_shown_with_its_latest_attempt() {
 }
 
 #[test]
+fn an_old_failure_whose_repair_has_left_the_history_says_that_it_is_not_owed() {
+    let stage = Stage::new();
+    let flags =
+        ["--every=1s", "--missed=last=100", LONG_LEASE, OFTEN, "-c", "test -e failed || ! touch failed"];
+    let host = stage.spawn(&[&["every", "job"][..], &flags].concat());
+    let time = until("the failure", || {
+        let owed = stage.run(&["jobs", "--owed", "--json"]).json()["jobs"][0]["owed"][0].clone();
+        (owed["final"] == true).then(|| owed["scheduled"].as_str().unwrap().to_owned())
+    });
+    assert_eq!(stage.run(&["mark-done", "job", "--at", &time, "--reason=paid"]).code, Some(0));
+
+    let table = until("twenty later runs", || {
+        Some(stage.run(&["history", "job"]).out).filter(|table| !table.contains("paid"))
+    });
+    host.end();
+    assert!(table.trim_end().ends_with("failed, code 1; no longer owed"), "{table}");
+}
+
+#[test]
 fn the_owed_times_and_the_plan_agree_on_what_is_skipped() {
     let stage = Stage::new();
     let file = stage.path("jobs.toml");

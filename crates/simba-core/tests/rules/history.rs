@@ -268,3 +268,39 @@ fn a_run_that_was_given_up_stays_so_under_other_settings() {
         assert_eq!(history.restart_of(&history.runs[0], true), expected);
     }
 }
+
+/// An interrupted run, the outcome of its restart, and so many successes that only the interruption remains.
+fn long_after_an_interruption(restart: Option<RunOutcome>) -> (History, Run) {
+    let mut history = History::default();
+    history.record(Run::new(at(60), token(1), RunOutcome::Interrupted));
+    if let Some(outcome) = restart {
+        history.record(Run::new(at(60), token(2), outcome));
+    }
+    for minute in 2..30 {
+        history.record(Run::new(at(minute * 60), token(2), RunOutcome::Succeeded));
+    }
+
+    history.give_up_interrupted(token(3), None);
+    let [interruption] = history.runs[History::KEPT..].to_vec().try_into().unwrap();
+    (history, interruption)
+}
+
+#[test]
+fn a_restarted_run_is_not_given_up_after_its_restart_has_left_the_history() {
+    for outcome in [RunOutcome::Succeeded, RunOutcome::Ended, RunOutcome::Cancelled] {
+        let (mut history, interruption) = long_after_an_interruption(Some(outcome));
+        assert!(!interruption.given_up, "{outcome:?}");
+        assert_eq!(history.is_no_longer_owed(&interruption), outcome != RunOutcome::Cancelled);
+
+        // As a leader of version 0.1.8 has left it.
+        history.runs[History::KEPT].given_up = true;
+        assert_eq!(history.restart_of(&history.runs[History::KEPT], true), Restart::Expected, "{outcome:?}");
+    }
+}
+
+#[test]
+fn an_old_interruption_without_a_restart_is_still_given_up() {
+    let (history, interruption) = long_after_an_interruption(None);
+    assert_eq!(history.restart_of(&interruption, true), Restart::Never);
+    assert!(!history.is_no_longer_owed(&interruption));
+}

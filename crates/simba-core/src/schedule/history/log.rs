@@ -92,12 +92,12 @@ impl History {
         run.retries = known.retries;
         run.given_up = known.given_up;
         run.spell = if run.has_failed() { known.spell } else { Spell(None) };
-        let is_outdated = match run.outcome {
+        let is_stale = match run.outcome {
             RunOutcome::Running => known.outcome != RunOutcome::Running,
             RunOutcome::Interrupted => known.outcome == RunOutcome::Cancelled,
             _ => false,
         };
-        if is_outdated {
+        if is_stale {
             return;
         }
 
@@ -213,7 +213,8 @@ impl History {
     /// Records that the term with this token restarts no run of an earlier one, except that for this time.
     #[doc(hidden)]
     pub fn give_up_interrupted(&mut self, token: FencingToken, except: Option<PlannedInstant>) {
-        let mut continued: Vec<_> = self.repairs().chain(except).collect();
+        let outdated = self.runs.iter().filter(|run| self.is_outdated(run)).map(|run| run.scheduled);
+        let mut continued: Vec<_> = self.repairs().chain(outdated).chain(except).collect();
         for run in self.runs.iter_mut().filter(|run| !run.manual && !run.outcome.is_skipped()) {
             let is_interrupted = run.outcome == RunOutcome::Interrupted && run.token < token;
             run.given_up |= is_interrupted && !continued.contains(&run.scheduled);
@@ -226,7 +227,8 @@ impl History {
     #[doc(hidden)]
     #[must_use]
     pub fn restart_of(&self, run: &Run, by_default: bool) -> Restart {
-        if !run.manual && self.attempts(run.scheduled) > run.attempt {
+        // Version 0.1.8 may have marked an outdated entry as given up.
+        if (!run.manual && self.attempts(run.scheduled) > run.attempt) || self.is_outdated(run) {
             return Restart::Expected;
         }
 

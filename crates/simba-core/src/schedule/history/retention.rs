@@ -78,6 +78,23 @@ impl History {
         entries
     }
 
+    /// Whether this entry only remains as the last failure, and is not the last word on its scheduled time.
+    /// The entry of the restart or repair that followed it may be gone.
+    pub(super) fn is_outdated(&self, run: &Run) -> bool {
+        let is_old = self.runs.iter().skip(Self::KEPT).any(|old| old.is(run));
+        let agrees = |entry: &Run| (entry.scheduled, entry.outcome) == (run.scheduled, run.outcome);
+        is_old && run.has_failed() && !run.manual && !self.entries().iter().any(agrees)
+    }
+
+    /// Whether this old failure would mislead a reader, because the entry that has settled its time is gone.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn is_no_longer_owed(&self, run: &Run) -> bool {
+        self.is_outdated(run)
+            && Some(run.scheduled) > self.archive().cut_until
+            && self.entries().iter().all(|entry| entry.scheduled != run.scheduled)
+    }
+
     pub(super) fn trim(&mut self) {
         let mut entries = self.entries();
         entries.retain(|run| !run.manual);

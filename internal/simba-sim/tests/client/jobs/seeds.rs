@@ -254,6 +254,16 @@ const SITUATIONS: &[Script] = &[
         }],
         events: &[(5, Crash(240))],
     },
+    // A run is interrupted and restarts. The next leader comes after that restart has left the history.
+    Script {
+        hosts: 1,
+        jobs: &[ScriptedJob {
+            when: "every 20s at 10s",
+            options: |options| options.at_least_once = true,
+            attempts: &[Succeeds(10)],
+        }],
+        events: &[(12, StepDown(3)), (520, StepDown(3))],
+    },
 ];
 
 pub(super) fn script_of(seed: u64) -> Option<Script> {

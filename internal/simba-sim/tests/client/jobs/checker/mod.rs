@@ -152,6 +152,7 @@ const BUDGETED_RULES: &[InboxRule] = rules![
     outages::reported_outages_have_happened,
     noise::alerts_have_a_reason,
     noise::each_duplicate_has_a_fault,
+    noise::restarted_runs_are_quiet,
     noise::overdue_runs_are_late,
     noise::moving_queues_are_quiet,
     noise::one_deploy_may_restart_a_delay,

@@ -314,6 +314,32 @@ pub(super) fn failures_are_true(job: &Inbox<'_>) -> Verdict {
     Ok(())
 }
 
+/// Once the restart of an interrupted run has succeeded, no alert calls that run a failure.
+pub(super) fn restarted_runs_are_quiet(job: &Inbox<'_>) -> Verdict {
+    for alert in job.of_kind("failing") {
+        let Some((token, time)) = alert.run.filter(|_| !job.is_about_manual_run(alert)) else { continue };
+        let is_restart = |run: &&Attempt| run.scheduled == time && run.token > token;
+        let Some(restart) = job.scheduled().find(|run| is_restart(run) && run.outcome == Outcome::Succeeded)
+        else {
+            continue;
+        };
+
+        // A second interruption alerts, and that alert may wait for a check or for a broken route.
+        let is_first = job.scheduled().all(|run| run.scheduled != time || run.token >= token);
+        let is_unrecorded = job.health[restart.node].unrecorded.touches(restart.start, restart.end + LAG);
+        let exemptions = [
+            (Exemption::UNRECORDED, is_unrecorded),
+            (Exemption::DELAYED_ALERT, job.may_be_late(time.min(restart.start), alert)),
+            (Exemption::STORE_FORGOT, job.has_lost_write(time.min(restart.start), alert.at)),
+        ];
+        ensure!(
+            !is_first || alert.at < restart.end + GRACE || job.is_excused(alert.at, &exemptions),
+            "{alert:?} comes long after {restart:?}"
+        );
+    }
+    Ok(())
+}
+
 /// Simba never runs a time that an alert has offered to trigger.
 pub(super) fn advice_is_safe(job: &Inbox<'_>) -> Verdict {
     for alert in &job.alerts {
