@@ -519,7 +519,8 @@ impl<C: Calendar> Agenda<C> {
     }
 
     /// Returns a scheduled time to claim for a manual run. `None` if the claim would replace that of a run
-    /// that is due or must restart. Then the run needs none.
+    /// that is due or must restart, or would have to follow a claim far in the future. Then the run needs
+    /// none.
     ///
     /// The run may take longer than the time to the next scheduled time. That is due afterwards, or counts as
     /// missed if it is [late](Self::LATE) by then.
@@ -528,7 +529,8 @@ impl<C: Calendar> Agenda<C> {
             return None;
         }
 
-        let base = self.account.settled_until()?;
+        let base =
+            self.account.settled_until().filter(|base| base.saturating_since(now) <= TOLERATED_SKEW)?;
         let next = self.account.calendar.next_after(base);
         let is_free = |at: PlannedInstant| at > base && next.is_none_or(|next| next > at);
         let second = now.max(base).as_millis() / 1_000 * 1_000;

@@ -304,3 +304,19 @@ fn an_old_interruption_without_a_restart_is_still_given_up() {
     assert_eq!(history.restart_of(&interruption, true), Restart::Never);
     assert!(!history.is_no_longer_owed(&interruption));
 }
+
+#[test]
+fn a_manual_run_is_not_dated_after_a_claim_from_a_clock_that_was_far_ahead() {
+    let agenda = |second| {
+        let last = Claim { planned: at(second), token: token(1), finished: true };
+        Agenda::new(
+            Minutes,
+            Policy { missed: Missed::Once, repeat: Repeat::Unfinished },
+            token(2),
+            Some(last),
+        )
+    };
+
+    assert!(agenda(660).by_hand(at(630)) > Some(at(660)), "ordinary skew");
+    assert_eq!(agenda(259_200).by_hand(at(630)), None);
+}
