@@ -8,7 +8,7 @@ use alloc::{collections::BTreeMap, vec::Vec};
 use simba_backend::{FencingToken, PlannedInstant};
 
 use super::{
-    account::Account,
+    account::{Account, TOLERATED_SKEW},
     calendar::{Calendar, Span, contains, just_before, previous, times_back_from},
     history::{History, Restart},
     run::{Run, RunOutcome},
@@ -73,7 +73,8 @@ pub struct OwedList {
     /// The owed times, oldest first.
     pub times: Vec<OwedTime>,
     /// The times that were owed until a manual run for the present succeeded, oldest first. Simba cannot know
-    /// whether that run has done their work.
+    /// whether that run has done their work. Under [`latest_only`](super::RecordedPlan::latest_only) it
+    /// supersedes them, and they are not listed.
     pub cleared: Vec<OwedTime>,
     /// Set if the list may lack times up to this one.
     pub cut_until: Option<PlannedInstant>,
@@ -121,6 +122,23 @@ impl History {
         let success = self.runs.iter().find(|run| run.is_scheduled_success());
         let repairs = self.runs.iter().filter(|run| run.is_repair() && !run.is_mark());
         repairs.chain(success).map(|run| run.scheduled).chain(self.archive().succeeded).max()
+    }
+
+    /// Under `latest_only`, the start of the manual run that supersedes the runs which it has cleared.
+    ///
+    /// A date from a clock that was ahead would hide later failures. It shows as a date in the future, or as
+    /// one after the start of a later run, and supersedes nothing.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn superseded_by_manual_run(&self, now: PlannedInstant) -> Option<PlannedInstant> {
+        let trigger = self.last_trigger();
+        let date = trigger.map(|run| run.started.unwrap_or(run.scheduled)).or(self.cleared_until())?;
+
+        let mut later = self.runs.iter().take(Self::KEPT).take_while(|run| Some(*run) != trigger);
+        let is_in_order =
+            later.all(|run| run.outcome.is_skipped() || run.started.unwrap_or(run.scheduled) > date);
+        let has_arrived = date.saturating_since(now) <= TOLERATED_SKEW;
+        (self.plan.as_ref()?.latest_only && is_in_order && has_arrived).then_some(date)
     }
 }
 
@@ -171,6 +189,11 @@ impl<C: Calendar> Account<C> {
         if let Some(success) = history.superseded_before() {
             times.retain(|_, time| !time.needs_repair || time.scheduled > success);
             list.cut_until.take_if(|until| *until <= success);
+        }
+
+        if let Some(manual) = history.superseded_by_manual_run(now) {
+            times.retain(|_, time| !time.is_final || time.started.max(Some(time.scheduled)) > Some(manual));
+            list.cut_until.take_if(|until| *until <= manual);
         }
 
         let cleared_until = history.cleared_until();

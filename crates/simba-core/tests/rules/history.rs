@@ -320,3 +320,43 @@ fn a_manual_run_is_not_dated_after_a_claim_from_a_clock_that_was_far_ahead() {
     assert!(agenda(660).by_hand(at(630)) > Some(at(660)), "ordinary skew");
     assert_eq!(agenda(259_200).by_hand(at(630)), None);
 }
+
+fn latest_only() -> History {
+    let mut plan = RecordedPlan::new("every 60s".into(), at(0), token(1));
+    plan.latest_only = true;
+
+    let mut history = History::default();
+    history.plan = Some(plan);
+    history
+}
+
+fn attempt(scheduled: u64, started: Option<u64>, outcome: RunOutcome) -> Run {
+    let mut run = Run::new(at(scheduled), token(1), outcome);
+    run.started = started.map(at);
+    run.manual = outcome == RunOutcome::Succeeded;
+    run
+}
+
+/// Version 0.1.8 could store a future scheduled time, and a wrong clock also stores a future start.
+#[test]
+fn a_manual_run_with_a_future_date_hides_no_later_failure() {
+    for started in [Some(90), Some(6_030), None] {
+        let mut history = latest_only();
+        history.record(attempt(6_030, started, RunOutcome::Succeeded));
+        history.record(attempt(120, Some(120), RunOutcome::Failed));
+        for minute in [3, 200] {
+            assert!(owed_at(&history, minute).get(at(120)).is_some(), "{started:?}, {minute}");
+        }
+
+        history.record(attempt(190, Some(190), RunOutcome::Succeeded));
+        assert_eq!(owed_at(&history, 4).get(at(120)), None, "a manual run with the right date");
+    }
+}
+
+#[test]
+fn a_manual_run_with_a_future_date_hides_no_missed_run() {
+    let mut history = latest_only();
+    history.record(attempt(6_030, Some(6_030), RunOutcome::Succeeded));
+    history.record(Run::skipped(Span::single(at(120)), token(1), RunOutcome::Missed));
+    assert!(owed_at(&history, 3).get(at(120)).is_some());
+}

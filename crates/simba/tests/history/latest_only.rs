@@ -1,4 +1,4 @@
-//! A job with `latest_only` owes nothing from before its last scheduled success or repair.
+//! A job with `latest_only` owes nothing from before its last success, scheduled or manual.
 
 use simba::schedule::{OwedList, Preview, TriggerError};
 
@@ -95,4 +95,26 @@ async fn a_repair_supersedes_the_earlier_runs_for_good_and_a_mark_does_not() {
     until(&lab, 610).await;
     assert!(history(&a).await.runs.iter().all(|run| run.scheduled != at(40)));
     assert_eq!(owed(&lab, &a).await[..2], [60, 100]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_manual_run_supersedes_the_runs_that_it_has_cleared_and_no_later_one() {
+    let lab = Lab::new();
+    let a = lab.node("a");
+    let is_scheduled = |tick: &Tick| tick.planned_instant().as_millis().is_multiple_of(20_000);
+    let work = move |tick: Tick, ()| async move { if is_scheduled(&tick) { Err("no disk") } else { Ok(()) } };
+    let _job = job(&a, "every 20s").latest_only().run((), work).unwrap();
+    until(&lab, 41).await;
+
+    let seen = record(&a, "job").await;
+    trigger(&lab, &a).await;
+    until(&lab, 59).await;
+    let found = record(&a, "job").await;
+    assert_eq!(found.owed_list(now(&lab)), OwedList::default());
+    assert_eq!(seen.owed_list(now(&lab)).count(), 2);
+    assert!(found.why_not_owed(at(40), now(&lab)).unwrap().contains("latest_only"));
+
+    until(&lab, 610).await;
+    assert_eq!(record(&a, "job").await.owed_list(now(&lab)).cleared, []);
+    assert_eq!(owed(&lab, &a).await, Vec::from_iter((60..=600).step_by(20)));
 }

@@ -163,7 +163,9 @@ impl ScheduleRecord {
 
         let why = if self.has_succeeded(time, now) {
             self.success_in_words(time)
-        } else if Some(time) < self.history.superseded_before() {
+        } else if Some(time)
+            < self.history.superseded_before().max(self.history.superseded_by_manual_run(now))
+        {
             format!(
                 "{} is not owed: the job has latest_only, and a later run has succeeded",
                 self.local(time)

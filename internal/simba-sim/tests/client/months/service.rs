@@ -96,7 +96,11 @@ impl Service {
         let time = tick.planned_millis();
         let is_for_the_present = tick.is_manual() && !time.is_multiple_of(HOUR);
         if is_for_the_present {
-            self.books().clear();
+            if self.options.latest_only {
+                self.books().owed.clear();
+            } else {
+                self.books().clear();
+            }
             return Ok(());
         }
 
