@@ -1,6 +1,6 @@
 //! The times that a job owes, with the buttons that repair, mark or clear them.
 
-use simba::schedule::{OwedTime, RunOutcome, repair_command};
+use simba::schedule::{OwedTime, RunOutcome, cleared_repair_template, repair_template};
 
 use super::{Html, layout::Page};
 use crate::{overview::JobState, view::instant};
@@ -52,7 +52,9 @@ impl Page<'_> {
         html.element("<small>", caution(time, is_cleared), "</small>");
 
         if !self.has_actions {
-            html.cell("commands").element("<code>", repair_command(&job.name, time.scheduled), "</code>");
+            let template = if is_cleared { cleared_repair_template } else { repair_template };
+            let command = template(job.name.as_str(), &instant(time.scheduled));
+            html.cell("commands").element("<code>", command, "</code>");
             return;
         }
 

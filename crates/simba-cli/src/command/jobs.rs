@@ -6,7 +6,7 @@ use simba::{
     PlannedInstant,
     clock::{BootClock, Clock},
     presence,
-    schedule::{ScheduleRecord, State, repair_template},
+    schedule::{ScheduleRecord, State},
 };
 use simba_axum::{
     overview::JobState,
@@ -136,17 +136,17 @@ fn list_owed(jobs: &[ScheduleRecord], now: PlannedInstant, format: Format, is_ch
     }
 
     let mut rows = Vec::new();
-    for job in jobs {
-        let list = job.owed_list(now);
-        owed::warn_if_cut(job, &list);
-        for [time, outcome, detail] in owed::grouped_rows(job, &list, now) {
+    let lists = Vec::from_iter(jobs.iter().map(|job| job.owed_list(now)));
+    for (job, list) in jobs.iter().zip(&lists) {
+        owed::warn_if_cut(job, list);
+        for [time, outcome, detail] in owed::grouped_rows(job, list, now) {
             rows.push([job.name.to_string(), time, outcome, detail]);
         }
     }
 
     if !rows.is_empty() {
         output::table(["JOB", "SCHEDULED", "OUTCOME", "DETAIL"], rows, &[]);
-        log::info(format!("to repair a run: {}", repair_template("JOB", "TIME")));
+        owed::advise("JOB", &lists);
     } else if !is_check && jobs.iter().all(ScheduleRecord::knows_owed_times) {
         log::info("the jobs' histories have no owed run");
     }

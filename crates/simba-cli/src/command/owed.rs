@@ -6,8 +6,8 @@ use serde_json::{Value, json};
 use simba::{
     PlannedInstant,
     schedule::{
-        Calendar, OwedList, OwedTime, Preview, RunOutcome, ScheduleRecord, When, command_line,
-        repair_template,
+        Calendar, OwedList, OwedTime, Preview, RunOutcome, ScheduleRecord, When, cleared_repair_template,
+        command_line, repair_template,
     },
 };
 
@@ -53,14 +53,21 @@ pub(super) fn list(settings: &Settings, args: &HistoryArgs, format: Format) -> R
     }
 
     warn_if_cut(&job, &list);
-    if list.times.iter().chain(&list.cleared).any(|time| time.is_final) {
-        log::info(format!(
-            "to repair a run: {}; if its work is done: {}",
-            repair_template(name, "TIME"),
-            command_line(name, "mark-done --at TIME --reason TEXT")
-        ));
-    }
+    advise(name, &[list]);
     Ok(ExitCode::SUCCESS)
+}
+
+/// Prints the commands that settle the runs of these lists. `job` is a name or a placeholder.
+pub(super) fn advise(job: &str, lists: &[OwedList]) {
+    let mark = command_line(job, "mark-done --at TIME --reason TEXT");
+
+    if lists.iter().flat_map(|list| &list.times).any(|time| time.is_final) {
+        log::info(format!("to repair a run: {}; if its work is done: {mark}", repair_template(job, "TIME")));
+    }
+    if lists.iter().any(|list| !list.cleared.is_empty()) {
+        let repair = cleared_repair_template(job, "TIME");
+        log::info(format!("check the work of a cleared run first; if it is done: {mark}; if not: {repair}"));
+    }
 }
 
 /// The message for a job whose owed times are unknown, so that its list would mislead.
@@ -151,7 +158,7 @@ fn rows(job: &ScheduleRecord, list: &OwedList, now: PlannedInstant) -> Vec<Row> 
     let row = |(time, fate): (&OwedTime, Fate)| {
         let cause = if time.is_manual { " (triggered manually)" } else { "" };
         let detail = match fate {
-            Fate::Cleared => "cleared by a manual run; mark it done, or repair it without --unless-cleared",
+            Fate::Cleared => "cleared by a manual run; check whether its work was done",
             Fate::Final if time.is_uncertain => "will not run by itself; check whether it should",
             Fate::Final => "will not run by itself",
             Fate::Running => "in progress",

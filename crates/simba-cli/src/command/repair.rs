@@ -25,7 +25,8 @@ pub(super) fn choose_times(
     let name = job.name.as_str();
     let chosen = times_to_repair(job)?;
     if chosen.is_empty() {
-        log::info(format!("{name:?} has no failed or missed run to repair"));
+        let other = if job.owed_list(now()).cleared.is_empty() { "" } else { "other " };
+        log::info(format!("{name:?} has no {other}failed or missed run to repair"));
         return Ok(Vec::new());
     }
 
@@ -68,6 +69,12 @@ pub(super) fn times_to_repair(job: &ScheduleRecord) -> Result<Vec<OwedTime>, Exi
                 "paused, cancelled or uncertain run",
                 "paused, cancelled or uncertain runs"
             )
+        ));
+    }
+    if !list.cleared.is_empty() {
+        let runs = output::count(list.cleared.len(), "run", "runs");
+        log::info(format!(
+            "leaving out {runs} that a manual run has cleared; see `simba history {name} --owed`"
         ));
     }
     Ok(chosen.into_iter().copied().collect())

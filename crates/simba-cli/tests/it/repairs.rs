@@ -98,6 +98,41 @@ fn a_repair_by_prefix_runs_each_failed_run_once() {
 }
 
 #[test]
+fn the_advice_for_a_cleared_run_is_accepted_and_a_bulk_repair_says_that_it_left_it_out() {
+    let stage = Stage::new();
+    let (job, [first, second]) = owing_job(&stage);
+    fs::write(stage.path("fixed"), "").unwrap();
+    assert_eq!(stage.run(&["trigger", "job", "--wait"]).code, Some(0));
+    until("the cleared runs", || stage.run(&["jobs", "--owed"]).out.contains("cleared by").then_some(()));
+    stage.run(&["resume", "job"]);
+
+    for target in ["job", "--prefix=jo"] {
+        let bulk = stage.run(&["repair", target, "--yes"]);
+        says(&bulk, 0, "runs that a manual run has cleared");
+        says(&bulk, 0, "no other failed or missed run");
+    }
+    let server = stage.spawn(&["serve", "--listen=0"]);
+    let page = request(&address(&server), "GET /?job=job", "Host: localhost\r\n");
+    assert!(page.contains(&format!("simba repair job --at {first} --even-if-cleared")), "{page}");
+    server.end();
+    assert_eq!(stage.read("tried"), "");
+
+    let views = [
+        (&["history", "job", "--owed"][..], "if not: ", &first),
+        (&["jobs", "--owed"], "if it is done: ", &second),
+    ];
+    for (view, choice, time) in views {
+        let advice = stage.run(view).err;
+        let (_, rest) = advice.split_once("check the work of a cleared run first").expect(&advice);
+        let command = rest.split_once(choice).unwrap().1.split([';', '\n']).next().unwrap();
+        let command = command.replace("JOB", "job").replace("TIME", time);
+        assert_eq!(stage.run(&Vec::from_iter(command.split(' ').skip(1))).code, Some(0), "{command}");
+    }
+    assert_eq!(stage.read("tried"), format!("{first}\n"));
+    job.end();
+}
+
+#[test]
 fn only_the_repair_of_one_run_accepts_a_cleared_run() {
     let stage = Stage::new();
     for (line, why) in [

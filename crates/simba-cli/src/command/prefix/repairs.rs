@@ -20,6 +20,7 @@ use crate::{
         trigger::{Request, report_stop},
     },
     exit::Exit,
+    job::now,
     log,
     output::{self, Format},
     runtime::block_on,
@@ -40,6 +41,7 @@ pub(crate) fn repair(
         let (_, mut jobs) = find_jobs(settings, &args.jobs).await?;
         jobs.retain(|job| !skip_if_paused(job));
 
+        let has_cleared = jobs.iter().any(|job| !job.owed_list(now()).cleared.is_empty());
         let mut failures = Failures::default();
         let mut owing = Vec::new();
         for job in jobs {
@@ -50,7 +52,10 @@ pub(crate) fn repair(
             }
         }
         if owing.is_empty() {
-            log::info("found no failed or missed run to repair in the jobs that are not paused");
+            let other = if has_cleared { "other " } else { "" };
+            log::info(format!(
+                "found no {other}failed or missed run to repair in the jobs that are not paused"
+            ));
             return failures.finish("repair");
         }
 
