@@ -1,13 +1,14 @@
 //! The status of a schedule, in words.
 
 use std::{
+    cell::LazyCell,
     collections::{BTreeMap, BTreeSet},
     time::Duration,
 };
 
 use simba::{
     HeldRecord, LeaseName, PlannedInstant,
-    schedule::{OwedList, OwedTime, Run, RunOutcome, ScheduleRecord, State, Status},
+    schedule::{OwedList, OwedTime, Preview, Run, RunOutcome, ScheduleRecord, State, Status},
 };
 
 use super::show;
@@ -189,12 +190,26 @@ fn detail(job: &ScheduleRecord, status: &Status, owed: &OwedList, now: PlannedIn
         parts.push(format!("owes {bound}{count} {}", if count == 1 { "run" } else { "runs" }));
     }
 
+    // Without a run in progress, one run that is due is no backlog.
+    match waiting_runs(job, owed, now) {
+        1 if status.is_running => parts.push("1 run waiting".to_owned()),
+        0 | 1 => {}
+        count => parts.push(format!("{count} runs waiting")),
+    }
+
     if job.leader.is_none() && job.history.moved().is_some_and(|moved| moved.is_recent(now)) {
         parts.push("moving to another node".to_owned());
     }
     parts.extend(candidates_in_words(&job.candidates, job.leader.as_ref()));
 
     parts.join(", ")
+}
+
+/// The number of due runs that have yet to start, without those that the job's policy will skip.
+fn waiting_runs(job: &ScheduleRecord, owed: &OwedList, now: PlannedInstant) -> usize {
+    let preview = LazyCell::new(|| Preview::of_unchanged(job, now));
+    let will_run = |time| preview.as_ref().is_none_or(|preview| preview.runs.contains(&time));
+    owed.times.iter().filter(|time| time.outcome.is_none() && will_run(time.scheduled)).count()
 }
 
 /// Each different warning about a job, after the nodes that have it.

@@ -93,3 +93,20 @@ fn an_overdue_job_fails_the_check() {
     host.end();
     holder.end();
 }
+
+#[test]
+fn the_list_counts_the_runs_of_a_backlog_that_will_start() {
+    let stage = Stage::new();
+    for (name, missed) in [("payouts", "--missed=last=3"), ("poller", "--missed=skip")] {
+        let host = stage.spawn(&["every", name, "--every=1s", missed, LONG_LEASE, OFTEN, "--", "true"]);
+        until("a run", || stage.run(&["history", name]).out.contains("succeeded").then_some(()));
+        host.end();
+    }
+    until("a backlog", || {
+        (stage.run(&["history", "poller", "--owed"]).out.matches("due").count() > 4).then_some(())
+    });
+
+    let [payouts, poller] = ["payouts", "poller"].map(|name| stage.run(&["jobs", name]).out);
+    assert!(payouts.contains("3 runs waiting"), "{payouts}");
+    assert!(!poller.contains("runs waiting"), "{poller}");
+}
