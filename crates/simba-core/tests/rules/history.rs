@@ -360,3 +360,20 @@ fn a_manual_run_with_a_future_date_hides_no_missed_run() {
     history.record(Run::skipped(Span::single(at(120)), token(1), RunOutcome::Missed));
     assert!(owed_at(&history, 3).get(at(120)).is_some());
 }
+
+#[test]
+fn abandoning_a_run_is_no_further_failure() {
+    let mut history = History::default();
+    for term in 1..=6 {
+        history.record(Run::new(at(60), token(term), RunOutcome::Interrupted));
+    }
+    let mut recovered = history.clone();
+    let mut manual = Run::new(at(90), token(6), RunOutcome::Succeeded);
+    manual.manual = true;
+    recovered.record(manual);
+
+    for (mut history, failures) in [(history, 6), (recovered, 1)] {
+        history.record(Run::new(at(60), token(7), RunOutcome::Abandoned));
+        assert_eq!(history.failures, failures);
+    }
+}

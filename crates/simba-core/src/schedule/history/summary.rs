@@ -66,7 +66,11 @@ impl History {
             self.served = self.served.map(|served| served.max(run.ended()));
             self.last_success = self.last_success.max(Some(run.ended()));
         } else if is_last_result && (run.has_failed() || is_missed) {
-            self.failures = self.failures.saturating_add(u32::from(run.outcome.is_failure()));
+            self.failures = match run.outcome {
+                // It is no attempt of its own, and the interruption before it has been counted.
+                RunOutcome::Abandoned => self.failures.max(1),
+                outcome => self.failures.saturating_add(u32::from(outcome.is_failure())),
+            };
             let owed = (!run.manual).then_some(run.scheduled);
             self.failing_since = self.failing_since.into_iter().chain(owed).min();
             if run.has_failed() {
