@@ -36,7 +36,7 @@ fn claiming_expressions(history: &History) -> Vec<When> {
 
 /// Whether this is the run of a scheduled time.
 fn was_claimed(run: &Run, expressions: &[When]) -> bool {
-    if run.manual || run.outcome.is_skipped() {
+    if !run.is_scheduled_attempt() {
         return false;
     }
 

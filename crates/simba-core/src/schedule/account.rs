@@ -103,7 +103,7 @@ impl<C: Calendar> Account<C> {
         account.installed = plan.and_then(|plan| plan.installed);
 
         // A fixed delay has no ledger, and a node may not have seen the latest claim.
-        let started = history.runs.iter().filter(|run| !run.manual && !run.outcome.is_skipped());
+        let started = history.runs.iter().filter(|run| run.is_scheduled_attempt());
         account.claimed = account.claimed.max(started.map(|run| run.scheduled).max());
         account.claimed = account.claimed.or(plan.map(|plan| plan.since));
 

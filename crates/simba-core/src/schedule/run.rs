@@ -222,6 +222,13 @@ impl Run {
         (self.scheduled..=self.last_time()).contains(&time)
     }
 
+    /// Whether it is an attempt at a scheduled time: neither a manual run, nor skipped times.
+    #[doc(hidden)]
+    #[must_use]
+    pub const fn is_scheduled_attempt(&self) -> bool {
+        !self.manual && !self.outcome.is_skipped()
+    }
+
     /// Whether it has succeeded, and was not triggered manually.
     #[doc(hidden)]
     #[must_use]

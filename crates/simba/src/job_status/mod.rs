@@ -249,7 +249,7 @@ impl Facts<'_> {
     }
 
     fn overruns(self) -> bool {
-        let runs = self.history.runs.iter().filter(|run| run.outcome == RunOutcome::Succeeded && !run.manual);
+        let runs = self.history.runs.iter().filter(|run| run.is_scheduled_success());
         let is_long = |run: &&Run| {
             let next = self.when.and_then(|when| when.next_after(run.scheduled));
             // Runs under an earlier expression say nothing about this one.
@@ -327,8 +327,7 @@ impl Facts<'_> {
     /// A run that catches up on yesterday does not serve a later time that was due before it started.
     fn served_until(self, when: &When) -> Option<PlannedInstant> {
         let served = self.history.served_until()?;
-        let is_its_run =
-            |run: &&Run| run.outcome == RunOutcome::Succeeded && !run.manual && end(run) == served;
+        let is_its_run = |run: &&Run| run.is_scheduled_success() && end(run) == served;
         let was_behind = |run: &&Run| when.next_after(run.scheduled).is_some_and(|next| next < start(run));
 
         Some(self.history.runs.iter().find(is_its_run).filter(was_behind).map_or(served, |run| run.scheduled))

@@ -141,7 +141,7 @@ impl Takeover<'_> {
 
         // What that leader has given up stays so until it has claimed another time.
         let is_news = |run: &Run| plan.gave_up.is_none() || run.token >= plan.token;
-        match self.history.runs.iter().find(|run| !run.manual && !run.outcome.is_skipped()) {
+        match self.history.runs.iter().find(|run| run.is_scheduled_attempt()) {
             Some(run) if had_times && run.outcome == RunOutcome::Interrupted && is_news(run) => {
                 Some(run.token)
             }
@@ -208,7 +208,7 @@ impl Takeover<'_> {
 
         // A leader that has crashed may only have waited for its random delay, unless it was still running.
         let spread = self.history.plan.as_ref().and_then(|plan| plan.spread).max(self.spread);
-        let last_run = self.history.runs.iter().find(|run| !run.manual && !run.outcome.is_skipped());
+        let last_run = self.history.runs.iter().find(|run| run.is_scheduled_attempt());
         let last_end = last_run.map(end).unwrap_or_default().min(self.began_at);
         let since = earlier(self.began_at, spread.unwrap_or_default()).max(last_end);
         agenda.account_mut().attend(since, self.now);

@@ -33,7 +33,7 @@ impl History {
     #[cfg_attr(not(simba_interface), doc(hidden))]
     #[must_use]
     pub fn last_run_of(&self, calendar: &impl Calendar) -> Option<PlannedInstant> {
-        let scheduled = self.runs.iter().filter(|run| !run.manual && !run.outcome.is_skipped());
+        let scheduled = self.runs.iter().filter(|run| run.is_scheduled_attempt());
         let last = scheduled.map(|run| run.scheduled).max()?;
         contains(calendar, last).then_some(last)
     }
@@ -63,7 +63,7 @@ impl History {
 
     /// The scheduled times that are known to have succeeded, including the [repairs](Self::repairs).
     pub fn successes(&self) -> impl Iterator<Item = PlannedInstant> {
-        let entries = self.runs.iter().filter(|run| run.outcome == RunOutcome::Succeeded && !run.manual);
+        let entries = self.runs.iter().filter(|run| run.is_scheduled_success());
         entries.map(|run| run.scheduled).chain(self.repairs())
     }
 
@@ -116,8 +116,7 @@ impl History {
     }
 
     fn insert(&mut self, mut run: Run) {
-        if !run.manual
-            && !run.outcome.is_skipped()
+        if run.is_scheduled_attempt()
             && let Some(before) = self.last_attempt(run.scheduled)
             && !before.is_retry_of(&run)
         {
@@ -199,7 +198,7 @@ impl History {
     }
 
     fn last_attempt(&self, scheduled: PlannedInstant) -> Option<&Run> {
-        let is_attempt = |run: &&Run| run.scheduled == scheduled && !run.manual && !run.outcome.is_skipped();
+        let is_attempt = |run: &&Run| run.scheduled == scheduled && run.is_scheduled_attempt();
         self.runs.iter().filter(is_attempt).max_by_key(|run| run.attempt)
     }
 
@@ -215,7 +214,7 @@ impl History {
     pub fn give_up_interrupted(&mut self, token: FencingToken, except: Option<PlannedInstant>) {
         let outdated = self.runs.iter().filter(|run| self.is_outdated(run)).map(|run| run.scheduled);
         let mut continued: Vec<_> = self.repairs().chain(outdated).chain(except).collect();
-        for run in self.runs.iter_mut().filter(|run| !run.manual && !run.outcome.is_skipped()) {
+        for run in self.runs.iter_mut().filter(|run| run.is_scheduled_attempt()) {
             let is_interrupted = run.outcome == RunOutcome::Interrupted && run.token < token;
             run.given_up |= is_interrupted && !continued.contains(&run.scheduled);
             continued.push(run.scheduled);

@@ -122,7 +122,7 @@ impl History {
         }
 
         // The last run may still restart, however many entries have followed it.
-        let last_run = self.runs.iter().find(|run| !run.manual && !run.outcome.is_skipped());
+        let last_run = self.runs.iter().find(|run| run.is_scheduled_attempt());
         let oldest = entries.iter().chain(last_run).map(|run| run.scheduled).min();
         self.repaired.retain(|time| Some(*time) >= oldest);
     }
@@ -132,5 +132,5 @@ impl History {
 /// leader with a faster clock has given the time up.
 fn makes_up_for_skip(run: &Run, entries: &[Run]) -> bool {
     let skips_it = |other: &Run| other.outcome.is_skipped() && other.covers(run.scheduled);
-    run.outcome == RunOutcome::Succeeded && !run.manual && entries.iter().any(skips_it)
+    run.is_scheduled_success() && entries.iter().any(skips_it)
 }

@@ -202,8 +202,7 @@ impl Inspector {
 
         // The leader may have noticed the pause already, or have claimed the run just before it.
         let was_claimed = |time: &PlannedInstant| {
-            let mut runs =
-                schedule.history.runs.iter().filter(|run| !run.manual && !run.outcome.is_skipped());
+            let mut runs = schedule.history.runs.iter().filter(|run| run.is_scheduled_attempt());
             runs.any(|run| run.scheduled >= *time)
         };
 

@@ -143,8 +143,7 @@ impl Lead<'_> {
 
     /// An operator may have cancelled the run of a leader that was dead already.
     async fn finish_if_cancelled(&self, last: &mut Claim, history: &mut History) -> Result<(), Over> {
-        let is_claimed =
-            |run: &&Run| run.scheduled == last.planned && !run.manual && !run.outcome.is_skipped();
+        let is_claimed = |run: &&Run| run.scheduled == last.planned && run.is_scheduled_attempt();
         let Some(mut run) = history.runs.iter().find(is_claimed).cloned() else { return Ok(()) };
         let Some(note) = self.cancellation(&self.new_run(last.planned)).await? else { return Ok(()) };
 
