@@ -195,8 +195,8 @@ class BaseClient:
             preempt_delay: How long this node stands by before a leader hands over to it.
             overdue_after: How late a run may start before views and metrics show the job as overdue.
             remind_after: Repeats an alert at this interval while the job is still failing, overdue or hung.
-            latest_only: For pollers and backups: once a scheduled run or a repair has succeeded, earlier
-                runs are no longer owed.
+            latest_only: For pollers and backups: once a scheduled run, a repair or a manual run has
+                succeeded, earlier runs are no longer owed.
         """
         if not isinstance(name, str):
             raise TypeError('the first argument is the name; write @client.schedule("NAME", cron="..")')

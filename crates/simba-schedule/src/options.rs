@@ -47,7 +47,7 @@ pub struct ScheduleOptions {
     pub overdue_after: Option<Duration>,
     /// After how long an alert is repeated while its trouble lasts.
     pub remind_after: Option<Duration>,
-    /// Whether a scheduled success clears the earlier runs that are owed.
+    /// Whether a success supersedes the earlier runs that are owed.
     pub latest_only: bool,
 }
 

@@ -531,8 +531,8 @@ pub(crate) struct EveryArgs {
     /// younger=DURATION: like once, unless the latest missed run is older than DURATION.
     #[arg(long, value_name = "POLICY", default_value = "once", conflicts_with = "after", value_parser = simba::jobs::text::missed, verbatim_doc_comment)]
     pub(crate) missed: Missed,
-    /// Only the latest run counts, as for a poller or a backup: once a scheduled run or a repair has
-    /// succeeded, earlier runs are no longer owed. This does not change which runs start.
+    /// Only the latest run counts, as for a poller or a backup: once a scheduled run, a repair or a
+    /// manual run has succeeded, earlier runs are no longer owed. This does not change which runs start.
     #[arg(long)]
     pub(crate) latest_only: bool,
     /// Let the next leader restart a run whose completion was not recorded, because the command was

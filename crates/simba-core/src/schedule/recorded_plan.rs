@@ -39,7 +39,7 @@ pub struct RecordedPlan {
     /// The policy for missed runs, as a jobs file writes it. `None` under a leader before version 0.1.5.
     #[cfg_attr(feature = "serde", serde(default, skip_serializing_if = "Option::is_none"))]
     pub missed: Option<String>,
-    /// Whether a success, also of a manual run, supersedes the earlier runs that are owed.
+    /// Whether a success supersedes the earlier runs that are owed.
     #[cfg_attr(feature = "serde", serde(default, skip_serializing_if = "core::ops::Not::not"))]
     pub latest_only: bool,
     /// How late a run may start, if the user has set that.

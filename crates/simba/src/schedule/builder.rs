@@ -379,9 +379,9 @@ impl Schedule {
         self
     }
 
-    /// Says that only the latest run counts, as for a poller or a backup. A scheduled run or a repair that
-    /// succeeds then supersedes all earlier runs, so they are no longer [owed](super::OwedList). By default
-    /// each run is owed until it has succeeded or is marked as done.
+    /// Says that only the latest run counts, as for a poller or a backup. A successful run, whether
+    /// scheduled, repaired or manual, then supersedes all earlier runs, so they are no longer
+    /// [owed](super::OwedList). By default each run is owed until it has succeeded or is marked as done.
     ///
     /// It does not change which runs start, and the history keeps its entries.
     ///
