@@ -85,6 +85,7 @@ pub(crate) enum Command {
     ///
     /// With --at, it runs the job for a past time (a backfill), even if that run has already succeeded. For a
     /// failed or missed run, use `simba repair`, which is safe to repeat.
+    #[command(override_usage = "simba trigger [OPTIONS] <NAME>")]
     Trigger(TriggerArgs),
     /// Run a job's failed or missed runs again.
     ///

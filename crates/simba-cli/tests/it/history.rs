@@ -143,6 +143,7 @@ fn an_old_failure_whose_repair_has_left_the_history_says_that_it_is_not_owed() {
     let flags =
         ["--every=1s", "--missed=last=100", LONG_LEASE, OFTEN, "-c", "test -e failed || ! touch failed"];
     let host = stage.spawn(&[&["every", "job"][..], &flags].concat());
+    stage.until_held("job");
     let time = until("the failure", || {
         let owed = stage.run(&["jobs", "--owed", "--json"]).json()["jobs"][0]["owed"][0].clone();
         (owed["final"] == true).then(|| owed["scheduled"].as_str().unwrap().to_owned())
