@@ -6,10 +6,11 @@ use std::{
 };
 
 /// A program, and the system's package that holds it.
-const PROGRAMS: [(&str, &str); 15] = [
+const PROGRAMS: [(&str, &str); 16] = [
     ("sqlite3", "sqlite3"),
     ("postgres", "postgresql"),
     ("pgbouncer", "pgbouncer"),
+    ("pgpool", "pgpool2"),
     ("haproxy", "haproxy"),
     ("mariadbd", "mariadb-server"),
     ("redis-server", "redis-server"),

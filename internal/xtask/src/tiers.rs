@@ -23,8 +23,8 @@ pub(crate) const PARTS: &[Part] = &[
     // The tutorial, which ends on PostgreSQL, keeps its ledger with `sqlite3`.
     Part {
         name: "postgres",
-        words: &["postgres", "pgbouncer"],
-        packages: &["postgresql", "pgbouncer", "sqlite3"],
+        words: &["postgres", "pgbouncer", "pgpool"],
+        packages: &["postgresql", "pgbouncer", "pgpool2", "sqlite3"],
     },
     Part { name: "mysql", words: &["mysql", "mariadb"], packages: &["mariadb-server"] },
     Part {

@@ -22,7 +22,7 @@ use std::{
 
 use simba_backend::{Failure, SessionId};
 use simba_store::new_session_id;
-use tokio_postgres::{Client, Row};
+use tokio_postgres::{Client, Row, SimpleQueryRow};
 
 use super::{
     error::Error,
@@ -68,6 +68,12 @@ impl MarkedClient {
 
     fn marked(&self, sql: &str) -> String {
         format!("/* simba {} {} ms */ {sql}", self.id, self.limit.as_millis())
+    }
+
+    /// The marked statement, with the URL's schema before Simba's tables and functions.
+    fn qualified(&self, sql: &str) -> String {
+        let qualified = self.schema.as_ref().map(|schema| schema.qualify(sql));
+        self.marked(qualified.as_deref().unwrap_or(sql))
     }
 
     pub(crate) fn is_closed(&self) -> bool {
@@ -122,8 +128,12 @@ impl MarkedClient {
     }
 
     async fn query(&self, form: Form, sql: &str, params: &[Param<'_>]) -> Result<Vec<Row>, Error> {
-        let qualified = self.schema.as_ref().map(|schema| schema.qualify(sql));
-        self.exchange.query(form, &self.marked(qualified.as_deref().unwrap_or(sql)), params).await
+        self.exchange.query(form, &self.qualified(sql), params).await
+    }
+
+    /// Runs one statement in the simple query protocol, which returns every value as text.
+    pub(crate) async fn query_simple(&self, sql: &str) -> Result<Vec<SimpleQueryRow>, Error> {
+        self.exchange.batch(&self.qualified(sql)).await
     }
 
     /// Runs statements in one transaction, so a search path for it also works behind a pooler.
@@ -176,7 +186,7 @@ impl MarkedClient {
              where usename = session_user and datname = current_database() and state = 'active' and {condition}"
         );
 
-        Ok(self.exchange.batch(&self.marked(&sql)).await? > 0)
+        Ok(!self.exchange.batch(&self.marked(&sql)).await?.is_empty())
     }
 
     /// Runs a statement that waits for nothing, without the comment.

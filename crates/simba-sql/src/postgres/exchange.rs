@@ -22,7 +22,7 @@ use std::{
 
 use futures_core::Stream;
 use tokio::sync::{Mutex, MutexGuard, watch};
-use tokio_postgres::{Client, Row, SimpleQueryMessage};
+use tokio_postgres::{Client, Row, SimpleQueryMessage, SimpleQueryRow};
 
 use super::{error::Error, replies::Param};
 
@@ -139,19 +139,19 @@ impl Exchange {
         .await
     }
 
-    /// Runs statements without parameters. Returns how many rows they have selected.
-    pub(crate) async fn batch(&self, sql: &str) -> Result<usize, Error> {
+    /// Runs statements without parameters. Returns the rows that they have selected.
+    pub(crate) async fn batch(&self, sql: &str) -> Result<Vec<SimpleQueryRow>, Error> {
         self.in_turn(|number| async move {
             let started = self.client.simple_query_raw(&format!("{sql}\n; select {number}")).await?;
             let messages = read_to_end(started).await?;
 
-            let mut rows = messages.iter().filter_map(|message| match message {
+            let mut rows = messages.into_iter().filter_map(|message| match message {
                 SimpleQueryMessage::Row(row) => Some(row),
                 _ => None,
             });
             let echo: Option<i64> = rows.next_back().and_then(|row| row.try_get(0).ok()??.parse().ok());
 
-            if echo == Some(number) { Ok(rows.count()) } else { Err(Error::ForeignReply) }
+            if echo == Some(number) { Ok(rows.collect()) } else { Err(Error::ForeignReply) }
         })
         .await
     }

@@ -1,14 +1,19 @@
 //! Finds in `pg_locks` who blocks a lease, a fenced row or a renewal.
+//!
+//! # Pgpool-II
+//! Pgpool-II can take a terminated server process for a shutdown of the primary, and then starts a failover.
+//! It makes an exception if it has seen the termination: `pg_terminate_backend` must have a constant
+//! argument, in the first statement of a simple query. That protects nothing if the node bypasses the
+//! Pgpool-II of the blocker, and the server cannot tell which connections come from one. Such sites need
+//! `terminate=off`.
 
 use std::time::Duration;
 
 use simba_backend::{Failure, Finding};
 use simba_store::Deadline;
+use tokio_postgres::SimpleQueryRow;
 
-use super::{
-    connection::{ConnectionPool, PostgresConnector, call, call_server},
-    exchange::PROOF_COLUMNS,
-};
+use super::connection::{ConnectionPool, PostgresConnector, call, call_server};
 use crate::{
     blockers::{BlockedWrites, Dialect, Scope, describe, unblock},
     statements::postgres::{LEASE_MARK, MARK_HELD, MARK_PAIR},
@@ -77,6 +82,10 @@ fn blockers(scope: &Scope, is_alive: &str) -> String {
     )
 }
 
+fn texts(row: &SimpleQueryRow) -> Vec<String> {
+    (0..row.len()).map(|column| row.get(column).unwrap_or_default().to_owned()).collect()
+}
+
 impl Dialect for PostgresConnector {
     const PRIVILEGE: &str = "the role pg_signal_backend";
 
@@ -86,10 +95,8 @@ impl Dialect for PostgresConnector {
 
     async fn query(pool: &ConnectionPool, sql: String, limit: Duration) -> Result<Vec<Vec<String>>, Failure> {
         call(pool, false, limit, |client| async move {
-            let rows = client.query_typed(&sql, &[]).await?;
-            rows.iter()
-                .map(|row| (0..row.len() - PROOF_COLUMNS).map(|column| Ok(row.try_get(column)?)).collect())
-                .collect()
+            let rows = client.query_simple(&sql).await?;
+            Ok(rows.iter().map(texts).collect())
         })
         .await
     }
@@ -107,11 +114,12 @@ impl Dialect for PostgresConnector {
         )
     }
 
+    /// The function is volatile, so the server calls it only for a row that has passed the `limit`.
     fn terminate(scope: &Scope, connection: u64, mark: &str) -> String {
         let blockers = blockers(scope, "true");
         format!(
             "select 'terminated' from (select pid from ({blockers}) b where pid = {connection} and mark = '{mark}' limit 1) b \
-             where pg_terminate_backend(pid)"
+             where pg_terminate_backend({connection})"
         )
     }
 

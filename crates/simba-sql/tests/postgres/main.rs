@@ -11,6 +11,7 @@ mod one_and_many;
 #[path = "../paused/mod.rs"]
 mod paused;
 mod pgbouncer;
+mod pgpool;
 mod plans;
 mod poolers;
 mod privileges;

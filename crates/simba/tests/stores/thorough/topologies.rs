@@ -3,7 +3,7 @@
 use std::{thread::sleep, time::Duration};
 
 use simba_proxy::Proxy;
-use simba_services::{EtcdCluster, GrpcProxy, HaProxy, PgBouncer, Process};
+use simba_services::{EtcdCluster, GrpcProxy, HaProxy, PgBouncer, Pgpool, Process};
 
 use super::invariants::{DELETED, RENEW, hold, hold_between};
 use crate::{
@@ -208,6 +208,22 @@ fn zookeeper_beside_a_silent_node() {
 fn pgbouncer_in_session_mode() {
     let server = Postgres::start();
     at(&PgBouncer::start_in_session_mode(&server.0).url("leases"), &server);
+}
+
+#[test]
+fn pgpool_with_a_standby() {
+    let server = Postgres::start();
+    let standby = server.0.standby();
+    let pool = Pgpool::start(&[&server.0, standby.server()]);
+
+    at(&pool.url("leases"), &server);
+    assert!(pool.has_kept_its_primary());
+}
+
+#[test]
+fn pgpool_beside_a_direct_connection() {
+    let server = Postgres::start();
+    hold_between(&Pgpool::start(&[&server.0]).url("leases"), &server.url());
 }
 
 #[test]
