@@ -3,13 +3,13 @@
 use std::time::Duration;
 
 use simba::{
-    Event, Simba,
-    backend::{Failure, FailureKind},
+    Event, OutageCauses, Simba,
+    backend::{Effect, Failure, FailureKind},
 };
 
 use crate::{
     duration::show,
-    events::{Reporter, is_lasting},
+    events::{Reporter, is_lasting, report_cause},
     exit::{Exit, UNAVAILABLE},
     http, identity, library_log, log, sd_notify,
     secret::hide_in_url,
@@ -118,17 +118,20 @@ async fn session(client: &Simba, settings: &Settings, patience: Patience) -> Res
 
     let ready = async {
         let mut reported = false;
+        let mut causes = OutageCauses::default();
         let mut limit = first;
         loop {
             match client.ready(limit).await {
-                Err(error @ simba::Error::NotReady { .. }) if patience == Patience::Endless => {
+                Err(simba::Error::NotReady { waited, last }) if patience == Patience::Endless => {
+                    let silence = Failure::new(FailureKind::TimedOut, Effect::None, "");
+                    let cause = causes.observe(last.as_deref().unwrap_or(&silence));
+                    let exit = Exit::from(simba::Error::NotReady { waited, last });
+                    report_cause(cause, &format!("waiting for the store: {}", exit.message));
+
                     if !std::mem::replace(&mut reported, true) {
-                        let text = format!("waiting for the store: {}", Exit::from(error).message);
-                        sd_notify::trouble(Some(&text));
                         // It stands by, as in a later outage. A service manager that gave up on it now would
                         // be the reason why no host works when the store is back.
                         sd_notify::ready("waiting");
-                        log::warn(text);
                     }
                 }
                 Err(simba::Error::NotReady { last, .. }) if first == total || reported => {

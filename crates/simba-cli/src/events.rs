@@ -7,7 +7,7 @@ use std::{
 };
 
 use simba::{
-    Event, LeaseName,
+    Event, LeaseName, OutageCause, OutageCauses,
     backend::{Failure, FailureKind},
 };
 
@@ -58,9 +58,8 @@ pub(crate) struct Reporter {
     warned_of_watch: bool,
     /// The failures before the first session are reported by the wait for it.
     had_a_session: bool,
-    no_session: bool,
-    no_lease: bool,
-    other_store: bool,
+    no_session: OutageCauses,
+    no_lease: OutageCauses,
 }
 
 impl Reporter {
@@ -121,35 +120,34 @@ impl Reporter {
         }
     }
 
-    /// Reports when this process begins to have no session or to get no leases, and when that is over.
+    /// Reports why this process has no session or gets no leases, and when that is over.
     fn report_outage(&mut self, event: &Event) {
         match event {
             Event::SessionOpened { .. } | Event::SessionResumed { .. } => {
                 self.had_a_session = true;
-                self.other_store = false;
-                if take(&mut self.no_session) {
+                if take(&mut self.no_session).has_begun() {
                     outage_ends("the store is reachable again");
                 }
             }
-            // Also during an outage, which the replacement of a store usually begins with.
-            Event::OpenFailed { failure, .. }
-                if self.had_a_session && failure.is_other_store() && !self.other_store =>
-            {
-                self.no_session = true;
-                self.other_store = true;
-                outage_begins(&self.failed("cannot open a session", failure));
+            Event::SessionSuspended { failure, .. } => {
+                report_cause(
+                    self.no_session.observe(failure),
+                    &self.failed("cannot renew the session", failure),
+                );
             }
-            Event::SessionSuspended { failure, .. } | Event::OpenFailed { failure, .. }
-                if self.had_a_session && !replace(&mut self.no_session, true) =>
-            {
-                outage_begins(&self.failed("cannot renew the session", failure));
+            Event::OpenFailed { failure, .. } if self.had_a_session => {
+                report_cause(
+                    self.no_session.observe(failure),
+                    &self.failed("cannot open a session", failure),
+                );
             }
-            Event::AttemptFailed { failure, .. }
-                if !self.no_session && !replace(&mut self.no_lease, true) =>
-            {
-                outage_begins(&self.failed("cannot acquire the lease", failure));
+            Event::AttemptFailed { failure, .. } if !self.no_session.has_begun() => {
+                report_cause(
+                    self.no_lease.observe(failure),
+                    &self.failed("cannot acquire the lease", failure),
+                );
             }
-            Event::Elected { .. } | Event::Refused { .. } if take(&mut self.no_lease) => {
+            Event::Elected { .. } | Event::Refused { .. } if take(&mut self.no_lease).has_begun() => {
                 outage_ends("the store is granting leases again");
             }
             _ => {}
@@ -170,9 +168,14 @@ fn print(event: &Event, log: fn(String)) {
     }
 }
 
-fn outage_begins(text: &str) {
-    sd_notify::trouble(Some(text));
-    log::warn(text);
+/// The log gets each lasting cause once. The service's status always shows the current one.
+pub(crate) fn report_cause(cause: OutageCause, text: &str) {
+    if cause != OutageCause::Transient {
+        sd_notify::trouble(Some(text));
+    }
+    if cause == OutageCause::New {
+        log::warn(text);
+    }
 }
 
 fn outage_ends(text: &str) {

@@ -248,6 +248,7 @@ pub use {
 };
 #[doc(hidden)]
 pub use {
+    client::{OutageCause, OutageCauses},
     lock_or_term::{LockOrTerm, Ownership},
     simba_core::FailureStreak,
 };

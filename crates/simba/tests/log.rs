@@ -49,6 +49,12 @@ async fn the_log_warns_once_of_each_thing_and_names_lease_and_token() {
 
     lab.store.set(Mode::Fail);
     lab.run_until("lost", || simba.status() == SessionStatus::Opening).await;
+
+    // The cause of the outage changes back and forth. The first one has been logged already.
+    for mode in [Mode::Panic, Mode::Fail, Mode::Hang].repeat(3) {
+        lab.store.set(mode);
+        lab.run_for(secs(30)).await;
+    }
     lab.store.set(Mode::Pass);
     lab.run_until("leads again", || election.is_leader()).await;
 
@@ -97,6 +103,12 @@ async fn the_log_warns_once_of_each_thing_and_names_lease_and_token() {
     assert!(has(&loss), "{log:#?}");
     assert_eq!(log.iter().filter(|line| line.contains("deadline_passed")).count(), 1, "{log:#?}");
     assert!(has(&["WARN", "a keep-alive failed", "the wire is cut"]), "{log:#?}");
+    let causes: Vec<_> =
+        log.iter().filter(|line| line.starts_with("WARN") && line.contains("cannot open")).collect();
+    assert!(
+        matches!(causes[..], [panic, _timeout] if panic.contains("a backend with a fault")),
+        "{causes:#?}"
+    );
     assert!(has(&["WARN", "shorter lease", "requested=15s", "granted=9s"]), "{log:#?}");
     assert_eq!(log.iter().filter(|line| line.contains("shorter lease")).count(), 1, "{log:#?}");
     assert!(has(&["WARN", "cannot listen for releases", "the user may not listen"]), "{log:#?}");

@@ -10,6 +10,7 @@ use simba_core::Timing;
 use std::{future::poll_fn, mem::replace, sync::Arc, task::Poll, thread, time::Duration};
 use tracing::{Dispatch, debug, error, warn};
 
+use super::{OutageCause, OutageCauses};
 use crate::{
     blocking::block_on,
     driver::{Entry, Event, Events, Shared},
@@ -40,7 +41,11 @@ impl Observer {
         let observer = |hook| Self {
             events: shared.events.subscribe(),
             subscriber: subscriber.clone(),
-            log: Log { node: shared.node.as_str().into(), warned_of_outage: false, warned_of_watch: false },
+            log: Log {
+                node: shared.node.as_str().into(),
+                outage: OutageCauses::default(),
+                warned_of_watch: false,
+            },
             hook,
             timing: shared.timing,
         };
@@ -102,8 +107,7 @@ fn log_to(subscriber: &Dispatch, write: impl FnOnce()) {
 
 struct Log {
     node: Arc<str>,
-    /// An outage has been warned of.
-    warned_of_outage: bool,
+    outage: OutageCauses,
     warned_of_watch: bool,
 }
 
@@ -126,23 +130,19 @@ impl Log {
         }
     }
 
-    /// Remembers what the log warns of, and returns whether it has warned of this trouble already.
+    /// Remembers what the log warns of, and returns whether this event needs no warning.
     fn note_warning(&mut self, event: &Event) -> bool {
         match event {
-            Event::OpenFailed { .. } | Event::SessionSuspended { .. } => {
-                replace(&mut self.warned_of_outage, true)
+            Event::OpenFailed { failure, .. } | Event::SessionSuspended { failure, .. } => {
+                self.outage.observe(failure) != OutageCause::New
             }
             Event::WatchEnded { failure, .. }
                 if matches!(failure.kind, FailureKind::Denied | FailureKind::Unsuitable) =>
             {
                 replace(&mut self.warned_of_watch, true)
             }
-            Event::SessionEnded { .. } => {
-                self.warned_of_outage = true;
-                false
-            }
             Event::SessionOpened { .. } | Event::SessionResumed { .. } => {
-                self.warned_of_outage = false;
+                self.outage = OutageCauses::default();
                 false
             }
             _ => false,
