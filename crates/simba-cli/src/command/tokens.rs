@@ -67,9 +67,10 @@ fn raise(
         }));
     }
     if !is_known {
+        let other_kinds = ". For keyed locks, add --family. For a group or a semaphore, run `simba resize` and raise it again";
+        let advice = if *family { "" } else { other_kinds };
         log::warn(format!(
-            "the store did not know {name}; check the spelling. A group or a semaphore first needs `simba resize` with its \
-             size, and keyed locks need --family"
+            "the store did not know {name}; unless the store is new, check the spelling{advice}"
         ));
     }
 

@@ -84,6 +84,7 @@ fn a_raise_warns_of_a_name_that_the_store_does_not_know() {
         let ran = run(&format!("tokens raise {name} --above=50 --json"));
         assert_eq!((ran.code, ran.err.contains("did not know")), (Some(0), !is_known), "{ran:?}");
         assert_eq!(ran.json()["known"], is_known);
+        assert_eq!(ran.err.contains("add --family"), !is_known && !name.ends_with("--family"), "{ran:?}");
     }
     assert_eq!(run("run order.17 -- printenv SIMBA_TOKEN").out, "2\n", "it is no partition");
 }
