@@ -108,6 +108,7 @@ fn judge(
     for (at, status) in statuses {
         match status {
             Ok(status) => {
+                findings.extend(role(at, status).filter(|_| is_cluster));
                 findings.push(version(config, at, status, is_cluster));
                 findings.extend(versions::other_faults(&status.version).into_iter().map(|fault| {
                     Finding::new(
@@ -165,6 +166,12 @@ fn judge(
     ));
 
     findings
+}
+
+/// A learner, and a member without a leader, have findings of their own.
+fn role(at: &str, status: &StatusResponse) -> Option<Finding> {
+    let role = if status.header.as_ref()?.member_id == status.leader { "the leader" } else { "a follower" };
+    (status.leader != 0 && !status.is_learner).then(|| Finding::ok(format!("{at} is {role}")))
 }
 
 fn version(config: &EtcdConfig, at: &str, status: &StatusResponse, is_cluster: bool) -> Finding {

@@ -90,6 +90,7 @@ impl RedisBackend {
             config: Arc::clone(&config),
             link: Arc::clone(&link),
             nodes: Arc::clone(&nodes),
+            announced: tokio::sync::watch::Sender::default(),
         });
         let pool = Pool::new(&connector, Stays::Long);
         let prefix = config.prefix();

@@ -111,4 +111,12 @@ impl RedisConfig {
             Topology::Cluster => format!("Redis Cluster at {}", hosts.join(",")),
         }
     }
+
+    /// The store in a message about its master, so that nobody looks for the fault in the hosts of the URL.
+    pub(crate) fn shown_with_master(&self, at: &Endpoint) -> String {
+        if self.topology == Topology::Alone {
+            return self.shown();
+        }
+        format!("{}: the announced master {at}", self.shown())
+    }
 }

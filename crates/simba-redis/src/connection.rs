@@ -4,8 +4,8 @@ use std::{future::Future, sync::Arc, time::Duration};
 
 use redis::RedisError;
 use simba_backend::{Effect, Failure, FailureKind};
-use simba_store::{Connector, Counted, Deadline, Demand, Link, Pool};
-use tokio::time::timeout_at;
+use simba_store::{Connector, Counted, Deadline, Demand, Endpoint, Link, Pool};
+use tokio::{sync::watch, time::timeout_at};
 
 use crate::{
     cluster::{KnownNodes, Node},
@@ -13,7 +13,7 @@ use crate::{
     config::{RedisConfig, Topology},
     dial::Dialed,
     failure::{as_of_7, before, during, is_unavailable, keeps_connection},
-    locate::{self, Login},
+    locate,
 };
 
 /// The shortest time after which a server closes an idle connection: its `timeout` is in whole seconds.
@@ -25,6 +25,8 @@ pub(crate) struct RedisConnector {
     pub(crate) config: Arc<RedisConfig>,
     pub(crate) link: Arc<Link>,
     pub(crate) nodes: Arc<KnownNodes>,
+    /// The master that the latest search has found. A timeout is then its fault.
+    pub(crate) announced: watch::Sender<Option<Endpoint>>,
 }
 
 impl Connector for RedisConnector {
@@ -37,11 +39,14 @@ impl Connector for RedisConnector {
     }
 
     fn shown(&self) -> String {
-        self.config.shown()
+        let announced = self.announced.borrow();
+        announced.as_ref().map_or_else(|| self.config.shown(), |at| self.config.shown_with_master(at))
     }
 
     async fn dial(connector: &Arc<Self>, demand: Demand) -> Result<Counted<Self::Connection>, Failure> {
+        connector.announced.send_replace(None);
         let master = locate::master(&connector.config, &connector.link, &connector.nodes, demand).await?;
+        connector.announced.send_replace(Some(master.at.clone()));
 
         let login = || Arc::clone(connector).log_in(master.clone(), demand);
         connector.link.dialer().log_in_by_name(&master.at, demand, login).await
@@ -69,7 +74,7 @@ impl RedisConnector {
     /// it sends its call.
     async fn log_in(self: Arc<Self>, master: Node, demand: Demand) -> Result<(Dialed, String), Failure> {
         let config = &self.config;
-        let mut connection = locate::connect(config, &master.at, Login::UserInDatabase).await?;
+        let mut connection = locate::connect_to_master(config, &master.at).await?;
 
         let alone = config.topology == Topology::Alone;
         let first = redis::cmd(if alone { "PING" } else { "ROLE" });

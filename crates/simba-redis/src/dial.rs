@@ -43,7 +43,8 @@ pub(crate) async fn dial(
 ) -> Result<Pin<Box<dyn AsyncStream + Send>>, Failure> {
     let failed = |error: io::Error| match config.tls.as_ref().and_then(|tls| tls.explain(&error)) {
         Some(why) => {
-            Failure::new(FailureKind::Unreachable, Effect::None, format!("{}: {why}", config.shown()))
+            let advice = if is_announced_by_ip(config, at) { ANNOUNCE_HOSTNAMES } else { "" };
+            Failure::new(FailureKind::Unreachable, Effect::None, format!("{}: {why}{advice}", config.shown()))
         }
         None => before(config, &error.into()),
     };
@@ -61,6 +62,14 @@ pub(crate) async fn dial(
             Box::pin(secured.map_err(failed)?)
         }
     })
+}
+
+const ANNOUNCE_HOSTNAMES: &str = "; the Sentinels announce this IP address, so if the certificate has only host names, \
+    monitor the master by its name, and set resolve-hostnames and announce-hostnames to yes on each Sentinel";
+
+fn is_announced_by_ip(config: &RedisConfig, at: &Endpoint) -> bool {
+    let is_ip = matches!(at, Endpoint::Tcp(at) if at.host.parse::<IpAddr>().is_ok());
+    is_ip && matches!(config.topology, Topology::Sentinel(_)) && !config.servers.contains(at)
 }
 
 /// The names that a certificate may have instead of this address. A managed Cluster announces its nodes by IP

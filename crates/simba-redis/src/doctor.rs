@@ -3,15 +3,15 @@
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
 use redis::RedisError;
-use simba_backend::{Examination, Finding, Level, Survives, TokenPromise};
-use simba_store::{Deadline, Need, clock_findings, round_trip};
+use simba_backend::{Examination, Failure, Finding, Level, Survives, TokenPromise};
+use simba_store::{Deadline, Endpoint, Need, clock_findings, round_trip, with_host_roles};
 
 use crate::{
     cache,
     commands::Commands,
     config::{RedisConfig, Tokens, Topology},
-    connection::{ConnectionPool, call},
-    identity::compare_hosts,
+    connection::{ConnectionPool, RedisConnector, call},
+    identity::{behind, compare_hosts},
 };
 
 pub(crate) async fn examine(
@@ -19,6 +19,20 @@ pub(crate) async fn examine(
     pool: &ConnectionPool,
     limit: Duration,
 ) -> Examination {
+    let hosts = config.servers.iter().map(|at| (at.to_string(), role_of(pool, at, limit))).collect();
+
+    with_host_roles(examine_store(config, pool, limit), hosts, limit).await
+}
+
+/// Simba only asks the hosts of a URL for the master, so a host is of use if that master answers.
+async fn role_of(pool: &ConnectionPool, at: &Endpoint, limit: Duration) -> Result<&'static str, Failure> {
+    let RedisConnector { config, link, .. } = &**pool.connector();
+    behind(config, link, at, limit).await?;
+
+    Ok(if config.topology == Topology::Cluster { "a node of the Cluster" } else { "a Sentinel" })
+}
+
+async fn examine_store(config: &Arc<RedisConfig>, pool: &ConnectionPool, limit: Duration) -> Examination {
     let deadline = Deadline::after(limit);
     let ping = |limit| {
         call(

@@ -9,7 +9,7 @@ use simba_store::{Counted, Demand, Endpoint, Link, Need, Purpose, ServerIdentity
 use crate::{
     config::{RedisConfig, Topology},
     failure::before,
-    locate::{self, Login},
+    locate,
     replies::Parsed,
 };
 
@@ -46,7 +46,7 @@ pub(crate) async fn compare_hosts(
 }
 
 /// The master to which this Sentinel or node leads.
-async fn behind(
+pub(crate) async fn behind(
     config: &Arc<RedisConfig>,
     link: &Link,
     at: &Endpoint,
@@ -61,7 +61,7 @@ async fn behind(
 
 async fn of_master(config: Arc<RedisConfig>, at: Endpoint) -> Result<ServerIdentity, Failure> {
     let config = &*config;
-    let mut connection = locate::connect(config, &at, Login::UserInDatabase).await?;
+    let mut connection = locate::connect_to_master(config, &at).await?;
     let mut read = redis::cmd("HGET");
     read.arg(format!("{}terms", config.prefix())).arg("=store");
     let found: Option<String> =

@@ -110,6 +110,15 @@ pub(crate) async fn connect(config: &RedisConfig, at: &Endpoint, login: Login) -
     if login == Login::Anonymous { attempt(None).await } else { config.password_source.log_in(attempt).await }
 }
 
+/// As [`connect`], to a master that a Sentinel or a node has named. A failure has its address, which the URL
+/// lacks.
+pub(crate) async fn connect_to_master(config: &RedisConfig, at: &Endpoint) -> Result<Dialed, Failure> {
+    connect(config, at, Login::UserInDatabase).await.map_err(|failure| {
+        let message = failure.message.replacen(&config.shown(), &config.shown_with_master(at), 1);
+        Failure { message, ..failure }
+    })
+}
+
 /// The present master, according to the first host that knows it.
 pub(crate) async fn master(
     config: &Arc<RedisConfig>,

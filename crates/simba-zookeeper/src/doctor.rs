@@ -65,6 +65,7 @@ pub(crate) async fn examine(shared: &SharedConnection, deadline: Deadline) -> Ex
 
         findings.extend(version(address, &srvr));
         if let Some(mode) = srvr.lines().find_map(|line| line.strip_prefix("Mode: ")) {
+            findings.push(Finding::ok(format!("{address} is in {mode} mode")));
             modes.push(mode.to_owned());
             if mode == "standalone" {
                 alone.push(address.to_string());

@@ -3,6 +3,7 @@
 mod blocked;
 mod five_views;
 mod hidden_procedures;
+mod hosts;
 mod outages;
 mod raises;
 mod redis_claims;

@@ -1,15 +1,19 @@
 //! `simba doctor`: examines the server.
 
-use std::time::Duration;
+use std::{sync::Arc, time::Duration};
 
-use simba_backend::{Examination, Failure, Finding, Level, SchemaState, Survives, TokenPromise};
-use simba_store::{CertificateCheck, Deadline, Endpoint, Need, clock_findings, round_trip};
+use simba_backend::{Effect, Examination, Failure, Finding, Level, SchemaState, Survives, TokenPromise};
+use simba_store::{
+    CertificateCheck, Connector, Deadline, Demand, Endpoint, Link, Need, Purpose, clock_findings, round_trip,
+    with_host_roles,
+};
 
 use super::{
     additions::may_create,
     config::MysqlConfig,
     connection::{Access, ConnectionPool, run},
     identity::{compare_hosts, find_schema},
+    login::{log_in, read_only},
     repair, schema,
     tables::MOVE_AWAY,
 };
@@ -20,6 +24,22 @@ use crate::{
 };
 
 pub(crate) async fn examine(pool: &ConnectionPool, limit: Duration) -> Examination {
+    let connector = pool.connector();
+    let link = connector.link();
+    let hosts =
+        connector.hosts.iter().map(|host| (host.server.to_string(), role_of(link, host, limit))).collect();
+
+    with_host_roles(examine_store(pool, limit), hosts, limit).await
+}
+
+async fn role_of(link: &Link, host: &Arc<MysqlConfig>, limit: Duration) -> Result<&'static str, Failure> {
+    match log_in(link, host, true, Demand::new(Purpose::Survey, limit)).await {
+        Err(failure) if failure == read_only(host, Effect::None) => Ok("a replica or read-only"),
+        login => login.map(|_| "a primary"),
+    }
+}
+
+async fn examine_store(pool: &ConnectionPool, limit: Duration) -> Examination {
     let deadline = Deadline::after(limit);
     let inventory = match repair::inventory(pool, deadline).await {
         Ok(inventory) => inventory,
@@ -80,13 +100,13 @@ async fn examine_server(pool: &ConnectionPool, deadline: Deadline) -> Examinatio
     Examination { findings, tokens: Some(promise(&facts.unwrap_or_default())) }
 }
 
-/// Selects settings, the cipher of this connection, and the clock. MariaDB and MySQL each lack some of the
-/// settings.
+/// Selects settings, the cipher of this connection, the size of a Galera cluster, and the clock. MariaDB and
+/// MySQL each lack some of the settings.
 const ASK: &str = "\
 show global variables where variable_name in ('version', 'innodb_flush_log_at_trx_commit', 'sync_binlog', 'log_bin', \
     'read_only', 'super_read_only', 'innodb_doublewrite', 'rpl_semi_sync_master_enabled', \
     'rpl_semi_sync_source_enabled', 'binlog_format', 'wsrep_on', 'thread_handling', 'max_connections'); \
-show session status where variable_name = 'ssl_cipher'; \
+show session status where variable_name in ('ssl_cipher', 'wsrep_cluster_size'); \
 select 'clock_us', cast(unix_timestamp(sysdate(6)) * 1000000 as signed)";
 
 const COUNT: &str = "\
@@ -179,12 +199,20 @@ fn promise(facts: &Facts) -> TokenPromise {
         };
     }
 
+    if facts.number("wsrep_cluster_size") > 1 {
+        return TokenPromise {
+            survives: Survives::Failover,
+            reason: "the other servers of the Galera cluster have each token before this one replies".into(),
+            advice: String::new(),
+        };
+    }
+
     TokenPromise {
         survives: Survives::Crash,
         reason: "the server writes each token to disk before it replies; a failover may lose the most recent ones, even with \
             semi-synchronous replication, which stops waiting after a timeout"
             .into(),
-        advice: "to survive a failover, use PostgreSQL with a synchronous standby".into(),
+        advice: "to survive a failover, use a Galera cluster, or PostgreSQL with a synchronous standby".into(),
     }
 }
 
@@ -227,6 +255,18 @@ mod tests {
         assert_eq!(promise(&facts(&[flushed, ("log_bin", "ON")])).survives, Survives::WhileItRuns);
         let synced = [flushed, ("log_bin", "ON"), ("sync_binlog", "1")];
         assert_eq!(promise(&facts(&synced)).survives, Survives::Crash);
+    }
+
+    #[test]
+    fn tokens_survive_a_failover_in_a_galera_cluster_of_several_servers() {
+        let survives = |flush, size| {
+            promise(&facts(&[("innodb_flush_log_at_trx_commit", flush), ("wsrep_cluster_size", size)]))
+                .survives
+        };
+
+        assert_eq!(survives("1", "3"), Survives::Failover);
+        assert_eq!(survives("1", "1"), Survives::Crash);
+        assert_eq!(survives("2", "3"), Survives::WhileItRuns, "all servers may lose power together");
     }
 
     #[test]

@@ -3,7 +3,9 @@
 use std::time::Duration;
 
 use simba_backend::{Effect, Examination, Failure, Finding, Level, SchemaState, Survives, TokenPromise};
-use simba_store::{CertificateCheck, Deadline, Need, clock_findings, no_answer, round_trip};
+use simba_store::{
+    CertificateCheck, Deadline, Demand, Need, Purpose, clock_findings, no_answer, round_trip, with_host_roles,
+};
 
 use super::{
     calls::MarkedClient,
@@ -12,11 +14,11 @@ use super::{
     definers,
     error::Error,
     identity::compare_hosts,
-    login::Listening,
+    login::{Listening, Logins},
     neighbours,
     pooler::try_listen,
     repair::{Survey, check_tables},
-    schema, sequence,
+    role, schema, sequence,
     tables::{MOVE_AWAY, why_missing},
 };
 use crate::{
@@ -30,6 +32,21 @@ use crate::{
 const NOTIFICATION_WAIT: Duration = Duration::from_secs(3);
 
 pub(crate) async fn examine(pool: &ConnectionPool, limit: Duration) -> Examination {
+    let logins = &*pool.connector().logins;
+    let ask = |host| (logins.config.address(host), role_of(logins, host, limit));
+    let hosts = (0..logins.config.hosts.len()).map(ask).collect();
+
+    with_host_roles(examine_store(pool, limit), hosts, limit).await
+}
+
+async fn role_of(logins: &Logins, host: usize, limit: Duration) -> Result<&'static str, Failure> {
+    match logins.to_host(host, Demand::new(Purpose::Survey, limit)).await {
+        Err(failure) if failure == role::standby(&logins.config) => Ok("a standby"),
+        login => login.map(|_| "a primary"),
+    }
+}
+
+async fn examine_store(pool: &ConnectionPool, limit: Duration) -> Examination {
     let deadline = Deadline::after(limit);
     let survey = match Survey::of(pool, deadline).await {
         Ok(survey) => survey,

@@ -34,10 +34,7 @@ pub(crate) async fn of_primary(config: &PostgresConfig, client: &MarkedClient) -
     }
 
     if is_standby == "true" {
-        return refuse(
-            FailureKind::Busy,
-            "the server is a standby, which does not allow writes; put the primary in the URL, or list all hosts",
-        );
+        return Err(standby(config));
     }
     if is_read_only == "on" && !client.query_typed(IS_VIEWER, &[]).await.is_ok_and(|rows| !rows.is_empty()) {
         let what = "the server does not allow writes, because default_transaction_read_only is on; put the primary in the URL, or list all hosts";
@@ -55,6 +52,13 @@ pub(crate) async fn of_primary(config: &PostgresConfig, client: &MarkedClient) -
         }
     }
     Ok(server)
+}
+
+/// The failure of a login to a healthy standby.
+pub(crate) fn standby(config: &PostgresConfig) -> Failure {
+    let what =
+        "the server is a standby, which does not allow writes; put the primary in the URL, or list all hosts";
+    Failure::new(FailureKind::Busy, Effect::None, format!("{}: {what}", config.shown()))
 }
 
 async fn ask(client: &MarkedClient) -> Result<[String; 6], Error> {
