@@ -71,8 +71,10 @@
 //! at least a store:
 //!
 //! ```toml
-//! [dependencies]
-//! simba = { package = "simba-lease", path = "../simba/crates/simba", features = ["postgres", "cron"] }
+//! [dependencies.simba]
+//! package = "simba-lease"
+//! path = "../simba/crates/simba"
+//! features = ["postgres", "cron"]
 //! ```
 //!
 //! | feature | provides |

@@ -12,7 +12,7 @@ use crate::{
     wait::{Completion, lock},
 };
 
-/// A connection to a store, from which you create elections, locks, schedules and groups.
+/// The client of a store, from which you create elections, locks, schedules and groups.
 ///
 /// Get one with [`Simba::connect`], or with [`Simba::builder_from_url`] if you need other settings than the
 /// defaults. Build one client per process and clone it: clones are cheap handles to the same client, and all

@@ -539,7 +539,7 @@ impl ElectionBuilder {
     ///
     /// # #[tokio::main(flavor = "current_thread", start_paused = true)]
     /// # async fn main() -> Result<(), Box<dyn std::error::Error>> {
-    /// let cluster = Cluster::paused();
+    /// let cluster = Cluster::paused(); // in a #[tokio::test(start_paused = true)]
     /// let backup = cluster.node("backup").build()?.election("api")?.priority(1).start()?;
     /// backup.elected().await;
     ///

@@ -84,8 +84,8 @@ impl Election {
     /// Returns `true` if this node leads and its term is valid now. It does not contact the store.
     ///
     /// The answer is accurate even right after a process pause, but it can change at any moment. Use it for a
-    /// status page or a readiness probe. To write as the leader, get the [`Term`] from
-    /// [`elected`](Self::elected) or [`leadership`](Self::leadership), and pass its token with the write.
+    /// status page, for example. To write as the leader, get the [`Term`] from [`elected`](Self::elected) or
+    /// [`leadership`](Self::leadership), and pass its token with the write.
     ///
     /// # Examples
     /// ```
@@ -93,7 +93,7 @@ impl Election {
     ///
     /// # #[tokio::main(flavor = "current_thread", start_paused = true)]
     /// # async fn main() -> Result<(), Box<dyn std::error::Error>> {
-    /// let cluster = Cluster::paused();
+    /// let cluster = Cluster::paused(); // in a #[tokio::test(start_paused = true)]
     /// let first = cluster.node("a").build()?.election("report")?.start()?;
     /// first.elected().await;
     /// let second = cluster.node("b").build()?.election("report")?.start()?;
@@ -153,7 +153,7 @@ impl Election {
     ///
     /// # #[tokio::main(flavor = "current_thread", start_paused = true)]
     /// # async fn main() -> Result<(), Box<dyn std::error::Error>> {
-    /// let cluster = Cluster::paused();
+    /// let cluster = Cluster::paused(); // in a #[tokio::test(start_paused = true)]
     /// let on_a = cluster.node("a").build()?.election("billing")?.start()?;
     /// on_a.elected().await;
     ///

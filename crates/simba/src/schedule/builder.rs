@@ -72,7 +72,7 @@ use crate::{
 /// | the work fails | the run is not repeated | [`retries`](Self::retries) |
 /// | a crash or a deploy interrupts a run | the run is not repeated | [`at_least_once`](Self::at_least_once), [`Simba::set_grace`] |
 /// | scheduled times pass while no node leads | one run catches up | [`missed`](Self::missed) |
-/// | the work hangs | later runs wait | [`timeout`](Self::timeout) |
+/// | the work hangs | no later run starts | [`timeout`](Self::timeout) |
 /// | two jobs must not overlap | they can | [`lock`](Self::lock) |
 /// | a newer run makes a failed one obsolete | the failed run stays owed | [`latest_only`](Self::latest_only) |
 /// | one node should not run all jobs | the first node leads them all | [`balance`](Self::balance) |
