@@ -12,7 +12,7 @@ pub const MAX_NAME: usize = 128;
 /// are the same lease exactly if their bytes are equal.
 ///
 /// ```
-/// use simba_backend::LeaseName;
+/// # use simba_backend::LeaseName;
 ///
 /// let name: LeaseName = "billing.3".parse()?;
 /// assert_eq!(name.as_str(), "billing.3");
@@ -45,7 +45,7 @@ impl LeaseName {
 /// two namespaces never overlap.
 ///
 /// ```
-/// use simba_backend::Namespace;
+/// # use simba_backend::Namespace;
 ///
 /// assert_eq!(Namespace::new("staging")?.as_str(), "staging");
 /// assert!(Namespace::new("a/b").is_err());
@@ -75,7 +75,7 @@ impl Namespace {
 /// Several nodes may have the same label.
 ///
 /// ```
-/// use simba_backend::NodeLabel;
+/// # use simba_backend::NodeLabel;
 ///
 /// assert_eq!(NodeLabel::new("web-2")?.as_str(), "web-2");
 /// // Characters that are not allowed become `-`.

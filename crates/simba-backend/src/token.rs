@@ -11,7 +11,7 @@ use core::{fmt, num::NonZeroU64, str::FromStr};
 /// Tokens lie between 1 and `i64::MAX`, so that every store can keep them in a signed column.
 ///
 /// ```
-/// use simba_backend::FencingToken;
+/// # use simba_backend::FencingToken;
 ///
 /// let token = FencingToken::new(7).unwrap();
 /// assert!(token < FencingToken::new(8).unwrap());

@@ -17,7 +17,7 @@ const YEAR: Duration = Duration::from_secs(365 * 24 * 3600);
 /// It is kept in parts per billion, so that no deadline depends on floating point numbers.
 ///
 /// ```
-/// use simba_core::Drift;
+/// # use simba_core::Drift;
 ///
 /// let drift: Drift = "0.01".parse()?;
 /// assert_eq!(drift.parts_per_billion(), 10_000_000);
@@ -131,7 +131,7 @@ impl core::error::Error for DriftError {}
 ///
 /// ```
 /// use core::time::Duration;
-/// use simba_core::Timing;
+/// # use simba_core::Timing;
 ///
 /// let timing = Timing::builder().lease(Duration::from_secs(30)).build()?;
 /// assert_eq!(timing.renew(), Duration::from_secs(10));
@@ -244,7 +244,7 @@ impl Timing {
     ///
     /// ```
     /// use core::time::Duration;
-    /// use simba_core::{Drift, Timing};
+    /// # use simba_core::{Drift, Timing};
     ///
     /// assert!(Timing::default().warnings().is_empty());
     ///

@@ -16,7 +16,7 @@ const LONGEST: Duration = Duration::from_secs(366 * 24 * 3_600);
 /// When a schedule runs. The constructors check it, so every value can run.
 ///
 /// ```
-/// use simba_schedule::When;
+/// # use simba_schedule::When;
 /// use std::time::Duration;
 ///
 /// let grid = When::every(Duration::from_secs(300))?;
@@ -85,7 +85,7 @@ impl When {
     /// the program. Then make sure that no node with the old rules leads on the night in question.
     ///
     /// ```
-    /// use simba_schedule::When;
+    /// # use simba_schedule::When;
     ///
     /// assert_eq!(When::cron("0 3 * * *", "Europe/Berlin")?.to_string(), "0 3 * * * in Europe/Berlin");
     /// assert!(When::cron("0 3 31 2 *", "UTC").unwrap_err().to_string().contains("never runs"));
@@ -103,7 +103,7 @@ impl When {
     /// Returns a warning if the cron expression may not mean what a reader expects.
     ///
     /// ```
-    /// use simba_schedule::When;
+    /// # use simba_schedule::When;
     ///
     /// assert!(When::cron("0 9 */2 * 1", "UTC")?.caution().is_some_and(|text| text.contains("both")));
     /// assert_eq!(When::cron("0 9 1 * 1", "UTC")?.caution(), None);
@@ -182,7 +182,7 @@ impl fmt::Display for When {
 /// Reads what [`Display`](fmt::Display) writes.
 ///
 /// ```
-/// use simba_schedule::When;
+/// # use simba_schedule::When;
 /// use std::time::Duration;
 ///
 /// let interval = When::every_at(Duration::from_secs(90), Duration::from_millis(500))?;

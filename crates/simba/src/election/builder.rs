@@ -432,9 +432,9 @@ impl ElectionBuilder {
     /// `await`. It is short for [`interrupt`](Self::interrupt) with [`Interrupt::Graceful`].
     ///
     /// Simba keeps the lease until the work returns, at most until the deadline. The term already reads
-    /// invalid during that time, but its token and the client's locks remain usable. Simba logs an error that
-    /// the work returns, except [`TermExpired`](crate::TermExpired). If the lease is lost instead, Simba
-    /// drops the work immediately.
+    /// invalid during that time, but its token and the client's locks remain usable. If the work then fails,
+    /// Simba logs its error, unless that is [`TermExpired`](crate::TermExpired). If the lease is lost
+    /// instead, Simba drops the work immediately.
     ///
     /// Wait with [`Term::sleep`] in such work, because a stop would wait for the whole of a
     /// `tokio::time::sleep`.

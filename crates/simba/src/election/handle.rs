@@ -142,6 +142,7 @@ impl Election {
     }
 
     /// Returns the current leader, on this node or another one, or `None` if nobody leads at the moment.
+    /// It does not wait for a leader, so it can return `None` just after the first node has started.
     ///
     /// While this client leads, the reply needs no call to the store. On a standby it is cached for up to a
     /// second, so that many callers share one lookup a second. Use it for redirects or status pages. Only

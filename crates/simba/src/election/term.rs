@@ -359,8 +359,8 @@ impl Term {
     /// Blocks the thread for this time, but not beyond the end of the term.
     ///
     /// It is for [blocking work](crate::ElectionBuilder::run_while_leader_blocking), which Simba cannot
-    /// interrupt. With `std::thread::sleep` a stop would wait for the whole sleep. Async work is dropped at
-    /// the end of its term, and must not block.
+    /// interrupt. With `std::thread::sleep` a stop would wait for the whole sleep. Async work must not
+    /// block; use [`sleep`](Self::sleep) there.
     ///
     /// # Examples
     /// ```
@@ -440,9 +440,9 @@ impl Term {
         self.core.loss_at_release()
     }
 
-    /// Returns a [`CancellationToken`] that is cancelled when the term ends, for code that accepts one. To
-    /// wait for the end yourself, await [`revoked`](Self::revoked). Cancelling the token does not end the
-    /// term.
+    /// Returns a `CancellationToken` of `tokio-util` that is cancelled when the term ends, for code that
+    /// accepts one. To wait for the end yourself, await [`revoked`](Self::revoked). Cancelling the token does
+    /// not end the term.
     ///
     /// Simba cannot see who reads the token. A scheduled run that has taken one is therefore recorded as
     /// interrupted if its term ends before it returns.

@@ -235,7 +235,8 @@ pub enum MarkDoneError {
     Running(LeaseName),
     /// Somebody has triggered a run for that time, which has not started yet. Nothing was recorded.
     #[error(
-        "cannot mark that run of \"{0}\" as done, because a manual run for it waits to start; withdraw that request first, with Ctrl-C in its `simba repair` or `simba trigger`"
+        "cannot mark that run of \"{0}\" as done, because a manual run for it waits to start; \
+         withdraw that request first, with Ctrl-C in its `simba repair` or `simba trigger`"
     )]
     Requested(LeaseName),
     /// The time is marked, but its run had started a moment earlier.
