@@ -87,12 +87,18 @@ fn each_watchdog_outlasts_twice_the_lease_of_an_import() {
 }
 
 #[test]
-fn each_unit_starts_after_the_time_is_set_and_stops_before_a_local_database() {
+fn each_unit_stops_before_a_local_database_and_only_jobs_wait_for_the_time() {
     for Definition { origin, text } in Definition::units() {
         let after: Vec<_> =
             text.lines().filter_map(|line| line.strip_prefix("After=")).flat_map(words).collect();
-        for unit in ["time-set.target", "time-sync.target", "network-online.target", "postgresql.service"] {
+        for unit in ["network-online.target", "postgresql.service"] {
             assert!(after.contains(&unit), "{origin} lacks After={unit}");
+        }
+
+        // A lease needs no wall clock, and an unreachable time server would delay the service.
+        let may_run_jobs = !text.contains("bin/simba lead ") && !text.contains("bin/simba join ");
+        for unit in ["time-set.target", "time-sync.target"] {
+            assert_eq!(after.contains(&unit), may_run_jobs, "{origin}: After={unit}");
         }
     }
 }
