@@ -62,8 +62,9 @@ pub(crate) fn columns<const N: usize>(rows: impl Iterator<Item = [String; N]>, r
     let mut lines = Vec::with_capacity(rows.len());
     for row in &rows {
         let cell = |(column, text): (usize, &String)| {
-            let width = widths[column];
-            if right.contains(&column) { format!("{text:>width$}") } else { format!("{text:width$}") }
+            // `format!` panics on a width above 65,535, and a cell may contain input of any length.
+            let padding = " ".repeat(widths[column] - text.chars().count());
+            if right.contains(&column) { padding + text } else { format!("{text}{padding}") }
         };
         let cells: Vec<String> = row.iter().enumerate().map(cell).collect();
         lines.push(cells.join("  ").trim_end().to_owned());

@@ -412,3 +412,14 @@ fn usage() {
         assert!(!ran.out.contains("__guard"), "what is not for people is not shown");
     }
 }
+
+#[test]
+fn a_cell_may_be_wider_than_a_format_width() {
+    let stage = Stage::new();
+    let cron = format!("0{} 3 * * *", ",0".repeat(33_000));
+    crate::cron::write(&stage, &format!("[jobs.wide]\ncron = '{cron}'\ncommand = 'true'\n"));
+
+    let ran = stage.run(&["cron", "jobs.toml", "--check"]);
+    assert_eq!(ran.code, Some(0), "{}", ran.err);
+    assert!(ran.out.contains(&cron));
+}
