@@ -325,10 +325,9 @@ impl<'a> Demo<'a> {
             What::Valid { .. } | What::Killed | What::AskedToStop => return,
         };
 
-        // One of the many writes of a term is enough.
+        // One of the many accepted writes of a term is enough. The verdict counts the rejected ones.
         let is_same = |r: &Record| match (&r.what, &record.what) {
             (What::Wrote { token: one, .. }, What::Wrote { token: other, .. }) => one == other,
-            (What::Rejected { token: one, .. }, What::Rejected { token: other, .. }) => one == other,
             _ => false,
         };
         if !self.records.iter().any(is_same) {

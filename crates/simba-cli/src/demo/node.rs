@@ -145,7 +145,7 @@ impl Node {
         leading.last_read_ns = now;
         leading.steps += 1;
         // Not at every step: the demo must be able to freeze this process outside a transaction.
-        if leading.found_invalid || leading.steps.is_multiple_of(5) { self.write(token) } else { Ok(()) }
+        if !leading.found_invalid && leading.steps.is_multiple_of(5) { self.write(token) } else { Ok(()) }
     }
 
     fn invalid(&self, leading: &Leading, now: u64) {

@@ -45,7 +45,8 @@ fn the_demo_shows_what_it_is_for() {
 
     let text = text.out;
     assert!(text.contains("checked: no two valid terms at once, tokens "), "{text}");
-    assert!(text.contains("REJECTED by the ledger ("), "{text}");
+    let rejected = text.matches("REJECTED by the ledger (").count();
+    assert!(rejected > 0 && text.contains(&format!(", {rejected} stale write")), "{text}");
 
     // The next steps work as printed, although `simba` is not in the PATH.
     let (_, steps) = text.split_once("the other commands:\n").expect(&text);
