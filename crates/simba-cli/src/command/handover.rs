@@ -83,9 +83,15 @@ fn ask(asking: impl Future<Output = std::io::Result<Vec<Answer>>>) -> Result<Vec
 
 fn unconfirmed(process: u32, name: &str) -> String {
     format!(
-        "process {process} has stopped its work for {name:?}, but the store did not confirm the release; the lease may stay held until it \
-         expires; see `simba status`"
+        "process {process} has stopped its work{}, but the store did not confirm the release; the lease may stay held until it \
+         expires; see `simba status`",
+        for_leases(name)
     )
+}
+
+/// ` for "NAME"`, unless the reply is about no particular lease.
+fn for_leases(name: &str) -> String {
+    if name == control::ANY_LEASE { String::new() } else { format!(" for {name:?}") }
 }
 
 pub(crate) fn step_down(settings: &Settings, args: &StepDownArgs, format: Format) -> Result<ExitCode, Exit> {
@@ -180,7 +186,7 @@ pub(crate) fn drain(
         let why = match reply {
             Ok(Reply::HandedOver { name, .. } | Reply::DoesNotLead { name }) => {
                 done += 1;
-                log::info(format!("process {process} now holds no lease for {name:?}"));
+                log::info(format!("process {process} now holds no lease{}", for_leases(name)));
                 continue;
             }
             Ok(Reply::Unconfirmed { name }) => unconfirmed(*process, name),

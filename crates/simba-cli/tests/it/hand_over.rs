@@ -361,3 +361,15 @@ fn a_host_on_which_the_command_fails_lets_another_lead() {
         sick.end();
     }
 }
+
+#[test]
+fn a_drain_names_no_lease_for_a_process_that_has_none() {
+    let stage = Stage::new();
+    crate::cron::write(&stage, "[jobs.job]\nevery = '1h'\ncommand = 'true'\nenabled = false\n");
+    let service = stage.spawn(&["cron", "jobs.toml", LONG_LEASE]);
+
+    let drain =
+        || Some(stage.run(&["drain", "--for", "1h"])).filter(|ran| ran.err.contains("1 process drained"));
+    let ran = until("the service's reply", drain);
+    assert!(ran.err.contains(&format!("process {} now holds no lease\n", service.pid())), "{ran:?}");
+}

@@ -32,6 +32,9 @@ const EXEMPTION_POLL: Duration = Duration::from_millis(250);
 /// The most names in a text.
 const MOST_NAMES: usize = 5;
 
+/// The name in the reply to a drain, if the client competes for no lease. No lease can have this name.
+pub const ANY_LEASE: &str = "any lease";
+
 /// The most names in a list, which must fit into a reply.
 const MOST_LEASES: usize = 400;
 
@@ -148,7 +151,7 @@ impl RequestHandler {
 
         let registrations = self.registrations();
         let names = match list(registrations.iter().map(|(name, _)| name)) {
-            names if names.is_empty() => "any lease".to_owned(),
+            names if names.is_empty() => ANY_LEASE.to_owned(),
             names => names,
         };
 

@@ -35,7 +35,7 @@ pub use ask::{Answer, Wanted, drain, end_drain, health, health_of, step_down};
 #[doc(hidden)]
 pub use directory::run_directory;
 #[doc(hidden)]
-pub use handover::{drain_client, resume_client};
+pub use handover::{ANY_LEASE, drain_client, resume_client};
 pub use legacy_location::location;
 pub(crate) use location::Location;
 pub use mark::drained;
