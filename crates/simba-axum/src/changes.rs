@@ -17,13 +17,13 @@ use simba::{
 use crate::{
     journal::{Level, Note},
     scan::Scan,
-    view::{instant, is_bookkeeping, is_slot, outcome_in_words},
+    view::{instant, is_internal_or_slot, outcome_in_words},
 };
 
 /// Terms that have begun and ended, except those of the process that reports its own.
 pub(crate) fn changes(before: &Scan, now: &Scan, own: Option<&NodeLabel>) -> Vec<Note> {
     let terms = |scan: &'_ Scan| -> BTreeMap<LeaseName, (u64, HeldRecord)> {
-        let is_shown = |record: &&LeaseRecord| !is_bookkeeping(&record.name) && !is_slot(&record.name);
+        let is_shown = |record: &&LeaseRecord| !is_internal_or_slot(record, &scan.leases);
         let term = |record: &LeaseRecord| {
             let held = record.held.clone().filter(|held| !is_own(held, own))?;
             Some((record.name.clone(), (record.token.get(), held)))
@@ -158,8 +158,10 @@ mod tests {
     #[test]
     fn notes_and_slots_are_no_terms() {
         let names = ["nightly.p:every_300s", "simba.node:3", "billing.m:", "billing.m:16.3"];
-        let leases = names.map(|name| lease(name, 1, 1, 1)).to_vec();
-        assert!(changes(&scan(1, vec![]), &scan(2, leases), None).is_empty());
-        assert!(!is_slot(&"app.m:x".parse().expect("a name")), "a name of a user");
+        let job = lease("nightly", 1, 1, 1);
+        let mut leases = names.map(|name| lease(name, 1, 1, 1)).to_vec();
+        leases.push(job.clone());
+        assert!(changes(&scan(1, vec![job]), &scan(2, leases), None).is_empty());
+        assert!(!crate::view::is_slot(&"app.m:x".parse().expect("a name")), "a name of a user");
     }
 }

@@ -9,7 +9,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use simba::LeaseRecord;
 
-use crate::{journal::Terms, scan::Scan, view::is_bookkeeping};
+use crate::{journal::Terms, scan::Scan, view::is_internal};
 
 /// The most free leases with a series, besides known elections, schedules and partitions.
 const MOST_FREE: usize = 100;
@@ -26,7 +26,7 @@ pub(crate) fn lease_series<'a>(scan: &'a Scan, terms: &Terms) -> (Vec<&'a LeaseR
     let (mut shown, free): (Vec<_>, Vec<_>) = scan
         .leases
         .iter()
-        .filter(|record| !is_bookkeeping(&record.name) && !record.name.is_keyed())
+        .filter(|record| !is_internal(record, &scan.leases) && !record.name.is_keyed())
         .partition(is_certain);
     let rarest = rarest(&free.iter().map(|record| record.name.as_str()).collect::<Vec<_>>());
     shown.extend(rarest.iter().map(|index| free[*index]));

@@ -50,6 +50,7 @@ mod changes;
 mod event_text;
 mod journal;
 mod lease_series;
+mod lookalike;
 mod metrics;
 pub mod overview;
 mod owner;

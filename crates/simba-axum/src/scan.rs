@@ -17,7 +17,7 @@ use simba::{
     semaphore::{SemaphoreRecord, slot_of},
 };
 
-use crate::view::{PLACES, is_bookkeeping, is_slot};
+use crate::view::{PLACES, is_internal_or_slot};
 
 /// A lease that is held this long counts as an election.
 const LONG_TERM: Duration = Duration::from_secs(60);
@@ -110,7 +110,8 @@ impl Scan {
 
     /// Whether a lease stands for itself: it is not internal, not a partition and not a free slot of a
     /// semaphore.
-    pub(crate) fn is_plain(&self, LeaseRecord { name, held, .. }: &LeaseRecord) -> bool {
+    pub(crate) fn is_plain(&self, lease: &LeaseRecord) -> bool {
+        let LeaseRecord { name, held, .. } = lease;
         let is_partition = name.as_str().rsplit_once('.').is_some_and(|(group, text)| {
             let index = text.parse::<u32>().ok().filter(|index| index.to_string() == text);
             index.is_some_and(|index| {
@@ -119,7 +120,7 @@ impl Scan {
         });
         let is_free_slot =
             held.is_none() && slot_of(name).is_some_and(|(name, _)| self.semaphore(name).is_some());
-        !(is_bookkeeping(name) || is_slot(name) || is_partition || is_free_slot)
+        !(is_internal_or_slot(lease, &self.leases) || is_partition || is_free_slot)
     }
 
     pub(crate) fn plain_leases(&self) -> Vec<&LeaseRecord> {

@@ -14,6 +14,7 @@ use simba::{
     schedule::{self, LastRun, OtherPattern, Pause, RunEnd, RunOutcome, ScheduleRecord, When, is_note},
 };
 
+use crate::lookalike::is_lookalike;
 pub use crate::{
     candidates::{Candidate, candidates_in_words},
     owner::Owner,
@@ -24,7 +25,7 @@ pub use crate::{
 pub const PLACES: &str = simba::presence::PREFIX;
 
 /// Whether this lease is internal bookkeeping: schedule, semaphore or placement metadata, or a [node
-/// registration](PLACES).
+/// registration](PLACES). It judges by the name alone, which a user may also have given to a lock.
 #[must_use]
 pub fn is_bookkeeping(lease: &LeaseName) -> bool {
     let place =
@@ -44,6 +45,21 @@ pub fn is_idle(lease: &LeaseName) -> bool {
 /// Whether this lease is bookkeeping of a group. A key may look like it.
 pub(crate) fn is_slot(lease: &LeaseName) -> bool {
     simba::group::is_note(lease) && !lease.is_keyed()
+}
+
+/// Like [`is_bookkeeping`], but false for a user's lock that only has such a name. `listing` must be sorted
+/// by name, as the store returns it.
+#[doc(hidden)]
+#[must_use]
+pub fn is_internal(lease: &LeaseRecord, listing: &[LeaseRecord]) -> bool {
+    is_bookkeeping(&lease.name) && !is_lookalike(lease, listing)
+}
+
+/// Like [`is_internal`], but also true for the bookkeeping of a group.
+#[doc(hidden)]
+#[must_use]
+pub fn is_internal_or_slot(lease: &LeaseRecord, listing: &[LeaseRecord]) -> bool {
+    (is_bookkeeping(&lease.name) || is_slot(&lease.name)) && !is_lookalike(lease, listing)
 }
 
 /// Parses a name as listings print it: that of a lease, or `~FAMILY=KEY` for a keyed lock.
@@ -239,7 +255,8 @@ pub struct Session {
     pub leases: usize,
 }
 
-/// Returns the sessions that hold these leases, sorted by their ids.
+/// Returns the sessions that hold these leases, sorted by their ids. Pass the whole listing of the store, in
+/// its order, because other leases show which ones are internal.
 #[must_use]
 pub fn sessions(leases: &[LeaseRecord]) -> Vec<Session> {
     let mut found: BTreeMap<String, Session> = BTreeMap::new();
@@ -247,7 +264,7 @@ pub fn sessions(leases: &[LeaseRecord]) -> Vec<Session> {
         let Some(held) = &lease.held else { continue };
         let session = found.entry(held.session.to_string());
         let session = session.or_insert_with(|| Session { held: held.clone(), leases: 0 });
-        session.leases += usize::from(!is_bookkeeping(&lease.name) && !is_slot(&lease.name));
+        session.leases += usize::from(!is_internal_or_slot(lease, leases));
     }
     found.into_values().collect()
 }

@@ -8,7 +8,7 @@ use rustix::{
     process::{Pid, geteuid, test_kill_process},
 };
 use simba::{HeldRecord, LeaseRecord};
-use simba_axum::view::is_bookkeeping;
+use simba_axum::view::is_internal;
 
 use crate::{duration::show, settings::host, shorten::list};
 
@@ -22,9 +22,10 @@ pub(super) struct Holder {
 /// The sessions of this host among the owners of these leases.
 pub(super) fn on_this_host(leases: impl IntoIterator<Item = LeaseRecord>) -> Vec<Holder> {
     let host = host();
+    let leases = Vec::from_iter(leases);
     let mut sessions: BTreeMap<String, Holder> = BTreeMap::new();
-    for LeaseRecord { name, held, .. } in leases.into_iter().filter(|record| !is_bookkeeping(&record.name)) {
-        let Some(held) = held.filter(|held| held.owner.host == host) else { continue };
+    for LeaseRecord { name, held, .. } in leases.iter().filter(|record| !is_internal(record, &leases)) {
+        let Some(held) = held.clone().filter(|held| held.owner.host == host) else { continue };
         let holder = sessions.entry(held.session.to_string());
         holder.or_insert(Holder { held, names: Vec::new() }).names.push(name.to_string());
     }

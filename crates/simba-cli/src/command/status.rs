@@ -7,11 +7,11 @@ use std::{
 
 use simba::{
     Identity, LeaseName, LeaseRecord,
-    group::{GroupRecord, groups, is_note},
+    group::{GroupRecord, groups},
     keyed::{self, Family},
     semaphore::SemaphoreRecord,
 };
-use simba_axum::view::{self, is_bookkeeping};
+use simba_axum::view::{self, is_internal, is_internal_or_slot};
 
 use super::leases::{inspect, owner};
 use crate::{
@@ -25,11 +25,12 @@ use crate::{
 };
 
 pub(crate) fn status(settings: &Settings, args: &StatusArgs, format: Format) -> Result<ExitCode, Exit> {
-    let (mut records, mut expiring, families, mut semaphores, found) = read(settings, args)?;
+    let (listing, mut expiring, families, mut semaphores, found) = read(settings, args)?;
     semaphores.retain(|semaphore| args.all || !semaphore.holders.is_empty());
-    records.retain(|record| args.all || !is_bookkeeping(&record.name));
+    let mut records: Vec<_> =
+        listing.iter().filter(|record| args.all || !is_internal(record, &listing)).cloned().collect();
     records.retain(|record| !expiring.iter().any(|other| other.name == record.name));
-    expiring.retain(|record| args.all || !(is_bookkeeping(&record.name) || is_note(&record.name)));
+    expiring.retain(|record| args.all || !is_internal_or_slot(record, &listing));
 
     if let Some(Err(failure)) = found.as_ref().map(|found| found.check(None)) {
         log::warn(failure.message);
@@ -67,7 +68,8 @@ pub(crate) fn status(settings: &Settings, args: &StatusArgs, format: Format) -> 
         // A prefix such as `billing.` asks for the leases of the group.
         groups.retain(|group| group.name.starts_with(&args.prefix));
 
-        let single = shown.iter().filter(|record| !groups.iter().any(|group| is_part(record, group)));
+        let single =
+            shown.iter().filter(|record| !groups.iter().any(|group| is_part(record, group, &listing)));
         let mut rows: Vec<[String; 5]> = single.map(row).chain(groups.iter().map(group_row)).collect();
         rows.extend(
             expiring
@@ -142,11 +144,11 @@ fn family_row(family: &Family) -> [String; 4] {
 }
 
 /// Whether a lease is a slot of the group, or a partition that a member owns.
-fn is_part(record: &LeaseRecord, group: &GroupRecord) -> bool {
+fn is_part(record: &LeaseRecord, group: &GroupRecord, listing: &[LeaseRecord]) -> bool {
     let rest = record.name.as_str().strip_prefix(&group.name).and_then(|rest| rest.strip_prefix('.'));
     rest.is_some_and(|rest| match rest.parse::<u32>() {
         Ok(index) => group.owners.contains_key(&index),
-        Err(_) => rest.starts_with("m:") && is_note(&record.name),
+        Err(_) => rest.starts_with("m:") && is_internal_or_slot(record, listing),
     })
 }
 

@@ -4,7 +4,7 @@ use std::{collections::BTreeMap, process::ExitCode, time::Duration};
 
 use serde::Serialize;
 use simba::LeaseRecord;
-use simba_axum::view::is_bookkeeping;
+use simba_axum::view::is_internal;
 
 use crate::{
     args::WatchArgs,
@@ -79,7 +79,7 @@ fn held(records: &[LeaseRecord]) -> Holders {
         let held = record.held.as_ref()?;
         Some((record.name.to_string(), (record.token.get(), held.owner.node.to_string(), held.owner.pid)))
     };
-    records.iter().filter(|record| !is_bookkeeping(&record.name)).filter_map(one).collect()
+    records.iter().filter(|record| !is_internal(record, records)).filter_map(one).collect()
 }
 
 fn changes(before: &Holders, now: &Holders) -> Vec<LeaseChange> {

@@ -685,3 +685,40 @@ fn verbose_tells_what_happens() {
     assert_eq!((ran.code, ran.out.as_str()), (Some(0), ""));
     assert!(ran.err.contains("SessionOpened") && ran.err.contains("Elected"), "{ran:?}");
 }
+
+#[test]
+fn a_lock_is_listed_even_if_its_name_looks_like_bookkeeping() {
+    let stage = Stage::new();
+    let names = ["shard.d:1", "shard.p:every_5s", "shard.t:", "shard.s:", "shard.m:", "zone.m:4.1"];
+    let _owners = names.map(|name| stage.spawn(&["run", name, LONG_LEASE, "--", "sleep", "600"]));
+    names.into_iter().for_each(|name| stage.until_held(name));
+
+    let status = stage.run(&["status"]).out;
+    let watch = stage.spawn(&["watch"]);
+    for name in names {
+        assert!(status.contains(&format!("\n{name} ")), "{name}: {status}");
+        until(name, || watch.out().contains(&format!("{name}: held")).then_some(()));
+    }
+
+    let nodes = stage.run(&["nodes", "--json"]).json();
+    let counts = nodes["nodes"].as_array().expect("a list").iter().map(|node| node["leases"].as_u64());
+    assert_eq!(counts.collect::<Vec<_>>(), names.map(|_| Some(1)));
+}
+
+#[test]
+fn the_bookkeeping_of_a_job_is_listed_only_with_all() {
+    let stage = Stage::new();
+    let host = |period: &str, command: &str| {
+        crate::cron::write(&stage, &format!("[jobs.job]\nevery = '{period}'\ncommand = '{command}'\n"));
+        stage.spawn(&["cron", "jobs.toml", LONG_LEASE, OFTEN])
+    };
+    let _leader = host("1000h", "true");
+    stage.until_held("job");
+    let _standby = host("2000h", "false");
+    stage.until_held("job.d:0");
+    stage.until_held("job.p:every_7200000s");
+
+    assert!(stage.run(&["status", "--all"]).out.contains("job.d:0"));
+    let status = stage.run(&["status"]).out;
+    assert!(status.contains("\njob ") && !status.contains("job."), "{status}");
+}
