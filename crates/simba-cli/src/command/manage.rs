@@ -1,6 +1,6 @@
 //! `simba cancel`, `simba pause`, `simba resume` and `simba retire`.
 
-use std::{process::ExitCode, time::Duration};
+use std::{cell::Cell, process::ExitCode, time::Duration};
 
 use serde_json::json;
 use simba::{
@@ -253,8 +253,22 @@ fn with_advice_for_service(error: Error) -> Exit {
 
 pub(crate) fn resume(settings: &Settings, job: &LeaseName, format: Format) -> Result<ExitCode, Exit> {
     let name = job.as_str();
-    let was_paused = with_schedule(settings, job, async |store| store.resume_schedule(name).await)?;
+    // Taken from the pause that the write replaces, because a colleague may add a reason at any time.
+    let reasons = Cell::new(None);
+    let was_paused = with_schedule(settings, job, async |store| {
+        store.existing(name).await?;
+        store
+            .resume_if(job, |pause| {
+                reasons.set(pause.reason.clone());
+                true
+            })
+            .await
+    })?;
+
     report_resume(name, was_paused, format);
+    if was_paused && let Some(reasons) = reasons.take() {
+        log::info(format!("lifted the pause of {name:?}: {}", printable(&reasons)));
+    }
     Ok(ExitCode::SUCCESS)
 }
 

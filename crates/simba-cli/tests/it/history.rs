@@ -58,7 +58,11 @@ fn a_job_is_paused_resumed_and_retired() {
     let host = every();
     assert_eq!(stage.run(&["trigger", "job", "--wait", "--timeout", "60s"]).code, Some(0));
     assert_eq!(stage.read("log").lines().count(), before + 1, "only the manual run");
-    assert_eq!(stage.run(&["resume", "job"]).out, "job: resumed\n");
+    assert_eq!(stage.run(&["pause", "job", "--reason", "audit"]).code, Some(0));
+    let resumed = stage.run(&["resume", "job"]);
+    assert_eq!(resumed.out, "job: resumed\n");
+    assert!(resumed.err.contains("migration") && resumed.err.contains("audit"), "{resumed:?}");
+    assert_eq!(stage.run(&["resume", "job"]).err, "", "nothing is left to lift");
     until("the next run", || (stage.read("log").lines().count() > before + 1).then_some(()));
     host.end();
 
