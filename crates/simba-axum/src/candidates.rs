@@ -28,17 +28,14 @@ impl From<&placement::Candidate> for Candidate {
     }
 }
 
-/// Describes the candidates of a lease, such as `priority db-1=10 web-1=1, not ready: db-1`. `None` if there
-/// are none.
+/// Describes the candidates of a lease, such as `priority db-1=10 web-1=1, not ready: db-1`. `None` if none
+/// has a priority, and all are ready.
 #[must_use]
 pub fn candidates_in_words(
     candidates: &[placement::Candidate],
     leader: Option<&HeldRecord>,
 ) -> Option<String> {
     let mut parts = Vec::new();
-    if candidates.iter().any(|candidate| candidate.balance) {
-        parts.push("balanced".to_owned());
-    }
 
     let priority = |one: &placement::Candidate| Some(format!("{}={}", one.held.owner.node, one.priority?));
     let mut priorities: Vec<_> = candidates.iter().filter_map(priority).collect();

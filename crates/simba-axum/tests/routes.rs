@@ -10,7 +10,12 @@ use axum::{
 use futures_core::Stream;
 use parking_lot::Mutex;
 use serde_json::{Value, json};
-use simba::{Flow, SessionStatus, Simba, group::Partition, schedule::When, testing::Cluster};
+use simba::{
+    Flow, SessionStatus, Simba,
+    group::Partition,
+    schedule::{Missed, When},
+    testing::Cluster,
+};
 use simba_axum::{Operator, view::instant};
 use tower::ServiceExt;
 
@@ -623,5 +628,58 @@ async fn the_views_say_that_a_claim_ahead_of_the_clock_holds_up_a_job() -> Teste
     let job = &get(&nested(&a), "/ops/simba/api/v1/jobs").await.json()["jobs"][0];
     assert_eq!(job["held_up_since_ms"], right_time + 5_000);
     assert!(operator_page(&a, "").await.contains("the last claimed run is ahead"));
+    Ok(())
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_name_that_only_resembles_bookkeeping_is_shown() -> Tested {
+    let cluster = Cluster::new();
+    let a = node(&cluster, "a")?;
+    let names = ["shard.d:1", "shard.p:every_5s", "shard.t:", "shard.s:", "shard.m:", "zone.m:4.1"];
+    let _elections = names.map(|name| a.election(name).expect("a name").start().expect("an election"));
+    until(&cluster, "a leads", || names.iter().all(|name| cluster.holder(name).is_some())).await;
+
+    let page = operator_page(&a, "").await;
+    let metrics = get(&simba_axum::store_router(&a.inspect(), "memory:"), "/metrics").await.text;
+    for name in names {
+        assert!(page.contains(&format!("id=\"lease-{name}\"")), "{name}: {page}");
+        assert!(metrics.contains(&format!("\"{name}\"")), "{name}: {metrics}");
+    }
+    Ok(())
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_page_of_a_job_lists_its_backlog_without_buttons() -> Tested {
+    let cluster = Cluster::new();
+    // The page reads the real clock.
+    cluster.clock().set_unix_millis(simba::clock::Clock::unix_millis(&simba::clock::BootClock) - 100_000);
+    let a = node(&cluster, "a")?;
+    let schedule = a.schedule("job", When::every(Duration::from_secs(20))?)?;
+    let _job =
+        schedule.missed(Missed::UpTo(30.try_into()?)).run_fn(async |_| std::future::pending::<()>().await)?;
+    pass(&cluster, &a, 90).await;
+
+    let job = a.inspect().schedule("job").await?.ok_or("the job")?;
+    let owed = job.owed(a.inspect().wall_clock());
+    assert!(owed.len() >= 4, "{owed:?}");
+
+    let page = operator_page(&a, "?job=job").await;
+    for time in owed {
+        assert!(page.contains(&format!("id=\"owed-{}\"", time.scheduled.as_millis())), "{time:?}: {page}");
+    }
+    assert!(!page.contains(">Repair<") && !page.contains(">Mark done<"), "{page}");
+    Ok(())
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_run_that_failed_on_time_is_not_called_overdue() -> Tested {
+    let cluster = Cluster::new();
+    let a = node(&cluster, "a")?;
+    let schedule = a.schedule("job", When::every(Duration::from_secs(20))?)?;
+    let _job = schedule.run_fn(async |_| Err::<(), _>("no disk"))?;
+    pass(&cluster, &a, 25).await;
+
+    let page = operator_page(&a, "").await;
+    assert!(page.contains("is failing") && !page.contains("overdue by"), "{page}");
     Ok(())
 }

@@ -45,8 +45,10 @@ pub struct JobState {
 /// What the web UI shows of an owed list. The whole lists of all jobs could be very large after an outage.
 #[derive(Clone, Debug)]
 pub(crate) struct OwedSummary {
-    /// The times that need a repair, followed by those that a manual run has cleared.
+    /// The times that need a repair, then those that wait or run, then those that a manual run has cleared.
     pub(crate) rows: Vec<OwedTime>,
+    /// How many times wait or run.
+    pub(crate) pending: usize,
     /// The one whose repair the overview offers. It is never uncertain, because its work may be done.
     pub(crate) first: Option<OwedTime>,
     pub(crate) omitted_rows: usize,
@@ -67,10 +69,18 @@ impl OwedSummary {
             first = None;
         }
 
+        let pending = list.times.iter().filter(|time| !time.needs_repair);
         Self {
+            pending: pending.clone().count(),
             first: first.or(rows.iter().copied().find(|time| !time.is_uncertain)).copied(),
-            rows: rows.into_iter().chain(&list.cleared).take(MOST_OWED_ROWS).copied().collect(),
-            omitted_rows: (given_up.len() + list.cleared.len()).saturating_sub(MOST_OWED_ROWS),
+            rows: rows
+                .into_iter()
+                .chain(pending)
+                .chain(&list.cleared)
+                .take(MOST_OWED_ROWS)
+                .copied()
+                .collect(),
+            omitted_rows: (list.times.len() + list.cleared.len()).saturating_sub(MOST_OWED_ROWS),
             cut_until: list.cut_until,
             in_words: times_in_words(&given_up, |at| exact_time(job, at)),
         }
@@ -162,7 +172,12 @@ fn detail(job: &ScheduleRecord, status: &Status, owed: &OwedList, now: PlannedIn
         parts.push(format!("removed or disabled on {last_leader}"));
     }
 
-    if status.state.is_problem() && status.overdue.as_secs() > 0 {
+    // `overdue` counts from the scheduled time of a failed run, even if that run started on time.
+    let is_long_abandoned = status.state == State::NoLeader && status.overdue > status.overdue_after;
+    if status.state.is_problem()
+        && status.overdue.as_secs() > 0
+        && (status.failures == 0 || is_long_abandoned)
+    {
         parts.push(format!("overdue by {}", show(status.overdue)));
     }
 

@@ -321,7 +321,11 @@ fn next_run(html: &mut Html, job: &JobState) {
 }
 
 fn pause_button(html: &mut Html, job: &JobState) {
-    let (action, label) =
-        if job.status.state == State::Paused { ("resume", "Resume") } else { ("pause", "Pause") };
-    html.button(action, &job.name).element(">", label, "</button>");
+    let Some(pause) = job.record.pause.as_ref().filter(|_| job.status.state == State::Paused) else {
+        html.button("pause", &job.name).raw(">Pause</button>");
+        return;
+    };
+
+    let note = format!("This lifts the whole pause: {}.", pause.reason_in_words());
+    html.button("resume", &job.name).attribute("data-note", note).raw(">Resume</button>");
 }

@@ -12,13 +12,20 @@ impl Page<'_> {
             return;
         }
 
-        html.section("owed", "Owed runs", job.owed);
+        match list.pending {
+            0 => html.section("owed", "Owed runs", job.owed),
+            pending => html.section(
+                "owed",
+                "Owed runs",
+                format!("{} to repair, {pending} waiting or running", job.owed),
+            ),
+        };
         html.table(
             "owed",
             &["Scheduled", "Outcome", if self.has_actions { "Actions" } else { "To repair it" }],
         );
         for (at, time) in list.rows.iter().enumerate() {
-            self.owed_row(html, job, time, at >= job.owed);
+            self.owed_row(html, job, time, at >= job.owed + list.pending);
         }
         html.raw("</table>");
 
@@ -51,6 +58,14 @@ impl Page<'_> {
         );
         html.element("<small>", caution(time, is_cleared), "</small>");
 
+        if !time.needs_repair {
+            html.cell("none").raw(if is_running(time) {
+                "in progress"
+            } else {
+                "waits for the leader to run or skip it"
+            });
+            return;
+        }
         if !self.has_actions {
             let template = if is_cleared { cleared_repair_template } else { repair_template };
             let command = template(job.name.as_str(), &instant(time.scheduled));
@@ -114,7 +129,7 @@ fn is_running(time: &OwedTime) -> bool {
 
 /// What an operator must know before running this time.
 fn caution(time: &OwedTime, is_cleared: bool) -> &'static str {
-    if is_running(time) {
+    if is_running(time) || !time.needs_repair {
         ""
     } else if is_cleared {
         "It was cleared by a manual run, which may have done its work."

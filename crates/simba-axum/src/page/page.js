@@ -114,6 +114,10 @@
   const dialog = document.getElementById("action"), form = dialog.querySelector("form"), outcome = dialog.querySelector("output");
   // A new object each time the dialog opens, so that a late reply does not appear in the next dialog.
   let opened = null;
+  // Shows the texts and fields of an action, or of the state that it has left.
+  function showParts(name) {
+    for (const part of form.querySelectorAll("p[class], label")) part.hidden = !part.classList.contains(name);
+  }
   document.addEventListener("click", ({ target }) => {
     if (target.id === "cancel") dialog.close();
     if (!target.matches("button[data-action]")) return;
@@ -121,12 +125,12 @@
     opened = { ...target.dataset };
     dialog.querySelector("h2").textContent = `${target.textContent}: ${target.dataset.job}`;
     const { action, at, started, note, pause } = opened;
-    for (const part of form.querySelectorAll("p[class], label")) part.hidden = !part.classList.contains(action);
+    showParts(action);
     document.getElementById("action-note").textContent = note ?? "";
     Object.assign(document.getElementById("action-pause"), { textContent: pause ? pause + "." : "", hidden: !pause });
     form.elements.at.value = at ?? "";
     form.elements.started.value = started ?? "";
-    form.elements.confirm.disabled = false;
+    form.elements.confirm.disabled = form.elements.confirm.hidden = false;
     form.elements.reason.required = action === "mark-done";
     form.elements.confirm.textContent = action === "cancel" ? "Cancel the run" : target.textContent;
     dialog.showModal();
@@ -139,20 +143,28 @@
     if (sent.unlessCleared === "true") fields.unless_cleared = true;
     form.elements.confirm.disabled = true;
     outcome.value = "Waiting\u2026";
-    let reply;
+    let reply, state, isOver = false;
     try {
       const answer = await fetch(`${location.origin}${directory}api/v1/jobs/${encodeURIComponent(job)}/${action}`,
         { method: "POST", headers: { "Content-Type": "application/json" }, body: JSON.stringify(fields) });
-      const { error, warning } = await answer.json().catch(() => ({ error: `The server responded with status ${answer.status}.` }));
-      reply = error ?? warning ?? "";
+      const result = await answer.json().catch(() => ({ error: `The server responded with status ${answer.status}.` }));
+      reply = result.error ?? result.warning ?? "";
+      state = result.state;
+      // These two conflict if somebody else came first, or if the run is over.
+      isOver = !result.error || answer.status === 409 && ["repair", "cancel"].includes(action);
     } catch {
       reply = "The server did not respond. Check the job's state before you retry.";
     }
     refresh();
     if (sent !== opened) return;
     outcome.value = reply;
-    form.elements.confirm.disabled = false;
+    form.elements.confirm.disabled = form.elements.confirm.hidden = isOver;
     if (!reply) dialog.close();
+    else if (isOver) {
+      showParts(state);
+      for (const note of form.querySelectorAll("#action-note, #action-pause")) note.textContent = "";
+      document.getElementById("cancel").focus();
+    }
   });
 
   document.addEventListener("input", (event) => { if (event.target.id === "filter") search(event.target.value); });

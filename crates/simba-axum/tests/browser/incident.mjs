@@ -46,6 +46,10 @@ async function pictures(page, name) {
   for (const width of [390, 1280]) {
     await page.setViewportSize({ width, height: 700 });
     assert.equal(await overflow(page), 0, `${name} at ${width}`);
+    if (width === 390) {
+      const heights = await page.locator("button:visible").evaluateAll((all) => all.map((one) => one.offsetHeight));
+      assert(heights.every((height) => height >= 44), `the buttons of ${name} are too low for a finger: ${heights}`);
+    }
     await picture(page, `incident-${name}-${width}`);
   }
 }
@@ -55,9 +59,11 @@ const press = (within, name) => within.getByRole("button", { name, exact: true }
 // Returns what the dialog says, or nothing if it has closed.
 async function confirm(page) {
   await page.locator("[name=confirm]").click();
-  await page.locator("[name=confirm]:enabled").waitFor({ state: "attached" });
+  await page.locator("output", { hasNotText: "Waiting" }).waitFor({ state: "attached" });
   return page.locator("output").textContent();
 }
+
+const offered = (page) => page.locator("dialog button:visible").allTextContents();
 
 const stopPostgres = await postgres();
 try {
@@ -123,6 +129,7 @@ try {
   assert.equal(await confirm(one), "");
   await one.locator("#owed").waitFor({ state: "detached" });
   assert.match(await confirm(two), /has already run on web-1/);
+  assert.deepEqual(await offered(two), ["Close"]);
   await pictures(two, "refused");
 
   // The command accepts a time that was copied from the page.
@@ -155,12 +162,15 @@ try {
   await pictures(one, "paused");
   output(simba, "trigger", "report", "--wait");
   assert.match(await confirm(one), /may have done its work/);
+  assert.deepEqual(await offered(one), ["Close"]);
   await press(one, "Close");
 
   // The reply to a dialog that was closed leaves the next one open.
   const held = [];
   await one.route("**/report/resume", (route) => held.push(route));
   await press(one.locator("#job-report"), "Resume");
+  assert.match(await one.locator("dialog").innerText(), /lifts the whole pause: wrong <b>amounts<\/b>/);
+  await pictures(one, "resume");
   await one.locator("[name=confirm]").click();
   await press(one, "Close");
   await press(one.locator("#job-billing"), "Pause");
@@ -169,7 +179,43 @@ try {
   await one.locator("#job-report [data-action=pause]").waitFor();
   assert(await one.locator("dialog[open] [name=confirm]:enabled").isVisible());
 
-  assert.deepEqual(tabs.flatMap((tab) => tab.faults).filter((fault) => !fault.includes("409")), []);
+  // The dialog offers the pause again after a typo, but not after a pause with a warning.
+  await one.getByLabel("Duration").fill("soon");
+  assert.match(await confirm(one), /soon/);
+  assert.deepEqual(await offered(one), ["Close", "Pause"]);
+  await one.getByLabel("Duration").fill("2d");
+  assert.match(await confirm(one), /The pause skips/);
+  assert.match(await one.locator("dialog").innerText(), /The job is paused/);
+  assert.deepEqual(await offered(one), ["Close"]);
+  await pictures(one, "paused-with-warning");
+  await Promise.all(tabs.map((tab) => tab.close()));
+
+  // After four days without a host, the first night waits for its retry, and three more wait behind it.
+  await stop();
+  write("jobs.toml", `
+    [jobs.payouts]
+    cron = "0 3 * * *"
+    tz = "${zone}"
+    missed = "last=30"
+    retries = 3
+    retry_delay = "10m"
+    command = "exit 7"`);
+  const payouts = () => JSON.parse(output(simba, "jobs", "payouts", "--json")).jobs[0];
+  await host(4, () => payouts()?.leader && payouts().next);
+  await stop();
+  await host(0, () => payouts().last);
+  const backlog = JSON.parse(output(simba, "history", "payouts", "--owed", "--json")).owed;
+  assert.equal(backlog.length, 4);
+
+  const again = await address(start("serve", "--listen", "0", "--password-file", "password", "--allow-actions"));
+  const three = await open(`${again.replace("//", "//three:open-sesame@")}?job=payouts`);
+  const rows = await three.locator("#owed tbody tr").evaluateAll((rows) => rows.map((row) => row.id));
+  assert.deepEqual(rows, backlog.map((time) => `owed-${time.scheduled_ms}`));
+  assert.equal(await three.locator("#owed button").count(), 0);
+  await pictures(three, "backlog");
+
+  const isExpected = (fault) => /400|409/.test(fault);
+  assert.deepEqual([...tabs, three].flatMap((tab) => tab.faults).filter((fault) => !isExpected(fault)), []);
   console.log("each night ran once");
 } finally {
   await finish();

@@ -100,6 +100,16 @@ async function manyJobs() {
   assert.equal(await rows.count(), 20);
   await picture(page, "many-jobs");
 
+  // A phone draws the scrollbar over the list, so the rows must leave room for it.
+  const phone = await open(page.url().replace(/\?.*/, ""),
+    { viewport: { width: 390, height: 800 }, isMobile: true, hasTouch: true, httpCredentials: { username: "ada", password: "open-sesame" } });
+  const room = await phone.locator("table.jobs").evaluate((table) => {
+    table.scrollTop = 100;
+    return table.getBoundingClientRect().right - table.tBodies[0].getBoundingClientRect().right;
+  });
+  assert(room >= 8, `${room} pixels for the scrollbar`);
+  await picture(phone, "many-jobs-phone");
+
   // The filter finds a job of another page, and outlives a reload.
   await page.locator("#filter").pressSequentially("tenant-177");
   await until("one row", async () => await rows.count() === 1);

@@ -71,7 +71,7 @@ fn balanced_jobs_spread_and_a_reload_changes_a_priority() {
     until_led(&stage, &[("two", "abcd")]);
 
     until("the priorities", || {
-        stage.run(&["jobs", "a"]).out.contains("balanced, priority two=2 one=1").then_some(())
+        stage.run(&["jobs", "a"]).out.contains("  priority two=2 one=1").then_some(())
     });
     assert!(jobs(&stage).iter().all(|job| job["definition"] == *definition), "hosts may differ in priority");
 }
@@ -99,11 +99,15 @@ fn balance_above_the_defaults_is_refused_with_its_place() {
 fn a_drained_host_is_not_ready() {
     let stage = Stage::new();
     let _host = start(&stage, ["every", "job"], "host", &["--every=1h", "--balance", "--", "true"]);
-    until_who_says(&stage, "job", "  balanced\n");
+    let balances = || stage.run(&["who", "job", "--json"]).out.contains(r#""balance":true,"ready":true"#);
+    until("a ready candidate", || balances().then_some(()));
+    for verb in ["who", "jobs"] {
+        assert!(!stage.run(&[verb, "job"]).out.contains("balanced"), "a setting is not a state");
+    }
 
     let drained = stage.run(&["drain"]);
     assert_eq!(drained.code, Some(0), "{drained:?}");
-    until_who_says(&stage, "job", "  balanced, not ready: host\n");
+    until_who_says(&stage, "job", "  not ready: host\n");
 }
 
 #[test]
