@@ -1,6 +1,7 @@
 #!/usr/bin/env bash
 # `populate.sh SIMBA URL` fills an empty store with what tests/it/stored expects, for the data of a new commit. It prints "ready" when
 # the store can be dumped, and keeps the owners of leases and the waiter for `held` alive until its standard input closes.
+# It needs faketime.
 set -euo pipefail
 program=$1
 export SIMBA_URL=$2
@@ -72,7 +73,7 @@ owner=$!
 simba wait books --held
 soon=$((($(date +%s) + 20) % (365 * 24 * 3600)))
 "$program" every ledger --every 365d --offset ${soon}s --missed skip --lock books --lease 1h --renew 2s --node old-1 -- true &
-await '"state":"waiting"' jobs ledger
+await '"waiting":{' jobs ledger
 kill $! && wait $! || true
 kill $owner && wait $owner || true
 
@@ -152,6 +153,27 @@ for days in 363 364; do
 done
 "$program" "${taxes[@]}" --every 365d --offset "${passed}s" -- true &
 await '"uncertain":true' history taxes
+kill $! && wait $! || true
+
+# A run whose leader was killed, so the history lacks its end. The request for its repair says so.
+transfers=(every transfers --every 5s --missed skip --lease 20s --node old-1
+    -c "echo \$SIMBA_SCHEDULED_AT >> $files/transfers; [ \$(wc -l < $files/transfers) -gt 1 ] || sleep 3600")
+"$program" "${transfers[@]}" &
+await_file Z transfers
+await '"outcome":"running"' history transfers
+kill -KILL $! && wait $! || true
+"$program" "${transfers[@]}" &
+await '"outcome":"succeeded"' history transfers
+simba trigger transfers --at "$(head -1 "$files/transfers")" --owed --wait
+kill $! && wait $! || true
+
+# A leader with a fast clock claims a run, and that claim holds up the next leader.
+skewed=(every skewed --every 5s --lease 1h --renew 2s --node old-1 -- true)
+LD_PRELOAD=$(faketime -m -f +0 printenv LD_PRELOAD) FAKETIME=+10m FAKETIME_DONT_FAKE_MONOTONIC=1 NO_FAKE_STAT=1 "$program" "${skewed[@]}" &
+await '"outcome":"succeeded"' history skewed
+kill $! && wait $! || true
+"$program" "${skewed[@]}" &
+await '"held_up_since_ms":[0-9]' jobs skewed
 kill $! && wait $! || true
 
 # A key of --once that is done, and one whose command has failed.

@@ -6,6 +6,7 @@
 #![allow(unused, reason = "documentation shows how to call something, and seldom uses the result")]
 #![allow(deprecated, reason = "a deprecated item must keep working")]
 
+mod added_in_0e20a8b9;
 mod added_in_22cc1831;
 mod added_in_2b846738;
 mod added_in_58b42fd0;

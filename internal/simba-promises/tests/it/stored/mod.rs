@@ -100,6 +100,12 @@ async fn opens_whole(commit: &str, kind: &str, url: &str, is_queued: impl AsyncF
     if let Some(expected) = stored["lost_day_ms"].as_u64() {
         owed::keeps_the_lost_day(&inspector, url, expected).await?;
     }
+    if let Some(expected) = stored.get("transfers") {
+        owed::keeps_the_repair_of_an_unrecorded_run(&inspector, url, expected).await?;
+    }
+    if let Some(expected) = stored["held_up_since_ms"].as_u64() {
+        owed::stays_held_up(&inspector, url, expected).await?;
+    }
     if stored["tokens"].get("migrate").is_some() {
         operations::runs_only_the_unfinished_key(url);
     }

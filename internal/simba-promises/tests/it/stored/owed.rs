@@ -6,6 +6,7 @@
 use serde_json::{Value, json};
 use simba::{
     Inspector, PlannedInstant,
+    backend::RecordKind,
     clock::{BootClock, Clock},
     schedule::{RunOutcome, ScheduleRecord},
 };
@@ -136,6 +137,43 @@ pub(super) async fn keeps_the_lost_day(inspector: &Inspector, url: &str, expecte
         let oldest = job.owed(now()).into_iter().next().ok_or("an owed run")?;
         assert_eq!(oldest.scheduled.as_millis(), expected);
         assert!(oldest.is_uncertain);
+    }
+    Ok(())
+}
+
+/// A run of `transfers` was repaired although the history lacked its end. A new leader does not serve that
+/// request again, and keeps it whole when it adds the repair of a missed run to the list.
+pub(super) async fn keeps_the_repair_of_an_unrecorded_run(
+    inspector: &Inspector,
+    url: &str,
+    expected: &Value,
+) -> Done {
+    let repaired = expected["repaired"].as_str().ok_or("a scheduled time")?;
+    let missed = expected["missed"].as_str().ok_or("a scheduled time")?;
+    let name = "transfers".parse()?;
+    let requests = async || -> Result<Value, Box<dyn std::error::Error>> {
+        let record =
+            inspector.record(RecordKind::new("repair"), &name).await?.ok_or("the requests are lost")?;
+        Ok(serde_json::from_str(&record.text)?)
+    };
+
+    let stored = requests().await?;
+    assert_eq!(stored[0][0]["repair"]["unrecorded"], true, "{stored}");
+
+    Shell::on(today(), url).succeed(&format!(
+        "simba every transfers --every 5s --missed skip --lease 5m --renew 1s -c 'echo $SIMBA_SCHEDULED_AT >> runs' & \
+         simba wait transfers --held && simba trigger transfers --at {missed} --owed --wait --timeout 50s \
+           && kill $! && wait && grep {missed} runs && ! grep {repaired} runs"
+    ));
+    assert_eq!(entries(&requests().await?)[1..], *entries(&stored));
+    Ok(())
+}
+
+/// The last claim of `skewed` was ahead of its leader's clock, so runs have passed by since the `expected` time.
+pub(super) async fn stays_held_up(inspector: &Inspector, url: &str, expected: u64) -> Done {
+    for job in stored_and_rewritten(inspector, url, "skewed").await? {
+        let since = job.history.plan.and_then(|plan| plan.held_up_since);
+        assert_eq!(since.map(PlannedInstant::as_millis), Some(expected));
     }
     Ok(())
 }
