@@ -169,7 +169,7 @@ pub(super) async fn keeps_the_repair_of_an_unrecorded_run(
     Ok(())
 }
 
-/// The last claim of `skewed` was ahead of its leader's clock, so runs have passed by since the `expected` time.
+/// The last claim of `skewed` was ahead of its leader's clock, which has held it up since this time.
 pub(super) async fn stays_held_up(inspector: &Inspector, url: &str, expected: u64) -> Done {
     for job in stored_and_rewritten(inspector, url, "skewed").await? {
         let since = job.history.plan.and_then(|plan| plan.held_up_since);
