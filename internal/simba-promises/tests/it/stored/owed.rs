@@ -94,7 +94,10 @@ pub(super) fn keeps_what_was_cleared_or_repaired(url: &str, expected: &Value) ->
     ));
 
     let list: Value = serde_json::from_str(&printed)?;
-    let cleared = entries(&list["cleared"]).iter().map(|run| {
+    let last = entries(&expected["cleared"]).last().map(time).ok_or("a cleared time")?;
+
+    // A later time joins the runs that were missed since the dump, whose list is cut once it is long.
+    let cleared = entries(&list["cleared"]).iter().filter(|run| time(run) <= last).map(|run| {
         json!({ "scheduled_ms": run["scheduled_ms"], "outcome": run["outcome"], "uncertain": run["uncertain"] })
     });
     assert_eq!(cleared.collect::<Value>(), expected["cleared"]);
