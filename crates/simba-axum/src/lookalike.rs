@@ -4,10 +4,11 @@
 //! its definition differs. A view must never hide a user's lock, so it hides such a lease only if the job,
 //! group or semaphore exists.
 
-use simba::{LeaseRecord, schedule::is_note};
-
-/// What Simba appends to the name of a job, a group or a semaphore.
-const SUFFIXES: [&str; 5] = [".d:", ".p:", ".t:", ".m:", ".s:"];
+use simba::{
+    LeaseRecord,
+    own_leases::{EXPRESSION, MEMBERS, SLOTS, SUFFIXES},
+    schedule::is_note,
+};
 
 /// Whether this lease is held and has one of Simba's suffixes, although the listing has nothing that it could
 /// belong to. The listing must be sorted by name.
@@ -24,11 +25,11 @@ pub(crate) fn is_lookalike(lease: &LeaseRecord, listing: &[LeaseRecord]) -> bool
     };
 
     // A group or a semaphore has a lease for its size, and one for each slot.
-    if matches!(suffix, ".m:" | ".s:") {
+    if matches!(suffix, MEMBERS | SLOTS) {
         return starting_with(format!("{base}{suffix}")).all(|other| *other == lease.name);
     }
 
     // A job has its own lease, and one for its schedule.
     let has_lease = starting_with(base.to_owned()).next().is_some_and(|first| first.as_str() == base);
-    !(has_lease && starting_with(format!("{base}.p:")).any(is_note))
+    !(has_lease && starting_with(format!("{base}{EXPRESSION}")).any(is_note))
 }

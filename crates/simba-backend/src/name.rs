@@ -11,6 +11,10 @@ pub const MAX_NAME: usize = 128;
 /// The same characters are allowed on every store, so a name fits into a key, a path and a column. Two names
 /// are the same lease exactly if their bytes are equal.
 ///
+/// Avoid the forms that Simba uses for its own leases. Jobs append `.t:`, `.p:` or `.d:` to their name,
+/// semaphores `.s:`, and groups `.m:` or a dot and a number. Names that begin with `simba.node:` or
+/// `simba.candidate:` belong to nodes.
+///
 /// ```
 /// # use simba_backend::LeaseName;
 ///

@@ -53,6 +53,8 @@ pub mod group;
 mod mark;
 mod notice;
 mod output;
+#[doc(hidden)]
+pub mod own_leases;
 mod pending;
 pub mod placement;
 mod progress;

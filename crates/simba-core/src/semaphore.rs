@@ -37,7 +37,7 @@
 use alloc::{format, string::String, vec::Vec};
 use core::time::Duration;
 
-use crate::rng::Rng;
+use crate::{own_leases::SLOTS, rng::Rng};
 
 /// The most slots of a semaphore. A waiter joins the queue of each.
 pub const MAX_SLOTS: u32 = 1_000;
@@ -48,7 +48,7 @@ const FEW: usize = 2;
 /// The name of the lease that holds the count. The names of the slots begin with it.
 #[must_use]
 pub fn record_name(semaphore: &str) -> String {
-    format!("{semaphore}.s:")
+    format!("{semaphore}{SLOTS}")
 }
 
 /// The name of a slot's lease.
@@ -67,7 +67,7 @@ pub fn slot_name(semaphore: &str, slot: u32) -> String {
 /// ```
 #[must_use]
 pub fn slot_of(lease: &str) -> Option<(&str, u32)> {
-    let (semaphore, digits) = lease.rsplit_once(".s:")?;
+    let (semaphore, digits) = lease.rsplit_once(SLOTS)?;
     let is_padded = digits.len() > 1 && digits.starts_with('0');
     Some((semaphore, digits.parse().ok().filter(|_| !is_padded)?))
 }

@@ -252,7 +252,7 @@ pub use {
 pub use {
     client::{OutageCause, OutageCauses},
     lock_or_term::{LockOrTerm, Ownership},
-    simba_core::FailureStreak,
+    simba_core::{FailureStreak, own_leases},
 };
 
 // Rustdoc would inline a module of another crate, and with it the whole driver that the module re-exports.

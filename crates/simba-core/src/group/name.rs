@@ -5,6 +5,8 @@ use core::fmt;
 
 use simba_backend::MAX_NAME;
 
+use crate::own_leases::MEMBERS;
+
 /// The most partitions of a group. Members list all of them when they look at the group.
 pub const MOST_PARTITIONS: u32 = 10_000;
 
@@ -18,7 +20,7 @@ pub fn partition_name(group: &str, index: u32) -> String {
 /// choose.
 #[must_use]
 pub fn record_name(group: &str) -> String {
-    format!("{group}.m:")
+    format!("{group}{MEMBERS}")
 }
 
 /// The name of a member's lease. A group has as many of these slots as partitions.
@@ -38,7 +40,7 @@ pub fn slot_name(group: &str, partitions: u32, slot: u32) -> String {
 /// The group, the number of partitions and the slot, if the lease is that of a member.
 #[must_use]
 pub fn slot_of(name: &str) -> Option<(&str, u32, u32)> {
-    let (group, place) = name.rsplit_once(".m:")?;
+    let (group, place) = name.rsplit_once(MEMBERS)?;
     let (partitions, slot) = place.split_once('.')?;
     Some((group, partitions.parse().ok()?, slot.parse().ok()?))
 }

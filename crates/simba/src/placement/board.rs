@@ -22,7 +22,7 @@ use crate::{
 
 /// The names of the leases under which nodes publish their preferences begin with this. No work runs under
 /// them.
-pub const PREFIX: &str = "simba.candidate:";
+pub const PREFIX: &str = simba_core::own_leases::CANDIDATE_PREFIX;
 
 pub(super) const PAGE: RecordKind = RecordKind::new("placement");
 

@@ -5,14 +5,12 @@
 //! hash, because the store would keep one for each deploy.
 
 use simba_backend::LeaseName;
-use simba_core::group::key_hash;
+use simba_core::{group::key_hash, own_leases::OTHER_DEFINITION};
 
 use crate::{
     client::Simba,
     lock::{LockError, LockTerm},
 };
-
-const SEPARATOR: &str = ".d:";
 
 /// The most standbys that are shown for one job.
 const MOST_SHOWN: u8 = 16;
@@ -25,19 +23,19 @@ pub(crate) fn hash(definition: &[u8]) -> String {
 
 /// The schedule of such a lease.
 pub(crate) fn schedule_of(lease: &LeaseName) -> Option<&str> {
-    let (schedule, number) = lease.as_str().rsplit_once(SEPARATOR)?;
+    let (schedule, number) = lease.as_str().rsplit_once(OTHER_DEFINITION)?;
     number.parse().is_ok_and(|number: u8| number < MOST_SHOWN).then_some(schedule)
 }
 
 /// The names of all these leases begin with this.
 pub(crate) fn prefix(schedule: &LeaseName) -> String {
-    format!("{schedule}{SEPARATOR}")
+    format!("{schedule}{OTHER_DEFINITION}")
 }
 
 /// Acquires the first of these leases that is free.
 pub(crate) async fn show(client: &Simba, schedule: &LeaseName) -> Result<Option<LockTerm>, LockError> {
     for number in 0..MOST_SHOWN {
-        let lease = client.lock(&format!("{schedule}{SEPARATOR}{number}"))?.note().observing(false);
+        let lease = client.lock(&format!("{schedule}{OTHER_DEFINITION}{number}"))?.note().observing(false);
         if let Some(held) = lease.try_acquire().await? {
             return Ok(Some(held));
         }

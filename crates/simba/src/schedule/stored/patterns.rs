@@ -17,9 +17,12 @@
 //! A leader of an older version announces no pattern. A long pattern is cut, and ends with its hash.
 
 use simba_backend::{FencingToken, LeaseName};
-use simba_core::group::key_hash;
+use simba_core::{
+    group::key_hash,
+    own_leases::{EXPRESSION, REQUESTS},
+};
 
-use super::{definition, trigger_register::REQUESTS};
+use super::definition;
 use crate::{
     client::Simba,
     driver::StoredNumber,
@@ -27,7 +30,6 @@ use crate::{
     register::{self, Unwritten},
 };
 
-const SIGN: &str = ".p:";
 /// Ends a pattern that was cut; its hash follows.
 const CUT: &str = "::";
 /// The length of [`CUT`] and a hash.
@@ -43,7 +45,7 @@ pub(crate) fn lease(schedule: &LeaseName, pattern: &str) -> Option<LeaseName> {
             _ => written.push_str(&format!(":{byte:02X}")),
         }
     }
-    let room = simba_backend::MAX_NAME.checked_sub(schedule.as_str().len() + SIGN.len())?;
+    let room = simba_backend::MAX_NAME.checked_sub(schedule.as_str().len() + EXPRESSION.len())?;
     if written.len() > room {
         written.truncate(room.checked_sub(HASH)?);
         // Half a character would be none.
@@ -51,17 +53,17 @@ pub(crate) fn lease(schedule: &LeaseName, pattern: &str) -> Option<LeaseName> {
         written.truncate(half.unwrap_or(written.len()));
         written.push_str(&format!("{CUT}{:016x}", key_hash(pattern.as_bytes())));
     }
-    LeaseName::new(&format!("{schedule}{SIGN}{written}")).ok()
+    LeaseName::new(&format!("{schedule}{EXPRESSION}{written}")).ok()
 }
 
 /// The names of all these leases begin with this.
 pub(crate) fn prefix(schedule: &LeaseName) -> String {
-    format!("{schedule}{SIGN}")
+    format!("{schedule}{EXPRESSION}")
 }
 
 /// The schedule and the pattern of such a lease. `None` for the lease of a user that only looks similar.
 pub(crate) fn read(lease: &LeaseName) -> Option<(&str, String)> {
-    let (schedule, written) = lease.as_str().rsplit_once(SIGN)?;
+    let (schedule, written) = lease.as_str().rsplit_once(EXPRESSION)?;
     let (written, end) = written.split_once(CUT).map_or((written, ""), |(start, _)| (start, "..."));
     let mut bytes = written.bytes();
     let mut pattern = Vec::new();

@@ -29,7 +29,7 @@
 use std::{sync::Mutex, time::Duration};
 
 use simba_backend::{FencingToken, LeaseName};
-use simba_core::schedule::RunEnd;
+use simba_core::{own_leases::REQUESTS, schedule::RunEnd};
 use tokio::sync::Notify;
 
 use super::backfill::{Backfills, EXPIRY_SECONDS};
@@ -41,9 +41,6 @@ use crate::{
     register::{self, Unwritten},
     wait::lock,
 };
-
-/// The end of the register's name.
-pub(crate) const REQUESTS: &str = ".t:";
 
 /// The bits for the progress.
 const BITS: u32 = 11;
