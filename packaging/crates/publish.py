@@ -17,7 +17,7 @@ CARGO = os.environ.get("CARGO", "cargo")
 # The wait if the registry names no time. It admits one new crate in this period.
 REFILL_SECONDS = 600
 # The longest wait for one crate. A longer one means a daily limit, which no job of a workflow outlasts.
-PATIENCE_SECONDS = 3600
+TIMEOUT_SECONDS = 3600
 
 
 def crates() -> list[str]:
@@ -44,7 +44,7 @@ def seconds_to_wait(refusal: str) -> float:
 
 def publish(crate: str, arguments: list[str]) -> None:
     command = [CARGO, "publish", "--locked", "--color=never", f"--package={crate}", *arguments]
-    deadline = time.monotonic() + PATIENCE_SECONDS
+    deadline = time.monotonic() + TIMEOUT_SECONDS
 
     while True:
         result = subprocess.run(command, stderr=subprocess.PIPE, text=True)

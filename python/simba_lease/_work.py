@@ -145,7 +145,7 @@ class _Call:
         work_token.set(self.term.token)
         self._register_lock()
         # A cancellation leaves threads behind. Those of an ended term must not meet the next term's work.
-        patience = 0.0
+        thread_timeout = 0.0
         text = None
         children = resource.getrusage(resource.RUSAGE_CHILDREN)
 
@@ -169,7 +169,7 @@ class _Call:
             if self.dispatcher and self.dispatcher.cancelling():
                 self.call.interrupt()
             if follows_cancellation(error) or self.threads.was_cancelled:
-                patience = self.lease.remaining
+                thread_timeout = self.lease.remaining
                 self.threads.suspect_unknown_calls()
 
             was_ended = not self.lease.is_valid or self.term.end_reason in ("cancelled", REPLACED)
@@ -178,15 +178,15 @@ class _Call:
             if not isinstance(error, Exception):
                 raise
         finally:
-            patience = patience if self.term._is_valid else math.inf
+            thread_timeout = thread_timeout if self.term._is_valid else math.inf
             if text is not None:
                 self.call.set_failed()
                 if resource.getrusage(resource.RUSAGE_CHILDREN) != children:
                     self._wait_for_signal_handler()
 
-            if self.threads.stop_following(look=patience > 0):
+            if self.threads.stop_following(look=thread_timeout > 0):
                 lease = self.runner.session.locks.lease
-                self.threads.then(lambda: self._finish(text), patience, self.term.name, lease)
+                self.threads.then(lambda: self._finish(text), thread_timeout, self.term.name, lease)
             else:
                 self._finish(text)
 

@@ -16,13 +16,13 @@ import simba_lease as simba
 collect_ignore = ["django_project"]
 
 BIN = Path(sys.executable).parent
-PATIENCE = 120
+TIMEOUT = 120
 # No stall of the machine ends a term. The renew interval is also the time limit of a call.
 TIMING = {"lease": 300, "renew": 5}
 
 
 def until(condition):
-    end = time.monotonic() + PATIENCE
+    end = time.monotonic() + TIMEOUT
     while not (result := condition()):
         assert time.monotonic() < end, "the condition never held"
         time.sleep(0.02)
@@ -35,7 +35,7 @@ def missed_period(url, *jobs, lead=2):
     period = due / 1000
 
     with simba.Client(url, **TIMING) as client:
-        client.ready(PATIENCE)
+        client.ready(TIMEOUT)
         for job in jobs:
             client.schedule(job, every=period)(id)
         until(lambda: {job.name for job in client.jobs() if job.next_run} >= set(jobs))
@@ -53,7 +53,7 @@ def missed_period(url, *jobs, lead=2):
 
 
 def restart_limit():
-    signal.alarm(5 * PATIENCE)
+    signal.alarm(5 * TIMEOUT)
 
 
 @pytest.fixture(autouse=True)

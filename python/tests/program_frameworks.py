@@ -9,7 +9,7 @@ import django.conf
 import django.db
 import sqlalchemy as sa
 from asgiref.sync import async_to_sync, sync_to_async
-from conftest import PATIENCE
+from conftest import TIMEOUT
 from django.db import models
 from sqlalchemy import orm
 from sqlalchemy.ext.asyncio import AsyncSession, create_async_engine
@@ -186,7 +186,7 @@ class WithAsyncSession(WithSession):
 
     def expect_cancellation(self):
         wait = getattr(sa.util, "await_", None) or sa.util.await_only
-        wait(asyncio.sleep(PATIENCE))
+        wait(asyncio.sleep(TIMEOUT))
         raise AssertionError("the block is not cancelled")
 
     def close(self):

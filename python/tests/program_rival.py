@@ -7,7 +7,7 @@ from concurrent.futures import ThreadPoolExecutor
 from contextvars import Context
 
 import sqlalchemy as sa
-from conftest import PATIENCE, until
+from conftest import TIMEOUT, until
 from program_frameworks import Account
 
 import simba_lease as simba
@@ -47,7 +47,7 @@ class Rival:
 
     def deposit(self, key):
         """For a key that nobody else uses."""
-        with self.lock(key, PATIENCE) as term:
+        with self.lock(key, TIMEOUT) as term:
             assert not self.is_row_locked(key), "a row is locked outside its transaction"
             self.book(key, term)
 
@@ -66,7 +66,7 @@ class Rival:
         if self.is_waiting(key):
             return
 
-        lock = self.lock(key, PATIENCE)
+        lock = self.lock(key, TIMEOUT)
         is_held = lock.locked()
         has_started = threading.Event()
 
@@ -78,7 +78,7 @@ class Rival:
         self.blocked.discard(key)
         # It stands for another host. Without a context, a cancelled block would take it for its own thread.
         self.waiting[key] = self.threads.submit(Context().run, deposit)
-        assert has_started.wait(PATIENCE)
+        assert has_started.wait(TIMEOUT)
         if not is_held:
             self.settle(key)
 
@@ -89,7 +89,7 @@ class Rival:
     def finish(self):
         while self.waiting:
             _, deposit = self.waiting.popitem()
-            deposit.result(PATIENCE)
+            deposit.result(TIMEOUT)
 
     def is_row_locked(self, key):
         rows = {key, self.program.row_of(key)}

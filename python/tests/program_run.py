@@ -9,7 +9,7 @@ from dataclasses import dataclass
 import django.db
 import pytest
 import sqlalchemy as sa
-from conftest import PATIENCE, until
+from conftest import TIMEOUT, until
 from program_frameworks import Account, Entry, Interrupted, elsewhere
 from program_rival import AMOUNT, Rival, is_conflict
 
@@ -260,7 +260,7 @@ class RequestRun:
         options = {"wait": block.wait, "raise_on_loss": block.raises_on_loss}
         # Frequent renewals are also a short timeout, which fails a single try on a busy machine.
         if block.wait == 0 and self.program.store == "memory, with renewals":
-            options["wait"] = PATIENCE
+            options["wait"] = TIMEOUT
         if block.names_transaction:
             options["transaction"] = self.framework.named
         lock = self.program.lock_of(self.whole.store.owner, block.key, **options)
@@ -291,7 +291,7 @@ class RequestRun:
     @contextmanager
     def watchdog(self):
         """Closes the client, which ends a wait on any thread."""
-        timer = threading.Timer(PATIENCE, self.whole.store.owner.close)
+        timer = threading.Timer(TIMEOUT, self.whole.store.owner.close)
         timer.start()
         try:
             yield
@@ -417,7 +417,7 @@ class RequestRun:
             if not grant._blocks:
                 grant.idle_timeout = 0.001
                 grant.restart_idle_timeout()
-                assert simba.Term(grant.held.term).wait(PATIENCE)
+                assert simba.Term(grant.held.term).wait(TIMEOUT)
 
                 [key] = {key for key, term in self.terms if term.name == grant.held.term.name}
                 self.may_fail |= key not in self.fenced
@@ -433,7 +433,7 @@ class RequestRun:
             self.may_fail |= was_valid
             self.may_be_free = True
             if self.program.store == "memory, with renewals":
-                assert term.wait(PATIENCE)
+                assert term.wait(TIMEOUT)
             self.rival.settle(key)
 
     def rival_deposits(self, key):

@@ -3,7 +3,7 @@
 import asyncio
 
 import pytest
-from conftest import PATIENCE, TIMING
+from conftest import TIMEOUT, TIMING
 
 import simba_lease as simba
 
@@ -29,7 +29,7 @@ def test_the_term_of_a_failed_attempt_ends_before_its_retry():
 
     async def main():
         async with client:
-            await client.trigger("invoices", wait=True, timeout=PATIENCE)
+            await client.trigger("invoices", wait=True, timeout=TIMEOUT)
             assert seen_by_retry == [(False, False), (True, True)]
             assert ticks[0].token == ticks[1].token
             assert await asyncio.gather(*branches) == ["failed", True]
@@ -59,7 +59,7 @@ def test_a_run_that_returns_before_its_task_is_warned_of_once(caplog):
             tasks[-1].cancel()
 
         for _ in range(2):
-            client.trigger("invoices", wait=True, timeout=PATIENCE)
+            client.trigger("invoices", wait=True, timeout=TIMEOUT)
 
     [warning] = [text for text in caplog.messages if "cancels that task" in text]
     assert "'invoices'" in warning and "send_mail()" in warning and "AsyncClient" in warning

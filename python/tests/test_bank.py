@@ -9,7 +9,7 @@ from pathlib import Path
 
 import psycopg
 import pytest
-from conftest import PATIENCE, until
+from conftest import TIMEOUT, until
 from test_examples import REQUESTS, environment, no_other_database  # noqa: F401
 
 NEVER = 0
@@ -50,7 +50,7 @@ class Bank:
         self.confirmed = Counter(ada=0, bob=0)
 
         if project == "django":
-            assert spawn(sys.executable, "manage.py", "migrate", env=settings).wait(PATIENCE) == 0
+            assert spawn(sys.executable, "manage.py", "migrate", env=settings).wait(TIMEOUT) == 0
 
         def start(lease):
             timing = {"SIMBA_SESSION__LEASE_DURATION": lease, "SIMBA_SESSION__RENEW_INTERVAL": "900ms"}

@@ -13,7 +13,7 @@ from urllib.parse import urlsplit
 
 import pytest
 import sqlalchemy
-from conftest import PATIENCE, TIMING
+from conftest import TIMEOUT, TIMING
 from test_fencing import engine  # noqa: F401
 
 import simba_lease as simba
@@ -72,7 +72,7 @@ def start(spawn, database, tmp_path):
 def manage(start):
     def manage(*arguments, code=0, **variables):
         process = start(*arguments, **variables)
-        output = process.communicate(timeout=2 * PATIENCE)[0]
+        output = process.communicate(timeout=2 * TIMEOUT)[0]
         assert process.returncode == code, output
         return output
 
@@ -84,13 +84,13 @@ def shell(code):
 
 
 def test_importing_the_module_does_not_import_django(script):
-    assert script("import simba_lease.django; assert 'django' not in sys.modules").wait(PATIENCE) == 0
+    assert script("import simba_lease.django; assert 'django' not in sys.modules").wait(TIMEOUT) == 0
 
 
 def test_the_tests_of_a_project_pass_and_take_no_real_lease(manage, database, production, name):
     # Cloning a MySQL database needs mysqldump.
     parallel = [] if "mysql" in database["ENGINE"] else ["--parallel=2"]
-    production.ready(PATIENCE)
+    production.ready(TIMEOUT)
     with production.lock(name):
         assert "Destroying test database" in manage(
             "test", "shop.test_models", "shop.test_transactions", "shop.test_store.Store", *parallel
@@ -130,7 +130,7 @@ def test_the_command_lets_a_run_finish_after_a_signal(start, manage, tmp_path, s
     # A command that stops too early needs a moment to do so.
     time.sleep(0.5)
     (tmp_path / "go").touch()
-    assert "finished with 0" in jobs.stdout.read() and jobs.wait(PATIENCE) == 0
+    assert "finished with 0" in jobs.stdout.read() and jobs.wait(TIMEOUT) == 0
 
 
 def test_the_command_fails_without_jobs(manage, tmp_path):

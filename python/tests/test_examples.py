@@ -17,7 +17,7 @@ from pathlib import Path
 
 import psycopg
 import pytest
-from conftest import BIN, PATIENCE, until
+from conftest import BIN, TIMEOUT, until
 
 EXAMPLES = Path(__file__).parents[2] / "examples"
 
@@ -56,7 +56,7 @@ def no_other_database(monkeypatch):
 
 
 def send(port, method, path):
-    connection = HTTPConnection("127.0.0.1", port, timeout=PATIENCE)
+    connection = HTTPConnection("127.0.0.1", port, timeout=TIMEOUT)
     connection.request(method, path)
     return connection
 
@@ -127,7 +127,7 @@ def test_a_rolling_restart_fails_no_request_and_overlaps_no_work(project, enviro
                 balancer.remove(port)
                 process.terminate()
                 # uvicorn raises the signal again when it has finished.
-                assert process.wait(PATIENCE) in (0, -15)
+                assert process.wait(TIMEOUT) in (0, -15)
             before = statements()[0]
             until(lambda: statements()[0]["planned"] != before["planned"])
         finally:
@@ -149,11 +149,11 @@ def test_a_rolling_restart_fails_no_request_and_overlaps_no_work(project, enviro
 @pytest.mark.parametrize("project", ["django"])
 def test_the_django_example_passes_its_tests_and_lacks_no_migration(environment, spawn):
     for arguments in ["test"], ["makemigrations", "--check"]:
-        assert spawn(sys.executable, "manage.py", *arguments, env=environment).wait(PATIENCE) == 0
+        assert spawn(sys.executable, "manage.py", *arguments, env=environment).wait(TIMEOUT) == 0
 
 
 @pytest.mark.parametrize("project", ["fastapi"])
 def test_the_fastapi_example_passes_its_tests(environment, spawn):
     tests = spawn(BIN / "pytest", "--quiet", env=environment)
-    output = tests.communicate(timeout=PATIENCE)[0]
+    output = tests.communicate(timeout=TIMEOUT)[0]
     assert tests.returncode == 0, output

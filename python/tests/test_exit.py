@@ -3,7 +3,7 @@
 import subprocess
 
 import pytest
-from conftest import PATIENCE
+from conftest import TIMEOUT
 
 HEAD = """
 import asyncio, threading
@@ -21,7 +21,7 @@ ADVICE = "`with client:` or `client.run()`"
 
 def output(script, code):
     process = script(code, first=HEAD, stderr=subprocess.PIPE)
-    lines, errors = process.communicate(timeout=PATIENCE)
+    lines, errors = process.communicate(timeout=TIMEOUT)
     assert process.returncode == 0 and "Traceback" not in errors, errors
     return lines.split()
 
@@ -172,7 +172,7 @@ RELAYS = {
 
 def crash(script, code):
     process = script(code, first=HEAD, stderr=subprocess.PIPE)
-    lines, errors = process.communicate(timeout=PATIENCE)
+    lines, errors = process.communicate(timeout=TIMEOUT)
     assert process.returncode != 0 and errors.count("Traceback") == 1, errors
     assert errors.count("an uncaught exception") == errors.count(ADVICE) == 1, errors
     return lines.split()
@@ -264,7 +264,7 @@ def test_any_other_exit_waits_for_a_call_and_says_so_once(script, work, end):
     process = script(code, first=HEAD, stderr=subprocess.PIPE)
     warning = process.stderr.readline()
     assert "the exit waits for a call" in warning and ADVICE in warning
-    assert process.communicate("\n", timeout=PATIENCE) == ("False\n", "")
+    assert process.communicate("\n", timeout=TIMEOUT) == ("False\n", "")
 
 
 @pytest.mark.parametrize(
@@ -286,6 +286,6 @@ context.Process(target=done.acquire, daemon={daemon}).start()
 atexit.register(done.release)
 """
     process = script(f"client.start(); {work}", first=child + HEAD, stderr=subprocess.PIPE)
-    errors = process.communicate(timeout=PATIENCE)[1]
+    errors = process.communicate(timeout=TIMEOUT)[1]
     assert process.returncode == 0, errors
     assert errors.count("a child process is still running") == errors.count(ADVICE) == warnings

@@ -6,7 +6,7 @@ from concurrent.futures import ThreadPoolExecutor
 
 import anyio.to_thread
 import pytest
-from conftest import PATIENCE, TIMING
+from conftest import TIMEOUT, TIMING
 from test_shutdown import WAYS, Step, eventually
 
 import simba_lease as simba
@@ -69,7 +69,7 @@ def test_any_error_keeps_the_lock_for_the_threads_of_its_block(run, step, way, f
                 await fail(WAYS[way](step), step)
 
         threading.Timer(0.1, step.may_end.set).start()
-        async with client.lock("account", wait=PATIENCE):
+        async with client.lock("account", wait=TIMEOUT):
             assert step.ended.is_set()
 
     run(main)
@@ -129,7 +129,7 @@ def test_a_failed_block_does_not_wait_for_its_own_thread_that_waits_for_the_lock
     async def main(client):
         def follow_up():
             step()
-            with client.lock("account", wait=PATIENCE) as later:
+            with client.lock("account", wait=TIMEOUT) as later:
                 return later.token
 
         with pytest.raises(GatewayError):
@@ -166,7 +166,7 @@ def test_an_error_that_comes_from_a_thread_frees_the_lock_with_the_block(run, st
 def test_a_failed_look_at_the_stacks_neither_hides_the_error_nor_leaks_the_lock(run, monkeypatch):
     async def main(client):
         await is_kept(client, GatewayError())
-        async with client.lock("account", wait=PATIENCE) as term:
+        async with client.lock("account", wait=TIMEOUT) as term:
             assert term.is_valid
 
     monkeypatch.setattr("simba_lease._threads.pool_calls", lambda: 1 / 0)
@@ -194,7 +194,7 @@ def test_all_waiting_blocks_share_one_reader_that_survives_an_error(run, step, m
         assert all([await client.lock("account", key=key).locked() for key in range(100)])
 
         step.may_end.set()
-        async with client.lock_all("account", range(100), wait=PATIENCE):
+        async with client.lock_all("account", range(100), wait=TIMEOUT):
             assert step.ended.is_set()
 
     run(main)

@@ -4,7 +4,7 @@ import asyncio
 import threading
 
 import pytest
-from conftest import PATIENCE, until
+from conftest import TIMEOUT, until
 
 import simba_lease as simba
 import simba_lease.testing
@@ -25,7 +25,7 @@ class Steps:
 
     def __call__(self, term):
         self.calls += 1
-        self.begin.wait(PATIENCE)
+        self.begin.wait(TIMEOUT)
         try:
             while self.calls == 1:
                 term.ensure_valid(self.seconds)
@@ -40,7 +40,7 @@ def start(client, seconds):
     job, leader = Steps(seconds), Steps(seconds)
     client.schedule(f"job-{seconds}", cron=YEARLY)(lambda tick: job(tick.term))
     worker = client.lead(f"leader-{seconds}", leader)
-    client.trigger(f"job-{seconds}", timeout=PATIENCE)
+    client.trigger(f"job-{seconds}", timeout=TIMEOUT)
     until(lambda: job.calls and leader.calls)
 
     job.begin.set()

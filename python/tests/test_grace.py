@@ -5,7 +5,7 @@ import subprocess
 import threading
 
 import pytest
-from conftest import PATIENCE, TIMING, until
+from conftest import TIMEOUT, TIMING, until
 
 import simba_lease as simba
 
@@ -89,7 +89,7 @@ def test_a_leader_saves_under_a_lock_at_a_close():
 
     with simba.Client("memory:", **TIMING) as client:
         client.lead("counter", work)
-        assert begun.wait(PATIENCE)
+        assert begun.wait(TIMEOUT)
     assert saved == [True]
 
 
@@ -110,5 +110,5 @@ def test_more_sigterms_do_not_end_the_grace_period(script, handler):
         client.run()
     """
     process = script(code, first="import signal", stderr=subprocess.PIPE)
-    assert process.communicate(timeout=PATIENCE) == ("finished\n", "")
+    assert process.communicate(timeout=TIMEOUT) == ("finished\n", "")
     assert process.returncode == 0

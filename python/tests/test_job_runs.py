@@ -4,7 +4,7 @@ import asyncio
 from datetime import UTC, datetime, timedelta
 
 import pytest
-from conftest import PATIENCE, until
+from conftest import TIMEOUT, until
 
 import simba_lease as simba
 
@@ -53,10 +53,10 @@ def test_a_run_for_a_past_time_is_cancelled(connect, name, is_async):
 
     owner.schedule(name, cron=YEARLY, retries=3, retry_delay=0)(task if is_async else thread)
     owner.start()
-    owner.trigger(name, at=past, timeout=PATIENCE)
+    owner.trigger(name, at=past, timeout=TIMEOUT)
     until(lambda: [run for run in operator.history(name) if run.outcome == "running"])
 
-    assert operator.cancel(name, timeout=PATIENCE)
+    assert operator.cancel(name, timeout=TIMEOUT)
     assert not operator.cancel(name)
     [run] = operator.history(name)
     assert (run.outcome, run.note) == ("cancelled", "cancelled by operator")
@@ -104,12 +104,12 @@ def test_owed_times_are_listed_repaired_once_and_marked(connect, name, caplog):
     first, second, *_ = failed()
 
     with pytest.raises(simba.RunFailed):
-        operator.repair(name, first, timeout=PATIENCE)
+        operator.repair(name, first, timeout=TIMEOUT)
     with pytest.raises(simba.SimbaError, match="not a scheduled time"):
         operator.repair(name, first + timedelta(milliseconds=1))
 
     broken.clear()
-    assert operator.repair(name, first, timeout=PATIENCE)
+    assert operator.repair(name, first, timeout=TIMEOUT)
     assert not operator.repair(name, first)
     assert not operator.mark_done(name, first, reason="paid by phone")
     assert "has already run on owner" in caplog.text
@@ -138,11 +138,11 @@ def test_a_bulk_repair_leaves_out_paused_and_cleared_runs(connect, name, caplog)
     chosen = owner.owed(name).to_repair
     assert {time.outcome for time in chosen} <= {"failed", "missed"}
     first, second, *_ = (time.planned for time in chosen)
-    assert owner.repair(name, first, timeout=PATIENCE, unless_cleared=True)
+    assert owner.repair(name, first, timeout=TIMEOUT, unless_cleared=True)
     assert "wrong amounts" in caplog.text
 
-    owner.trigger(name, wait=True, timeout=PATIENCE)
+    owner.trigger(name, wait=True, timeout=TIMEOUT)
     with pytest.raises(simba.SimbaError, match="may have done its work"):
-        owner.repair(name, second, timeout=PATIENCE, unless_cleared=True)
+        owner.repair(name, second, timeout=TIMEOUT, unless_cleared=True)
     assert second not in paid
-    assert owner.repair(name, second, timeout=PATIENCE)
+    assert owner.repair(name, second, timeout=TIMEOUT)

@@ -7,7 +7,7 @@ from datetime import UTC, datetime, timedelta
 from zoneinfo import ZoneInfo
 
 import pytest
-from conftest import PATIENCE, TIMING, until
+from conftest import TIMEOUT, TIMING, until
 
 import simba_lease as simba
 
@@ -25,9 +25,9 @@ def test_another_client_triggers_pauses_and_retires_a_job(connect, name):
 
     owner.start()
     until(lambda: [job for job in operator.jobs(name) if job.next_run])
-    operator.trigger(name, wait=True, timeout=PATIENCE)
+    operator.trigger(name, wait=True, timeout=TIMEOUT)
     with pytest.raises(simba.RunFailed):
-        operator.trigger(name, wait=True, timeout=PATIENCE)
+        operator.trigger(name, wait=True, timeout=TIMEOUT)
     until(lambda: [run.outcome for run in operator.history(name)] == ["failed", "succeeded"])
     failed = operator.history(name)[0]
     assert (failed.error, failed.node, failed.manual) == ("OSError: disk full", "owner", True)
@@ -62,9 +62,9 @@ def test_an_async_client_steers_jobs():
 
     async def main():
         async with client:
-            await client.trigger("job", wait=True, timeout=PATIENCE)
+            await client.trigger("job", wait=True, timeout=TIMEOUT)
             past = datetime(2020, 1, 1, tzinfo=UTC)
-            await client.trigger("job", at=past, wait=True, timeout=PATIENCE)
+            await client.trigger("job", at=past, wait=True, timeout=TIMEOUT)
             assert not await client.repair("job", past)
             assert not await client.mark_done("job", past, reason="done")
             assert await client.owed("job") == simba.OwedList([], [], None)
@@ -107,9 +107,9 @@ def test_a_run_that_ignores_its_limit_makes_way_for_another_node(caplog):
         a.schedule("job", every=0.1, timeout=0.1)(lambda _: (hung.set(), free.wait()))
         b.schedule("job", every=0.1)(lambda _: took_over.set())
         a.start()
-        assert hung.wait(PATIENCE)
+        assert hung.wait(TIMEOUT)
         b.start()
-        assert took_over.wait(PATIENCE)
+        assert took_over.wait(TIMEOUT)
         until(lambda: "ignores its time limit" in caplog.text)
         free.set()
 
@@ -125,7 +125,7 @@ def test_a_run_that_raises_is_retried(connect, name):
 
     client.start()
     until(lambda: [job for job in client.jobs(name) if job.next_run])
-    client.trigger(name, wait=True, timeout=PATIENCE)
+    client.trigger(name, wait=True, timeout=TIMEOUT)
     assert [(tick.planned, tick.token) for tick in ticks] == [(ticks[0].planned, ticks[0].token)] * 3
     attempts = [(3, "succeeded"), (2, "failed"), (1, "failed")]
     until(lambda: [(run.attempt, run.outcome) for run in client.history(name)] == attempts)

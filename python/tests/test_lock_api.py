@@ -18,7 +18,7 @@ from types import SimpleNamespace
 import pytest
 from asgiref.sync import sync_to_async
 from celery import Celery
-from conftest import PATIENCE, until
+from conftest import TIMEOUT, until
 from django.utils.decorators import method_decorator
 from django.views import View
 
@@ -260,7 +260,7 @@ def test_opposite_transfers_do_not_deadlock(nodes):
 
     def transfer(turn):
         keys = ["ada", "bob", "ada"] if turn % 2 else ["bob", "ada"]
-        with clients[turn // 2 % 2].lock_all("account", keys, wait=PATIENCE) as terms:
+        with clients[turn // 2 % 2].lock_all("account", keys, wait=TIMEOUT) as terms:
             assert inside.acquire(blocking=False)
             assert [terms[key].name for key in ("ada", "bob")] == ["~account=ada", "~account=bob"]
             inside.release()
@@ -275,7 +275,7 @@ def test_several_keys_are_held_together_or_not_at_all(nodes):
         with b.lock("account", key=2), pytest.raises(simba.Busy) as busy:
             a.lock_all("account", [1, 2], wait=wait).acquire()
         assert busy.value.holder.node == "b"
-    with b.lock("account", key=1, wait=PATIENCE):
+    with b.lock("account", key=1, wait=TIMEOUT):
         pass
     with pytest.raises(TypeError, match="list of keys"):
         a.lock_all("account", "ada")
@@ -284,7 +284,7 @@ def test_several_keys_are_held_together_or_not_at_all(nodes):
 
 
 def test_a_loss_of_one_key_ends_all_terms(cluster):
-    with pytest.raises(simba.Lost), cluster.client().lock_all("account", [1, 2], wait=PATIENCE) as terms:
+    with pytest.raises(simba.Lost), cluster.client().lock_all("account", [1, 2], wait=TIMEOUT) as terms:
         assert not terms[1].wait(0.01)
         threading.Thread(target=cluster.expire, args=[terms[2]]).start()
         assert terms[1].wait() and terms[1].end_reason == "taken_over"
@@ -367,7 +367,7 @@ def test_pickling_says_what_to_do(nodes):
 
 def test_with_releases_what_acquire_has_returned(connect, name):
     lock = connect("a").lock(name)
-    with lock.acquire(wait=PATIENCE) as term:
+    with lock.acquire(wait=TIMEOUT) as term:
         assert term.is_valid and lock.locked()
     assert not term.is_valid and not lock.locked()
 
@@ -377,7 +377,7 @@ def test_an_awaited_acquire_of_a_blocking_client_takes_no_lock(nodes):
     client = nodes.client("a")
 
     async def mistaken(lock):
-        await lock.acquire(wait=PATIENCE)
+        await lock.acquire(wait=TIMEOUT)
 
     async def blocking(lock):
         await asyncio.sleep(0, lock.acquire())
@@ -401,7 +401,7 @@ def test_the_first_call_on_a_new_store_may_be_a_read(tmp_path, read):
 
 
 def test_permits_may_be_left_together_in_one_event_loop_after_another(nodes):
-    api = nodes.client("a").semaphore("api", 2, wait=PATIENCE)
+    api = nodes.client("a").semaphore("api", 2, wait=TIMEOUT)
 
     async def main():
         permits = [await api.__aenter__(), await api.__aenter__()]
@@ -459,7 +459,7 @@ def test_a_lock_above_a_job_or_task_warns(cluster):
 def test_an_exception_between_any_two_lines_leaks_no_lock(cluster):
     """A trace function raises as a signal handler would, each time one line later."""
     client = cluster.client()
-    client.ready(PATIENCE)
+    client.ready(TIMEOUT)
 
     def interrupt(frame, event, _):
         nonlocal lines_left
@@ -505,14 +505,14 @@ def test_an_abandoned_generator_is_closed_in_an_idle_process(cluster):
     gc.collect()
     del cycle
 
-    assert closed.wait(PATIENCE)
+    assert closed.wait(TIMEOUT)
     until(lambda: not lock.locked())
 
 
 def test_a_forgotten_lock_is_released_after_its_limit(cluster):
     term = cluster.client(lease=2).lock("job", hold_at_most=0.05).acquire()
 
-    with cluster.client().lock("job", wait=PATIENCE):
+    with cluster.client().lock("job", wait=TIMEOUT):
         assert not term.is_valid
 
 

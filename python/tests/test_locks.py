@@ -8,7 +8,7 @@ from contextlib import ExitStack, suppress
 from itertools import count
 
 import pytest
-from conftest import PATIENCE, TIMING, until
+from conftest import TIMEOUT, TIMING, until
 
 import simba_lease as simba
 
@@ -80,7 +80,7 @@ def test_a_waiter_outlasts_a_raise_and_warns_once(connect, command, name, caplog
     a, b = connect("a"), connect("b")
 
     def wait():
-        with b.semaphore(name, 1, wait=PATIENCE) as permit:
+        with b.semaphore(name, 1, wait=TIMEOUT) as permit:
             return permit.slot
 
     with ThreadPoolExecutor() as pool:
@@ -110,7 +110,7 @@ def test_a_close_inside_the_block_neither_waits_for_it_nor_frees_its_lock(connec
         client.close()
         with pytest.raises(simba.Busy), connect("b").lock(name, wait=0):
             pass
-    with connect("c").lock(name, wait=PATIENCE):
+    with connect("c").lock(name, wait=TIMEOUT):
         pass
 
 
@@ -163,11 +163,11 @@ def test_cancellation_at_any_await_leaks_no_lock(url, connect, name):
 
     async def main():
         async with simba.AsyncClient(url, **TIMING) as client:
-            await client.ready(PATIENCE)
+            await client.ready(TIMEOUT)
             for point in count():
                 if not await cancelled_at(client, point):
                     break
-                async with other.lock(name, wait=PATIENCE):
+                async with other.lock(name, wait=TIMEOUT):
                     pass
 
     asyncio.run(main())

@@ -5,7 +5,7 @@ import subprocess
 from pathlib import Path
 
 import psycopg
-from conftest import BIN, PATIENCE, until
+from conftest import BIN, TIMEOUT, until
 
 GUIDE = Path(__file__).parents[2] / "docs/guides/migrations.md"
 
@@ -54,20 +54,20 @@ def test_two_releases_and_the_rollback_all_start(url, spawn, tmp_path):
 
     for release in "v1", "v2", "v1":
         for pod in [start_pod(release, recipe) for _ in range(3)]:
-            assert pod.wait(PATIENCE) == 0, pod.stdout.read()
+            assert pod.wait(TIMEOUT) == 0, pod.stdout.read()
 
     assert (tmp_path / "runs").read_text() == "1\n2\n"
     with psycopg.connect(url) as connection:
         assert connection.execute("select version_num from alembic_version").fetchall() == [("r2",)]
 
     without_key = start_pod("v1", recipe.replace('--once "$RELEASE"', ""))
-    assert without_key.wait(PATIENCE) != 0
+    assert without_key.wait(TIMEOUT) != 0
     assert "Can't locate revision" in without_key.stdout.read()
 
     new_store = "export SIMBA_URL=sqlite:new.db"
     record = re.search(r"^simba run .* -- true$", GUIDE.read_text(), re.MULTILINE)[0].replace("v1.2.2", "v1")
-    assert start_pod("v1", f"{new_store}; {recipe}").wait(PATIENCE) != 0
-    assert start_pod("v1", f"{new_store}; {record} && {recipe}").wait(PATIENCE) == 0
+    assert start_pod("v1", f"{new_store}; {recipe}").wait(TIMEOUT) != 0
+    assert start_pod("v1", f"{new_store}; {record} && {recipe}").wait(TIMEOUT) == 0
 
 
 def test_a_concurrent_index_is_valid_after_a_handover(url, name, spawn):
@@ -86,7 +86,7 @@ def test_a_concurrent_index_is_valid_after_a_handover(url, name, spawn):
         first = start_replica()
         until(lambda: db.execute(blocked).rowcount == 1)
         first.terminate()
-        assert first.wait(PATIENCE) != 0
+        assert first.wait(TIMEOUT) != 0
 
         second = start_replica()
         until(lambda: db.execute(blocked).rowcount == 2)
@@ -95,6 +95,6 @@ def test_a_concurrent_index_is_valid_after_a_handover(url, name, spawn):
         until(lambda: db.execute(has_looked).rowcount == 2)
         writer.commit()
 
-        assert second.wait(PATIENCE) == 0 or start_replica().wait(PATIENCE) == 0
+        assert second.wait(TIMEOUT) == 0 or start_replica().wait(TIMEOUT) == 0
         is_valid = "select indisvalid from pg_index where indexrelid = 'orders_customer'::regclass"
         assert db.execute(is_valid).fetchall() == [(True,)]

@@ -7,7 +7,7 @@ import weakref
 from contextlib import suppress
 
 import pytest
-from conftest import PATIENCE, until
+from conftest import TIMEOUT, until
 
 import simba_lease as simba
 import simba_lease.testing
@@ -52,7 +52,7 @@ def test_a_run_is_interrupted_only_if_it_learns_that_it_must_stop(cluster, stop,
 
     @client.schedule("job", cron=YEARLY)
     def job(tick):
-        triggered.wait(PATIENCE)
+        triggered.wait(TIMEOUT)
         # The calls do not wait for this run.
         if stop == "replace":
             client.schedule("job", cron=YEARLY, replace=True)(print)
@@ -63,9 +63,9 @@ def test_a_run_is_interrupted_only_if_it_learns_that_it_must_stop(cluster, stop,
         last_step(tick)
 
     client.start()
-    client.trigger("job", timeout=PATIENCE)
+    client.trigger("job", timeout=TIMEOUT)
     triggered.set()
-    assert stopping.wait(PATIENCE)
+    assert stopping.wait(TIMEOUT)
     assert outcomes(operator) == [outcome]
 
 
@@ -83,8 +83,8 @@ def test_an_async_run_that_hides_its_cancellation_is_interrupted(cluster, gracef
                 await asyncio.sleep(0.01)
 
     client.start()
-    client.trigger("job", timeout=PATIENCE)
-    assert begun.wait(PATIENCE)
+    client.trigger("job", timeout=TIMEOUT)
+    assert begun.wait(TIMEOUT)
     client.close()
     assert outcomes(operator) == [outcome]
 
@@ -113,7 +113,7 @@ def test_a_replacement_between_the_claim_and_the_call_drops_no_run(cluster, monk
     define()
     client.start()
 
-    client.trigger("job", wait=True, timeout=PATIENCE)
+    client.trigger("job", wait=True, timeout=TIMEOUT)
     assert calls.get_nowait() and outcomes(client) == ["succeeded"]
 
 
@@ -138,7 +138,7 @@ def test_a_function_runs_only_under_its_own_options(cluster, monkeypatch, locks)
     client.start()
 
     for _ in range(2):
-        client.trigger("job", wait=True, timeout=PATIENCE)
+        client.trigger("job", wait=True, timeout=TIMEOUT)
     assert calls == [(locks[0], locks[0]), (locks[-1], locks[-1])]
 
 
@@ -164,8 +164,8 @@ def test_a_run_cancels_itself_and_cannot_trigger_itself(cluster):
         seen.put((client.cancel("job", timeout=3600), tick.term.end_reason))
 
     client.start()
-    client.trigger("job", timeout=PATIENCE)
-    assert seen.get(timeout=PATIENCE) == (True, "cancelled")
+    client.trigger("job", timeout=TIMEOUT)
+    assert seen.get(timeout=TIMEOUT) == (True, "cancelled")
     assert outcomes(client) == ["cancelled"]
 
 
@@ -180,7 +180,7 @@ def test_a_subtask_does_not_wait_for_its_run(cluster):
             seen.put_nowait(error)
 
         async with client:
-            await client.trigger("job", timeout=PATIENCE)
-            assert "cannot trigger its own job" in str(await asyncio.wait_for(seen.get(), PATIENCE))
+            await client.trigger("job", timeout=TIMEOUT)
+            assert "cannot trigger its own job" in str(await asyncio.wait_for(seen.get(), TIMEOUT))
 
     asyncio.run(main())

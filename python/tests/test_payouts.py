@@ -13,7 +13,7 @@ from datetime import date, timedelta
 from pathlib import Path
 
 import pytest
-from conftest import PATIENCE
+from conftest import TIMEOUT
 from payouts.listings import GRACE, HERE, RETRY_DELAY, TIME_LIMIT, section
 from payouts.site import SUNDAY, Host, Site, berlin, until
 
@@ -266,7 +266,7 @@ def deploy(site: Site) -> None:
     until(lambda: not site.observer.leader("check-payouts"))
     site.bank.release.set()
 
-    leader.wait(PATIENCE)
+    leader.wait(TIMEOUT)
     assert site.outcomes(MONDAY) == ["succeeded"]
     site.assert_paid_once(MONDAY)
 

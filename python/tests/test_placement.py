@@ -1,7 +1,7 @@
 import queue
 
 import pytest
-from conftest import PATIENCE, until
+from conftest import TIMEOUT, until
 
 
 def test_a_leader_hands_over_to_a_higher_priority(connect, name):
@@ -13,7 +13,7 @@ def test_a_leader_hands_over_to_a_higher_priority(connect, name):
 
     low = connect("low")
     low.lead(name, work, priority=1)
-    first = terms.get(timeout=PATIENCE)
+    first = terms.get(timeout=TIMEOUT)
 
     connect("high").lead(name, work, priority=2, preempt_delay=0)
     until(lambda: (leader := low.leader(name)) and leader.node == "high")

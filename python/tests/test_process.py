@@ -7,13 +7,13 @@ from pathlib import Path
 
 import pytest
 import redis
-from conftest import PATIENCE, until
+from conftest import TIMEOUT, until
 
 import simba_lease as simba
 
 
 def succeeds(process):
-    output, errors = process.communicate(timeout=PATIENCE)
+    output, errors = process.communicate(timeout=TIMEOUT)
     assert process.returncode == 0 and not errors, errors
     return output.split()
 
@@ -191,5 +191,5 @@ def test_a_rotated_password_is_read_from_the_url_file(url, name, tmp_path):
     rotate("old")
     with simba.Client(url_file=file, lease=300, renew=1) as client, client.lock(name) as term:
         rotate("new")
-        with client.lock(name + ".later", wait=PATIENCE):
+        with client.lock(name + ".later", wait=TIMEOUT):
             assert term.is_valid

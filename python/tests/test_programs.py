@@ -23,7 +23,7 @@ import django.db
 import pytest
 import sqlalchemy as sa
 from asgiref.sync import async_to_sync
-from conftest import PATIENCE, TIMING, restart_limit, until
+from conftest import TIMEOUT, TIMING, restart_limit, until
 from hypothesis import HealthCheck, given, seed, settings
 from hypothesis import strategies as st
 from program_frameworks import (
@@ -72,7 +72,7 @@ BLOCKS = st.builds(
     Block,
     key=st.sampled_from(KEYS),
     protection=st.sampled_from(["lease", "admit", "write", "late admit", "admit in a listener"]),
-    wait=st.sampled_from([None, 0, PATIENCE]),
+    wait=st.sampled_from([None, 0, TIMEOUT]),
     savepoint=st.sampled_from([None, None, "released", "rolled back"]),
     events=st.dictionaries(st.sampled_from(STEPS), st.sampled_from(EVENTS), max_size=3),
 )
@@ -110,8 +110,8 @@ def store_of(kind):
         rival = in_memory(memory, renew=None)
 
     with owner, rival:
-        owner.ready(PATIENCE)
-        rival.ready(PATIENCE)
+        owner.ready(TIMEOUT)
+        rival.ready(TIMEOUT)
         yield Store(owner, rival, memory)
 
 

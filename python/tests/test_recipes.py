@@ -16,7 +16,7 @@ from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 import pytest
-from conftest import BIN, PATIENCE, TIMING, missed_period, until
+from conftest import BIN, TIMEOUT, TIMING, missed_period, until
 
 import simba_lease as simba
 
@@ -108,9 +108,7 @@ def post(listener, path):
     request = urllib.request.Request(f"http://127.0.0.1:{listener.getsockname()[1]}{path}", method="POST")
     try:
         return (
-            urllib.request.build_opener(urllib.request.ProxyHandler({}))
-            .open(request, timeout=PATIENCE)
-            .status
+            urllib.request.build_opener(urllib.request.ProxyHandler({})).open(request, timeout=TIMEOUT).status
         )
     except urllib.error.HTTPError as error:
         return error.code
@@ -126,37 +124,37 @@ def test_each_example_has_a_test():
     "file", ["front_page.py", "transfer.py", "decorated.py", "acquire.py", "bank.py", "commit_inside.py"]
 )
 def test_a_script_succeeds(notes, spawn, file):
-    assert spawn(sys.executable, file).wait(PATIENCE) == 0
+    assert spawn(sys.executable, file).wait(TIMEOUT) == 0
 
 
 @pytest.mark.parametrize("file", ["locks.py", "finish.py", "lost.py", "fenced.py", "name_transaction.py"])
 def test_a_script_prints_what_the_manual_shows(notes, spawn, file):
     script = spawn(sys.executable, file)
     # Any slot may be the first.
-    output = re.sub(r"slot \d", "slot 0", script.communicate(timeout=PATIENCE)[0])
+    output = re.sub(r"slot \d", "slot 0", script.communicate(timeout=TIMEOUT)[0])
     assert script.returncode == 0 and f"{SNIPPETS[file]}```\n\n```text\n{output}```" in MANUAL
 
 
 def test_the_job_of_the_readme_runs(notes, spawn, connect):
     worker, other = spawn(sys.executable, "invoices.py"), connect("other")
     until(lambda: other.jobs("invoices"))
-    other.trigger("invoices", wait=True, timeout=PATIENCE)
+    other.trigger("invoices", wait=True, timeout=TIMEOUT)
 
     worker.terminate()
-    assert "billing for" in worker.communicate(timeout=PATIENCE)[0] and worker.returncode == 0
+    assert "billing for" in worker.communicate(timeout=TIMEOUT)[0] and worker.returncode == 0
 
 
 def test_the_example_of_a_test_passes(notes, spawn):
-    assert spawn(BIN / "pytest", "test_billing.py").wait(PATIENCE) == 0
+    assert spawn(BIN / "pytest", "test_billing.py").wait(TIMEOUT) == 0
 
 
 def test_the_worker_leads_and_owns_its_partitions(notes, spawn, connect):
     worker, other = spawn(sys.executable, "worker.py"), connect("other")
     until(lambda: other.jobs("daily"))
     until(lambda: notes("remind") and len({index for index, _ in notes("bill")}) == 16)
-    assert spawn(sys.executable, "steer.py").wait(PATIENCE) == 0 and notes("report")
+    assert spawn(sys.executable, "steer.py").wait(TIMEOUT) == 0 and notes("report")
     worker.terminate()
-    assert worker.wait(PATIENCE) == 0
+    assert worker.wait(TIMEOUT) == 0
     assert other.leader("reminders") is None
 
 
@@ -169,10 +167,10 @@ def test_the_example_of_payouts_runs_as_it_stands(spawn, own_store):
     environment, operator = own_store
     worker = spawn(sys.executable, "-B", ROOT / "examples/python-jobs/payouts.py", env=environment)
     until(lambda: operator.jobs("payouts"))
-    operator.trigger("payouts", wait=True, timeout=PATIENCE)
+    operator.trigger("payouts", wait=True, timeout=TIMEOUT)
 
     worker.terminate()
-    assert "paying bob" in worker.communicate(timeout=PATIENCE)[0] and worker.returncode == 0
+    assert "paying bob" in worker.communicate(timeout=TIMEOUT)[0] and worker.returncode == 0
 
 
 def test_the_recipe_for_tenants_is_part_of_the_example():
@@ -196,7 +194,7 @@ def test_gunicorn_runs_each_tick_once_while_workers_are_killed(notes, spawn, lis
         killed.append(leader)
     until(lambda: notes("report")[-1][1] not in killed)
     server.terminate()
-    assert server.wait(PATIENCE) == 0
+    assert server.wait(TIMEOUT) == 0
 
     times = [float(planned) for planned, _ in notes("report")]
     assert times == sorted(set(times)) and server.pid not in {pid for _, pid in notes("report")}
@@ -218,7 +216,7 @@ def own_store(tmp_path):
     """The environment for a store without the jobs of other tests, and a client of it."""
     url = f"sqlite:{tmp_path / 'own.db'}"
     with simba.Client(url, **TIMING) as client:
-        client.ready(PATIENCE)
+        client.ready(TIMEOUT)
         yield {"SIMBA_URL": url}, client
 
 
@@ -247,7 +245,7 @@ def test_a_deploy_leaves_a_job_its_child_and_its_client(notes, spawn, listener, 
     server = spawn(BIN / program, *arguments, env=environment, pass_fds=[listener.fileno()])
 
     until(lambda: operator.jobs(job))
-    operator.trigger(job, timeout=PATIENCE)
+    operator.trigger(job, timeout=TIMEOUT)
     until(lambda: notes("dump"))
     stop(server)
     # Gives a wrong recipe the chance to clean up.
@@ -278,7 +276,7 @@ def test_the_payouts_survive_a_deploy_during_a_wait_for_a_lock(notes, spawn, own
         old.terminate()
         old.stdout.readline()
 
-    assert old.wait(PATIENCE) == 0
+    assert old.wait(TIMEOUT) == 0
     new = spawn(sys.executable, program, env=environment)
     until(lambda: operator.jobs("payouts")[0].last_success)
     assert len({run.planned for run in operator.history("payouts")}) == 1
@@ -298,17 +296,17 @@ def test_the_processes_of_a_backup_end_with_its_run(notes, spawn, own_store, tmp
     worker = spawn(sys.executable, "backup.py", env=environment)
 
     until(lambda: operator.jobs("backup"))
-    operator.trigger("backup", timeout=PATIENCE)
+    operator.trigger("backup", timeout=TIMEOUT)
     assert worker.stdout.readline() == "dumping\n"
 
     if stop == "a deploy":
         worker.terminate()
-        assert worker.wait(PATIENCE) == 0
+        assert worker.wait(TIMEOUT) == 0
     else:
-        assert operator.cancel("backup", timeout=PATIENCE)
+        assert operator.cancel("backup", timeout=TIMEOUT)
 
     with worker.stdin:
-        subprocess.run(["flock", tmp_path / "dump", "true"], check=True, timeout=PATIENCE)
+        subprocess.run(["flock", tmp_path / "dump", "true"], check=True, timeout=TIMEOUT)
 
 
 def test_a_backup_has_the_outcome_of_its_script(notes, spawn, own_store, tmp_path):
@@ -318,9 +316,9 @@ def test_a_backup_has_the_outcome_of_its_script(notes, spawn, own_store, tmp_pat
     spawn(sys.executable, "backup.py", env=environment)
 
     until(lambda: operator.jobs("backup"))
-    operator.trigger("backup", wait=True, timeout=PATIENCE)
+    operator.trigger("backup", wait=True, timeout=TIMEOUT)
     with pytest.raises(simba.RunFailed):
-        operator.trigger("backup", wait=True, timeout=PATIENCE)
+        operator.trigger("backup", wait=True, timeout=TIMEOUT)
 
 
 def test_two_operators_repair_tenants_side_by_side_and_once(notes, spawn, own_store):
@@ -335,14 +333,14 @@ def test_two_operators_repair_tenants_side_by_side_and_once(notes, spawn, own_st
     def bill(tick):
         if not tick.manual or tick.key == "broken":
             raise ConnectionError
-        together.wait(PATIENCE)
+        together.wait(TIMEOUT)
         billed.append(tick.key)
 
     until(lambda: sum(job.owed for job in service.jobs()) == len(tenants))
     service.pause("invoices.paused", reason="a dispute")
 
     for operator in [spawn(sys.executable, "repair.py", env=environment) for _ in range(2)]:
-        skipped, failed = operator.communicate(timeout=PATIENCE)[0].splitlines()
+        skipped, failed = operator.communicate(timeout=TIMEOUT)[0].splitlines()
         assert skipped.startswith("invoices.paused is paused")
         assert failed.startswith("invoices.broken was not repaired") and operator.returncode == 1
     assert sorted(billed) == ["a", "b", "c"]
@@ -365,7 +363,7 @@ def test_fastapi_locks_each_account(notes, spawn, listener, connect):
         assert post(listener, "/accounts/ada/charge") == 409
     until(lambda: notes("remind"))
     server.terminate()
-    server.wait(PATIENCE)
+    server.wait(TIMEOUT)
     assert connect("other").leader("reminders") is None
 
 
@@ -393,7 +391,7 @@ def test_a_second_copy_of_an_example_takes_over(spawn, program):
     assert "with token 1" in first.stdout.readline()
     second = example(spawn, program)
     first.terminate()
-    assert first.wait(PATIENCE) == 0
+    assert first.wait(TIMEOUT) == 0
     assert any("with token 2" in line for line in second.stdout)
 
 
@@ -403,4 +401,4 @@ def test_a_second_copy_of_an_example_takes_over(spawn, program):
 )
 def test_an_example_runs_to_its_end(spawn, program, last):
     process = example(spawn, program)
-    assert process.communicate(timeout=PATIENCE)[0].splitlines()[-1] == last and process.returncode == 0
+    assert process.communicate(timeout=TIMEOUT)[0].splitlines()[-1] == last and process.returncode == 0

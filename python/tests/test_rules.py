@@ -6,7 +6,7 @@ import sys
 from pathlib import Path
 from subprocess import check_output
 
-from conftest import PATIENCE
+from conftest import TIMEOUT
 
 ROOT = Path(__file__).parents[2]
 RULES = (ROOT / "docs/reference/python-rules.md").read_text()
@@ -27,5 +27,5 @@ def test_each_program_prints_what_the_page_shows(tmp_path):
         (directory / file).write_text(code)
 
         environment = os.environ | {"SIMBA_URL": "sqlite:simba.db"}
-        printed = check_output([sys.executable, file], cwd=directory, env=environment, timeout=PATIENCE)
+        printed = check_output([sys.executable, file], cwd=directory, env=environment, timeout=TIMEOUT)
         assert printed.decode() == shown, file

@@ -7,7 +7,7 @@ import threading
 import time
 
 import pytest
-from conftest import PATIENCE, TIMING, until
+from conftest import TIMEOUT, TIMING, until
 
 import simba_lease as simba
 
@@ -34,7 +34,7 @@ def test_a_job_keeps_its_event_loop_but_not_its_tasks_and_threads(client, shared
     for name in "ab":
         client.schedule(name, cron=YEARLY, shared_loop=shared_loop)(job)
     for name in "aab":
-        client.trigger(name, wait=True, timeout=PATIENCE)
+        client.trigger(name, wait=True, timeout=TIMEOUT)
         assert tasks[-1].cancelled() and len(steps) == len(tasks)
 
     assert loops[0] is loops[1] and (loops[1] is loops[2]) == shared_loop
@@ -48,9 +48,9 @@ def test_a_run_cancels_no_task_of_another_job_on_its_loop(client):
         tasks.put(asyncio.create_task(asyncio.Event().wait()))
         await asyncio.Event().wait()
 
-    task = tasks.get(timeout=PATIENCE)
+    task = tasks.get(timeout=TIMEOUT)
     client.schedule("short", cron=YEARLY, shared_loop=True)(lambda _: asyncio.sleep(0))
-    client.trigger("short", wait=True, timeout=PATIENCE)
+    client.trigger("short", wait=True, timeout=TIMEOUT)
     assert not task.done()
 
 
@@ -81,14 +81,14 @@ def test_a_replaced_run_is_told_to_stop_and_keeps_the_lease(client):
     @client.schedule("job", every=0.05)
     def old(tick):
         ticks.put(tick)
-        may_return.wait(PATIENCE)
+        may_return.wait(TIMEOUT)
 
-    first = ticks.get(timeout=PATIENCE)
+    first = ticks.get(timeout=TIMEOUT)
     client.schedule("job", every=1, replace=True)(ticks.put)
-    assert first.term.wait(PATIENCE) and first.term.end_reason == "stopped" and ticks.empty()
+    assert first.term.wait(TIMEOUT) and first.term.end_reason == "stopped" and ticks.empty()
 
     may_return.set()
-    assert ticks.get(timeout=PATIENCE).token > first.token
+    assert ticks.get(timeout=TIMEOUT).token > first.token
     until(
         lambda: (
             (first.planned, "interrupted") in [(run.planned, run.outcome) for run in client.history("job")]
@@ -112,10 +112,10 @@ def test_a_run_that_a_replacement_interrupts_is_repeated_if_it_must_run_at_least
         await asyncio.sleep(3600)
 
     schedule(awaiting if is_async else blocking)
-    first = ticks.get(timeout=PATIENCE)
+    first = ticks.get(timeout=TIMEOUT)
     schedule(ticks.put)
 
-    assert ticks.get(timeout=PATIENCE).planned == first.planned
+    assert ticks.get(timeout=TIMEOUT).planned == first.planned
     until(lambda: "interrupted" in [run.outcome for run in client.history("job")])
 
 
@@ -131,7 +131,7 @@ def test_a_job_cannot_wait_for_its_own_lock(client, is_async):
 
     client.schedule("job", cron=YEARLY, lock="stock")(awaiting if is_async else blocking)
     with pytest.raises(simba.RunFailed):
-        client.trigger("job", wait=True, timeout=PATIENCE)
+        client.trigger("job", wait=True, timeout=TIMEOUT)
     until(lambda: any("Deadlock" in str(run.error) for run in client.history("job")))
 
 
@@ -157,7 +157,7 @@ def test_a_thread_changes_the_schedules_of_an_async_client():
         async def job(tick):
             threads.put(threading.current_thread())
 
-        assert threads.get(timeout=PATIENCE) is threading.main_thread()
+        assert threads.get(timeout=TIMEOUT) is threading.main_thread()
 
     async def main():
         async with client:
@@ -181,7 +181,7 @@ def test_a_failed_call_leaves_nothing_registered(client):
     client.schedule("job", cron=YEARLY)(print)
     with pytest.raises(TypeError):
         client.schedule("job", cron=YEARLY, replace=True)(lambda: None)
-    client.trigger("job", wait=True, timeout=PATIENCE)
+    client.trigger("job", wait=True, timeout=TIMEOUT)
 
 
 @pytest.mark.filterwarnings("ignore::pytest.PytestUnhandledThreadExceptionWarning")
@@ -189,9 +189,9 @@ def test_the_exit_code_of_a_job_is_its_outcome(client):
     codes = [1, 0]
     client.schedule("job", cron=YEARLY)(lambda _: sys.exit(codes.pop()))
 
-    client.trigger("job", wait=True, timeout=PATIENCE)
+    client.trigger("job", wait=True, timeout=TIMEOUT)
     with pytest.raises(simba.RunFailed):
-        client.trigger("job", wait=True, timeout=PATIENCE)
+        client.trigger("job", wait=True, timeout=TIMEOUT)
 
 
 async def awaits(tick):
@@ -211,16 +211,16 @@ def test_a_run_stops_when_it_is_cancelled_or_loses_its_lock(work, reason):
         client = cluster.client()
         client.start()
         client.schedule("job", after=0.01, lock="stock", graceful=False)(job)
-        first = ticks.get(timeout=PATIENCE)
+        first = ticks.get(timeout=TIMEOUT)
         assert client.lock("stock").holder().token == first.lock.token
 
         if reason == "cancelled":
-            until(lambda: client.cancel("job", timeout=PATIENCE))
+            until(lambda: client.cancel("job", timeout=TIMEOUT))
         else:
             cluster.expire(first.lock)
 
         # The next run begins only when this one has returned. Without its lock, the node also steps down.
-        has_kept_lease = ticks.get(timeout=PATIENCE).token == first.token
+        has_kept_lease = ticks.get(timeout=TIMEOUT).token == first.token
         assert not first.term.is_valid and has_kept_lease == (reason == "cancelled")
 
 
@@ -238,13 +238,13 @@ def test_idle_schedules_need_no_threads():
         everybody = threading.Barrier(len(names))
 
         def job(tick):
-            everybody.wait(PATIENCE)
+            everybody.wait(TIMEOUT)
             ran.put(tick.term.name)
             tick.term.sleep(3600)
 
         for name in names:
             client.schedule(name, every=1, replace=True)(job)
-        assert {ran.get(timeout=PATIENCE) for _ in names} == set(names)
+        assert {ran.get(timeout=TIMEOUT) for _ in names} == set(names)
 
 
 def test_a_run_without_a_thread_fails_and_the_next_one_starts(client, monkeypatch):
@@ -254,7 +254,7 @@ def test_a_run_without_a_thread_fails_and_the_next_one_starts(client, monkeypatc
     client.schedule("job", cron=YEARLY)(lambda tick: None)
     with monkeypatch.context() as patch, pytest.raises(simba.RunFailed):
         patch.setattr("_thread.start_new_thread", refuse)
-        client.trigger("job", wait=True, timeout=PATIENCE)
+        client.trigger("job", wait=True, timeout=TIMEOUT)
 
-    client.trigger("job", wait=True, timeout=PATIENCE)
+    client.trigger("job", wait=True, timeout=TIMEOUT)
     until(lambda: "cannot start a thread" in str(client.history("job")))

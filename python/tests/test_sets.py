@@ -10,7 +10,7 @@ from zoneinfo import ZoneInfo
 
 import pytest
 import sqlalchemy as sa
-from conftest import PATIENCE, TIMING, until
+from conftest import TIMEOUT, TIMING, until
 
 import simba_lease as simba
 
@@ -41,7 +41,7 @@ def test_a_failure_and_its_recovery_reach_the_callback(client, alerts):
         if not is_fixed.is_set():
             raise OSError("the disk is full")
 
-    alert = alerts.get(timeout=PATIENCE)
+    alert = alerts.get(timeout=TIMEOUT)
     assert (alert.kind, alert.job, alert.node, alert.subject) == (
         "failing",
         "backup",
@@ -52,7 +52,7 @@ def test_a_failure_and_its_recovery_reach_the_callback(client, alerts):
     assert alert.run.planned.tzinfo and alert.run.error in str(alert)
 
     is_fixed.set()
-    assert alerts.get(timeout=PATIENCE).kind == "recovered"
+    assert alerts.get(timeout=TIMEOUT).kind == "recovered"
 
 
 def test_a_job_that_keeps_failing_sends_reminders(client, alerts):
@@ -60,7 +60,7 @@ def test_a_job_that_keeps_failing_sends_reminders(client, alerts):
         client.schedule("backup", remind_after=0, **OFTEN)
 
     client.schedule("backup", remind_after=1, **OFTEN)(lambda tick: 1 / 0)
-    assert [alerts.get(timeout=PATIENCE).kind for _ in range(2)] == ["failing", "failing"]
+    assert [alerts.get(timeout=TIMEOUT).kind for _ in range(2)] == ["failing", "failing"]
 
 
 def test_a_callback_that_raises_has_not_delivered_its_alert(caplog):
@@ -82,9 +82,9 @@ def test_a_close_waits_for_the_callback_which_may_close_too():
         client.close()
         paged.append(alert.kind)
 
-    with simba.Client("memory:", on_alert=page, lease=600, renew=PATIENCE) as client:
+    with simba.Client("memory:", on_alert=page, lease=600, renew=TIMEOUT) as client:
         client.schedule("backup", **OFTEN)(lambda tick: 1 / 0)
-        assert entered.wait(PATIENCE)
+        assert entered.wait(TIMEOUT)
     assert paged == ["failing"]
 
 
@@ -97,7 +97,7 @@ def test_max_running_makes_the_other_jobs_wait():
         @client.schedule_each("bills", lambda: dict.fromkeys(range(5), OFTEN))
         def bill(tick):
             started.append(tick.key)
-            may_finish.wait(PATIENCE)
+            may_finish.wait(TIMEOUT)
 
         until(lambda: sum(job.state == "waiting" for job in client.jobs()) == 3)
         assert len(started) == 2
@@ -115,7 +115,7 @@ def test_an_edit_lets_the_run_finish_with_a_valid_term(client, caplog):
     @client.schedule_each("bills", lambda: table, refresh=0.05)
     def bill(tick):
         ticks[tick.key] = tick
-        may_finish.wait(PATIENCE)
+        may_finish.wait(TIMEOUT)
         tick.term.ensure_valid()
 
     until(lambda: len(ticks) == 2)
@@ -178,7 +178,7 @@ def test_a_bad_entry_is_reported_and_stops_no_other(client, alerts, key, entry, 
     before = until(lambda: led(client))
 
     table = table | {key: entry, "new": YEARLY}
-    alert = alerts.get(timeout=PATIENCE)
+    alert = alerts.get(timeout=TIMEOUT)
     assert (alert.kind, alert.job) == ("set_failing", "bills") and why in alert.details
     until(lambda: led(client) == before | {"bills.new": before["bills.acme"]})
 
@@ -215,7 +215,7 @@ def half_a_table():
         (lambda: None, "returned None"),
         (lambda: ["ab", "cd"], "holds 'ab'"),
         (lambda: exit(1), "SystemExit"),
-        (lambda: asyncio.sleep(PATIENCE), "has not returned within"),
+        (lambda: asyncio.sleep(TIMEOUT), "has not returned within"),
     ],
 )
 def test_a_loader_that_fails_changes_nothing(client, alerts, broken, why):
@@ -223,16 +223,16 @@ def test_a_loader_that_fails_changes_nothing(client, alerts, broken, why):
         return {"acme": YEARLY}
 
     loader = good
-    timeout = 3 if "within" in why else PATIENCE
+    timeout = 3 if "within" in why else TIMEOUT
     client.schedule_each("bills", lambda: loader(), refresh=0.05, load_timeout=timeout)(print)
     before = until(lambda: led(client))
 
     loader = broken
-    assert why in alerts.get(timeout=PATIENCE).details
+    assert why in alerts.get(timeout=TIMEOUT).details
     assert led(client) == before
 
     loader = good
-    assert alerts.get(timeout=PATIENCE).kind == "set_recovered"
+    assert alerts.get(timeout=TIMEOUT).kind == "set_recovered"
 
 
 def test_a_loader_that_blocks_keeps_few_threads_and_delays_no_close(client, alerts):
@@ -241,11 +241,11 @@ def test_a_loader_that_blocks_keeps_few_threads_and_delays_no_close(client, aler
 
     def tenants():
         calls.append(threading.current_thread())
-        is_over.wait(PATIENCE)
+        is_over.wait(TIMEOUT)
         return {"late": YEARLY}
 
     client.schedule_each("bills", tenants, refresh=0.01, load_timeout=0.05)(print)
-    assert alerts.get(timeout=PATIENCE).kind == "set_failing"
+    assert alerts.get(timeout=TIMEOUT).kind == "set_failing"
     until(lambda: len(calls) == 3)
 
     assert not is_over.wait(0.5) and len(calls) == 3
@@ -313,7 +313,7 @@ def test_a_forked_child_loads_and_alerts_for_itself(script):
         client.start()
         print(alerts.get().job == f"bills.{os.getpid()}")
     """)
-    assert process.communicate(timeout=PATIENCE)[0] == "True\n" and process.returncode == 0
+    assert process.communicate(timeout=TIMEOUT)[0] == "True\n" and process.returncode == 0
 
 
 def test_a_loader_uses_djangos_orm_and_leaves_no_connection(script):
@@ -376,7 +376,7 @@ def test_a_wrong_path_of_djangos_callback_is_reported_at_the_start(script, path)
         client.start()
     """
     process = script(code, stderr=subprocess.PIPE)
-    _, errors = process.communicate(timeout=PATIENCE)
+    _, errors = process.communicate(timeout=TIMEOUT)
     assert process.returncode == 0 and ("ON_ALERT" in errors) == (path != "builtins.print")
 
 

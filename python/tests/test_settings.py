@@ -8,7 +8,7 @@ import warnings
 import pydantic
 import pytest
 import sqlalchemy
-from conftest import PATIENCE
+from conftest import TIMEOUT
 
 import simba_lease as simba
 
@@ -68,7 +68,7 @@ def test_a_setting_is_checked(setting, value, text):
 def test_a_pinned_client_rejects_another_store(url, command):
     command("run", "first", "--", "true")
     [own] = re.findall(r"\b[0-9a-f]{32}\b", command("config", "show", "--json"))
-    with simba.Client(url, store_id=own, connect_timeout=PATIENCE) as client:
+    with simba.Client(url, store_id=own, connect_timeout=TIMEOUT) as client:
         client.ready()
     other = simba.Client(url, store_id=uuid.uuid4().hex, connect_timeout=0.2)
     with other, pytest.raises(simba.StoreDown, match="within 200ms"):
@@ -101,7 +101,7 @@ def test_the_urls_of_an_application_lead_to_the_same_store(url, connect, command
     with connect("plain").lock(name):
         assert command("who", name, "--field", "node", "--url", written) == "plain"
         for one in written, *objects:
-            with simba.Client(one, connect_timeout=PATIENCE) as client:
+            with simba.Client(one, connect_timeout=TIMEOUT) as client:
                 assert client.leader(name).node == "plain"
 
 

@@ -8,7 +8,7 @@ import threading
 import anyio.to_thread
 import pytest
 from asgiref.sync import sync_to_async
-from conftest import PATIENCE, TIMING, until
+from conftest import TIMEOUT, TIMING, until
 
 import simba_lease as simba
 
@@ -33,7 +33,7 @@ WAYS = {
 
 
 async def eventually(condition):
-    async with asyncio.timeout(PATIENCE):
+    async with asyncio.timeout(TIMEOUT):
         while not condition():
             await asyncio.sleep(0.01)
 
@@ -46,7 +46,7 @@ class Step:
 
     def __call__(self, *_):
         self.begun.set()
-        self.may_end.wait(PATIENCE)
+        self.may_end.wait(TIMEOUT)
         self.ended.set()
 
 
@@ -92,7 +92,7 @@ def test_a_cancelled_block_keeps_its_lock_for_its_thread(way, end):
         await eventually(step.begun.is_set)
         ending = task.cancel() if end == "cancel" else asyncio.create_task(client.close())
         # Newer versions of AnyIO delay the cancellation until the thread returns.
-        await asyncio.wait([task], timeout=0.3 if way == "anyio" else PATIENCE)
+        await asyncio.wait([task], timeout=0.3 if way == "anyio" else TIMEOUT)
         assert not step.ended.is_set() and (task.done() or way == "anyio")
 
         threading.Timer(0.2, step.may_end.set).start()
@@ -158,7 +158,7 @@ def test_an_async_run_is_cancelled_when_its_lease_is_not_kept_for_it(end):
             cluster.expire(term)
         else:
             await client.close()
-        await asyncio.wait_for(cancelled.wait(), PATIENCE)
+        await asyncio.wait_for(cancelled.wait(), TIMEOUT)
 
     with simba.testing.Cluster() as cluster:
         asyncio.run(main(cluster))
@@ -210,7 +210,7 @@ def test_an_async_client_starts_again_in_each_event_loop(end):
 
     async def main():
         client.start()
-        await client.trigger("job", wait=True, timeout=PATIENCE)
+        await client.trigger("job", wait=True, timeout=TIMEOUT)
         if end == "close":
             await client.close()
 
@@ -226,7 +226,7 @@ def test_a_client_can_be_entered_again_but_run_does_not_undo_a_close():
     client.schedule("job", cron="0 0 1 1 *")(runs.append)
     for _ in range(2):
         with client:
-            client.trigger("job", wait=True, timeout=PATIENCE)
+            client.trigger("job", wait=True, timeout=TIMEOUT)
         with pytest.raises(simba.Closed):
             client.jobs()
     assert len(runs) == 2
@@ -254,13 +254,13 @@ def test_a_mistake_is_logged_although_nobody_awaits_its_task(caplog, call, text)
 
 
 def finishes(process, *lines, code=0):
-    output, errors = process.communicate(timeout=PATIENCE)
+    output, errors = process.communicate(timeout=TIMEOUT)
     assert (process.returncode, output.split(), errors) == (code, list(lines), "")
 
 
 def finishes_interrupted(process):
     """The run has read its term as invalid, which is all that the log reports."""
-    output, errors = process.communicate(timeout=PATIENCE)
+    output, errors = process.communicate(timeout=TIMEOUT)
     assert (process.returncode, output.split()) == (0, ["finished"])
     [error] = errors.splitlines()
     assert "interrupted: returned after it was told to stop" in error
@@ -372,4 +372,4 @@ def test_run_returns_after_a_signal_that_does_not_interrupt_the_main_thread(scri
         client.run()
         """
     )
-    assert process.wait(PATIENCE) == 0
+    assert process.wait(TIMEOUT) == 0

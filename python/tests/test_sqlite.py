@@ -1,4 +1,4 @@
-from conftest import PATIENCE
+from conftest import TIMEOUT
 
 
 def test_a_child_works_if_the_parent_has_not_used_the_file_and_is_told_why_otherwise(script):
@@ -19,5 +19,5 @@ def test_a_child_works_if_the_parent_has_not_used_the_file_and_is_told_why_other
         client.ready(120)
         in_a_child()
     """)
-    first, second = process.communicate(timeout=PATIENCE)[0].splitlines()
+    first, second = process.communicate(timeout=TIMEOUT)[0].splitlines()
     assert first == "locked" and "only after the fork" in second

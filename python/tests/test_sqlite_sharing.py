@@ -10,7 +10,7 @@ from contextlib import closing, suppress
 from pathlib import Path
 
 import pytest
-from conftest import PATIENCE, TIMING, until
+from conftest import TIMEOUT, TIMING, until
 
 import simba_lease as simba
 
@@ -36,7 +36,7 @@ def refusal(path, **settings):
 
 
 def use(path, **settings):
-    with client_of(path, **settings) as client, client.lock("job", wait=PATIENCE):
+    with client_of(path, **settings) as client, client.lock("job", wait=TIMEOUT):
         pass
 
 
@@ -59,7 +59,7 @@ def elsewhere(spawn):
         assert process.stdout.readline() == "\n"
 
         def finish():
-            process.communicate("\n", timeout=PATIENCE)
+            process.communicate("\n", timeout=TIMEOUT)
             assert process.returncode == 0
 
         return finish
@@ -182,7 +182,7 @@ def test_a_process_that_never_opens_the_file_may_share_it(file, elsewhere):
 
 def test_a_running_client_stops_writing_when_other_tables_appear(file, elsewhere):
     with client_of(file) as client:
-        client.ready(PATIENCE)
+        client.ready(TIMEOUT)
         elsewhere(file, ORDERS)()
         with pytest.raises(simba.StoreDown), client.lock("job", wait=1):
             pass
@@ -192,7 +192,7 @@ def test_a_running_client_stops_writing_when_other_tables_appear(file, elsewhere
 
 def test_a_running_client_leaves_a_file_that_the_application_opens(file, caplog):
     client = client_of(file, renew=0.5)
-    client.ready(PATIENCE)
+    client.ready(TIMEOUT)
     with closing(sqlite3.connect(file, isolation_level=None)) as db:
         until(lambda: "outside Simba" in caplog.text)
         db.executescript(f"begin immediate; {ORDERS}")
@@ -237,7 +237,7 @@ def test_a_forked_child_is_refused_like_its_parent(file, script):
         os.wait()
     """
     process = script(program, env={"SIMBA_URL": "sqlite:" + str(file).replace("?", "%3F"), "FILE": str(file)})
-    parent, child, writer = process.communicate(timeout=PATIENCE)[0].splitlines()
+    parent, child, writer = process.communicate(timeout=TIMEOUT)[0].splitlines()
     assert parent == child and "a separate file" in child and "locked" in writer
 
 
@@ -250,7 +250,7 @@ def test_clients_do_not_take_each_other_for_the_application_and_close_the_file(f
 
 def test_a_second_client_keeps_the_locks_of_the_first(file):
     with client_of(file) as first:
-        first.ready(PATIENCE)
+        first.ready(TIMEOUT)
         use(file)
         assert "locked" in ask(file, "pragma journal_mode = delete")
 

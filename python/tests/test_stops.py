@@ -4,7 +4,7 @@ import os
 import signal
 
 import pytest
-from conftest import PATIENCE, TIMING, missed_period, until
+from conftest import TIMEOUT, TIMING, missed_period, until
 
 import simba_lease as simba
 
@@ -111,7 +111,7 @@ def test_a_run_that_fails_during_a_stop_or_awaits_its_retry_is_repeated(script, 
         # The grace period is longer than this wait.
         until(lambda: new.leader("retry") is None)
         (tmp_path / "fail").touch()
-        old.wait(PATIENCE)
+        old.wait(TIMEOUT)
 
         last = {job: new.history(job)[0] for job in REPEATED}
         assert [last[job].outcome for job in ("thread", "task", "set.a")] == ["interrupted"] * 3

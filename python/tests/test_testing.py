@@ -4,7 +4,7 @@ from datetime import UTC, datetime
 from unittest.mock import Mock
 
 import pytest
-from conftest import PATIENCE, until
+from conftest import TIMEOUT, until
 
 import simba_lease as simba
 
@@ -29,7 +29,7 @@ def test_an_existing_client_joins_a_cluster_and_returns_to_its_store():
     with simba.testing.Cluster() as cluster, cluster.client().lock("job"), cluster.attach(own):
         with pytest.raises(simba.Busy), lock:
             pass
-        own.trigger("nightly", wait=True, timeout=PATIENCE)
+        own.trigger("nightly", wait=True, timeout=TIMEOUT)
         assert cluster.client().leader("nightly").node == "app" and runs
     with own, own.lock("job") as term:
         assert term.token == 1
@@ -41,7 +41,7 @@ def test_an_outage_fails_calls_and_ends_terms_at_their_deadline():
         for _ in range(2):
             with cluster.outage(), pytest.raises(simba.StoreDown), a.lock("job", wait=0):
                 pass
-            with a.lock("job", wait=PATIENCE):
+            with a.lock("job", wait=TIMEOUT):
                 pass
         with pytest.raises(simba.Lost), b.lock("job") as old, cluster.outage(b), a.lock("job"):
             assert not old.is_valid

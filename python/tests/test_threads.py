@@ -11,7 +11,7 @@ from functools import partial
 from pathlib import Path
 
 import pytest
-from conftest import PATIENCE
+from conftest import TIMEOUT
 from test_shutdown import WAYS, Step, eventually
 
 import simba_lease as simba
@@ -103,7 +103,7 @@ def test_a_call_without_a_python_frame_keeps_the_lock(nodes, way):
             finally:
                 os.write(writer, b".")
 
-            async with client.lock("account", wait=PATIENCE):
+            async with client.lock("account", wait=TIMEOUT):
                 pass
 
     asyncio.run(main())
@@ -132,7 +132,7 @@ def test_a_cancelled_block_does_not_wait_for_a_thread_that_waits_for_its_lock(no
 
     def rival():
         step()
-        with nodes.client() as other, other.lock("account", wait=PATIENCE):
+        with nodes.client() as other, other.lock("account", wait=TIMEOUT):
             pass
 
     async def work():
@@ -169,7 +169,7 @@ def test_an_endless_call_is_logged_and_waited_for_only_once(background_loop, cap
         async with simba.AsyncClient("memory:", lease=4) as client:
             asyncio.wrap_future(background_loop.future).cancel()
             await time_out(client)
-            async with client.lock("account", wait=PATIENCE):
+            async with client.lock("account", wait=TIMEOUT):
                 assert "'consumer_0'" in caplog.text
 
             await time_out(client)
@@ -232,7 +232,7 @@ gc.callbacks.clear()
 
 
 def test_a_thread_may_end_during_a_collection_while_its_stack_is_read():
-    subprocess.run([sys.executable, "-c", COLLECTS_WHILE_THREADS_END], check=True, timeout=PATIENCE)
+    subprocess.run([sys.executable, "-c", COLLECTS_WHILE_THREADS_END], check=True, timeout=TIMEOUT)
 
 
 @pytest.mark.parametrize("form", ["lock", "lead"])
@@ -263,5 +263,5 @@ def test_a_loss_cancels_the_work_although_its_threads_cannot_be_found(monkeypatc
                 await work(term)
 
     with simba.testing.Cluster() as cluster:
-        asyncio.run(asyncio.wait_for(main(cluster.async_client("a")), PATIENCE))
+        asyncio.run(asyncio.wait_for(main(cluster.async_client("a")), TIMEOUT))
     assert was_cancelled.is_set() and "cannot find the threads" in caplog.text

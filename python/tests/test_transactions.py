@@ -10,7 +10,7 @@ from contextlib import closing, nullcontext, suppress
 
 import pytest
 import sqlalchemy as sa
-from conftest import PATIENCE, until
+from conftest import TIMEOUT, until
 from psycopg.sql import SQL
 from sqlalchemy.ext.asyncio import AsyncSession, create_async_engine
 from sqlalchemy.orm import DeclarativeBase, Session, mapped_column, registry
@@ -34,7 +34,7 @@ class Bank:
             db.execute(self.table.insert(), [{"id": key, "balance": 0} for key in "abc"])
 
     def lock(self, key="a", **options):
-        return self.client.lock("account", key=key, **{"wait": PATIENCE} | options)
+        return self.client.lock("account", key=key, **{"wait": TIMEOUT} | options)
 
     def add(self, db, term, key="a"):
         """Reads before it fences, so that only the lock protects the read."""
@@ -194,7 +194,7 @@ def test_a_named_transaction_that_only_reads_keeps_its_lock(bank, db):
     assert term.is_valid
 
 
-@pytest.mark.parametrize("wait", [None, PATIENCE])
+@pytest.mark.parametrize("wait", [None, TIMEOUT])
 @pytest.mark.parametrize("is_named", [False, True])
 @pytest.mark.parametrize("cause", ["idle", "loss in the block"])
 def test_a_transaction_stops_waiting_for_a_lock_that_it_has_lost(bank, db, wait, is_named, cause):
@@ -207,10 +207,10 @@ def test_a_transaction_stops_waiting_for_a_lock_that_it_has_lost(bank, db, wait,
         bank.accounts.admit(db, "a", term)
         if cause != "idle":
             bank.cluster.expire(term)
-    assert term.wait(PATIENCE)
+    assert term.wait(TIMEOUT)
     bank.cluster.expire(term)
 
-    with bank.cluster.client().lock("account", key="a", wait=PATIENCE):
+    with bank.cluster.client().lock("account", key="a", wait=TIMEOUT):
         for _ in range(2):
             with pytest.raises(expected, match="waiting for the transaction"):
                 bank.deposit(db, wait=wait, **options)
@@ -353,7 +353,7 @@ def test_the_first_lock_does_not_fail_the_event_of_another_thread(script, event)
         with sa.create_engine("sqlite://").begin() as db:
             db.execute(sa.select(1))
         """)
-    assert program.wait(PATIENCE) == 0
+    assert program.wait(TIMEOUT) == 0
 
 
 @pytest.mark.parametrize("is_locked", [False, True])
@@ -375,7 +375,7 @@ def test_a_transaction_reuses_its_keys_on_any_thread(bank, db):
     first = bank.deposit(db)
     assert elsewhere(bank.deposit, db).token == first.token
 
-    with bank.client.lock_all("account", ["c", "b", "a"], wait=PATIENCE) as terms:
+    with bank.client.lock_all("account", ["c", "b", "a"], wait=TIMEOUT) as terms:
         bank.add(db, terms["b"], "b")
     with bank.lock("c") as outer, bank.lock("b") as inner:
         assert [term.token for term in (first, inner, outer)] == [terms[key].token for key in "abc"]
@@ -410,7 +410,7 @@ def test_a_commit_without_the_lease_raises_and_rolls_back(bank, db, cause):
         bank.add(db, term)
     if cause == "loss":
         bank.cluster.expire(term)
-    assert term.wait(PATIENCE)
+    assert term.wait(TIMEOUT)
 
     with pytest.raises(simba.Lost, match=f"rolled back.*{'again' if cause == 'loss' else cause}"):
         db.commit()
@@ -425,7 +425,7 @@ def test_a_commit_without_the_lease_raises_and_rolls_back(bank, db, cause):
 def test_only_a_fence_outlasts_the_default_idle_timeout(bank, db, case):
     # The default, without a session that a busy machine could lose.
     locks = bank.client._session().locks
-    locks.lease = PATIENCE if case == "fence after the block" else 0.05
+    locks.lease = TIMEOUT if case == "fence after the block" else 0.05
     keys = ["a", "b"] if case == "other key" else ["a"]
     limit = 0.05 if case == "own limit" else None
 
@@ -443,7 +443,7 @@ def test_only_a_fence_outlasts_the_default_idle_timeout(bank, db, case):
         (grant,) = locks.kept_grants()
         grant.idle_timeout = 0.05
         grant.restart_idle_timeout()
-    assert terms["a"].wait(PATIENCE)
+    assert terms["a"].wait(TIMEOUT)
 
     with suppress(simba.Lost):
         db.commit()
@@ -660,7 +660,7 @@ def test_no_deposit_is_lost_if_async_requests_commit_after_their_blocks(tmp_path
             await asyncio.sleep(0.01)
 
     async def main(bank):
-        database = create_async_engine(f"sqlite+aiosqlite:///{tmp_path}/a.db?timeout={PATIENCE}")
+        database = create_async_engine(f"sqlite+aiosqlite:///{tmp_path}/a.db?timeout={TIMEOUT}")
         await asyncio.gather(*(request(bank, database) for _ in range(10)))
         await database.dispose()
 

@@ -9,7 +9,7 @@ from concurrent.futures import ThreadPoolExecutor
 from contextlib import AsyncExitStack, ExitStack, asynccontextmanager, contextmanager
 
 import pytest
-from conftest import PATIENCE, until
+from conftest import TIMEOUT, until
 
 import simba_lease as simba
 
@@ -143,7 +143,7 @@ def test_waiting_threads_share_descriptors(nodes):
 
     def work(number):
         waiting.append(number)
-        with client.lock("a", key=number % 3, wait=PATIENCE) as term:
+        with client.lock("a", key=number % 3, wait=TIMEOUT) as term:
             inside.append(len(os.listdir("/proc/self/fd")))
             term.sleep(0.001)
 
@@ -175,7 +175,7 @@ def test_greenlets_share_descriptors_and_may_be_killed(script):
         print(max(greenlet.get() for greenlet in waiting[1::2]))
     """
     process = script(code, first="import gevent.monkey; gevent.monkey.patch_all()")
-    assert int(process.communicate(timeout=PATIENCE)[0]) < 60
+    assert int(process.communicate(timeout=TIMEOUT)[0]) < 60
 
 
 def test_a_close_by_a_signal_handler_keeps_the_lock_until_the_block_ends(script, connect, name):
@@ -191,7 +191,7 @@ def test_a_close_by_a_signal_handler_keeps_the_lock_until_the_block_ends(script,
     assert process.stdout.readline() == "closed\n"
     with pytest.raises(simba.Busy):
         lock.acquire(wait=0.3)
-    assert "Lost" in process.communicate("\n", timeout=PATIENCE)[1]
+    assert "Lost" in process.communicate("\n", timeout=TIMEOUT)[1]
     with lock:
         pass
 
@@ -203,7 +203,7 @@ def test_a_cancelled_block_keeps_its_lock_until_its_thread_returns(nodes, cause)
 
     def step():
         started.set()
-        may_return.wait(PATIENCE)
+        may_return.wait(TIMEOUT)
 
     async def request():
         async with client.lock("a"):
@@ -246,7 +246,7 @@ def test_a_lock_that_another_task_enters_warns(nodes):
         lock = client.lock("manual")
         with pytest.raises(RuntimeWarning, match="cannot cancel your block"):
             await asyncio.gather(lock.__aenter__())
-        await asyncio.gather(lock.acquire(wait=PATIENCE))
+        await asyncio.gather(lock.acquire(wait=TIMEOUT))
         await lock.release()
 
     asyncio.run(main())

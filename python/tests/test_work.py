@@ -4,7 +4,7 @@ import queue
 import threading
 
 import pytest
-from conftest import PATIENCE, TIMING, until
+from conftest import TIMEOUT, TIMING, until
 
 import simba_lease as simba
 
@@ -21,14 +21,14 @@ def test_a_leader_has_an_address_and_hands_over_when_stopped(connect, command, n
     a, b = connect("a", advertise="http://a:80"), connect("b")
     terms = queue.Queue()
     first = a.lead(name, report_to(terms, "a"))
-    _, term = terms.get(timeout=PATIENCE)
+    _, term = terms.get(timeout=TIMEOUT)
     b.lead(name, report_to(terms, "b"))
     leader = until(lambda: (leader := b.leader(name)).address and leader)
     assert (leader.node, leader.token, leader.address) == ("a", term.token, "http://a:80")
     assert command("who", name, "--field", "address") == "http://a:80"
     first.stop()
     first.wait()
-    node, later = terms.get(timeout=PATIENCE)
+    node, later = terms.get(timeout=TIMEOUT)
     assert node == "b" and later.token > term.token and not term.is_valid
 
 
@@ -49,15 +49,15 @@ def test_failed_work_steps_down_and_logs_its_traceback(connect, name, caplog):
 def test_a_lost_leader_stands_by_again(connect, revoke, name):
     terms = queue.Queue()
     connect("a").lead(name, report_to(terms, "a"))
-    _, lost = terms.get(timeout=PATIENCE)
+    _, lost = terms.get(timeout=TIMEOUT)
     revoke(lost)
-    assert terms.get(timeout=PATIENCE)[1].token > lost.token and lost.end_reason == "taken_over"
+    assert terms.get(timeout=TIMEOUT)[1].token > lost.token and lost.end_reason == "taken_over"
 
 
 def test_a_leader_without_progress_steps_down(connect, name):
     terms = queue.Queue()
     connect("a").lead(name, report_to(terms, "a"), progress_timeout=3)
-    _, term = terms.get(timeout=PATIENCE)
+    _, term = terms.get(timeout=TIMEOUT)
     assert until(lambda: term.end_reason) == "stepped_down"
 
 
@@ -94,7 +94,7 @@ def test_a_blocking_client_awaits_an_async_job(connect, name):
         await asyncio.sleep(0)
         ran.set()
 
-    assert ran.wait(PATIENCE)
+    assert ran.wait(TIMEOUT)
 
 
 def test_members_share_the_partitions(connect, name):

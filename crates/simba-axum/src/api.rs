@@ -28,7 +28,7 @@ use crate::{
 };
 
 /// How long the store may take for an answer.
-pub(crate) const PATIENCE: Duration = Duration::from_secs(10);
+pub(crate) const STORE_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// How long an event stream lasts. It is short because a graceful shutdown waits for open streams.
 const STREAM_DURATION: Duration = Duration::from_secs(15);
@@ -46,7 +46,7 @@ pub(crate) fn fault(status: StatusCode, error: &str) -> Response {
 
 /// Responds from a current scan, and never from stale data.
 async fn from_store(app: &App, read: impl FnOnce(&Scan) -> Value) -> Response {
-    let seen = app.store.seen(PATIENCE).await;
+    let seen = app.store.seen(STORE_TIMEOUT).await;
     match (seen.scan, seen.failure) {
         (Some(scan), None) => {
             let mut value = Map::from_iter([

@@ -19,7 +19,7 @@ use tokio::sync::{Mutex, oneshot};
 
 use crate::{
     App,
-    api::PATIENCE,
+    api::STORE_TIMEOUT,
     journal::{Journal, Level, Note},
     lease_series::lease_series,
     scan::Scan,
@@ -92,7 +92,7 @@ pub(crate) async fn metrics(State(App { node, store, journal, scrapes, .. }): St
     let text = match node {
         Some(simba) => scrapes.write(move || simba.metrics()).await,
         None => {
-            let Seen { scan, failure, .. } = store.seen(PATIENCE).await;
+            let Seen { scan, failure, .. } = store.seen(STORE_TIMEOUT).await;
             scrapes.advise(scan.as_ref().map_or(0, |scan| scan.jobs.len()), &journal);
 
             let set = scrapes.set.unwrap_or_default();

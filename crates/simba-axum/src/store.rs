@@ -84,8 +84,8 @@ impl Store {
         });
     }
 
-    /// Returns a current scan, or the previous one if the store takes longer than `patience`.
-    pub(crate) async fn seen(self: &Arc<Self>, patience: Duration) -> Seen {
+    /// Returns a current scan, or the previous one if the store takes longer than `max_wait`.
+    pub(crate) async fn seen(self: &Arc<Self>, max_wait: Duration) -> Seen {
         let mut updates = self.seen.subscribe();
         let is_due = updates.borrow_and_update().next.is_none_or(|next| next <= BootClock.now());
 
@@ -100,7 +100,7 @@ impl Store {
                 });
             }
             // After a timeout, the previous scan is used.
-            timeout(patience, updates.changed()).await.ok();
+            timeout(max_wait, updates.changed()).await.ok();
         }
 
         let mut seen = self.seen.borrow().clone();

@@ -22,7 +22,7 @@ const CLOSE_WITHOUT_SESSION: Duration = Duration::from_millis(200);
 
 /// How long to wait for the first session.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Patience {
+pub(crate) enum ConnectWait {
     AtMost(Duration),
     /// For `run --wait`: beyond the usual time only for servers that this host can find. They may be asleep,
     /// or restarting.
@@ -43,7 +43,8 @@ pub(crate) async fn with<T>(
     settings: &Settings,
     task: impl AsyncFnOnce(&Simba) -> Result<T, Exit>,
 ) -> Result<T, Exit> {
-    let client = connect(settings, Patience::AtMost(settings.connect_timeout), Drainable::No, None).await?;
+    let client =
+        connect(settings, ConnectWait::AtMost(settings.connect_timeout), Drainable::No, None).await?;
     let result = task(&client).await;
     client.close().await;
     result
@@ -52,7 +53,7 @@ pub(crate) async fn with<T>(
 /// Connects to the store, and waits for a session. The node advertises `address`.
 pub(crate) async fn connect(
     settings: &Settings,
-    patience: Patience,
+    connect_wait: ConnectWait,
     drainable: Drainable,
     address: Option<&str>,
 ) -> Result<Simba, Exit> {
@@ -75,7 +76,7 @@ pub(crate) async fn connect(
     }
     builder = builder.drainable(drainable == Drainable::Yes);
 
-    let is_service = patience == Patience::Endless;
+    let is_service = connect_wait == ConnectWait::Endless;
     let mut reporter = Reporter::new(is_service || log::style().verbose || log::style().json, !is_service);
     builder = builder.on_event(move |event| reporter.report(event));
 
@@ -83,7 +84,7 @@ pub(crate) async fn connect(
     watchdog::follow(&client);
     http::follow(&client);
 
-    let connected = session(&client, settings, patience).await;
+    let connected = session(&client, settings, connect_wait).await;
     identity::report_birth(&client);
     match connected {
         Ok(()) => Ok(client),
@@ -97,11 +98,11 @@ pub(crate) async fn connect(
 }
 
 /// Waits for the session. Fails at once where waiting does not help, as with a wrong password.
-async fn session(client: &Simba, settings: &Settings, patience: Patience) -> Result<(), Exit> {
-    let (first, total) = match patience {
-        Patience::AtMost(limit) => (limit, limit),
-        Patience::Waiting(limit) => (limit.min(settings.connect_timeout), limit),
-        Patience::Endless => (settings.connect_timeout, Duration::MAX),
+async fn session(client: &Simba, settings: &Settings, connect_wait: ConnectWait) -> Result<(), Exit> {
+    let (first, total) = match connect_wait {
+        ConnectWait::AtMost(limit) => (limit, limit),
+        ConnectWait::Waiting(limit) => (limit.min(settings.connect_timeout), limit),
+        ConnectWait::Endless => (settings.connect_timeout, Duration::MAX),
     };
 
     let mut events = client.events();
@@ -122,7 +123,7 @@ async fn session(client: &Simba, settings: &Settings, patience: Patience) -> Res
         let mut limit = first;
         loop {
             match client.ready(limit).await {
-                Err(simba::Error::NotReady { waited, last }) if patience == Patience::Endless => {
+                Err(simba::Error::NotReady { waited, last }) if connect_wait == ConnectWait::Endless => {
                     let silence = Failure::new(FailureKind::TimedOut, Effect::None, "");
                     let cause = causes.observe(last.as_deref().unwrap_or(&silence));
                     let exit = Exit::from(simba::Error::NotReady { waited, last });
@@ -135,8 +136,11 @@ async fn session(client: &Simba, settings: &Settings, patience: Patience) -> Res
                     }
                 }
                 Err(simba::Error::NotReady { last, .. }) if first == total || reported => {
-                    let flag =
-                        if patience == Patience::AtMost(total) { "--connect-timeout" } else { "--wait" };
+                    let flag = if connect_wait == ConnectWait::AtMost(total) {
+                        "--connect-timeout"
+                    } else {
+                        "--wait"
+                    };
                     return Err(not_ready(settings, total, last, Some(flag)));
                 }
                 Err(simba::Error::NotReady { last, .. }) => {

@@ -31,7 +31,7 @@ pub struct FailureStreak {
     /// Failed runs in a row.
     failed: u32,
     /// After so many of them the node steps down.
-    patience: u32,
+    max_failures: u32,
     /// How often in a row the node found that it cannot do the work.
     unfit: u32,
     /// The term that the node has ended for its failures.
@@ -40,7 +40,7 @@ pub struct FailureStreak {
 
 impl Default for FailureStreak {
     fn default() -> Self {
-        Self { failed: 0, patience: FEW, unfit: 0, left: None }
+        Self { failed: 0, max_failures: FEW, unfit: 0, left: None }
     }
 }
 
@@ -55,7 +55,7 @@ impl FailureStreak {
     pub fn leads(&mut self, previous: Option<FencingToken>) {
         if let Some(left) = self.left.take() {
             let was_alone = previous <= Some(left);
-            self.patience = if was_alone { (self.patience * 2).min(MANY) } else { FEW };
+            self.max_failures = if was_alone { (self.max_failures * 2).min(MANY) } else { FEW };
         }
     }
 
@@ -67,7 +67,7 @@ impl FailureStreak {
         }
 
         self.failed += 1;
-        if self.failed < self.patience {
+        if self.failed < self.max_failures {
             return None;
         }
 

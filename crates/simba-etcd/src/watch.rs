@@ -119,8 +119,8 @@ async fn receive(
 
     let mut has_asked = false;
     loop {
-        let patience = if has_asked { STEP_TIMEOUT } else { PING_AFTER };
-        match tokio::time::timeout(patience, responses.message()).await {
+        let max_wait = if has_asked { STEP_TIMEOUT } else { PING_AFTER };
+        match tokio::time::timeout(max_wait, responses.message()).await {
             Ok(Ok(Some(response))) => {
                 has_asked = false;
                 watches.take(response).map_err(|reason| cancelled(context, &reason))?;

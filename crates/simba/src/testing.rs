@@ -65,7 +65,7 @@ pub use arguments::{lose, partition, retry_of, term, term_with_token, tick, tick
 /// The step by which the clock advances. It is much shorter than any practical renew interval.
 const STEP: Duration = Duration::from_millis(50);
 /// The timeout for a condition, in real time.
-const PATIENCE: Duration = Duration::from_secs(60);
+const CONDITION_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// Nodes that share one store and one clock.
 #[derive(Clone)]
@@ -189,7 +189,7 @@ impl Cluster {
     pub async fn until(&self, what: &str, mut holds: impl FnMut() -> bool) {
         let start = BootClock.now();
         while !holds() {
-            assert!(BootClock.now().saturating_since(start) < PATIENCE, "never: {what}");
+            assert!(BootClock.now().saturating_since(start) < CONDITION_TIMEOUT, "never: {what}");
             self.step().await;
         }
     }

@@ -17,7 +17,7 @@ use crate::{
 };
 
 /// How long the workloads get to start, and to resume after the faults.
-const PATIENCE: Duration = Duration::from_secs(120);
+const WORKLOAD_TIMEOUT: Duration = Duration::from_secs(120);
 
 /// Runs a topology, leaves the history and the nodes' logs in `directory`, and checks that history.
 pub(crate) fn run(
@@ -46,7 +46,7 @@ fn drive(topology: Topology, seed: u64, duration: Duration, python_nodes: usize,
             .any(|record| record.process == node.name && matches!(record.event, Event::Valid { .. }))
     };
     // The checker reports a node that never works.
-    if wait_for(PATIENCE, || nodes.iter().all(has_led)) {
+    if wait_for(WORKLOAD_TIMEOUT, || nodes.iter().all(has_led)) {
         let direct_url = servers.store.url_of(0);
         let has_servers = !servers.store.processes().is_empty();
         let pages = servers.store.pages();
@@ -92,7 +92,7 @@ fn drive(topology: Topology, seed: u64, duration: Duration, python_nodes: usize,
         recorder.record(Event::Expect { goal: Goal::Preferred, name: nodes[NODES - 1].name.clone() });
     }
     recorder.record(Event::Healed);
-    let give_up = after(now(), PATIENCE);
+    let give_up = after(now(), WORKLOAD_TIMEOUT);
     while !wait_for(LEASE * 3, || checker::unmet_progress(&recorder.records()).is_empty()) && now() < give_up
     {
         raise_lost_tokens(&servers.store.url_of(0), recorder);

@@ -94,7 +94,7 @@ options! {
     stubborn,
     /// Deliveries of a thousand that the executor refuses.
     refused,
-    /// How long a driver carries a call, in tenths of its patience.
+    /// How long a driver carries a call, in tenths of its timeout.
     carry,
     /// Lateness of timers.
     lag_us,

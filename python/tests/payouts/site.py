@@ -12,7 +12,7 @@ from typing import Any
 from zoneinfo import ZoneInfo
 
 import psycopg
-from conftest import BIN, PATIENCE, TIMING
+from conftest import BIN, TIMEOUT, TIMING
 
 import simba_lease as simba
 
@@ -31,7 +31,7 @@ def berlin(day: date, hour: str = "06:00") -> datetime:
 
 def until(condition: Callable[[], Any]) -> Any:
     """Polls rarely, because many sites wait at once. An alert can wait a minute for a sender that crashed."""
-    end = time.monotonic() + 2 * PATIENCE
+    end = time.monotonic() + 2 * TIMEOUT
     while not (result := condition()):
         assert time.monotonic() < end, "the condition never held"
         time.sleep(0.25)
@@ -67,13 +67,13 @@ class Site:
             "LD_PRELOAD": str(clock),
             "BANK_PORT": str(self.bank.server_address[1]),
             "SIMBA_URL": self.url,
-            "SIMBA_CONNECT_TIMEOUT": f"{PATIENCE}s",
+            "SIMBA_CONNECT_TIMEOUT": f"{TIMEOUT}s",
             "SIMBA_RUN_DIR": str(directory / "run"),
         }
 
     def install(self) -> None:
         """Starts the jobs on Sunday evening, because a new job catches up on nothing."""
-        self.observer.ready(PATIENCE)
+        self.observer.ready(TIMEOUT)
         self.jump_to(SUNDAY, "20:00")
         self.start_host()
         until(lambda: sql(self.url, "select count(*) from simba_fire where finished") == [2])
@@ -125,7 +125,7 @@ class Site:
         for host in hosts:
             host.terminate()
         for host in hosts:
-            host.wait(PATIENCE)
+            host.wait(TIMEOUT)
 
     def crash_and_evict(self, host: Host) -> None:
         """The eviction saves the wait for the lease."""
@@ -143,10 +143,10 @@ class Site:
     def type(self, line: str, code: int = 0) -> str:
         """Runs an operator's command."""
         if line.startswith(("simba trigger", "simba repair")):
-            line += f" --timeout={PATIENCE}s"
+            line += f" --timeout={TIMEOUT}s"
 
         done = subprocess.run(
-            line.split(), env=self.environment, capture_output=True, text=True, timeout=2 * PATIENCE
+            line.split(), env=self.environment, capture_output=True, text=True, timeout=2 * TIMEOUT
         )
         assert done.returncode == code, done
         return done.stdout

@@ -55,15 +55,15 @@ impl Observer {
         Self { store: Store::new(inspector.clone(), Arc::clone(&journal), None), journal }
     }
 
-    /// Scans the store, waits at most `patience`, and returns the latest known state. A stale result has a
+    /// Scans the store, waits at most `max_wait`, and returns the latest known state. A stale result has a
     /// [failure](Overview::failure) or is [late](Overview::is_late).
     ///
     /// A scan reads every lease, so its result is cached for a second, or longer if the store is slow.
     ///
     /// # Panics
     /// Panics outside a tokio runtime.
-    pub async fn look(&self, patience: Duration) -> Overview {
-        Overview::new(&self.store.seen(patience).await, &self.journal)
+    pub async fn look(&self, max_wait: Duration) -> Overview {
+        Overview::new(&self.store.seen(max_wait).await, &self.journal)
     }
 }
 

@@ -1,7 +1,7 @@
 "use strict";
 // Asks the server for the content every two seconds, changes what differs, and says how old the data are.
 (() => {
-  const PERIOD = 2000, PATIENCE = 8000;
+  const PERIOD = 2000, TIMEOUT = 8000;
   const content = document.getElementById("content");
   const cutOff = document.getElementById("cut-off");
   // Absolute URLs, because a browser refuses to fetch a relative one from a bookmark that contains a password.
@@ -69,7 +69,7 @@
     if (asking) return;
     const asked = url();
     asking = new AbortController();
-    const limit = setTimeout(() => asking.abort(), PATIENCE);
+    const limit = setTimeout(() => asking.abort(), TIMEOUT);
     try {
       const answer = await fetch(asked, { cache: "no-store", signal: asking.signal });
       if (!answer.ok) throw new Error("the server responded with status " + answer.status);

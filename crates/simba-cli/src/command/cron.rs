@@ -204,17 +204,17 @@ async fn stop(
     roster.stop(grace);
 
     let mut expired = std::pin::pin!(tokio::time::sleep(grace));
-    let mut is_patient = true;
+    let mut is_in_grace_period = true;
     while !roster.is_done() {
         tokio::select! {
             biased;
             advanced = roster.advance() => advanced?,
             signal = signals.ending() => {
-                is_patient = false;
+                is_in_grace_period = false;
                 roster.interrupt(signal.into());
             }
-            () = &mut expired, if is_patient => {
-                is_patient = false;
+            () = &mut expired, if is_in_grace_period => {
+                is_in_grace_period = false;
                 let names = list(&roster.unfinished());
                 if !names.is_empty() {
                     log::warn(format!("terminating {names}; increase --grace to allow more time"));

@@ -10,7 +10,7 @@ use simba::{
 use super::result_file::{FinishedRun, ResultFile, Run, RunResult};
 use crate::{
     args::{RunArgs, Wait},
-    client::Patience,
+    client::ConnectWait,
     duration::show,
     exit::{BUSY, Exit, INTERNAL, LOST, UNAVAILABLE, USAGE},
     keeper::{Keeper, Outcome, Plan, handle_signals, loss, report_progress, warn_of_mixed_slots},
@@ -58,9 +58,10 @@ async fn connect_and_run(
     // A host that cannot run the command would refuse the lease to one that can.
     plan.program().check()?;
 
-    let patience = wait_limit(args).map_or(Patience::AtMost(settings.connect_timeout), Patience::Waiting);
+    let connect_wait =
+        wait_limit(args).map_or(ConnectWait::AtMost(settings.connect_timeout), ConnectWait::Waiting);
     let mut signals = handle_signals(&plan)?;
-    let keeper = Keeper::connect(settings, plan, patience, &mut signals).await?;
+    let keeper = Keeper::connect(settings, plan, connect_wait, &mut signals).await?;
     let run = decide_and_run(&keeper, args, &mut signals, file).await;
     keeper.client.close().await;
     run

@@ -342,9 +342,9 @@ impl<'a> Demo<'a> {
             signal(node.pid, Signal::TERM);
         }
 
-        let patience = self.lease * 2 + Duration::from_secs(3);
+        let stop_timeout = self.lease * 2 + Duration::from_secs(3);
         for node in &mut self.nodes {
-            if tokio::time::timeout(patience, node.child.wait()).await.is_err() {
+            if tokio::time::timeout(stop_timeout, node.child.wait()).await.is_err() {
                 log::warn(format!("{} did not stop; killing it", node.name));
                 self.records.push(Record { at_ns: boot_nanos(), pid: node.pid, what: What::Killed });
                 if let Err(error) = node.child.kill().await {
@@ -353,7 +353,7 @@ impl<'a> Demo<'a> {
             }
             for reader in node.readers.drain(..) {
                 // The reader finishes when the process closes its pipe.
-                drop(tokio::time::timeout(patience, reader).await);
+                drop(tokio::time::timeout(stop_timeout, reader).await);
             }
         }
 

@@ -37,7 +37,7 @@ use simba::{Election, Term};
 
 use crate::{
     args::{CommandArgs, ListenArgs},
-    client::Patience,
+    client::ConnectWait,
     exit::Exit,
     guard::{self, KillTiming},
     http, log,
@@ -89,10 +89,13 @@ impl Keeper {
     pub(crate) async fn connect(
         settings: Settings,
         plan: Plan,
-        patience: Patience,
+        connect_wait: ConnectWait,
         signals: &mut Signals,
     ) -> Result<Self, Exit> {
-        Ok(Self { node: Node::connect(settings, &plan.start, patience, signals).await?, plan: plan.into() })
+        Ok(Self {
+            node: Node::connect(settings, &plan.start, connect_wait, signals).await?,
+            plan: plan.into(),
+        })
     }
 
     /// Waits for the next work. After a signal that asks to end, it stops the election and returns the exit

@@ -7,7 +7,7 @@ use tokio::sync::watch;
 
 use super::lockout::Lockout;
 use crate::{
-    client::{self, Drainable, Patience},
+    client::{self, ConnectWait, Drainable},
     clock::boot_nanos,
     exit::{Exit, INTERNAL},
     sd_notify,
@@ -48,7 +48,7 @@ impl Node {
             sd_notify::ready("waiting");
         }
 
-        let node = Self::connect(settings, start, Patience::Endless, signals).await?;
+        let node = Self::connect(settings, start, ConnectWait::Endless, signals).await?;
         tokio::spawn(simba::presence::hold(node.client.clone()));
         Ok(node)
     }
@@ -57,7 +57,7 @@ impl Node {
     pub(super) async fn connect(
         settings: Settings,
         start: &Start,
-        patience: Patience,
+        connect_wait: ConnectWait,
         signals: &mut Signals,
     ) -> Result<Rc<Self>, Exit> {
         let connecting = async {
@@ -67,7 +67,7 @@ impl Node {
 
             let begun = boot_nanos();
             let client =
-                client::connect(&settings, patience, Drainable::Yes, start.advertise.as_deref()).await?;
+                client::connect(&settings, connect_wait, Drainable::Yes, start.advertise.as_deref()).await?;
             Ok::<_, Exit>((client, Duration::from_nanos(boot_nanos().saturating_sub(begun))))
         };
 

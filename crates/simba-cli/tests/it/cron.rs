@@ -8,7 +8,7 @@ use std::{
 use rustix::process::Signal;
 
 use crate::stage::{
-    LONG_LEASE, OFTEN, PATIENT_CALLS, Running, SHORT_LEASE, Stage, like, side_by_side, until,
+    LONG_CALL_TIMEOUT, LONG_LEASE, OFTEN, Running, SHORT_LEASE, Stage, like, side_by_side, until,
 };
 
 /// A job that runs until the test creates the file `go`.
@@ -255,7 +255,7 @@ fn a_lock_with_and_without_slots_is_a_warning() {
     let holder = stage.spawn(&["run", "ledger", LONG_LEASE, "--", "sleep", "600"]);
     stage.until_held("ledger");
     write(&stage, &format!("{SLOW}lock = 'ledger'\nslots = 2"));
-    let cron = stage.spawn(&["cron", "jobs.toml", LONG_LEASE, PATIENT_CALLS]);
+    let cron = stage.spawn(&["cron", "jobs.toml", LONG_LEASE, LONG_CALL_TIMEOUT]);
     cron.until_it_says(WARNING);
 
     holder.end();

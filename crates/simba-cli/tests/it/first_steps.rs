@@ -4,7 +4,7 @@ use std::fs;
 
 use crate::{
     cron::write,
-    stage::{LONG_LEASE, PATIENT_CALLS, Stage, side_by_side},
+    stage::{LONG_CALL_TIMEOUT, LONG_LEASE, Stage, side_by_side},
 };
 
 #[test]
@@ -15,7 +15,7 @@ fn the_log_says_who_leads_and_when_the_next_run_is() {
     side_by_side(commands, |command| {
         let stage = Stage::new();
         write(&stage, "[jobs.a]\ncron = '0 3 29 2 *'\ntz = 'Asia/Tokyo'\ncommand = 'true'");
-        let start = |node| stage.spawn(&[command, &[LONG_LEASE, PATIENT_CALLS, "--node", node]].concat());
+        let start = |node| stage.spawn(&[command, &[LONG_LEASE, LONG_CALL_TIMEOUT, "--node", node]].concat());
 
         let first = start("web-1");
         first.until_it_says("leading");
@@ -64,7 +64,7 @@ fn a_script_that_cannot_start_gets_its_remedy() {
     fs::write(stage.path("charge"), "#!/bin/sh\n").unwrap();
 
     for (program, code, remedy) in [("charge", 127, "put ./ before"), ("./charge", 126, "chmod +x")] {
-        let run = stage.run(&["run", "job", LONG_LEASE, PATIENT_CALLS, "--", program]);
+        let run = stage.run(&["run", "job", LONG_LEASE, LONG_CALL_TIMEOUT, "--", program]);
         assert!(run.code == Some(code) && run.err.contains(remedy), "{run:?}");
     }
 }

@@ -8,7 +8,7 @@ use simba::{
     schedule::When,
 };
 
-const PATIENCE: Duration = Duration::from_secs(90);
+const TIMEOUT: Duration = Duration::from_secs(90);
 
 /// The schedule of these jobs, in a jobs file.
 pub(crate) const YEARLY: &str = "every = '365d'";
@@ -32,7 +32,7 @@ impl Clock for LastYear {
 #[tokio::main(flavor = "current_thread")]
 pub(crate) async fn begin_last_year(url: &str, names: &[String]) {
     let simba = Simba::builder_from_url(url).unwrap().clock(Arc::new(LastYear)).build().unwrap();
-    simba.ready(PATIENCE).await.unwrap();
+    simba.ready(TIMEOUT).await.unwrap();
 
     let yearly = When::every(Duration::from_millis(YEAR_MS)).unwrap();
     let start = |name: &String| simba.schedule(name, yearly.clone()).unwrap().run_fn(async |_| ()).unwrap();
@@ -41,11 +41,11 @@ pub(crate) async fn begin_last_year(url: &str, names: &[String]) {
     let store = simba::open_store(url, &StoreOptions::default()).unwrap();
     let all_begun = async {
         for job in &jobs {
-            while !store.last_claim(job.name(), PATIENCE).await.unwrap().is_some_and(|claim| claim.finished) {
+            while !store.last_claim(job.name(), TIMEOUT).await.unwrap().is_some_and(|claim| claim.finished) {
                 tokio::time::sleep(Duration::from_millis(50)).await;
             }
         }
     };
-    tokio::time::timeout(PATIENCE, all_begun).await.expect("the jobs begin");
+    tokio::time::timeout(TIMEOUT, all_begun).await.expect("the jobs begin");
     simba.close().await;
 }

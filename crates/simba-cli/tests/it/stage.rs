@@ -18,7 +18,7 @@ use rustix::{
 };
 
 /// How long a test waits for anything, in seconds: a busy machine takes its time.
-const PATIENCE: u64 = 90;
+const TIMEOUT_SECS: u64 = 90;
 
 /// A lease that outlasts every wait: it survives any stall, and its expiry explains no outcome.
 pub(crate) const LONG_LEASE: &str = "--lease=10m";
@@ -31,7 +31,7 @@ pub(crate) const SHORT_LEASE: &str = "--lease=6s";
 pub(crate) const OFTEN: &str = "--renew=1s";
 
 /// For a test that needs the reply to a call which `simba` does not repeat.
-pub(crate) const PATIENT_CALLS: &str = "--renew=30s";
+pub(crate) const LONG_CALL_TIMEOUT: &str = "--renew=30s";
 
 /// The boot-time clock in nanoseconds, which also measures deadlines.
 pub(crate) fn now_ns() -> u64 {
@@ -301,9 +301,9 @@ impl Running {
     pub(crate) fn wait(mut self) -> Ran {
         if !self.has_ended() {
             let ended = pidfd_open(Pid::from_child(&self.child), PidfdFlags::empty()).expect("a child");
-            let limit = Timespec { tv_sec: i64::try_from(PATIENCE).expect("small"), tv_nsec: 0 };
+            let limit = Timespec { tv_sec: i64::try_from(TIMEOUT_SECS).expect("small"), tv_nsec: 0 };
             let ready = poll(&mut [PollFd::new(&ended, PollFlags::IN)], Some(&limit)).expect("a descriptor");
-            assert!(ready == 1, "it runs after {PATIENCE} s, and has said {:?}", self.err());
+            assert!(ready == 1, "it runs after {TIMEOUT_SECS} s, and has said {:?}", self.err());
         }
         let code = self.child.wait().expect("a child").code();
         Ran { code, out: text(&self.out), err: text(&self.err) }
@@ -379,7 +379,7 @@ pub(crate) fn until<T>(what: &str, mut look: impl FnMut() -> Option<T>) -> T {
         }
 
         let waited = Duration::from_nanos(now_ns() - start);
-        assert!(waited.as_secs() < PATIENCE, "{what} did not come within {PATIENCE} s");
+        assert!(waited.as_secs() < TIMEOUT_SECS, "{what} did not come within {TIMEOUT_SECS} s");
 
         // Many conditions read all of `/proc` or start a process, and other tests need the core.
         thread::sleep((waited / 10).clamp(Duration::from_millis(5), Duration::from_millis(50)));

@@ -90,7 +90,7 @@ impl Engine {
             }
 
             let kind = CallKind::Acquire { session, names: Arc::clone(&names), indices };
-            self.call(kind, Request::Acquire { session, names }, self.patience());
+            self.call(kind, Request::Acquire { session, names }, self.call_timeout());
         }
     }
 }

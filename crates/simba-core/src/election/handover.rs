@@ -288,7 +288,7 @@ impl Engine {
 
         let grants = release.grants().iter().cloned().collect();
         let kind = CallKind::Release { session, grants, indices: indices.clone() };
-        let call = self.call(kind, Request::Release(release), self.patience());
+        let call = self.call(kind, Request::Release(release), self.call_timeout());
 
         for &index in indices.iter() {
             self.update_handover(index, |handover| handover.stage = HandoverStage::Releasing(call));
@@ -429,7 +429,7 @@ impl Engine {
         if self.now < self.next_backlog_pass {
             return;
         }
-        self.next_backlog_pass = self.now.saturating_add(self.patience() / 4);
+        self.next_backlog_pass = self.now.saturating_add(self.call_timeout() / 4);
 
         for position in self.room_for_releases()..self.queued.len() {
             let waiting = self.queued[position].index.take();

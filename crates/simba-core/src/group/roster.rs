@@ -31,7 +31,7 @@ use crate::time::Instant;
 #[derive(Clone, Debug)]
 pub struct Roster<M> {
     grace: Duration,
-    patience: Duration,
+    handover_timeout: Duration,
     members: BTreeSet<M>,
     owners: Vec<Option<M>>,
     /// The last owner of each partition. A member that stops releases them one by one, so the latest look
@@ -52,13 +52,13 @@ impl<M: Copy + Ord> Roster<M> {
     /// Creates the memory of a member that starts.
     ///
     /// A member that returns within `grace` gets its partitions back. A free partition stays with the other
-    /// member of the last target for `patience`: the time that this member needs to look and to acquire the
-    /// lease.
+    /// member of the last target for `handover_timeout`: the time that this member needs to look and to
+    /// acquire the lease.
     #[must_use]
-    pub const fn new(grace: Duration, patience: Duration) -> Self {
+    pub const fn new(grace: Duration, handover_timeout: Duration) -> Self {
         Self {
             grace,
-            patience,
+            handover_timeout,
             members: BTreeSet::new(),
             owners: Vec::new(),
             last: Vec::new(),
@@ -103,7 +103,7 @@ impl<M: Copy + Ord> Roster<M> {
         for (index, owner) in seen.iter().enumerate() {
             let since = &mut self.vacant[index];
             *since = if owner.is_some() { None } else { since.or(Some(now)) };
-            let waits = since.is_some_and(|since| now.saturating_since(since) < self.patience);
+            let waits = since.is_some_and(|since| now.saturating_since(since) < self.handover_timeout);
             // Only the claims of other members expire. This one knows that it still competes for its own.
             let wish = self.target[index].filter(|wish| owner.is_none() && (*wish == me || waits));
             wished.push(wish);

@@ -117,7 +117,7 @@ impl Engine {
     }
 
     /// The time limit of a call: the current period, but never past the deadline.
-    pub(crate) fn patience(&self) -> Duration {
+    pub(crate) fn call_timeout(&self) -> Duration {
         match &self.session {
             Session::Live(live) => live.period.min(live.deadline.saturating_since(self.now)),
             Session::Opening(_) | Session::Closing { .. } | Session::Closed => self.timing.renew(),
@@ -233,7 +233,7 @@ impl Engine {
 /// The keep-alive.
 impl Engine {
     fn send_keep_alive(&mut self) {
-        let patience = self.patience();
+        let call_timeout = self.call_timeout();
         let later_terms = self.next_serial;
         let Some(&Live { id: session, known, .. }) = self.live() else { return };
 
@@ -241,7 +241,7 @@ impl Engine {
         let withheld = known.filter(|_| named.is_none());
 
         let request = Request::KeepAlive { session, known: named };
-        let call = self.call(CallKind::KeepAlive { session }, request, patience);
+        let call = self.call(CallKind::KeepAlive { session }, request, call_timeout);
         if let Some(live) = self.live_mut() {
             live.keep_alive = Some(KeepAliveInFlight { call, later_terms, withheld, retries_at_once: false });
         }
@@ -441,12 +441,12 @@ impl Engine {
             Session::Opening(_) => self.finish_closing(),
             Session::Live(live) => {
                 let session = live.id;
-                let patience = self.patience();
+                let call_timeout = self.call_timeout();
                 let Some(live) = self.replace_live(Session::Closed) else { return };
                 live.writer.end();
                 self.calls.abandon_session(session);
 
-                let call = self.call(CallKind::Close, Request::Close { session }, patience);
+                let call = self.call(CallKind::Close, Request::Close { session }, call_timeout);
                 self.session = Session::Closing { call, session };
             }
             Session::Closing { .. } | Session::Closed => {}

@@ -94,7 +94,7 @@ fn one_attempt_in_flight() {
     let mut rig = Rig::live();
     rig.start("job");
     let first = rig.acquire();
-    assert_eq!(rig.patience(first), millis(5_000));
+    assert_eq!(rig.call_timeout(first), millis(5_000));
     rig.engine.handle_hint(rig.now(), &Hint::Freed(lease("job")));
     rig.engine.handle_hint(rig.now(), &Hint::Missed);
     rig.take();
@@ -200,7 +200,7 @@ fn an_attempt_never_outlives_the_deadline() {
     rig.advance(2_000);
     rig.start("job");
     let call = rig.acquire();
-    assert_eq!(rig.patience(call), millis(2_900));
+    assert_eq!(rig.call_timeout(call), millis(2_900));
     rig.advance(2_900);
     assert!(rig.take().contains(&Event::Open), "the session has ended");
     rig.open(15_000);

@@ -88,7 +88,7 @@ fn a_row_of_changes_moves_the_smallest_number() {
     }
 }
 
-const PATIENCE: Duration = Duration::from_secs(4);
+const HANDOVER_TIMEOUT: Duration = Duration::from_secs(4);
 
 fn at(seconds: u64) -> Instant {
     Instant::from_nanos(seconds * 1_000_000_000)
@@ -109,7 +109,7 @@ fn rolling_restart(poorest: u32) {
     let all: BTreeSet<u32> = (0..5).collect();
     let mut owners: Vec<Option<u32>> = (0..64).map(|index| Some((index + poorest + 1) % 5)).collect();
     assert_eq!(assign(&all, &owners), owners);
-    let mut rosters = vec![Roster::new(Duration::from_secs(30), PATIENCE); 5];
+    let mut rosters = vec![Roster::new(Duration::from_secs(30), HANDOVER_TIMEOUT); 5];
     for (me, roster) in (0..).zip(&mut rosters) {
         roster.look(at(0), me, &all, &owners);
     }
@@ -138,7 +138,7 @@ fn rolling_restart(poorest: u32) {
 
         // It comes back with nothing, and remembers nothing.
         let fresh = &mut rosters[restarts as usize];
-        *fresh = Roster::new(Duration::from_secs(30), PATIENCE);
+        *fresh = Roster::new(Duration::from_secs(30), HANDOVER_TIMEOUT);
         fresh.look(at(now + 5), restarts, &all, &owners);
 
         // They look in turn, and everybody gets a few at a time of what it contends for.
@@ -182,7 +182,7 @@ fn a_member_that_is_known_by_another_name_has_not_gone() {
     let members: BTreeSet<_> = both.values().copied().collect();
     let given_up: Vec<_> = (0..8).map(|index| Some(both[&one]).filter(|_| index < 4)).collect();
     for me in [one, two] {
-        let mut roster = Roster::new(Duration::from_secs(600), PATIENCE);
+        let mut roster = Roster::new(Duration::from_secs(600), HANDOVER_TIMEOUT);
         // The second one took itself for the first: until its first renewal nothing tells them apart.
         roster.meet(Some(me), &[(me, alone[&one]), (one, alone[&one])].into());
         roster.look(at(0), alone[&one], &[alone[&one]].into(), &[Some(alone[&one]); 8]);
@@ -200,7 +200,7 @@ fn nobody_waits_for_one_of_several_processes_of_a_label() {
     for (gone, left, owned) in [(2, [1, 9], 9), (9, [1, 2], 6)] {
         let all = known(&[1, 2, 9]);
         let owners: Vec<_> = (0..9).map(|index| Some(all[&SessionId::new([1, 2, 9][index / 3])])).collect();
-        let mut roster = Roster::new(Duration::from_secs(600), PATIENCE);
+        let mut roster = Roster::new(Duration::from_secs(600), HANDOVER_TIMEOUT);
         let me = SessionId::new(1);
         roster.meet(Some(me), &all);
         roster.look(at(0), all[&me], &all.values().copied().collect(), &owners);
@@ -223,7 +223,7 @@ fn nothing_new_is_given_to_a_member_that_is_away() {
     for had in 1..=4 {
         let of = |index| if index < 6 { 0 } else { 1 + u32::from(index >= 12 - had) };
         let before: Vec<Option<u32>> = (0..12).map(|index| Some(of(index))).collect();
-        let mut roster = Roster::new(Duration::from_secs(600), PATIENCE);
+        let mut roster = Roster::new(Duration::from_secs(600), HANDOVER_TIMEOUT);
         roster.look(at(0), 0, &(0..3).collect(), &before);
         let left: Vec<_> = before.iter().map(|owner| owner.filter(|owner| *owner != 2)).collect();
         let target = roster.look(at(1), 0, &(0..2).collect(), &left);
@@ -238,7 +238,7 @@ fn nothing_new_is_given_to_a_member_that_is_away() {
 fn a_member_that_comes_back_without_getting_anything_is_waited_for_once() {
     let both = [0, 1].into();
     let alone = [0].into();
-    let mut roster = Roster::new(Duration::from_secs(30), PATIENCE);
+    let mut roster = Roster::new(Duration::from_secs(30), HANDOVER_TIMEOUT);
     let owners: Vec<Option<u32>> = (0..8).map(|index| Some(index / 4)).collect();
     let left: Vec<_> = owners.iter().map(|owner| owner.filter(|owner| *owner == 0)).collect();
     roster.look(at(0), 0, &both, &owners);
@@ -254,7 +254,7 @@ fn a_member_that_comes_back_without_getting_anything_is_waited_for_once() {
 fn a_view_that_cannot_be_right_moves_nothing() {
     let all: BTreeSet<u32> = (0..3).collect();
     let owners = assign(&all, &[None; 12]);
-    let mut roster = Roster::new(Duration::ZERO, PATIENCE);
+    let mut roster = Roster::new(Duration::ZERO, HANDOVER_TIMEOUT);
     let target = roster.look(at(1), 2, &all, &owners);
     assert_eq!(roster.look(at(2), 2, &BTreeSet::new(), &[None; 12]), target, "nobody at all is no news");
     let mine: BTreeSet<u32> = (0..12).filter(|index| owners[*index as usize] == Some(2)).collect();
@@ -271,7 +271,8 @@ fn members_with_different_memories_agree_in_the_end() {
     for round in 0..2_000 {
         let count = 2 + rng.number(5);
         let members: BTreeSet<u32> = (0..count).collect();
-        let mut rosters: Vec<Roster<u32>> = vec![Roster::new(Duration::ZERO, PATIENCE); count as usize];
+        let mut rosters: Vec<Roster<u32>> =
+            vec![Roster::new(Duration::ZERO, HANDOVER_TIMEOUT); count as usize];
         let mut owners: Vec<Option<u32>> = vec![None; 16];
 
         // Each has seen something else before.

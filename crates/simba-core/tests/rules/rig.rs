@@ -188,7 +188,7 @@ impl Rig {
         found[0].0
     }
 
-    pub(crate) fn patience(&self, id: CallId) -> Duration {
+    pub(crate) fn call_timeout(&self, id: CallId) -> Duration {
         self.calls
             .iter()
             .find(|(call, ..)| *call == id)

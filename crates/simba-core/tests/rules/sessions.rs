@@ -99,7 +99,7 @@ fn a_stuck_keep_alive_is_given_up_after_a_period() {
     let (mut rig, _, _) = Rig::leading(false);
     rig.advance(5_000);
     let stuck = rig.keep_alive();
-    assert_eq!(rig.patience(stuck), millis(5_000));
+    assert_eq!(rig.call_timeout(stuck), millis(5_000));
     rig.advance(4_999);
     assert_eq!(rig.calls.len(), 1, "no second keep-alive beside it");
 
@@ -278,7 +278,7 @@ fn a_shortened_lease_is_renewed_more_often_and_reported_once() {
     for _ in 0..10 {
         rig.advance(1_304);
         let call = rig.keep_alive();
-        assert!(rig.patience(call) <= period, "a call's limit follows the period in effect");
+        assert!(rig.call_timeout(call) <= period, "a call's limit follows the period in effect");
         rig.answer(call, Ok(alive(4_000, Owned::Unchanged)));
     }
     assert_eq!(told(&rig).len(), 1);

@@ -156,12 +156,12 @@ impl Estimate {
     }
 
     /// The time until the next read; `None` if the queue is so slow that the client should listen. More
-    /// listeners would only add to an overload, so slow reads make it more patient, and so does a position
+    /// listeners would only add to an overload, so slow reads make it wait longer, and so does a position
     /// far back.
     fn pause(&self) -> Option<Duration> {
-        let patience: Duration =
+        let max_wait: Duration =
             SLOW.max(self.slowest_read * 4) * (self.first.saturating_sub(self.ahead) + self.ahead / 4);
-        (self.slept <= patience).then(|| LONGEST_PAUSE.min(self.pace * self.ahead / 2))
+        (self.slept <= max_wait).then(|| LONGEST_PAUSE.min(self.pace * self.ahead / 2))
     }
 
     /// Takes the position after a pause, and how long the read took. No handover is quicker than a read.

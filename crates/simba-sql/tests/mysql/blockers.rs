@@ -35,7 +35,7 @@ impl<B: Brand> Shared for Database<B> {
     type Connection = Conn;
     const UNMARKED: &str = "select token, session from simba_lease where name = 'job' for update";
     const LOCK_TABLE: &str = "lock tables simba_meta read local, simba_session read local";
-    const IMPATIENT: &str = "set innodb_lock_wait_timeout = 1";
+    const SHORT_LOCK_TIMEOUT: &str = "set innodb_lock_wait_timeout = 1";
 
     fn url_of(&self, user: &str) -> String {
         self.url().replace("//simba:", &format!("//{user}_{}:", self.name))

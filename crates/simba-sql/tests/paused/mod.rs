@@ -25,7 +25,7 @@ pub(crate) trait Shared: Sync {
     /// What a backup or a migration does.
     const LOCK_TABLE: &str;
     /// Makes a connection give up soon when it waits for a row.
-    const IMPATIENT: &str;
+    const SHORT_LOCK_TIMEOUT: &str;
 
     fn url_of(&self, user: &str) -> String;
     /// Creates another schema with the same tables. Returns its URL for `app`, and how it names the first
@@ -166,7 +166,7 @@ pub(crate) fn a_transaction_that_blocks_nobody_is_left_alone<S: Shared>(shared: 
     assert_eq!(owner.take("job", PLENTY), Ok(1));
     let [mut slow, mut next] = [(); 2].map(|()| shared.connect());
     assert_eq!(slow.admit("eu", token(7)), Some(Written::Accepted));
-    assert!(next.run(S::IMPATIENT));
+    assert!(next.run(S::SHORT_LOCK_TIMEOUT));
     assert_eq!(next.write("eu", token(8)), None);
     keep_renewing(&owner);
     assert!(slow.run("commit"));

@@ -38,7 +38,7 @@ impl Shared for Database {
     type Connection = Client;
     const UNMARKED: &str = "select 1 from simba_lease l where l.name = 'job' for share of l";
     const LOCK_TABLE: &str = "begin; lock table simba_meta, simba_session";
-    const IMPATIENT: &str = "set lock_timeout = 100";
+    const SHORT_LOCK_TIMEOUT: &str = "set lock_timeout = 100";
 
     fn url_of(&self, user: &str) -> String {
         as_user(self, &format!("{user}_{}", self.name))

@@ -80,8 +80,8 @@ impl Hosts {
                 async move { (index, attempt.await) }
             }));
 
-            let patience = if waiting.len() == 0 { Duration::MAX } else { STAGGER };
-            match timeout(patience, running.next()).await {
+            let max_wait = if waiting.len() == 0 { Duration::MAX } else { STAGGER };
+            match timeout(max_wait, running.next()).await {
                 Ok(Some((index, Ok(success)))) => {
                     if index < count {
                         self.preferred.store(index, Ordering::Relaxed);

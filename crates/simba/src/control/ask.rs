@@ -18,7 +18,7 @@ use super::{
     directory::{Directory, short, to_ask_in},
     location::{Location, StoreHashes},
     mark,
-    wire::{Harmless, Health, LONGEST, Patience, Question, Reply, Request},
+    wire::{CallerWait, Harmless, Health, LONGEST, Question, Reply, Request},
 };
 use crate::clock::millis;
 
@@ -62,7 +62,7 @@ impl Wanted {
 
 /// Marks this host as drained for the given duration, and has its processes hand over all leases.
 ///
-/// Scheduled runs, held locks and work that runs once may finish within `patience`. All other work is stopped
+/// Scheduled runs, held locks and work that runs once may finish within `max_wait`. All other work is stopped
 /// immediately, as in a [step-down](crate::Election::step_down). Work that takes longer is reported, and its
 /// handover continues.
 ///
@@ -71,10 +71,10 @@ impl Wanted {
 ///
 /// # Cancel safety
 /// If you drop the future, the drain continues.
-pub async fn drain(long: Duration, patience: Duration) -> io::Result<Vec<Answer>> {
+pub async fn drain(long: Duration, max_wait: Duration) -> io::Result<Vec<Answer>> {
     // The mark comes first, so that no process that starts now is missed.
     mark::begin(long)?;
-    ask(&Request::Drain { for_ms: millis(long), patience: patience_of(patience) }, patience).await
+    ask(&Request::Drain { for_ms: millis(long), wait: caller_wait(max_wait) }, max_wait).await
 }
 
 /// Cancels the drain of this host. Its processes compete again.
@@ -85,10 +85,10 @@ pub async fn drain(long: Duration, patience: Duration) -> io::Result<Vec<Answer>
 /// # Cancel safety
 /// If you drop the future, some processes may stay drained for the rest of the drain. You can safely repeat
 /// the call.
-pub async fn end_drain(patience: Duration) -> io::Result<Vec<Answer>> {
+pub async fn end_drain(max_wait: Duration) -> io::Result<Vec<Answer>> {
     // The mark goes first, so that no process that starts now waits.
     mark::end()?;
-    ask(&Request::Resume, patience).await
+    ask(&Request::Resume, max_wait).await
 }
 
 /// Asks each client on this host whether it is healthy: whether its engine and its store respond. A client
@@ -99,8 +99,8 @@ pub async fn end_drain(patience: Duration) -> io::Result<Vec<Answer>> {
 ///
 /// # Cancel safety
 /// You may drop the future at any time.
-pub async fn health(patience: Duration) -> io::Result<Vec<Answer<Health>>> {
-    health_of(None, patience).await
+pub async fn health(max_wait: Duration) -> io::Result<Vec<Answer<Health>>> {
+    health_of(None, max_wait).await
 }
 
 /// Like [`health`]. A client that has an election or a schedule of this name reports the state of that one
@@ -111,41 +111,41 @@ pub async fn health(patience: Duration) -> io::Result<Vec<Answer<Health>>> {
 ///
 /// # Cancel safety
 /// You may drop the future at any time.
-pub async fn health_of(name: Option<&LeaseName>, patience: Duration) -> io::Result<Vec<Answer<Health>>> {
+pub async fn health_of(name: Option<&LeaseName>, max_wait: Duration) -> io::Result<Vec<Answer<Health>>> {
     let name = name.map(ToString::to_string);
     // Give the process a shorter limit, so that it has time to report why its store does not answer.
-    ask(&Question::Health { for_ms: millis(patience * 4 / 5), name }, patience).await
+    ask(&Question::Health { for_ms: millis(max_wait * 4 / 5), name }, max_wait).await
 }
 
 /// Makes the leader of a lease step down, if it is a process of this host, and keeps it from competing during
-/// the cooldown. Scheduled runs may finish within `patience`.
+/// the cooldown. Scheduled runs may finish within `max_wait`.
 ///
 /// # Errors
 /// If there is no directory for the sockets.
 ///
 /// # Cancel safety
 /// If you drop the future, the handover continues.
-pub async fn step_down(wanted: &Wanted, cooldown: Duration, patience: Duration) -> io::Result<Vec<Answer>> {
+pub async fn step_down(wanted: &Wanted, cooldown: Duration, max_wait: Duration) -> io::Result<Vec<Answer>> {
     let request = Request::StepDown {
         store: wanted.store.clone(),
         name: wanted.name.to_string(),
         cooldown_ms: millis(cooldown),
         session: wanted.session.map(|session| session.to_string()),
-        patience: patience_of(patience),
+        wait: caller_wait(max_wait),
     };
-    ask(&request, patience).await
+    ask(&request, max_wait).await
 }
 
-fn patience_of(patience: Duration) -> Patience {
+fn caller_wait(max_wait: Duration) -> CallerWait {
     // Set by `simba` for the commands that it runs.
     let within = env::var("SIMBA_SESSION").ok().filter(|session| !session.is_empty());
-    Patience { wait_ms: Some(millis(patience)), within }
+    CallerWait { wait_ms: Some(millis(max_wait)), within }
 }
 
 /// Asks every process at once, and waits at most this long.
 async fn ask<R: Harmless + DeserializeOwned + Send + 'static>(
     request: &impl Serialize,
-    patience: Duration,
+    max_wait: Duration,
 ) -> io::Result<Vec<Answer<R>>> {
     let line = serde_json::to_string(request)? + "\n";
     let mut asked = JoinSet::new();
@@ -155,12 +155,12 @@ async fn ask<R: Harmless + DeserializeOwned + Send + 'static>(
             let directory = directory.clone();
             let line = line.clone();
             asked.spawn(async move {
-                match timeout(patience.saturating_add(ANSWER_DELAY), exchange(&directory, &path, &line)).await
+                match timeout(max_wait.saturating_add(ANSWER_DELAY), exchange(&directory, &path, &line)).await
                 {
                     Ok(Ok((peer, reply))) => Answer { process: peer.unwrap_or(process), reply: Ok(reply) },
                     Ok(Err(error)) => Answer { process, reply: Err(error) },
                     Err(_) => {
-                        let text = format!("no handover within {patience:?}; it is still in progress");
+                        let text = format!("no handover within {max_wait:?}; it is still in progress");
                         Answer { process, reply: Err(io::Error::new(io::ErrorKind::TimedOut, text)) }
                     }
                 }

@@ -14,7 +14,7 @@ use tokio::{
 use super::{
     location::Location,
     mark::drained,
-    wire::{Health, Patience, Reply, Request, State, is_slot_of},
+    wire::{CallerWait, Health, Reply, Request, State, is_slot_of},
 };
 use crate::{
     client::Simba,
@@ -79,14 +79,14 @@ impl RequestHandler {
         let mut events = self.client.events.subscribe();
         let reply = match request {
             Request::Resume => self.resume(),
-            Request::Drain { for_ms, patience } => self.drain(Duration::from_millis(for_ms), &patience).await,
-            Request::StepDown { store, name, cooldown_ms, session, patience } => {
+            Request::Drain { for_ms, wait } => self.drain(Duration::from_millis(for_ms), &wait).await,
+            Request::StepDown { store, name, cooldown_ms, session, wait } => {
                 let is_mine = session.is_some_and(|session| self.is_session(&session))
                     || self.location.as_ref().is_some_and(|location| location.hashes().is_same_store(&store));
                 if !is_mine {
                     return Reply::NotMine;
                 }
-                self.step_down(&name, Duration::from_millis(cooldown_ms), &patience).await
+                self.step_down(&name, Duration::from_millis(cooldown_ms), &wait).await
             }
         };
 
@@ -113,8 +113,8 @@ impl RequestHandler {
     /// Joins a drain that began while the socket was missing.
     pub(super) async fn catch_up(&self, left: Duration) {
         // Nobody waits for the reply. Work that ends by itself is still allowed to finish.
-        let patience = Patience { wait_ms: Some(0), within: None };
-        let _reply = self.drain(left, &patience).await;
+        let wait = CallerWait { wait_ms: Some(0), within: None };
+        let _reply = self.drain(left, &wait).await;
     }
 
     fn is_session(&self, session: &str) -> bool {
@@ -144,7 +144,7 @@ impl RequestHandler {
         if name.is_empty() { Reply::NotMine } else { Reply::Resumed { name } }
     }
 
-    async fn drain(&self, duration: Duration, patience: &Patience) -> Reply {
+    async fn drain(&self, duration: Duration, wait: &CallerWait) -> Reply {
         // Begin the drain before listing, so that an election that starts now is not missed.
         self.client.begin_drain(duration);
         let pause = Pause::Until(self.client.clock.now().saturating_add(duration));
@@ -155,7 +155,7 @@ impl RequestHandler {
             names => names,
         };
 
-        let waits = patience.wait_ms.is_some();
+        let waits = wait.wait_ms.is_some();
         let (tasks, others): (Vec<_>, Vec<_>) =
             registrations.into_iter().partition(|(_, registration)| registration.is_task());
         let is_task_at_work = tasks.iter().any(|(_, task)| task.at_work().is_some());
@@ -164,15 +164,15 @@ impl RequestHandler {
         let tasks_ended = tokio::spawn(self.clone().end_tasks(pause));
 
         let ended = async {
-            self.all_ended(&mut handovers, patience).await;
-            if !is_task_at_work || waits && !self.is_asked_from_within(patience) {
+            self.all_ended(&mut handovers, wait).await;
+            if !is_task_at_work || waits && !self.is_asked_from_within(wait) {
                 // It fails only if this client has ended.
                 drop(tasks_ended.await);
             }
         };
-        within(patience.limit(), ended).await;
+        within(wait.limit(), ended).await;
 
-        let mut kept = self.kept(&handovers, patience);
+        let mut kept = self.kept(&handovers, wait);
         let mut tasks = self.registrations();
         tasks.retain(|(_, registration)| registration.at_work() == Some(AtWork::Term));
         kept.extend(tasks.into_iter().map(|(name, _)| (name, ends_by_itself())));
@@ -184,7 +184,7 @@ impl RequestHandler {
         self.reply(names, token, kept, |_| true).await
     }
 
-    async fn step_down(&self, name: &str, cooldown: Duration, patience: &Patience) -> Reply {
+    async fn step_down(&self, name: &str, cooldown: Duration, wait: &CallerWait) -> Reply {
         let registrations = self.client.registrations();
         let of_group = |(group, registration): &(LeaseName, Arc<dyn Registration>)| {
             let behind = name.strip_prefix(group.as_str());
@@ -215,11 +215,11 @@ impl RequestHandler {
             return cannot(ends_by_itself());
         }
 
-        let begin = |one| Handover::begin(one, Pause::For(cooldown), patience.wait_ms.is_some());
+        let begin = |one| Handover::begin(one, Pause::For(cooldown), wait.wait_ms.is_some());
         let mut handovers: Vec<_> = wanted.into_iter().map(begin).collect();
-        within(patience.limit(), self.all_ended(&mut handovers, patience)).await;
+        within(wait.limit(), self.all_ended(&mut handovers, wait)).await;
 
-        let kept = self.kept(&handovers, patience);
+        let kept = self.kept(&handovers, wait);
         self.reply(name.to_owned(), Some(token), kept, concerns).await
     }
 
@@ -246,12 +246,12 @@ impl RequestHandler {
 
     /// Whether the request comes from a command that this client runs. Waiting for that command would
     /// deadlock, because it waits for the reply.
-    fn is_asked_from_within(&self, patience: &Patience) -> bool {
-        patience.within.as_ref().is_some_and(|session| self.is_session(session))
+    fn is_asked_from_within(&self, wait: &CallerWait) -> bool {
+        wait.within.as_ref().is_some_and(|session| self.is_session(session))
     }
 
-    async fn all_ended(&self, handovers: &mut [Handover], patience: &Patience) {
-        let is_within = self.is_asked_from_within(patience);
+    async fn all_ended(&self, handovers: &mut [Handover], wait: &CallerWait) {
+        let is_within = self.is_asked_from_within(wait);
         for handover in handovers {
             if !is_within || handover.registration.at_work().is_none() {
                 // It fails only if this client has ended.
@@ -261,7 +261,7 @@ impl RequestHandler {
     }
 
     /// The leases that were not handed over in time, each with the reason.
-    fn kept(&self, handovers: &[Handover], patience: &Patience) -> Vec<Kept> {
+    fn kept(&self, handovers: &[Handover], wait: &CallerWait) -> Vec<Kept> {
         let why = |handover: &Handover| {
             let is_same_term = || handover.token.is_some() && handover.registration.token() == handover.token;
             match (handover.task.is_finished(), handover.registration.at_work()) {
@@ -271,7 +271,7 @@ impl RequestHandler {
                 ),
                 (false, None) => Some(format!(
                     "no handover within {:?}; it is still in progress",
-                    patience.limit().unwrap_or_default()
+                    wait.limit().unwrap_or_default()
                 )),
                 (true, _) if is_same_term() => Some("the drain was cancelled before the handover".to_owned()),
                 (true, _) => None,
@@ -428,8 +428,7 @@ mod tests {
         let lock = |name| simba.lock(name).unwrap();
 
         let first = lock("first").acquire().await.unwrap();
-        let drain =
-            Request::Drain { for_ms: 3_600_000, patience: Patience { wait_ms: Some(0), within: None } };
+        let drain = Request::Drain { for_ms: 3_600_000, wait: CallerWait { wait_ms: Some(0), within: None } };
         let Reply::Cannot { name, .. } = asked.act(drain).await else { panic!("a lock is held") };
         assert_eq!(name, "first");
 

@@ -44,12 +44,12 @@ pub(super) enum Request {
         #[serde(default, skip_serializing_if = "Option::is_none")]
         session: Option<String>,
         #[serde(flatten)]
-        patience: Patience,
+        wait: CallerWait,
     },
     Drain {
         for_ms: u64,
         #[serde(flatten)]
-        patience: Patience,
+        wait: CallerWait,
     },
     /// Compete again before the drain is over.
     Resume,
@@ -57,7 +57,7 @@ pub(super) enum Request {
 
 /// How long the caller waits. Older callers do not say it.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub(super) struct Patience {
+pub(super) struct CallerWait {
     /// Work that ends by itself may go on for so long. Without this, runs of schedules are interrupted.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(super) wait_ms: Option<u64>,
@@ -66,7 +66,7 @@ pub(super) struct Patience {
     pub(super) within: Option<String>,
 }
 
-impl Patience {
+impl CallerWait {
     pub(super) fn limit(&self) -> Option<Duration> {
         self.wait_ms.map(Duration::from_millis)
     }
@@ -209,7 +209,7 @@ mod tests {
         assert_eq!(serde_json::to_string(&read).unwrap(), old);
         let old = r#"{"ask":"drain","for_ms":1}"#;
         let read: Request = serde_json::from_str(old).unwrap();
-        assert!(matches!(&read, Request::Drain { patience, .. } if patience.limit().is_none()));
+        assert!(matches!(&read, Request::Drain { wait, .. } if wait.limit().is_none()));
         assert_eq!(serde_json::to_string(&read).unwrap(), old);
         assert_eq!(serde_json::to_string(&Request::Resume).unwrap(), r#"{"ask":"resume"}"#);
         let reply = Reply::HandedOver { name: "job".into(), token: None };

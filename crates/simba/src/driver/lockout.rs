@@ -12,7 +12,7 @@ use super::events::Event;
 const MIN_LOCKOUT: Duration = Duration::from_secs(10);
 
 pub(super) struct Lockout {
-    patience: Duration,
+    report_after: Duration,
     /// The first refusal since the store last accepted something.
     since: Option<Instant>,
     reported: bool,
@@ -20,7 +20,7 @@ pub(super) struct Lockout {
 
 impl Lockout {
     pub(super) fn new(timing: &Timing) -> Self {
-        Self { patience: (timing.lease() * 2).max(MIN_LOCKOUT), since: None, reported: false }
+        Self { report_after: (timing.lease() * 2).max(MIN_LOCKOUT), since: None, reported: false }
     }
 
     /// The event to report after a notice, if it is time for one.
@@ -49,7 +49,7 @@ impl Lockout {
     fn refused(&mut self, failure: &Failure, now: Instant) -> Option<Event> {
         let since = *self.since.get_or_insert(now);
         let lasted = now.saturating_since(since);
-        if lasted < self.patience || self.reported {
+        if lasted < self.report_after || self.reported {
             return None;
         }
 

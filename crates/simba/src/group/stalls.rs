@@ -62,9 +62,9 @@ impl Stalls {
         if let Some((index, _)) = stalled().find(|(_, run)| run.is_restart) {
             return Some(format!("partition {index} has stalled twice in a row"));
         }
-        let patience = Some(self.timeout.saturating_add(lease));
+        let max_stall = Some(self.timeout.saturating_add(lease));
         if let Some((index, _)) =
-            stalled().find(|(_, run)| run.is_hung() && run.term.stalled_for() > patience)
+            stalled().find(|(_, run)| run.is_hung() && run.term.stalled_for() > max_stall)
         {
             return Some(format!("partition {index} has stalled, and its work does not return"));
         }

@@ -40,9 +40,9 @@ impl Job {
 }
 
 /// Asks for a run, and waits for its start.
-fn ask(simba: &Simba, patience: u64) -> JoinHandle<Result<TriggeredRun, TriggerError>> {
+fn ask(simba: &Simba, timeout_secs: u64) -> JoinHandle<Result<TriggeredRun, TriggerError>> {
     let trigger = simba.trigger("nightly").unwrap();
-    tokio::spawn(async move { trigger.start(secs(patience)).await })
+    tokio::spawn(async move { trigger.start(secs(timeout_secs)).await })
 }
 
 /// Lets virtual time pass until a task has returned.

@@ -178,7 +178,7 @@ impl Ledger {
         &mut self,
         id: CallId,
         session: SessionId,
-        patience: u64,
+        call_timeout: u64,
         most: u64,
     ) -> Result<(), Fault> {
         let now = self.now;
@@ -192,8 +192,8 @@ impl Ledger {
         if live.next_at.is_none_or(|at| now < at) {
             return Err(("I19", format!("a keep-alive at {now}, the next was due at {:?}", live.next_at)));
         }
-        if patience != most {
-            return Err(("I19", format!("a keep-alive is given {patience} ns instead of {most}")));
+        if call_timeout != most {
+            return Err(("I19", format!("a keep-alive is given {call_timeout} ns instead of {most}")));
         }
         live.keep_alive = Some((id, adoptions));
         Ok(())

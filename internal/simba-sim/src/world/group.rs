@@ -93,8 +93,8 @@ impl World {
         if self.partitions() == 0 {
             return;
         }
-        let patience = Duration::from_nanos(self.options.renew());
-        let roster = Roster::new(Duration::from_millis(self.options.grace_ms), patience);
+        let max_wait = Duration::from_nanos(self.options.renew());
+        let roster = Roster::new(Duration::from_millis(self.options.grace_ms), max_wait);
         self.nodes[node].member = Some(Member { roster, slot: None, ending: BTreeSet::new(), number: 0 });
         let after = self.rng.below(self.options.renew() / 4);
         self.look_after(node, after);
@@ -136,8 +136,8 @@ impl World {
             member.number = number;
         }
         let event = |happening| Event::Group { node, boot, happening };
-        let patience = self.options.renew();
-        self.plan(patience, event(GroupEvent::Again { number }));
+        let max_wait = self.options.renew();
+        self.plan(max_wait, event(GroupEvent::Again { number }));
         if self.nodes[node].cannot_send == 0 && !self.is_lost(self.options.lost_out) {
             let after = self.delay();
             self.plan(after, event(GroupEvent::Arrives { number, waited: false }));

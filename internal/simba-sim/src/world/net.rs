@@ -46,11 +46,11 @@ impl World {
         !self.healed && self.rng.chance(per_mille)
     }
 
-    pub(super) fn send(&mut self, node: usize, id: CallId, request: Request, patience: u64) {
+    pub(super) fn send(&mut self, node: usize, id: CallId, request: Request, call_timeout: u64) {
         let boot = self.nodes[node].boot;
         // The driver may carry a call longer than it must; the engine has stopped waiting by then.
         let carry = if self.rng.chance(500) { self.options.carry.max(10) } else { 10 };
-        self.plan(patience.saturating_mul(carry) / 10, Event::Limit { node, boot, id });
+        self.plan(call_timeout.saturating_mul(carry) / 10, Event::Limit { node, boot, id });
 
         match self.options.kind() {
             Kind::Alone => {}
@@ -60,7 +60,7 @@ impl World {
 
         let request = Rc::new(request);
         if self.options.silence_ms > 0 && matches!(*request, Request::KeepAlive { .. }) {
-            let late = crate::nanos(self.nodes[node].pace.late(Duration::from_nanos(patience)));
+            let late = crate::nanos(self.nodes[node].pace.late(Duration::from_nanos(call_timeout)));
             self.plan(late, Event::Late { node, boot, id, request: Rc::clone(&request) });
         }
         if self.nodes[node].silent || self.nodes[node].cannot_send > 0 || self.is_lost(self.options.lost_out)

@@ -183,8 +183,8 @@ impl World {
         let session = runner.session;
         let grant = runner.grant.clone();
         let event = |happening| Event::Schedule { node, boot, happening };
-        let patience = self.options.renew();
-        self.plan(patience, event(ScheduleEvent::Again { number, entry }));
+        let max_wait = self.options.renew();
+        self.plan(max_wait, event(ScheduleEvent::Again { number, entry }));
         let copies = if self.is_lost(self.options.twice) { 2 } else { 1 };
         for _ in 0..copies {
             if self.nodes[node].cannot_send == 0 && !self.is_lost(self.options.lost_out) {

@@ -5,7 +5,7 @@
 //! | exclusion | the store grants no lease while a term of it is valid | always |
 //! | tokens | the tokens of a lease rise, and no node reports a low one | always |
 //! | permits | a new permit does not exceed the highest count since its slot was won | always |
-//! | promptness | a free lease with a live waiter is taken within [`State::patience`] | after the faults |
+//! | promptness | a free lease with a live waiter is taken within [`State::max_wait`] | after the faults |
 //! | residue | a live node keeps no lease and no place in a queue without a caller | after the faults |
 //! | refusal | a single attempt is refused only because of a live caller or an owner | after the faults |
 //!
@@ -300,7 +300,7 @@ impl State {
     }
 
     /// How long a lease may be free after `since` although this caller waits for it.
-    fn patience(&self, caller: &Caller, at: usize, since: u64) -> u64 {
+    fn max_wait(&self, caller: &Caller, at: usize, since: u64) -> u64 {
         let setup = &self.setup;
         let lease = &self.account.leases[at];
         // A search reads the count, then lists and tries for each slot.
@@ -370,10 +370,10 @@ impl State {
             for (at, lease) in caller.leases.clone().zip(&leases[caller.leases.clone()]) {
                 let since = begun.max(lease.free_at).max(lease.disturbed_at);
                 if self.now > since + self.round_trips(0)
-                    && self.now > since + self.patience(caller, at, since)
+                    && self.now > since + self.max_wait(caller, at, since)
                 {
                     let name = &lease.name;
-                    let most = self.patience(caller, at, since);
+                    let most = self.max_wait(caller, at, since);
                     return Some(format!(
                         "promptness: {name} is free since {since} ms, and c{id} may wait {most} ms"
                     ));

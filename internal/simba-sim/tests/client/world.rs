@@ -39,7 +39,7 @@ enum Kind {
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Patience {
+enum WaitMode {
     Once,
     Limit(u64),
     Cancelled(u64),
@@ -259,15 +259,15 @@ impl World<'_> {
                 let hold = time(&mut rng);
                 // A partition revokes only a term that outlasts the session.
                 let hold = if has_faults && rng.chance(150) { LEASE + RENEW } else { hold };
-                let endless = Patience::Endless;
-                let patience = rng.pick(&[
-                    Patience::Once,
-                    Patience::Limit(short),
-                    Patience::Cancelled(short),
+                let endless = WaitMode::Endless;
+                let wait_mode = rng.pick(&[
+                    WaitMode::Once,
+                    WaitMode::Limit(short),
+                    WaitMode::Cancelled(short),
                     endless,
                     endless,
                 ]);
-                let task = Task { site: &site, node, simba: &simba, kind, name, patience };
+                let task = Task { site: &site, node, simba: &simba, kind, name, wait_mode };
                 task.run(hold, rng.chance(500)).await;
             }
         });
@@ -356,16 +356,16 @@ struct Task<'a> {
     simba: &'a Simba,
     kind: Kind,
     name: usize,
-    patience: Patience,
+    wait_mode: WaitMode,
 }
 
 /// Locks, sets of locks and semaphores have the same methods, but no trait.
 macro_rules! acquire {
-    ($handle:expr, $patience:expr) => {
-        match $patience {
-            Patience::Once => $handle.try_acquire().await,
-            Patience::Limit(limit) => $handle.acquire().wait(ms(limit)).await.map(Some),
-            Patience::Cancelled(_) | Patience::Endless => $handle.acquire().into_future().await.map(Some),
+    ($handle:expr, $wait_mode:expr) => {
+        match $wait_mode {
+            WaitMode::Once => $handle.try_acquire().await,
+            WaitMode::Limit(limit) => $handle.acquire().wait(ms(limit)).await.map(Some),
+            WaitMode::Cancelled(_) | WaitMode::Endless => $handle.acquire().into_future().await.map(Some),
         }
     };
 }
@@ -384,11 +384,11 @@ impl Task<'_> {
             Kind::Election => (one(ELECTION), Wants::One),
         };
         let tries_once =
-            matches!(self.patience, Patience::Once | Patience::Limit(0)) && self.kind != Kind::Election;
+            matches!(self.wait_mode, WaitMode::Once | WaitMode::Limit(0)) && self.kind != Kind::Election;
         let begun = site.time.elapsed();
         let mut caller = Caller::begin(site, self.node, leases, wants, tries_once);
-        let result = match self.patience {
-            Patience::Cancelled(time) => timeout(ms(time), self.acquire(slots)).await,
+        let result = match self.wait_mode {
+            WaitMode::Cancelled(time) => timeout(ms(time), self.acquire(slots)).await,
             _ => Ok(self.acquire(slots).await),
         };
         let is_calm = begun >= site.state().calm_at;
@@ -399,7 +399,7 @@ impl Task<'_> {
                 return site.state().refused(caller.id);
             }
             Err(_) => return site.state().count("cancellation"),
-            Ok(Err(LockError::TimedOut { .. })) if matches!(self.patience, Patience::Limit(_)) => {
+            Ok(Err(LockError::TimedOut { .. })) if matches!(self.wait_mode, WaitMode::Limit(_)) => {
                 return site.state().count("timeout");
             }
             Ok(Err(LockError::Simba(Error::AlreadyStarted(_)))) if self.kind == Kind::Election => return,
@@ -439,15 +439,15 @@ impl Task<'_> {
     async fn acquire(&self, slots: usize) -> Result<Option<Guard>, LockError> {
         let simba = self.simba;
         let name = ["a", "b"][self.name];
-        let patience = self.patience;
+        let wait_mode = self.wait_mode;
         Ok(match self.kind {
-            Kind::Lock => acquire!(simba.lock(name)?, patience)?.map(Guard::One),
-            Kind::Key => acquire!(simba.keyed_lock("key", name)?, patience)?.map(Guard::One),
-            Kind::LockAll => acquire!(simba.lock_all(["b", "a"])?, patience)?.map(Guard::All),
-            Kind::KeyAll => acquire!(simba.keyed_lock_all("key", ["a", "b"])?, patience)?.map(Guard::All),
+            Kind::Lock => acquire!(simba.lock(name)?, wait_mode)?.map(Guard::One),
+            Kind::Key => acquire!(simba.keyed_lock("key", name)?, wait_mode)?.map(Guard::One),
+            Kind::LockAll => acquire!(simba.lock_all(["b", "a"])?, wait_mode)?.map(Guard::All),
+            Kind::KeyAll => acquire!(simba.keyed_lock_all("key", ["a", "b"])?, wait_mode)?.map(Guard::All),
             Kind::Permit => {
                 let semaphore = simba.semaphore("api", u32::try_from(slots).unwrap())?;
-                acquire!(semaphore, patience)?.map(Permit::into_lock).map(Guard::One)
+                acquire!(semaphore, wait_mode)?.map(Permit::into_lock).map(Guard::One)
             }
             Kind::Election => {
                 let election = simba.election("leader")?.start()?.abort_on_drop();

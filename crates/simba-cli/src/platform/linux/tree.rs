@@ -23,7 +23,7 @@ use super::processes::{
 use crate::clock::boot_nanos as now;
 
 /// How long to wait for processes that were killed, or that this user may not kill, in nanoseconds.
-const PATIENCE: u64 = 2_000_000_000;
+const KILL_TIMEOUT_NANOS: u64 = 2_000_000_000;
 
 /// How long a signal waits for a steady reading, in nanoseconds. The guard neither reaps nor looks at its
 /// deadline meanwhile. So the zombies of a command that forks all the time make each reading longer than the
@@ -49,7 +49,7 @@ pub(crate) fn spare_daemon(pid: u32) {
 pub(crate) fn adopt_orphans() -> io::Result<()> {
     fs::metadata("/proc/self")
         .map_err(|error| io::Error::other(format!("/proc is not mounted ({error}); mount it")))?;
-    BEFORE.get_or_init(|| steady_descendants(PATIENCE));
+    BEFORE.get_or_init(|| steady_descendants(KILL_TIMEOUT_NANOS));
     Ok(set_child_subreaper(Some(getpid()))?)
 }
 
@@ -206,7 +206,7 @@ fn kill_child(pid: u32) -> Result<(), Errno> {
 fn kill_tree(spared: &BTreeSet<u32>, mut reaped: impl FnMut(u32, WaitStatus)) {
     let mut killed = BTreeSet::new();
     let mut refused = false;
-    let mut give_up = now() + PATIENCE;
+    let mut give_up = now() + KILL_TIMEOUT_NANOS;
     while !nothing_is_left(spared, &mut reaped) && now() < give_up {
         let mut new = false;
         let mut note = |pid, sent: Result<(), Errno>| match sent {
@@ -225,7 +225,7 @@ fn kill_tree(spared: &BTreeSet<u32>, mut reaped: impl FnMut(u32, WaitStatus)) {
         if !new {
             thread::sleep(Duration::from_millis(1));
         } else if !refused {
-            give_up = now() + PATIENCE;
+            give_up = now() + KILL_TIMEOUT_NANOS;
         }
     }
 }

@@ -22,7 +22,7 @@ use super::terminal::Terminal;
 use crate::clock::boot_nanos as now;
 
 /// How long to wait for processes that were killed, or that this user may not kill, in nanoseconds.
-const PATIENCE: u64 = 2_000_000_000;
+const KILL_TIMEOUT_NANOS: u64 = 2_000_000_000;
 
 /// The processes of a guard's command.
 pub(crate) struct Tree {
@@ -79,7 +79,7 @@ impl Tree {
 
     /// Kills until the group is empty: one signal may miss a process that is being forked.
     pub(crate) fn kill(&self, mut reaped: impl FnMut(u32, WaitStatus)) {
-        let give_up = now() + PATIENCE;
+        let give_up = now() + KILL_TIMEOUT_NANOS;
         while !self.reap(&mut reaped) {
             self.signal_group(Signal::KILL);
             if now() >= give_up {

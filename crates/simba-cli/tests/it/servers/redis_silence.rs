@@ -29,14 +29,14 @@ fn looks(server: &Redis) -> u32 {
 fn polling_commands_survive_an_unresponsive_store() {
     let server = Redis::start();
     let stage = Stage::new();
-    let patience = ["--connect-timeout", "2s"];
+    let connect_timeout = ["--connect-timeout", "2s"];
     let holder = ["run", "job", LONG_LEASE, "-c", "while ! test -e go; do sleep 0.02; done"];
     let holder = Running::of(&mut on(&stage, &server, &holder));
     until("the lease to be held", || (ran(&stage, &server, &["who", "job"]).code == Some(0)).then_some(()));
 
     let looking = [&["wait", "job", "--free"][..], &["watch"]].map(|verb| {
         let before = looks(&server);
-        let looking = Running::of(&mut on(&stage, &server, &[verb, &patience].concat()));
+        let looking = Running::of(&mut on(&stage, &server, &[verb, &connect_timeout].concat()));
         // A second poll proves that the first one was answered.
         until("two looks", || (looks(&server) >= before + 2).then_some(()));
         looking
@@ -47,7 +47,7 @@ fn polling_commands_survive_an_unresponsive_store() {
     server.process().freeze();
     looking.iter().for_each(|verb| verb.until_it_says("cannot read the store; retrying"));
     // A command whose first poll fails exits at once.
-    let late = ran(&stage, &server, &[&["wait", "job", "--free"][..], &patience].concat());
+    let late = ran(&stage, &server, &[&["wait", "job", "--free"][..], &connect_timeout].concat());
     assert_eq!(late.code, Some(69), "{late:?}");
 
     server.process().thaw();

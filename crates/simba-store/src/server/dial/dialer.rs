@@ -22,7 +22,7 @@ use tokio::{
 
 use super::{
     demand::{Demand, Purpose},
-    policy::{Id, LONGEST_CHEAP_PATIENCE, LONGEST_PATIENCE, Policy, Step},
+    policy::{Id, MAX_CHEAP_LOGIN_TIMEOUT, MAX_LOGIN_TIMEOUT, Policy, Step},
 };
 use crate::{
     panic::driver_panicked,
@@ -76,9 +76,10 @@ impl Dialer {
             Box::pin(async move { Ok(Box::new(login.await?) as AnyConnection) })
         };
 
-        let longest_patience = if self.has_cheap_logins { LONGEST_CHEAP_PATIENCE } else { LONGEST_PATIENCE };
+        let max_login_timeout =
+            if self.has_cheap_logins { MAX_CHEAP_LOGIN_TIMEOUT } else { MAX_LOGIN_TIMEOUT };
         let server =
-            Arc::clone(self.servers.lock().entry(address).or_insert_with(|| Server::new(longest_patience)));
+            Arc::clone(self.servers.lock().entry(address).or_insert_with(|| Server::new(max_login_timeout)));
         let counted = server.serve(TypeId::of::<T>(), demand, &erased).await?;
         Ok(counted.map(|any| *any.downcast().expect("the policy compares the types")))
     }
@@ -104,8 +105,8 @@ impl fmt::Debug for Dialer {
 }
 
 impl Server {
-    fn new(longest_patience: Duration) -> Arc<Self> {
-        let policy = Mutex::new(Policy::new(longest_patience));
+    fn new(max_login_timeout: Duration) -> Arc<Self> {
+        let policy = Mutex::new(Policy::new(max_login_timeout));
         Arc::new(Self { policy, changed: Notify::new(), login: Mutex::default(), known_since: now() })
     }
 
@@ -148,12 +149,12 @@ impl Server {
 
         // The policy also learns of a task whose runtime stops.
         let end = self.on_drop(End::Login(id));
-        let longest_patience = self.policy.lock().longest_patience;
+        let max_login_timeout = self.policy.lock().max_login_timeout;
         tokio::spawn(async move {
             let result = tokio::select! {
                 biased;
                 _ = abandoned => return,
-                result = timeout(longest_patience, login) => result,
+                result = timeout(max_login_timeout, login) => result,
             };
             let Ok(result) = result else { return };
 

@@ -37,16 +37,16 @@ const MOST_CONNECTIONS: usize = 3;
 
 /// The first silent login gets three limits of the call that waits, which is the lease duration by default.
 /// So the last renewal of a session, whose limit is shorter, can still try another login.
-const FIRST_PATIENCE_IN_LIMITS: u32 = 3;
+const FIRST_LOGIN_TIMEOUT_FACTOR: u32 = 3;
 
 /// The least wait for the first silent login. A login on a slow link needs that, however short the lease is.
-const LEAST_PATIENCE: Duration = Duration::from_secs(4);
+const MIN_LOGIN_TIMEOUT: Duration = Duration::from_secs(4);
 
 /// The longest wait for the first silent login: the default lease duration.
-const FIRST_PATIENCE: Duration = Duration::from_secs(15);
+const MAX_FIRST_LOGIN_TIMEOUT: Duration = Duration::from_secs(15);
 
 /// The waits for the second and third silent login.
-const LATER_PATIENCE: [Duration; 2] = [Duration::from_secs(25), Duration::from_secs(50)];
+const LATER_LOGIN_TIMEOUTS: [Duration; 2] = [Duration::from_secs(25), Duration::from_secs(50)];
 
 /// The most logins in the [`FIRST_MINUTE`] of a silence.
 const MOST_SILENT_LOGINS: usize = 4;
@@ -56,10 +56,10 @@ const FIRST_MINUTE: Duration = Duration::from_secs(60);
 const YOUNG_LOGIN: Duration = Duration::from_millis(100);
 
 /// The longest wait on a server that bans no host, and spends little on an abandoned login.
-pub(super) const LONGEST_CHEAP_PATIENCE: Duration = Duration::from_secs(30);
+pub(super) const MAX_CHEAP_LOGIN_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// The wait for any further login, and so the longest delay of a recovery.
-pub(super) const LONGEST_PATIENCE: Duration = Duration::from_secs(90);
+pub(super) const MAX_LOGIN_TIMEOUT: Duration = Duration::from_secs(90);
 
 /// The pause after one refusal. It is short, because a full server often has room again at once.
 const FIRST_BACKOFF: Duration = Duration::from_millis(100);
@@ -149,7 +149,7 @@ pub(super) struct Policy<T> {
     finished: Vec<Finished<T>>,
     in_use: Vec<Purpose>,
     silence: Option<Silence>,
-    pub(super) longest_patience: Duration,
+    pub(super) max_login_timeout: Duration,
     /// The login that a renewal may replace at once.
     overdue: Option<Id>,
     /// The refusals since the last success.
@@ -164,14 +164,14 @@ pub(super) struct Policy<T> {
 
 /// Inputs from the callers that need a connection.
 impl<T> Policy<T> {
-    pub(super) const fn new(longest_patience: Duration) -> Self {
+    pub(super) const fn new(max_login_timeout: Duration) -> Self {
         Self {
             state: State::Ready,
             requests: Vec::new(),
             finished: Vec::new(),
             in_use: Vec::new(),
             silence: None,
-            longest_patience,
+            max_login_timeout,
             overdue: None,
             refusals: 0,
             last_login: None,
@@ -198,7 +198,7 @@ impl<T> Policy<T> {
         let State::LoggingIn { id, since, .. } = self.state else { return };
         let usual = self.last_login.map_or(Duration::ZERO, |(_, took)| took);
 
-        if now - since >= (usual * 2).clamp(YOUNG_LOGIN, LEAST_PATIENCE) {
+        if now - since >= (usual * 2).clamp(YOUNG_LOGIN, MIN_LOGIN_TIMEOUT) {
             self.overdue = Some(id);
         }
     }
@@ -261,7 +261,7 @@ impl<T> Policy<T> {
         silence.abandoned += 1;
 
         // A redial cuts a wait short. It stands in for the first one, but must not delay the later logins.
-        let ends_first_wait = silence.awaited == 0 && now - silence.since >= LEAST_PATIENCE;
+        let ends_first_wait = silence.awaited == 0 && now - silence.since >= MIN_LOGIN_TIMEOUT;
         silence.awaited += usize::from(self.overdue != Some(login) || ends_first_wait);
     }
 
@@ -323,7 +323,7 @@ impl<T> Policy<T> {
             State::LoggingIn { id, .. } if self.overdue == Some(*id) && demand.purpose <= Purpose::Hedge => {
                 now
             }
-            State::LoggingIn { since, .. } => *since + self.patience(demand),
+            State::LoggingIn { since, .. } => *since + self.login_timeout(demand),
             State::BackingOff { .. }
                 if matches!(demand.purpose, Purpose::Renewal | Purpose::Hedge | Purpose::Survey) =>
             {
@@ -368,15 +368,16 @@ impl<T> Policy<T> {
     }
 
     /// How long the login in progress is awaited.
-    fn patience(&self, demand: &Demand) -> Duration {
-        let patience = match self.silence.map_or(0, |silence| silence.awaited) {
-            _ if self.exhausted_silence().is_some() => LONGEST_PATIENCE,
-            0 => {
-                demand.limit().saturating_mul(FIRST_PATIENCE_IN_LIMITS).clamp(LEAST_PATIENCE, FIRST_PATIENCE)
-            }
-            awaited => LATER_PATIENCE.get(awaited - 1).copied().unwrap_or(LONGEST_PATIENCE),
+    fn login_timeout(&self, demand: &Demand) -> Duration {
+        let login_timeout = match self.silence.map_or(0, |silence| silence.awaited) {
+            _ if self.exhausted_silence().is_some() => MAX_LOGIN_TIMEOUT,
+            0 => demand
+                .limit()
+                .saturating_mul(FIRST_LOGIN_TIMEOUT_FACTOR)
+                .clamp(MIN_LOGIN_TIMEOUT, MAX_FIRST_LOGIN_TIMEOUT),
+            awaited => LATER_LOGIN_TIMEOUTS.get(awaited - 1).copied().unwrap_or(MAX_LOGIN_TIMEOUT),
         };
-        patience.min(self.longest_patience)
+        login_timeout.min(self.max_login_timeout)
     }
 
     /// The silence, if it has had all the logins that its first minute allows.

@@ -116,8 +116,8 @@ impl<C: Connector> Pool<C> {
     pub async fn checkout(&self, deadline: Deadline) -> Result<Checkout<'_, C>, Failure> {
         let link = self.connector().link();
         let since = self.role.renewal().map_or_else(now, |renewal| renewal.since);
-        let patience = link.line.pace.late(deadline.0 - since);
-        let call = Call { role: self.role, since, deadline: deadline.0, patience, was_refused: false };
+        let late_after = link.line.pace.late(deadline.0 - since);
+        let call = Call { role: self.role, since, deadline: deadline.0, late_after, was_refused: false };
 
         let checkout = timeout_at(deadline.0, self.wait_for_open(call)).await;
         checkout.map_err(|_| {

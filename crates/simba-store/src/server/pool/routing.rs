@@ -58,7 +58,7 @@ pub(super) struct Call {
     pub(super) since: Instant,
     pub(super) deadline: Instant,
     /// After this time without a reply, the call takes a connection for blocked or half-open.
-    pub(super) patience: Duration,
+    pub(super) late_after: Duration,
     /// Whether it has failed to get another connection, and so waits for one that is open.
     pub(super) was_refused: bool,
 }
@@ -128,7 +128,7 @@ impl<T> Slot<T> {
     }
 
     fn late_at(&self, call: &Call) -> Option<Instant> {
-        (self.calls > 0).then(|| self.twin_sent_at(call).unwrap_or(self.awaited_since) + call.patience)
+        (self.calls > 0).then(|| self.twin_sent_at(call).unwrap_or(self.awaited_since) + call.late_after)
     }
 
     fn takes(&self, call: &Call) -> bool {
@@ -240,7 +240,7 @@ impl<T> Routing<T> {
         }
 
         let all_late_at = self.slots.iter().filter_map(|slot| slot.late_at(call)).max().unwrap_or(now);
-        let dials_at = all_late_at.min(call.since + call.patience);
+        let dials_at = all_late_at.min(call.since + call.late_after);
         if dials_at <= now { Route::Dial(purpose) } else { Route::Wait(Some(dials_at)) }
     }
 

@@ -204,8 +204,9 @@ impl JobState {
 
     /// Whether another process may still be delivering the alerts.
     fn is_at_work(&self, sender: Sender, moment: Moment) -> bool {
-        let patience = SENDING_TIME.max(self.rules.delivery_time.unwrap_or_default());
-        let has_stalled = |(seen, since)| seen == sender && moment.now.saturating_since(since) >= patience;
+        let send_timeout = SENDING_TIME.max(self.rules.delivery_time.unwrap_or_default());
+        let has_stalled =
+            |(seen, since)| seen == sender && moment.now.saturating_since(since) >= send_timeout;
         sender.0 != moment.process && !self.sender.is_some_and(has_stalled)
     }
 

@@ -264,8 +264,8 @@ impl Lead<'_> {
     async fn wait_for_other_jobs(&self, time: PlannedInstant) -> Result<(), Over> {
         self.sleep(STARTUP.saturating_sub(between(self.plan.started_at, self.now()))).await?;
 
-        let patience = FailureStreak::cooldown(self.shared.timing.renew());
-        let left = patience.saturating_sub(between(self.began_at, self.now()));
+        let max_wait = FailureStreak::cooldown(self.shared.timing.renew());
+        let left = max_wait.saturating_sub(between(self.began_at, self.now()));
         let deadline = self.shared.clock.now().saturating_add(left);
         while self.shared.clock.now() < deadline && self.plan.member.may_overtake_standby(time, self.now()) {
             self.sleep(self.short_wait()).await?;

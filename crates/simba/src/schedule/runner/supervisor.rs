@@ -111,11 +111,11 @@ impl Supervisor {
         }
 
         // As long as a handover would wait for the work.
-        let patience = shared.timing.lease();
-        shared.rest(patience).await;
+        let stop_timeout = shared.timing.lease();
+        shared.rest(stop_timeout).await;
 
         let ignored = if reason == StopReason::TimedOut { "time limit" } else { "cancellation" };
-        format!("the run ignores its {ignored}, and has not stopped within {}", Roughly(patience))
+        format!("the run ignores its {ignored}, and has not stopped within {}", Roughly(stop_timeout))
     }
 
     /// Waits for a request to cancel the run, and returns the note for the history.

@@ -22,7 +22,7 @@ pub(super) const DAYS: &[&str] = &[
     "stale repair",
 ];
 
-const PATIENCE: u64 = 60_000;
+const TIMEOUT_MS: u64 = 60_000;
 
 impl World {
     pub(super) async fn operate(&mut self, event: &'static str) {
@@ -39,7 +39,7 @@ impl World {
         match event {
             "deploy" => self.deploy().await,
             "trigger" => {
-                let run = self.operators[0].trigger(JOB).unwrap().start(ms(PATIENCE)).await.unwrap();
+                let run = self.operators[0].trigger(JOB).unwrap().start(ms(TIMEOUT_MS)).await.unwrap();
                 run.end().await.unwrap();
             }
             "mark-done" => {
@@ -89,7 +89,7 @@ impl World {
             let site = self.service.site.clone();
             requests.spawn(async move {
                 sleep(ms(delay)).await;
-                match trigger.start(ms(PATIENCE)).await {
+                match trigger.start(ms(TIMEOUT_MS)).await {
                     Ok(run) => drop(run.end().await),
                     Err(simba::schedule::TriggerError::Refused(_)) => site.count("refused repair"),
                     Err(error) => site.state().violate(format!("a repair has no answer: {error}")),

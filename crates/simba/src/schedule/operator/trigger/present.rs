@@ -68,7 +68,7 @@ impl Trigger {
             was_waiting = true;
             Some(Request { progress: RequestState::Withdrawn, ..last })
         };
-        self.register.change(self.patience(), withdrawn).await?;
+        self.register.change(self.register_timeout(), withdrawn).await?;
         Ok(was_waiting)
     }
 
@@ -81,7 +81,7 @@ impl Trigger {
             Some(RequestState::Taken) => None,
             _ => Some(Request::after(last, now)),
         };
-        match self.register.change(limit.min(self.patience()), ask).await {
+        match self.register.change(limit.min(self.register_timeout()), ask).await {
             // Another process writes there.
             Err(LockError::TimedOut { failure: None, .. }) => Ok(None),
             asked => Ok(asked?),
@@ -94,7 +94,7 @@ impl Trigger {
             let last = last.filter(|last| last.progress == RequestState::Waiting)?;
             Some(Request::after(Some(last), now))
         };
-        match self.register.change(limit.min(self.patience()), renew).await {
+        match self.register.change(limit.min(self.register_timeout()), renew).await {
             Ok(_) | Err(LockError::TimedOut { .. }) => Ok(()),
             Err(error) => Err(error.into()),
         }
@@ -110,7 +110,7 @@ impl Trigger {
     }
 
     /// A process that died while it wrote to the register keeps its lease for a while.
-    fn patience(&self) -> Duration {
+    fn register_timeout(&self) -> Duration {
         self.client.timing().lease() * 2
     }
 }

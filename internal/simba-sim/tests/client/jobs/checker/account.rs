@@ -153,8 +153,8 @@ pub(super) fn plans_come_true(job: &Job<'_>) -> Verdict {
         let unplanned = job.scheduled().filter(is_past).find(|run| !plan.runs.contains(&run.scheduled));
         ensure!(unplanned.is_none(), "{plan:?} does not name {unplanned:?}");
 
-        let patience = reign.reaction + reign.settings.spread();
-        let Some(by) = job.chances_to_run(reign).first_stretch(at, patience) else { continue };
+        let max_wait = reign.reaction + reign.settings.spread();
+        let Some(by) = job.chances_to_run(reign).first_stretch(at, max_wait) else { continue };
         for &time in &plan.runs {
             let has_run = job.scheduled().any(|run| run.scheduled >= time && (at..=by).contains(&run.start));
             let is_withdrawn = job.is_paused_between(at, by)

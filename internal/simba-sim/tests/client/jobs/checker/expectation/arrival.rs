@@ -84,7 +84,7 @@ impl Course<'_> {
 
         let Some(after) = job.reigns.iter().position(|reign| reign.span.end > to) else { return unled };
         let next = &job.reigns[after];
-        let patience = 2 * job.world.renew;
+        let max_wait = 2 * job.world.renew;
 
         // Terms that were too short for a takeover leave the last handover in the store.
         let is_graceful = |reign: &&Reign<'_>| reign.ends_term && reign.term.end != TermEnd::Lost;
@@ -104,17 +104,17 @@ impl Course<'_> {
         let first_try = job.noticed_at(last.term.node, last.span.end);
         if is_retried
             && from < last.span.end + job.world.lease
-            && passed_on < first_try + patience + self.skew + LAG
+            && passed_on < first_try + max_wait + self.skew + LAG
         {
             return Branches::either(Exemption::FAULTY_HANDOVER);
         }
 
         // A move also counts if its own node wins the lease again.
         let may_be_move = job.may_be_move(last, next);
-        if may_be_move && gap + LAG > patience && next.span.start < self.arrival.end + GRACE + LAG {
+        if may_be_move && gap + LAG > max_wait && next.span.start < self.arrival.end + GRACE + LAG {
             return Branches::either(Exemption::SLOW_MOVE);
         }
-        if gap > patience + job.world.precision + 2 * self.skew {
+        if gap > max_wait + job.world.precision + 2 * self.skew {
             return unled;
         }
 
@@ -124,7 +124,7 @@ impl Course<'_> {
             return unled;
         }
 
-        let is_prompt = gap + margin < patience && std::ptr::eq(last, &job.reigns[after - 1]);
+        let is_prompt = gap + margin < max_wait && std::ptr::eq(last, &job.reigns[after - 1]);
         let was_standby = standing_by.covers(last.term.span.end - margin, next.span.start);
         if self.is_faulty_handover(last)
             || job.health[next.term.node].disturbed.touches(from, next.span.start)
