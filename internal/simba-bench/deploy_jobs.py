@@ -29,7 +29,7 @@ QUIET_SHARE = 0.1
 WINDOW_SAMPLES = 4
 SAMPLE_SECONDS = 0.5
 QUIET_SECONDS = 6
-LONGEST_WAIT_SECONDS = 1_200
+MAX_WAIT_SECONDS = 1_200
 
 # The jobs of --due run once in this period, in its first seconds.
 PERIOD_SECONDS = 60
@@ -48,7 +48,7 @@ def wait_until_quiet(statements: Callable[[], int], jobs: int, at_least: float) 
     samples = [(began, statements())]
 
     while time.monotonic() < max(began + at_least, busy_until + QUIET_SECONDS):
-        assert busy_until - began < LONGEST_WAIT_SECONDS, "the store does not become quiet"
+        assert busy_until - began < MAX_WAIT_SECONDS, "the store does not become quiet"
 
         time.sleep(SAMPLE_SECONDS)
         samples.append((time.monotonic(), statements()))

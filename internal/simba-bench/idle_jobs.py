@@ -22,7 +22,7 @@ from job_site import STORES, Process, Site, jobs_of, resident_megabytes, start_n
 # Longer than the 20 s until the first check of the alerts, which writes a record for each job.
 QUIET_SECONDS = 30
 # The first start of an older program takes up to 90 statements per job, which is minutes on MariaDB.
-LONGEST_START_SECONDS_PER_JOB = 0.06
+MAX_START_SECONDS_PER_JOB = 0.06
 
 HEAD = """\
 | store | program | jobs | statements a second | CPU of the nodes | CPU of the server \
@@ -57,7 +57,7 @@ def wait_for_rest(statements: Callable[[], int], jobs: int) -> None:
     """Until a period has fewer statements than jobs, or any start is over: a program may never rest."""
     time.sleep(QUIET_SECONDS)
 
-    deadline = time.monotonic() + jobs * LONGEST_START_SECONDS_PER_JOB
+    deadline = time.monotonic() + jobs * MAX_START_SECONDS_PER_JOB
     while time.monotonic() < deadline:
         before = statements()
         time.sleep(QUIET_SECONDS)

@@ -39,7 +39,7 @@ from typing import Any
 
 import psycopg
 
-LONGEST_RENEWAL_GAP = 6
+MAX_RENEWAL_GAP = 6
 """Seconds. The default renew interval is 5."""
 
 TIME_LIMIT = 55
@@ -216,7 +216,7 @@ def trial(scheduler: str, directory: Path, url: str, args: argparse.Namespace) -
     gap = max((later - earlier for earlier, later in pairwise(sorted({*renewals, end}))), default=0)
     cells = [f"{delays[index]:.2f} s" for index in (0, args.jobs // 2, -1)]
     cells += [f"{cpu_per_run * 1000:.1f} ms", f"{gap:.1f} s" if has_session else "-"]
-    assert gap < LONGEST_RENEWAL_GAP, f"{kind}: a renewal was late: {cells}"
+    assert gap < MAX_RENEWAL_GAP, f"{kind}: a renewal was late: {cells}"
     return cells, delays[-1]
 
 

@@ -18,7 +18,7 @@ _Exit = TypeVar("_Exit", bound=Callable[..., None])
 _LOOK_INTERVAL = 0.5
 """Seconds between two looks at the generators that hold locks: short against any usual lease duration."""
 
-_LONGEST_COLLECTION_INTERVAL = 8
+_MAX_COLLECTION_INTERVAL = 8
 """In lease durations. A collection stops the interpreter, so they get rarer while a long stream runs."""
 
 _statement = threading.local()
@@ -85,7 +85,7 @@ def _collect(client_locks: Callable[[], Locks | None]) -> None:
 
 def _is_collection_due(locks: Locks, last_collection: float) -> bool:
     """It is due one lease duration after a generator took its lock, and then whenever its age has doubled."""
-    longest = _LONGEST_COLLECTION_INTERVAL * locks.lease
+    longest = _MAX_COLLECTION_INTERVAL * locks.lease
 
     for hold in locks.holds.copy():
         since = hold.in_generator_since

@@ -19,7 +19,7 @@ from ._wait import wait, wait_async
 from ._work import working_for
 from .errors import Closed
 
-_MOST_ALERT_THREADS = 200
+_MAX_ALERT_THREADS = 200
 """The library makes few calls at a time, but cannot stop those that hang."""
 
 
@@ -49,7 +49,7 @@ class Callback:
     """Calls the user's function."""
     rows: Callable[[Any], list[_native._Row]]
     """Reads its result. That may run queries too."""
-    most_threads: int
+    max_threads: int
     _running: set[_native.Request] = field(default_factory=set)
     _last_error: str | None = None
 
@@ -63,7 +63,7 @@ class Callback:
                 self._start(request)
 
     def _start(self, request: _native.Request) -> None:
-        if len(self._running) >= self.most_threads:
+        if len(self._running) >= self.max_threads:
             return request.fail(f"{self.most_threads} earlier calls have not returned yet")
 
         self._running.add(request)
@@ -123,5 +123,5 @@ def serve_alerts(client: object, session: Session, on_alert: Callable[[Alert], o
     def call(request: _native.Request) -> object:
         return on_alert(alert_of(request.alert))
 
-    callback = Callback(client, session, "on_alert", call, lambda _: [], _MOST_ALERT_THREADS)
+    callback = Callback(client, session, "on_alert", call, lambda _: [], _MAX_ALERT_THREADS)
     callback.serve(_native.Requests.alerts(session.native))

@@ -36,7 +36,7 @@ _held: dict[Lease, list[Hold]] = {}
 
 _entered: ContextVar[Sequence[ref[Hold]]] = ContextVar("simba_lease.holds", default=())
 """The newest holds of this context, which its subtasks and the threads of `to_thread` inherit."""
-_MOST_ENTERED = 16
+_MAX_ENTERED = 16
 """Keeps an acquire cheap for a caller that holds thousands of locks."""
 
 _context: ContextVar[object] = ContextVar("simba_lease.context", default=None)
@@ -190,7 +190,7 @@ class Hold:
             _held.setdefault(lease, []).append(self)
 
         entered = [ref(self)]
-        for earlier in _entered.get()[:_MOST_ENTERED]:
+        for earlier in _entered.get()[:_MAX_ENTERED]:
             if (hold := earlier()) and hold.is_active:
                 entered.append(earlier)
         _entered.set(entered)

@@ -60,9 +60,9 @@ class LockOptions(NamedTuple):
 def lock_options(
     wait: Duration | None, hold_at_most: Duration | None, idle_timeout: Duration | None, raise_on_loss: bool
 ) -> LockOptions:
-    most = None if hold_at_most is None else _positive("hold_at_most", hold_at_most)
+    hold_limit = None if hold_at_most is None else _positive("hold_at_most", hold_at_most)
     idle = None if idle_timeout is None else _positive("idle_timeout", idle_timeout)
-    return LockOptions(_limit(wait), most, idle, raise_on_loss)
+    return LockOptions(_limit(wait), hold_limit, idle, raise_on_loss)
 
 
 class Lock(Generic[TermT]):

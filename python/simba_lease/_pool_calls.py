@@ -22,8 +22,8 @@ from typing import Any, NamedTuple
 
 _EXECUTORS = "concurrent.futures.thread", "asgiref.current_thread_executor"
 
-_MOST_OBJECTS = 256
-_LARGEST_CONTAINER = 16
+_MAX_OBJECTS = 256
+_MAX_CONTAINER = 16
 """These bound the search for a context, because the arguments of a call can be large."""
 
 _reading = threading.RLock()
@@ -148,7 +148,7 @@ def _wrapped(*values: object) -> Iterator[Any]:
     seen: set[int] = set()
 
     for value in found:
-        if id(value) in seen or len(seen) == _MOST_OBJECTS:
+        if id(value) in seen or len(seen) == _MAX_OBJECTS:
             continue
         seen.add(id(value))
         yield value
@@ -157,7 +157,7 @@ def _wrapped(*values: object) -> Iterator[Any]:
         if kind is FunctionType:
             found += [*(value.__closure__ or ()), value.__defaults__, value.__kwdefaults__]
         elif kind is tuple or kind is dict:
-            if len(value) <= _LARGEST_CONTAINER:
+            if len(value) <= _MAX_CONTAINER:
                 found += gc.get_referents(value)
         elif kind is CellType or (callable(value) and not issubclass(kind, type)):
             found += gc.get_referents(value)

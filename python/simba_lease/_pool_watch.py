@@ -18,8 +18,8 @@ from ._pool_calls import PoolCall, pool_calls
 _Condition: TypeAlias = Callable[[list[PoolCall]], bool]
 _Wait: TypeAlias = tuple[_Condition, Callable[[], object]]
 
-_SHORTEST_PAUSE = 0.02
-_LONGEST_PAUSE = 1
+_MIN_PAUSE = 0.02
+_MAX_PAUSE = 1
 _CPU_SHARE = 0.03
 """Between those limits, the reader pauses for so long that it takes this share of a core."""
 
@@ -51,10 +51,10 @@ def _read(added: queue.SimpleQueue[_Wait]) -> None:
             _finish_waits(waits)
         except Exception:
             logging.getLogger("simba_lease").exception("cannot release a lease that waits for its threads")
-            time.sleep(_LONGEST_PAUSE)
+            time.sleep(_MAX_PAUSE)
 
         pause = (time.thread_time() - start) / _CPU_SHARE
-        time.sleep(min(max(pause, _SHORTEST_PAUSE), _LONGEST_PAUSE))
+        time.sleep(min(max(pause, _MIN_PAUSE), _MAX_PAUSE))
 
 
 def _finish_waits(waits: set[_Wait]) -> None:

@@ -20,7 +20,7 @@ Loader: TypeAlias = Callable[[], _Entries | Awaitable[_Entries]]
 
 _TIMES = ("cron", "every", "after")
 
-_MOST_STUCK_LOADS = 3
+_MAX_STUCK_LOADS = 3
 """A thread cannot be stopped, and probably keeps a connection."""
 
 
@@ -86,7 +86,7 @@ class ScheduleSet:
         session = this_process().sessions[self._client]
         what = f"the loader of {self._name!r}"
         callback = Callback(
-            self._client, session, what, lambda _: self._loader(), self._rows, _MOST_STUCK_LOADS
+            self._client, session, what, lambda _: self._loader(), self._rows, _MAX_STUCK_LOADS
         )
         try:
             callback.serve(requests)

@@ -24,7 +24,7 @@ from ._threads import Threads
 
 T = TypeVar("T")
 
-_MOST_PRIVATE = 8
+_MAX_PRIVATE = 8
 _SIGNAL_CHECK_MS = 250
 _ONLY_ENTERING = frozenset({"enter_async_context", "__aenter__", "_acquire_async"})
 """Coroutines that end before the block begins."""
@@ -68,7 +68,7 @@ class _Pipes:
         thread = threading.get_ident()
         # A finalizer may wait in the middle of the reader's wait, too.
         may_nest = thread == threading.main_thread().ident or thread == self.reader.get(None)
-        if not (may_nest or (is_brief and self.private < _MOST_PRIVATE)):
+        if not (may_nest or (is_brief and self.private < _MAX_PRIVATE)):
             return None
         with suppress(IndexError):
             return self.idle.pop()

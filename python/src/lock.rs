@@ -25,7 +25,7 @@ use crate::{
 };
 
 /// How long a commit waits at least for the store's confirmation, however short the renew interval is.
-const SHORTEST_CONFIRMATION: Duration = Duration::from_secs(1);
+const MIN_CONFIRMATION: Duration = Duration::from_secs(1);
 
 /// What to acquire. It belongs to no client, so it survives a fork.
 #[pyclass(frozen, module = "simba_lease._native")]
@@ -224,7 +224,7 @@ impl Held {
     fn confirm(&self, client: &Client) -> PyResult<Operation> {
         let simba = client.get()?.clone();
         let joint = self.term.joint()?.clone();
-        let longest = simba.timing().renew().max(SHORTEST_CONFIRMATION);
+        let longest = simba.timing().renew().max(MIN_CONFIRMATION);
 
         Ok(Operation::new(async move {
             for term in joint.terms() {

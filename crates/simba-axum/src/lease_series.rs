@@ -12,7 +12,7 @@ use simba::LeaseRecord;
 use crate::{journal::Terms, scan::Scan, view::is_internal};
 
 /// The most free leases with a series, besides known elections, schedules and partitions.
-const MOST_FREE: usize = 100;
+const MAX_FREE: usize = 100;
 
 /// The leases that get a series, and the number of those that do not.
 pub(crate) fn lease_series<'a>(scan: &'a Scan, terms: &Terms) -> (Vec<&'a LeaseRecord>, usize) {
@@ -48,9 +48,9 @@ fn rarest(names: &[&str]) -> Vec<usize> {
     }
     let rank = |(index, &name): (usize, _)| (shapes[&shape(name)], stems[&words(name).next()], index);
     let mut ranked: Vec<_> =
-        names.iter().enumerate().map(rank).filter(|(alike, ..)| *alike <= MOST_FREE).collect();
+        names.iter().enumerate().map(rank).filter(|(alike, ..)| *alike <= MAX_FREE).collect();
     ranked.sort_unstable();
-    ranked.into_iter().take(MOST_FREE).map(|(.., index)| index).collect()
+    ranked.into_iter().take(MAX_FREE).map(|(.., index)| index).collect()
 }
 
 #[cfg(test)]
@@ -65,7 +65,7 @@ mod tests {
         let all: Vec<String> = locks.chain(elections.map(str::to_owned)).collect();
         let names: Vec<&str> = all.iter().map(String::as_str).collect();
         let kept: Vec<&str> = rarest(&names).into_iter().map(|index| names[index]).collect();
-        assert_eq!(kept.len(), MOST_FREE);
+        assert_eq!(kept.len(), MAX_FREE);
         assert!(
             kept.contains(&"report") && kept.contains(&"zone-3") && !kept.contains(&"account.1"),
             "{kept:?}"

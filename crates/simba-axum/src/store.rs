@@ -31,7 +31,7 @@ const MAX_SCAN_INTERVAL: Duration = Duration::from_secs(30);
 const IDLE_SCAN_INTERVAL: Duration = Duration::from_secs(5);
 
 /// Changes between scans that are further apart produce no events, because their times are unknown.
-const LONGEST_GAP: Duration = Duration::from_secs(15);
+const MAX_GAP: Duration = Duration::from_secs(15);
 
 /// The last successful scan, and why later ones failed.
 #[derive(Clone, Debug, Default)]
@@ -125,7 +125,7 @@ impl Store {
                     self.journal.add(Note::new("store_answers", Level::Info, "the store is reachable again"));
                 }
                 if let Some(last) = &before.scan
-                    && at.saturating_since(last.at) <= LONGEST_GAP
+                    && at.saturating_since(last.at) <= MAX_GAP
                 {
                     changes(last, &scan, self.own.as_ref())
                         .into_iter()

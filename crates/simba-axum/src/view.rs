@@ -116,10 +116,10 @@ pub fn pattern_of(job: &ScheduleRecord) -> Option<String> {
 /// Names a few times, or the first and the last of many.
 #[doc(hidden)]
 pub fn times_in_words(times: &[PlannedInstant], format: impl Fn(PlannedInstant) -> String) -> String {
-    const MOST_NAMED: usize = 10;
+    const MAX_NAMED: usize = 10;
 
     match times {
-        [first, .., last] if times.len() > MOST_NAMED => {
+        [first, .., last] if times.len() > MAX_NAMED => {
             format!("{} runs from {} to {}", times.len(), format(*first), format(*last))
         }
         _ => times.iter().copied().map(format).collect::<Vec<_>>().join(", "),

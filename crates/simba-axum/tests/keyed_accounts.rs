@@ -85,8 +85,8 @@ fn stays_flat(url: &str, keys: u64, size: impl Fn() -> (u64, u64)) {
     assert_eq!(last_records, records, "{sizes:?}");
     // A record of each key would take more than 100 bytes. Buffers and caches are full only after some
     // thousand keys.
-    let most = 10 * keys;
-    assert!(keys < 50_000 || last_bytes <= bytes + most && last_memory <= memory + most / 1_000, "{sizes:?}");
+    let max = 10 * keys;
+    assert!(keys < 50_000 || last_bytes <= bytes + max && last_memory <= memory + max / 1_000, "{sizes:?}");
 }
 
 fn redis(keys: u64) {

@@ -203,10 +203,10 @@ impl fmt::Display for NameError {
         if self.fault == Fault::LongKey {
             let family = &self.given;
             let length = self.length;
-            let most = LeaseName::MAX_KEY;
+            let max = LeaseName::MAX_KEY;
             return write!(
                 f,
-                "the key of a lock in the family {family:?} has {length} bytes; use at most {most}"
+                "the key of a lock in the family {family:?} has {length} bytes; use at most {max}"
             );
         }
         let what = self.kind.words();

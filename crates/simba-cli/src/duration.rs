@@ -9,7 +9,7 @@ pub(crate) use simba::jobs::text::duration as parse;
 pub(crate) use simba_axum::view::millis;
 
 /// The least time between two polls of the store.
-pub(crate) const SHORTEST_POLL: Duration = Duration::from_millis(10);
+pub(crate) const MIN_POLL: Duration = Duration::from_millis(10);
 
 /// Shows a measured time to people, in at most two units.
 #[must_use]

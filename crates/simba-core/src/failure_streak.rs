@@ -23,7 +23,7 @@ const FEW: u32 = 3;
 const MANY: u32 = 48;
 
 /// The longest pause, unless two renew intervals are longer.
-const LONGEST: Duration = Duration::from_secs(20);
+const MAX_PAUSE: Duration = Duration::from_secs(20);
 
 /// The failures of one node, over all its terms. This type is not a stable API.
 #[derive(Debug)]
@@ -84,7 +84,7 @@ impl FailureStreak {
     pub fn unfit(&mut self, renew: Duration) -> Duration {
         let pause = Self::cooldown(renew).saturating_mul(1 << self.unfit.min(10));
         self.unfit += 1;
-        pause.min(LONGEST.max(Self::cooldown(renew)))
+        pause.min(MAX_PAUSE.max(Self::cooldown(renew)))
     }
 }
 

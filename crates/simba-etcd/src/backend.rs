@@ -65,7 +65,7 @@ impl fmt::Debug for EtcdBackend {
 }
 
 /// Our own limit: etcd accepts longer leases.
-const LONGEST_LEASE: Duration = Duration::from_secs(365 * 24 * 3_600);
+const MAX_LEASE: Duration = Duration::from_secs(365 * 24 * 3_600);
 
 impl EtcdBackend {
     /// Makes a store on the members that `config` names. It connects at the first call.
@@ -193,7 +193,7 @@ impl Backend for EtcdBackend {
     }
 
     async fn open(&self, lease: Duration, owner: &Owner, limit: Duration) -> Result<Opened, Failure> {
-        if lease > LONGEST_LEASE || lease.is_zero() {
+        if lease > MAX_LEASE || lease.is_zero() {
             let text = format!(
                 "cannot use the lease duration {}; it must be above 0 and at most 365 days",
                 Exactly(lease)

@@ -19,7 +19,7 @@ use crate::{
 };
 
 /// The shortest lease of etcd.
-const SHORTEST_LEASE: Duration = Duration::from_secs(1);
+const MIN_LEASE: Duration = Duration::from_secs(1);
 
 pub(crate) async fn open(
     context: &Context,
@@ -37,7 +37,7 @@ pub(crate) async fn open(
 
     let id = new_lease()?;
     // etcd takes whole seconds. Rounded up, the leases of a dead node would stay longer than they should.
-    let seconds = i64::try_from(lease.max(SHORTEST_LEASE).as_secs()).unwrap_or(i64::MAX);
+    let seconds = i64::try_from(lease.max(MIN_LEASE).as_secs()).unwrap_or(i64::MAX);
     let grant = client.call(LeaseGrantRequest { ttl: seconds.saturating_add(spare), id }).await?;
     let granted = lease.min(Duration::from_secs((grant.ttl - spare).max(0).unsigned_abs()));
 

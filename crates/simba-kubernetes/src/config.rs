@@ -10,7 +10,7 @@ use crate::login;
 
 const KIND: StoreKind = StoreKind { name: "Kubernetes", example: "k8s:NAMESPACE, or k8s: in a pod" };
 
-const LONGEST_NAMESPACE: usize = 63;
+const MAX_NAMESPACE: usize = 63;
 
 /// Where the Leases are, and how to log in.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -41,7 +41,7 @@ impl KubernetesConfig {
 
         let is_valid = |byte: u8| byte.is_ascii_lowercase() || byte.is_ascii_digit() || byte == b'-';
         let name: &str = url.place.trim_end_matches('/');
-        if name.len() > LONGEST_NAMESPACE || !name.bytes().all(is_valid) {
+        if name.len() > MAX_NAMESPACE || !name.bytes().all(is_valid) {
             return Err(
                 KIND.refuse("a Kubernetes namespace has at most 63 lower-case letters, digits and hyphens")
             );

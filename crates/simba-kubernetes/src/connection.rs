@@ -33,7 +33,7 @@ use crate::{
 };
 
 /// A longer `Retry-After` counts as this, so that one wrong header cannot stop a node for hours.
-const LONGEST_RETRY_AFTER: Duration = Duration::from_secs(60);
+const MAX_RETRY_AFTER: Duration = Duration::from_secs(60);
 
 /// One set of credentials, and the connections that use it.
 struct Login {
@@ -101,7 +101,7 @@ impl Connector {
         let value = response.headers().get(header::RETRY_AFTER);
         let Some(seconds) = value.and_then(|value| value.to_str().ok()?.parse().ok()) else { return };
 
-        let until = Deadline::after(Duration::from_secs(seconds).min(LONGEST_RETRY_AFTER));
+        let until = Deadline::after(Duration::from_secs(seconds).min(MAX_RETRY_AFTER));
         let refusal = connection.failure(&Reply { status, headers: HeaderMap::new(), json: Value::Null });
         self.throttled.lock().insert(kind, (until, Failure { effect: Effect::None, ..refusal }));
     }

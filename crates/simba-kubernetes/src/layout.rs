@@ -27,7 +27,7 @@ const PREFIX: &str = "simba/p";
 const DIGITS: &[u8; 33] = b"0123456789abcdefghijklmnopqrstuvx";
 const DEEPEST: usize = 8;
 
-const LONGEST_STEM: usize = 40;
+const MAX_STEM: usize = 40;
 
 #[derive(Debug)]
 pub(crate) struct Layout {
@@ -60,7 +60,7 @@ impl Layout {
     pub(crate) fn name(&self, key: &str) -> String {
         let plain = |c: char| if c.is_ascii_alphanumeric() { c.to_ascii_lowercase() } else { '-' };
         let stem: String =
-            key.strip_prefix("lease/").unwrap_or(key).chars().take(LONGEST_STEM).map(plain).collect();
+            key.strip_prefix("lease/").unwrap_or(key).chars().take(MAX_STEM).map(plain).collect();
         format!("simba-{stem}-{}", self.id(key))
     }
 

@@ -58,11 +58,11 @@ impl<S: ObjectStore> Protocol<S> {
         query: &InspectQuery,
         pick: impl Fn(LeaseName, T) -> Option<R> + Sync,
     ) -> Result<Vec<R>, Failure> {
-        let most: usize = query.limit.max(1) as usize;
+        let max: usize = query.limit.max(1) as usize;
         let mut listed = matching(call, directory, query).await?.into_iter();
         let mut page = Vec::new();
-        while page.len() < most && listed.len() > 0 {
-            let part: Vec<Listed> = listed.by_ref().take(most - page.len()).collect();
+        while page.len() < max && listed.len() > 0 {
+            let part: Vec<Listed> = listed.by_ref().take(max - page.len()).collect();
             let objects = self.read_part::<T>(call, query, part).await?;
             page.extend(objects.into_iter().filter_map(|(name, stored)| pick(name, stored.body)));
         }

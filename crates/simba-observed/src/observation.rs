@@ -14,7 +14,7 @@ use crate::objects::{Lease, Session, Stamp, State, Stored};
 const WRITES: usize = 4;
 
 /// Above this size each table forgets its older half, which only restarts those counts.
-const MOST: usize = 10_000;
+const MAX_ENTRIES: usize = 10_000;
 
 /// By how much a server's timestamps may overstate an age.
 const ROUNDING: Duration = Duration::from_secs(2);
@@ -133,17 +133,15 @@ impl Observations {
 fn timestamp_age(stored: &Stored<Session>, unix_millis: u64) -> Option<Duration> {
     let by_writer = unix_millis.checked_sub(stored.body.renewed).map(Duration::from_millis);
     match stored.age {
-        Some(most) => {
-            by_writer.filter(|age| (most.saturating_sub(ROUNDING)..=most).contains(age)).or(Some(most))
-        }
+        Some(max) => by_writer.filter(|age| (max.saturating_sub(ROUNDING)..=max).contains(age)).or(Some(max)),
         None => by_writer,
     }
 }
 
 fn prune<K: Ord, V>(table: &mut BTreeMap<K, V>, used: impl Fn(&V) -> Duration) {
-    if table.len() > MOST {
+    if table.len() > MAX_ENTRIES {
         let mut times: Vec<Duration> = table.values().map(&used).collect();
-        let median: Duration = *times.select_nth_unstable(MOST / 2).1;
+        let median: Duration = *times.select_nth_unstable(MAX_ENTRIES / 2).1;
         table.retain(|_, entry| used(entry) > median);
     }
 }
@@ -216,9 +214,9 @@ mod tests {
     #[test]
     fn the_table_of_sessions_is_bounded() {
         let mut seen = Observations::default();
-        for number in 0..3 * MOST as u64 {
+        for number in 0..3 * MAX_ENTRIES as u64 {
             seen.observe(SessionId::new(number.into()), write(1, NOON, None), read(number, number));
         }
-        assert!(seen.sessions.len() <= MOST + 1);
+        assert!(seen.sessions.len() <= MAX_ENTRIES + 1);
     }
 }

@@ -165,11 +165,11 @@ impl List {
     }
 
     /// The next leases to read again. They take turns.
-    pub(crate) fn next_to_verify(&mut self, most: usize) -> Vec<LeaseName> {
+    pub(crate) fn next_to_verify(&mut self, max: usize) -> Vec<LeaseName> {
         let after = self.verified.take().map_or(Bound::Unbounded, Bound::Excluded);
         let names =
             self.owned.range((after, Bound::Unbounded)).chain(&self.owned).map(|(name, _)| name.clone());
-        let names: Vec<LeaseName> = names.take(most.min(self.owned.len())).collect();
+        let names: Vec<LeaseName> = names.take(max.min(self.owned.len())).collect();
         self.verified = names.last().cloned();
         names
     }

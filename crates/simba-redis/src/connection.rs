@@ -17,7 +17,7 @@ use crate::{
 };
 
 /// The shortest time after which a server closes an idle connection: its `timeout` is in whole seconds.
-const SHORTEST_IDLE: Duration = Duration::from_millis(500);
+const MIN_IDLE: Duration = Duration::from_millis(500);
 
 pub(crate) type ConnectionPool = Pool<RedisConnector>;
 
@@ -59,7 +59,7 @@ impl Connector for RedisConnector {
     /// The library notices a closed connection at once, but says so only to the next command. Nobody waits
     /// for the reply to this one.
     async fn is_open((connection, _): &mut Self::Connection, idle: Duration) -> bool {
-        idle < SHORTEST_IDLE
+        idle < MIN_IDLE
             || redis::cmd("PING").set_no_response(true).exec_async(&mut connection.commands).await.is_ok()
     }
 

@@ -15,7 +15,7 @@ use crate::{
 };
 
 /// More than a clock is set back by a wrong time zone.
-const LEAST_AGE: Duration = Duration::from_secs(24 * 3600);
+const MIN_AGE: Duration = Duration::from_secs(24 * 3600);
 
 fn refusal(text: String) -> Failure {
     Failure::new(FailureKind::Unsuitable, Effect::None, text)
@@ -30,11 +30,11 @@ pub(crate) fn check(tokens: Tokens, unused_for: Duration) -> Result<(), Failure>
                 .to_owned(),
         ));
     }
-    if unused_for < LEAST_AGE {
+    if unused_for < MIN_AGE {
         return Err(refusal(format!(
             "cannot forget names that were used within the last {}: if the server's clock steps back, their tokens would too; use at \
              least that time instead of {}",
-            Exactly(LEAST_AGE),
+            Exactly(MIN_AGE),
             Exactly(unused_for)
         )));
     }

@@ -7,9 +7,9 @@ use croner::{
 
 struct Field {
     name: &'static str,
-    least: u32,
-    most: u32,
-    /// The first one stands for `least`, or for 0 among the days of the week.
+    min: u32,
+    max: u32,
+    /// The first one stands for `min`, or for 0 among the days of the week.
     names: &'static [&'static str],
     /// Letters beyond crontab(5), such as `L` for the last day.
     letters: &'static [&'static str],
@@ -19,11 +19,11 @@ const MONTHS: &[&str] = &["JAN", "FEB", "MAR", "APR", "MAY", "JUN", "JUL", "AUG"
 const DAYS: &[&str] = &["SUN", "MON", "TUE", "WED", "THU", "FRI", "SAT"];
 
 const FIELDS: [Field; 5] = [
-    Field { name: "minute", least: 0, most: 59, names: &[], letters: &[] },
-    Field { name: "hour", least: 0, most: 23, names: &[], letters: &[] },
-    Field { name: "day of the month", least: 1, most: 31, names: &[], letters: &["L", "W", "LW"] },
-    Field { name: "month", least: 1, most: 12, names: MONTHS, letters: &[] },
-    Field { name: "day of the week", least: 0, most: 7, names: DAYS, letters: &["L"] },
+    Field { name: "minute", min: 0, max: 59, names: &[], letters: &[] },
+    Field { name: "hour", min: 0, max: 23, names: &[], letters: &[] },
+    Field { name: "day of the month", min: 1, max: 31, names: &[], letters: &["L", "W", "LW"] },
+    Field { name: "month", min: 1, max: 12, names: MONTHS, letters: &[] },
+    Field { name: "day of the week", min: 0, max: 7, names: DAYS, letters: &["L"] },
 ];
 
 /// Names for whole patterns. `@reboot` has no planned time.
@@ -115,7 +115,7 @@ impl Field {
         let read = match parts.first() {
             // Only a field that begins with `*` counts as one.
             Some(first) if has_all && first.starts_with('*') => "*".to_owned(),
-            Some(_) if has_all => format!("{}-{}", self.least, self.most),
+            Some(_) if has_all => format!("{}-{}", self.min, self.max),
             Some(_) | None => both.to_owned() + &parts.join(","),
         };
 
@@ -139,7 +139,7 @@ impl Field {
             [first, .., last] => format!(", or a name from {first} to {last}").to_lowercase(),
             _ => String::new(),
         };
-        format!("a number from {} to {}{names}", self.least, self.most)
+        format!("a number from {} to {}{names}", self.min, self.max)
     }
 
     /// Reads one part of a list.
@@ -170,8 +170,8 @@ impl Field {
         match ends.as_slice() {
             [first] if first.is_empty() => Err(format!("a step needs a range; write */{step}")),
             [first] if is_number(first) => {
-                let meaning = self.meaning_of_step(first.parse().unwrap_or(self.most), step);
-                Err(format!("a step needs a range; write {first}-{}/{step} if you mean {meaning}", self.most))
+                let meaning = self.meaning_of_step(first.parse().unwrap_or(self.max), step);
+                Err(format!("a step needs a range; write {first}-{}/{step} if you mean {meaning}", self.max))
             }
             _ => Ok(format!("{}/{step}", ends.join("-"))),
         }
@@ -180,22 +180,22 @@ impl Field {
     fn step(&self, text: &str, pattern: &[&str; 5]) -> Result<u32, String> {
         match text.parse::<u32>() {
             // `*/90` for the minutes would run at each full hour, not every 90 minutes.
-            Ok(step) if step > self.most => {
+            Ok(step) if step > self.max => {
                 let advice = self.instead_of(step, pattern);
-                Err(format!("a step of {step} is too long for a field that ends at {}; {advice}", self.most))
+                Err(format!("a step of {step} is too long for a field that ends at {}; {advice}", self.max))
             }
             Ok(step @ 1..) => Ok(step),
-            Ok(0) | Err(_) => Err(format!("a step must be a number from 1 to {}", self.most)),
+            Ok(0) | Err(_) => Err(format!("a step must be a number from 1 to {}", self.max)),
         }
     }
 
     /// The values of a range that continues at the start of the field.
     fn wrapped(&self, first: u32, last: u32, step: Option<u32>) -> String {
-        let Some(step) = step else { return format!("{first}-{},{}-{last}", self.most, self.least) };
+        let Some(step) = step else { return format!("{first}-{},{}-{last}", self.max, self.min) };
 
         // Sunday is both 7 and 0, and must count once.
-        let end = if self.names == DAYS { self.most - 1 } else { self.most };
-        let values = (first..=end).chain(self.least..=last).step_by(step as usize);
+        let end = if self.names == DAYS { self.max - 1 } else { self.max };
+        let values = (first..=end).chain(self.min..=last).step_by(step as usize);
         values.map(|value| value.to_string()).collect::<Vec<_>>().join(",")
     }
 
@@ -203,9 +203,9 @@ impl Field {
     fn meaning_of_step(&self, first: u32, step: u32) -> String {
         let name = |value: u32| match self.names {
             [] => value.to_string(),
-            names => names[(value - self.least) as usize % names.len()].to_lowercase(),
+            names => names[(value - self.min) as usize % names.len()].to_lowercase(),
         };
-        let mut values: Vec<String> = (first..=self.most).step_by(step as usize).map(name).collect();
+        let mut values: Vec<String> = (first..=self.max).step_by(step as usize).map(name).collect();
         if values.len() > DAYS.len() {
             values.splice(3..values.len() - 1, ["..".to_owned()]);
         }
@@ -254,7 +254,7 @@ impl Field {
         if is_number(text)
             && let Ok(number) = text.parse::<u32>()
         {
-            let is_in = (self.least..=self.most).contains(&number);
+            let is_in = (self.min..=self.max).contains(&number);
             return if is_in { Ok(number.to_string()) } else { Err(format!("{} is expected", self.range())) };
         }
 
@@ -266,7 +266,7 @@ impl Field {
             let at = self.names.iter().position(|known| *known == name)?;
             // Sunday is the first day, and the last one of a range.
             let at = if name == "SUN" && ends_a_range { 7 } else { at };
-            Some(at + usize::from(self.least == 1))
+            Some(at + usize::from(self.min == 1))
         };
 
         if let Some(number) = number(word) {

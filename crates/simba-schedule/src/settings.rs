@@ -130,9 +130,9 @@ fn yes_or_no(text: &str) -> Result<bool, String> {
     text.parse().map_err(|_| format!("{text:?} must be true or false"))
 }
 
-fn count(text: &str, least: u32, most: u32) -> Result<u32, String> {
-    let number = text.trim().parse().ok().filter(|number| (least..=most).contains(number));
-    number.ok_or_else(|| format!("{text:?} is not a number from {least} to {most}"))
+fn count(text: &str, min: u32, max: u32) -> Result<u32, String> {
+    let number = text.trim().parse().ok().filter(|number| (min..=max).contains(number));
+    number.ok_or_else(|| format!("{text:?} is not a number from {min} to {max}"))
 }
 
 fn any_count(text: &str) -> Result<u32, String> {

@@ -33,7 +33,7 @@ pub fn missed(text: &str) -> Result<Missed, String> {
     }
 }
 
-/// Finds the most similar name, if at most `most` letters differ and at least one is the same.
+/// Finds the most similar name, if at most `max` letters differ and at least one is the same.
 ///
 /// ```
 /// use simba_schedule::text::nearest;
@@ -42,18 +42,18 @@ pub fn missed(text: &str) -> Result<Missed, String> {
 /// assert_eq!(nearest("x", 2, ["every"]), None);
 /// assert_eq!(nearest("", 2, ["at"]), None);
 /// ```
-pub fn nearest<T: AsRef<str>>(given: &str, most: usize, of: impl IntoIterator<Item = T>) -> Option<T> {
+pub fn nearest<T: AsRef<str>>(given: &str, max: usize, of: impl IntoIterator<Item = T>) -> Option<T> {
     let given = given.to_ascii_lowercase();
     let near = of.into_iter().map(|name| (distance(&given, &name.as_ref().to_ascii_lowercase()), name));
-    let most = most.min(given.chars().count().saturating_sub(1));
-    near.filter(|(distance, _)| *distance <= most).min_by_key(|(distance, _)| *distance).map(|(_, name)| name)
+    let max = max.min(given.chars().count().saturating_sub(1));
+    near.filter(|(distance, _)| *distance <= max).min_by_key(|(distance, _)| *distance).map(|(_, name)| name)
 }
 
 /// Whether a word is the known one, but for its case and a few typos: one in a short word, and two in a long
 /// one.
 pub(crate) fn is_typo(given: &str, known: &str) -> bool {
-    let most = if given.chars().count() < 8 { 1 } else { 2 };
-    strsim::osa_distance(&given.to_ascii_lowercase(), &known.to_ascii_lowercase()) <= most
+    let max = if given.chars().count() < 8 { 1 } else { 2 };
+    strsim::osa_distance(&given.to_ascii_lowercase(), &known.to_ascii_lowercase()) <= max
 }
 
 /// Words of other schedulers, each with Simba's key and with what a user must know to replace it.

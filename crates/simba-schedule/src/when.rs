@@ -11,7 +11,7 @@ use crate::cron::Cron;
 use crate::error::ScheduleError;
 
 /// The longest time between two runs.
-const LONGEST: Duration = Duration::from_secs(366 * 24 * 3_600);
+const MAX_INTERVAL: Duration = Duration::from_secs(366 * 24 * 3_600);
 
 /// When a schedule runs. The constructors check it, so every value can run.
 ///
@@ -56,7 +56,7 @@ impl When {
     /// # Errors
     /// [`ScheduleError::Period`], [`ScheduleError::Offset`].
     pub fn every_at(period: Duration, offset: Duration) -> Result<Self, ScheduleError> {
-        let millis = whole_millis(period).filter(|millis| *millis > 0 && period <= LONGEST);
+        let millis = whole_millis(period).filter(|millis| *millis > 0 && period <= MAX_INTERVAL);
         let period_millis = millis.ok_or(ScheduleError::Period { given: period })?;
         let offset_millis = whole_millis(offset).filter(|_| offset < period);
         let offset = offset_millis.ok_or(ScheduleError::Offset { given: offset, period })?;
@@ -138,7 +138,7 @@ impl When {
     /// # Errors
     /// [`ScheduleError::Period`].
     pub fn after(delay: Duration) -> Result<Self, ScheduleError> {
-        let fits = whole_millis(delay).is_some_and(|millis| millis > 0) && delay <= LONGEST;
+        let fits = whole_millis(delay).is_some_and(|millis| millis > 0) && delay <= MAX_INTERVAL;
         if fits { Ok(Self(Rule::Delay(delay))) } else { Err(ScheduleError::Period { given: delay }) }
     }
 

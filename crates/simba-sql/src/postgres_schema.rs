@@ -6,7 +6,7 @@
 use std::{fmt, str::FromStr};
 
 /// The server truncates a longer name.
-const LONGEST: usize = 63;
+const MAX_NAME_BYTES: usize = 63;
 
 /// The name of a PostgreSQL schema. It is case-sensitive, and displays as a quoted identifier.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -25,7 +25,7 @@ impl FromStr for SchemaName {
 
     fn from_str(text: &str) -> Result<Self, SchemaNameError> {
         let is_plain = text.chars().all(|char| is_in_word(char) || char == '-');
-        if !is_plain || !(1..=LONGEST).contains(&text.len()) || text.starts_with("pg_") {
+        if !is_plain || !(1..=MAX_NAME_BYTES).contains(&text.len()) || text.starts_with("pg_") {
             return Err(SchemaNameError);
         }
         Ok(Self(text.to_owned()))

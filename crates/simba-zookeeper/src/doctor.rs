@@ -174,17 +174,17 @@ fn judge(config: &ZooKeeperConfig, address: &Address, set: &BTreeMap<String, Str
     let mut findings = Vec::new();
     if let Some(tick) = time(set, "tickTime") {
         findings.push(judge_tick(config.tick, address, tick));
-        if let Some(most) = time(set, "maxSessionTimeout") {
-            let longest = most.saturating_sub(Relay::new(config.tick.unwrap_or(tick)).reserve());
+        if let Some(max) = time(set, "maxSessionTimeout") {
+            let longest = max.saturating_sub(Relay::new(config.tick.unwrap_or(tick)).reserve());
             findings.push(Finding::ok(format!(
-                "{address}: leases last {longest:?} at most (maxSessionTimeout {most:?})"
+                "{address}: leases last {longest:?} at most (maxSessionTimeout {max:?})"
             )));
         }
     }
-    if let Some(most) = set.get("maxClientCnxns").and_then(|value| value.parse::<u32>().ok())
-        && (1..30).contains(&most)
+    if let Some(max) = set.get("maxClientCnxns").and_then(|value| value.parse::<u32>().ok())
+        && (1..30).contains(&max)
     {
-        let text = format!("{address}: it accepts {most} connections from one host, and a node needs two");
+        let text = format!("{address}: it accepts {max} connections from one host, and a node needs two");
         findings.push(Finding::new(Level::Warn, text, "raise maxClientCnxns"));
     }
     findings

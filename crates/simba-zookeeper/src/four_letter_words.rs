@@ -12,7 +12,7 @@ use crate::{config::ZooKeeperConfig, tls::dial};
 /// The longest time for one answer.
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(2);
 /// The longest answer.
-const MOST: u64 = 65_536;
+const MAX_ANSWER_BYTES: u64 = 65_536;
 
 /// The answer to a command; `None` if the server does not answer or does not allow it.
 pub(crate) async fn ask(
@@ -38,7 +38,7 @@ async fn answer(mut stream: impl AsyncRead + AsyncWrite + Unpin, word: &str) -> 
     let mut text = Vec::new();
     // A server closes a TLS connection without the final message that TLS wants. Its answer counts all the
     // same.
-    let ended = stream.take(MOST).read_to_end(&mut text).await;
+    let ended = stream.take(MAX_ANSWER_BYTES).read_to_end(&mut text).await;
     if ended.is_err() && text.is_empty() { None } else { String::from_utf8(text).ok() }
 }
 

@@ -19,7 +19,7 @@ struct Remembered {
 }
 
 /// How many leases are remembered. An acquire of any other lease reads first.
-const MOST: usize = 100_000;
+const MAX_LEASES: usize = 100_000;
 
 #[derive(Debug, Default)]
 pub(crate) struct FreeLeases(Mutex<BTreeMap<LeaseName, Remembered>>);
@@ -40,7 +40,7 @@ impl FreeLeases {
             return;
         }
         let mut all = self.0.lock();
-        if all.len() >= MOST && !all.contains_key(name) {
+        if all.len() >= MAX_LEASES && !all.contains_key(name) {
             all.clear();
         }
         all.insert(name.clone(), lease);

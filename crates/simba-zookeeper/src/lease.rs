@@ -31,7 +31,7 @@ const WHOLE: u32 = 2;
 /// read a transaction above 2 MB (`jute.maxbuffer`, twice). A longer one stops the leader, each of its
 /// successors, and every later start of a server (ZOOKEEPER-4306). Half of the limit is left for leases whose
 /// answers were lost.
-const MOST_PATHS: usize = 1_000_000;
+const MAX_PATHS: usize = 1_000_000;
 
 /// How many owners of refused leases an acquire reads at once with the leases, because they may still be the
 /// owners.
@@ -202,7 +202,7 @@ impl Session {
         cancelled.first()?.map(|reservation| reservation.version)
     }
 
-    /// Keeps the free leases whose paths fit within [`MOST_PATHS`], so that the servers can still expire the
+    /// Keeps the free leases whose paths fit within [`MAX_PATHS`], so that the servers can still expire the
     /// session.
     fn fitting(&self, mut free: Vec<LeaseNodes>, progress: &mut AcquireResults) -> Vec<LeaseNodes> {
         let owned = self.owned();
@@ -214,7 +214,7 @@ impl Session {
         let mut paths: usize = owned.keys().map(path).sum();
         free.retain(|nodes| {
             let with = paths + if owned.contains_key(&nodes.name) { 0 } else { path(&nodes.name) };
-            let fits = with <= MOST_PATHS;
+            let fits = with <= MAX_PATHS;
             if fits {
                 paths = with;
             } else {
@@ -236,7 +236,7 @@ impl Session {
     fn full(&self, left_out: usize) -> Failure {
         let text = format!(
             "{}: this node has {} leases, and cannot acquire {left_out} more that are free; ZooKeeper cannot close a session whose \
-             lease paths total more than {MOST_PATHS} bytes; spread the leases over more nodes, or use shorter names",
+             lease paths total more than {MAX_PATHS} bytes; spread the leases over more nodes, or use shorter names",
             self.config.shown(),
             self.owned().len(),
         );

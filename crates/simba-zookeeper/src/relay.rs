@@ -31,7 +31,7 @@ use crate::tls::dial;
 /// The longest time for the beginning of a connection, on either side.
 const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(4);
 /// The longest request at the beginning of a connection.
-const LONGEST: u32 = 1_024;
+const MAX_HANDSHAKE_BYTES: u32 = 1_024;
 
 /// Why the last TLS connection failed; nothing if it succeeded.
 #[derive(Clone, Debug, Default)]
@@ -169,7 +169,7 @@ impl Route {
         let mut greeting = Vec::new();
         for _ in 0..2 {
             let length = client.read_u32().await?;
-            if length > LONGEST {
+            if length > MAX_HANDSHAKE_BYTES {
                 return Err(io::ErrorKind::InvalidData.into());
             }
             greeting.extend(length.to_be_bytes());

@@ -28,7 +28,7 @@ use crate::{
 const DEFAULT: Duration = Duration::from_secs(3);
 /// The timeout to request in order to learn the servers' minimum. A shorter one would leave no time to
 /// connect.
-const SHORTEST: Duration = Duration::from_secs(1);
+const MIN_TIMEOUT: Duration = Duration::from_secs(1);
 /// How long the servers have to report their settings.
 const SETTINGS_TIMEOUT: Duration = Duration::from_millis(500);
 
@@ -75,7 +75,7 @@ impl Tick {
         if let Some(tick) = reported(config, deadline).await {
             return Ok(Self::Named(tick));
         }
-        let connection = Connection::connect(config, SHORTEST, deadline).await;
+        let connection = Connection::connect(config, MIN_TIMEOUT, deadline).await;
         let connection = connection.map_err(|fault| fault.failed(config))?;
         Ok(Self::Guessed { shortest: connection.timeout() })
     }
@@ -91,7 +91,7 @@ impl Tick {
     /// The tick that promises assume, once a server has `granted` a timeout in place of the `wanted` one.
     pub(crate) fn after(self, wanted: Duration, granted: Duration) -> Duration {
         match self {
-            Self::Guessed { shortest } if granted < wanted && shortest == (granted / 10).max(SHORTEST) => {
+            Self::Guessed { shortest } if granted < wanted && shortest == (granted / 10).max(MIN_TIMEOUT) => {
                 granted / 20
             }
             known => known.assumed(),

@@ -34,7 +34,7 @@ const CHARTS: [Chart; 2] = [
 // In pixels.
 const WIDTH: usize = 720;
 const PANELS: [usize; 2] = [236, 476];
-const LONGEST_BAR: f64 = 172.0;
+const MAX_BAR: f64 = 172.0;
 const ROW: usize = 20;
 
 /// The path and the SVG of each chart.
@@ -87,7 +87,7 @@ impl Chart {
             )?;
             let color = if lock.starts_with("Simba") { "#0969da" } else { "#afb8c1" };
             for ((x, value), largest) in PANELS.iter().zip(values).zip(largest) {
-                let length = (value / largest * LONGEST_BAR).max(1.0);
+                let length = (value / largest * MAX_BAR).max(1.0);
                 let label = (self.label)(*value);
                 writeln!(body, r#"<rect x="{x}" y="{y}" width="{length:.1}" height="15" fill="{color}"/>"#)?;
                 writeln!(body, r#"<text x="{x}" dx="{:.1}" y="{}">{label}</text>"#, length + 5.0, y + 12)?;

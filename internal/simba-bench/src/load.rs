@@ -18,7 +18,7 @@ const SPAN: Duration = Duration::from_millis(300);
 /// How long a contending client keeps the lock.
 pub(crate) const HOLD: Duration = Duration::from_millis(1);
 /// How long the clients may take to settle, and again to take their turns.
-const LONGEST: Duration = Duration::from_secs(45);
+const PHASE_TIMEOUT: Duration = Duration::from_secs(45);
 /// The longest time between two clients that join.
 const APART: Duration = Duration::from_millis(100);
 /// One round on a hot key, and the time before it.
@@ -99,14 +99,14 @@ pub(crate) async fn contention<R: Rival>(rivals: Vec<R>, attempts: impl Fn() -> 
     let joined: usize = turns().taken.len();
     let begun: Instant = wall();
     let served = || turns().taken[joined..].iter().map(|turn| turn.0).collect::<HashSet<usize>>().len();
-    while served() < clients && begun.elapsed() < LONGEST {
-        after_turns(100, LONGEST.saturating_sub(begun.elapsed())).await;
+    while served() < clients && begun.elapsed() < PHASE_TIMEOUT {
+        after_turns(100, PHASE_TIMEOUT.saturating_sub(begun.elapsed())).await;
     }
-    after_turns(200, LONGEST.saturating_sub(begun.elapsed())).await;
+    after_turns(200, PHASE_TIMEOUT.saturating_sub(begun.elapsed())).await;
 
     let before = attempts();
     let from = turns().taken.len();
-    after_turns((2 * clients).max(600), LONGEST).await;
+    after_turns((2 * clients).max(600), PHASE_TIMEOUT).await;
     let after = attempts();
     let to = turns().taken.len();
     running.shutdown().await;

@@ -16,7 +16,7 @@ use crate::{
 
 const CLIENTS: [usize; 3] = [40, 200, 1_000];
 /// How long a trial may take.
-const LONGEST: Duration = Duration::from_secs(180);
+const TRIAL_TIMEOUT: Duration = Duration::from_secs(180);
 
 pub(crate) fn all(rows: &mut Vec<Row>, wanted: &Wanted) -> Result<()> {
     for store in STORES.into_iter().filter(|&store| store != "memory" && wanted.has_on("rush", store)) {
@@ -51,13 +51,13 @@ async fn rush(locks: Vec<Lock>) -> String {
         running.spawn(take_turns(lock, Arc::clone(&served)));
     }
     let all = served.acquire_many(u32::try_from(count).expect("few clients"));
-    let is_in_time: bool = tokio::time::timeout(LONGEST, all).await.is_ok();
+    let is_in_time: bool = tokio::time::timeout(TRIAL_TIMEOUT, all).await.is_ok();
     let took: Duration = begun.elapsed();
     running.shutdown().await;
     if is_in_time {
         format!("{:.2} s", took.as_secs_f64())
     } else {
-        format!("{} served in {} s", served.available_permits(), LONGEST.as_secs())
+        format!("{} served in {} s", served.available_permits(), TRIAL_TIMEOUT.as_secs())
     }
 }
 

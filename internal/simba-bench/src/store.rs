@@ -16,7 +16,7 @@ pub(crate) const LIMIT: Duration = Duration::from_secs(60);
 const LEASE: Duration = Duration::from_secs(600);
 const PAIRS: u32 = 1_001;
 /// With how many leases a session is kept alive on most stores.
-pub(crate) const MOST: u32 = 100_000;
+pub(crate) const MAX_LEASES: u32 = 100_000;
 
 pub(crate) struct Bench<'a> {
     name: &'a str,
@@ -78,7 +78,7 @@ impl<'a> Bench<'a> {
     }
 
     /// A mass acquire, and the keep-alive with so many leases.
-    pub(crate) fn rest(&self, rows: &mut Vec<Row>, most: u32) -> Result<()> {
+    pub(crate) fn rest(&self, rows: &mut Vec<Row>, max: u32) -> Result<()> {
         let fresh = names("mass", 10_000)?;
         let start = wall();
         self.runtime.block_on(self.store.acquire(self.session, &fresh, LIMIT))?;
@@ -92,9 +92,9 @@ impl<'a> Bench<'a> {
             let unchanged = matches!(reply, Ok(KeepAlive::Alive { owned: Owned::Unchanged, .. }));
             assert!(unchanged, "{}: the version differs: {reply:?}", self.name);
         };
-        let many = self.holding(most)?;
+        let many = self.holding(max)?;
         let (ratio, baseline) = paired(PAIRS, || keep_alive(one), || keep_alive(many));
-        let what = format!("{} keep-alive, {most} leases / 1", self.name);
+        let what = format!("{} keep-alive, {max} leases / 1", self.name);
         rows.push(Row::ratio(&what, ratio, &format!("baseline {:.0} us", baseline / 1e3)));
         Ok(())
     }

@@ -21,7 +21,7 @@ use crate::{
 pub const TICK: u64 = 200;
 
 /// How long a server lets a session live at most, in milliseconds, unless a test says otherwise.
-const LONGEST: u64 = 2_000_000_000;
+const MAX_SESSION_MS: u64 = 2_000_000_000;
 
 /// The classes that a server loads, as Java's own archive: with it a start costs half the processor time.
 fn loaded_classes() -> PathBuf {
@@ -165,7 +165,7 @@ impl ZooKeeper {
             format!("clientPort={}", self.port),
             "clientPortAddress=127.0.0.1".to_owned(),
             format!("tickTime={TICK}"),
-            format!("maxSessionTimeout={LONGEST}"),
+            format!("maxSessionTimeout={MAX_SESSION_MS}"),
             "maxClientCnxns=0".to_owned(),
             "admin.enableServer=false".to_owned(),
             "4lw.commands.whitelist=*".to_owned(),

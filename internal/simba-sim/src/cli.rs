@@ -34,7 +34,7 @@ Hours and minutes are simulated time.
 ";
 
 /// The most failures that a run prints before it gives up.
-const MOST_FAILURES: usize = 5;
+const MAX_FAILURES: usize = 5;
 const HOUR: u128 = 3_600_000_000_000;
 /// A run this long must reach everything.
 const NIGHTLY: u128 = 10_000 * HOUR;
@@ -171,7 +171,7 @@ fn cmd_run(rest: &[&str]) -> Result<bool, String> {
     let seeds = arguments.seeds()?.unwrap_or(Seeds::Until(base, wanted));
     let threads =
         arguments.number("--threads")?.and_then(|n| usize::try_from(n).ok()).unwrap_or_else(threads);
-    let total = run(seeds, arguments.store()?, Level::Full, threads, MOST_FAILURES);
+    let total = run(seeds, arguments.store()?, Level::Full, threads, MAX_FAILURES);
     for (options, violation) in &total.failures {
         print_failure(options, violation);
     }

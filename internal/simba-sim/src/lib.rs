@@ -38,6 +38,6 @@ pub(crate) fn nanos(duration: std::time::Duration) -> u64 {
 }
 
 /// A text cut to at most so many characters, for messages.
-pub(crate) fn cut(text: &str, most: usize) -> String {
-    text.chars().take(most).collect()
+pub(crate) fn cut(text: &str, max: usize) -> String {
+    text.chars().take(max).collect()
 }

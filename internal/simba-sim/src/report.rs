@@ -66,7 +66,7 @@ pub(crate) fn guarded(plan: &Plan) -> Outcome {
 /// Simulates the worlds of `seeds`, only those of `store` if one is given. The number of threads does not
 /// affect the result, except for the last seed of [`Seeds::Until`].
 #[must_use]
-pub fn run(seeds: Seeds, store: Option<Kind>, level: Level, threads: usize, most_failures: usize) -> Run {
+pub fn run(seeds: Seeds, store: Option<Kind>, level: Level, threads: usize, max_failures: usize) -> Run {
     let (first, last) = match seeds {
         Seeds::Range(from, to) => (from, to),
         Seeds::Until(from, _) => (from, u64::MAX),
@@ -93,8 +93,8 @@ pub fn run(seeds: Seeds, store: Option<Kind>, level: Level, threads: usize, most
                     let mut total = total.lock().unwrap_or_else(PoisonError::into_inner);
                     total.add(options, outcome);
 
-                    let done = matches!(seeds, Seeds::Until(_, most) if total.simulated >= most);
-                    if done || total.failures.len() >= most_failures {
+                    let done = matches!(seeds, Seeds::Until(_, max) if total.simulated >= max);
+                    if done || total.failures.len() >= max_failures {
                         enough.store(true, Ordering::Relaxed);
                     }
                 }

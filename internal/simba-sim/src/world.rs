@@ -38,7 +38,7 @@ pub(crate) use schedule::Runner;
 const NAMES: [&str; 5] = ["job", "Job", "job.1", "a:b", "x-1"];
 
 /// More turns than this at one instant are a loop.
-const MOST_AT_ONCE: u32 = 20_000;
+const MAX_PER_INSTANT: u32 = 20_000;
 
 /// What to simulate.
 #[derive(Clone, Debug)]
@@ -359,7 +359,7 @@ impl World {
         while !self.done && self.oracle.first.is_none() {
             let Some(Reverse(Planned { at, event, .. })) = self.queue.pop() else { break };
             at_once = if at == self.at { at_once + 1 } else { 0 };
-            if at_once > MOST_AT_ONCE {
+            if at_once > MAX_PER_INSTANT {
                 self.oracle.judge(Err(("L12", "a loop: time does not go on".into())));
             }
             self.at = at;

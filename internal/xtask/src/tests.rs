@@ -23,7 +23,7 @@ use crate::{
 const NAMED: usize = 20;
 
 /// The programs that take minutes. They start first, so that the short ones fill the gap at the end.
-const LONGEST: &[&str] = &["simba-cli:it", "simba-lease:stores", "simba-python:pytest"];
+const SLOWEST: &[&str] = &["simba-cli:it", "simba-lease:stores", "simba-python:pytest"];
 
 /// A program that runs tests, with its arguments.
 struct Job {
@@ -77,7 +77,7 @@ pub(crate) fn run(
 fn run_lanes(mut jobs: Vec<Job>) -> Vec<Outcome> {
     let [alone, simulations] =
         [Lane::Alone, Lane::Background].map(|lane| jobs.extract_if(.., |job| job.lane == lane).collect());
-    jobs.sort_by_key(|job| (job.lane, Reverse(LONGEST.contains(&job.name.as_str()))));
+    jobs.sort_by_key(|job| (job.lane, Reverse(SLOWEST.contains(&job.name.as_str()))));
 
     let (mut outcomes, real_time) =
         background::beside(|| run_all(simulations, 1), || [run_all(alone, 1), run_all(jobs, 2)]);

@@ -25,7 +25,7 @@ const WINDOW: Duration = Duration::from_secs(3);
 const EXPIRY_WINDOW: Duration = Duration::from_secs(30);
 
 /// The most lease names that an entry keeps. It only counts the others.
-const MOST_NAMES: usize = 1_000;
+const MAX_NAMES: usize = 1_000;
 
 /// Similar events of one node.
 #[derive(Debug)]
@@ -98,7 +98,7 @@ impl Digest {
         let known = list.iter().position(|merged| merged.accepts(entry)).and_then(|at| list.remove(at));
         let (first, mut leases, mut unnamed) =
             known.map_or((entry.at, BTreeSet::new(), 0), |known| (known.first, known.leases, known.unnamed));
-        if leases.len() < MOST_NAMES {
+        if leases.len() < MAX_NAMES {
             leases.extend(entry.note.lease.clone());
         } else {
             unnamed += 1;

@@ -11,10 +11,10 @@ use super::entry::{Level, Note};
 use crate::view::millis;
 
 /// The most timelines.
-const MOST_NAMES: usize = 2_000;
+const MAX_NAMES: usize = 2_000;
 
 /// The most terms in a timeline.
-const MOST_TERMS: usize = 20;
+const MAX_TERMS: usize = 20;
 
 /// A timeline is dropped a day after its last term.
 const KEPT_MS: u64 = 24 * 3_600_000;
@@ -57,7 +57,7 @@ impl Timeline {
         if let Some(end) = self.spans.back_mut().and_then(|last| last.end.as_mut()) {
             end.at = end.at.min(span.start);
         }
-        if self.spans.len() == MOST_TERMS {
+        if self.spans.len() == MAX_TERMS {
             self.spans.remove(self.spans.iter().position(|span| !span.is_lost()).unwrap_or(0));
         }
         self.spans.push_back(span);
@@ -75,7 +75,7 @@ impl Terms {
 
         if note.event == "elected" && note.node.is_none() {
             // This node's locks must leave room for the elections of others.
-            if self.0.len() < MOST_NAMES / 2 || self.0.contains_key(lease) {
+            if self.0.len() < MAX_NAMES / 2 || self.0.contains_key(lease) {
                 let span = Span { node: None, token: token.clone(), start: now, end: None };
                 self.0.entry(lease.clone()).or_default().begin(span);
             }
@@ -110,7 +110,7 @@ impl Terms {
         });
 
         for lease in leases {
-            if self.0.len() < MOST_NAMES && is_election(lease) {
+            if self.0.len() < MAX_NAMES && is_election(lease) {
                 self.0.entry(lease.name.to_string()).or_default().is_election = true;
             }
             let Some(timeline) = self.0.get_mut(lease.name.as_str()) else { continue };

@@ -20,10 +20,10 @@ use crate::{
 };
 
 /// The most leases in a view.
-pub(crate) const MOST_LEASES: usize = 2_000;
+pub(crate) const MAX_LEASES: usize = 2_000;
 
 /// The most free leases, of which only the names are shown.
-const MOST_FREE: usize = 200;
+const MAX_FREE: usize = 200;
 
 /// A snapshot of a store.
 #[derive(Clone, Debug)]
@@ -82,9 +82,9 @@ impl Fleet {
             now: scan.now,
             scan: Arc::clone(scan),
             troubles: troubles(scan, &jobs, journal),
-            leases: elections_first.take(MOST_LEASES).cloned().collect(),
+            leases: elections_first.take(MAX_LEASES).cloned().collect(),
             held: held().count(),
-            free_names: free().take(MOST_FREE).map(|record| record.name.clone()).collect(),
+            free_names: free().take(MAX_FREE).map(|record| record.name.clone()).collect(),
             free: free().count(),
             nodes: nodes(scan),
             groups: scan.groups.clone(),
@@ -114,7 +114,7 @@ impl Fleet {
     /// The held slots of the semaphore with this name, and the held keys of the family.
     pub(crate) fn parts(&self, name: &str) -> impl Iterator<Item = &LeaseRecord> {
         let slots = self.scan.semaphore(name).into_iter().flat_map(|semaphore| semaphore.holders.values());
-        slots.chain(self.scan.keys(name)).take(MOST_LEASES)
+        slots.chain(self.scan.keys(name)).take(MAX_LEASES)
     }
 
     pub(crate) fn job(&self, name: &str) -> Option<&JobState> {

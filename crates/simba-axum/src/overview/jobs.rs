@@ -15,7 +15,7 @@ use super::show;
 use crate::view::{candidates_in_words, instant, last_run, pattern, result_in_words, times_in_words};
 
 /// A frequent job can owe thousands of times, and the script fetches the page every two seconds.
-const MOST_OWED_ROWS: usize = 50;
+const MAX_OWED_ROWS: usize = 50;
 
 /// A schedule.
 #[derive(Clone, Debug)]
@@ -73,14 +73,8 @@ impl OwedSummary {
         Self {
             pending: pending.clone().count(),
             first: first.or(rows.iter().copied().find(|time| !time.is_uncertain)).copied(),
-            rows: rows
-                .into_iter()
-                .chain(pending)
-                .chain(&list.cleared)
-                .take(MOST_OWED_ROWS)
-                .copied()
-                .collect(),
-            omitted_rows: (list.times.len() + list.cleared.len()).saturating_sub(MOST_OWED_ROWS),
+            rows: rows.into_iter().chain(pending).chain(&list.cleared).take(MAX_OWED_ROWS).copied().collect(),
+            omitted_rows: (list.times.len() + list.cleared.len()).saturating_sub(MAX_OWED_ROWS),
             cut_until: list.cut_until,
             in_words: times_in_words(&given_up, |at| exact_time(job, at)),
         }

@@ -27,7 +27,7 @@ use std::{sync::Arc, time::Duration};
 
 use simba::{Inspector, backend::Roughly};
 
-pub(crate) use self::{fleet::MOST_LEASES, troubles::Subject};
+pub(crate) use self::{fleet::MAX_LEASES, troubles::Subject};
 pub use self::{
     fleet::{Fleet, LockSet, NodeState, TimeLeft},
     jobs::{JobState, LastRunState, NextRun},

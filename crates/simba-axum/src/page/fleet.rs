@@ -6,7 +6,7 @@ use super::{Html, layout::Page, nodes::time_left};
 use crate::overview::{Fleet, NodeState, show};
 
 /// The most partitions in a grid.
-const MOST_CELLS: u32 = 1_000;
+const MAX_CELLS: u32 = 1_000;
 
 impl Page<'_> {
     /// One row for each node, since a host may have a process for each lease.
@@ -56,7 +56,7 @@ impl Page<'_> {
             " partitions owned</small></h3><ol class='grid' start='0'>",
         );
 
-        for index in 0..group.partitions.min(MOST_CELLS) {
+        for index in 0..group.partitions.min(MAX_CELLS) {
             let owner = group.owners.get(&index).map(|held| held.owner.node.as_str());
             let (class, letters) = match owner {
                 Some(owner) => {
@@ -71,8 +71,8 @@ impl Page<'_> {
         }
         html.raw("</ol>");
 
-        if group.partitions > MOST_CELLS {
-            html.element("<p class='none'>and ", group.partitions - MOST_CELLS, " more</p>");
+        if group.partitions > MAX_CELLS {
+            html.element("<p class='none'>and ", group.partitions - MAX_CELLS, " more</p>");
         }
 
         html.raw("<p class='legend'>");

@@ -24,7 +24,7 @@ const NOT_RUN: &str = "not_run_yet";
 const OWING: &str = "owing";
 
 /// A semaphore or `max_running` can have many runs ahead of a job.
-const MOST_BLOCKERS: usize = 5;
+const MAX_BLOCKERS: usize = 5;
 
 /// A row with all its runs has about 2 kB, and the script fetches the page every two seconds.
 const JOBS_PER_PAGE: usize = 50;
@@ -268,7 +268,7 @@ fn state(html: &mut Html, fleet: &Fleet, job: &JobState) {
     html.element("<small>", &job.detail, "</small>");
 
     let blockers = fleet.blockers(job);
-    for blocker in blockers.iter().take(MOST_BLOCKERS) {
+    for blocker in blockers.iter().take(MAX_BLOCKERS) {
         html.raw("<small>blocked by ").link("job", &blocker.name).raw("</small>");
     }
     if blockers.is_empty()

@@ -14,13 +14,13 @@ const WELL: &str = "<p id='verdict' class='well'><strong>No problems.</strong> A
     owner, and no job is failing or overdue.</p>";
 
 /// The most names in a list of what this node does.
-const MOST_NAMES: usize = 200;
+const MAX_NAMES: usize = 200;
 
 /// Further problems are folded, so that they do not push the jobs off the screen.
 const OPEN_TROUBLES: usize = 5;
 
 /// The problems of further jobs appear only in the list of jobs, which has pages.
-const MOST_TROUBLES: usize = 100;
+const MAX_PROBLEMS: usize = 100;
 
 /// The view to render. The query selects it, so that links stay relative and no route collides with those of
 /// the application.
@@ -173,7 +173,7 @@ impl<'a> Page<'a> {
             }
 
             // Those of jobs come last.
-            if at >= MOST_TROUBLES && *subject == Subject::Job {
+            if at >= MAX_PROBLEMS && *subject == Subject::Job {
                 html.element(
                     "<li>and ",
                     troubles.len() - at,
@@ -266,8 +266,8 @@ fn list<'a>(html: &mut Html, names: impl Iterator<Item = &'a LeaseName>) {
     if names.is_empty() {
         html.raw("nothing");
     }
-    html.text(names[..names.len().min(MOST_NAMES)].join(", "));
-    if names.len() > MOST_NAMES {
-        html.element(" and ", names.len() - MOST_NAMES, " more");
+    html.text(names[..names.len().min(MAX_NAMES)].join(", "));
+    if names.len() > MAX_NAMES {
+        html.element(" and ", names.len() - MAX_NAMES, " more");
     }
 }

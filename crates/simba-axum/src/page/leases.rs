@@ -7,7 +7,7 @@ use simba::{HeldRecord, LeaseName, LeaseRecord};
 use super::{Html, layout::Page, nodes::time_left, timeline::Axis};
 use crate::{
     journal::Level,
-    overview::{Fleet, MOST_LEASES, show},
+    overview::{Fleet, MAX_LEASES, show},
     view::version_number,
 };
 
@@ -72,12 +72,12 @@ impl Page<'_> {
                     .cell("count")
                     .text(&set.counts);
             }
-            self.lock_rows(html, locks.iter().copied().take(MOST_LEASES));
+            self.lock_rows(html, locks.iter().copied().take(MAX_LEASES));
             html.raw("</table></div>");
         }
 
-        if locks.len() > MOST_LEASES {
-            html.element("<p class='none'>and ", locks.len() - MOST_LEASES, " more in ");
+        if locks.len() > MAX_LEASES {
+            html.element("<p class='none'>and ", locks.len() - MAX_LEASES, " more in ");
             self.link(html, "api/v1/leases", "the JSON API").raw(".</p>");
         }
 

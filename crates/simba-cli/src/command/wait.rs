@@ -8,7 +8,7 @@ use simba_axum::view::Lease;
 use super::leases::{describe, describe_semaphore, store_is_missing};
 use crate::{
     args::WaitArgs,
-    duration::{SHORTEST_POLL, show},
+    duration::{MIN_POLL, show},
     exit::{Exit, TIMED_OUT, USAGE},
     log,
     output::{self, Format},
@@ -19,7 +19,7 @@ use crate::{
 };
 
 pub(crate) fn wait(settings: &Settings, args: &WaitArgs, format: Format) -> Result<ExitCode, Exit> {
-    if args.every < SHORTEST_POLL {
+    if args.every < MIN_POLL {
         return Err(Exit::new(USAGE, "--every must be at least 10ms, because each poll queries the store"));
     }
 

@@ -9,7 +9,7 @@ use simba_axum::view::is_internal;
 use crate::{
     args::WatchArgs,
     clock::boot_nanos,
-    duration::SHORTEST_POLL,
+    duration::MIN_POLL,
     exit::{Exit, USAGE},
     output::{self, Format},
     runtime::block_on,
@@ -33,7 +33,7 @@ struct LeaseChange {
 }
 
 pub(crate) fn watch(settings: &Settings, args: &WatchArgs, format: Format) -> Result<ExitCode, Exit> {
-    if args.every < SHORTEST_POLL {
+    if args.every < MIN_POLL {
         return Err(Exit::new(USAGE, "--every must be at least 10ms, because each poll reads all leases"));
     }
 

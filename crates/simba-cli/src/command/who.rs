@@ -20,7 +20,7 @@ const PUBLISHED_WITHIN: Duration = Duration::from_secs(2);
 const ADDRESS_POLL: Duration = Duration::from_millis(50);
 
 /// The most keys of a family in text.
-const MOST_KEYS: usize = 20;
+const MAX_KEYS: usize = 20;
 
 pub(crate) fn who(settings: &Settings, args: &WhoArgs, format: Format) -> Result<ExitCode, Exit> {
     let mut keys = Vec::new();
@@ -122,11 +122,11 @@ fn show_keys(name: &LeaseName, keys: &[LeaseRecord]) {
             "{name}: held keys in the family of this name: {count}; add --key KEY, or pass a listed name"
         )),
     };
-    for key in keys.iter().take(MOST_KEYS) {
+    for key in keys.iter().take(MAX_KEYS) {
         output::line(format!("  {}: {}", key.name, holder(key).unwrap_or_default()));
     }
-    if keys.len() > MOST_KEYS {
-        output::line(format!("  and {} more; see `simba status --keys {name}`", keys.len() - MOST_KEYS));
+    if keys.len() > MAX_KEYS {
+        output::line(format!("  and {} more; see `simba status --keys {name}`", keys.len() - MAX_KEYS));
     }
 }
 

@@ -21,7 +21,7 @@ const SCHEDULERS: [&str; 4] = ["schedule:run", "cron:run", "runcrons", "admin/cl
 /// Programs that start a process which outlives the command.
 const DETACHING: &str = "setsid screen tmux daemon daemonize start-stop-daemon";
 
-const LONGEST_NAME: usize = 40;
+const MAX_NAME: usize = 40;
 
 pub(super) fn is_in(list: &str, word: &str) -> bool {
     list.split(' ').any(|listed| listed == word)
@@ -67,7 +67,7 @@ pub(super) fn name(command: &str) -> String {
 pub(super) fn slug(text: &str) -> String {
     let parts = text.split(|c: char| !c.is_ascii_alphanumeric());
     let mut name = parts.filter(|part| !part.is_empty()).collect::<Vec<_>>().join("-").to_lowercase();
-    name.truncate(LONGEST_NAME);
+    name.truncate(MAX_NAME);
     if name.is_empty() { "job".to_owned() } else { name.trim_end_matches('-').to_owned() }
 }
 

@@ -28,7 +28,7 @@ use host::Host;
 use line::{Line, first_word};
 use writer::Writer;
 
-const MOST_BYTES: u64 = 1 << 20;
+const MAX_BYTES: u64 = 1 << 20;
 
 /// They count as users even if the crontab comes from another host.
 const COMMON_USERS: [&str; 4] = ["root", "nobody", "www-data", "apache"];
@@ -58,7 +58,7 @@ pub(crate) fn import(path: &Path, system: bool) -> Result<Imported, String> {
 }
 
 fn read(source: impl Read) -> io::Result<Vec<u8>> {
-    let mut source = source.take(MOST_BYTES + 1);
+    let mut source = source.take(MAX_BYTES + 1);
     let mut bytes = Vec::new();
     source.read_to_end(&mut bytes)?;
     if source.limit() == 0 { Err(io::Error::other("it is larger than 1 MiB")) } else { Ok(bytes) }

@@ -53,7 +53,7 @@ const FOR_THE_COMMAND: [Signal; 9] = [
 
 /// The longest sleep. A sleep does not count the time of a suspended machine, so the guard must look at the
 /// clock after it.
-const LONGEST_SLEEP: Duration = Duration::from_millis(200);
+const MAX_SLEEP: Duration = Duration::from_millis(200);
 
 /// How long the processes that a command has left may take to end by themselves, in nanoseconds. The guard
 /// looks this often anyway.
@@ -504,8 +504,7 @@ impl GuardProcess {
         let kill = if self.notify { u64::MAX } else { self.deadline.saturating_sub(self.lead) };
         let other = self.next_kill().map_or(u64::MAX, |(at, _)| at);
         let next = polite.min(kill).min(other).min(self.too_long_at);
-        let nanos =
-            next.saturating_sub(now()).min(u64::try_from(LONGEST_SLEEP.as_nanos()).unwrap_or(u64::MAX));
+        let nanos = next.saturating_sub(now()).min(u64::try_from(MAX_SLEEP.as_nanos()).unwrap_or(u64::MAX));
         let timeout = Timespec { tv_sec: 0, tv_nsec: i64::try_from(nanos).unwrap_or(0) };
 
         let mut fds = [

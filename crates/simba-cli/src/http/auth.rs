@@ -24,7 +24,7 @@ use crate::{
 };
 
 /// The shortest password: one of eight random characters is not found by trying, one a second.
-const SHORTEST: usize = 8;
+const MIN_PASSWORD_CHARS: usize = 8;
 
 /// How requests are authenticated.
 #[derive(Clone, Debug)]
@@ -54,9 +54,10 @@ impl Auth {
         };
 
         match password {
-            Some((text, origin)) if text.chars().count() < SHORTEST => {
-                let text =
-                    format!("{origin} is too short for a password; use at least {SHORTEST} characters");
+            Some((text, origin)) if text.chars().count() < MIN_PASSWORD_CHARS => {
+                let text = format!(
+                    "{origin} is too short for a password; use at least {MIN_PASSWORD_CHARS} characters"
+                );
                 Err(Exit::new(USAGE, text))
             }
             Some((text, _)) => Ok(Self::Password(Arc::new(Password {

@@ -33,7 +33,7 @@ use crate::{
 };
 
 /// The most connections at a time. This process needs descriptors for its command and its store too.
-const MOST: usize = 256;
+const MAX_CONNECTIONS: usize = 256;
 
 /// The last connections are for one short request each. So event streams and idle clients leave room for
 /// probes and scrapes.
@@ -98,7 +98,7 @@ impl Server {
     pub(crate) async fn run(self, routes: Router) -> io::Result<()> {
         let listener = tokio::net::TcpListener::from_std(self.listener)?;
         let routes = TowerToHyperService::new(self.auth.protect(routes));
-        let free = Arc::new(Semaphore::new(MOST));
+        let free = Arc::new(Semaphore::new(MAX_CONNECTIONS));
 
         loop {
             let Ok(permit) = Arc::clone(&free).acquire_owned().await else { return Ok(()) };

@@ -359,7 +359,7 @@ struct SelfStops {
 impl SelfStops {
     /// After so many the run counts as failed. Otherwise a command that always stops itself would block all
     /// later instants.
-    const MOST: u32 = 3;
+    const MAX_COUNT: u32 = 3;
 
     /// Whether the command stopped itself, and the run may be repeated.
     fn may_repeat(&mut self, instant: PlannedInstant, outcome: Outcome) -> bool {
@@ -370,7 +370,7 @@ impl SelfStops {
             *self = Self { instant, count: 0 };
         }
         self.count += 1;
-        self.count < Self::MOST
+        self.count < Self::MAX_COUNT
     }
 }
 

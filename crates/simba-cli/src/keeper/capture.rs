@@ -29,7 +29,7 @@ const TAIL_BYTES: usize = 16 * 1_024;
 const HEAD_BYTES: usize = 1_024 * 1_024;
 
 /// Longer lines are split if they get a label.
-const LONGEST_LINE: u64 = 16 * 1_024;
+const MAX_LINE: u64 = 16 * 1_024;
 
 /// How long to wait for the rest to be passed on after the command has exited. Only a slow reader of this
 /// process's output takes longer.
@@ -283,7 +283,7 @@ fn copy_lines(tap: &Tap, job: &str, hook: Option<&str>) -> io::Result<()> {
     let mut reader = BufReader::new(tap);
     let mut read = Vec::new();
 
-    while reader.by_ref().take(LONGEST_LINE).read_until(b'\n', &mut read)? > 0 {
+    while reader.by_ref().take(MAX_LINE).read_until(b'\n', &mut read)? > 0 {
         let line = read.strip_suffix(b"\n").unwrap_or(&read);
         let mut labelled = if log::style().json {
             serde_json::to_vec(&LineJson { v: 1, job, hook, stream, line: &String::from_utf8_lossy(line) })?

@@ -20,17 +20,17 @@ use crate::{
 };
 
 /// The shortest `--progress-timeout`. A command needs about this long to start and call `simba progress`.
-const SHORTEST_PROGRESS: Duration = Duration::from_millis(100);
+const MIN_PROGRESS: Duration = Duration::from_millis(100);
 
 /// The least time from the kill to the deadline: a busy machine needs it to schedule the guard.
-const SHORTEST_LEAD: Duration = Duration::from_millis(50);
+const MIN_LEAD: Duration = Duration::from_millis(50);
 
 /// The most time from the kill to the deadline. More would only shorten the command's grace period.
-const LONGEST_LEAD: Duration = Duration::from_millis(250);
+const MAX_LEAD: Duration = Duration::from_millis(250);
 
 /// The longest default `--kill-after`. It comes off the outage that a command survives, so it does not keep
 /// growing with the lease.
-const LONGEST_DEFAULT_KILL_AFTER: Duration = Duration::from_secs(10);
+const MAX_DEFAULT_KILL_AFTER: Duration = Duration::from_secs(10);
 
 /// Variables of the command's environment, to set or to remove.
 pub(crate) type Variables = Vec<(&'static str, Option<String>)>;
@@ -74,11 +74,11 @@ impl Plan {
             let text = "--max-run 0s would terminate every command immediately; use a positive duration, or omit the flag";
             return Err(Exit::new(USAGE, text));
         }
-        if let Some(timeout) = args.progress_timeout.filter(|timeout| *timeout < SHORTEST_PROGRESS) {
+        if let Some(timeout) = args.progress_timeout.filter(|timeout| *timeout < MIN_PROGRESS) {
             let text = format!(
                 "--progress-timeout {} is too short for a command to start and call `simba progress`; use at least {}",
                 Exactly(timeout),
-                Exactly(SHORTEST_PROGRESS)
+                Exactly(MIN_PROGRESS)
             );
             return Err(Exit::new(USAGE, text));
         }
@@ -253,7 +253,7 @@ fn requested_timing(timing: &Timing, args: &CommandArgs) -> Result<KillTiming, E
 
 /// How long before the deadline the kill comes: time for the kill itself, also on a busy machine.
 fn lead(lease: Duration) -> Duration {
-    (lease / 20).clamp(SHORTEST_LEAD, LONGEST_LEAD)
+    (lease / 20).clamp(MIN_LEAD, MAX_LEAD)
 }
 
 /// Checks whether commands can run under such leases with the default `--kill-after`.
@@ -270,7 +270,7 @@ pub(crate) fn check_timing(timing: &Timing) -> Result<(), Exit> {
 }
 
 fn default_kill_after(lease: Duration) -> Duration {
-    (lease / 5).min(LONGEST_DEFAULT_KILL_AFTER)
+    (lease / 5).min(MAX_DEFAULT_KILL_AFTER)
 }
 
 /// The stop signal must come less than this before the deadline: after the next renewal, or it would end

@@ -30,10 +30,10 @@ use crate::{
 const RETRY_INTERVAL: Duration = Duration::from_millis(250);
 
 /// How long a command waits while this process runs no other. Then another host should take over.
-const LONGEST_IDLE_WAIT: Duration = Duration::from_secs(120);
+const MAX_IDLE_WAIT: Duration = Duration::from_secs(120);
 
 /// How long a command waits at most. The other commands may never exit.
-const LONGEST_WAIT: Duration = Duration::from_secs(3_600);
+const MAX_WAIT: Duration = Duration::from_secs(3_600);
 
 static EXITS: Notify = Notify::const_new();
 static TIMER: Mutex<()> = Mutex::const_new(());
@@ -91,7 +91,7 @@ impl Postponement {
             self.idle_since.get_or_insert(now);
         }
 
-        self.waited(now) < LONGEST_WAIT && since(self.idle_since, now) < LONGEST_IDLE_WAIT
+        self.waited(now) < MAX_WAIT && since(self.idle_since, now) < MAX_IDLE_WAIT
     }
 }
 

@@ -8,7 +8,7 @@ use base64::{Engine, prelude::BASE64_STANDARD};
 use quoted_printable::ParseMode;
 
 /// Below the legal limit, because dma refuses a line that reaches it.
-const LONGEST_LINE: usize = 990;
+const MAX_LINE: usize = 990;
 
 /// With the header's name and its delimiters, an encoded word then fits the 76 columns of RFC 2047.
 const BYTES_PER_WORD: usize = 39;
@@ -18,7 +18,7 @@ const QUOTED_PRINTABLE: &str = "quoted-printable";
 /// A header with its line feed, folded if it is too long.
 pub(super) fn header(name: &str, value: &str) -> String {
     let line = format!("{name}: {}", value.replace(char::is_control, " ").trim());
-    let folded = pieces(line.as_bytes(), LONGEST_LINE - 1).join(b"\n ".as_slice());
+    let folded = pieces(line.as_bytes(), MAX_LINE - 1).join(b"\n ".as_slice());
     String::from_utf8_lossy(&folded).into_owned() + "\n"
 }
 
@@ -42,7 +42,7 @@ pub(super) fn body(output: &[u8], content_type: &str, declared: Option<&str>) ->
 
     // These types allow no encoding (RFC 2045, 6.4).
     if content_type.starts_with("multipart/") || content_type.starts_with("message/") {
-        return ("8bit", wrapped(output, LONGEST_LINE));
+        return ("8bit", wrapped(output, MAX_LINE));
     }
 
     let is_base64 = |byte: &u8| byte.is_ascii_alphanumeric() || b"+/=\r\n".contains(byte);
@@ -77,7 +77,7 @@ const fn is_forbidden(byte: u8) -> bool {
 }
 
 fn is_transportable(text: &[u8]) -> bool {
-    !text.iter().copied().any(is_forbidden) && lines(text).all(|line| line.len() <= LONGEST_LINE)
+    !text.iter().copied().any(is_forbidden) && lines(text).all(|line| line.len() <= MAX_LINE)
 }
 
 fn quoted(text: &[u8]) -> Vec<u8> {

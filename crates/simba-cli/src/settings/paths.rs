@@ -33,9 +33,9 @@ impl SettingsFile {
 }
 
 /// The most bytes of a settings file, and of a file with a URL.
-const LARGEST_FILE: u64 = 1_024 * 1_024;
+const MAX_FILE: u64 = 1_024 * 1_024;
 /// Room for ten thousand jobs with long commands.
-const LARGEST_JOBS_FILE: u64 = 16 * 1_024 * 1_024;
+const MAX_JOBS_FILE: u64 = 16 * 1_024 * 1_024;
 
 /// Reads a file of settings. Another one, such as a log or `/dev/zero`, could fill the memory.
 pub(crate) fn read_text(path: &Path) -> io::Result<String> {
@@ -43,20 +43,20 @@ pub(crate) fn read_text(path: &Path) -> io::Result<String> {
 }
 
 pub(crate) fn read_jobs_file(path: &Path) -> io::Result<String> {
-    read_up_to(File::open(path)?, LARGEST_JOBS_FILE)
+    read_up_to(File::open(path)?, MAX_JOBS_FILE)
 }
 
 pub(super) fn read_opened(file: File) -> io::Result<String> {
-    read_up_to(file, LARGEST_FILE)
+    read_up_to(file, MAX_FILE)
 }
 
-fn read_up_to(file: File, most_bytes: u64) -> io::Result<String> {
+fn read_up_to(file: File, max_bytes: u64) -> io::Result<String> {
     let mut text = Vec::new();
-    file.take(most_bytes + 1).read_to_end(&mut text)?;
-    if text.len() as u64 > most_bytes {
+    file.take(max_bytes + 1).read_to_end(&mut text)?;
+    if text.len() as u64 > max_bytes {
         return Err(io::Error::new(
             io::ErrorKind::FileTooLarge,
-            format!("it is larger than {} MiB; is it the right file?", most_bytes >> 20),
+            format!("it is larger than {} MiB; is it the right file?", max_bytes >> 20),
         ));
     }
     String::from_utf8(text).map_err(|_| io::Error::new(io::ErrorKind::InvalidData, "it is not valid UTF-8"))

@@ -29,10 +29,10 @@ use crate::{
 };
 
 /// The most faults to print. A file that is none of settings has one in each line.
-const MOST_FAULTS: usize = 100;
+const MAX_FAULTS: usize = 100;
 
 /// The most bytes of one value. The URL of a cluster names each of its servers.
-const LONGEST_VALUE: usize = 16 * 1_024;
+const MAX_VALUE: usize = 16 * 1_024;
 
 /// All sources, and the faults in them.
 #[derive(Default)]
@@ -73,8 +73,8 @@ impl Sources {
     ) -> Option<T> {
         let SourcedText { text, origin, .. } = self.get(name)?;
         let parsed = match text.len() {
-            0..=LONGEST_VALUE => parse(text).map_err(|why| why.to_string()),
-            length => Err(format!("the value has {length} bytes, and at most {LONGEST_VALUE} are allowed")),
+            0..=MAX_VALUE => parse(text).map_err(|why| why.to_string()),
+            length => Err(format!("the value has {length} bytes, and at most {MAX_VALUE} are allowed")),
         };
         let parsed = parsed.map_err(|why| format!("{origin}: {why}{}", foreign_value(origin)));
         parsed.map_err(|fault| self.refuse(fault)).ok()
@@ -92,9 +92,9 @@ impl Sources {
     /// Fails with all faults, and the code of the first one.
     pub(super) fn finish(self) -> Result<(), Exit> {
         let Some(first) = self.faults.first() else { return Ok(()) };
-        let more = self.faults.len().saturating_sub(MOST_FAULTS);
+        let more = self.faults.len().saturating_sub(MAX_FAULTS);
         let more = (more > 0).then(|| format!("and {more} more errors"));
-        let texts = self.faults.iter().take(MOST_FAULTS).map(|fault| fault.message.as_str());
+        let texts = self.faults.iter().take(MAX_FAULTS).map(|fault| fault.message.as_str());
         Err(Exit::new(first.code, texts.chain(more.as_deref()).collect::<Vec<_>>().join("\n")))
     }
 

@@ -42,7 +42,7 @@ const STREAK_ROUND_TRIPS: u32 = 12;
 const STREAK_PAUSES: u32 = 12;
 
 /// A shorter streak has no such pause. That spares bursts, and costs short turns less than 2%.
-const SHORTEST_STREAK: Duration = Duration::from_secs(2);
+const MIN_STREAK: Duration = Duration::from_secs(2);
 
 /// The turns of a lock between which it has hardly been free. The driver keeps one for each lock in use, and
 /// afterwards until it [is over](Self::is_over).
@@ -96,7 +96,7 @@ impl Engine {
     /// [`start`](Self::start). A caller that gives up at `until` keeps at least half of its time.
     pub fn give_way(&mut self, election: ElectionId, streak: &Streak, until: Instant) -> Option<Instant> {
         let pause = streak.polled_by.saturating_since(self.now);
-        let is_due = streak.held >= SHORTEST_STREAK.max(pause.saturating_mul(STREAK_PAUSES));
+        let is_due = streak.held >= MIN_STREAK.max(pause.saturating_mul(STREAK_PAUSES));
         if !is_due || streak.is_over(self.now) || pause > until.saturating_since(self.now) / 2 {
             return None;
         }

@@ -57,7 +57,7 @@ pub fn slot_of(name: &str) -> Option<(&str, u32, u32)> {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct NameTooLong {
     given: usize,
-    most: usize,
+    max: usize,
     partitions: u32,
 }
 
@@ -69,18 +69,18 @@ impl NameTooLong {
     pub fn check(group: &str, partitions: u32) -> Result<(), Self> {
         // The longest suffix that a lease of the group adds to the group's name.
         let longest = slot_name("", partitions, partitions.saturating_sub(1)).len();
-        let most = MAX_NAME.saturating_sub(longest);
+        let max = MAX_NAME.saturating_sub(longest);
         let given = group.len();
-        if given <= most { Ok(()) } else { Err(Self { given, most, partitions }) }
+        if given <= max { Ok(()) } else { Err(Self { given, max, partitions }) }
     }
 }
 
 impl fmt::Display for NameTooLong {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Self { given, most, partitions } = self;
+        let Self { given, max, partitions } = self;
         write!(
             f,
-            "the name has {given} characters, but the name of a group of {partitions} partitions can have at most {most}, because its \
+            "the name has {given} characters, but the name of a group of {partitions} partitions can have at most {max}, because its \
              lease names are derived from it; use a shorter name"
         )
     }

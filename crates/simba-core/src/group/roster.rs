@@ -196,7 +196,7 @@ impl<M: Copy + Ord> Roster<M> {
 
     /// The moves of a member towards the last target.
     ///
-    /// It gives up at most `most` of the partitions that it owns at a time, and at once all others that it
+    /// It gives up at most `max` of the partitions that it owns at a time, and at once all others that it
     /// contends for. A member that did not see itself in the last look (`None`), or has no part in the
     /// target, has a wrong view. It moves nothing.
     ///
@@ -219,7 +219,7 @@ impl<M: Copy + Ord> Roster<M> {
         me: Option<M>,
         contending: &BTreeSet<u32>,
         owning: &BTreeSet<u32>,
-        most: usize,
+        max: usize,
     ) -> Moves {
         let part = (0..).zip(&self.target).filter(|(_, owner)| me.is_some() && **owner == me);
         let mine: BTreeSet<u32> = part.map(|(index, _)| index).collect();
@@ -232,7 +232,7 @@ impl<M: Copy + Ord> Roster<M> {
         let end = contending.difference(&mine).copied().filter(|index| {
             let owns = owning.contains(index);
             owned += usize::from(owns);
-            !owns || owned <= most
+            !owns || owned <= max
         });
 
         Moves { begin, end: end.collect() }

@@ -421,9 +421,9 @@ impl<C: Calendar> Agenda<C> {
         let age = self.account.attended_since.unwrap_or(now).saturating_since(last);
 
         match self.policy.missed {
-            Missed::UpTo(most) => {
+            Missed::UpTo(max) => {
                 let last = self.last_without_overtime(now).unwrap_or(last).clamp(first, last);
-                Some(self.back(first, last, most))
+                Some(self.back(first, last, max))
             }
             _ if self.account.has_succeeded(last) => pending.or(Some(last)),
             _ if pending.is_some() => Some(last),
@@ -550,12 +550,12 @@ impl<C: Calendar> Agenda<C> {
         self.awaited = self.first_unclaimed();
     }
 
-    /// The earliest of the last `most` instants up to `last`, but not before `first`.
-    fn back(&mut self, first: PlannedInstant, last: PlannedInstant, most: NonZeroU32) -> PlannedInstant {
-        let most = most.get();
-        let known = self.counted.take().and_then(|counted| self.count_on(counted, first, last, most));
-        let mut counted = known.unwrap_or_else(|| self.count_back(first, last, most));
-        while counted.count > most
+    /// The earliest of the last `max` instants up to `last`, but not before `first`.
+    fn back(&mut self, first: PlannedInstant, last: PlannedInstant, max: NonZeroU32) -> PlannedInstant {
+        let max = max.get();
+        let known = self.counted.take().and_then(|counted| self.count_on(counted, first, last, max));
+        let mut counted = known.unwrap_or_else(|| self.count_back(first, last, max));
+        while counted.count > max
             && let Some(next) = self.account.calendar.next_after(counted.from)
         {
             counted = Counted { from: next, count: counted.count - 1, ..counted };
@@ -564,9 +564,9 @@ impl<C: Calendar> Agenda<C> {
         counted.from
     }
 
-    fn count_back(&self, first: PlannedInstant, last: PlannedInstant, most: u32) -> Counted {
+    fn count_back(&self, first: PlannedInstant, last: PlannedInstant, max: u32) -> Counted {
         let mut counted = Counted { from: last, last, count: 1 };
-        while counted.count < most {
+        while counted.count < max {
             match previous(&self.account.calendar, counted.from) {
                 Some(earlier) if earlier >= first => {
                     counted = Counted { from: earlier, count: counted.count + 1, ..counted };
@@ -584,7 +584,7 @@ impl<C: Calendar> Agenda<C> {
         before: Counted,
         first: PlannedInstant,
         last: PlannedInstant,
-        most: u32,
+        max: u32,
     ) -> Option<Counted> {
         let mut now = if before.from == first {
             before
@@ -594,7 +594,7 @@ impl<C: Calendar> Agenda<C> {
             return None;
         };
         let mut due = 0;
-        while now.last < last && due < most {
+        while now.last < last && due < max {
             now.last = self.account.calendar.next_after(now.last)?;
             due += 1;
         }

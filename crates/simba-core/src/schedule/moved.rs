@@ -3,7 +3,7 @@
 use simba_backend::PlannedInstant;
 
 /// A move that takes longer is an outage, and the schedule's policy for missed runs applies.
-const LONGEST_MILLIS: u64 = 60_000;
+const MAX_MILLIS: u64 = 60_000;
 
 /// The handover of a schedule between two runs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -34,12 +34,12 @@ impl Moved {
     /// Whether the successor may still be about to take over.
     #[must_use]
     pub const fn is_recent(self, now: PlannedInstant) -> bool {
-        now.as_millis().abs_diff(self.at.as_millis()) <= LONGEST_MILLIS
+        now.as_millis().abs_diff(self.at.as_millis()) <= MAX_MILLIS
     }
 
     /// Whether a scheduled time runs whatever the policy, because only the move has made it late.
     pub(crate) fn owes(self, time: PlannedInstant, now: PlannedInstant) -> bool {
-        time >= self.next_run && now.as_millis().saturating_sub(time.as_millis()) <= LONGEST_MILLIS
+        time >= self.next_run && now.as_millis().saturating_sub(time.as_millis()) <= MAX_MILLIS
     }
 
     /// The last instant that is left to the policy, if the unclaimed times begin before the move.

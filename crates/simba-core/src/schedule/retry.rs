@@ -58,7 +58,7 @@ impl Missed {
         started: PlannedInstant,
         lasted: Duration,
     ) -> Option<PlannedInstant> {
-        let Self::UpTo(most) = self else { return None };
+        let Self::UpTo(max) = self else { return None };
         let next = calendar.next_after(planned)?;
 
         // By either limit, at most one run becomes due for each that ends, so the backlog does not grow. The
@@ -70,6 +70,6 @@ impl Missed {
 
         // While this run is among the last ones, any leader has another period to start the next.
         let mut later = times_from(calendar, next).take_while(|time| *time < deadline);
-        Some(later.nth(most.get() as usize - 1).unwrap_or(deadline))
+        Some(later.nth(max.get() as usize - 1).unwrap_or(deadline))
     }
 }

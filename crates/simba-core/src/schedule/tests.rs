@@ -36,9 +36,9 @@ impl Calendar for &Asked {
 fn what_is_made_up_for_is_counted_once() {
     const MISSED: u32 = 5_000;
     let minute = |n: u32| PlannedInstant::from_millis(u64::from(n) * 60_000).expect("an instant");
-    for most in [1, 7, 4_999, 5_000, 5_001, 10_000] {
+    for max in [1, 7, 4_999, 5_000, 5_001, 10_000] {
         let policy =
-            Policy { missed: Missed::UpTo(NonZeroU32::new(most).expect("some")), repeat: Repeat::Never };
+            Policy { missed: Missed::UpTo(NonZeroU32::new(max).expect("some")), repeat: Repeat::Never };
         let asked = Asked::default();
         let last = Claim { planned: minute(0), token: FencingToken::FIRST, finished: true };
         let mut agenda = Agenda::new(&asked, policy, FencingToken::FIRST, Some(last));
@@ -59,12 +59,12 @@ fn what_is_made_up_for_is_counted_once() {
                 other => panic!("{other:?}"),
             }
         }
-        let first = MISSED - most.min(MISSED) + 1;
+        let first = MISSED - max.min(MISSED) + 1;
         let expected: Vec<_> = (first..).map(minute).take(runs.len()).collect();
-        assert_eq!(runs, expected, "up to {most}");
+        assert_eq!(runs, expected, "up to {max}");
         // Skipped instants are counted once besides.
-        let most_asked = 2 * Agenda::<&Asked>::COUNTED + 12 * u32::try_from(runs.len()).expect("few");
-        assert!(asked.0.get() < most_asked, "up to {most}: {} questions", asked.0.get());
+        let max_asked = 2 * Agenda::<&Asked>::COUNTED + 12 * u32::try_from(runs.len()).expect("few");
+        assert!(asked.0.get() < max_asked, "up to {max}: {} questions", asked.0.get());
     }
 }
 
@@ -123,8 +123,8 @@ fn what_was_waited_for_too_long_was_missed() {
         let mut agenda = waiting(missed);
         assert_eq!(agenda.step(days), Step::Wait(minute(4_001)));
         // The next run reports the skipped instants.
-        let most = Agenda::<Minutes>::COUNTED;
-        assert_eq!(agenda.step(minute(4_001)), Step::Claim { planned: minute(4_001), missed: most });
+        let max = Agenda::<Minutes>::COUNTED;
+        assert_eq!(agenda.step(minute(4_001)), Step::Claim { planned: minute(4_001), missed: max });
     }
 }
 

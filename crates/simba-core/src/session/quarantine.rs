@@ -30,7 +30,7 @@ use crate::{
 };
 
 /// The most names with a longer lease. The duration of a further one is never forgotten.
-const MOST_NAMES: usize = 10_000;
+const MAX_NAMES: usize = 10_000;
 
 impl Engine {
     /// Takes the identity of the store on which a session has opened; `None` if it has none, or hides it.
@@ -65,7 +65,7 @@ impl Engine {
 
         if let Some(longest) = self.longer_leases.get_mut(name) {
             *longest = remaining.max(*longest);
-        } else if self.longer_leases.len() < MOST_NAMES {
+        } else if self.longer_leases.len() < MAX_NAMES {
             self.longer_leases.insert(name.clone(), remaining);
         } else {
             self.see_lease_duration(remaining);

@@ -59,7 +59,7 @@ impl Engine {
     pub(crate) fn version_to_name(&mut self) -> Option<Version> {
         let now = self.now;
         let terms = self.elections.term_count();
-        let store_verifies = self.profile.verifies_leases_above.is_some_and(|most| terms > most);
+        let store_verifies = self.profile.verifies_leases_above.is_some_and(|max| terms > max);
         let live = self.live_mut()?;
 
         let durations = u32::try_from(terms.div_ceil(VERIFIED_PER_LEASE)).unwrap_or(u32::MAX);

@@ -62,7 +62,7 @@ const ADMITTED_POLL: Duration = Duration::from_millis(10);
 
 /// The longest poll interval, which is the earliest normal retry with the default timing. With a longer renew
 /// interval, a database that sleeps when nobody uses it must not be woken for polls.
-const LONGEST_POLL: Duration = Duration::from_millis(2_500);
+const MAX_POLL: Duration = Duration::from_millis(2_500);
 
 /// The least poll interval while the watch is down. A new one usually listens sooner, so it costs no poll.
 const POLL_WITHOUT_WATCH: Duration = Duration::from_millis(100);
@@ -354,7 +354,7 @@ impl Engine {
             .max(POLL_PER_LEASE.saturating_mul(leases))
             .max(self.profile.min_poll_interval)
             .max(spread);
-        if interval >= LONGEST_POLL.min(self.timing.renew() / 2) {
+        if interval >= MAX_POLL.min(self.timing.renew() / 2) {
             return None;
         }
 
@@ -365,7 +365,7 @@ impl Engine {
     pub(crate) fn poll_gap(&self, term_age: Duration) -> Duration {
         let round_trip = self.flow.latency.baseline();
         let interval = (term_age / 4)
-            .clamp(FIRST_POLL, LONGEST_POLL)
+            .clamp(FIRST_POLL, MAX_POLL)
             .min(self.timing.renew())
             .max(round_trip)
             .max(self.profile.min_poll_interval);

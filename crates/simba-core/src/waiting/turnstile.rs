@@ -30,7 +30,7 @@ use crate::{
 const FIRST_WAIT: Duration = Duration::from_secs(10);
 
 /// The longest wait at any turnstile: the first one, doubled twice.
-const LONGEST_WAIT: Duration = Duration::from_secs(40);
+const MAX_WAIT: Duration = Duration::from_secs(40);
 
 /// How long the client avoids a turnstile that has failed. The server may have none, or no connection to
 /// spare, and each visit may cost it a login.
@@ -103,7 +103,7 @@ impl Engine {
         let wait = FIRST_WAIT
             .max(last_wait.saturating_mul(2))
             .saturating_mul(2_u32.saturating_pow(waiter.visits.missed))
-            .min(LONGEST_WAIT)
+            .min(MAX_WAIT)
             .min(until.saturating_since(now) / 2);
 
         waiter.visits.last = Some((now, None));

@@ -21,7 +21,7 @@ use crate::{engine::Engine, time::Instant, waiting::state::WatchEvent};
 const FIRST_PAUSE: Duration = Duration::from_millis(100);
 
 /// The longest pause after a refusal. Only an operator can end that, and each watch may cost a login.
-const LONGEST_PAUSE_IF_REFUSED: Duration = Duration::from_secs(300);
+const MAX_PAUSE_IF_REFUSED: Duration = Duration::from_secs(300);
 
 /// Over how many renew intervals the nodes spread their return after a failed poll.
 const SPREAD_AFTER_POLL: u32 = 3;
@@ -92,7 +92,7 @@ impl Engine {
     /// Returns the pause. The first refusal may be that of a password which is just being replaced.
     fn on_watch_refused(&mut self, doubled: Duration) -> Duration {
         if self.waiting.watch.is_refused {
-            return doubled.min(LONGEST_PAUSE_IF_REFUSED);
+            return doubled.min(MAX_PAUSE_IF_REFUSED);
         }
 
         self.wake_for_polling();

@@ -78,11 +78,11 @@ fn a_row_of_changes_moves_the_smallest_number() {
     let mut before = BTreeSet::new();
     for count in [1, 2, 5, 3, 8, 3, 5, 2, 1] {
         let members: BTreeSet<u32> = (0..count).collect();
-        let least = fewest(&members, &owners);
+        let min = fewest(&members, &owners);
         let orphans = owners.iter().filter(|owner| owner.is_none_or(|owner| owner >= count)).count();
         let target = assign(&members, &owners);
         let moved = owners.iter().zip(&target).filter(|(owner, new)| owner != new).count();
-        assert_eq!(moved, least + orphans, "from {before:?} to {members:?}");
+        assert_eq!(moved, min + orphans, "from {before:?} to {members:?}");
         owners = target;
         before = members;
     }

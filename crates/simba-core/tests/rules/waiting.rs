@@ -102,11 +102,11 @@ fn extra_attempts_start_no_further_chains_of_polls() {
 fn a_slow_store_is_polled_less_often_until_it_is_quick_again() {
     let mut rig = polling();
     rig.start("job");
-    for (term, (took, least)) in (1..).zip([(0, 25), (40, 40), (150, 800), (1, 25), (900, 2_500)]) {
+    for (term, (took, min)) in (1..).zip([(0, 25), (40, 40), (150, 800), (1, 25), (900, 2_500)]) {
         rig.advance_renewing(took);
         refuse(&mut rig, term);
-        let most = if least == 2_500 { 5_000 } else { least + least / 5 };
-        assert!((least..most).contains(&pause(&rig)), "{} ms after {took} ms", pause(&rig));
+        let max = if min == 2_500 { 5_000 } else { min + min / 5 };
+        assert!((min..max).contains(&pause(&rig)), "{} ms after {took} ms", pause(&rig));
         retry(&mut rig);
     }
 }

@@ -83,12 +83,12 @@ impl World {
     }
 
     fn delay(&self) -> Duration {
-        let most: u64 = match (self.chance(self.faults().delayed), self.chance(80)) {
+        let max: u64 = match (self.chance(self.faults().delayed), self.chance(80)) {
             (false, _) => 20,
             (true, true) => 4_000,
             (true, false) => 40_000,
         };
-        self.millis_below(most)
+        self.millis_below(max)
     }
 
     /// A host whose clock gains this many parts per million, and whose wall clock is off by `skew`

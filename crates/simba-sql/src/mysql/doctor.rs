@@ -237,8 +237,8 @@ mod tests {
 
     #[test]
     fn a_large_server_without_a_thread_pool_gets_advice() {
-        let advises = |version, threads, most| {
-            let pairs = [("version", version), ("thread_handling", threads), ("max_connections", most)];
+        let advises = |version, threads, max| {
+            let pairs = [("version", version), ("thread_handling", threads), ("max_connections", max)];
             let found = judge(&facts(&pairs), &MysqlConfig::from_url("mysql://a@h/x").unwrap());
             found.iter().any(|finding| finding.advice.contains("pool-of-threads"))
         };

@@ -22,7 +22,7 @@ use super::{
 const FIRST_PAUSE: Duration = Duration::from_millis(10);
 
 /// The longest pause between quick attempts, and so the delay of a run after the lock is gone.
-const LONGEST_PAUSE: Duration = Duration::from_millis(500);
+const MAX_PAUSE: Duration = Duration::from_millis(500);
 
 /// Runs statements, and repeats them within `limit` while they find a lock.
 pub(super) async fn run(
@@ -63,7 +63,7 @@ pub(super) async fn repeat(
         }
 
         tokio::time::sleep(pause).await;
-        backoff = LONGEST_PAUSE.min(backoff * 2);
+        backoff = MAX_PAUSE.min(backoff * 2);
     }
 }
 

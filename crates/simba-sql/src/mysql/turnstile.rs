@@ -20,7 +20,7 @@ use super::{
 use crate::names::StoredNames;
 
 /// The most names at a time. Each costs a connection.
-const MOST_NAMES: usize = 2;
+const MAX_NAMES: usize = 2;
 
 /// The limit of a call, besides its wait.
 const CALL_TIMEOUT: Duration = Duration::from_secs(1);
@@ -44,7 +44,7 @@ impl NamedLocks {
     /// Returns `None` if other names use all connections.
     fn connection_for(&self, name: &LeaseName) -> Option<LockConnection> {
         let mut connections = self.connections.lock();
-        if connections.len() == MOST_NAMES && !connections.contains_key(name) {
+        if connections.len() == MAX_NAMES && !connections.contains_key(name) {
             let (_, unused) =
                 connections.extract_if(|_, connection| Arc::strong_count(connection) == 1).next()?;
             connections.insert(name.clone(), unused);

@@ -28,7 +28,7 @@ pub(crate) const LONG_QUEUE: &str = "!";
 /// The waiters with fewer than this many before them listen.
 const FRONT: u32 = 12;
 /// A client that waits for more leases always listens.
-const MOST_NAMES: usize = 8;
+const MAX_NAMES: usize = 8;
 /// The time of a handover, as a client first assumes it, and at most while the server answers quickly.
 const FIRST_PACE: Duration = Duration::from_millis(2);
 const SLOWEST_PACE: Duration = Duration::from_millis(20);
@@ -36,7 +36,7 @@ const SLOWEST_PACE: Duration = Duration::from_millis(20);
 /// A stalled queue may resume at full speed, so it raises the assumed time no further than this.
 const STILL_PACE: Duration = Duration::from_millis(4);
 /// Limits the turns that are missed when an overloaded server recovers.
-const LONGEST_PAUSE: Duration = Duration::from_secs(8);
+const MAX_PAUSE: Duration = Duration::from_secs(8);
 
 /// If handovers are further apart, listening costs less than reading.
 const SLOW: Duration = Duration::from_millis(50);
@@ -89,7 +89,7 @@ impl Position {
                              from simba_queue q where q.name = any($1) and q.listener = $2";
         let keys: Vec<String> = {
             let awaited = self.awaited.borrow_and_update();
-            if self.is_at_front && !awaited.has_changed() || !(1..=MOST_NAMES).contains(&awaited.len()) {
+            if self.is_at_front && !awaited.has_changed() || !(1..=MAX_NAMES).contains(&awaited.len()) {
                 return Ok(None);
             }
             awaited.iter().map(|name| names.key(name)).collect()
@@ -161,7 +161,7 @@ impl Estimate {
     fn pause(&self) -> Option<Duration> {
         let max_wait: Duration =
             SLOW.max(self.slowest_read * 4) * (self.first.saturating_sub(self.ahead) + self.ahead / 4);
-        (self.slept <= max_wait).then(|| LONGEST_PAUSE.min(self.pace * self.ahead / 2))
+        (self.slept <= max_wait).then(|| MAX_PAUSE.min(self.pace * self.ahead / 2))
     }
 
     /// Takes the position after a pause, and how long the read took. No handover is quicker than a read.

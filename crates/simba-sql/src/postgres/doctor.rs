@@ -273,9 +273,9 @@ async fn hears_releases(pool: &ConnectionPool, deadline: Deadline) -> Result<boo
 /// Checks the number of free connections. Each process needs one or two.
 fn connections(facts: &Facts) -> Vec<Finding> {
     let used = facts.number("connections");
-    let most = facts.number("max_connections");
-    let text = format!("{used} of {most} connections are in use");
-    let mut findings = vec![if used * 10 > most * 9 {
+    let max = facts.number("max_connections");
+    let text = format!("{used} of {max} connections are in use");
+    let mut findings = vec![if used * 10 > max * 9 {
         Finding::new(Level::Warn, text, "raise max_connections, or use a pooler")
     } else {
         Finding::ok(text)

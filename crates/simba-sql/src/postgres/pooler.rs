@@ -25,7 +25,7 @@ pub(crate) const LISTEN: &str = "listen simba_freed";
 const HELLO: &str = "?";
 
 /// The limit of a step that holds up the listener's calls. It allows for a round trip to another continent.
-const LONGEST_PAUSE: Duration = Duration::from_secs(1);
+const MAX_PAUSE: Duration = Duration::from_secs(1);
 
 /// Makes `listener` listen, and returns `true`, if it hears the notifications that `sender` sends. Each step
 /// may take `limit`.
@@ -90,7 +90,7 @@ async fn notification_arrives(
     // A call may just have borrowed the server connection that listens. So a second notification must arrive
     // while no call runs.
     let _no_calls = listener.exchange.pause().await;
-    send_and_wait(sender, heard, limit.min(LONGEST_PAUSE)).await
+    send_and_wait(sender, heard, limit.min(MAX_PAUSE)).await
 }
 
 async fn send_and_wait(

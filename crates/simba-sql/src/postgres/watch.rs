@@ -27,7 +27,7 @@ const PING_AFTER: Duration = Duration::from_secs(20);
 
 /// A connection that closes sooner was not closed for being idle. Listening again at once could be a busy
 /// loop.
-const SHORTEST_IDLE_TIMEOUT: Duration = Duration::from_secs(1);
+const MIN_IDLE_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// The number of the channel on which queues notify this client.
 pub(crate) type NotifyChannel = CallAddress<i64>;
@@ -40,7 +40,7 @@ pub(crate) async fn watch(
     sink: &HintSink,
 ) -> Failure {
     loop {
-        let earliest_idle_close = Deadline::after(SHORTEST_IDLE_TIMEOUT);
+        let earliest_idle_close = Deadline::after(MIN_IDLE_TIMEOUT);
         if let Err(failure) = listen(pool, channel, awaited, names, sink).await {
             return failure;
         }

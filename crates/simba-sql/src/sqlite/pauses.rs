@@ -9,7 +9,7 @@ const FIRST_PAUSE: Duration = Duration::from_micros(200);
 /// The pause while the machine keeps up. A longer one would leave a free lock unused.
 const USUAL_PAUSE: Duration = Duration::from_millis(1);
 /// The longest pause. A call still gets many tries within its limit.
-const LONGEST_PAUSE: Duration = Duration::from_millis(100);
+const MAX_PAUSE: Duration = Duration::from_millis(100);
 /// A sleep ends this late on an idle machine too.
 const SLACK: Duration = Duration::from_micros(250);
 
@@ -33,7 +33,7 @@ impl Pauses {
     fn slept(&mut self, time: Duration) {
         let late: Duration = time.saturating_sub(self.next + SLACK);
         let toward_usual: Duration = USUAL_PAUSE.clamp(self.next * 3 / 4, self.next * 2);
-        self.next = toward_usual.max(late * 8).min(LONGEST_PAUSE);
+        self.next = toward_usual.max(late * 8).min(MAX_PAUSE);
     }
 }
 
@@ -45,7 +45,7 @@ mod tests {
     fn pauses_are_long_only_while_the_machine_is_overloaded() {
         let mut pauses: Pauses = Pauses::new();
         for (late, settles_at) in
-            [(SLACK, USUAL_PAUSE), (LONGEST_PAUSE / 4, LONGEST_PAUSE), (Duration::ZERO, USUAL_PAUSE)]
+            [(SLACK, USUAL_PAUSE), (MAX_PAUSE / 4, MAX_PAUSE), (Duration::ZERO, USUAL_PAUSE)]
         {
             for _ in 0..20 {
                 pauses.slept(pauses.next + late);

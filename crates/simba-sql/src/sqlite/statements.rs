@@ -324,10 +324,10 @@ impl Statements {
             if self.is_live(&clock, expires, now) {
                 // If more than the lease duration is left, the clock has stepped back, as it may in a test.
                 // The owner may be dead, so it gets no more than one lease duration from now.
-                let most = Duration::from_nanos(from_sql(lease));
+                let max = Duration::from_nanos(from_sql(lease));
                 let mut left = between(now, from_sql(expires));
-                if left > most {
-                    left = most;
+                if left > max {
+                    left = max;
                     tx.prepare_cached("update simba_session set expires_ns = ?2 where id = ?1")?
                         .execute(params![session, sql_nanos(now).saturating_add(lease)])?;
                 }

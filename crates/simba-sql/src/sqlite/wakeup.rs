@@ -26,7 +26,7 @@ use super::platform::abstract_address;
 use crate::names::StoredNames;
 
 /// More bytes than a session's id, a namespace and a name have together.
-const LONGEST_NOTIFICATION: usize = 512;
+const MAX_NOTIFICATION: usize = 512;
 
 fn address(session: &str) -> io::Result<SocketAddr> {
     abstract_address(&format!("simba-turn-{session}"))
@@ -142,7 +142,7 @@ impl WakeupSockets {
 
 /// Forwards notifications until the socket is dropped.
 fn receive(socket: &Weak<UnixDatagram>, wakeups: &Weak<WakeupSockets>) {
-    let mut notification: [u8; LONGEST_NOTIFICATION] = [0; LONGEST_NOTIFICATION];
+    let mut notification: [u8; MAX_NOTIFICATION] = [0; MAX_NOTIFICATION];
     while let Some(socket) = socket.upgrade() {
         match (socket.recv(&mut notification), wakeups.upgrade()) {
             (Ok(length), Some(wakeups)) => wakeups.pass_on(&notification[..length]),

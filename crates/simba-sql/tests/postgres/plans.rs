@@ -182,10 +182,10 @@ fn a_page_of_leases_does_not_read_the_others() {
     }
 
     let store = store(&server.url("postgres"));
-    let reads_at_most = |most: usize, statement: &str| {
+    let reads_at_most = |max: usize, statement: &str| {
         let log = server.process().log();
         let (_, plan) = log.rsplit_once(statement).expect("a plan");
-        assert!((1..=most).contains(&rows(plan)), "{} rows, not {most}:\n{plan}", rows(plan));
+        assert!((1..=max).contains(&rows(plan)), "{} rows, not {max}:\n{plan}", rows(plan));
     };
 
     // First without statistics, then with old ones.
@@ -197,15 +197,15 @@ fn a_page_of_leases_does_not_read_the_others() {
         assert_eq!(sql(&fill), "");
 
         // One in the middle, and one behind which there are other names.
-        for (prefix, after, most) in
+        for (prefix, after, max) in
             [(String::new(), Some(format!("{stem}-5")), 1_001), (format!("{stem}-4321"), None, 11)]
         {
             let query = InspectQuery { prefix, after: after.map(|after| name(&after)), limit: 1_000 };
             wait(store.inspect(&query, PLENTY)).expect("a page");
-            reads_at_most(most, "select l.name, l.token");
+            reads_at_most(max, "select l.name, l.token");
 
             wait(store.read_records(&RecordQuery::page(RecordKind::PAUSE, query), PLENTY)).unwrap().unwrap();
-            reads_at_most(most, "select name, version");
+            reads_at_most(max, "select name, version");
         }
 
         let names: Vec<_> = (1..=100).map(|number| name(&format!("{stem}-{number}"))).collect();

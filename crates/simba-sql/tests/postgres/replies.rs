@@ -54,18 +54,18 @@ fn the_grant_behind_a_lost_refusal_makes_no_second_owner() {
 fn statements_overlap_only_on_a_direct_connection_and_not_behind_pgbouncer() {
     let database = Database::new();
     let pooler = PgBouncer::start_in_session_mode(&database.server);
-    assert_eq!(most_in_flight(&database, pooler.port(), true), 1);
+    assert_eq!(max_in_flight(&database, pooler.port(), true), 1);
 
     let pooler = PgBouncer::start_dropping_options(&database.server);
-    assert_eq!(most_in_flight(&Database::new(), pooler.port(), false), 1);
+    assert_eq!(max_in_flight(&Database::new(), pooler.port(), false), 1);
 
-    assert!(most_in_flight(&Database::new(), database.server.port(), true) > 1);
+    assert!(max_in_flight(&Database::new(), database.server.port(), true) > 1);
 }
 
 /// Creates the tables, and then acquires from several threads while a watch begins.
-fn most_in_flight(database: &Database, upstream: u16, is_notified: bool) -> u32 {
-    let most = Arc::new(AtomicU32::new(0));
-    let port = wait(start_relay(upstream, Arc::clone(&most)));
+fn max_in_flight(database: &Database, upstream: u16, is_notified: bool) -> u32 {
+    let max = Arc::new(AtomicU32::new(0));
+    let port = wait(start_relay(upstream, Arc::clone(&max)));
     let node = &node(&url(database, port));
 
     let watcher = Watcher::start(node.store.clone());
@@ -79,23 +79,23 @@ fn most_in_flight(database: &Database, upstream: u16, is_notified: bool) -> u32 
         watcher.waits_for(&Hint::Missed, "at its beginning");
     }
 
-    most.load(SeqCst)
+    max.load(SeqCst)
 }
 
-async fn start_relay(upstream: u16, most: Arc<AtomicU32>) -> u16 {
+async fn start_relay(upstream: u16, max: Arc<AtomicU32>) -> u16 {
     let listener = TcpListener::bind("127.0.0.1:0").await.expect("a port");
     let port = listener.local_addr().expect("an address").port();
 
     tokio::spawn(async move {
         while let Ok((client, _)) = listener.accept().await {
-            tokio::spawn(relay(client, upstream, Arc::clone(&most)));
+            tokio::spawn(relay(client, upstream, Arc::clone(&max)));
         }
     });
     port
 }
 
 /// Passes messages on, and records the most statements that were waiting for the end of their replies.
-async fn relay(mut client: TcpStream, upstream: u16, most: Arc<AtomicU32>) -> io::Result<()> {
+async fn relay(mut client: TcpStream, upstream: u16, max: Arc<AtomicU32>) -> io::Result<()> {
     let mut server = TcpStream::connect(("127.0.0.1", upstream)).await?;
     server.set_nodelay(true)?;
     client.set_nodelay(true)?;
@@ -110,7 +110,7 @@ async fn relay(mut client: TcpStream, upstream: u16, most: Arc<AtomicU32>) -> io
         loop {
             let kind = from_client.read_u8().await?;
             if matches!(kind, b'P' | b'Q') {
-                most.fetch_max(in_flight.fetch_add(1, SeqCst) + 1, SeqCst);
+                max.fetch_max(in_flight.fetch_add(1, SeqCst) + 1, SeqCst);
             }
             to_server.write_all(&[vec![kind], body(&mut from_client).await?].concat()).await?;
         }

@@ -21,8 +21,8 @@ pub(super) const LIMIT: Duration = Duration::from_secs(60);
 const POLL: Duration = Duration::from_millis(10);
 
 /// The most bytes of a program's output, and the most characters of its errors in a message.
-const LARGEST: u64 = 1 << 20;
-const SHOWN: usize = 1_000;
+const MAX_OUTPUT_BYTES: u64 = 1 << 20;
+const MAX_ERROR_CHARS: usize = 1_000;
 
 /// The failure of a source of credentials. It is temporary, because the source may not be ready yet.
 pub fn unavailable(text: impl Into<String>) -> Failure {
@@ -64,7 +64,7 @@ fn run_within(limit: Duration, command: &mut Command, is_interactive: bool) -> i
     let (status, output) = finish(limit, &mut tree.root, &output)?;
     tree.spare();
 
-    if output.len() as u64 >= LARGEST {
+    if output.len() as u64 >= MAX_OUTPUT_BYTES {
         return Err(io::Error::other("it printed more than 1 MiB"));
     }
     if status.success() {
@@ -104,14 +104,19 @@ fn finish(
 /// output twice.
 fn hide(text: String, secret: &str) -> String {
     let lines = secret.lines().map(str::trim).filter(|line| !line.is_empty());
-    lines.take(SHOWN).fold(text, |text, line| text.replace(line, "*")).chars().take(SHOWN).collect()
+    lines
+        .take(MAX_ERROR_CHARS)
+        .fold(text, |text, line| text.replace(line, "*"))
+        .chars()
+        .take(MAX_ERROR_CHARS)
+        .collect()
 }
 
 fn read(pipe: Option<impl Read + Send + 'static>) -> io::Result<mpsc::Receiver<String>> {
     let (text, received) = mpsc::channel();
     thread::Builder::new().spawn(move || {
         let mut bytes = Vec::new();
-        pipe?.take(LARGEST).read_to_end(&mut bytes).ok()?;
+        pipe?.take(MAX_OUTPUT_BYTES).read_to_end(&mut bytes).ok()?;
         text.send(String::from_utf8_lossy(&bytes).into_owned()).ok()
     })?;
     Ok(received)

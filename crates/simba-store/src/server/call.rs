@@ -6,7 +6,7 @@ use simba_backend::{Effect, Exactly, Failure, FailureKind};
 use tokio::time::Instant;
 
 /// The longest lease that servers keep.
-const LONGEST_LEASE: Duration = Duration::from_secs(365 * 24 * 3_600);
+const MAX_LEASE: Duration = Duration::from_secs(365 * 24 * 3_600);
 
 /// The lease duration in whole microseconds, as servers keep it.
 ///
@@ -21,7 +21,7 @@ const LONGEST_LEASE: Duration = Duration::from_secs(365 * 24 * 3_600);
 /// ```
 pub fn lease_micros(lease: Duration) -> Result<u64, Failure> {
     match u64::try_from(lease.as_micros()) {
-        Ok(micros @ 1..) if lease <= LONGEST_LEASE => Ok(micros),
+        Ok(micros @ 1..) if lease <= MAX_LEASE => Ok(micros),
         _ => {
             let text =
                 format!("cannot use a lease duration of {}; use 1 microsecond to 365 days", Exactly(lease));

@@ -76,12 +76,12 @@ impl Fleet {
         self.server.ledger.lock().cuts += 1;
     }
 
-    fn most(&self, count: impl Fn(&Footprint) -> usize) -> usize {
+    fn max(&self, count: impl Fn(&Footprint) -> usize) -> usize {
         self.server.ledger.lock().nodes.values().map(count).max().unwrap()
     }
 
-    fn most_opened(&self, during: Range<Instant>) -> usize {
-        self.most(|node| node.opened_at.iter().filter(|at| during.contains(at)).count())
+    fn max_opened(&self, during: Range<Instant>) -> usize {
+        self.max(|node| node.opened_at.iter().filter(|at| during.contains(at)).count())
     }
 
     fn lost_sessions(&self) -> usize {
@@ -96,8 +96,8 @@ impl Fleet {
         let was_full = self.server.ledger.lock().was_full;
         let has_banned = self.server.ledger.lock().has_banned;
         broken([
-            ("three connections", self.most(|node| node.most_open) <= 3),
-            ("one login", self.most(|node| node.most_logins) <= 1),
+            ("three connections", self.max(|node| node.max_open) <= 3),
+            ("one login", self.max(|node| node.max_logins) <= 1),
             ("room for others", !was_full),
             ("no ban", !has_banned),
         ])
@@ -123,7 +123,7 @@ impl Fleet {
         for _ in 0..3 {
             let start = Instant::now();
             loads.push(self.suffer(Mode::Stalled, MINUTE).await);
-            opened.push(self.most_opened(start..Instant::now()));
+            opened.push(self.max_opened(start..Instant::now()));
         }
 
         self.server.catch_up().await;
@@ -191,7 +191,7 @@ async fn a_slow_server_does_not_get_a_login_for_each_late_renewal() {
     let start = Instant::now();
     fleet.suffer(Mode::Slow(secs(2)), MINUTE).await;
 
-    let opened = fleet.most_opened(start..Instant::now());
+    let opened = fleet.max_opened(start..Instant::now());
     assert!(opened <= 6, "{opened} logins for 12 renewals");
     assert_eq!(fleet.lost_sessions(), 0);
 }
@@ -219,7 +219,7 @@ async fn nodes_back_off_after_refused_logins() {
 
     let start = Instant::now();
     fleet.suffer(Mode::Refusing, MINUTE).await;
-    assert!(fleet.most_opened(start..Instant::now()) <= 40, "at least 1.5 s between two logins");
+    assert!(fleet.max_opened(start..Instant::now()) <= 40, "at least 1.5 s between two logins");
     fleet.recovers_within(RECOVERY).await;
 }
 
@@ -231,7 +231,7 @@ async fn a_login_that_outlasts_many_calls_is_awaited() {
     fleet.suffer(Mode::SlowLogins(secs(20)), MINUTE * 2).await;
 
     assert_eq!(fleet.without_session(), 0);
-    assert!(fleet.most_opened(start..start + MINUTE) <= 4);
+    assert!(fleet.max_opened(start..start + MINUTE) <= 4);
 }
 
 // Guarantee: A proxy that accepts a login and never answers delays the recovery by at most 90 s.
@@ -262,7 +262,7 @@ async fn a_login_to_a_frozen_primary_does_not_hide_its_successor() {
 
         assert_eq!(fleet.without_session(), 0);
         assert_eq!(fleet.lost_sessions() == 0, promoted_after == 2);
-        assert!(fleet.most_opened(start..start + MINUTE) <= 4);
+        assert!(fleet.max_opened(start..start + MINUTE) <= 4);
     }
 }
 
@@ -320,7 +320,7 @@ fn redials_keep_the_limits_on_logins() {
             let start = Instant::now();
             fleet.suffer(Mode::Stalled, MINUTE).await;
 
-            assert!(fleet.most_opened(start..start + MINUTE) <= 4, "{:?}", (lease, renew, grace));
+            assert!(fleet.max_opened(start..start + MINUTE) <= 4, "{:?}", (lease, renew, grace));
             assert_eq!(fleet.broken_limits(), [""; 0]);
         });
     }

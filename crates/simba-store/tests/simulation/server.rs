@@ -43,9 +43,9 @@ pub(crate) enum Mode {
 #[derive(Default)]
 pub(crate) struct Footprint {
     pub(crate) open: usize,
-    pub(crate) most_open: usize,
+    pub(crate) max_open: usize,
     logins: usize,
-    pub(crate) most_logins: usize,
+    pub(crate) max_logins: usize,
     pub(crate) opened_at: Vec<Instant>,
 }
 
@@ -165,9 +165,9 @@ impl Socket {
         let mut ledger = server.ledger.lock();
         let footprint = ledger.nodes.entry(node).or_default();
         footprint.open += 1;
-        footprint.most_open = footprint.most_open.max(footprint.open);
+        footprint.max_open = footprint.max_open.max(footprint.open);
         footprint.logins += 1;
-        footprint.most_logins = footprint.most_logins.max(footprint.logins);
+        footprint.max_logins = footprint.max_logins.max(footprint.logins);
         footprint.opened_at.push(Instant::now());
 
         Self {

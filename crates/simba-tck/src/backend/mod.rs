@@ -148,17 +148,17 @@ pub fn names() -> Vec<&'static str> {
 }
 
 /// The time limit of a case. It may wait for many leases, which last for seconds on some stores.
-const LONGEST: Duration = Duration::from_secs(300);
+const CASE_TIMEOUT: Duration = Duration::from_secs(300);
 
 fn run_one(case: &Case, store: Box<dyn Store>) -> Verdict {
     let store: Shared = store.into();
     let body = (case.body)(store);
     runtime()?.block_on(async {
-        let limited = tokio::time::timeout(LONGEST, tokio::spawn(body)).await;
+        let limited = tokio::time::timeout(CASE_TIMEOUT, tokio::spawn(body)).await;
         match limited {
             Ok(Ok(verdict)) => verdict,
             Ok(Err(panic)) => Err(format!("the backend panicked: {panic}")),
-            Err(_) => Err(format!("the case did not end within {LONGEST:?}")),
+            Err(_) => Err(format!("the case did not end within {CASE_TIMEOUT:?}")),
         }
     })
 }

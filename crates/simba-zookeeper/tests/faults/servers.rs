@@ -198,14 +198,14 @@ fn a_keep_alive_costs_the_same_for_a_thousand_leases() {
         let names: Vec<_> = (0..leases).map(|n| name(&format!("cost-{leases}-{n:04}"))).collect();
         wait(node.store.acquire(node.session, &names, PLENTY)).unwrap();
         let known = Some(Version(leases as u64));
-        let least = (0..20).map(|_| {
+        let min = (0..20).map(|_| {
             let before = proxy.counts();
             let kept = wait(node.store.keep_alive(node.session, known, PLENTY)).unwrap();
             assert!(matches!(kept, KeepAlive::Alive { owned: Owned::Unchanged, .. }), "{kept:?}");
             let cost = proxy.counts().since(&before);
             (cost.calls, cost.to_server + cost.to_client)
         });
-        least.min().unwrap()
+        min.min().unwrap()
     };
 
     let few = cost(8);
@@ -342,10 +342,10 @@ fn the_reported_remaining_time_is_never_too_short() {
         heard.elapsed() > Duration::from_secs(2)
     });
     let acquired = wait(waiter.store.acquire(waiter.session, &[name("a")], PLENTY)).unwrap();
-    let least = LEASE.saturating_sub(renewed.elapsed());
+    let min = LEASE.saturating_sub(renewed.elapsed());
     let Acquired::Judged { outcomes, .. } = acquired else { panic!("the session lives") };
     let [Outcome::Held(held)] = outcomes.as_slice() else { panic!("it is held: {outcomes:?}") };
-    assert!(held.remaining >= Some(least), "{held:?}, and at least {least:?} are left");
+    assert!(held.remaining >= Some(min), "{held:?}, and at least {min:?} are left");
 }
 
 /// Makes a call while the proxy passes one direction at a time, and counts the rounds in which the client
@@ -385,8 +385,8 @@ fn a_call_to_a_distant_server_costs_few_round_trips() {
 
     // A ping, or a reply that the server sends late, adds to a count. Nothing lowers one.
     let costs = |trips: usize, what: &str, call: &(dyn Fn() + Sync)| {
-        let least = (0..30).map(|_| round_trips(&proxy, call)).find(|counted| *counted <= trips);
-        assert_eq!(least, Some(trips), "{what}");
+        let min = (0..30).map(|_| round_trips(&proxy, call)).find(|counted| *counted <= trips);
+        assert_eq!(min, Some(trips), "{what}");
     };
 
     let version = Version(1);

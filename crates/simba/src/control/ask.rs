@@ -18,7 +18,7 @@ use super::{
     directory::{Directory, short, to_ask_in},
     location::{Location, StoreHashes},
     mark,
-    wire::{CallerWait, Harmless, Health, LONGEST, Question, Reply, Request},
+    wire::{CallerWait, Harmless, Health, MAX_MESSAGE_BYTES, Question, Reply, Request},
 };
 use crate::clock::millis;
 
@@ -199,7 +199,7 @@ async fn exchange<R: Harmless + DeserializeOwned>(
     let process = peer.pid().and_then(|pid| u32::try_from(pid).ok()).filter(|pid| *pid > 0);
     let mut reply = String::new();
     stream.write_all(line.as_bytes()).await.map_err(or_exited)?;
-    if BufReader::new(stream.take(LONGEST)).read_line(&mut reply).await.map_err(or_exited)? == 0 {
+    if BufReader::new(stream.take(MAX_MESSAGE_BYTES)).read_line(&mut reply).await.map_err(or_exited)? == 0 {
         return Err(exited());
     }
     let reply: R = serde_json::from_str(&reply)?;

@@ -162,19 +162,19 @@ fn entries(directory: impl AsRef<Path>, begin: &'static str) -> impl Iterator<It
 }
 
 /// The longest path that a socket can have on every system.
-const LONGEST_PATH: usize = 100;
+const MAX_PATH: usize = 100;
 
 /// A path to a socket that is short enough. It holds as long as the descriptor is open.
 pub(super) fn short(path: &Path) -> io::Result<(PathBuf, Option<OwnedFd>)> {
     let Some((directory, name)) = path.parent().zip(path.file_name()) else {
         return Ok((path.to_owned(), None));
     };
-    if path.as_os_str().len() <= LONGEST_PATH {
+    if path.as_os_str().len() <= MAX_PATH {
         return Ok((path.to_owned(), None));
     }
     let descriptors = crate::platform::DESCRIPTORS.ok_or_else(|| {
         io::Error::other(format!(
-            "the socket's path has more than {LONGEST_PATH} bytes; set SIMBA_RUN_DIR to a shorter one"
+            "the socket's path has more than {MAX_PATH} bytes; set SIMBA_RUN_DIR to a shorter one"
         ))
     })?;
     let directory = entered(directory)?;

@@ -30,13 +30,13 @@ const KILL_DURATION: Duration = Duration::from_secs(3);
 const EXEMPTION_POLL: Duration = Duration::from_millis(250);
 
 /// The most names in a text.
-const MOST_NAMES: usize = 5;
+const MAX_NAMES: usize = 5;
 
 /// The name in the reply to a drain, if the client competes for no lease. No lease can have this name.
 pub const ANY_LEASE: &str = "any lease";
 
 /// The most names in a list, which must fit into a reply.
-const MOST_LEASES: usize = 400;
+const MAX_LEASES: usize = 400;
 
 /// Handles the requests of operators for one client.
 #[derive(Clone)]
@@ -302,7 +302,7 @@ impl RequestHandler {
             [(name, why)] => Reply::Cannot { name: name.to_string(), why: why.clone() },
             several => {
                 let whys: Vec<_> =
-                    several.iter().take(MOST_NAMES).map(|(name, why)| format!("{name}: {why}")).collect();
+                    several.iter().take(MAX_NAMES).map(|(name, why)| format!("{name}: {why}")).collect();
                 Reply::Cannot { name: list(several.iter().map(|(name, _)| name)), why: whys.join("; ") }
             }
         }
@@ -343,9 +343,9 @@ fn ends_by_itself() -> String {
 /// Formats the first few names for a message, in their given order.
 fn list<'a>(names: impl Iterator<Item = &'a LeaseName>) -> String {
     let names: Vec<_> = names.map(LeaseName::as_str).collect();
-    match names.get(MOST_NAMES..) {
+    match names.get(MAX_NAMES..) {
         Some(more) if !more.is_empty() => {
-            format!("{} and {} more", names[..MOST_NAMES].join(", "), more.len())
+            format!("{} and {} more", names[..MAX_NAMES].join(", "), more.len())
         }
         Some(_) | None => names.join(", "),
     }
@@ -397,7 +397,7 @@ impl RequestHandler {
         let names = || registrations.iter().map(|(name, _)| name);
         // Between two acquires a semaphore has no slot among the registrations.
         let resting = permits.keys().filter(|of| !names().any(|name| is_slot_of(name.as_str(), of.as_str())));
-        let leases = permits.keys().chain(names()).take(MOST_LEASES).map(ToString::to_string).collect();
+        let leases = permits.keys().chain(names()).take(MAX_LEASES).map(ToString::to_string).collect();
         let name = list(resting.chain(names()));
         let drained_ms = self.client.drained().map(millis);
         Health { name, leases, store, state, trouble, drained_ms }

@@ -18,7 +18,7 @@ use super::{
     handover::RequestHandler,
     location::Location,
     mark,
-    wire::{LONGEST, Question, Received},
+    wire::{MAX_MESSAGE_BYTES, Question, Received},
 };
 use crate::{
     clock::{BootClock, Clock},
@@ -174,7 +174,7 @@ async fn accept(listener: Option<&tokio::net::UnixListener>) -> tokio::net::Unix
 async fn serve(stream: tokio::net::UnixStream, handler: &RequestHandler) -> io::Result<()> {
     let (from, mut to) = stream.into_split();
     let mut line = String::new();
-    let mut from = BufReader::new(from.take(LONGEST));
+    let mut from = BufReader::new(from.take(MAX_MESSAGE_BYTES));
     timeout(Duration::from_secs(1), from.read_line(&mut line)).await??;
     let request: Received = serde_json::from_str(&line)?;
     // Delay the client's close until the reply is sent, because the process may exit then.

@@ -9,7 +9,7 @@ use std::time::Duration;
 use super::location::{Location, StoreHashes};
 
 /// The longest request or reply.
-pub(super) const LONGEST: u64 = 64 * 1024;
+pub(super) const MAX_MESSAGE_BYTES: u64 = 64 * 1024;
 
 /// A line that a process receives.
 #[derive(Clone, Debug, Deserialize)]

@@ -33,7 +33,7 @@ struct AtomicBucket {
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub(crate) struct Bucket {
     /// The upper bound in seconds, which belongs to it. Infinite for the last one.
-    pub(crate) most: f64,
+    pub(crate) upper_bound: f64,
     pub(crate) count: u64,
     /// The sum of its durations in seconds.
     pub(crate) sum: f64,
@@ -54,7 +54,8 @@ impl Histogram {
     /// Counts several that took the same time.
     pub(crate) fn observe_many(&self, time: Duration, count: u64) {
         let seconds = time.as_secs_f64();
-        let at = self.bounds.iter().position(|most| seconds <= *most).unwrap_or(self.bounds.len());
+        let at =
+            self.bounds.iter().position(|upper_bound| seconds <= *upper_bound).unwrap_or(self.bounds.len());
         let nanos = u64::try_from(time.as_nanos()).unwrap_or(u64::MAX);
 
         let buckets =
@@ -65,8 +66,8 @@ impl Histogram {
 
     pub(crate) fn read(&self) -> Reading {
         let bounds = self.bounds.iter().copied().chain([f64::INFINITY]);
-        let bucket = |(most, bucket): (f64, &AtomicBucket)| Bucket {
-            most,
+        let bucket = |(upper_bound, bucket): (f64, &AtomicBucket)| Bucket {
+            upper_bound,
             count: bucket.count.load(Ordering::Relaxed),
             sum: Duration::from_nanos(bucket.nanos.load(Ordering::Relaxed)).as_secs_f64(),
         };
@@ -88,7 +89,7 @@ mod tests {
             times.observe(Duration::from_millis(millis));
         }
         times.observe_many(Duration::from_millis(50), 3);
-        let counts: Vec<_> = times.read().iter().map(|bucket| (bucket.most, bucket.count)).collect();
+        let counts: Vec<_> = times.read().iter().map(|bucket| (bucket.upper_bound, bucket.count)).collect();
         assert_eq!(counts, [(0.1, 5), (1.0, 2), (f64::INFINITY, 2)]);
         assert_eq!(times.read()[0].sum, 0.25);
     }

@@ -12,10 +12,10 @@ const WAKE_UP: Duration = Duration::from_micros(120);
 const PER_TASK: Duration = Duration::from_micros(4);
 
 /// The most callers to wait for. A larger batch gains little, and the store would be idle for longer.
-const MOST_CALLERS: u32 = 64;
+const MAX_CALLERS: u32 = 64;
 
 /// The most turns without polling between two trials.
-const MOST_SKIPS: u32 = 63;
+const MAX_SKIPS: u32 = 63;
 
 #[derive(Default)]
 pub(super) struct Gather {
@@ -28,7 +28,7 @@ pub(super) struct Gather {
 impl Gather {
     /// How many callers to wait for, and for how long.
     pub(super) fn begin(&mut self, woken: usize) -> Option<(u32, Duration)> {
-        let callers: u32 = u32::try_from(woken).unwrap_or(u32::MAX).min(MOST_CALLERS);
+        let callers: u32 = u32::try_from(woken).unwrap_or(u32::MAX).min(MAX_CALLERS);
         if callers > 0 && self.skips > 0 {
             self.skips -= 1;
             return None;
@@ -42,7 +42,7 @@ impl Gather {
             *self = Self::default();
         } else {
             self.skips = self.backoff;
-            self.backoff = (2 * self.backoff + 1).min(MOST_SKIPS);
+            self.backoff = (2 * self.backoff + 1).min(MAX_SKIPS);
         }
     }
 }

@@ -63,7 +63,7 @@ struct Request {
     /// Equal for reads that differ only in their names.
     key: String,
     name: Option<LeaseName>,
-    most_names: usize,
+    max_names: usize,
     limit: Duration,
 }
 
@@ -78,30 +78,30 @@ impl Shared {
     where
         F: Future<Output = Result<T, Failure>> + Send + 'static,
     {
-        let request = Request { kind: Kind::Other, key, name: None, most_names: 1, limit };
+        let request = Request { kind: Kind::Other, key, name: None, max_names: 1, limit };
         let reply = self.join(request, |store, _| read(store))?.recv().await.ok()?;
         Some(reply.result)
     }
 
     pub(crate) async fn last_claim(&self, name: LeaseName) -> Result<Option<Claim>, Failure> {
         let limit = self.timing.renew();
-        let most_names = self.store.read_batch.map_or(1, usize::from);
+        let max_names = self.store.read_batch.map_or(1, usize::from);
         let read = async move |store: Arc<dyn DynBackend>, names: Vec<LeaseName>| {
             read_claims(&*store, &names, limit).await.map(Arc::new)
         };
 
-        let claims = or_closed(self.read_named(Kind::ReadClaim, "claim", &name, most_names, read).await)?;
+        let claims = or_closed(self.read_named(Kind::ReadClaim, "claim", &name, max_names, read).await)?;
         Ok(claims.get(&name).copied())
     }
 
     pub(crate) async fn record(&self, kind: RecordKind, name: &LeaseName) -> Result<Option<Record>, Error> {
         let limit = self.timing.renew();
-        let most_names = record_batch(self.store.read_batch.map_or(1, usize::from));
+        let max_names = record_batch(self.store.read_batch.map_or(1, usize::from));
         let read = async move |store: Arc<dyn DynBackend>, names: Vec<LeaseName>| {
             Ok(read_records(&*store, kind, &names, limit).await?.map(Arc::new))
         };
 
-        let reply = self.read_named(Kind::ReadRecords, kind.as_str(), name, most_names, read).await;
+        let reply = self.read_named(Kind::ReadRecords, kind.as_str(), name, max_names, read).await;
         let records = reply.ok_or(Error::Closed)???;
         Ok(records.iter().find(|record| record.name == *name).cloned())
     }
@@ -112,18 +112,17 @@ impl Shared {
         kind: Kind,
         what: &str,
         name: &LeaseName,
-        most_names: usize,
+        max_names: usize,
         read: impl FnOnce(Arc<dyn DynBackend>, Vec<LeaseName>) -> F + Copy + Send + 'static,
     ) -> Option<Result<T, Failure>>
     where
         F: Future<Output = Result<T, Failure>> + Send + 'static,
     {
         let limit = self.timing.renew();
-        let request = |key, most_names| Request { kind, key, name: Some(name.clone()), most_names, limit };
+        let request = |key, max_names| Request { kind, key, name: Some(name.clone()), max_names, limit };
 
-        if most_names > 1 {
-            let reply =
-                self.join(request(format!("{kind:?} {what}"), most_names), read)?.recv().await.ok()?;
+        if max_names > 1 {
+            let reply = self.join(request(format!("{kind:?} {what}"), max_names), read)?.recv().await.ok()?;
             if reply.result.is_ok() || reply.names == 1 {
                 return Some(reply.result);
             }
@@ -136,7 +135,7 @@ impl Shared {
     /// Adds the request to a read that waits and has room, or else queues a new one.
     fn join<T: Clone + Send + Sync + 'static, F>(
         &self,
-        Request { kind, key, name, most_names, limit }: Request,
+        Request { kind, key, name, max_names, limit }: Request,
         read: impl FnOnce(Arc<dyn DynBackend>, Vec<LeaseName>) -> F + Send + 'static,
     ) -> Option<broadcast::Receiver<Reply<T>>>
     where
@@ -150,7 +149,7 @@ impl Shared {
             reads.get(&key).and_then(|read| read.upgrade()?.downcast::<WaitingRead<T>>().ok())
         {
             let mut names = lock(&waiting.names);
-            if name.as_ref().is_none_or(|name| names.len() < most_names || names.contains(name)) {
+            if name.as_ref().is_none_or(|name| names.len() < max_names || names.contains(name)) {
                 names.extend(name);
                 return Some(waiting.reply.subscribe());
             }

@@ -13,7 +13,7 @@ use super::{events::Event, shared::Shared};
 const REPEATED: u32 = 20;
 
 /// How many names are remembered. Beyond that, all counts restart.
-const MOST: usize = 10_000;
+const MAX_NAMES: usize = 10_000;
 
 #[derive(Default)]
 pub(super) struct LowTokens(BTreeMap<LeaseName, LowToken>);
@@ -30,7 +30,7 @@ impl LowTokens {
     pub(super) fn met(&mut self, name: &LeaseName, seen: FencingToken, shared: &Arc<Shared>) -> bool {
         // All keys of a family share one counter.
         let name = &name.family_record().unwrap_or_else(|| name.clone());
-        if self.0.len() >= MOST && !self.0.contains_key(name) {
+        if self.0.len() >= MAX_NAMES && !self.0.contains_key(name) {
             self.0.clear();
         }
         let low = self.0.entry(name.clone()).or_default();

@@ -42,10 +42,10 @@ use super::{
 use crate::{clock::ClientClock, counters::Counters, user_code::caught_sync, wait::lock};
 
 /// The maximum number of inputs to handle before the outputs are executed.
-const MOST_INPUTS: usize = 1_024;
+const MAX_INPUTS: usize = 1_024;
 
 /// The maximum number of outputs to take under one lock of the engine.
-const MOST_OUTPUTS: usize = 256;
+const MAX_OUTPUTS: usize = 256;
 
 /// The arguments for creating a driver.
 pub(crate) struct Parts {
@@ -230,7 +230,7 @@ impl Driver {
             // Another thread has panicked within a command.
             assert!(!self.shared.engine.is_poisoned(), "the engine has failed");
             let mut engine = lock(&self.shared.engine);
-            outputs.extend(std::iter::from_fn(|| engine.poll_output()).take(MOST_OUTPUTS));
+            outputs.extend(std::iter::from_fn(|| engine.poll_output()).take(MAX_OUTPUTS));
             drop(engine);
             if outputs.is_empty() {
                 break;
@@ -254,7 +254,7 @@ impl Driver {
         backlog.drain(..).for_each(|input| self.handle_input(input));
         self.backlog = backlog;
 
-        for _ in 0..MOST_INPUTS {
+        for _ in 0..MAX_INPUTS {
             let Ok(input) = self.queue.try_recv() else { break };
             self.handle_input(input);
         }

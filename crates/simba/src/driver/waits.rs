@@ -19,7 +19,7 @@ use super::{
 use crate::wait::lock;
 
 /// The most queues that one call leaves.
-const MOST_LEAVES: usize = 100;
+const MAX_LEAVES: usize = 100;
 
 pub(super) struct Waits {
     backend: Arc<dyn DynBackend>,
@@ -71,7 +71,7 @@ impl Waits {
         }
 
         while let Some((session, names)) = self.leaving.pop_first() {
-            for part in names.chunks(MOST_LEAVES) {
+            for part in names.chunks(MAX_LEAVES) {
                 let shared = Arc::clone(shared);
                 let names = part.to_vec();
                 calls.add(

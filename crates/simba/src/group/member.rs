@@ -529,8 +529,8 @@ impl Member {
         };
 
         let contending = self.elections.keys().chain(self.ending.keys()).copied().collect();
-        let most = self.moves.saturating_sub(self.ending.len());
-        let moved = self.roster.moves(me, &contending, &self.owned(), most);
+        let max = self.moves.saturating_sub(self.ending.len());
+        let moved = self.roster.moves(me, &contending, &self.owned(), max);
 
         let mut moves = !moved.begin.is_empty();
         for index in moved.end {

@@ -27,7 +27,7 @@ const QUEUE_GRACE: Duration = Duration::from_secs(3_600);
 const USUAL_RUN: Duration = Duration::from_secs(3_600);
 
 /// No shorter run counts as hung, however quick the job usually is: a busy host stalls for seconds.
-pub(crate) const SHORTEST_HANG: Duration = Duration::from_secs(15);
+pub(crate) const MIN_HANG: Duration = Duration::from_secs(15);
 
 /// After this many long runs in a row the state is [`State::Overrunning`].
 const OVERRUNS: usize = 3;
@@ -214,7 +214,7 @@ impl Facts<'_> {
             return overdue;
         }
 
-        let unusual = after(usual_duration(self.history).max(SHORTEST_HANG));
+        let unusual = after(usual_duration(self.history).max(MIN_HANG));
         let second_blocked = self.when.and_then(|when| when.next_after(when.next_after(start(run))?));
         second_blocked.map_or(overdue, |blocked| blocked.max(unusual).min(overdue))
     }

@@ -57,10 +57,10 @@ impl Job {
         job
     }
 
-    fn below(&mut self, most: u64) -> u64 {
+    fn below(&mut self, max: u64) -> u64 {
         self.random =
             self.random.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1_442_695_040_888_963_407);
-        (self.random >> 33) % most
+        (self.random >> 33) % max
     }
 
     fn after(&self, now: u64) -> u64 {

@@ -122,7 +122,7 @@ fn since(before: Option<&Reading>, now: &Reading) -> Vec<(f64, usize)> {
     let added = now.iter().enumerate().filter_map(|(at, bucket)| {
         let (count, sum) = earlier(at);
         let count = usize::try_from(bucket.count.checked_sub(count)?).ok()?;
-        (count > 0).then(|| (((bucket.sum - sum) / count as f64).min(bucket.most), count))
+        (count > 0).then(|| (((bucket.sum - sum) / count as f64).min(bucket.upper_bound), count))
     });
     added.collect()
 }

@@ -29,9 +29,12 @@ impl Display for Text<'_> {
                         for bucket in buckets {
                             count += bucket.count;
                             sum += bucket.sum;
-                            let most =
-                                if bucket.most.is_finite() { bucket.most.to_string() } else { "+Inf".into() };
-                            let labels = [labels.clone(), label("le", most)].concat();
+                            let upper_bound = if bucket.upper_bound.is_finite() {
+                                bucket.upper_bound.to_string()
+                            } else {
+                                "+Inf".into()
+                            };
+                            let labels = [labels.clone(), label("le", upper_bound)].concat();
                             writeln!(f, "{name}_bucket{} {count}", Braced(&labels))?;
                         }
 
@@ -107,9 +110,9 @@ mod tests {
         let mut seed: usize = 20_261_224;
 
         for round in 0..2_000 {
-            let mut next = |most: usize| {
+            let mut next = |upper_bound: usize| {
                 seed = seed.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1_442_695_040_888_963_407);
-                (seed >> 33) % most
+                (seed >> 33) % upper_bound
             };
             let mut value = || -> String { (0..next(8)).map(|_| PIECES[next(PIECES.len())]).collect() };
             let labels = [label("name", value()), label("reason", value())].concat();

@@ -27,7 +27,7 @@ pub const PREFIX: &str = simba_core::own_leases::CANDIDATE_PREFIX;
 pub(super) const PAGE: RecordKind = RecordKind::new("placement");
 
 /// How many markers a node tries for a page in one round.
-const MOST_TRIES: usize = 8;
+const MAX_TRIES: usize = 8;
 
 /// Returns the page in a record, if the marker's current term has written it.
 pub(super) fn page_of(marker: &LeaseRecord, record: &Record) -> Option<Announcement> {
@@ -92,7 +92,7 @@ impl Board {
         let session = client.session().id.map_or(0, SessionId::get);
         let seed = usize::try_from(key_hash(&session.to_be_bytes()) >> 32).unwrap_or(0);
 
-        for _ in 0..MOST_TRIES {
+        for _ in 0..MAX_TRIES {
             let names = (1_u32..).map(|number| format!("{PREFIX}{number}"));
             let skipped = seed % (self.taken.len() + 4);
             let Some(name) = names.filter(|name| !self.taken.contains(name)).nth(skipped) else { break };

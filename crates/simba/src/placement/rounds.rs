@@ -15,7 +15,7 @@ use super::board::Board;
 use crate::{client::Simba, driver::Event, election::Contender, error::Error, lock::LockError, wait::lock};
 
 /// The most rounds in a renew interval. Changes that come faster are published together.
-const MOST_ROUNDS: u32 = 5;
+const MAX_ROUNDS: u32 = 5;
 
 /// The pause after a failure that only an operator can fix, in renew intervals.
 const PAUSE_AFTER_REFUSAL: u32 = 12;
@@ -129,7 +129,7 @@ impl Rounds {
         let mut has_warned = false;
 
         loop {
-            let shortest_pause = renew / MOST_ROUNDS;
+            let shortest_pause = renew / MAX_ROUNDS;
             shared.rest(shortest_pause).await;
 
             let is_needed = shared.check().is_ok() && self.apply_preferences(&client);

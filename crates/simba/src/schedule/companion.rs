@@ -36,7 +36,7 @@ use crate::{
 };
 
 /// How often this node asks for the pattern of one leader. An older version announces none.
-const MOST_COMPARISONS: u32 = 10;
+const MAX_COMPARISONS: u32 = 10;
 
 /// A standby reads the ledger this long after a scheduled time. By then a healthy leader has claimed it.
 const CLAIM_TIME: Duration = Duration::from_millis(500);
@@ -234,7 +234,7 @@ impl Companion {
             .await;
 
         let is_compared = match self.leader.filter(|leader| Some(leader.token) == holder.token)?.pattern {
-            LeaderPattern::Unknown { comparisons } => comparisons >= MOST_COMPARISONS,
+            LeaderPattern::Unknown { comparisons } => comparisons >= MAX_COMPARISONS,
             LeaderPattern::Same => true,
             LeaderPattern::Other => false,
         };
@@ -339,7 +339,7 @@ impl Companion {
 
         // A leader of many schedules needs some rounds to record them all. Listings cannot share a call, and
         // on some stores each reads the leases of all schedules.
-        let rounds = self.rounds_per_poll().min(MOST_COMPARISONS as usize);
+        let rounds = self.rounds_per_poll().min(MAX_COMPARISONS as usize);
         if (comparisons as usize) < rounds {
             return Ok(Compared::Unknown);
         }
@@ -396,7 +396,7 @@ impl Companion {
                 0
             }
         };
-        if comparisons >= MOST_COMPARISONS {
+        if comparisons >= MAX_COMPARISONS {
             return Ok(());
         }
 

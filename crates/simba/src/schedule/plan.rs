@@ -76,7 +76,7 @@ pub(super) fn restarts(options: &ScheduleOptions, when: &When) -> bool {
 pub(super) fn missed_text(missed: Missed) -> String {
     match missed {
         Missed::Skip => "skip".to_owned(),
-        Missed::UpTo(most) => format!("last={most}"),
+        Missed::UpTo(max) => format!("last={max}"),
         Missed::YoungerThan(age) => format!("younger={}", Exactly(age)).replace(' ', ""),
         _ => "once".to_owned(),
     }

@@ -256,7 +256,7 @@ async fn a_missed_release_is_found_when_the_watch_restarts() {
 async fn a_notified_candidate_takes_over_in_milliseconds() {
     let lab = Lab::new();
     let queueing = (lab.queueing_node("a"), lab.queueing_node("b"), Duration::ZERO);
-    for (a, b, most) in [queueing, (lab.node("c"), lab.node("d"), Timing::default().spread())] {
+    for (a, b, max) in [queueing, (lab.node("c"), lab.node("d"), Timing::default().spread())] {
         for _ in 0..20 {
             let holder = a.election("job").unwrap().start().unwrap();
             led(&holder).await;
@@ -265,7 +265,7 @@ async fn a_notified_candidate_takes_over_in_milliseconds() {
             lab.run_for(secs(1)).await;
             let stop = holder.stop();
             let (term, took) = lab.timed("the takeover", waiter.elected()).await;
-            assert!(term.is_some() && took <= most, "{took:?}");
+            assert!(term.is_some() && took <= max, "{took:?}");
             soon("stopped", stop).await;
             soon("stopped", waiter.stop()).await;
         }

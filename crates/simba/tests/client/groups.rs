@@ -69,8 +69,7 @@ impl Board {
     /// Each of so many partitions has an owner, and so many members have them evenly.
     fn is_even(&self, partitions: usize, members: usize) -> bool {
         let counts = self.counts();
-        let even =
-            counts.iter().max().zip(counts.iter().min()).is_some_and(|(most, least)| most - least <= 1);
+        let even = counts.iter().max().zip(counts.iter().min()).is_some_and(|(max, min)| max - min <= 1);
         even && counts.iter().sum::<usize>() == partitions && counts.len() == members.min(partitions)
     }
 
@@ -151,12 +150,12 @@ async fn members_come_and_go_and_the_partitions_stay_even() {
             .count();
         let old: BTreeSet<_> = before.values().collect();
         let each = 64_usize.div_ceil(count);
-        let least =
+        let min =
             if old.is_empty() { 64 } else { gone.max(64_usize.saturating_sub(old.len().min(count) * each)) };
         let moved = 64 - stayed;
         let begun = board.0.lock().unwrap().begun - begun;
-        eprintln!("{count} members: {moved} moved (at least {least}), {begun} runs begun, after {took:?}");
-        assert!(moved <= least + 1, "{count} members: {moved} moved, {least} had to");
+        eprintln!("{count} members: {moved} moved (at least {min}), {begun} runs begun, after {took:?}");
+        assert!(moved <= min + 1, "{count} members: {moved} moved, {min} had to");
         assert!(took <= timing().renew() * 2, "{count} members: {took:?}");
         board.check();
     }

@@ -146,11 +146,11 @@ async fn there_are_never_two_runs_at_once() {
     let lab = Lab::new();
     let simba = lab.node("a");
     let running = Arc::new(AtomicU32::new(0));
-    let most = Arc::new(AtomicU32::new(0));
+    let max = Arc::new(AtomicU32::new(0));
     let runs = Runs::default();
-    let state = (running, Arc::clone(&most), runs.clone());
-    let work = |tick: Tick, (running, most, runs): (Arc<AtomicU32>, Arc<AtomicU32>, Runs)| async move {
-        most.fetch_max(running.fetch_add(1, Ordering::SeqCst) + 1, Ordering::SeqCst);
+    let state = (running, Arc::clone(&max), runs.clone());
+    let work = |tick: Tick, (running, max, runs): (Arc<AtomicU32>, Arc<AtomicU32>, Runs)| async move {
+        max.fetch_max(running.fetch_add(1, Ordering::SeqCst) + 1, Ordering::SeqCst);
         runs.note("a", &tick);
         tokio::time::sleep(PERIOD * 9 / 4).await;
         running.fetch_sub(1, Ordering::SeqCst);
@@ -160,7 +160,7 @@ async fn there_are_never_two_runs_at_once() {
     led(&election).await;
     lab.run_until("three runs", || runs.count() == 3).await;
 
-    assert_eq!(most.load(Ordering::SeqCst), 1);
+    assert_eq!(max.load(Ordering::SeqCst), 1);
     // Each ends a quarter of a period after the second one that it has made late: the last of them runs in
     // place of both.
     assert_eq!(runs.seconds(), [60, 180, 300]);

@@ -15,7 +15,7 @@ struct Seen {
     /// Each as `NAME@SECOND`.
     starts: Vec<String>,
     running: u32,
-    most_running: u32,
+    max_running: u32,
 }
 
 impl Witness {
@@ -26,7 +26,7 @@ impl Witness {
                 let mut seen = witness.0.lock().unwrap();
                 seen.starts.push(format!("{}@{second}", tick.term().name()));
                 seen.running += 1;
-                seen.most_running = seen.most_running.max(seen.running);
+                seen.max_running = seen.max_running.max(seen.running);
             }
             tokio::time::sleep(secs(takes)).await;
             witness.0.lock().unwrap().running -= 1;
@@ -38,8 +38,8 @@ impl Witness {
         self.0.lock().unwrap().starts.clone()
     }
 
-    fn most_running(&self) -> u32 {
-        self.0.lock().unwrap().most_running
+    fn max_running(&self) -> u32 {
+        self.0.lock().unwrap().max_running
     }
 }
 
@@ -69,7 +69,7 @@ async fn jobs_that_share_a_lock_all_run_but_not_together() {
 
         lab.run_for(secs(400)).await;
         assert_eq!(witness.starts().len(), 9);
-        assert_eq!(witness.most_running(), slots.unwrap_or(1));
+        assert_eq!(witness.max_running(), slots.unwrap_or(1));
     }
 }
 
@@ -147,7 +147,7 @@ async fn late_runs_start_in_the_order_of_their_times() {
 
         lab.run_for(secs(30)).await;
         assert_eq!(witness.starts(), ["dump@10", "copy@20", "dump@110", "copy@120"]);
-        assert_eq!(witness.most_running(), 1);
+        assert_eq!(witness.max_running(), 1);
     }
 }
 
@@ -169,11 +169,11 @@ async fn a_busy_lock_takes_no_place_from_other_jobs() {
     drop(held);
     lab.run_for(secs(30)).await;
     assert_eq!(witness.starts(), ["long@11", "job@10"]);
-    assert_eq!(witness.most_running(), 1);
+    assert_eq!(witness.max_running(), 1);
 
     a.set_max_running(None);
     lab.run_for(secs(1)).await;
-    assert_eq!(witness.most_running(), 2);
+    assert_eq!(witness.max_running(), 2);
 }
 
 #[tokio::test(start_paused = true)]

@@ -208,8 +208,8 @@ pub(crate) fn a_way_that_takes_long<S: Server>() {
     }
     scene.contenders.stays();
     let validity = |timing: Timing| simba::local_validity(timing.lease(), &timing);
-    let least = validity(brisk()) + expiring().renew() - validity(expiring());
-    let is_enough = |event: &Event| matches!(event, Event::Renewed { remaining, .. } if *remaining > least);
+    let min = validity(brisk()) + expiring().renew() - validity(expiring());
+    let is_enough = |event: &Event| matches!(event, Event::Renewed { remaining, .. } if *remaining > min);
     let from = now();
     until("enough validity", || scene.contenders.nodes.iter().all(|node| node.count(from, is_enough) >= 2));
     // A login and a call together may not fit the call's limit.

@@ -22,7 +22,7 @@ pub(crate) struct StoreModel {
     sessions: BTreeMap<SessionId, Known>,
     leases: Vec<(Option<SessionId>, u64)>,
     /// New tokens are at least this.
-    least: u64,
+    min: u64,
     /// The last claim of the one schedule: the instant, the token, whether its run is finished.
     claim: Option<(PlannedInstant, u64, bool)>,
     /// Sessions that were judged dead.
@@ -51,14 +51,14 @@ impl StoreModel {
             granularity,
             sessions: BTreeMap::new(),
             leases: vec![(None, 0); names.len()],
-            least: 0,
+            min: 0,
             claim: None,
             dead: BTreeMap::new(),
         }
     }
 
     pub(crate) const fn number_from(&mut self, number: u64) {
-        self.least = number;
+        self.min = number;
     }
 
     fn index(&self, name: &LeaseName) -> usize {
@@ -440,7 +440,7 @@ impl StoreModel {
             match outcome {
                 Outcome::Won { token: told } => {
                     let new = owner != Some(session);
-                    let right = if new { self.least.max(token + 1) } else { token };
+                    let right = if new { self.min.max(token + 1) } else { token };
                     if let Some(other) = other {
                         return Err(("I23", format!("{name:?} is {other}'s, and was given away")));
                     }

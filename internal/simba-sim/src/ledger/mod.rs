@@ -221,7 +221,7 @@ impl Ledger {
 
     fn call(&mut self, id: CallId, request: &Request, patience: u64) -> Result<(), Fault> {
         let now = self.now;
-        let most = self
+        let max = self
             .session
             .as_ref()
             .map_or(crate::nanos(self.timing.renew()), |s| s.period.min(s.deadline.saturating_sub(now)));
@@ -242,7 +242,7 @@ impl Ledger {
                 CallKind::Open
             }
             Request::KeepAlive { session, .. } => {
-                self.keep_alive_sent(id, *session, patience, most)?;
+                self.keep_alive_sent(id, *session, patience, max)?;
                 CallKind::KeepAlive(*session)
             }
             Request::Acquire { session, names } => {
@@ -273,10 +273,10 @@ impl Ledger {
         };
 
         let in_session = matches!(kind, CallKind::Acquire(..) | CallKind::Release(..));
-        if in_session && patience > most {
+        if in_session && patience > max {
             return Err((
                 "I19",
-                format!("a call is given {patience} ns, at most {most} are allowed: {request:?}"),
+                format!("a call is given {patience} ns, at most {max} are allowed: {request:?}"),
             ));
         }
         self.calls.insert(id, Call { kind, sent: now, give_up: now.saturating_add(patience), over: false });

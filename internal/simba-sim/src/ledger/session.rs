@@ -179,7 +179,7 @@ impl Ledger {
         id: CallId,
         session: SessionId,
         call_timeout: u64,
-        most: u64,
+        max: u64,
     ) -> Result<(), Fault> {
         let now = self.now;
         let adoptions = self.adoptions;
@@ -192,8 +192,8 @@ impl Ledger {
         if live.next_at.is_none_or(|at| now < at) {
             return Err(("I19", format!("a keep-alive at {now}, the next was due at {:?}", live.next_at)));
         }
-        if call_timeout != most {
-            return Err(("I19", format!("a keep-alive is given {call_timeout} ns instead of {most}")));
+        if call_timeout != max {
+            return Err(("I19", format!("a keep-alive is given {call_timeout} ns instead of {max}")));
         }
         live.keep_alive = Some((id, adoptions));
         Ok(())
@@ -237,7 +237,7 @@ impl Ledger {
 
     pub(super) fn keep_alive_failed(&mut self, id: CallId, session: SessionId) {
         let now = self.now;
-        let least = nanos(self.timing.min_backoff());
+        let min = nanos(self.timing.min_backoff());
         let Some(live) = self.session.as_mut().filter(|s| s.id == session) else { return };
         if live.keep_alive.is_none_or(|(call, _)| call != id) {
             return;
@@ -245,7 +245,7 @@ impl Ledger {
         live.keep_alive = None;
         live.suspended = true;
         let left = live.deadline - now;
-        let at = now + (left / 2).min(live.period).max(least);
+        let at = now + (left / 2).min(live.period).max(min);
         live.next_at = (at < live.deadline).then_some(at);
     }
 

@@ -234,8 +234,8 @@ impl World {
             self.oracle.reach.hit(Point::UnseenInView);
         }
 
-        let most = MOVES.saturating_sub(member.ending.len());
-        let moved = member.roster.moves(me, &contending, &owned, most);
+        let max = MOVES.saturating_sub(member.ending.len());
+        let moved = member.roster.moves(me, &contending, &owned, max);
         let end: Vec<u32> = moved.end.into_iter().filter(|index| member.ending.insert(*index)).collect();
         if me.is_none() && !end.is_empty() {
             self.fail("I52", format!("node {node} gives up {end:?} by a view in which it is not to be seen"));
@@ -332,9 +332,9 @@ impl World {
 
         // One that is broken for good may be a member all the same, if it was broken by a death and was
         // started again.
-        let least = self.healthy().len();
-        let most = self.nodes.len();
-        let members = least.min(self.partitions())..=most.min(self.partitions());
+        let min = self.healthy().len();
+        let max = self.nodes.len();
+        let members = min.min(self.partitions())..=max.min(self.partitions());
         let owned: usize = counts.values().sum();
         if !members.contains(&counts.len()) || strays > 0 || owned != self.partitions() {
             let text = format!(
@@ -344,9 +344,9 @@ impl World {
             return self.fail("I52", text);
         }
 
-        let least = counts.values().min();
-        let most = counts.values().max();
-        if least.zip(most).is_some_and(|(least, most)| most - least > 1) {
+        let min = counts.values().min();
+        let max = counts.values().max();
+        if min.zip(max).is_some_and(|(min, max)| max - min > 1) {
             self.fail("I52", format!("uneven: {counts:?}"));
         }
     }

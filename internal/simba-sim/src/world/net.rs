@@ -30,16 +30,16 @@ pub(super) enum Meets {
 impl World {
     /// One-way delay of a message; independent delays reorder.
     pub(super) fn delay(&mut self) -> u64 {
-        let least = self.options.delay_min_us * 1_000;
-        let most = self.options.delay_max_us * 1_000;
+        let min = self.options.delay_min_us * 1_000;
+        let max = self.options.delay_max_us * 1_000;
         if self.healed {
-            return self.rng.between(least, most).min(self.options.period() / 8);
+            return self.rng.between(min, max).min(self.options.period() / 8);
         }
         if self.rng.chance(self.options.tail) {
             return self.rng.below(2 * self.options.lease());
         }
         let slow = if self.slow_network > 0 { self.options.renew() } else { 0 };
-        self.rng.between(least, most + slow)
+        self.rng.between(min, max + slow)
     }
 
     pub(super) fn is_lost(&mut self, per_mille: u64) -> bool {

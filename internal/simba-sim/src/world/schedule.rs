@@ -126,8 +126,8 @@ impl World {
 
     fn policy(&self) -> Policy {
         let repeat = if self.options.at_least_once == 1 { Repeat::Unfinished } else { Repeat::Never };
-        let most = NonZeroU32::new(u32::try_from(self.options.seed % 3).unwrap_or(0));
-        Policy { missed: most.map_or(Missed::Once, Missed::UpTo), repeat }
+        let max = NonZeroU32::new(u32::try_from(self.options.seed % 3).unwrap_or(0));
+        Policy { missed: max.map_or(Missed::Once, Missed::UpTo), repeat }
     }
 
     /// Whether the term's work is in a run, or is no schedule.

@@ -331,8 +331,8 @@ impl State {
 
         // The interval is a quarter of the wait so far, with an eighth of jitter. From 2.5 s on only the
         // normal retry is left.
-        let least = u64::try_from(setup.profile.min_poll_interval.as_millis()).unwrap();
-        let poll = (since.saturating_sub(lease.nodes[&caller.node].since) / 4).max(25).max(least);
+        let min = u64::try_from(setup.profile.min_poll_interval.as_millis()).unwrap();
+        let poll = (since.saturating_sub(lease.nodes[&caller.node].since) / 4).max(25).max(min);
         let poll = if poll < RENEW / 2 { poll + poll / 8 } else { RENEW };
 
         // The limit of queues: a release notifies two waiters. If the first is dead and the second does not
@@ -373,9 +373,9 @@ impl State {
                     && self.now > since + self.max_wait(caller, at, since)
                 {
                     let name = &lease.name;
-                    let most = self.max_wait(caller, at, since);
+                    let max = self.max_wait(caller, at, since);
                     return Some(format!(
-                        "promptness: {name} is free since {since} ms, and c{id} may wait {most} ms"
+                        "promptness: {name} is free since {since} ms, and c{id} may wait {max} ms"
                     ));
                 }
                 // It waits for its next lock only when it has this one.

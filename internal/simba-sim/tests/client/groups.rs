@@ -91,8 +91,8 @@ impl World<'_> {
                 self.disturb().await;
 
                 // The short pauses hit members that are being admitted, or are raising tokens.
-                let most = self.rng.pick(&[100, 1_000, RENEW, 2 * LEASE]);
-                sleep(ms(self.rng.below(most))).await;
+                let max = self.rng.pick(&[100, 1_000, RENEW, 2 * LEASE]);
+                sleep(ms(self.rng.below(max))).await;
             }
         }
         self.settle().await;

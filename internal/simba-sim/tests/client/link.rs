@@ -154,10 +154,10 @@ impl Link {
 
     /// A slow read returns what the store had when it began.
     async fn delay_read(&self, what: &str) {
-        let (most, until) = self.site.state().nodes[self.node].slow_reads;
+        let (max, until) = self.site.state().nodes[self.node].slow_reads;
         if matches!(what, "read" | "last claim") && self.site.time.elapsed() < until {
             let _struck = self.strike(Strike::Slowed);
-            let delay = self.site.state().rng.between(most / 2, most);
+            let delay = self.site.state().rng.between(max / 2, max);
             sleep(ms(delay)).await;
         }
     }
@@ -258,8 +258,8 @@ impl Link {
                 ["lost request", "refused request", "lost reply", "broken reply", "late call", "late call"];
             let fault = state.rng.pick(&faults[..if is_cut { 3 } else { 6 }]);
             let [there, back] = [(); 2].map(|()| {
-                let most = state.rng.pick(&[1, 8 * self.setup.round_trip(), 2 * RENEW]);
-                state.delay() + state.rng.below(most)
+                let max = state.rng.pick(&[1, 8 * self.setup.round_trip(), 2 * RENEW]);
+                state.delay() + state.rng.below(max)
             });
             state.fault(self.node, fault, there + RECOVERY);
             (fault, there, back)

@@ -136,11 +136,11 @@ fn a_thousand_nodes_that_want_one_lock_at_once_are_all_served() {
 /// second in line tries too.
 #[test]
 fn contended_locks_are_served_on_every_kind_of_store_and_link() {
-    for (wakes, most_attempts) in [(Wakes::Queues, 4), (Wakes::Turnstile, 4), (Wakes::Polling, 20)] {
+    for (wakes, max_attempts) in [(Wakes::Queues, 4), (Wakes::Turnstile, 4), (Wakes::Polling, 20)] {
         for round_trip in [2, 20, 100, 300] {
             let load = Load { nodes: 10, wakes, round_trip, locks: 20, interval: None, ..REQUESTS };
             let served = served(Load { limit: 300_000, ..load });
-            assert!(served.attempts <= 200 * most_attempts, "{served:?} of {load:?}");
+            assert!(served.attempts <= 200 * max_attempts, "{served:?} of {load:?}");
         }
     }
 }

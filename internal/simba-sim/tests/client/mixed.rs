@@ -159,12 +159,12 @@ fn percentile(sorted: &[u64], percent: usize) -> u64 {
 fn a_lock_takes_one_round_trip_and_a_permit_two() {
     for (round_trip, interval) in [(20, 200), (20, 5), (100, 200), (100, 5), (120, 33)] {
         // In tenths of a round trip.
-        for (kind, median, most) in [(Kind::Lock, 13, 25), (Kind::Key, 13, 25), (Kind::Permit, 25, 50)] {
+        for (kind, median, max) in [(Kind::Lock, 13, 25), (Kind::Key, 13, 25), (Kind::Permit, 25, 50)] {
             let load = Load { kinds: &[kind], round_trip, interval, ..USUAL };
             let waits = &served(load).0[&kind];
             let waited = [50, 99].map(|percent| percentile(waits, percent));
             assert!(
-                waited[0] * 10 <= round_trip * median && waited[1] * 10 <= round_trip * most,
+                waited[0] * 10 <= round_trip * median && waited[1] * 10 <= round_trip * max,
                 "{waited:?} of {load:?}"
             );
         }

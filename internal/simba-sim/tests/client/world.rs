@@ -134,8 +134,8 @@ impl World<'_> {
             self.burst(has_faults).await;
             let calm_at = self.site.state().calm_at;
             self.site.time.sleep_until(calm_at).await;
-            let most = self.rng.pick(&[1, 1_000, LEASE]);
-            sleep(ms(self.rng.below(most))).await;
+            let max = self.rng.pick(&[1, 1_000, LEASE]);
+            sleep(ms(self.rng.below(max))).await;
         }
         if self.repeats == Some(true) {
             // A burst rarely hits the leader during a run.
@@ -248,12 +248,12 @@ impl World<'_> {
         process.callers.spawn(async move {
             for _ in 0..rng.between(1, 4) {
                 let time = |rng: &mut Rng| {
-                    let most = if rng.chance(15) {
+                    let max = if rng.chance(15) {
                         LEASE
                     } else {
                         rng.pick(&[1, round_trip, 3 * round_trip, span, span])
                     };
-                    rng.below(most)
+                    rng.below(max)
                 };
                 let short = time(&mut rng);
                 let hold = time(&mut rng);

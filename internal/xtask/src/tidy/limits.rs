@@ -1,6 +1,6 @@
 //! `docs/reference/limits.md`: each number equals the constant that the comment after it names.
 //!
-//! A row ends like `| 16 KiB <!-- settings/sources.rs LONGEST_VALUE --> |`, with the end of the file's path.
+//! A row ends like `| 16 KiB <!-- settings/sources.rs MAX_VALUE --> |`, with the end of the file's path.
 
 use super::Source;
 

@@ -3,11 +3,11 @@
 use super::Source;
 
 /// Lines at most; longer files are cut where they have a joint.
-const MOST_LINES: usize = 800;
+const MAX_LINES: usize = 800;
 /// Files that may be longer, each with its reason.
 const LONG: &[(&str, &str)] = &[];
 /// Characters of a line at most.
-const MOST_COLUMNS: usize = 160;
+const MAX_COLUMNS: usize = 160;
 /// Characters of a comment line at most: `max_width` of the formatter, which does not wrap comments itself.
 const COMMENT_COLUMNS: usize = 110;
 
@@ -102,7 +102,7 @@ fn script_comments(source: &Source, fault: &mut impl FnMut(String)) {
 fn rust(source: &Source, fault: &mut impl FnMut(String)) {
     let lines = source.text.lines().count();
     let excused = LONG.iter().any(|(path, _)| *path == source.path);
-    if lines > MOST_LINES && !excused {
+    if lines > MAX_LINES && !excused {
         fault(format!("{lines} lines; cut it where it has a joint, into files of about 500"));
     }
     for (n, line) in source.text.lines().enumerate() {
@@ -112,7 +112,7 @@ fn rust(source: &Source, fault: &mut impl FnMut(String)) {
             continue;
         }
 
-        let limit = if text.starts_with("//") { COMMENT_COLUMNS } else { MOST_COLUMNS };
+        let limit = if text.starts_with("//") { COMMENT_COLUMNS } else { MAX_COLUMNS };
         let width = line.chars().count();
         if width > limit {
             fault(format!("line {} has {width} characters; {limit} at most", n + 1));
@@ -151,8 +151,8 @@ mod tests {
         for (within, parts, _) in BANNED {
             assert!(faults(&format!("{within}a.rs"), &format!("{}\n", parts.concat())).contains("holds"));
         }
-        assert!(faults("a.rs", &"x\n".repeat(MOST_LINES + 1)).contains("lines; cut it"));
-        assert!(faults("a.rs", &format!("{}\n", "x".repeat(MOST_COLUMNS + 1))).contains("characters"));
+        assert!(faults("a.rs", &"x\n".repeat(MAX_LINES + 1)).contains("lines; cut it"));
+        assert!(faults("a.rs", &format!("{}\n", "x".repeat(MAX_COLUMNS + 1))).contains("characters"));
         assert!(faults("a.rs", &format!("// {}\n", "x".repeat(COMMENT_COLUMNS))).contains("110 at most"));
         assert!(faults("crates/a.lua", &format!("{}\n", "-".repeat(111))).contains("110 at most"));
         assert!(faults("crates/a/src/b.rs", "let now = clock_gettime(id);\n").contains("reads a clock"));

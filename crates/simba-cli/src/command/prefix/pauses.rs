@@ -19,7 +19,7 @@ use crate::{
 };
 
 /// The store keeps only the start of a longer reason, which `resume` would not recognize.
-const LONGEST_REASON: usize = 500;
+const MAX_REASON: usize = 500;
 
 pub(crate) fn pause(
     settings: &Settings,
@@ -103,10 +103,10 @@ pub(crate) fn resume(
 
 fn check_reason(reason: Option<&str>) -> Result<&str, Exit> {
     match reason {
-        Some(reason) if !reason.trim().is_empty() && reason.len() <= LONGEST_REASON => Ok(reason),
+        Some(reason) if !reason.trim().is_empty() && reason.len() <= MAX_REASON => Ok(reason),
         _ => Err(Exit::new(
             USAGE,
-            format!("--reason identifies the pauses of --prefix; give a text of 1 to {LONGEST_REASON} bytes"),
+            format!("--reason identifies the pauses of --prefix; give a text of 1 to {MAX_REASON} bytes"),
         )),
     }
 }

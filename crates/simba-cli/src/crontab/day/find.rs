@@ -7,7 +7,7 @@ use super::super::{
 };
 
 /// Cron's own limit for a command.
-const LONGEST_COMMAND: usize = 1_000;
+const MAX_COMMAND: usize = 1_000;
 
 /// How Perl, Python, awk, PHP, Ruby and bash read the clock.
 const OTHER_CLOCKS: &str =
@@ -148,7 +148,7 @@ fn substitution(text: &str) -> Option<(&str, usize)> {
 
     let rest = text.strip_prefix("$(")?;
     let mut depth = 1;
-    for (at, next) in rest.char_indices().take(LONGEST_COMMAND) {
+    for (at, next) in rest.char_indices().take(MAX_COMMAND) {
         match next {
             '(' => depth += 1,
             ')' if depth == 1 => return Some((&rest[..at], at + 3)),

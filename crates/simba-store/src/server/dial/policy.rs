@@ -33,7 +33,7 @@ use crate::server::hosts::is_final;
 
 /// The connections of a node to one address, logins included: the usual one, a spare or a subscription, and
 /// one for a late renewal.
-const MOST_CONNECTIONS: usize = 3;
+const MAX_CONNECTIONS: usize = 3;
 
 /// The first silent login gets three limits of the call that waits, which is the lease duration by default.
 /// So the last renewal of a session, whose limit is shorter, can still try another login.
@@ -49,7 +49,7 @@ const MAX_FIRST_LOGIN_TIMEOUT: Duration = Duration::from_secs(15);
 const LATER_LOGIN_TIMEOUTS: [Duration; 2] = [Duration::from_secs(25), Duration::from_secs(50)];
 
 /// The most logins in the [`FIRST_MINUTE`] of a silence.
-const MOST_SILENT_LOGINS: usize = 4;
+const MAX_SILENT_LOGINS: usize = 4;
 const FIRST_MINUTE: Duration = Duration::from_secs(60);
 
 /// A redial spares a login that is younger than this, or than twice the last one. It is not silent yet.
@@ -65,7 +65,7 @@ pub(super) const MAX_LOGIN_TIMEOUT: Duration = Duration::from_secs(90);
 const FIRST_BACKOFF: Duration = Duration::from_millis(100);
 
 /// The longest pause after refusals: what the guarantee on recovery allows beyond the lease duration.
-const LONGEST_BACKOFF: Duration = Duration::from_secs(3);
+const MAX_BACKOFF: Duration = Duration::from_secs(3);
 
 /// A lock delays no login. After one that took longer, overload explains a late renewal, and nobody asks.
 const SLOW_LOGIN: Duration = Duration::from_secs(1);
@@ -74,7 +74,7 @@ const SLOW_LOGIN: Duration = Duration::from_secs(1);
 const REST_IN_LOGINS: u32 = 4;
 
 /// The longest such rest: two default renew intervals. A login that outlasted a stall says little about now.
-const LONGEST_REST: Duration = Duration::from_secs(10);
+const MAX_LOGIN_PAUSE: Duration = Duration::from_secs(10);
 
 /// How long a node's only connection waits for its first call. A candidate that has backed off returns by
 /// then.
@@ -240,7 +240,7 @@ impl<T> Policy<T> {
 
         if is_refusal {
             let doubled = FIRST_BACKOFF.saturating_mul(2_u32.saturating_pow(self.refusals));
-            let half = doubled.min(LONGEST_BACKOFF) / 2;
+            let half = doubled.min(MAX_BACKOFF) / 2;
             let until = now + half + half * u32::from(jitter) / 256;
 
             self.silence = None;
@@ -342,7 +342,7 @@ impl<T> Policy<T> {
         };
 
         let (ended, took) = self.last_login.unwrap_or((now, Duration::ZERO));
-        let rested = ended + (took * REST_IN_LOGINS).min(LONGEST_REST);
+        let rested = ended + (took * REST_IN_LOGINS).min(MAX_LOGIN_PAUSE);
         let start = match demand.purpose {
             Purpose::Diagnosis if took > SLOW_LOGIN => return Plan::Wait(None),
             Purpose::Hedge if self.was_needless => start.max(rested),
@@ -356,7 +356,7 @@ impl<T> Policy<T> {
     fn start_login(&mut self, kind: TypeId, now: Instant) -> Id {
         // An unused connection of this kind was too old. Those of other kinds stay if there is room.
         self.finished.retain(|finished| finished.kind != kind);
-        self.finished.truncate((MOST_CONNECTIONS - 1).saturating_sub(self.counted()));
+        self.finished.truncate((MAX_CONNECTIONS - 1).saturating_sub(self.counted()));
 
         if let State::LoggingIn { id, .. } = self.state {
             self.abandon(id, now);
@@ -384,19 +384,19 @@ impl<T> Policy<T> {
     fn exhausted_silence(&self) -> Option<Silence> {
         let in_progress = usize::from(self.is_logging_in());
 
-        self.silence.filter(|silence| silence.abandoned + in_progress >= MOST_SILENT_LOGINS)
+        self.silence.filter(|silence| silence.abandoned + in_progress >= MAX_SILENT_LOGINS)
     }
 
     fn has_room(&self, purpose: Purpose) -> bool {
         match purpose {
             Purpose::Turnstile => true,
-            Purpose::Spare => self.counted() + 1 < MOST_CONNECTIONS,
+            Purpose::Spare => self.counted() + 1 < MAX_CONNECTIONS,
             Purpose::Renewal
             | Purpose::Hedge
             | Purpose::Survey
             | Purpose::Call
             | Purpose::Watch
-            | Purpose::Diagnosis => self.counted() < MOST_CONNECTIONS,
+            | Purpose::Diagnosis => self.counted() < MAX_CONNECTIONS,
         }
     }
 

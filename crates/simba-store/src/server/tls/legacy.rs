@@ -83,7 +83,7 @@ fn may_sign(ca: &Certificate, below: u8) -> bool {
     let Ok(Some((_, limits))) = ca.tbs_certificate.get::<BasicConstraints>() else { return false };
     let mut usages = ca.tbs_certificate.filter::<KeyUsage>();
     let signs_certificates = usages.all(|usage| usage.is_ok_and(|(_, usage)| usage.key_cert_sign()));
-    limits.ca && signs_certificates && limits.path_len_constraint.is_none_or(|most| below <= most)
+    limits.ca && signs_certificates && limits.path_len_constraint.is_none_or(|max| below <= max)
 }
 
 fn has_signed(ca: &TrustAnchor<'_>, certificate: &Certificate, algorithms: &[Algorithm]) -> Option<bool> {

@@ -406,9 +406,9 @@ fn advice(job: &LeaseName, advice: &Advice, holders: &[Arc<Owner>], has_lost_run
 
 /// Names the first few.
 pub fn list(all: &[impl fmt::Display]) -> String {
-    const MOST: usize = 5;
+    const MAX_LISTED: usize = 5;
 
-    let named: Vec<_> = all.iter().take(MOST).map(ToString::to_string).collect();
+    let named: Vec<_> = all.iter().take(MAX_LISTED).map(ToString::to_string).collect();
     match all.len() - named.len() {
         0 => named.join(", "),
         more => format!("{} and {more} more", named.join(", ")),

@@ -8,7 +8,7 @@ use super::{resend::Resend, route::Route};
 
 /// An outage is reported after this long, or after a third of a shorter lease. A restart of the store that
 /// takes a few seconds should wake nobody.
-const LONGEST_UNREPORTED: Duration = Duration::from_secs(20);
+const MAX_UNREPORTED: Duration = Duration::from_secs(20);
 
 /// A job counts as unreadable after this long, which takes three failed reads.
 pub(super) const UNREADABLE_AFTER: Duration = Duration::from_secs(12);
@@ -147,7 +147,7 @@ impl Outage {
         if self.access != Access::Works {
             let (began, ended) = self.span?;
             let is_long = self.access == Access::Unreadable
-                || ended.saturating_since(began) >= LONGEST_UNREPORTED.min(self.timing.lease() / 3);
+                || ended.saturating_since(began) >= MAX_UNREPORTED.min(self.timing.lease() / 3);
 
             let undelivered = Undelivered::Beginning(self.access);
             let is_unheard = !self.was_reported || self.may_have_new_routes || is_retry_due(undelivered);

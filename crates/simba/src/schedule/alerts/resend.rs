@@ -6,13 +6,13 @@ use simba_core::Instant;
 
 const FIRST_DELAY: Duration = Duration::from_secs(60);
 /// It is long, because a hook may deliver the alert and still exit with an error.
-const LONGEST_DELAY: Duration = Duration::from_secs(3_600);
+const MAX_DELAY: Duration = Duration::from_secs(3_600);
 
 /// The time until the next attempt, after this many failures in a row.
 #[must_use]
 pub fn resend_delay(failures: u32) -> Duration {
     let Some(repetitions) = failures.checked_sub(1) else { return Duration::ZERO };
-    FIRST_DELAY.saturating_mul(2_u32.saturating_pow(repetitions)).min(LONGEST_DELAY)
+    FIRST_DELAY.saturating_mul(2_u32.saturating_pow(repetitions)).min(MAX_DELAY)
 }
 
 /// The failed attempts on one route.
@@ -34,7 +34,7 @@ impl Resend {
 
     /// Whether the route has failed for about an hour.
     pub(super) fn is_exhausted(self) -> bool {
-        self.delay() >= LONGEST_DELAY
+        self.delay() >= MAX_DELAY
     }
 
     /// Only a repetition doubles the delay. A new alert is sent without waiting for it.

@@ -7,7 +7,7 @@ use std::{
 };
 
 /// How many routes with one command a node's own alert takes. Ten thousand tenants may share a hook.
-const MOST_PER_COMMAND: usize = 20;
+const MAX_PER_COMMAND: usize = 20;
 
 /// One way on which a job's alerts reach people, such as a hook with its environment. Equal routes of
 /// different jobs reach the same people.
@@ -54,7 +54,7 @@ pub fn node_routes<J>(routes: impl IntoIterator<Item = (Route, J)>) -> BTreeMap<
     all.retain(|(route, _)| {
         let count = counts.entry((route.name, route.command)).or_insert(0);
         *count += 1;
-        *count <= MOST_PER_COMMAND
+        *count <= MAX_PER_COMMAND
     });
     all.into_iter().collect()
 }

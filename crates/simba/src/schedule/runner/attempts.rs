@@ -17,7 +17,7 @@ use crate::{
     counters::{Outcome, Timer},
     driver::{Event, Shared},
     election::{AttemptLink, Interrupt, Leftovers, Scope},
-    job_status::{Facts, SHORTEST_HANG, between, later},
+    job_status::{Facts, MIN_HANG, between, later},
     schedule::{
         alerts::are_lost_days,
         operator::cancel,
@@ -297,7 +297,7 @@ impl Lead<'_> {
         let when = &self.plan.when;
         let started = run.started.unwrap_or(run.scheduled);
         let Some(first_blocked) = when.next_after(started) else { return Ok(()) };
-        self.sleep(SHORTEST_HANG).await?;
+        self.sleep(MIN_HANG).await?;
 
         let report_at = self.hangs_at(run).max(first_blocked);
         while self.now() < report_at {

@@ -413,9 +413,9 @@ impl Lead<'_> {
         Over(Flow::StepDown(self.shared.timing.renew()))
     }
 
-    fn random_delay(&self, most: Duration) -> Duration {
-        let most = u64::try_from(most.as_nanos()).unwrap_or(u64::MAX);
-        Duration::from_nanos(self.shared.random().checked_rem(most).unwrap_or(0))
+    fn random_delay(&self, max: Duration) -> Duration {
+        let max = u64::try_from(max.as_nanos()).unwrap_or(u64::MAX);
+        Duration::from_nanos(self.shared.random().checked_rem(max).unwrap_or(0))
     }
 
     fn still_leads(&self) -> Result<(), Over> {

@@ -17,7 +17,7 @@ use crate::{
 
 /// The longest timer for a time limit. The driver keeps a timer until it fires, so a frequent job with a
 /// generous limit would pile up long ones.
-const LONGEST_TIMER: Duration = Duration::from_secs(10);
+const MAX_TIMER: Duration = Duration::from_secs(10);
 
 pub(super) struct Supervisor {
     pub(super) context: Arc<Context>,
@@ -143,7 +143,7 @@ impl Supervisor {
         loop {
             match self.tick.time_left() {
                 Some(Duration::ZERO) => return,
-                Some(left) if !shared.closed.is_cancelled() => shared.rest(left.min(LONGEST_TIMER)).await,
+                Some(left) if !shared.closed.is_cancelled() => shared.rest(left.min(MAX_TIMER)).await,
                 _ => pending().await,
             }
         }

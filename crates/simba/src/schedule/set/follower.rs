@@ -35,7 +35,7 @@ use crate::{
 const RETRY_DELAY: Duration = Duration::from_secs(10);
 
 /// A load that blocks cannot be dropped, and keeps a thread and probably a connection.
-const MOST_STUCK_LOADS: usize = 3;
+const MAX_STUCK_LOADS: usize = 3;
 
 type Loaded<K> = Result<Entries<K>, String>;
 pub(super) type Load<K> = dyn Fn() -> BoxFuture<'static, Loaded<K>> + Send + Sync;
@@ -59,8 +59,8 @@ impl<K: Send + 'static> Loader<K> {
         if is_ending(&self.shared) {
             return Err(Error::ShuttingDown.to_string());
         }
-        if Arc::strong_count(&self.load) > MOST_STUCK_LOADS {
-            return Err(format!("{MOST_STUCK_LOADS} earlier calls have not returned yet"));
+        if Arc::strong_count(&self.load) > MAX_STUCK_LOADS {
+            return Err(format!("{MAX_STUCK_LOADS} earlier calls have not returned yet"));
         }
 
         let load = Arc::clone(&self.load);

@@ -10,14 +10,14 @@ use simba_backend::{LeaseName, NodeLabel};
 use crate::schedule::alerts::{Alert, AlertKind, of_node};
 
 /// How many bad entries one alert explains.
-const MOST_EXPLAINED: usize = 10;
+const MAX_EXPLAINED: usize = 10;
 
 /// How many more it names. A pager may refuse a longer message.
-const MOST_NAMED: usize = 100;
+const MAX_NAMED: usize = 100;
 
 /// How many different mistakes of one entry are reported before it is corrected. The text of an error may
 /// change with each load, for example if it has a timestamp.
-const MOST_MISTAKES: usize = 5;
+const MAX_MISTAKES: usize = 5;
 
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 enum Problem {
@@ -121,9 +121,9 @@ impl Trouble {
 
         let mut news = Problems::new();
         for (problem, text) in &self.problems {
-            let most = if matches!(problem, Problem::Entry(_)) { MOST_MISTAKES } else { 1 };
+            let max = if matches!(problem, Problem::Entry(_)) { MAX_MISTAKES } else { 1 };
             let logged = self.logged.entry(problem.clone()).or_default();
-            if logged.len() < most && logged.insert(text.clone()) {
+            if logged.len() < max && logged.insert(text.clone()) {
                 news.insert(problem.clone(), text.clone());
             }
         }
@@ -134,7 +134,7 @@ impl Trouble {
         self.undelivered.extend(news.clone());
 
         let alert = self.failure(&news)?.alert;
-        Some(News { alert, more: news.into_values().skip(MOST_EXPLAINED).collect() })
+        Some(News { alert, more: news.into_values().skip(MAX_EXPLAINED).collect() })
     }
 
     /// The next alert for the callback.
@@ -165,10 +165,10 @@ impl Trouble {
         let mut named = Problems::new();
         let mut lines = Vec::new();
         let mut keys = Vec::new();
-        for (problem, text) in problems.iter().take(MOST_EXPLAINED + MOST_NAMED) {
+        for (problem, text) in problems.iter().take(MAX_EXPLAINED + MAX_NAMED) {
             named.insert(problem.clone(), text.clone());
             match problem {
-                Problem::Entry(key) if lines.len() == MOST_EXPLAINED => keys.push(format!("{key:?}")),
+                Problem::Entry(key) if lines.len() == MAX_EXPLAINED => keys.push(format!("{key:?}")),
                 _ => lines.push(text.clone()),
             }
         }

@@ -13,7 +13,7 @@ use crate::{
 };
 
 /// The most standbys that are shown for one job.
-const MOST_SHOWN: u8 = 16;
+const MAX_STANDBYS: u8 = 16;
 
 /// A longer hash would let a reader of the store confirm a guessed password. The price is that one
 /// difference in 65,536 goes unnoticed.
@@ -24,7 +24,7 @@ pub(crate) fn hash(definition: &[u8]) -> String {
 /// The schedule of such a lease.
 pub(crate) fn schedule_of(lease: &LeaseName) -> Option<&str> {
     let (schedule, number) = lease.as_str().rsplit_once(OTHER_DEFINITION)?;
-    number.parse().is_ok_and(|number: u8| number < MOST_SHOWN).then_some(schedule)
+    number.parse().is_ok_and(|number: u8| number < MAX_STANDBYS).then_some(schedule)
 }
 
 /// The names of all these leases begin with this.
@@ -34,7 +34,7 @@ pub(crate) fn prefix(schedule: &LeaseName) -> String {
 
 /// Acquires the first of these leases that is free.
 pub(crate) async fn show(client: &Simba, schedule: &LeaseName) -> Result<Option<LockTerm>, LockError> {
-    for number in 0..MOST_SHOWN {
+    for number in 0..MAX_STANDBYS {
         let lease = client.lock(&format!("{schedule}{OTHER_DEFINITION}{number}"))?.note().observing(false);
         if let Some(held) = lease.try_acquire().await? {
             return Ok(Some(held));

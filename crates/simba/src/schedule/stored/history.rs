@@ -7,9 +7,9 @@ use simba_schedule::When;
 pub(crate) const HISTORY: RecordKind = RecordKind::new("history");
 
 /// The longest error text or reason, in bytes.
-const LONGEST_TEXT: usize = 500;
+const MAX_TEXT: usize = 500;
 /// The longest end of a command's standard error, in bytes.
-const LONGEST_OUTPUT: usize = 2_000;
+const MAX_OUTPUT: usize = 2_000;
 
 /// A history that cannot be read starts again. One that an older version has written is completed.
 pub(crate) fn parse(record: Option<&Record>) -> History {
@@ -61,7 +61,7 @@ pub(crate) fn pause_text(pause: &Pause) -> String {
 
 /// The beginning of a user's text.
 pub(crate) fn head(text: &str) -> String {
-    match text.char_indices().find(|(at, _)| *at >= LONGEST_TEXT) {
+    match text.char_indices().find(|(at, _)| *at >= MAX_TEXT) {
         Some((at, _)) => format!("{}...", &text[..at]),
         None => text.to_owned(),
     }
@@ -70,7 +70,7 @@ pub(crate) fn head(text: &str) -> String {
 /// The last lines of an output, or the end of its last line.
 pub(crate) fn tail(text: &str) -> &str {
     let text = text.trim_end();
-    let Some((at, _)) = text.char_indices().rev().find(|(at, _)| text.len() - at > LONGEST_OUTPUT) else {
+    let Some((at, _)) = text.char_indices().rev().find(|(at, _)| text.len() - at > MAX_OUTPUT) else {
         return text;
     };
     text[at..].split_once('\n').map_or(&text[at..], |(_, lines)| lines)

@@ -38,11 +38,11 @@ use crate::{
 };
 
 /// The most changes that wait for the store. More would only push each other out of the history.
-const MOST_PENDING: usize = 4 * History::KEPT;
+const MAX_PENDING: usize = 4 * History::KEPT;
 
 /// The longest pause after a denied write. The history resumes within this time after a grant, and 300 jobs
 /// without the privilege cause one error a second.
-const LONGEST_BACKOFF: Duration = Duration::from_secs(300);
+const MAX_BACKOFF: Duration = Duration::from_secs(300);
 
 /// A change of the history.
 #[derive(Clone, Debug)]
@@ -174,7 +174,7 @@ impl State {
             &self.failure,
             Some(Error::Store(failure)) if matches!(failure.kind, FailureKind::Denied | FailureKind::Unsuitable)
         );
-        let pause = self.backoff.map_or(first_pause, |(_, pause)| pause * 2).min(LONGEST_BACKOFF);
+        let pause = self.backoff.map_or(first_pause, |(_, pause)| pause * 2).min(MAX_BACKOFF);
 
         self.backoff = is_denied.then_some((now, pause));
     }
@@ -223,7 +223,7 @@ impl State {
         }
 
         self.pending.retain(|(_, earlier)| !change.supersedes(earlier));
-        if self.pending.len() >= MOST_PENDING {
+        if self.pending.len() >= MAX_PENDING {
             let oldest_run = self.pending.iter().position(|(_, change)| matches!(change, Change::Run(_)));
             self.pending.remove(oldest_run.unwrap_or(0));
         }

@@ -14,7 +14,7 @@ use crate::{client::Inspector, error::Error, job_status::between};
 pub(crate) const WARNINGS: RecordKind = RecordKind::new("warnings");
 
 /// The most warnings that are kept for one schedule. They fit into a record.
-const MOST_KEPT: usize = 12;
+const MAX_KEPT: usize = 12;
 
 /// A problem that one node has with a schedule, such as a hook that fails.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -63,7 +63,7 @@ impl Inspector {
         let update = self.update_record(WARNINGS, name, None, |record| {
             let before = current(record, now);
             let others = before.iter().filter(|warning| warning.node != *node).cloned();
-            let after: Vec<_> = own.clone().chain(others).take(MOST_KEPT).collect();
+            let after: Vec<_> = own.clone().chain(others).take(MAX_KEPT).collect();
 
             serde_json::to_string(&after).ok().filter(|_| after != before)
         });

@@ -190,8 +190,8 @@ async fn a_run_begins_only_in_a_term_that_is_renewed() {
     lab.store.set(Mode::Pass);
     let before = left.lock().unwrap().len();
     lab.run_until("more runs", || left.lock().unwrap().len() >= before + 8).await;
-    let least = left.lock().unwrap().iter().min().copied().unwrap();
+    let min = left.lock().unwrap().iter().min().copied().unwrap();
     let period = simba.snapshot().session.period.unwrap();
-    assert!(least >= period, "{least:?} were left, and {period:?} is the time between renewals");
+    assert!(min >= period, "{min:?} were left, and {period:?} is the time between renewals");
     soon("closed", simba.close()).await;
 }

@@ -76,12 +76,9 @@ async fn many_names_are_acquired_by_the_functions_of_postgres() -> Done {
     assert!(matches!(store.acquire(session, &names, LIMIT).await?, Acquired::Judged { .. }));
     let log = server.sql("simba", "select pg_read_file('plans/all')");
     let compared = log.split("Rows Removed by Join Filter: ").skip(1);
-    let most = compared.filter_map(|rest| rest.lines().next()?.trim().parse::<u32>().ok()).max();
+    let max = compared.filter_map(|rest| rest.lines().next()?.trim().parse::<u32>().ok()).max();
     assert!(log.contains("simba_acquire"), "no plan was reported");
-    assert!(
-        most.is_none_or(|most| most < 1_000_000),
-        "{most:?} pairs of rows were compared in a transaction"
-    );
+    assert!(max.is_none_or(|max| max < 1_000_000), "{max:?} pairs of rows were compared in a transaction");
     Ok(())
 }
 

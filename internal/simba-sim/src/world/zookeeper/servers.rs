@@ -46,8 +46,8 @@ impl World {
     /// How long a message takes from server to server.
     fn hop(&mut self) -> u64 {
         let tick = self.ensemble.tick;
-        let most = if !self.healed && self.rng.chance(5) { 2 * tick } else { tick / 10 };
-        self.rng.below(most)
+        let max = if !self.healed && self.rng.chance(5) { 2 * tick } else { tick / 10 };
+        self.rng.below(max)
     }
 
     fn up(&mut self, server: usize, up: Up) {

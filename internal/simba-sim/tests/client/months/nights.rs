@@ -88,7 +88,7 @@ impl World {
 
         let caught_up = match self.service.options.missed {
             Missed::Skip => 0,
-            Missed::UpTo(most) => most.get() as usize,
+            Missed::UpTo(max) => max.get() as usize,
             _ => 1,
         };
         let (missed, due) = times.split_at(times.len().saturating_sub(caught_up));

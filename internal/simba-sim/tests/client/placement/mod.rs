@@ -38,14 +38,14 @@ async fn elect(fleet: &Fleet, candidates: &[(&str, u32)]) {
 
 /// Checks that no node leads over 135% of its fair share, which is 45% of the jobs on three nodes.
 #[track_caller]
-fn assert_even(fleet: &Fleet, stage: &str, jobs: usize, nodes: usize, most_moves: usize) {
+fn assert_even(fleet: &Fleet, stage: &str, jobs: usize, nodes: usize, max_moves: usize) {
     let shares: Vec<usize> = fleet.shares().into_values().collect();
     let moves = fleet.take_moves();
     eprintln!("{stage}: shares {shares:?} after {moves} moves");
 
     assert_eq!((shares.len(), shares.iter().sum()), (nodes, jobs), "{stage}");
     assert!(shares.iter().all(|share| share * nodes * 100 <= jobs * 135), "{stage}");
-    assert!(moves <= most_moves, "{stage}");
+    assert!(moves <= max_moves, "{stage}");
 }
 
 fn restart_and_crash(jobs: usize, nodes: usize) {

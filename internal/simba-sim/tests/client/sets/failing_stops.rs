@@ -20,7 +20,7 @@ const EVENTS: &str = "one step, two steps, stop of the set, error in a stop, han
 
 const TENANTS: u64 = 6;
 const PERIOD: u64 = 600_000;
-const LONGEST_RUN: u64 = 6_000;
+const MAX_RUN: u64 = 6_000;
 const TIME_LIMIT: u64 = 7_000;
 const SHORT_DELAY: u64 = 500;
 
@@ -95,7 +95,7 @@ impl Service {
 
         for _ in 0..3 {
             // The shorter wait meets the claims.
-            let longest = rng.pick(&[100, LONGEST_RUN]);
+            let longest = rng.pick(&[100, MAX_RUN]);
             sleep(ms(rng.below(longest))).await;
             replicas.push(self.start());
 
@@ -151,7 +151,7 @@ impl Service {
             self.site.state().count("retry in a stop");
         }
 
-        let duration = self.site.state().rng.below(LONGEST_RUN);
+        let duration = self.site.state().rng.below(MAX_RUN);
         sleep(ms(duration)).await;
 
         let is_unlucky = self.site.state().rng.chance(400);

@@ -3,7 +3,7 @@
 use super::{
     Exemption, GRACE, LAG, Verdict, ensure,
     evidence::{Alert, Attempt, Cause, Entry, Outcome, View},
-    inbox::{Inbox, LONGEST_DELIVERY, PROMPT_ALERT},
+    inbox::{Inbox, MAX_DELIVERY, PROMPT_ALERT},
     millis,
 };
 
@@ -265,7 +265,7 @@ pub(super) fn missed_times_are_delivered(job: &Inbox<'_>) -> Verdict {
 
         let mut finders = job.reigns_between(before.at, view.at);
         let has_sender = finders.all(|reign| {
-            job.can_alert(reign.term.node).covers(reign.span.start.max(before.at), view.at + LONGEST_DELIVERY)
+            job.can_alert(reign.term.node).covers(reign.span.start.max(before.at), view.at + MAX_DELIVERY)
         });
         ensure!(
             job.is_excused(
@@ -306,11 +306,11 @@ pub(super) fn recoveries_are_delivered(job: &Inbox<'_>) -> Verdict {
     let mut last_two = own_alerts.rev().take(2);
     let exemptions = [
         (Exemption::UNRECORDED_ALERT, last_two.any(|alert| job.is_unrecorded(alert))),
-        (Exemption::RETIRED, last.at <= job.retired_at() + LONGEST_DELIVERY),
+        (Exemption::RETIRED, last.at <= job.retired_at() + MAX_DELIVERY),
     ];
     ensure!(
         job.is_excused(last.at, &exemptions)
-            || job.is_excused(last.at, &job.alert_exemptions(last.at - LONGEST_DELIVERY, success.end + LAG)),
+            || job.is_excused(last.at, &job.alert_exemptions(last.at - MAX_DELIVERY, success.end + LAG)),
         "no recovery follows {last:?}"
     );
     Ok(())

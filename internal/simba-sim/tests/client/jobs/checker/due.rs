@@ -63,7 +63,7 @@ impl Job<'_> {
         let (overtime, _) = self.overtime_before(run);
         let now = self.clock_of(run.node, run.start) + self.skew - overtime;
         let backlog = self.times.iter().filter(|other| (time..=now).contains(&other.at)).count();
-        let keeps_it = |missed| matches!(missed, Missed::UpTo(most) if backlog <= most.get() as usize);
+        let keeps_it = |missed| matches!(missed, Missed::UpTo(max) if backlog <= max.get() as usize);
         let mut leaders = self.reigns_between(time - self.skew, run.start);
         run.scheduled > time
             && !self.has_new_expression(time - self.skew, run.start)
@@ -146,8 +146,8 @@ pub(super) fn no_backlog_runs(job: &Job<'_>) -> Verdict {
             "{run:?} starts early"
         );
 
-        let most = match settings.options.missed {
-            Missed::UpTo(most) => most.get() as usize,
+        let max = match settings.options.missed {
+            Missed::UpTo(max) => max.get() as usize,
             _ => 1,
         };
         // A repair settles only its own time, and an expression counts once a leader has recorded it.
@@ -159,7 +159,7 @@ pub(super) fn no_backlog_runs(job: &Job<'_>) -> Verdict {
         let later =
             job.expected().filter(could_run).map(|(time, _)| time).filter(|time| *time > run.scheduled);
         let (_, overtime) = job.overtime_before(run);
-        if later.take_while(|time| time + LAG + overtime < now).take(most).count() < most {
+        if later.take_while(|time| time + LAG + overtime < now).take(max).count() < max {
             continue;
         }
 

@@ -3,13 +3,13 @@
 use super::{
     Exemption, GRACE, LAG, Verdict, ensure,
     evidence::{Attempt, Outcome},
-    inbox::{Inbox, LONGEST_DELIVERY},
+    inbox::{Inbox, MAX_DELIVERY},
     millis,
     timeline::Job,
 };
 
 /// No shorter run hangs.
-const SHORTEST_HANG: u64 = 15_000;
+const MIN_HANG: u64 = 15_000;
 
 impl Job<'_> {
     /// From when a run certainly hangs, by the manual. The history may have dropped the longest success.
@@ -25,7 +25,7 @@ impl Job<'_> {
             .filter(|other| other.outcome == Outcome::Succeeded && other.start < run.start);
         let longest = successes.map(|other| self.noticed_end(other) - other.start).max().unwrap_or(0);
         let second_blocked = settings.next_after(settings.next_after(run.start + self.skew)?)?;
-        Some(second_blocked.max(run.start + SHORTEST_HANG.max(2 * longest)) + 2 * self.skew + LAG)
+        Some(second_blocked.max(run.start + MIN_HANG.max(2 * longest)) + 2 * self.skew + LAG)
     }
 
     /// Until when a run was in progress under a leader that was to stay.
@@ -60,9 +60,9 @@ pub(super) fn hung_runs_are_shown(job: &Job<'_>) -> Verdict {
 pub(super) fn hung_runs_are_delivered(job: &Inbox<'_>) -> Verdict {
     for run in &job.attempts {
         let Some(from) = job.hangs_at(run) else { continue };
-        let noticed = from + 2 * LONGEST_DELIVERY;
-        let deadline = noticed + LONGEST_DELIVERY;
-        let latest = if job.accepts_late_alerts { job.led_until(run) + LONGEST_DELIVERY } else { deadline };
+        let noticed = from + 2 * MAX_DELIVERY;
+        let deadline = noticed + MAX_DELIVERY;
+        let latest = if job.accepts_late_alerts { job.led_until(run) + MAX_DELIVERY } else { deadline };
         let is_reported = job.of_kind("hung").any(|alert| (run.start..latest).contains(&alert.at));
         if job.led_until(run) < noticed || job.is_paused_between(run.start, noticed) || is_reported {
             continue;
@@ -72,7 +72,7 @@ pub(super) fn hung_runs_are_delivered(job: &Inbox<'_>) -> Verdict {
         let is_reported_later =
             job.of_kind("hung").any(|alert| alert.run == Some((run.token, run.scheduled)));
         let awaits_sender = job.waits_for_crashed_senders().iter().any(|wait| {
-            let resumed = wait.end + 2 * LONGEST_DELIVERY;
+            let resumed = wait.end + 2 * MAX_DELIVERY;
             wait.start < deadline && from < resumed && (job.led_until(run) < resumed || is_reported_later)
         });
 
@@ -97,9 +97,8 @@ pub(super) fn hung_runs_are_long(job: &Inbox<'_>) -> Verdict {
         let Some(first) = attempts.first() else { continue };
 
         let is_long = attempts.iter().any(|run| {
-            let least =
-                job.settings_of(run).options.timeout.map_or(SHORTEST_HANG, |limit| millis(limit) + GRACE);
-            run.end.min(alert.at) + LAG >= run.start + least
+            let min = job.settings_of(run).options.timeout.map_or(MIN_HANG, |limit| millis(limit) + GRACE);
+            run.end.min(alert.at) + LAG >= run.start + min
         });
         ensure!(
             is_long || job.is_excused(alert.at, &job.illusions(first.start, alert.at)),

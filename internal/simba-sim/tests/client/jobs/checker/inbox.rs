@@ -16,7 +16,7 @@ use super::{
 pub(super) const PROMPT_ALERT: u64 = 120_000;
 
 /// How long a delivery takes at most.
-pub(super) const LONGEST_DELIVERY: u64 = 10_000 + LAG;
+pub(super) const MAX_DELIVERY: u64 = 10_000 + LAG;
 
 /// A process leaves a job's alerts to another sender for a minute, and can take 25 s to look.
 const WAIT_FOR_SENDER: u64 = 85_000 + LAG;
@@ -207,7 +207,7 @@ impl Inbox<'_> {
     pub(super) fn replaces_summary(&self, alert: &Alert) -> bool {
         let previous = self.alerts.iter().rfind(|other| other.at < alert.at).map_or(0, |other| other.at);
         self.job.alerts.iter().any(|summary| {
-            summary.kind == "store_up" && (previous + LONGEST_DELIVERY..alert.at).contains(&summary.at)
+            summary.kind == "store_up" && (previous + MAX_DELIVERY..alert.at).contains(&summary.at)
         })
     }
 
@@ -258,9 +258,7 @@ impl Inbox<'_> {
 
     /// Whether the other nodes may not know of this alert. It may have been the last of three.
     pub(super) fn is_unrecorded(&self, alert: &Alert) -> bool {
-        self.health[alert.node]
-            .unrecorded
-            .touches(alert.at - 3 * LONGEST_DELIVERY, alert.at + 2 * LONGEST_DELIVERY)
+        self.health[alert.node].unrecorded.touches(alert.at - 3 * MAX_DELIVERY, alert.at + 2 * MAX_DELIVERY)
     }
 
     /// Counts an exemption apart from those of the rules for runs, because excused alerts have a ceiling.

@@ -59,11 +59,11 @@ const GRACE: u64 = 60_000;
 const LAG: u64 = 3_000;
 
 /// So many of a hundred scheduled times must get a verdict.
-const LEAST_JUDGED: u64 = 90;
+const MIN_JUDGED: u64 = 90;
 
 /// For a hundred delivered alerts, so many may be excused as missing, late, repeated or untrue. A few
 /// worlds with a long outage can dominate a small sample.
-const fn most_excused(delivered: u64) -> u64 {
+const fn max_excused(delivered: u64) -> u64 {
     if delivered < 5_000 { 15 } else { 10 }
 }
 
@@ -245,10 +245,7 @@ pub(crate) fn summarize(counts: &BTreeMap<&'static str, u64>) -> (String, bool) 
     }
 
     let [delivered, excused] = [DELIVERED_ALERTS, EXCUSED_ALERTS].map(|name| counts.get(name).unwrap_or(&0));
-    (
-        lines.join("\n"),
-        per_mille >= 10 * LEAST_JUDGED && excused * 100 <= delivered * most_excused(*delivered),
-    )
+    (lines.join("\n"), per_mille >= 10 * MIN_JUDGED && excused * 100 <= delivered * max_excused(*delivered))
 }
 
 impl Job<'_> {

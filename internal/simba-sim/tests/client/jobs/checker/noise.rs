@@ -3,7 +3,7 @@
 use super::{
     Exemption, GRACE, LAG, Verdict, ensure,
     evidence::{Alert, Attempt, Outcome},
-    inbox::{Inbox, LONGEST_DELIVERY},
+    inbox::{Inbox, MAX_DELIVERY},
     millis,
 };
 
@@ -58,7 +58,7 @@ impl Inbox<'_> {
             let node = &self.world.nodes[run.node];
             let is_between =
                 run.outcome == Outcome::Succeeded && (before.end..after.start).contains(&run.end);
-            is_between && node.has_crashed && node.life.end < run.end + LONGEST_DELIVERY
+            is_between && node.has_crashed && node.life.end < run.end + MAX_DELIVERY
         });
 
         let mut failures = self.failed_deliveries.iter().filter(|failed| failed.start <= first.at);
@@ -142,8 +142,7 @@ pub(super) fn overdue_runs_are_late(job: &Inbox<'_>) -> Verdict {
 
         let is_late = alert.at + job.world.precision >= due + grace && !is_on_time;
         ensure!(
-            is_late
-                || job.is_excused(alert.at, &job.illusions(due.min(alert.at - LONGEST_DELIVERY), alert.at)),
+            is_late || job.is_excused(alert.at, &job.illusions(due.min(alert.at - MAX_DELIVERY), alert.at)),
             "{alert:?} is about a run that was not late"
         );
     }
@@ -166,7 +165,7 @@ pub(super) fn moving_queues_are_quiet(job: &Inbox<'_>) -> Verdict {
         }
 
         let recently =
-            (alert.at - GRACE + LAG).max(since + LAG)..alert.at - LONGEST_DELIVERY - job.world.renew - LAG;
+            (alert.at - GRACE + LAG).max(since + LAG)..alert.at - MAX_DELIVERY - job.world.renew - LAG;
         let has_moved = job
             .runs_with(|other| !is_for_lock || other.lock == options.lock)
             .any(|run| run.node == node && run.outcome != Outcome::Stopped && recently.contains(&run.end));
@@ -240,7 +239,7 @@ pub(super) fn alerts_have_a_reason(job: &Inbox<'_>) -> Verdict {
         ensure!(job.recipients.contains(&alert.recipient), "{alert:?} has reached another team");
 
         let previous = job.alerts[..index].last();
-        let since = previous.map_or(0, |previous| previous.at - LONGEST_DELIVERY);
+        let since = previous.map_or(0, |previous| previous.at - MAX_DELIVERY);
         let previous_kind = previous.map_or("recovered", |previous| &previous.kind);
 
         let mut settings = job.loads.iter().filter_map(|load| load.settings.as_ref());

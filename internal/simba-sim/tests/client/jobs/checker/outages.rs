@@ -3,12 +3,12 @@
 use super::{
     Exemption, GRACE, LAG, Verdict, ensure,
     evidence::{Alert, Outcome},
-    inbox::{Inbox, LONGEST_DELIVERY},
+    inbox::{Inbox, MAX_DELIVERY},
     spans::Spans,
 };
 
 /// The longest outage that needs no alert, once a renewal has failed.
-const LONGEST_UNREPORTED: u64 = 20_000;
+const MAX_UNREPORTED: u64 = 20_000;
 
 impl Inbox<'_> {
     fn node_alerts(&self, node: usize) -> impl DoubleEndedIterator<Item = &Alert> {
@@ -36,13 +36,13 @@ pub(super) fn outages_are_delivered(job: &Inbox<'_>) -> Verdict {
 
         for outage in &known.outages {
             // The summary of an earlier outage may still be on its way.
-            let noticed = outage.start + 2 * job.world.renew + LONGEST_UNREPORTED + 2 * LONGEST_DELIVERY;
-            let deadline = noticed + LONGEST_DELIVERY;
+            let noticed = outage.start + 2 * job.world.renew + MAX_UNREPORTED + 2 * MAX_DELIVERY;
+            let deadline = noticed + MAX_DELIVERY;
             if outage.end < noticed || !enabled.covers(outage.start, deadline) {
                 continue;
             }
 
-            let latest = if job.accepts_late_alerts { outage.end + LONGEST_DELIVERY } else { deadline };
+            let latest = if job.accepts_late_alerts { outage.end + MAX_DELIVERY } else { deadline };
             let before = job.node_alerts(node).rfind(|alert| alert.at < outage.start);
             let during = job.node_alerts(node).filter(|alert| (outage.start..latest).contains(&alert.at));
             let is_broken = job.is_route_broken(node, outage.start, deadline);
@@ -84,7 +84,7 @@ pub(super) fn a_restart_is_not_called_lost(job: &Inbox<'_>) -> Verdict {
         let is_only_trouble = earlier
             .all(|run| run.outcome == Outcome::Succeeded || run.scheduled == last.scheduled)
             && job
-                .views_between(0, alert.at + LONGEST_DELIVERY + LAG)
+                .views_between(0, alert.at + MAX_DELIVERY + LAG)
                 .flat_map(|view| &view.history)
                 .all(|entry| entry.scheduled == last.scheduled || entry.outcome == "succeeded");
         let always_restarts = job.reigns.iter().all(|reign| reign.settings.restarts());

@@ -35,17 +35,17 @@ impl Job<'_> {
             return (0, 0);
         }
 
-        let (mut least, mut most) = (0, 0);
+        let (mut min, mut max) = (0, 0);
         let own = self.scheduled().filter(|other| (other.token, other.load) == (run.token, run.load));
         for attempt in own.take_while(|other| other.scheduled < run.scheduled) {
             let Some(next) = settings.next_after(attempt.scheduled) else { continue };
 
             if let Some(retry) = self.next_attempt(attempt) {
                 if retry.start >= next + self.skew {
-                    least += retry.end.saturating_sub(self.noticed_end(attempt));
+                    min += retry.end.saturating_sub(self.noticed_end(attempt));
                 }
                 if retry.start + self.skew >= next {
-                    most += self.noticed_end(retry) - attempt.end;
+                    max += self.noticed_end(retry) - attempt.end;
                 }
                 continue;
             }
@@ -56,13 +56,13 @@ impl Job<'_> {
             let fault = self.health[run.node].disturbed.iter().find(|span| span.contains(&end));
             let end = fault.map_or(end, |fault| fault.end);
             if wait.is_some() {
-                most += end - attempt.end;
+                max += end - attempt.end;
             }
 
             // The next run would not have started before its time.
-            least = least.min(attempt.end.saturating_sub(next + self.skew));
-            most = most.min((end + self.skew).saturating_sub(next));
+            min = min.min(attempt.end.saturating_sub(next + self.skew));
+            max = max.min((end + self.skew).saturating_sub(next));
         }
-        (least, most)
+        (min, max)
     }
 }

@@ -283,7 +283,7 @@ impl JobEvidence {
         let due = if attempt.cause == Cause::Schedule { attempt.scheduled } else { attempt.start };
         let may_retry = attempt.has_failed() && attempt.retry < settings.options.retries.unwrap_or(0);
         let may_wait = match settings.options.missed {
-            Missed::UpTo(most) if attempt.cause == Cause::Schedule => most.get() as usize - 1,
+            Missed::UpTo(max) if attempt.cause == Cause::Schedule => max.get() as usize - 1,
             _ => 0,
         };
 

@@ -358,21 +358,21 @@ impl<'a> Course<'a> {
             run.scheduled < self.time.at && run.span().contains(&self.arrival.start) && !has_no_end
         };
         let own_spread = if follows_frozen_run || job.scheduled().any(is_blocking) { 0 } else { own_spread };
-        let least = lateness(earliest).saturating_sub(precision);
-        let most = lateness(found_by) + precision;
+        let min = lateness(earliest).saturating_sub(precision);
+        let max = lateness(found_by) + precision;
 
         // A time just beyond the spread is not owed from the beginning, and ages during a restart.
         let is_restart = |run: &Attempt| {
             run.token == reign.term.token && run.scheduled < self.time.at && run.start >= earliest
         };
-        let most = match job.scheduled().find(|run| is_restart(run)) {
-            Some(restart) if most > own_spread => most.max(lateness(restart.end) + own_spread),
-            _ => most,
+        let max = match job.scheduled().find(|run| is_restart(run)) {
+            Some(restart) if max > own_spread => max.max(lateness(restart.end) + own_spread),
+            _ => max,
         };
 
         let (may_run, may_skip) = match reign.settings.options.missed {
-            Missed::Skip => (least < any_spread, most >= own_spread),
-            Missed::YoungerThan(age) => (least <= millis(age) + any_spread, most > millis(age) + own_spread),
+            Missed::Skip => (min < any_spread, max >= own_spread),
+            Missed::YoungerThan(age) => (min <= millis(age) + any_spread, max > millis(age) + own_spread),
             _ => (true, false),
         };
 
