@@ -59,11 +59,11 @@ pub(crate) fn block_on<T>(future: impl Future<Output = T>) -> T {
     block_on_while(future, || Some(Duration::MAX)).expect("the wait has no limit")
 }
 
-/// Like [`block_on`], but gives up when `rest` returns `None`. Otherwise that is how long the thread may
+/// Like [`block_on`], but gives up when `time_left` returns `None`. Otherwise that is how long the thread may
 /// sleep before it asks again.
 pub(crate) fn block_on_while<T>(
     future: impl Future<Output = T>,
-    rest: impl Fn() -> Option<Duration>,
+    time_left: impl Fn() -> Option<Duration>,
 ) -> Option<T> {
     struct Sleeper {
         thread: Thread,
@@ -88,7 +88,7 @@ pub(crate) fn block_on_while<T>(
             return Some(value);
         }
         while !sleeper.woken.swap(false, Ordering::Acquire) {
-            std::thread::park_timeout(rest()?);
+            std::thread::park_timeout(time_left()?);
         }
     }
 }

@@ -48,7 +48,7 @@ impl Unstarted for Idle {
                 biased;
                 () = self.stopped.cancelled() => false,
                 () = shared.closed.cancelled() => false,
-                () = shared.rest(pause) => true,
+                () = shared.sleep_on_clock(pause) => true,
             }
         })
     }

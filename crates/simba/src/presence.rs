@@ -66,7 +66,7 @@ pub async fn hold(client: Simba) {
                 () = publish_drains(&client, marker.term()) => {}
             }
         }
-        client.shared().rest(client.timing().renew()).await;
+        client.shared().sleep_on_clock(client.timing().renew()).await;
     }
 }
 
@@ -107,7 +107,7 @@ async fn publish_drains(client: &Simba, marker: &Term) {
         tokio::select! {
             biased;
             _ = drain.changed() => {}
-            () = async { shared.rest(look_again.unwrap_or_default()).await }, if look_again.is_some() => {}
+            () = async { shared.sleep_on_clock(look_again.unwrap_or_default()).await }, if look_again.is_some() => {}
         }
     }
 }

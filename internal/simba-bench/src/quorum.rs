@@ -54,7 +54,7 @@ fn zookeeper(rows: &mut Vec<Row>, runtime: &Runtime) -> Result<()> {
         }
     };
     bench.pair(rows, "a raw create and a raw delete", write)?;
-    bench.rest(rows, MAX_LEASES)
+    bench.measure_idle(rows, MAX_LEASES)
 }
 
 fn etcd(rows: &mut Vec<Row>, runtime: &Runtime) -> Result<()> {
@@ -66,5 +66,5 @@ fn etcd(rows: &mut Vec<Row>, runtime: &Runtime) -> Result<()> {
         let Done {} = call(&grpc, "/etcdserverpb.KV/Put", put).await;
     };
     bench.pair(rows, "two raw puts of one key", write)?;
-    bench.rest(rows, MAX_LEASES)
+    bench.measure_idle(rows, MAX_LEASES)
 }

@@ -50,7 +50,7 @@ fn redis(rows: &mut Vec<Row>, runtime: &Runtime) -> Result<()> {
             "raw",
         ])
     })?;
-    bench.rest(rows, MAX_LEASES)
+    bench.measure_idle(rows, MAX_LEASES)
 }
 
 fn postgres(rows: &mut Vec<Row>, runtime: &Runtime) -> Result<()> {
@@ -78,7 +78,7 @@ fn postgres(rows: &mut Vec<Row>, runtime: &Runtime) -> Result<()> {
             client.query_typed("update raw set n = n + 1 where id = 1", &[]).await.expect("an answer");
         };
         bench.pair(rows, "two raw updates of one row", write)?;
-        bench.rest(rows, MAX_LEASES)?;
+        bench.measure_idle(rows, MAX_LEASES)?;
     }
     Ok(())
 }
@@ -98,5 +98,5 @@ fn mariadb(rows: &mut Vec<Row>, runtime: &Runtime) -> Result<()> {
         raw.replace(Some(conn));
     };
     bench.pair(rows, "two raw updates of one row", write)?;
-    bench.rest(rows, MAX_LEASES)
+    bench.measure_idle(rows, MAX_LEASES)
 }

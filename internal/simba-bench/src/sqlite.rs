@@ -16,7 +16,7 @@ pub(crate) fn all(rows: &mut Vec<Row>) -> Result<()> {
     let directory = tempfile::tempdir()?;
     let url = |name| format!("sqlite:{}", directory.path().join(name).display());
     pair(rows, &Bench::open("SQLite", &runtime, &url("pair.db"))?, directory.path())?;
-    Bench::open("SQLite", &runtime, &url("rest.db"))?.rest(rows, MAX_LEASES)
+    Bench::open("SQLite", &runtime, &url("rest.db"))?.measure_idle(rows, MAX_LEASES)
 }
 
 /// A database of the same settings, with one row that is updated in immediate transactions.

@@ -78,7 +78,7 @@ impl<'a> Bench<'a> {
     }
 
     /// A mass acquire, and the keep-alive with so many leases.
-    pub(crate) fn rest(&self, rows: &mut Vec<Row>, max: u32) -> Result<()> {
+    pub(crate) fn measure_idle(&self, rows: &mut Vec<Row>, max: u32) -> Result<()> {
         let fresh = names("mass", 10_000)?;
         let start = wall();
         self.runtime.block_on(self.store.acquire(self.session, &fresh, LIMIT))?;

@@ -19,7 +19,7 @@ use crate::{
 };
 
 /// The pause between two reads, as a multiple of a read's duration: a store may have a million names.
-const REST: u32 = 4;
+const PAUSE_FACTOR: u32 = 4;
 
 /// A change between two reads.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
@@ -58,7 +58,7 @@ pub(crate) fn watch(settings: &Settings, args: &WatchArgs, format: Format) -> Re
                 leases = inspector.leases_and_keys(&args.prefix) => leases,
             };
             let poll_time = Duration::from_nanos(boot_nanos().saturating_sub(begun));
-            pause = args.every.saturating_sub(poll_time).max(poll_time * REST);
+            pause = args.every.saturating_sub(poll_time).max(poll_time * PAUSE_FACTOR);
 
             let Some(leases) = retries.take(leases)? else { continue };
             let now = held(&leases);

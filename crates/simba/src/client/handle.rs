@@ -181,7 +181,7 @@ impl Simba {
                 Ok(SessionStatus::Closed) | Err(_) => return Err(Error::Closed),
                 Ok(SessionStatus::Opening | SessionStatus::Live | SessionStatus::Suspended) => return Ok(()),
             },
-            () = shared.sleep(limit) => {}
+            () = shared.sleep_real_time(limit) => {}
         }
         let last = shared.session.borrow().last_failure.clone().map(Box::new);
         Err(Error::NotReady { waited: limit, last })
@@ -247,7 +247,7 @@ impl Simba {
     pub async fn ping(&self) -> Result<(), Error> {
         let shared = self.shared();
         shared.check()?;
-        shared.rest(Duration::ZERO).await;
+        shared.sleep_on_clock(Duration::ZERO).await;
         shared.check()
     }
 

@@ -396,9 +396,9 @@ impl RequestHandler {
         let permits = self.client.permits();
         let names = || registrations.iter().map(|(name, _)| name);
         // Between two acquires a semaphore has no slot among the registrations.
-        let resting = permits.keys().filter(|of| !names().any(|name| is_slot_of(name.as_str(), of.as_str())));
+        let idle = permits.keys().filter(|of| !names().any(|name| is_slot_of(name.as_str(), of.as_str())));
         let leases = permits.keys().chain(names()).take(MAX_LEASES).map(ToString::to_string).collect();
-        let name = list(resting.chain(names()));
+        let name = list(idle.chain(names()));
         let drained_ms = self.client.drained().map(millis);
         Health { name, leases, store, state, trouble, drained_ms }
     }

@@ -262,14 +262,14 @@ impl Shared {
     }
 
     /// Resolves after `time` on the client's clock, or when the engine is gone; on any executor.
-    pub(crate) fn rest(&self, time: Duration) -> impl Future<Output = ()> + Send + use<> {
+    pub(crate) fn sleep_on_clock(&self, time: Duration) -> impl Future<Output = ()> + Send + use<> {
         let (done, over) = oneshot::channel();
         self.send(Input::Timer { time, done });
         async { drop(over.await) }
     }
 
     /// Resolves after `time` of real time, on any executor: the engine's thread keeps the timer.
-    pub(crate) fn sleep(&self, time: Duration) -> impl Future<Output = ()> + Send + use<> {
+    pub(crate) fn sleep_real_time(&self, time: Duration) -> impl Future<Output = ()> + Send + use<> {
         let (mut done, over) = oneshot::channel::<()>();
         // The timer is cancelled when nobody waits for it any more.
         self.spawn(async move { drop(tokio::time::timeout(time, done.closed()).await) });

@@ -103,7 +103,7 @@ impl Shared {
             tokio::select! {
                 biased;
                 () = handover => {}
-                () = shared.rest(shared.time_to_deadline()) => {}
+                () = shared.sleep_on_clock(shared.time_to_deadline()) => {}
             }
             shared.close();
         });

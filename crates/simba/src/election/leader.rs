@@ -139,7 +139,7 @@ pub(super) async fn advertise(client: Simba, contender: Arc<Contender>, address:
         tokio::select! {
             biased;
             () = changed => {}
-            () = client.shared().rest(backoff) => {}
+            () = client.shared().sleep_on_clock(backoff) => {}
         }
     }
 }

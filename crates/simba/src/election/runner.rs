@@ -288,7 +288,7 @@ where
 
         match self.policy.on_error {
             OnError::StepDown => self.step_down(renew * factor),
-            OnError::Restart => Some(Box::pin(shared.rest((renew / 10 * factor).min(renew)))),
+            OnError::Restart => Some(Box::pin(shared.sleep_on_clock((renew / 10 * factor).min(renew)))),
             OnError::Stop => self.stop(end),
         }
     }

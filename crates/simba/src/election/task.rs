@@ -27,7 +27,7 @@ impl Unstarted for ElectionTask {
     fn stand_in<'a>(&'a mut self, shared: &'a Shared, pause: Duration) -> BoxFuture<'a, bool> {
         Box::pin(async move {
             drop(self.mailbox.contender().step_down(pause));
-            let mut pause_over = pin!(shared.rest(pause));
+            let mut pause_over = pin!(shared.sleep_on_clock(pause));
             let mut has_term = false;
 
             loop {

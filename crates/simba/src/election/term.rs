@@ -229,11 +229,11 @@ impl Term {
             if shared.id == Shared::NO_CLIENT {
                 runtime::sleep_without_client(time).await;
             } else if shared.clock.is_real() {
-                shared.sleep(time).await;
+                shared.sleep_real_time(time).await;
             } else {
                 // Only this follows a clock that a test moves. It keeps its timer until the end, even if
                 // nobody waits for it.
-                shared.rest(time).await;
+                shared.sleep_on_clock(time).await;
             }
         };
 
@@ -573,7 +573,7 @@ impl Term {
         // The release may wait for its turn beyond the deadline. The driver may not have recorded that yet.
         let until = until.or_else(|| lock(&self.shared.engine).session().deadline);
         let left = until.map_or(Duration::ZERO, |until| until.saturating_since(self.shared.clock.now()));
-        given_up.run_until_cancelled(self.shared.rest(left)).await;
+        given_up.run_until_cancelled(self.shared.sleep_on_clock(left)).await;
     }
 
     pub(crate) const fn shared(&self) -> &Arc<Shared> {

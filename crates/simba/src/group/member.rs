@@ -152,7 +152,7 @@ impl Member {
                     biased;
                     () = stopped.cancelled() => break,
                     _ = drain.changed() => {}
-                    () = self.client.shared().rest(left) => {}
+                    () = self.client.shared().sleep_on_clock(left) => {}
                 }
                 continue;
             }
@@ -171,7 +171,7 @@ impl Member {
                 () = stopped.cancelled() => break,
                 _ = drain.changed() => {}
                 () = lost(self.slot.as_ref()) => self.slot = None,
-                () = self.client.shared().rest(pause) => {}
+                () = self.client.shared().sleep_on_clock(pause) => {}
             }
         }
 
@@ -208,14 +208,14 @@ impl Member {
         let begun = client.now();
         let passed = || client.now().saturating_since(begun);
         while passed() < lease && !self.ending.values().all(Completion::is_complete) {
-            client.shared().rest(lease / 100).await;
+            client.shared().sleep_on_clock(lease / 100).await;
         }
 
         self.assign(Assignment::default());
         self.slot = None;
 
         while (stalls.any_hung() || passed() < lease * 4) && client.shared().check().is_ok() {
-            client.shared().rest(client.timing().renew()).await;
+            client.shared().sleep_on_clock(client.timing().renew()).await;
             let view = self.look(&record_name(self.group.as_str())).await;
             if view.is_some_and(|view| view.ids(self.partitions).is_empty()) {
                 break;
@@ -375,7 +375,7 @@ impl Member {
             self.end(*index);
         }
 
-        let timeout = self.client.shared().rest(self.client.timing().renew());
+        let timeout = self.client.shared().sleep_on_clock(self.client.timing().renew());
         let released = async {
             for index in indices {
                 if let Some(ended) = self.ending.get_mut(index) {

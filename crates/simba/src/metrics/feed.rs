@@ -24,8 +24,8 @@ use crate::{
 
 /// How often the recorder gets new values: more often than a usual scrape.
 const FEED_INTERVAL: Duration = Duration::from_secs(1);
-/// With very many leases it rests longer: this many times as long as it works.
-const REST: u32 = 20;
+/// With very many leases it pauses longer: this many times as long as it works.
+const PAUSE_FACTOR: u32 = 20;
 
 const METADATA: Metadata<'_> = Metadata::new("simba", Level::INFO, Some("simba"));
 
@@ -64,7 +64,7 @@ impl Feed {
             tokio::select! {
                 biased;
                 () = self.client.closed.cancelled() => {}
-                () = self.client.sleep(FEED_INTERVAL.max(took * REST)) => {}
+                () = self.client.sleep_real_time(FEED_INTERVAL.max(took * PAUSE_FACTOR)) => {}
             }
         }
     }

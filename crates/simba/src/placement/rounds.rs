@@ -130,7 +130,7 @@ impl Rounds {
 
         loop {
             let shortest_pause = renew / MAX_ROUNDS;
-            shared.rest(shortest_pause).await;
+            shared.sleep_on_clock(shortest_pause).await;
 
             let is_needed = shared.check().is_ok() && self.apply_preferences(&client);
             if !is_needed {
@@ -155,7 +155,7 @@ impl Rounds {
                 biased;
                 () = self.changed.notified() => {}
                 _ = drain.changed() => {}
-                () = shared.rest(pause.saturating_sub(shortest_pause)) => {}
+                () = shared.sleep_on_clock(pause.saturating_sub(shortest_pause)) => {}
             }
         }
     }

@@ -175,7 +175,7 @@ impl Companion {
             was_idle = watched.is_some();
             let next_round = match watched {
                 Some(watched) => Either::Left(any_changed(watched)),
-                None => Either::Right(shared.rest(shared.timing.renew())),
+                None => Either::Right(shared.sleep_on_clock(shared.timing.renew())),
             };
 
             let follows_holder = was_idle || self.definition_hash.is_some();
@@ -436,7 +436,7 @@ async fn follow_ledger(contender: &Contender, when: &When, journal: &Journal) {
     let is_behind = || when.last_until(shared.clock.wall()) > last_seen.claim().map(|claim| claim.planned);
 
     loop {
-        shared.rest(CLAIM_TIME).await;
+        shared.sleep_on_clock(CLAIM_TIME).await;
         // Before the read, so that a time that passes during it is not waited for.
         let next = when.next_after(shared.clock.wall()).unwrap_or(PlannedInstant::MAX);
         if !contender.leadership().is_leader() && is_behind() {
@@ -449,12 +449,12 @@ async fn follow_ledger(contender: &Contender, when: &When, journal: &Journal) {
                 tokio::select! {
                     biased;
                     _ = poller.claim_changed(&contender.name, last.map(|claim| claim.planned)) => continue,
-                    () = shared.rest(between(shared.clock.wall(), next)) => continue,
+                    () = shared.sleep_on_clock(between(shared.clock.wall(), next)) => continue,
                 }
             }
         }
 
         let longest = if is_behind() { shared.timing.renew() } else { WALL_CLOCK_CHECK };
-        shared.rest(between(shared.clock.wall(), next).min(longest)).await;
+        shared.sleep_on_clock(between(shared.clock.wall(), next).min(longest)).await;
     }
 }

@@ -35,7 +35,10 @@ pub(super) fn watch(executor: Option<Arc<dyn Executor>>, contender: &Arc<Contend
                 set_eligible(&contender, is_fit);
             }
 
-            contender.over.run_until_cancelled(contender.shared.rest(contender.shared.timing.renew())).await;
+            contender
+                .over
+                .run_until_cancelled(contender.shared.sleep_on_clock(contender.shared.timing.renew()))
+                .await;
         }
     };
 

@@ -119,7 +119,7 @@ impl NextRun {
                 return;
             }
 
-            shared.rest(renew / 10).await;
+            shared.sleep_on_clock(renew / 10).await;
             if Some(shared.clock.now()) >= deadline {
                 return;
             }

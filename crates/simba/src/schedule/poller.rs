@@ -112,10 +112,10 @@ async fn poll(shared: Arc<Shared>, source: Source, read_batch: usize) {
     let waiters = &state.poll_waiters;
     let batch_size = if source == Source::Claims { read_batch } else { record_batch(read_batch) };
 
-    let mut tick = shared.rest(shared.timing.renew());
+    let mut tick = shared.sleep_on_clock(shared.timing.renew());
     loop {
         tick.await;
-        tick = shared.rest(shared.timing.renew());
+        tick = shared.sleep_on_clock(shared.timing.renew());
         let Some(mut due) = take_due(waiters, source) else { return };
 
         while !due.is_empty() {

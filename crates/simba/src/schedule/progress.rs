@@ -39,7 +39,7 @@ impl ProgressReporter {
                 if !self.is_running.load(Ordering::Relaxed) {
                     term.progress();
                 }
-                term.shared().rest((timeout / 4).max(Duration::from_millis(1))).await;
+                term.shared().sleep_on_clock((timeout / 4).max(Duration::from_millis(1))).await;
             }
             pending().await
         };

@@ -145,8 +145,8 @@ impl Runs {
     pub(super) async fn late_run_expired(&self, shared: &Shared) {
         tokio::select! {
             biased;
-            () = self.until(|state| !state.is_starting) => shared.rest(late_run(shared)).await,
-            () = shared.rest(shared.time_to_deadline()) => {}
+            () = self.until(|state| !state.is_starting) => shared.sleep_on_clock(late_run(shared)).await,
+            () = shared.sleep_on_clock(shared.time_to_deadline()) => {}
         }
     }
 

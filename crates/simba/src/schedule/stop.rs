@@ -158,7 +158,7 @@ impl Runs {
     /// Waits until the run has finished, or has had its time.
     async fn let_run_finish(&self, election: &Contender, grace: Duration, is_starting: bool) {
         let shared = &election.shared;
-        let grace_expired = shared.rest(grace);
+        let grace_expired = shared.sleep_on_clock(grace);
         let expired = async {
             if is_starting {
                 self.late_run_expired(shared).await;

@@ -52,7 +52,7 @@ pub(super) async fn turn_within(shared: &Shared, limit: Duration) -> Option<Turn
         biased;
         turn = turn(shared) => Some(turn),
         // In a block, so that a free turn sets no timer.
-        () = async { shared.rest(limit).await } => None,
+        () = async { shared.sleep_on_clock(limit).await } => None,
     }
 }
 

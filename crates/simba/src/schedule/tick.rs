@@ -538,7 +538,7 @@ impl Tick {
                 if left.is_zero() {
                     std::future::pending::<()>().await;
                 }
-                self.term.shared().rest(left).await;
+                self.term.shared().sleep_on_clock(left).await;
             }
         };
 

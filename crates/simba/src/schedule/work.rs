@@ -105,7 +105,7 @@ where
     tokio::select! {
         biased;
         result = result => result.map_err(|_| "the executor has dropped its task")?,
-        () = shared.rest(limit) => {
+        () = shared.sleep_on_clock(limit) => {
             shared.check().map_err(|_| "the client has closed")?;
             Err(format!("it has not returned within {}", Roughly(limit)))
         }

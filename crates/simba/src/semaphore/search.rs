@@ -138,7 +138,7 @@ impl Slots {
                     Err(error) => Obstacle::of(error)?,
                 };
 
-                shared.rest(search.pause(shared.timing.renew())).await;
+                shared.sleep_on_clock(search.pause(shared.timing.renew())).await;
                 search.restart();
             }
         };
@@ -161,7 +161,7 @@ impl Slots {
         tokio::select! {
             biased;
             value = future => Some(value),
-            () = self.client.shared().sleep(limit) => None,
+            () = self.client.shared().sleep_real_time(limit) => None,
         }
     }
 
@@ -296,7 +296,7 @@ impl Slots {
             match count::settle(&self.client, &record_name(self.name.as_str()), self.count).await? {
                 Some(count) => return Ok(self.remember(count)),
                 // In real time, like the caller's limit: a test's manual clock may never advance.
-                None => self.client.shared().sleep(COUNT_POLL_INTERVAL).await,
+                None => self.client.shared().sleep_real_time(COUNT_POLL_INTERVAL).await,
             }
         }
     }
@@ -312,7 +312,7 @@ impl Slots {
         let step: Step = search.listed(&held);
         if step == Step::Full && may_change {
             *obstacle = Obstacle::Full;
-            self.client.shared().rest(self.client.timing().renew() / 4).await;
+            self.client.shared().sleep_on_clock(self.client.timing().renew() / 4).await;
             return Ok(Step::Read);
         }
         Ok(step)
@@ -376,7 +376,7 @@ impl Slots {
     /// when a slot is free.
     async fn resized(&self, search: &mut Search, seen: &SeenCounts) -> u32 {
         while self.client.shared().check().is_ok() {
-            self.client.shared().rest(self.client.timing().lease()).await;
+            self.client.shared().sleep_on_clock(self.client.timing().lease()).await;
             let Ok(count) = self.read_count().await else { continue };
 
             let goes_on = self.take_count(search, seen, count);

@@ -71,7 +71,7 @@ const MAX_BACKOFF: Duration = Duration::from_secs(3);
 const SLOW_LOGIN: Duration = Duration::from_secs(1);
 
 /// A slow login shows an overloaded server. Optional connections then wait so many times as long as it took.
-const REST_IN_LOGINS: u32 = 4;
+const LOGIN_PAUSE_FACTOR: u32 = 4;
 
 /// The longest such rest: two default renew intervals. A login that outlasted a stall says little about now.
 const MAX_LOGIN_PAUSE: Duration = Duration::from_secs(10);
@@ -342,11 +342,11 @@ impl<T> Policy<T> {
         };
 
         let (ended, took) = self.last_login.unwrap_or((now, Duration::ZERO));
-        let rested = ended + (took * REST_IN_LOGINS).min(MAX_LOGIN_PAUSE);
+        let pause_end = ended + (took * LOGIN_PAUSE_FACTOR).min(MAX_LOGIN_PAUSE);
         let start = match demand.purpose {
             Purpose::Diagnosis if took > SLOW_LOGIN => return Plan::Wait(None),
-            Purpose::Hedge if self.was_needless => start.max(rested),
-            Purpose::Spare => start.max(rested),
+            Purpose::Hedge if self.was_needless => start.max(pause_end),
+            Purpose::Spare => start.max(pause_end),
             _ => start,
         };
 

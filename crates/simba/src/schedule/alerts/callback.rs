@@ -209,7 +209,7 @@ pub(in crate::schedule) async fn deliver(shared: &Arc<Shared>, alert: Alert) -> 
     let place = tokio::select! {
         biased;
         place = callback.places.acquire() => place.ok(),
-        () = shared.rest(PLACE_TIMEOUT) => None,
+        () = shared.sleep_on_clock(PLACE_TIMEOUT) => None,
     };
 
     let call = Arc::clone(&callback.call);
@@ -306,7 +306,7 @@ impl JobWatcher {
                     Box::pin(self.alerts.on_outcome(&self.job, &outcome.0, send)).await;
                 }
                 () = over.cancelled() => return,
-                () = self.client.shared().rest(self.alerts.time_until_check(&self.job)), if is_open => {
+                () = self.client.shared().sleep_on_clock(self.alerts.time_until_check(&self.job)), if is_open => {
                     Box::pin(self.alerts.check(&self.job, send)).await;
                 }
             }
@@ -352,7 +352,7 @@ async fn watch_store(shared: Arc<Shared>, alerts: Arc<Alerts>) {
     let follow_session = async {
         while shared.check().is_ok() {
             alerts.observe(false);
-            shared.rest(POLL_INTERVAL).await;
+            shared.sleep_on_clock(POLL_INTERVAL).await;
         }
     };
 
@@ -369,7 +369,7 @@ async fn watch_store(shared: Arc<Shared>, alerts: Arc<Alerts>) {
         while shared.check().is_ok() {
             alerts.report(false, send).await;
             *lock(&unrecorded) = None;
-            shared.rest(POLL_INTERVAL).await;
+            shared.sleep_on_clock(POLL_INTERVAL).await;
         }
     };
 

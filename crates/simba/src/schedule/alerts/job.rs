@@ -48,7 +48,7 @@ pub(super) enum Occasion {
 /// What a node does once it has written the alert record.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Action {
-    Rest,
+    Idle,
     /// There is a new alert, which all routes get at once.
     Send,
     /// Some routes lack an earlier one.
@@ -107,7 +107,7 @@ impl JobState {
             resends: BTreeMap::new(),
             unreadable: None,
             watched_since: now,
-            last_action: Action::Rest,
+            last_action: Action::Idle,
             checked_at: now,
             viewed_at: PlannedInstant::MAX,
             check_delay: CHECK_INTERVAL,
@@ -178,11 +178,11 @@ impl JobState {
         }
         record.sender = None;
 
-        let mut action = view.map_or(Action::Rest, |view| self.advance(record, view, moment));
+        let mut action = view.map_or(Action::Idle, |view| self.advance(record, view, moment));
 
         let is_stale = !is_fresh && self.may_be_outdated();
         let may_resend = moment.occasion == Occasion::Timer && !is_stale;
-        if action == Action::Rest && may_resend && self.must_resend(record, moment.now) {
+        if action == Action::Idle && may_resend && self.must_resend(record, moment.now) {
             action = Action::Resend;
         }
 
@@ -217,7 +217,7 @@ impl JobState {
     fn advance(&self, record: &mut AlertRecord, view: &View<'_>, moment: Moment) -> Action {
         if self.rules.is_disabled && view.is_switched_off() {
             view.withhold(view.at, "it is disabled here and on its last leader");
-            return Action::Rest;
+            return Action::Idle;
         }
 
         let (is_summary, grace) = match moment.occasion {
@@ -226,7 +226,7 @@ impl JobState {
         };
 
         // If another node has sent an alert since the first look, this view may be older than that alert.
-        let is_second_look = self.last_action != Action::Rest && record.progress() == self.record.progress();
+        let is_second_look = self.last_action != Action::Idle && record.progress() == self.record.progress();
         self.begin(record, view, moment.now);
 
         while let Some(change) = record.next_change(view, self.rules, grace) {
@@ -253,7 +253,7 @@ impl JobState {
                 return Action::Send;
             }
         }
-        Action::Rest
+        Action::Idle
     }
 
     /// The next change by this node's copy of the record, which may be old.
@@ -328,7 +328,7 @@ impl JobState {
 
     /// Whether this node knows of nothing that it must send, save or look at again.
     pub(super) fn is_quiet(&self) -> bool {
-        self.last_action == Action::Rest
+        self.last_action == Action::Idle
             && self.base.is_none()
             && !self.check_delay.is_zero()
             && self.unreadable.is_none()
@@ -346,7 +346,7 @@ impl JobState {
         let action = self.decide(&mut record, true, Some(view), moment);
 
         self.is_quiet()
-            && action == Action::Rest
+            && action == Action::Idle
             && record == *stored
             && stored.progress() >= self.record.progress()
     }
@@ -389,7 +389,7 @@ impl JobState {
             self.unreadable.as_ref().is_some_and(|(since, _)| now.saturating_since(*since) < CHECK_INTERVAL);
         let must_resend = self.must_resend(&self.record, now);
 
-        let delay = if self.last_action != Action::Rest || is_newly_unreadable || self.check_delay.is_zero() {
+        let delay = if self.last_action != Action::Idle || is_newly_unreadable || self.check_delay.is_zero() {
             SECOND_LOOK
         } else if self.is_new_term(term) || must_resend || self.unreadable.is_some() {
             self.check_delay.min(CHECK_INTERVAL)

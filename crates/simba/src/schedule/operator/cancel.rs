@@ -98,7 +98,7 @@ pub(crate) async fn read(journal: &Journal, first_attempt: &Run) -> Result<Optio
 /// Waits until [`read`] finds a request.
 pub(crate) async fn requested(shared: &Shared, journal: &Journal, first_attempt: &Run) -> String {
     loop {
-        shared.rest(LEADER_POLL.min(shared.timing.renew())).await;
+        shared.sleep_on_clock(LEADER_POLL.min(shared.timing.renew())).await;
         if shared.check().is_err() {
             // The timers of a closed client do not wait.
             return std::future::pending().await;
@@ -185,7 +185,7 @@ impl Inspector {
         let schedule = LeaseName::new(name).map_err(Error::from)?;
         let mut running = self.cancellable_run(name).await?;
         if running.is_none() {
-            shared.rest(HISTORY_LAG).await;
+            shared.sleep_on_clock(HISTORY_LAG).await;
             running = self.cancellable_run(name).await?;
         }
         let Some((job, mut run)) = running else { return Err(CancelError::NotRunning(schedule)) };
@@ -216,7 +216,7 @@ impl Inspector {
                 biased;
                 () = caller.stopped.cancelled() => {}
                 () = caller.over.cancelled() => {}
-                () = shared.rest(limit) => return Err(CancelError::StillRunning { schedule, waited: limit }),
+                () = shared.sleep_on_clock(limit) => return Err(CancelError::StillRunning { schedule, waited: limit }),
             }
             if caller.stopped.is_cancelled() {
                 run.outcome = RunOutcome::Cancelled;
@@ -232,7 +232,7 @@ impl Inspector {
         };
         let deadline = shared.clock.now().saturating_add(limit);
         while shared.clock.now() < deadline {
-            shared.rest(OPERATOR_POLL).await;
+            shared.sleep_on_clock(OPERATOR_POLL).await;
             let attempt = match last_attempt().await {
                 // The request is stored, so the wait continues through an outage.
                 Err(Error::Store(_)) if shared.clock.now() < deadline => continue,
@@ -243,7 +243,7 @@ impl Inspector {
                 Some(run) if run.outcome == RunOutcome::Cancelled => return Ok(run),
                 Some(run) if run.outcome != RunOutcome::Running => {
                     // The ledger shows a cancelled run as failed until the history has it.
-                    shared.rest(HISTORY_LAG).await;
+                    shared.sleep_on_clock(HISTORY_LAG).await;
                     return Ok(last_attempt().await?.unwrap_or(run));
                 }
                 _ => {}

@@ -111,7 +111,7 @@ impl Inspector {
             after.last_claim != before.last_claim && after.last.is_some_and(|last| last.at == scheduled);
         if is_claimed || requests.is_repairing(scheduled, after.token) {
             let (client, is_temporary) = self.client()?;
-            client.shared().rest(HISTORY_LAG).await;
+            client.shared().sleep_on_clock(HISTORY_LAG).await;
             if is_temporary {
                 client.close().await;
             }

@@ -226,7 +226,7 @@ impl Lead<'_> {
             let acquired = tokio::select! {
                 biased;
                 acquired = &mut acquire => acquired,
-                () = self.shared.rest(PLACE_KEPT) => {
+                () = self.shared.sleep_on_clock(PLACE_KEPT) => {
                     member.set(QueueStage::Locking { has_place: false }, time);
                     acquire.await
                 }

@@ -448,7 +448,7 @@ impl Lead<'_> {
         tokio::select! {
             biased;
             () = ended.cancelled() => Err(Over(Flow::Again)),
-            () = self.shared.rest(time) => self.still_leads(),
+            () = self.shared.sleep_on_clock(time) => self.still_leads(),
         }
     }
 

@@ -112,7 +112,7 @@ impl Supervisor {
 
         // As long as a handover would wait for the work.
         let stop_timeout = shared.timing.lease();
-        shared.rest(stop_timeout).await;
+        shared.sleep_on_clock(stop_timeout).await;
 
         let ignored = if reason == StopReason::TimedOut { "time limit" } else { "cancellation" };
         format!("the run ignores its {ignored}, and has not stopped within {}", Roughly(stop_timeout))
@@ -143,7 +143,9 @@ impl Supervisor {
         loop {
             match self.tick.time_left() {
                 Some(Duration::ZERO) => return,
-                Some(left) if !shared.closed.is_cancelled() => shared.rest(left.min(MAX_TIMER)).await,
+                Some(left) if !shared.closed.is_cancelled() => {
+                    shared.sleep_on_clock(left.min(MAX_TIMER)).await
+                }
                 _ => pending().await,
             }
         }

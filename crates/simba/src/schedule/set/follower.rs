@@ -54,7 +54,7 @@ pub(super) struct Loader<K> {
 impl<K: Send + 'static> Loader<K> {
     async fn load_after(&self, delay: Duration) -> Loaded<K> {
         if !delay.is_zero() {
-            self.shared.rest(delay).await;
+            self.shared.sleep_on_clock(delay).await;
         }
         if is_ending(&self.shared) {
             return Err(Error::ShuttingDown.to_string());
@@ -267,7 +267,7 @@ async fn deliver_alerts(shared: &Arc<Shared>, trouble: &Mutex<Trouble>, loads: &
 
         if !callback::deliver(shared, report.alert.clone()).await {
             resend.failed(shared.clock.now());
-            shared.rest(resend.delay()).await;
+            shared.sleep_on_clock(resend.delay()).await;
             continue;
         }
         resend = Resend::default();

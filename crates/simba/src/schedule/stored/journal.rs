@@ -445,7 +445,7 @@ impl Journal {
         tokio::select! {
             biased;
             () = self.idle() => {}
-            () = self.shared.rest(self.shared.timing.renew()) => {}
+            () = self.shared.sleep_on_clock(self.shared.timing.renew()) => {}
         }
         lock(&self.state).failure.clone().map_or(Ok(()), Err)
     }
@@ -497,7 +497,7 @@ impl Journal {
         let journal = Arc::clone(self);
         self.shared.spawn(async move {
             while journal.shared.check().is_ok() {
-                journal.shared.rest(journal.shared.timing.renew()).await;
+                journal.shared.sleep_on_clock(journal.shared.timing.renew()).await;
 
                 let mut state = lock(&journal.state);
                 state.is_retrying = matches!(state.failure, Some(Error::Store(_)));

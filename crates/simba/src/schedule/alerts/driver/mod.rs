@@ -200,7 +200,7 @@ impl Alerts {
     ) -> (Vec<Delivery>, Option<String>) {
         let _turn = self.give_way(occasion).await;
 
-        let mut action = Action::Rest;
+        let mut action = Action::Idle;
         let decide = |state: &JobState, record: &mut AlertRecord, is_fresh| {
             action = state.decide(record, is_fresh, view, self.moment(occasion));
         };

@@ -144,7 +144,7 @@ impl Trigger {
     pub(super) async fn read_after_others(&self, limit: Duration) -> Result<Option<Request>, Error> {
         let last = self.register.read().await?;
         if last.is_some_and(|last| matches!(last.progress, RequestState::Ended(_))) {
-            self.client.shared().rest((POLL_INTERVAL * 2).min(limit)).await;
+            self.client.shared().sleep_on_clock((POLL_INTERVAL * 2).min(limit)).await;
         }
         Ok(last)
     }

@@ -80,7 +80,7 @@ impl Trigger {
         let Some(caller) = AttemptLink::of_caller_in(shared.id, &self.schedule) else { return Ok(()) };
 
         let waited = limit.min(Self::OWN_RUN_PATIENCE);
-        if caller.over.run_until_cancelled(shared.rest(waited)).await.is_none() {
+        if caller.over.run_until_cancelled(shared.sleep_on_clock(waited)).await.is_none() {
             return Ok(());
         }
 

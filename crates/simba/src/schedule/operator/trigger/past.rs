@@ -34,7 +34,7 @@ impl Trigger {
         while refused.reason == Refusal::Running
             && let Some(request) = self.backfill
         {
-            self.client.shared().rest(POLL_INTERVAL * 2).await;
+            self.client.shared().sleep_on_clock(POLL_INTERVAL * 2).await;
 
             let error = match self.check_repair(request).await {
                 // A leader has died before it recorded the attempt.
@@ -67,7 +67,7 @@ impl Trigger {
             if !is_announced {
                 is_announced = self.announce_backfill().await.is_ok();
             }
-            self.client.shared().rest(POLL_INTERVAL).await;
+            self.client.shared().sleep_on_clock(POLL_INTERVAL).await;
 
             let now = self.register.now();
             match backfills.stage(backfill).await {

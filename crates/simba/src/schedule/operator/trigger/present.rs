@@ -47,7 +47,7 @@ impl Trigger {
                     (_, RequestState::Taken | RequestState::Ended(_) | RequestState::Lost) => {}
                 }
             }
-            self.client.shared().rest(POLL_INTERVAL.min(left())).await;
+            self.client.shared().sleep_on_clock(POLL_INTERVAL.min(left())).await;
         }
 
         let taken = match asked {

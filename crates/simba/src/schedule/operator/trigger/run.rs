@@ -90,7 +90,7 @@ impl TriggeredRun {
                     _ => Err(trigger.lost()),
                 };
             }
-            trigger.client.shared().rest(POLL_INTERVAL).await;
+            trigger.client.shared().sleep_on_clock(POLL_INTERVAL).await;
         }
     }
 }
@@ -122,7 +122,7 @@ impl Trigger {
 
         // The leader records a run in the background.
         for delay in [Duration::ZERO, POLL_INTERVAL] {
-            self.client.shared().rest(delay).await;
+            self.client.shared().sleep_on_clock(delay).await;
             let history = self.client.inspect().history(self.schedule.as_str()).await;
             if history.is_ok_and(|history| history.runs.iter().any(|run| run.token == token && is_meant(run)))
             {
@@ -151,7 +151,7 @@ impl Trigger {
                 Err(Error::Store(_)) => {}
                 Err(error) => return Err(error.into()),
             }
-            self.client.shared().rest(POLL_INTERVAL).await;
+            self.client.shared().sleep_on_clock(POLL_INTERVAL).await;
         }
     }
 }

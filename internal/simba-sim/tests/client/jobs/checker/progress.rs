@@ -189,7 +189,7 @@ pub(super) fn triggers_run(job: &Job<'_>) -> Verdict {
     Ok(())
 }
 
-/// A job with `after` rests for its delay, and no longer.
+/// A job with `after` waits for its delay, and no longer.
 pub(super) fn delays_are_kept(job: &Job<'_>) -> Verdict {
     for reign in &job.reigns {
         let Some(delay) = reign.settings.when.delay().map(millis) else { continue };
