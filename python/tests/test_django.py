@@ -112,10 +112,10 @@ def test_the_store_is_the_database_of_the_settings(start, database, production, 
 
 
 def test_a_database_that_cannot_be_the_store_fails_at_the_first_use(manage, url):
-    unfit = {"DATABASE": json.dumps({"ENGINE": "django.db.backends.dummy"})}
-    manage("check", **unfit)
-    assert 'SIMBA["URL"]' in manage(*shell("client.ready()"), code=1, **unfit)
-    manage(*shell("client.ready(60)"), SETTINGS=json.dumps({"URL": url}), **unfit)
+    unsupported = {"DATABASE": json.dumps({"ENGINE": "django.db.backends.dummy"})}
+    manage("check", **unsupported)
+    assert 'SIMBA["URL"]' in manage(*shell("client.ready()"), code=1, **unsupported)
+    manage(*shell("client.ready(60)"), SETTINGS=json.dumps({"URL": url}), **unsupported)
 
 
 @pytest.mark.parametrize("stop", [signal.SIGTERM, signal.SIGINT])

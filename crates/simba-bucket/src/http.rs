@@ -167,7 +167,7 @@ impl Http {
             return Ok(pool.idle.remove(last).1);
         }
 
-        let unfit = |error: &dyn Error| {
+        let setup_failure = |error: &dyn Error| {
             self.failure(FailureKind::Unsuitable, Effect::None, with_sources(error.to_string(), error))
         };
         let tls: ClientConfig = if has_tls {
@@ -180,7 +180,7 @@ impl Http {
             let builder = ClientConfig::builder_with_provider(cryptography().into())
                 .with_safe_default_protocol_versions();
             builder
-                .map_err(|error| unfit(&error))?
+                .map_err(|error| setup_failure(&error))?
                 .with_root_certificates(RootCertStore::empty())
                 .with_no_client_auth()
         };
@@ -192,7 +192,7 @@ impl Http {
             Route::Internet => builder,
         };
         // Servers close idle connections after about 20 s.
-        builder.pool_idle_timeout(Duration::from_secs(15)).build().map_err(|error| unfit(&error))
+        builder.pool_idle_timeout(Duration::from_secs(15)).build().map_err(|error| setup_failure(&error))
     }
 
     fn broken(&self, error: reqwest::Error) -> Failure {

@@ -11,7 +11,7 @@ use crate::{duration::show, guard::Shortage};
 pub(crate) const NO: u8 = 1;
 /// Wrong usage.
 pub(crate) const USAGE: u8 = 64;
-/// The store cannot be reached, or is unfit.
+/// The store cannot be reached, or is unsuitable.
 pub(crate) const UNAVAILABLE: u8 = 69;
 /// A bug of this program.
 pub(crate) const INTERNAL: u8 = 70;

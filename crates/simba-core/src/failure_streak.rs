@@ -33,14 +33,14 @@ pub struct FailureStreak {
     /// After so many of them the node steps down.
     max_failures: u32,
     /// How often in a row the node found that it cannot do the work.
-    unfit: u32,
+    failed_checks: u32,
     /// The term that the node has ended for its failures.
     left: Option<FencingToken>,
 }
 
 impl Default for FailureStreak {
     fn default() -> Self {
-        Self { failed: 0, max_failures: FEW, unfit: 0, left: None }
+        Self { failed: 0, max_failures: FEW, failed_checks: 0, left: None }
     }
 }
 
@@ -77,13 +77,13 @@ impl FailureStreak {
 
     /// The node can do the work.
     pub const fn fit(&mut self) {
-        self.unfit = 0;
+        self.failed_checks = 0;
     }
 
     /// The node cannot do the work. Returns how long it does not compete for the lease.
     pub fn unfit(&mut self, renew: Duration) -> Duration {
-        let pause = Self::cooldown(renew).saturating_mul(1 << self.unfit.min(10));
-        self.unfit += 1;
+        let pause = Self::cooldown(renew).saturating_mul(1 << self.failed_checks.min(10));
+        self.failed_checks += 1;
         pause.min(MAX_PAUSE.max(Self::cooldown(renew)))
     }
 }

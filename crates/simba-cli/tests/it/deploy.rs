@@ -134,10 +134,10 @@ fn one_drain_hands_all_of_a_host_over_or_names_them() {
     }
     let mine =
         |held: Vec<String>| held.into_iter().filter(|name| !name.starts_with("foreign")).collect::<Vec<_>>();
-    let at_work = ["asked-lock", "asked-tick", "once", "tick"];
-    until("the others to hand over", || (mine(held(&stage)) == at_work).then_some(()));
+    let running = ["asked-lock", "asked-tick", "once", "tick"];
+    until("the others to hand over", || (mine(held(&stage)) == running).then_some(()));
     until("a lease duration to pass", || (now_ns() > drained + 6_500_000_000).then_some(()));
-    assert_eq!(mine(held(&stage)), at_work, "renewed for longer than a lease lasts");
+    assert_eq!(mine(held(&stage)), running, "renewed for longer than a lease lasts");
 
     let second = stage.spawn(&["drain", "--for", "1h", "--json"]);
     fs::write(stage.path("done"), "").expect("a file");

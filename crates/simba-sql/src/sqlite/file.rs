@@ -1,4 +1,4 @@
-//! The database file and the files beside it. Explains an unfit file better than `SQLite` does.
+//! The database file and the files beside it. Explains an unsuitable file better than `SQLite` does.
 
 use std::{
     fs::{File, Metadata, OpenOptions},

@@ -19,7 +19,7 @@ use super::{
 use crate::{
     client::Simba,
     clock::millis,
-    driver::{AtWork, Event, Events, Pause, Registration, Shared},
+    driver::{Event, Events, Pause, Registration, RunningWork, Shared},
     wait::lock,
 };
 
@@ -134,7 +134,7 @@ impl RequestHandler {
 
     fn resume(&self) -> Reply {
         let mut registrations = self.registrations();
-        registrations.retain(|(_, registration)| registration.at_work() != Some(AtWork::Term));
+        registrations.retain(|(_, registration)| registration.running_work() != Some(RunningWork::Term));
         let name = list(registrations.iter().map(|(name, _)| name));
         // Users can cancel their own drain, but not one that root has started.
         if let Some(left) = drained() {
@@ -158,14 +158,14 @@ impl RequestHandler {
         let waits = wait.wait_ms.is_some();
         let (tasks, others): (Vec<_>, Vec<_>) =
             registrations.into_iter().partition(|(_, registration)| registration.is_task());
-        let is_task_at_work = tasks.iter().any(|(_, task)| task.at_work().is_some());
+        let is_task_running = tasks.iter().any(|(_, task)| task.running_work().is_some());
         let mut handovers: Vec<_> =
             others.into_iter().map(|one| Handover::begin(one, pause, waits)).collect();
         let tasks_ended = tokio::spawn(self.clone().end_tasks(pause));
 
         let ended = async {
             self.all_ended(&mut handovers, wait).await;
-            if !is_task_at_work || waits && !self.is_asked_from_within(wait) {
+            if !is_task_running || waits && !self.is_asked_from_within(wait) {
                 // It fails only if this client has ended.
                 drop(tasks_ended.await);
             }
@@ -174,7 +174,7 @@ impl RequestHandler {
 
         let mut kept = self.kept(&handovers, wait);
         let mut tasks = self.registrations();
-        tasks.retain(|(_, registration)| registration.at_work() == Some(AtWork::Term));
+        tasks.retain(|(_, registration)| registration.running_work() == Some(RunningWork::Term));
         kept.extend(tasks.into_iter().map(|(name, _)| (name, ends_by_itself())));
 
         let token = match &handovers[..] {
@@ -230,8 +230,8 @@ impl RequestHandler {
         while self.client.drained().is_some() {
             let mut tasks = self.registrations();
             tasks.retain(|(_, registration)| registration.is_task());
-            let at_work = tasks.iter().find(|(_, task)| task.at_work().is_some());
-            match at_work {
+            let running = tasks.iter().find(|(_, task)| task.running_work().is_some());
+            match running {
                 Some((_, task)) => Arc::clone(task).hand_over(pause, true).await,
                 None if self.client.has_drain_exemption() => sleep(EXEMPTION_POLL).await,
                 None => {
@@ -253,7 +253,7 @@ impl RequestHandler {
     async fn all_ended(&self, handovers: &mut [Handover], wait: &CallerWait) {
         let is_within = self.is_asked_from_within(wait);
         for handover in handovers {
-            if !is_within || handover.registration.at_work().is_none() {
+            if !is_within || handover.registration.running_work().is_none() {
                 // It fails only if this client has ended.
                 drop((&mut handover.task).await);
             }
@@ -264,7 +264,7 @@ impl RequestHandler {
     fn kept(&self, handovers: &[Handover], wait: &CallerWait) -> Vec<Kept> {
         let why = |handover: &Handover| {
             let is_same_term = || handover.token.is_some() && handover.registration.token() == handover.token;
-            match (handover.task.is_finished(), handover.registration.at_work()) {
+            match (handover.task.is_finished(), handover.registration.running_work()) {
                 (false, Some(_)) => Some(
                     "a run is in progress, and the handover follows it; use a longer --timeout to wait for it"
                         .to_owned(),

@@ -174,7 +174,7 @@ impl LockSteps<'_> {
         // the drain.
         let pause = shared
             .drained()
-            .filter(|_| *kind != LockKind::Note && !shared.has_task_at_work(table.tasks_at_work));
+            .filter(|_| *kind != LockKind::Note && !shared.has_running_task(table.running_tasks));
 
         let election = shared.with_engine(|engine, now| {
             let election = engine.start(now, name.clone(), StartOptions { work: true })?;
@@ -313,7 +313,7 @@ impl LockSteps<'_> {
         let Some(request) = table.elections.get(&election).and_then(|id| table.requests.get_mut(id)) else {
             return false;
         };
-        table.tasks_at_work += usize::from(request.demand.kind == LockKind::Task);
+        table.running_tasks += usize::from(request.demand.kind == LockKind::Task);
 
         if let Some(queue) = table.queues.get_mut(term.name()) {
             queue.streak.begin_turn(self.shared.clock.now());
@@ -337,7 +337,7 @@ impl LockSteps<'_> {
         let request = table.requests.get_mut(&id)?;
         let term = request.term.take()?;
         let kind = request.demand.kind;
-        table.tasks_at_work -= usize::from(kind == LockKind::Task);
+        table.running_tasks -= usize::from(kind == LockKind::Task);
 
         if let Some(queue) = table.queues.get_mut(term.name()) {
             self.shared.with_engine(|engine, now| engine.end_turn(now, &mut queue.streak));

@@ -50,7 +50,7 @@ pub(super) struct Table {
     /// The commands that the engine has not completed. A stop has its request, and a step-down has none.
     pub(super) tickets: HashMap<Ticket, Option<RequestId>>,
     /// The number of terms under which tasks work.
-    pub(super) tasks_at_work: usize,
+    pub(super) running_tasks: usize,
     /// Time limits that start at the end of this turn.
     pub(super) new_wait_limits: Vec<(RequestId, Duration)>,
     /// When callers stop waiting, in real time.
@@ -285,6 +285,6 @@ impl Locks {
     pub(crate) fn len(&self) -> usize {
         let table = self.table();
         let maps = [table.requests.len(), table.queues.len(), table.elections.len(), table.tickets.len()];
-        maps.iter().sum::<usize>() + table.wait_limits.len() + table.hold_limits.len() + table.tasks_at_work
+        maps.iter().sum::<usize>() + table.wait_limits.len() + table.hold_limits.len() + table.running_tasks
     }
 }

@@ -51,7 +51,7 @@ pub(crate) use joined_reads::{RECORD_PAGE, record_batch};
 pub(crate) use lock_mailbox::{Demand, FailedAttempt, LockKind, Obstacle};
 pub(crate) use lock_request::LockRequest;
 pub use loss::{EndedTerm, Loss};
-pub(crate) use registration::{AtWork, Pause, Registration, Use};
+pub(crate) use registration::{Pause, Registration, RunningWork, Use};
 pub(crate) use shared::{SemaphoreKey, Shared};
 pub(crate) use stored_number::StoredNumber;
 pub(crate) use task::{Driver, Parts};

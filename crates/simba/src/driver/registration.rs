@@ -17,7 +17,7 @@ pub(crate) type Names = HashMap<LeaseName, Weak<dyn Registration>>;
 
 /// Work that ends by itself, so that a handover can wait for it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum AtWork {
+pub(crate) enum RunningWork {
     /// One step of longer work. The handover follows it.
     Step,
     /// All work of the term: that of a lock, or a command that runs once.
@@ -90,7 +90,7 @@ pub(crate) trait Registration: Any + Send + Sync {
     fn is_task(&self) -> bool;
 
     /// The work that a handover would wait for.
-    fn at_work(&self) -> Option<AtWork>;
+    fn running_work(&self) -> Option<RunningWork>;
 
     /// If its work consists of steps, it begins no further one.
     fn stop_starting(&self) {}

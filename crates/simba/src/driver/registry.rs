@@ -12,7 +12,7 @@ use tokio_util::sync::CancellationToken;
 use super::{
     lock_mailbox::{LockKind, RequestId},
     locks::{Request, Table},
-    registration::{AtWork, Pause, Registration, Use},
+    registration::{Pause, Registration, RunningWork, Use},
     shared::Shared,
 };
 use crate::{error::Error, wait::lock};
@@ -133,8 +133,8 @@ impl Registration for RegisteredLock {
         self.kind == LockKind::Task
     }
 
-    fn at_work(&self) -> Option<AtWork> {
-        self.read(|request| (self.is_task() && request.term.is_some()).then_some(AtWork::Term))
+    fn running_work(&self) -> Option<RunningWork> {
+        self.read(|request| (self.is_task() && request.term.is_some()).then_some(RunningWork::Term))
     }
 
     fn hand_over(self: Arc<Self>, pause: Pause, waits: bool) -> BoxFuture<'static, ()> {

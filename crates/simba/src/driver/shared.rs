@@ -23,7 +23,7 @@ use super::{
     locks::Locks,
     loss::EndedTerms,
     process::Process,
-    registration::{AtWork, Names},
+    registration::{Names, RunningWork},
     renewals::Renewals,
     shutdown::Shutdown,
     terms::TermTable,
@@ -185,8 +185,8 @@ impl Shared {
     /// How long this client takes no lock, if it is drained and holds none.
     pub(crate) fn drained_for_tasks(&self) -> Option<Duration> {
         let left = self.drained()?;
-        let locks: usize = self.locks.table().tasks_at_work;
-        (!self.has_task_at_work(locks)).then_some(left)
+        let locks: usize = self.locks.table().running_tasks;
+        (!self.has_running_task(locks)).then_some(left)
     }
 
     /// Whether work in progress needs a lock to finish.
@@ -195,13 +195,13 @@ impl Shared {
     }
 
     /// Whether a task works under one of so many held locks, or under an election whose work ends by itself.
-    pub(super) fn has_task_at_work(&self, locks: usize) -> bool {
+    pub(super) fn has_running_task(&self, locks: usize) -> bool {
         locks > 0
             || self.has_drain_exemption()
             || lock(&self.names)
                 .values()
                 .filter_map(Weak::upgrade)
-                .any(|user| user.at_work() == Some(AtWork::Term))
+                .any(|user| user.running_work() == Some(RunningWork::Term))
     }
 
     /// The group of which this client is a member, if the name is that of one of its partitions.

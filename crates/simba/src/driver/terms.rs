@@ -75,17 +75,17 @@ impl TermTable {
 
     /// Counts one more piece of work under a term, even one that has ended; `false` if no other work runs.
     pub(crate) fn join(&self, term: TermId) -> bool {
-        self.at_work(term, |entry| entry.working += 1).is_some()
+        self.update_if_running(term, |entry| entry.working += 1).is_some()
     }
 
     /// Changes the entry of a term; `None` if no work runs under it.
-    fn at_work<T>(&self, term: TermId, change: impl FnOnce(&mut Entry) -> T) -> Option<T> {
+    fn update_if_running<T>(&self, term: TermId, change: impl FnOnce(&mut Entry) -> T) -> Option<T> {
         lock(&self.0).entries.get_mut(&term).filter(|entry| entry.working > 0).map(change)
     }
 
     /// The term has ended, and its lease is kept for its work until this deadline.
     pub(crate) fn keep_until(&self, term: TermId, deadline: Option<Instant>) {
-        self.at_work(term, |entry| entry.kept_until = deadline);
+        self.update_if_running(term, |entry| entry.kept_until = deadline);
     }
 
     /// The lease of a term is released or lost.
@@ -101,17 +101,19 @@ impl TermTable {
             let is_given_up = entry.given_up.as_ref().is_some_and(CancellationToken::is_cancelled);
             !is_given_up && entry.kept_until.is_none_or(|until| now < until)
         };
-        self.at_work(term, is_kept) == Some(true)
+        self.update_if_running(term, is_kept) == Some(true)
     }
 
     /// Returns a token that is cancelled when the lease is given up, and the deadline for that.
     pub(crate) fn handover(&self, term: TermId) -> Option<(CancellationToken, Option<Instant>)> {
-        self.at_work(term, |entry| (entry.given_up.get_or_insert_default().clone(), entry.kept_until))
+        self.update_if_running(term, |entry| {
+            (entry.given_up.get_or_insert_default().clone(), entry.kept_until)
+        })
     }
 
     /// Whether any work runs under a term.
     pub(super) fn has_work(&self, term: TermId) -> bool {
-        self.at_work(term, |_| ()).is_some()
+        self.update_if_running(term, |_| ()).is_some()
     }
 
     /// Work has ended. Returns whether the engine waits to hear of it.

@@ -15,7 +15,7 @@ use super::{
     term::Term,
 };
 use crate::{
-    driver::{AtWork, FailedAttempt, Input, LateId, Pause, Registration, Shared, Use},
+    driver::{FailedAttempt, Input, LateId, Pause, Registration, RunningWork, Shared, Use},
     error::Error,
     wait::{Completion, lock},
 };
@@ -336,11 +336,11 @@ impl Registration for Contender {
         matches!(self.finishes, Finishes::Work)
     }
 
-    fn at_work(&self) -> Option<AtWork> {
+    fn running_work(&self) -> Option<RunningWork> {
         match &self.finishes {
             Finishes::Nothing => None,
-            Finishes::Work => self.has_term().then_some(AtWork::Term),
-            Finishes::Step(finisher) => finisher.is_busy().then_some(AtWork::Step),
+            Finishes::Work => self.has_term().then_some(RunningWork::Term),
+            Finishes::Step(finisher) => finisher.is_busy().then_some(RunningWork::Step),
         }
     }
 

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 
-use crate::driver::{AtWork, Pause, Registration, Use};
+use crate::driver::{Pause, Registration, RunningWork, Use};
 
 /// A member leaves its group by itself while its client is drained.
 #[derive(Debug)]
@@ -32,7 +32,7 @@ impl Registration for Membership {
         false
     }
 
-    fn at_work(&self) -> Option<AtWork> {
+    fn running_work(&self) -> Option<RunningWork> {
         None
     }
 

@@ -1,4 +1,4 @@
-//! What accompanies a schedule beside its runs: it announces the pattern, compares it and the definition with
+//! A schedule's background watcher: it announces the pattern, compares it and the definition with
 //! the leader's, looks for requests, and follows the ledger on a standby.
 //!
 //! It runs on the engine's runtime, because a schedule that blocks has none, and its thread may be busy for
@@ -44,7 +44,7 @@ const CLAIM_TIME: Duration = Duration::from_millis(500);
 /// for a standby, so once a minute is enough.
 const WALL_CLOCK_CHECK: Duration = Duration::from_secs(60);
 
-pub(super) struct Companion {
+pub(super) struct Watcher {
     context: Arc<Context>,
     contender: Arc<Contender>,
     pattern: String,
@@ -112,8 +112,8 @@ fn any_changed(mut watched: [Option<Changed>; 3]) -> impl Future<Output = ()> {
     })
 }
 
-impl Companion {
-    /// Starts the companion of a schedule, and reports a pattern that may surprise.
+impl Watcher {
+    /// Starts the watcher of a schedule, and reports a pattern that may surprise.
     pub(super) fn start(context: &Arc<Context>, contender: &Arc<Contender>, plan: &Plan) {
         if let Some(what) = plan.when.caution() {
             let event = Event::PatternCaution { name: contender.name.clone(), what: what.into() };
@@ -121,7 +121,7 @@ impl Companion {
         }
 
         let pattern = plan.when.to_string();
-        let companion = Self {
+        let watcher = Self {
             context: Arc::clone(context),
             contender: Arc::clone(contender),
             lease: patterns::lease(&contender.name, &pattern),
@@ -137,11 +137,11 @@ impl Companion {
             sign: None,
             definition_sign: None,
         };
-        contender.shared.spawn(Box::new(companion).run(plan.when.clone(), plan.replaced.clone()));
+        contender.shared.spawn(Box::new(watcher).run(plan.when.clone(), plan.replaced.clone()));
     }
 
     /// Runs until the schedule is over, or has another definition. Without the box, the future would have
-    /// two copies of the companion.
+    /// two copies of the watcher.
     async fn run(mut self: Box<Self>, when: When, replaced: CancellationToken) {
         let contender = Arc::clone(&self.contender);
         let journal = Arc::clone(&self.context.journal);
@@ -152,12 +152,12 @@ impl Companion {
             () = replaced.cancelled() => {}
             // The election is not over while its work blocks, and the loops would spin without timers.
             () = contender.shared.engine_gone() => {}
-            () = self.accompany(&contender) => {}
+            () = self.watch_schedule(&contender) => {}
             () = follow_ledger(&contender, &when, &journal) => {}
         }
     }
 
-    async fn accompany(&mut self, contender: &Contender) {
+    async fn watch_schedule(&mut self, contender: &Contender) {
         let shared = &contender.shared;
         let mut holder = contender.holder();
         let mut was_idle = false;

@@ -30,9 +30,9 @@ pub(super) fn watch(executor: Option<Arc<dyn Executor>>, contender: &Arc<Contend
 
     let task = async move {
         while !replaced.is_cancelled() && !contender.over.is_cancelled() && contender.shared.check().is_ok() {
-            let is_fit = check.unfit().is_none();
+            let is_ready = check.failure().is_none();
             if !replaced.is_cancelled() {
-                set_eligible(&contender, is_fit);
+                set_eligible(&contender, is_ready);
             }
 
             contender

@@ -88,11 +88,11 @@ impl NextRun {
 
         // The work may never return, so the first record does not wait for it.
         let deadline = lock(&self.term.shared().engine).session().deadline;
-        let was_at_work = runs.is_at_work();
+        let was_running = runs.is_running();
         self.record(journal, deadline).await;
 
         // The work keeps the lease until it returns, and the next run may become due meanwhile.
-        if was_at_work {
+        if was_running {
             runs.idle().await;
             self.record(journal, deadline).await;
         }

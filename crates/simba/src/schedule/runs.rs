@@ -31,7 +31,7 @@ pub(super) struct Runs {
 
 #[derive(Debug, Default)]
 struct RunState {
-    is_at_work: bool,
+    is_running: bool,
     /// The run may be claimed, and the user's work has not been called yet.
     is_starting: bool,
     /// Each try of its claim has failed without an effect, so the next leader can still run it.
@@ -68,7 +68,7 @@ impl Drop for RunGuard<'_> {
     fn drop(&mut self) {
         {
             let mut state = lock(&self.0.state);
-            state.is_at_work = false;
+            state.is_running = false;
             state.is_starting = false;
             state.is_unclaimed = false;
             state.retry_at = None;
@@ -85,13 +85,13 @@ impl Runs {
             return None;
         }
 
-        state.is_at_work = true;
+        state.is_running = true;
         state.is_starting = true;
         Some(RunGuard(self))
     }
 
-    pub(super) fn is_at_work(&self) -> bool {
-        lock(&self.state).is_at_work
+    pub(super) fn is_running(&self) -> bool {
+        lock(&self.state).is_running
     }
 
     pub(super) fn is_starting(&self) -> bool {
@@ -126,7 +126,7 @@ impl Runs {
 
         if state.is_stop_delayed {
             StopTime::Pending
-        } else if state.is_starting || (state.is_at_work && !grace.is_zero()) {
+        } else if state.is_starting || (state.is_running && !grace.is_zero()) {
             state.is_stop_delayed = true;
             StopTime::AfterRun { is_starting: state.is_starting }
         } else {
@@ -137,7 +137,7 @@ impl Runs {
     /// Whether a stop lets a run continue in its term.
     pub(super) fn continues_after_stop(&self, grace: Duration) -> bool {
         let state = lock(&self.state);
-        state.is_at_work && (state.is_starting || state.is_stop_delayed || !grace.is_zero())
+        state.is_running && (state.is_starting || state.is_stop_delayed || !grace.is_zero())
     }
 
     /// Resolves when a run that was starting has had its time, or the store has not granted its claim by the
@@ -163,12 +163,12 @@ impl Runs {
 
     /// Waits until no run is in progress.
     pub(super) async fn idle(&self) {
-        self.until(|state| !state.is_at_work).await;
+        self.until(|state| !state.is_running).await;
     }
 
     /// Waits until the end of the term would cost no run.
     pub(super) async fn nothing_claimed(&self) {
-        self.until(|state| !state.is_at_work || state.is_unclaimed).await;
+        self.until(|state| !state.is_running || state.is_unclaimed).await;
     }
 
     async fn until(&self, holds: impl Fn(&RunState) -> bool) {
@@ -222,7 +222,7 @@ impl HeldBack {
                 if state.recalls != self.recalls {
                     return false;
                 }
-                if !state.is_at_work {
+                if !state.is_running {
                     return true;
                 }
             }

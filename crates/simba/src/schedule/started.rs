@@ -10,7 +10,7 @@ use simba_backend::LeaseName;
 
 use super::{
     client_state::ClientState,
-    companion::Companion,
+    companion::Watcher,
     fitness,
     plan::{Context, Plan},
     runner,
@@ -64,12 +64,12 @@ impl Started {
 
         // A node that is drained, or sees no leader, may not read the history for a long time.
         self.context.journal.switch_on(self.plan().started_at);
-        self.accompany(contender, &self.plan());
+        self.start_watchers(contender, &self.plan());
     }
 
     /// Starts what a definition needs on standbys too.
-    fn accompany(&self, contender: &Arc<Contender>, plan: &Plan) {
-        Companion::start(&self.context, contender, plan);
+    fn start_watchers(&self, contender: &Arc<Contender>, plan: &Plan) {
+        Watcher::start(&self.context, contender, plan);
         placement::set_preference(&self.context.client, contender, plan.preference());
         fitness::watch(self.executor.clone(), contender, plan);
     }
@@ -90,7 +90,7 @@ impl Started {
 
         // The new definition may have fixed what failed.
         contender.command(|engine, now, id| engine.withdraw_until(id, now));
-        self.accompany(contender, &plan);
+        self.start_watchers(contender, &plan);
     }
 
     /// The leader's work.

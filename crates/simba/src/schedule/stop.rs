@@ -140,7 +140,7 @@ impl Finisher for Runs {
     }
 
     fn is_busy(&self) -> bool {
-        self.is_at_work()
+        self.is_running()
     }
 
     fn delays_stop(&self, client: &Shared) -> bool {

@@ -17,7 +17,7 @@ use tokio::sync::Semaphore;
 use super::client_state::ClientState;
 use crate::{driver::Shared, wait::lock};
 
-/// The size of a group. Two are at work, so that the store is not idle between them.
+/// The size of a group. Two are in flight, so that the store is not idle between them.
 const GROUP: usize = 50;
 
 /// The turns of one client.

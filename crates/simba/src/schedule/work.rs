@@ -16,11 +16,11 @@ use crate::{
 };
 
 /// Returns why this node cannot do the work.
-type Unfit = dyn Fn() -> Option<String> + Send + Sync;
+type CheckFn = dyn Fn() -> Option<String> + Send + Sync;
 
 /// The check before each run, if there is one.
 #[derive(Clone, Default)]
-pub(super) struct Check(Option<Arc<Unfit>>);
+pub(super) struct Check(Option<Arc<CheckFn>>);
 
 impl Check {
     pub(super) fn new<E: fmt::Display>(check: impl Fn() -> Result<(), E> + Send + Sync + 'static) -> Self {
@@ -32,7 +32,7 @@ impl Check {
         self.0.is_some()
     }
 
-    pub(super) fn unfit(&self) -> Option<String> {
+    pub(super) fn failure(&self) -> Option<String> {
         self.0.as_ref().and_then(|check| check())
     }
 }

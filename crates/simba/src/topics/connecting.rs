@@ -25,8 +25,8 @@
 //! assert_eq!(config.session.renew().as_secs(), 10);
 //!
 //! // It passes the checks of `Timing::builder`.
-//! let unfit = r#"{ "session": { "lease_duration": "5s", "renew_interval": "4s" } }"#;
-//! let error = serde_json::from_str::<Config>(unfit).err().unwrap();
+//! let invalid = r#"{ "session": { "lease_duration": "5s", "renew_interval": "4s" } }"#;
+//! let error = serde_json::from_str::<Config>(invalid).err().unwrap();
 //! assert!(error.to_string().contains("two keep-alives must fit before the deadline"));
 //! # }
 //! # Ok::<(), Box<dyn std::error::Error>>(())

@@ -7,7 +7,7 @@ use simba::{RevokeReason, SessionStatus, Simba, blocking};
 use tokio::sync::watch;
 
 /// A client whose work saves something when the switch is on.
-fn at_work(lab: &Lab, saves: &watch::Sender<bool>) -> (Simba, simba::Election) {
+fn start_work(lab: &Lab, saves: &watch::Sender<bool>) -> (Simba, simba::Election) {
     let simba = lab.node("a");
     let election = simba.election("job").unwrap().graceful();
     let election = election.run_while_leader(saves.subscribe(), |term, mut saves| async move {
@@ -21,7 +21,7 @@ fn at_work(lab: &Lab, saves: &watch::Sender<bool>) -> (Simba, simba::Election) {
 async fn a_signal_closes_the_client_after_its_work_and_a_second_one_does_not_wait() {
     let lab = Lab::new();
     let saves = watch::Sender::new(false);
-    let (simba, election) = at_work(&lab, &saves);
+    let (simba, election) = start_work(&lab, &saves);
     // Listens without a runtime too.
     let listening = simba.clone();
     let closed = std::thread::spawn(move || listening.shutdown_on_signal().unwrap()).join().unwrap();
@@ -38,7 +38,7 @@ async fn a_signal_closes_the_client_after_its_work_and_a_second_one_does_not_wai
     assert!(simba.shutdown_on_signal().is_err(), "it is closed");
 
     saves.send_replace(false);
-    let (simba, election) = at_work(&lab, &saves);
+    let (simba, election) = start_work(&lab, &saves);
     let closed = simba.shutdown_on_signal().unwrap();
     led(&election).await;
     // The work has a receiver of its own.
@@ -59,7 +59,7 @@ async fn a_signal_closes_the_client_after_its_work_and_a_second_one_does_not_wai
     soon("closed", simba.closed()).await;
 
     // A web service: the first signal leaves the locks alone, and the second one closes.
-    let (simba, election) = at_work(&lab, &saves);
+    let (simba, election) = start_work(&lab, &saves);
     let signal = simba.begin_shutdown_on_signal().unwrap();
     led(&election).await;
     let lock = simba.lock("request").unwrap();

@@ -355,8 +355,8 @@ impl World {
         self.enabled.clear();
         self.slow_network = 0;
         self.store.humble = 0;
-        self.mend_servers();
-        self.mend_members();
+        self.heal_servers();
+        self.heal_members();
         let hangs_until = self.store.mood.hangs_until;
         self.store.mood = crate::store::Mood { hangs_until, ..crate::store::Mood::default() };
 

@@ -172,7 +172,7 @@ impl JobState {
         view: Option<&View<'_>>,
         moment: Moment,
     ) -> Action {
-        if record.sender.is_some_and(|sender| self.is_at_work(sender, moment)) {
+        if record.sender.is_some_and(|sender| self.is_sending(sender, moment)) {
             view.inspect(|view| view.withhold(view.at, "another process is sending its alerts"));
             return Action::LookAgain;
         }
@@ -203,7 +203,7 @@ impl JobState {
     }
 
     /// Whether another process may still be delivering the alerts.
-    fn is_at_work(&self, sender: Sender, moment: Moment) -> bool {
+    fn is_sending(&self, sender: Sender, moment: Moment) -> bool {
         let send_timeout = SENDING_TIME.max(self.rules.delivery_time.unwrap_or_default());
         let has_stalled =
             |(seen, since)| seen == sender && moment.now.saturating_since(since) >= send_timeout;

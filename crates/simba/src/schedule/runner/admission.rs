@@ -129,7 +129,7 @@ impl Lead<'_> {
         self.wait_for_overdue_renewal().await?;
         let guard = self.run_guard().await?;
 
-        if let Some(why) = self.plan.extras.check.unfit() {
+        if let Some(why) = self.plan.extras.check.failure() {
             return Err(self.cannot_run(planned, &why));
         }
         lock(&self.context.failure_streak).fit();

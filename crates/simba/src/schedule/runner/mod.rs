@@ -361,7 +361,7 @@ impl Lead<'_> {
     fn cannot_run(&self, planned: Option<PlannedInstant>, why: &str) -> Over {
         // Otherwise nobody would report a job that no node can start.
         if let Some(planned) = planned {
-            let last_reported = lock(&self.journal.last_seen.unfit_for).replace(planned);
+            let last_reported = lock(&self.journal.last_seen.failed_check_for).replace(planned);
             if last_reported != Some(planned) {
                 let mut run = Run::new(planned, self.term.token(), RunOutcome::Failed);
                 run.node = Some(self.shared.node.clone());

@@ -25,7 +25,7 @@ pub(crate) struct LastSeen {
     /// This node's latest term. It has reported the interrupted runs of all earlier ones.
     pub(crate) last_term: Mutex<Option<FencingToken>>,
     /// The last scheduled time for which this node has reported a failed check.
-    pub(crate) unfit_for: Mutex<Option<PlannedInstant>>,
+    pub(crate) failed_check_for: Mutex<Option<PlannedInstant>>,
     /// Whether this client has switched the job off, and not started it since.
     pub(crate) is_switched_off: AtomicBool,
 }

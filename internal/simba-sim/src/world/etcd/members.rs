@@ -280,7 +280,7 @@ impl World {
         });
 
         self.cluster.members[member].cut = true;
-        self.cluster(long, ClusterEvent::Mended(member));
+        self.cluster(long, ClusterEvent::Healed(member));
         if member == leader {
             let after = self.rng.between(election, 2 * election);
             self.cluster(after, ClusterEvent::Elects { term });
@@ -320,23 +320,23 @@ impl World {
         self.trace(|| format!("member {leader} leads in term {}", term + 1));
     }
 
-    pub(super) fn member_mended(&mut self, member: usize) {
+    pub(super) fn member_healed(&mut self, member: usize) {
         if self.cluster.leader != member && self.cluster.members[member].follows == Some(member) {
             self.revoke_by_old_account(member);
         }
         let leader = self.cluster.leader;
         let term = self.cluster.term;
-        let mended = &mut self.cluster.members[member];
-        mended.cut = false;
-        if mended.term != term {
-            *mended = Member::of(term, leader);
+        let healed = &mut self.cluster.members[member];
+        healed.cut = false;
+        if healed.term != term {
+            *healed = Member::of(term, leader);
         }
     }
 
     /// The first act is over: the members hear each other, and one of them leads.
-    pub(in crate::world) fn mend_members(&mut self) {
+    pub(in crate::world) fn heal_members(&mut self) {
         for member in 0..self.cluster.members.len() {
-            self.member_mended(member);
+            self.member_healed(member);
         }
         if !self.cluster.members.is_empty() {
             self.elects_member(self.cluster.term);

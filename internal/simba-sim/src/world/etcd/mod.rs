@@ -75,7 +75,7 @@ pub(crate) enum ClusterEvent {
     Revokes,
     /// A member is cut off from the others, or its disk stands still.
     Outage,
-    Mended(usize),
+    Healed(usize),
     /// The guard of a session has run out that was ended before its time.
     Unguarded(SessionId),
     /// A leader that hears of nobody takes itself for one no longer.
@@ -96,7 +96,7 @@ impl ClusterEvent {
             Self::AtMember(..)
             | Self::Revokes
             | Self::Outage
-            | Self::Mended(_)
+            | Self::Healed(_)
             | Self::Unguarded(_)
             | Self::StepsDown { .. }
             | Self::Elects { .. } => None,
@@ -169,7 +169,7 @@ impl World {
             ClusterEvent::AtClient(call, told) => self.at_caller(call, told),
             ClusterEvent::Revokes => self.revoke(),
             ClusterEvent::Outage => self.member_outage(),
-            ClusterEvent::Mended(member) => self.member_mended(member),
+            ClusterEvent::Healed(member) => self.member_healed(member),
             ClusterEvent::Unguarded(session) => self.ran_out(session),
             ClusterEvent::StepsDown { member, term } => self.steps_down(member, term),
             ClusterEvent::Elects { term } => self.elects_member(term),

@@ -141,7 +141,7 @@ pub(crate) enum EnsembleEvent {
     },
     /// A server is cut off from the others.
     Outage,
-    Mended(usize),
+    Healed(usize),
     /// A server that is cut off ends the connections of its clients.
     GivesUp {
         server: usize,
@@ -164,7 +164,7 @@ impl EnsembleEvent {
             | Self::AtLeader { .. }
             | Self::AtFollower { .. }
             | Self::Outage
-            | Self::Mended(_)
+            | Self::Healed(_)
             | Self::GivesUp { .. }
             | Self::Elects { .. } => None,
         }
@@ -259,7 +259,7 @@ impl World {
             EnsembleEvent::Beat { node, boot, session } => self.beat((node, boot), session),
             EnsembleEvent::Look { node, boot, session } => self.attend((node, boot), session),
             EnsembleEvent::Outage => self.outage(),
-            EnsembleEvent::Mended(server) => self.mended(server),
+            EnsembleEvent::Healed(server) => self.server_healed(server),
             EnsembleEvent::GivesUp { server, life } => self.gives_up(server, life),
             EnsembleEvent::Elects { epoch } => self.elects(epoch),
         }

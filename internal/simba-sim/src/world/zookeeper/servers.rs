@@ -286,7 +286,7 @@ impl World {
         });
 
         self.ensemble.servers[server].cut = true;
-        self.ensemble(long, EnsembleEvent::Mended(server));
+        self.ensemble(long, EnsembleEvent::Healed(server));
         let life = self.ensemble.servers[server].life;
         self.ensemble(if dies { 0 } else { patience }, EnsembleEvent::GivesUp { server, life });
         if server == leader {
@@ -330,18 +330,18 @@ impl World {
         self.trace(|| format!("server {leader} leads"));
     }
 
-    pub(super) fn mended(&mut self, server: usize) {
+    pub(super) fn server_healed(&mut self, server: usize) {
         let ensemble = &mut self.ensemble;
         if !std::mem::take(&mut ensemble.servers[server].cut) {
             return;
         }
         let leads = server == ensemble.leader;
         let epoch = ensemble.epoch;
-        let mended = &mut ensemble.servers[server];
-        if mended.epoch != epoch {
+        let healed = &mut ensemble.servers[server];
+        if healed.epoch != epoch {
             // A leader that was down takes part in the choice of the next one.
             if !leads {
-                mended.join(epoch);
+                healed.join(epoch);
             }
             return;
         }
@@ -355,9 +355,9 @@ impl World {
     }
 
     /// The first act is over: the servers hear each other, and one of them leads.
-    pub(in crate::world) fn mend_servers(&mut self) {
+    pub(in crate::world) fn heal_servers(&mut self) {
         for server in 0..self.ensemble.servers.len() {
-            self.mended(server);
+            self.server_healed(server);
         }
         if !self.ensemble.servers.is_empty() {
             self.elects(self.ensemble.epoch);

@@ -217,7 +217,8 @@ impl Alerts {
         }
     }
 
-    /// Sends the alerts that one route needs, and records the result. `unfinished` counts the routes at work.
+    /// Sends the alerts that one route needs, and records the result. `unfinished` counts the routes that are
+    /// still sending.
     async fn send_on<F: Future<Output = bool>>(
         &self,
         job: &WatchedJob,

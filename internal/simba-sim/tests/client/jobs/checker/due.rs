@@ -168,7 +168,7 @@ pub(super) fn no_backlog_runs(job: &Job<'_>) -> Verdict {
         let follows_handover =
             job.term_of(run).span.start + GRACE + LAG > run.start && now < run.scheduled + GRACE + LAG;
         let is_restart = job.restarts_a_claim(run);
-        let is_delayed = job.health[run.node].unfit.touches(run.start - LAG, run.start);
+        let is_delayed = job.health[run.node].unready.touches(run.start - LAG, run.start);
         let is_inherited =
             !settings.has_time(run.scheduled) && job.has_faulty_leader(run.scheduled, run.scheduled);
         let exemptions =

@@ -20,7 +20,7 @@ pub(super) struct Health {
     /// When it may have held leases and locks without using them, or not have competed for them.
     pub(super) absent: Spans,
     /// When it may not have started a run that was due.
-    pub(super) unfit: Spans,
+    pub(super) unready: Spans,
 }
 
 impl Health {
@@ -47,8 +47,8 @@ impl Health {
         }
 
         let steps = node.clock.iter().skip(1).map(|(at, _)| *at..at + CLOCK_CHECK);
-        let unfit = disturbed.iter().chain(steps).chain(node.missing_programs.iter().cloned()).collect();
-        Self { absent: absent.and(&disturbed), disturbed, unrecorded, unfit }
+        let unready = disturbed.iter().chain(steps).chain(node.missing_programs.iter().cloned()).collect();
+        Self { absent: absent.and(&disturbed), disturbed, unrecorded, unready }
     }
 }
 
@@ -71,7 +71,7 @@ impl Job<'_> {
 
     pub(super) fn hindrances(&self, reign: &Reign<'_>) -> Spans {
         let node = reign.term.node;
-        let own = self.health[node].unfit.and(&full_on(self.world, node));
+        let own = self.health[node].unready.and(&full_on(self.world, node));
         own.and(&self.recording_backfills(reign)).and(&self.lock_taken(reign))
     }
 

@@ -38,7 +38,7 @@ impl Course<'_> {
         match job.reigns_between(from, to).next() {
             Some(_) if is_jump => Branches::either(Exemption::CLOCKS),
             Some(reign) if job.led_in(reign).covers(from, to) => self.under(reign),
-            Some(reign) if reign.span.start <= from && self.is_dropped_as_unfit(reign) => self.under(reign),
+            Some(reign) if reign.span.start <= from && self.is_dropped_as_unready(reign) => self.under(reign),
             _ => self.between_leaders(),
         }
     }
@@ -148,9 +148,9 @@ impl Course<'_> {
         let is_brief = !unrecorded.touches(from - LAG, from)
             && !unrecorded.touches(to + 3 * world.renew, to + 3 * world.renew);
         let is_denied = Spans::prolonged(&node.denied_writes, LAG).touches(from, to);
-        let is_unfit = Spans::prolonged(&node.missing_programs, 0).touches(from, to);
+        let is_unready = Spans::prolonged(&node.missing_programs, 0).touches(from, to);
         let catches_up = matches!(reign.settings.options.missed, Missed::Once | Missed::UpTo(_));
-        (unrecorded.touches(from, to) && (!is_brief || catches_up)) || is_denied || is_unfit
+        (unrecorded.touches(from, to) && (!is_brief || catches_up)) || is_denied || is_unready
     }
 }
 

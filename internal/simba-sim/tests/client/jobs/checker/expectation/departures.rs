@@ -13,12 +13,12 @@ use super::{
 impl Course<'_> {
     /// Whether this leader has surely stepped down after this time because it could not run the job. Then it
     /// passes nothing on.
-    pub(super) fn is_dropped_as_unfit(&self, reign: &Reign<'_>) -> bool {
+    pub(super) fn is_dropped_as_unready(&self, reign: &Reign<'_>) -> bool {
         let job = self.job;
         let term = reign.term;
         let end = term.span.end;
         let missing = Spans::prolonged(&job.world.nodes[term.node].missing_programs, 0);
-        let is_unfit = reign.ends_term && term.end == TermEnd::Graceful && missing.covers(end - LAG, end);
+        let is_unready = reign.ends_term && term.end == TermEnd::Graceful && missing.covers(end - LAG, end);
 
         // Until its plan is recorded, the store has the handover of an earlier leader.
         let working = Spans::of(term.span.clone()).without(&job.health[term.node].unrecorded);
@@ -27,7 +27,7 @@ impl Course<'_> {
             || job.may_have_moved(reign)
             || !working.covers(end - LAG, end - 1);
 
-        is_unfit && !has_other_reason && job.skew == 0 && self.arrival.end <= end
+        is_unready && !has_other_reason && job.skew == 0 && self.arrival.end <= end
     }
 }
 

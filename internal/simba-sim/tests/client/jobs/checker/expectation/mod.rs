@@ -261,8 +261,8 @@ impl<'a> Course<'a> {
         let earlier: Spans =
             job.scheduled().filter(|run| run.scheduled < self.time.at).map(|run| run.span()).collect();
         let could_start = job.reigns_between(from, to).any(|reign| {
-            let unfit = Spans::prolonged(&job.world.nodes[reign.term.node].missing_programs, 0);
-            Spans::of(reign.span.clone()).without(&earlier).without(&unfit).touches(from, to)
+            let unready = Spans::prolonged(&job.world.nodes[reign.term.node].missing_programs, 0);
+            Spans::of(reign.span.clone()).without(&earlier).without(&unready).touches(from, to)
         });
 
         // Each time that has passed during a move runs, and so do the last N under `last=N`.
@@ -439,7 +439,7 @@ impl<'a> Course<'a> {
             // If the time came only just then, it may have come under the next leader.
             branches.is_owed &= reign.span.end < self.around().1;
             branches.may_be_missed(branches.doubt.unwrap_or(Exemption::FAULTY_LEADER));
-        } else if self.is_dropped_as_unfit(reign) {
+        } else if self.is_dropped_as_unready(reign) {
             *branches =
                 Branches { is_skipped: branches.is_skipped, doubt: branches.doubt, ..Branches::MISSED };
         } else if self.is_faulty_handover(reign) {
