@@ -39,7 +39,7 @@ async fn health(State(app): State<App>) -> Response {
 /// Whether the store has answered recently. With a `store_id`, only that store opens a session or passes a
 /// scan.
 async fn readiness(State(app): State<App>) -> Response {
-    let trouble = match app.node.as_ref().map(Simba::snapshot) {
+    let problem = match app.node.as_ref().map(Simba::snapshot) {
         Some(node) if !has_session(&node) => Some("no session with the store"),
         Some(node) => (node.session.status != SessionStatus::Live).then_some("the last renewal failed"),
         None => {
@@ -47,7 +47,7 @@ async fn readiness(State(app): State<App>) -> Response {
             (seen.scan.is_none() || seen.failure.is_some()).then_some("the store is not responding")
         }
     };
-    trouble.map_or_else(|| "ready\n".into_response(), no)
+    problem.map_or_else(|| "ready\n".into_response(), no)
 }
 
 /// Whether this node leads.

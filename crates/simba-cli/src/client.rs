@@ -153,7 +153,7 @@ async fn session(client: &Simba, settings: &Settings, connect_wait: ConnectWait)
                     limit = total.saturating_sub(first);
                 }
                 ready => {
-                    sd_notify::trouble(None);
+                    sd_notify::set_problem(None);
                     return ready.map_err(Exit::from);
                 }
             }

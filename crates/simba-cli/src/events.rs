@@ -171,7 +171,7 @@ fn print(event: &Event, log: fn(String)) {
 /// The log gets each lasting cause once. The service's status always shows the current one.
 pub(crate) fn report_cause(cause: OutageCause, text: &str) {
     if cause != OutageCause::Transient {
-        sd_notify::trouble(Some(text));
+        sd_notify::set_problem(Some(text));
     }
     if cause == OutageCause::New {
         log::warn(text);
@@ -179,7 +179,7 @@ pub(crate) fn report_cause(cause: OutageCause, text: &str) {
 }
 
 fn outage_ends(text: &str) {
-    sd_notify::trouble(None);
+    sd_notify::set_problem(None);
     log::notice(text);
 }
 

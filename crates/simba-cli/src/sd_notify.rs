@@ -22,12 +22,12 @@ struct Status {
     /// Empty unless this process is a service: others may run within somebody else's service.
     state: String,
     /// The current problem, if any.
-    trouble: Option<String>,
+    problem: Option<String>,
     sent: String,
 }
 
 static STATUS: Mutex<Status> =
-    Mutex::new(Status { state: String::new(), trouble: None, sent: String::new() });
+    Mutex::new(Status { state: String::new(), problem: None, sent: String::new() });
 
 /// Reports that this process is ready, and its state.
 pub(crate) fn ready(state: &str) {
@@ -40,21 +40,21 @@ pub(crate) fn status(state: &str) {
 }
 
 /// Reports what is wrong, or that nothing is wrong any more.
-pub(crate) fn trouble(what: Option<&str>) {
-    update("", |status| status.trouble = what.map(str::to_owned));
+pub(crate) fn set_problem(what: Option<&str>) {
+    update("", |status| status.problem = what.map(str::to_owned));
 }
 
 /// The current problem with the store. It is tracked even without a service manager.
-pub(crate) fn current_trouble() -> Option<String> {
-    STATUS.lock().trouble.clone()
+pub(crate) fn current_problem() -> Option<String> {
+    STATUS.lock().problem.clone()
 }
 
 fn update(before: &str, change: impl FnOnce(&mut Status)) {
     let mut status = STATUS.lock();
     change(&mut status);
-    let trouble = status.trouble.as_ref().map_or_else(String::new, |trouble| format!("; {trouble}"));
+    let problem = status.problem.as_ref().map_or_else(String::new, |problem| format!("; {problem}"));
     // A newline would begin another variable.
-    let text = format!("{}{trouble}", status.state).replace('\n', " ");
+    let text = format!("{}{problem}", status.state).replace('\n', " ");
     if !status.state.is_empty() && (text != status.sent || !before.is_empty()) {
         send(&format!("{before}STATUS={text}"));
         status.sent = text;

@@ -45,7 +45,7 @@ pub struct ScheduleOptions {
     pub preempt_delay: Option<Duration>,
     /// How late a run may start before the schedule is overdue.
     pub overdue_after: Option<Duration>,
-    /// After how long an alert is repeated while its trouble lasts.
+    /// After how long an alert is repeated while its problem lasts.
     pub remind_after: Option<Duration>,
     /// Whether a success supersedes the earlier runs that are owed.
     pub latest_only: bool,

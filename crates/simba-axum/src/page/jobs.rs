@@ -45,12 +45,12 @@ impl Page<'_> {
             return;
         }
 
-        let troubled: BTreeSet<_> = fleet.troubles.iter().map(|trouble| trouble.name.as_str()).collect();
+        let with_problems: BTreeSet<_> = fleet.troubles.iter().map(|trouble| trouble.name.as_str()).collect();
         jobs.sort_by_cached_key(|job| {
             let state = job.status.state;
             (
                 !state.is_problem(),
-                !troubled.contains(job.name.as_str()),
+                !with_problems.contains(job.name.as_str()),
                 state != State::Paused,
                 job.owed == 0,
             )

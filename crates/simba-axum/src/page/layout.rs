@@ -17,7 +17,7 @@ const WELL: &str = "<p id='verdict' class='well'><strong>No problems.</strong> A
 const MAX_NAMES: usize = 200;
 
 /// Further problems are folded, so that they do not push the jobs off the screen.
-const OPEN_TROUBLES: usize = 5;
+const OPEN_PROBLEMS: usize = 5;
 
 /// The problems of further jobs appear only in the list of jobs, which has pages.
 const MAX_PROBLEMS: usize = 100;
@@ -168,7 +168,7 @@ impl<'a> Page<'a> {
 
         html.raw("<ul id='verdict' class='troubles'>");
         for (at, Trouble { name, text, subject }) in troubles.iter().enumerate() {
-            if at == OPEN_TROUBLES {
+            if at == OPEN_PROBLEMS {
                 html.element("<li><details><summary>and ", troubles.len() - at, " more</summary><ul>");
             }
 
@@ -192,7 +192,7 @@ impl<'a> Page<'a> {
                 .element(">", name, "</a> ")
                 .element("", text, "</li>");
         }
-        html.raw(if troubles.len() > OPEN_TROUBLES { "</ul></details></li></ul>" } else { "</ul>" });
+        html.raw(if troubles.len() > OPEN_PROBLEMS { "</ul></details></li></ul>" } else { "</ul>" });
     }
 
     fn footer(&self, html: &mut Html) {

@@ -43,7 +43,7 @@ pub(crate) fn health(settings: &Settings, args: &HealthArgs, format: Format) -> 
         })
     })?;
 
-    let mut trouble = Vec::new();
+    let mut problems = Vec::new();
     let mut processes = Vec::new();
     for Answer { process, reply, .. } in answers {
         let (health, error) = match reply {
@@ -53,7 +53,7 @@ pub(crate) fn health(settings: &Settings, args: &HealthArgs, format: Format) -> 
                 let drained =
                     drained.map_or_else(String::new, |left| format!("; drained for {}", show(left)));
                 match &health.trouble {
-                    Some(why) => trouble.push(format!("process {process} for {:?}: {why}", health.name)),
+                    Some(why) => problems.push(format!("process {process} for {:?}: {why}", health.name)),
                     None => log::info(format!(
                         "process {process} {} {:?}{drained}",
                         words(health.state),
@@ -67,7 +67,7 @@ pub(crate) fn health(settings: &Settings, args: &HealthArgs, format: Format) -> 
                     ErrorKind::TimedOut => format!("no response within {}", show(args.timeout)),
                     _ => format!("{error}; older versions of simba do not support health checks"),
                 };
-                trouble.push(format!("process {process}: {error}"));
+                problems.push(format!("process {process}: {error}"));
                 (None, Some(error))
             }
         };
@@ -76,15 +76,15 @@ pub(crate) fn health(settings: &Settings, args: &HealthArgs, format: Format) -> 
 
     if processes.is_empty() {
         let what = args.name.as_ref().map_or_else(String::new, |name| format!(" for {:?}", name.as_str()));
-        trouble.push(format!(
+        problems.push(format!(
             "no simba process of this user is running{what} on this host with this store, or it has not connected to the store yet"
         ));
     }
 
     if format == Format::Json {
-        output::json(&HealthJson { v: 1, healthy: trouble.is_empty(), processes });
+        output::json(&HealthJson { v: 1, healthy: problems.is_empty(), processes });
     }
-    if trouble.is_empty() { Ok(ExitCode::SUCCESS) } else { Err(Exit::new(NO, trouble.join("\n"))) }
+    if problems.is_empty() { Ok(ExitCode::SUCCESS) } else { Err(Exit::new(NO, problems.join("\n"))) }
 }
 
 const fn words(state: State) -> &'static str {

@@ -107,7 +107,7 @@ pub(crate) fn frame(
         let needed = leases.iter().flat_map(|leases| &leases.lines).map(|line| width(line)).max();
         let left = (needed.unwrap_or(0) + INDENT).clamp(COLUMN, columns - COLUMN);
 
-        let is_left = |kind: &Kind| matches!(kind, Kind::Troubles | Kind::Leases);
+        let is_left = |kind: &Kind| matches!(kind, Kind::Problems | Kind::Leases);
         let (one, two): (Vec<_>, Vec<_>) = Kind::ALL.into_iter().partition(is_left);
         let mut one = column(&one, overview, view, left, height).into_iter();
         let mut two = column(&two, overview, view, columns - left - 3, height).into_iter();

@@ -9,7 +9,7 @@ use crate::output::count;
 /// A part of the screen, in their order.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Kind {
-    Troubles,
+    Problems,
     Leases,
     Nodes,
     Groups,
@@ -20,7 +20,7 @@ pub(crate) enum Kind {
 
 impl Kind {
     pub(crate) const ALL: [Self; 7] =
-        [Self::Troubles, Self::Leases, Self::Nodes, Self::Groups, Self::Jobs, Self::Ends, Self::Events];
+        [Self::Problems, Self::Leases, Self::Nodes, Self::Groups, Self::Jobs, Self::Ends, Self::Events];
 }
 
 /// How much of a text is shown.
@@ -60,8 +60,8 @@ pub(crate) fn part(kind: Kind, seen: &Overview, room: usize, texts: Texts) -> Op
     };
 
     match kind {
-        Kind::Troubles if fleet.troubles.is_empty() => None,
-        Kind::Troubles => {
+        Kind::Problems if fleet.troubles.is_empty() => None,
+        Kind::Problems => {
             let lines = fleet.troubles.iter().flat_map(|trouble| {
                 let name = Piece::new(format_args!("! {} ", trouble.name), Look::Bad);
                 paragraph(vec![name], &trouble.text, 2, room, texts)

@@ -145,7 +145,7 @@ pub struct Run {
     pub note: Option<String>,
 }
 
-/// The first scheduled time of the spell of trouble in which a run has failed. Older leaders record none.
+/// The first scheduled time of the incident in which a run has failed. Older leaders record none.
 #[derive(Clone, Copy, Debug, Default, Eq)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 pub(super) struct Spell(pub(super) Option<PlannedInstant>);

@@ -509,7 +509,7 @@ impl Lock {
         let shared = self.client.shared();
         let waited: Duration = shared.clock.now().saturating_since(begun);
 
-        // If the session is in trouble, what the store said earlier may be out of date.
+        // If the session is failing, what the store said earlier may be out of date.
         let session_failure = || shared.session.borrow().last_failure.clone();
         let (in_the_way, failure) = match (self.drained(), obstacle) {
             (Some(left), _) => (InTheWay::Drain(left), None),

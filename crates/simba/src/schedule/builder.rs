@@ -596,7 +596,7 @@ impl Schedule {
     }
 
     /// Repeats an [alert](crate::Simba::on_alert) at this interval while the schedule is still failing,
-    /// overdue or hung. By default each spell of trouble is reported once.
+    /// overdue or hung. By default each incident is reported once.
     pub const fn remind_after(mut self, interval: Duration) -> Self {
         self.options.remind_after = Some(interval);
         self

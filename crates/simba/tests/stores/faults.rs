@@ -1,4 +1,4 @@
-//! What becomes of three nodes while their server, or the way to it, is in trouble.
+//! What becomes of three nodes while their server, or the way to it, is failing.
 //!
 //! In each case every node competes again by itself; no term reads valid past its deadline, nor a lease
 //! duration after the store's last reply; and no name has two valid terms, unless the store has just

@@ -1,4 +1,4 @@
-//! What operators and a troubled API server do to nodes on Kubernetes.
+//! What operators and a failing API server do to nodes on Kubernetes.
 
 use crate::contenders::leads;
 use crate::machine::{brisk, dormant, expiring, found, until, wait};

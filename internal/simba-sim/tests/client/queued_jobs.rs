@@ -1,4 +1,4 @@
-//! What the alerts of a long queue cost, and that they still find its trouble.
+//! What the alerts of a long queue cost, and that they still find its problems.
 
 use std::{
     num::NonZeroU32,

@@ -139,7 +139,7 @@ impl Outages {
     /// Apart from the alerts, so that a slow hook does not falsify the times.
     async fn follow_session(self: Rc<Self>) {
         loop {
-            self.alerts.observe(sd_notify::current_trouble().is_some());
+            self.alerts.observe(sd_notify::current_problem().is_some());
             tokio::time::sleep(POLL_INTERVAL).await;
         }
     }
@@ -236,7 +236,7 @@ impl Outages {
             NodeAlert::Unreachable(since) => {
                 self.marker.begin(*since);
                 wording
-                    .unreachable(*since, sd_notify::current_trouble().as_deref().map(hide_in_text).as_deref())
+                    .unreachable(*since, sd_notify::current_problem().as_deref().map(hide_in_text).as_deref())
             }
             NodeAlert::Unreadable { jobs, cause } => {
                 self.marker.begin(now());

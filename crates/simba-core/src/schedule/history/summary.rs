@@ -28,7 +28,7 @@ impl History {
         missed.covers(first) && missed.last_time() <= until
     }
 
-    /// The first scheduled time of the spell of trouble in which this run has failed, if that was recorded.
+    /// The first scheduled time of the incident in which this run has failed, if that was recorded.
     #[doc(hidden)]
     #[must_use]
     pub fn spell_of(&self, run: &Run) -> Option<PlannedInstant> {
@@ -41,7 +41,7 @@ impl History {
         self.runs.iter().find(|run| run.manual && !run.backfill && run.outcome == RunOutcome::Succeeded)
     }
 
-    /// Counts the outcome of the entry at this index, and gives a failure its spell of trouble.
+    /// Counts the outcome of the entry at this index, and gives a failure its incident.
     pub(super) fn summarize(&mut self, run: &mut Run, at: usize) {
         if run.is_repair() {
             return self.summarize_backfill(run);

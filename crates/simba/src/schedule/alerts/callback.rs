@@ -58,8 +58,8 @@ impl Simba {
     /// store fails or returns, even if the client has no schedule. It replaces an earlier callback, and also
     /// covers the schedules that run already.
     ///
-    /// Set it on every node. They share a record in the store, so that one of them reports each spell of
-    /// trouble, even if the job's leader has crashed. Without a callback a client makes none of those calls.
+    /// Set it on every node. They share a record in the store, so that one of them reports each incident,
+    /// even if the job's leader has crashed. Without a callback a client makes none of those calls.
     ///
     /// If the callback returns an error, panics or takes longer than a minute, Simba drops it and sends the
     /// alert again: after a minute, and then at doubling intervals of up to an hour. A crash during a

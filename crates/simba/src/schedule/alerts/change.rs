@@ -35,7 +35,7 @@ pub struct Change {
     /// The latest scheduled time that it covers. A reminder covers all up to the present.
     #[serde(rename = "covers_ms")]
     pub covers: PlannedInstant,
-    /// Whether a scheduled run has failed for good. All other trouble is milder.
+    /// Whether a scheduled run has failed for good. All other problems are milder.
     #[serde(default)]
     pub is_final_failure: bool,
 }
@@ -48,7 +48,7 @@ impl Change {
         key(self) == key(other)
     }
 
-    pub(super) fn is_trouble(&self) -> bool {
+    pub(super) fn is_problem(&self) -> bool {
         self.condition != Condition::Healthy
     }
 
@@ -56,7 +56,7 @@ impl Change {
         self.run.as_ref().is_some_and(|run| run.manual)
     }
 
-    /// Trouble of a manual run is the mildest, and a final failure the gravest.
+    /// A problem of a manual run is the mildest, and a final failure the gravest.
     pub(super) fn severity(&self) -> (bool, bool) {
         (self.is_final_failure, !self.is_manual())
     }

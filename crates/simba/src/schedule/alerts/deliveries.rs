@@ -9,14 +9,14 @@ use super::{
     route::Route,
 };
 
-/// The alerts of a job's last spell of trouble: at most one of each severity, and the recovery. They stay
-/// while the trouble lasts, because another host may have another route.
+/// The alerts of a job's last incident: at most one of each severity, and the recovery. They stay
+/// while the problem lasts, because another host may have another route.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub(super) struct Deliveries {
     /// Oldest first.
     alerts: Vec<Entry>,
-    /// The routes that may have heard of trouble, and so need a recovery. A line in a summary needs none.
+    /// The routes that may have heard of a problem, and so need a recovery. A line in a summary needs none.
     open: BTreeSet<String>,
 }
 
@@ -55,17 +55,17 @@ impl Deliveries {
     }
 
     fn recovery(&self) -> Option<&Entry> {
-        self.alerts.last().filter(|entry| !entry.change.is_trouble())
+        self.alerts.last().filter(|entry| !entry.change.is_problem())
     }
 
-    fn has_unheard_trouble(&self) -> bool {
-        self.undelivered().any(Change::is_trouble)
+    fn has_undelivered_problem(&self) -> bool {
+        self.undelivered().any(Change::is_problem)
     }
 
     /// The alerts that this route needs, in their order.
     pub(super) fn undelivered_to(&self, route: Route) -> impl Iterator<Item = &Change> {
         let is_concerned =
-            self.recovery().is_none() || self.open.contains(route.name) || self.has_unheard_trouble();
+            self.recovery().is_none() || self.open.contains(route.name) || self.has_undelivered_problem();
         let undelivered =
             self.alerts.iter().filter(move |entry| is_concerned && !entry.reached.contains(route.name));
         undelivered.map(|entry| &entry.change)
@@ -77,11 +77,11 @@ impl Deliveries {
     }
 
     pub(super) fn add(&mut self, change: Change) {
-        if change.is_trouble() {
-            // New trouble replaces the old, but nothing milder replaces an alert that a route may lack.
-            let is_new_spell = self.alerts.pop_if(|entry| !entry.change.is_trouble()).is_some();
+        if change.is_problem() {
+            // A new problem replaces the old one, but nothing milder replaces an alert that a route may lack.
+            let is_new_incident = self.alerts.pop_if(|entry| !entry.change.is_problem()).is_some();
             self.alerts.retain(|entry| {
-                entry.change.severity() > change.severity() && (!is_new_spell || entry.reached.is_empty())
+                entry.change.severity() > change.severity() && (!is_new_incident || entry.reached.is_empty())
             });
         } else {
             // A summary may have called this very run lost.
@@ -103,8 +103,8 @@ impl Deliveries {
 
     /// Notes that a route needs these no more.
     pub(super) fn delivered(&mut self, route: Route, changes: &[Change]) {
-        // If this sender has stalled, its recovery may have overtaken another's alert about new trouble.
-        let is_stale = changes.last().is_some_and(|last| !last.is_trouble()) && self.recovery().is_none();
+        // If this sender has stalled, its recovery may have overtaken another's alert about a new problem.
+        let is_stale = changes.last().is_some_and(|last| !last.is_problem()) && self.recovery().is_none();
 
         for entry in &mut self.alerts {
             if changes.iter().any(|change| change.is(&entry.change)) {
@@ -135,12 +135,12 @@ impl Deliveries {
         self.close();
     }
 
-    /// Forgets a spell of trouble once nobody waits for its recovery.
+    /// Forgets an incident once nobody waits for its recovery.
     fn close(&mut self) {
         let Some(reached) = self.recovery().map(|recovery| recovery.reached.clone()) else { return };
 
         self.open.retain(|route| !reached.contains(route));
-        if self.open.is_empty() && !self.has_unheard_trouble() {
+        if self.open.is_empty() && !self.has_undelivered_problem() {
             self.alerts.clear();
         }
     }

@@ -24,7 +24,7 @@ pub(super) const CHECK_INTERVAL: Duration = Duration::from_secs(20);
 /// The longest time between two reads. They find the alerts that other nodes could not deliver.
 const IDLE_INTERVAL: Duration = Duration::from_secs(300);
 
-/// The time until a second read, if the first has failed or has found trouble.
+/// The time until a second read, if the first has failed or has found a problem.
 const SECOND_LOOK: Duration = Duration::from_secs(5);
 
 /// How often a disabled job is read that no host seems to have enabled.
@@ -140,7 +140,7 @@ impl JobState {
     }
 
     /// Whether a recovery may be sent. It must be saved first, or other nodes would take the next failure for
-    /// the old trouble. A store that has never had the record may be unable to keep one.
+    /// the old problem. A store that has never had the record may be unable to keep one.
     pub(super) fn may_recover(&self) -> bool {
         self.base.as_ref().is_none_or(|base| !base.has_begun() || base.progress() == self.record.progress())
     }
@@ -196,7 +196,7 @@ impl JobState {
     }
 
     /// Whether other nodes may have delivered the alerts of this node's copy. If it has unsaved changes, its
-    /// trouble is worth a repetition. An old recovery is not, because the job may be failing again.
+    /// problem is worth a repetition. An old recovery is not, because the job may be failing again.
     fn may_be_outdated(&self) -> bool {
         let Some(base) = &self.base else { return true };
         self.record.condition == Condition::Healthy && base.progress() == self.record.progress()
@@ -351,7 +351,7 @@ impl JobState {
             && stored.progress() >= self.record.progress()
     }
 
-    /// An operator's action may have ended the job's trouble.
+    /// An operator's action may have ended the job's problem.
     pub(super) fn saw_pause(&mut self, version: RecordVersion) {
         let known = std::mem::replace(&mut self.pause_version, version);
         if version != known && self.record.condition != Condition::Healthy {

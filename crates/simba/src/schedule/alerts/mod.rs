@@ -2,7 +2,7 @@
 //! a stable API.
 //!
 //! # The problem
-//! Each of a job's [routes](Route) must hear once of each spell of trouble, whichever process crashes, and
+//! Each of a job's [routes](Route) must hear once of each incident, whichever process crashes, and
 //! whenever the store or another route fails.
 //!
 //! # Wrong answers
@@ -10,7 +10,7 @@
 //! * *Record the alert, then send it.* A crash in between silences all other nodes.
 //! * *Leave interrupted runs to the report of the outage.* That report may have been sent already.
 //! * *Count an alert as delivered once it has reached somebody.* A local mailbox would hide a failed pager.
-//! * *Send a recovery that the store lacks.* The other nodes would take the next failure for the old trouble.
+//! * *Send a recovery that the store lacks.* The other nodes would take the next failure for the old problem.
 //! * *Order two nodes' alerts by their times.* A clock that is ahead would repeat or hide one.
 //!
 //! # The idea
@@ -26,7 +26,7 @@
 //! | `lost_days.rs` | which missed runs are news even after a later success |
 //! | `deliveries.rs` | which alerts each route still needs |
 //! | `job.rs` | whether this node sends them now, and when it checks again |
-//! | `outage.rs` | when the node reports trouble with the store |
+//! | `outage.rs` | when the node reports a problem with the store |
 //! | `route.rs` | which routes the node's own alerts take |
 //! | `advice.rs` | what an operator can safely do |
 //! | `message.rs` | what an alert says |

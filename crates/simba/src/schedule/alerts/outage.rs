@@ -1,4 +1,4 @@
-//! When a node reports trouble with the store: once for all its jobs, and once more when it is over.
+//! When a node reports a problem with the store: once for all its jobs, and once more when it is over.
 
 use std::{collections::BTreeMap, time::Duration};
 
@@ -51,7 +51,7 @@ pub(super) struct Outage {
     has_worked: bool,
     /// When the access last changed, or a job asked for the summary.
     changed_at: Instant,
-    /// The beginning and the end of the trouble that no summary covers yet.
+    /// The beginning and the end of the problem that no summary covers yet.
     span: Option<(Instant, Instant)>,
     /// How long it had lasted when this process connected, if an earlier one has reported it.
     inherited: Option<Duration>,

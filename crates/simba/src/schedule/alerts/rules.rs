@@ -11,13 +11,13 @@ use crate::schedule::plan::restarts;
 pub struct Rules {
     /// Whether an interrupted run restarts. It counts only if the leader has not recorded that.
     pub restarts: bool,
-    /// After how long the same trouble is reported again.
+    /// After how long the same problem is reported again.
     pub remind_after: Option<Duration>,
     /// How long a delivery may take.
     pub delivery_time: Option<Duration>,
     /// Whether only other hosts run the job. This node's own alerts do not concern it then.
     pub is_disabled: bool,
-    /// Whether the job adds no route for this node's own alerts. It then reports its own trouble.
+    /// Whether the job adds no route for this node's own alerts. It then reports its own problems.
     pub skips_store_alerts: bool,
 }
 

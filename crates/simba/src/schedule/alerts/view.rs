@@ -78,7 +78,7 @@ impl<'a> View<'a> {
         Self { name, runs, plan, when: when.as_ref(), history, stored: Some((job, status)), at }
     }
 
-    /// Logs why the trouble of this scheduled time sends no alert now.
+    /// Logs why the problem of this scheduled time sends no alert now.
     pub(super) fn withhold(&self, time: PlannedInstant, why: &str) {
         let scheduled_ms = time.as_millis();
         tracing::debug!(name: "AlertWithheld", scheduled_ms, "no alert about \"{}\" now: {why}", self.name);

@@ -12,7 +12,7 @@ use tokio_util::sync::CancellationToken;
 
 use super::{
     entries::{Entries, Job},
-    trouble::{Applied, BadEntry, News, Trouble},
+    trouble::{Applied, BadEntry, LogEntry, ProblemTracker},
 };
 use crate::{
     client::Simba,
@@ -164,21 +164,21 @@ impl<K: Clone + Send + Sync + 'static> Follower<K> {
 
     /// Runs until the set is `stopped` or the client shuts down, and then until its jobs have ended.
     pub(super) async fn run(mut self, loader: Loader<K>, stopped: CancellationToken) {
-        let trouble = Mutex::new(Trouble::new(self.name.clone(), self.shared.node.clone()));
+        let tracker = Mutex::new(ProblemTracker::new(self.name.clone(), self.shared.node.clone()));
         let loads = Notify::new();
 
         tokio::select! {
             biased;
             () = stopped.cancelled() => {}
-            () = self.follow(&loader, &trouble, &loads) => {}
-            () = deliver_alerts(&loader.shared, &trouble, &loads) => {}
+            () = self.follow(&loader, &tracker, &loads) => {}
+            () = deliver_alerts(&loader.shared, &tracker, &loads) => {}
         }
 
         self.roster.started().for_each(|(_, handle)| drop(handle.election.stop()));
         while self.roster.starter.ends.next().await.is_some() {}
     }
 
-    async fn follow(&mut self, loader: &Loader<K>, trouble: &Mutex<Trouble>, loads: &Notify) {
+    async fn follow(&mut self, loader: &Loader<K>, tracker: &Mutex<ProblemTracker>, loads: &Notify) {
         let mut delay = Duration::ZERO;
         loop {
             let loaded = self.restart_jobs_during(loader.load_after(delay)).await;
@@ -194,8 +194,8 @@ impl<K: Clone + Send + Sync + 'static> Follower<K> {
             }
 
             let news = match applied {
-                Ok(applied) => lock(trouble).applied(applied),
-                Err(why) => lock(trouble).failed(&why),
+                Ok(applied) => lock(tracker).applied(applied),
+                Err(why) => lock(tracker).failed(&why),
             };
             if let Some(news) = news {
                 self.log(news);
@@ -241,7 +241,7 @@ impl<K: Clone + Send + Sync + 'static> Follower<K> {
         }
     }
 
-    fn log(&self, News { alert, more }: News) {
+    fn log(&self, LogEntry { alert, more }: LogEntry) {
         if alert.kind == AlertKind::SetRecovered {
             return tracing::info!(node = %self.shared.node, "{}", alert.subject);
         }
@@ -256,11 +256,11 @@ impl<K: Clone + Send + Sync + 'static> Follower<K> {
 }
 
 /// Runs in the task of the loads, until the client closes. The client may get its callback only later.
-async fn deliver_alerts(shared: &Arc<Shared>, trouble: &Mutex<Trouble>, loads: &Notify) {
+async fn deliver_alerts(shared: &Arc<Shared>, tracker: &Mutex<ProblemTracker>, loads: &Notify) {
     let mut resend = Resend::default();
 
     while shared.check().is_ok() {
-        let Some(report) = lock(trouble).undelivered() else {
+        let Some(report) = lock(tracker).undelivered() else {
             loads.notified().await;
             continue;
         };
@@ -271,7 +271,7 @@ async fn deliver_alerts(shared: &Arc<Shared>, trouble: &Mutex<Trouble>, loads: &
             continue;
         }
         resend = Resend::default();
-        lock(trouble).delivered(&report);
+        lock(tracker).delivered(&report);
 
         // Thousands of bad entries must not flood the pager.
         if report.is_partial {

@@ -53,13 +53,13 @@ pub(super) struct Report {
 }
 
 /// What the log says about a load.
-pub(super) struct News {
+pub(super) struct LogEntry {
     pub(super) alert: Alert,
     /// The explanations for which the alert has no room.
     pub(super) more: Vec<String>,
 }
 
-pub(super) struct Trouble {
+pub(super) struct ProblemTracker {
     set: LeaseName,
     node: NodeLabel,
     problems: Problems,
@@ -70,7 +70,7 @@ pub(super) struct Trouble {
     is_known_to_fail: bool,
 }
 
-impl Trouble {
+impl ProblemTracker {
     pub(super) const fn new(set: LeaseName, node: NodeLabel) -> Self {
         Self {
             set,
@@ -83,13 +83,13 @@ impl Trouble {
     }
 
     /// Takes a failed load. The problems of the last result remain, since that still applies.
-    pub(super) fn failed(&mut self, why: &str) -> Option<News> {
+    pub(super) fn failed(&mut self, why: &str) -> Option<LogEntry> {
         let mut problems = self.problems.clone();
         problems.insert(Problem::Loader, format!("The loader failed, so the jobs stay as they are: {why}"));
         self.change_to(problems)
     }
 
-    pub(super) fn applied(&mut self, applied: Applied) -> Option<News> {
+    pub(super) fn applied(&mut self, applied: Applied) -> Option<LogEntry> {
         let mut problems = BTreeMap::new();
         for BadEntry { key, why, has_job } in applied.bad_entries {
             let effect = if has_job {
@@ -110,13 +110,13 @@ impl Trouble {
         self.change_to(problems)
     }
 
-    fn change_to(&mut self, problems: Problems) -> Option<News> {
+    fn change_to(&mut self, problems: Problems) -> Option<LogEntry> {
         let before = std::mem::replace(&mut self.problems, problems);
         self.logged.retain(|problem, _| self.problems.contains_key(problem));
 
-        // Like any route that was down, the callback still gets the last trouble before its end.
+        // Like any route that was down, the callback still gets the last problem before its end.
         if self.problems.is_empty() {
-            return (!before.is_empty()).then(|| News { alert: self.recovery(), more: Vec::new() });
+            return (!before.is_empty()).then(|| LogEntry { alert: self.recovery(), more: Vec::new() });
         }
 
         let mut news = Problems::new();
@@ -134,7 +134,7 @@ impl Trouble {
         self.undelivered.extend(news.clone());
 
         let alert = self.failure(&news)?.alert;
-        Some(News { alert, more: news.into_values().skip(MAX_EXPLAINED).collect() })
+        Some(LogEntry { alert, more: news.into_values().skip(MAX_EXPLAINED).collect() })
     }
 
     /// The next alert for the callback.

@@ -1,4 +1,4 @@
-//! What becomes of three nodes while a member of their ZooKeeper ensemble is in trouble.
+//! What becomes of three nodes while a member of their ZooKeeper ensemble is failing.
 
 use crate::contenders::Contenders;
 use crate::machine::{expiring, found, until};

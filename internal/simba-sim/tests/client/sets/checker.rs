@@ -47,7 +47,7 @@ pub(super) struct Load {
     pub(super) at: u64,
     /// What the replica has from then on.
     pub(super) rows: Rows,
-    pub(super) is_trouble: bool,
+    pub(super) is_problem: bool,
 }
 
 pub(super) struct Run {
@@ -188,7 +188,7 @@ fn no_time_is_lost(evidence: &Evidence, key: &str, period: u64, state: &mut Stat
     }
 }
 
-/// Each replica's last word about the set is true, and follows each load that has caused trouble.
+/// Each replica's last word about the set is true, and follows each load that has caused a problem.
 fn loads_are_reported(evidence: &Evidence, state: &mut State) {
     for (node, life) in &evidence.lives {
         let is_about_set = |page: &&Page| {
@@ -196,7 +196,7 @@ fn loads_are_reported(evidence: &Evidence, state: &mut State) {
         };
         let pages: Vec<_> = evidence.pages.iter().filter(is_about_set).collect();
 
-        for Load { at, .. } in life.loads.iter().filter(|load| load.is_trouble && load.at + SLACK < life.end)
+        for Load { at, .. } in life.loads.iter().filter(|load| load.is_problem && load.at + SLACK < life.end)
         {
             let standing = pages.iter().rfind(|page| page.at <= *at).into_iter();
             let mut words = standing.chain(pages.iter().filter(|page| (*at..at + SLACK).contains(&page.at)));
@@ -206,7 +206,7 @@ fn loads_are_reported(evidence: &Evidence, state: &mut State) {
         }
 
         for page in pages.iter().filter(|page| page.alert.kind == AlertKind::SetFailing) {
-            if !life.loads.iter().any(|load| load.is_trouble && (load.at..load.at + SLACK).contains(&page.at))
+            if !life.loads.iter().any(|load| load.is_problem && (load.at..load.at + SLACK).contains(&page.at))
             {
                 state.violate(format!("n{node} has reported a good load at {}", page.at));
             }

@@ -141,7 +141,7 @@ impl Service {
         let before = loads.last().map(|load| load.rows.clone()).unwrap_or_default();
 
         let drops_all = |rows: &Rows| !before.is_empty() && before.keys().all(|key| !rows.contains_key(key));
-        let is_trouble = bad_key.is_some() || returned.as_ref().is_none_or(drops_all);
+        let is_problem = bad_key.is_some() || returned.as_ref().is_none_or(drops_all);
 
         let mut rows = returned.unwrap_or_else(|| before.clone());
         if let Some(key) = bad_key {
@@ -149,10 +149,10 @@ impl Service {
             rows.extend(before.get_key_value(key));
         }
 
-        if rows != before || is_trouble {
-            self.note("load", format_args!("n{node} has {rows:?}, trouble: {is_trouble}"));
+        if rows != before || is_problem {
+            self.note("load", format_args!("n{node} has {rows:?}, trouble: {is_problem}"));
         }
-        loads.push(Load { at: self.now() + after, rows, is_trouble });
+        loads.push(Load { at: self.now() + after, rows, is_problem });
     }
 
     async fn bill(self, node: usize, tick: Tick, key: &'static str) -> Result<(), &'static str> {

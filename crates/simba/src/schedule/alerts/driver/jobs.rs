@@ -231,12 +231,12 @@ impl Alerts {
         let mut delivered = Vec::new();
         for alert in alerts {
             let change = alert.change.clone();
-            if !change.is_trouble() && !lock(&job.state).may_recover() {
+            if !change.is_problem() && !lock(&job.state).may_recover() {
                 tracing::debug!(name: "AlertWithheld", "the recovery of \"{}\" waits for the store", job.name);
                 break;
             }
 
-            // A recovery must not overtake its trouble.
+            // A recovery must not overtake its problem.
             if !deliver(route, alert).await {
                 break;
             }

@@ -39,7 +39,7 @@ pub(super) struct AlertRecord {
     /// Whether the last alert about a scheduled run said that it failed or was missed, and not only late.
     is_lost: bool,
     pub(super) sender: Option<Sender>,
-    /// Whether a final failure has had an alert of its own in this spell of trouble.
+    /// Whether a final failure has had an alert of its own in this incident.
     has_failed: bool,
     #[serde(skip)]
     pub(super) deliveries: Deliveries,
@@ -52,7 +52,7 @@ struct Stored {
     #[serde(flatten)]
     record: AlertRecord,
     routes: Option<Deliveries>,
-    /// For 0.1.4: whether only a summary has named the trouble.
+    /// For 0.1.4: whether only a summary has named the problem.
     is_summarized: bool,
     /// For 0.1.4: the alerts that have reached nobody.
     undelivered: Vec<Change>,
@@ -136,7 +136,7 @@ impl AlertRecord {
         self.position.is_some()
     }
 
-    /// Gives a position to a new record, or to one of version 0.1.3. Trouble that was over before this node
+    /// Gives a position to a new record, or to one of version 0.1.3. A problem that was over before this node
     /// began to watch the job is no news then.
     pub(super) fn begin(&mut self, view: &View<'_>, watched_for: Duration) {
         if self.has_begun() {
@@ -201,7 +201,7 @@ impl AlertRecord {
         Some(failure.run.as_ref()?.scheduled)
     }
 
-    /// Whether this run has repaired that failure, although the job is in a new spell of trouble by now.
+    /// Whether this run has repaired that failure, although the job is in a new incident by now.
     fn is_ended_by(&self, run: &Run, position: Position, view: &View<'_>) -> bool {
         if run.outcome != RunOutcome::Succeeded || self.failed_time().is_none_or(|time| time > run.scheduled)
         {
@@ -215,7 +215,7 @@ impl AlertRecord {
         *start > position && view.history.spell_of(next).is_some_and(|began| began > run.scheduled)
     }
 
-    /// Compares a failure and its recorded spell of trouble with what the routes have heard.
+    /// Compares a failure and its recorded incident with what the routes have heard.
     fn why_no_news(&self, run: &Run, is_final: bool, view: &View<'_>, rules: Rules) -> Option<&'static str> {
         // A deploy interrupts runs. If no restart follows, the job gets overdue.
         if !run.manual && !is_final && run.attempt == 1 {
@@ -301,7 +301,7 @@ impl AlertRecord {
             _ if missed.is_some_and(is_new_doubt) => true,
             // The last alert has promised that the run would still happen.
             _ if missed.is_some() && !self.is_lost => true,
-            // A cancellation or a pause ends a spell of trouble without a success.
+            // A cancellation or a pause ends an incident without a success.
             _ => (status.failures == 0 || !self.has_failed) && first_owed > self.covers,
         };
 
@@ -345,7 +345,7 @@ impl AlertRecord {
 
     /// Moves on to this change, which a summary or an alert of its own is about to report.
     pub(super) fn apply(&mut self, change: Change, is_summary: bool, now: PlannedInstant) {
-        let continues = self.condition != Condition::Healthy && change.is_trouble();
+        let continues = self.condition != Condition::Healthy && change.is_problem();
         if !change.is_manual() {
             self.covers = if continues { self.covers.max(change.covers) } else { change.covers };
             self.is_lost = change.is_lost();

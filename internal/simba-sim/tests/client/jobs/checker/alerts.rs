@@ -1,4 +1,4 @@
-//! Each of a job's routes hears of each spell of trouble.
+//! Each of a job's routes hears of each incident.
 
 use super::{
     Exemption, GRACE, LAG, Verdict, ensure,
@@ -7,7 +7,7 @@ use super::{
     millis,
 };
 
-const TROUBLE: &[&str] = &["failing", "overdue", "hung", "store_up"];
+const PROBLEM_KINDS: &[&str] = &["failing", "overdue", "hung", "store_up"];
 
 /// Neither an alert that the run is late, nor one about a manual run, reports its failure.
 pub(super) fn failures_are_delivered(job: &Inbox<'_>) -> Verdict {
@@ -150,13 +150,13 @@ pub(super) fn manual_runs_mute_no_missed_time(job: &Inbox<'_>) -> Verdict {
 }
 
 pub(super) fn shown_trouble_is_delivered(job: &Inbox<'_>) -> Verdict {
-    let is_trouble = |view: &View| matches!(view.state, "overdue" | "failing") && !view.is_running;
+    let is_problem = |view: &View| matches!(view.state, "overdue" | "failing") && !view.is_running;
 
-    for spell in job.views.split(|view| !is_trouble(view)) {
+    for spell in job.views.split(|view| !is_problem(view)) {
         let [first, .., last] = spell else { continue };
         let has_run = job.attempts.iter().any(|attempt| (first.at..last.at).contains(&attempt.start));
         let late_from = first.at + job.own_delays() + job.skew;
-        if last.at < late_from + PROMPT_ALERT || has_run || job.is_reported(late_from, TROUBLE) {
+        if last.at < late_from + PROMPT_ALERT || has_run || job.is_reported(late_from, PROBLEM_KINDS) {
             continue;
         }
 
@@ -164,7 +164,7 @@ pub(super) fn shown_trouble_is_delivered(job: &Inbox<'_>) -> Verdict {
         let has_sender = job.could_send_during(&(late_from..last.at));
         let stalled_from = job.queue_moved_until(first.at) + job.own_delays() + job.skew;
         let is_queued = spell.iter().all(shows_pending_restart)
-            && (last.at < stalled_from + PROMPT_ALERT || job.is_reported(stalled_from, TROUBLE));
+            && (last.at < stalled_from + PROMPT_ALERT || job.is_reported(stalled_from, PROBLEM_KINDS));
 
         let exemptions = [
             (Exemption::NO_SENDER, !has_sender),

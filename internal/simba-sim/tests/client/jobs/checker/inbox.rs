@@ -12,7 +12,7 @@ use super::{
     timeline::Job,
 };
 
-/// How soon an alert follows its trouble while everything works. A new process waits for its first check.
+/// How soon an alert follows its problem while everything works. A new process waits for its first check.
 pub(super) const PROMPT_ALERT: u64 = 120_000;
 
 /// How long a delivery takes at most.
@@ -32,7 +32,7 @@ pub(super) struct Inbox<'a> {
     pub(super) recipient: usize,
     pub(super) alerts: Vec<Alert>,
     pub(super) failed_deliveries: Vec<Span>,
-    /// Whether an alert counts after its deadline, as long as it is about the same trouble.
+    /// Whether an alert counts after its deadline, as long as it is about the same problem.
     pub(super) accepts_late_alerts: bool,
 }
 
@@ -94,7 +94,7 @@ impl Inbox<'_> {
         self.retirements.last().copied().unwrap_or(0)
     }
 
-    /// When the spell of trouble at this time began at the earliest.
+    /// When the incident at this time began at the earliest.
     pub(super) fn last_recovery(&self, time: u64) -> u64 {
         let successes = self
             .attempts
@@ -211,7 +211,7 @@ impl Inbox<'_> {
         })
     }
 
-    /// Whether an alert of these kinds belongs to the spell of trouble at this time, and came soon enough.
+    /// Whether an alert of these kinds belongs to the incident at this time, and came soon enough.
     pub(super) fn is_reported(&self, time: u64, kinds: &[&str]) -> bool {
         let is_meant = |alert: &Alert| kinds.contains(&alert.kind.as_str());
         self.is_reported_since(self.last_recovery(time), time, is_meant)

@@ -9,7 +9,7 @@
 //! | `outcomes` | a run that has succeeded did all its steps, and `on_outcome` gets each result |
 //! | `views` | the state and the history tell the truth |
 //! | `account` | so do the list of owed times, `mark-done` and the plan of an edit |
-//! | `alerts` | each route hears of each spell of trouble |
+//! | `alerts` | each route hears of each incident |
 //! | `advice` | the commands in alerts are harmless, late and twice |
 //! | `hangs` | the alert and the state agree on a hung run |
 //! | `outages` | each node reports an outage of the store, and its end |

@@ -68,7 +68,7 @@ impl Inbox<'_> {
 
     /// Whether two failures need an alert each: one is of a manual run, a repair has ended the first spell,
     /// or the first was only a node that lacked the program, which leaves no entry in the history.
-    fn is_other_trouble(&self, first: &Alert, second: &Alert) -> bool {
+    fn is_other_problem(&self, first: &Alert, second: &Alert) -> bool {
         let Some(((_, earlier), (_, later))) = first.run.zip(second.run) else {
             return second.is_mild || self.repairs().any(|repair| repair.began < second.at);
         };
@@ -233,7 +233,7 @@ pub(super) fn summaries_name_affected_jobs(job: &Inbox<'_>) -> Verdict {
     Ok(())
 }
 
-/// A spell of trouble has one alert about its final failures, and one about its end.
+/// An incident has one alert about its final failures, and one about its end.
 pub(super) fn alerts_have_a_reason(job: &Inbox<'_>) -> Verdict {
     for (index, alert) in job.alerts.iter().enumerate() {
         ensure!(job.recipients.contains(&alert.recipient), "{alert:?} has reached another team");
@@ -245,7 +245,7 @@ pub(super) fn alerts_have_a_reason(job: &Inbox<'_>) -> Verdict {
         let mut settings = job.loads.iter().filter_map(|load| load.settings.as_ref());
         let may_remind = settings.any(|settings| settings.options.remind_after.is_some());
         let is_graver = previous.is_some_and(|previous| previous.is_mild) && !alert.is_mild;
-        let is_news = is_graver || previous.is_some_and(|previous| job.is_other_trouble(previous, alert));
+        let is_news = is_graver || previous.is_some_and(|previous| job.is_other_problem(previous, alert));
         let is_repeated = previous_kind == alert.kind
             && (alert.kind == "recovered" || (alert.kind == "failing" && !may_remind && !is_news));
 

@@ -81,7 +81,7 @@ pub(super) fn a_restart_is_not_called_lost(job: &Inbox<'_>) -> Verdict {
         let Some(last) = earlier.next_back() else { continue };
         let Some(restart) = job.next_attempt(last) else { continue };
 
-        let is_only_trouble = earlier
+        let is_only_problem = earlier
             .all(|run| run.outcome == Outcome::Succeeded || run.scheduled == last.scheduled)
             && job
                 .views_between(0, alert.at + MAX_DELIVERY + LAG)
@@ -89,7 +89,7 @@ pub(super) fn a_restart_is_not_called_lost(job: &Inbox<'_>) -> Verdict {
                 .all(|entry| entry.scheduled == last.scheduled || entry.outcome == "succeeded");
         let always_restarts = job.reigns.iter().all(|reign| reign.settings.restarts());
         ensure!(
-            !is_only_trouble || !always_restarts || !job.triggers.is_empty(),
+            !is_only_problem || !always_restarts || !job.triggers.is_empty(),
             "{alert:?} calls {restart:?} lost"
         );
     }

@@ -165,7 +165,7 @@ impl World {
         };
         self.scene.note("paused", format_args!("{name} {pause:?}"));
         self.scene.evidence().jobs[job].pauses.push(pause);
-        self.trouble_lasts(time);
+        self.fault_lasts(time);
     }
 
     pub(super) async fn resume(&self, job: usize) {

@@ -164,13 +164,13 @@ impl World {
             "drain" => {
                 control::drain_client(&process.simba, ms(time)).await;
                 self.scene.evidence().nodes[node].drains.push(now..self.scene.now() + time);
-                self.trouble_lasts(time + RENEW);
+                self.fault_lasts(time + RENEW);
             }
             "step-down" => {
                 let Some(election) = process.election(job) else { return };
                 drop(election.step_down(ms(time)));
                 self.scene.evidence().jobs[job].step_downs.push((node, now..now + time));
-                self.trouble_lasts(time + RENEW);
+                self.fault_lasts(time + RENEW);
             }
             _ => self.stop(host, event == "stop", time),
         }
@@ -191,7 +191,7 @@ impl World {
     pub(super) fn take_down(&mut self, host: usize, time: u64) -> Option<Process> {
         let process = self.hosts[host].process.take()?;
         self.hosts[host].down_until = self.scene.now() + time;
-        self.trouble_lasts(time + RENEW);
+        self.fault_lasts(time + RENEW);
         Some(process)
     }
 }

@@ -45,7 +45,7 @@ impl World {
         let hosts = if is_everywhere { 0..self.hosts.len() } else { host..host + 1 };
 
         // A session that its node has given up expires, and the node may have stepped down.
-        self.trouble_lasts(time + self.lease + 5 * RENEW);
+        self.fault_lasts(time + self.lease + 5 * RENEW);
 
         match event {
             "crash" => return self.crash(host, time).await,

@@ -83,7 +83,7 @@ struct World {
     jobs: Vec<Definition>,
     hosts: Vec<Host>,
     /// When the last fault, pause or absence is over.
-    troubled_until: u64,
+    faults_until: u64,
     /// How long mailers have been broken.
     mailer_time: u64,
     tasks: JoinSet<()>,
@@ -143,7 +143,7 @@ impl World {
 
         let scene = Scene::new(site, timing, evidence);
         let tasks = JoinSet::new();
-        Self { scene, rng, lease, slots, operator, jobs, hosts, troubled_until: 0, mailer_time, tasks }
+        Self { scene, rng, lease, slots, operator, jobs, hosts, faults_until: 0, mailer_time, tasks }
     }
 
     async fn run(mut self, seed: u64) {
@@ -242,12 +242,12 @@ impl World {
         self.scene.site.time.sleep_until(until - WALL).await;
     }
 
-    fn trouble_lasts(&mut self, time: u64) {
-        self.troubled_until = self.troubled_until.max(self.scene.now() + time);
+    fn fault_lasts(&mut self, time: u64) {
+        self.faults_until = self.faults_until.max(self.scene.now() + time);
     }
 
     async fn calm_down(&mut self) {
-        self.pass(self.troubled_until.saturating_sub(self.scene.now())).await;
+        self.pass(self.faults_until.saturating_sub(self.scene.now())).await;
         while !self.tasks.is_empty() {
             self.pass(RENEW).await;
             self.tasks.try_join_next().transpose().unwrap();

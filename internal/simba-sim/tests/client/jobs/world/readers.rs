@@ -20,7 +20,8 @@ use crate::{
     site::ms,
 };
 
-/// The worlds from this seed on have readers. Their repairs would hide lasting trouble from the other worlds.
+/// The worlds from this seed on have readers. Their repairs would hide lasting problems from the other
+/// worlds.
 pub(in crate::jobs) const FIRST_SEED_WITH_READERS: u64 = 2_000_000_000_000;
 
 #[derive(Clone)]

@@ -77,7 +77,7 @@ impl World {
         }
 
         // The checker expects no alert about a run that starts in the calm.
-        self.trouble_lasts(60_000);
+        self.fault_lasts(60_000);
         self.calm_down().await;
         observer.abort();
         self.judge();
@@ -107,7 +107,7 @@ impl World {
     }
 
     fn impair(&mut self, seconds: u64, fault: fn(&mut Node, u64)) {
-        self.trouble_lasts(seconds * 1_000);
+        self.fault_lasts(seconds * 1_000);
 
         let node = self.hosts[0].process.as_ref().unwrap().node();
         let mut state = self.scene.site.state();
