@@ -262,7 +262,7 @@ mod tests {
         pairs.map(|(name, value)| (name.to_owned(), value.to_owned())).collect()
     }
 
-    fn shown<const N: usize>(values: [Option<String>; N]) -> String {
+    fn display<const N: usize>(values: [Option<String>; N]) -> String {
         values.map(|value| value.unwrap_or("-".to_owned())).join(" ")
     }
 
@@ -284,7 +284,7 @@ mod tests {
             let env = settings(&format!("HOME={} {variables}", home.text("")));
             let builder = amazon(&BucketConfig::from_url(url).unwrap(), &env)?.0;
             let keys = [AccessKeyId, SecretAccessKey, Token, Region, S3Endpoint];
-            Ok::<_, String>(shown(keys.map(|key| builder.get_config_value(&key))))
+            Ok::<_, String>(display(keys.map(|key| builder.get_config_value(&key))))
         };
         let keys = "AWS_ACCESS_KEY_ID=env AWS_SECRET_ACCESS_KEY=e";
         let both = "AWS_ENDPOINT_URL=https://all.invalid AWS_ENDPOINT_URL_S3=https://s3.invalid/";
@@ -315,7 +315,7 @@ mod tests {
         ] {
             let builder = google(&BucketConfig::from_url("gs://b").unwrap(), &settings(variables)).unwrap().0;
             let keys = [ApplicationCredentials, BaseUrl, SkipSignature];
-            assert_eq!(shown(keys.map(|key| builder.get_config_value(&key))), expected);
+            assert_eq!(display(keys.map(|key| builder.get_config_value(&key))), expected);
         }
     }
 
@@ -335,7 +335,7 @@ mod tests {
         let found = |url: &str, variables: &str| {
             let builder = azure(&BucketConfig::from_url(url).unwrap(), &settings(variables))?.0;
             let keys = [AccountName, AccessKey, SasKey, Endpoint, UseEmulator, UseAzureCli];
-            Ok::<_, String>(shown(keys.map(|key| builder.get_config_value(&key))))
+            Ok::<_, String>(display(keys.map(|key| builder.get_config_value(&key))))
         };
         let keys = "AZURE_STORAGE_ACCOUNT=env AZURE_STORAGE_KEY=e";
         let string = |text: &str| format!("{keys} AZURE_STORAGE_CONNECTION_STRING={text}");

@@ -2,7 +2,7 @@
 
 use simba::clock::{BootClock, Clock};
 
-/// The present instant, in nanoseconds.
+/// The current instant, in nanoseconds.
 pub(crate) fn boot_nanos() -> u64 {
     BootClock.now().as_nanos()
 }

@@ -69,7 +69,7 @@ fn held(id: i64, since: u64, session: &OwnerSession) -> Option<HeldRecord> {
 
 /// The current term of a name, and its owner. It counts even if `h/NAME` is gone, because the owner may not
 /// know: an operator has deleted the key, or etcd has expired the session too early.
-async fn present(
+async fn current_term(
     context: &Context,
     client: &mut Client,
     name: &LeaseName,
@@ -95,7 +95,7 @@ pub(crate) async fn force_release(
     let raised = term.next().unwrap_or(term);
 
     loop {
-        let Some((found, owner)) = present(context, &mut client, name).await? else {
+        let Some((found, owner)) = current_term(context, &mut client, name).await? else {
             return Ok(Forced::Free);
         };
         if found.token != term {
@@ -144,7 +144,7 @@ pub(crate) async fn raise_token(
         }
 
         let written = written_at(&record, last.map_or(0, |last| last.written));
-        let Some((term, owner)) = present(context, &mut client, name).await? else {
+        let Some((term, owner)) = current_term(context, &mut client, name).await? else {
             // Joining the era of `above` may be enough. Otherwise each resize of a group would use up one.
             let free = match last {
                 Some(last)

@@ -60,7 +60,7 @@ const SWEEP_EVERY: u32 = 60;
 
 impl fmt::Debug for EtcdBackend {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "EtcdBackend({})", self.config().shown())
+        write!(f, "EtcdBackend({})", self.config().display_name())
     }
 }
 

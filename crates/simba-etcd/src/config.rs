@@ -153,7 +153,7 @@ impl EtcdConfig {
     }
 
     /// The members' addresses, for messages.
-    pub(crate) fn shown(&self) -> String {
+    pub(crate) fn display_name(&self) -> String {
         let hosts: Vec<_> = self.addresses.iter().map(ToString::to_string).collect();
         format!("etcd at {}", hosts.join(","))
     }

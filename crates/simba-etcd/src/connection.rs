@@ -85,7 +85,7 @@ impl Connector for EtcdConnector {
     }
 
     fn shown(&self) -> String {
-        self.config.shown()
+        self.config.display_name()
     }
 
     /// Connects to a member of the store's cluster that has a quorum.
@@ -112,7 +112,7 @@ impl Connector for EtcdConnector {
     fn failed(&self, fault: Fault) -> (Failure, bool) {
         match fault {
             Fault::Status(error) => (during(&self.config, &error), is_answer(&error)),
-            Fault::Unreadable(what) => (unreadable(self.config.shown(), what), true),
+            Fault::Unreadable(what) => (unreadable(self.config.display_name(), what), true),
             Fault::Refused(failure) => (failure, true),
         }
     }

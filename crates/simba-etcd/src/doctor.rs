@@ -45,7 +45,7 @@ pub(crate) async fn examine(context: &Context, connection: &Connection, limit: D
     let median = times[times.len() / 2];
     let mut findings = vec![Finding::ok(format!(
         "{}: reachable, {:.2} ms median latency of 9 quorum reads",
-        config.shown(),
+        config.display_name(),
         median.as_secs_f64() * 1e3
     ))];
 

@@ -47,7 +47,7 @@ pub(crate) fn before(config: &EtcdConfig, error: &Status) -> Failure {
 pub(crate) fn during(config: &EtcdConfig, error: &Status) -> Failure {
     let (kind, effect, advice) = judge(error.code(), error.message());
     // Only the error's sources say why the connection failed.
-    let text = with_sources(format!("{}: {}", config.shown(), error.message()), error);
+    let text = with_sources(format!("{}: {}", config.display_name(), error.message()), error);
     Failure::new(kind, effect, format!("{text}; {advice}"))
 }
 
@@ -55,7 +55,7 @@ pub(crate) fn during(config: &EtcdConfig, error: &Status) -> Failure {
 pub(crate) fn unreached(config: &EtcdConfig, at: &Address, error: &(dyn Error + 'static)) -> Failure {
     let why = config.tls.as_ref().and_then(|tls| tls.explain(error));
     let why = why.unwrap_or_else(|| format!("{}; {REACH}", with_sources(error.to_string(), error)));
-    Failure::new(FailureKind::Unreachable, Effect::None, format!("{}: {at}: {why}", config.shown()))
+    Failure::new(FailureKind::Unreachable, Effect::None, format!("{}: {at}: {why}", config.display_name()))
 }
 
 /// Whether the error is the member's own reply, which proves that the connection works.
@@ -154,5 +154,5 @@ const SLOW: &str = "the server may be overloaded, unreachable or without a quoru
 
 /// The failure of a call that has timed out.
 pub(crate) fn timed_out(config: &EtcdConfig, effect: Effect) -> Failure {
-    Failure::new(FailureKind::TimedOut, effect, format!("{}: timed out; {SLOW}", config.shown()))
+    Failure::new(FailureKind::TimedOut, effect, format!("{}: timed out; {SLOW}", config.display_name()))
 }

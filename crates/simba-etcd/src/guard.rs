@@ -18,7 +18,7 @@
 //!
 //! # The idea
 //! A leader revokes only leases that it knows, and a replaced leader knows no lease that was granted after
-//! it. So each session has a guard: one key `g/SESSION`, attached to a lease that was granted in the present
+//! it. So each session has a guard: one key `g/SESSION`, attached to a lease that was granted in the current
 //! term of Raft.
 //! * A renewal counts only if its transaction finds the guard there. The first renewal after a change of the
 //!   leader grants a new lease for the guard, which makes one revision.

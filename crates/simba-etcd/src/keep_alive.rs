@@ -91,7 +91,7 @@ const SESSION: usize = 1;
 const COUNTERS: usize = 2;
 const OWNED: usize = 3;
 
-/// The transaction that proves that the present leader has done the renewal before it.
+/// The transaction that proves that the current leader has done the renewal before it.
 fn proof(
     layout: &Layout,
     lease: i64,

@@ -70,7 +70,7 @@ async fn unsafe_version(context: &Context, client: &mut Client) -> Option<Failur
     let text = format!(
         "{}: a cluster of {count} members with version {version}: {fault}; upgrade to 3.4.31, 3.5.13, 3.6 or later, or accept the risk \
          with versions=any in the URL",
-        context.config.shown(),
+        context.config.display_name(),
     );
     Some(Failure::new(FailureKind::Unsuitable, Effect::None, text))
 }

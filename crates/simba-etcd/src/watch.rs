@@ -83,7 +83,7 @@ async fn connect(config: Arc<EtcdConfig>, at: Address) -> Result<(Client, bool),
 }
 
 fn ended(context: &Context) -> Failure {
-    let text = format!("{}: the watch was interrupted; restarting it", context.config.shown());
+    let text = format!("{}: the watch was interrupted; restarting it", context.config.display_name());
     Failure::new(FailureKind::Unreachable, Effect::None, text)
 }
 
@@ -140,6 +140,6 @@ async fn receive(
 fn cancelled(context: &Context, reason: &str) -> Failure {
     let is_denied = reason.contains("permission denied");
     let kind = if is_denied { FailureKind::Denied } else { FailureKind::Busy };
-    let text = format!("{}: etcd cancelled the watch: {reason}", context.config.shown());
+    let text = format!("{}: etcd cancelled the watch: {reason}", context.config.display_name());
     Failure::new(kind, Effect::None, text)
 }

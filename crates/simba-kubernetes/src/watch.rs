@@ -30,7 +30,7 @@ pub(crate) async fn run(
 ) -> Result<Infallible, Failure> {
     let silent = |_| no_answer(connector.place(), Effect::None);
 
-    // An empty list, for the present resource version.
+    // An empty list, for the current resource version.
     let list = connector.request(Method::GET, "?fieldSelector=metadata.name%3Dsimba", None);
     let list: Value = timeout(START_TIMEOUT, list).await.map_err(silent)??.json;
     let mut version: String = list["metadata"]["resourceVersion"].as_str().unwrap_or_default().to_owned();

@@ -44,13 +44,13 @@ impl<S: ObjectStore> Protocol<S> {
         let key: String = lease_key(name);
         let lease: Lease = call.read::<Lease>(&key).await?.map(|stored| stored.body).unwrap_or_default();
         let Some(holder) = &lease.holder else { return Ok(Forced::Free) };
-        let Some(present) = lease.token() else { return Ok(Forced::Free) };
+        let Some(current) = lease.token() else { return Ok(Forced::Free) };
 
         if self.read_session(call, holder.session).await?.is_some_and(|seen| seen.has_ended()) {
             return Ok(Forced::Free);
         }
-        if present != token {
-            return Ok(Forced::Other { token: present });
+        if current != token {
+            return Ok(Forced::Other { token: current });
         }
 
         // Notify the owner first. In the other order, a crash in between would leave an owner that never
@@ -59,8 +59,8 @@ impl<S: ObjectStore> Protocol<S> {
 
         let freed = Forced::Freed { token: token.next().unwrap_or(token) };
         let revoke = |found: Option<&Lease>| match found.and_then(|lease| Some((lease, lease.token()?))) {
-            Some((lease, present)) if present == token => (Some(lease.revoked()), freed),
-            Some((Lease { holder: Some(_), .. }, present)) => (None, Forced::Other { token: present }),
+            Some((lease, current)) if current == token => (Some(lease.revoked()), freed),
+            Some((Lease { holder: Some(_), .. }, current)) => (None, Forced::Other { token: current }),
             _ => (None, freed),
         };
         let forced: Forced = call.update(&key, revoke).await?;
@@ -121,8 +121,8 @@ impl<S: ObjectStore> Protocol<S> {
 
         let raise = |found: Option<&Lease>| {
             let lease: Lease = found.cloned().unwrap_or_default();
-            if let Some(present) = lease.token().filter(|present| *present >= above) {
-                return (None, (present, None));
+            if let Some(current) = lease.token().filter(|current| *current >= above) {
+                return (None, (current, None));
             }
             let owner: Option<SessionId> = lease.holder.as_ref().map(|holder| holder.session);
             let token: FencingToken = if owner.is_some() { next } else { above };

@@ -40,7 +40,7 @@ impl Memory {
         replaces: Option<&Revision>,
     ) -> Result<Option<Revision>, Failure> {
         self.serve(|objects| {
-            let written: Revision = objects.write(key, body, |present| present == replaces)?;
+            let written: Revision = objects.write(key, body, |current| current == replaces)?;
             self.watchers.lock().unwrap().retain(|watcher| watcher.send(key.to_owned()).is_ok());
             Some(written)
         })

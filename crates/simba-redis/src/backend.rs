@@ -57,7 +57,7 @@ struct Inner {
 
 impl fmt::Debug for RedisBackend {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "RedisBackend({})", self.0.config.shown())
+        write!(f, "RedisBackend({})", self.0.config.display_name())
     }
 }
 
@@ -182,7 +182,7 @@ impl RedisBackend {
     }
 
     fn parsed<T>(&self, parsed: Parsed<T>) -> Result<T, Failure> {
-        parsed.map_err(|what| unreadable(self.0.config.shown(), what))
+        parsed.map_err(|what| unreadable(self.0.config.display_name(), what))
     }
 }
 

@@ -35,7 +35,7 @@ pub(crate) async fn warn_of_eviction(config: &RedisConfig, pool: &ConnectionPool
     let policy: Option<String> = info.and_then(|info| info.get("maxmemory_policy"));
     if let Some(policy) = policy.filter(|policy| policy != "noeviction") {
         let Finding { text, advice, .. } = evicts(&policy);
-        tracing::warn!("{}: {text}; {advice}", config.shown());
+        tracing::warn!("{}: {text}; {advice}", config.display_name());
     }
     true
 }

@@ -101,7 +101,7 @@ impl RedisConfig {
     }
 
     /// The servers, as messages name them.
-    pub(crate) fn shown(&self) -> String {
+    pub(crate) fn display_name(&self) -> String {
         let hosts: Vec<_> = self.servers.iter().map(ToString::to_string).collect();
         match &self.topology {
             Topology::Alone => format!("Redis at {}", hosts.join(",")),
@@ -113,10 +113,10 @@ impl RedisConfig {
     }
 
     /// The store in a message about its master, so that nobody looks for the fault in the hosts of the URL.
-    pub(crate) fn shown_with_master(&self, at: &Endpoint) -> String {
+    pub(crate) fn display_name_with_master(&self, at: &Endpoint) -> String {
         if self.topology == Topology::Alone {
-            return self.shown();
+            return self.display_name();
         }
-        format!("{}: the announced master {at}", self.shown())
+        format!("{}: the announced master {at}", self.display_name())
     }
 }

@@ -40,7 +40,9 @@ impl Connector for RedisConnector {
 
     fn shown(&self) -> String {
         let announced = self.announced.borrow();
-        announced.as_ref().map_or_else(|| self.config.shown(), |at| self.config.shown_with_master(at))
+        announced
+            .as_ref()
+            .map_or_else(|| self.config.display_name(), |at| self.config.display_name_with_master(at))
     }
 
     async fn dial(connector: &Arc<Self>, demand: Demand) -> Result<Counted<Self::Connection>, Failure> {
@@ -86,7 +88,7 @@ impl RedisConnector {
         };
 
         let busy = |what: &str| {
-            let text = format!("{}: {} {what}; retrying", config.shown(), master.at);
+            let text = format!("{}: {} {what}; retrying", config.display_name(), master.at);
             Err(Failure::new(FailureKind::Busy, Effect::None, text))
         };
         // The Sentinel or node that named it may be behind.

@@ -44,7 +44,11 @@ pub(crate) async fn dial(
     let failed = |error: io::Error| match config.tls.as_ref().and_then(|tls| tls.explain(&error)) {
         Some(why) => {
             let advice = if is_announced_by_ip(config, at) { ANNOUNCE_HOSTNAMES } else { "" };
-            Failure::new(FailureKind::Unreachable, Effect::None, format!("{}: {why}{advice}", config.shown()))
+            Failure::new(
+                FailureKind::Unreachable,
+                Effect::None,
+                format!("{}: {why}{advice}", config.display_name()),
+            )
         }
         None => before(config, &error.into()),
     };

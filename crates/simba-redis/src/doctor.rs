@@ -47,7 +47,7 @@ async fn examine_store(config: &Arc<RedisConfig>, pool: &ConnectionPool, limit: 
     };
     let mut findings = vec![Finding::ok(format!(
         "{} reachable, {median:.2} ms median latency of 9 requests",
-        config.shown()
+        config.display_name()
     ))];
 
     let facts = call(pool, deadline.left(), facts).await.unwrap_or_else(|failure| {

@@ -18,7 +18,7 @@ pub(crate) fn of_auth(config: &RedisConfig, error: &RedisError) -> Failure {
     if failure.kind != FailureKind::Unsuitable {
         return failure;
     }
-    let text = format!("{}: {error}; {LOGIN}", config.shown());
+    let text = format!("{}: {error}; {LOGIN}", config.display_name());
     Failure::new(FailureKind::Denied, Effect::None, text)
 }
 
@@ -27,7 +27,7 @@ const LOGIN: &str =
 
 /// An error of a call.
 pub(crate) fn during(config: &RedisConfig, error: &RedisError) -> Failure {
-    let at = config.shown();
+    let at = config.display_name();
     if let Some((kind, advice)) = of_words(&error.to_string()) {
         return Failure::new(kind, Effect::None, format!("{at}: {error}; {advice}"));
     }

@@ -114,12 +114,13 @@ pub(crate) async fn connect(config: &RedisConfig, at: &Endpoint, login: Login) -
 /// lacks.
 pub(crate) async fn connect_to_master(config: &RedisConfig, at: &Endpoint) -> Result<Dialed, Failure> {
     connect(config, at, Login::UserInDatabase).await.map_err(|failure| {
-        let message = failure.message.replacen(&config.shown(), &config.shown_with_master(at), 1);
+        let message =
+            failure.message.replacen(&config.display_name(), &config.display_name_with_master(at), 1);
         Failure { message, ..failure }
     })
 }
 
-/// The present master, according to the first host that knows it.
+/// The current master, according to the first host that knows it.
 pub(crate) async fn master(
     config: &Arc<RedisConfig>,
     link: &Link,
@@ -169,7 +170,7 @@ async fn first_answer<F: Future<Output = Result<Answer, Failure>>>(
             // Whatever another server at that address says, it says nothing about the URL.
             let why = match asked.await {
                 Ok(answer) if known.is_same_cluster(&answer) => return Ok(answer),
-                Ok(_) => format!("{}: {host} now belongs to another Cluster", config.shown()),
+                Ok(_) => format!("{}: {host} now belongs to another Cluster", config.display_name()),
                 Err(failure) => failure.message,
             };
             Err(Failure::new(FailureKind::Unreachable, Effect::None, why))
@@ -181,7 +182,7 @@ async fn first_answer<F: Future<Output = Result<Answer, Failure>>>(
     Ok(answer.master)
 }
 
-/// The present master, according to one host.
+/// The current master, according to one host.
 pub(crate) async fn ask(
     config: &Arc<RedisConfig>,
     link: &Link,
@@ -229,7 +230,7 @@ async fn ask_sentinel(config: &RedisConfig, at: &Endpoint, master: &str) -> Resu
     found.map(|(host, port)| Endpoint::Tcp(Address { host, port })).ok_or_else(|| {
         let text = format!(
             "{}: unknown master; list them with `redis-cli -p PORT sentinel masters`",
-            config.shown()
+            config.display_name()
         );
         Failure::new(FailureKind::Unsuitable, Effect::None, text)
     })
@@ -257,7 +258,7 @@ async fn ask_cluster(
         answers.and_then(|(slot, slots): (RedisResult<i64>, RedisResult<Value>)| Ok((slot?, slots?)));
     let (slot, slots) = answers.map_err(|error| before(config, &error))?;
     Answer::of_slots(&slots, slot, at).ok_or_else(|| {
-        let text = format!("{}: {at} currently knows no master; retrying", config.shown());
+        let text = format!("{}: {at} currently knows no master; retrying", config.display_name());
         Failure::new(FailureKind::Busy, Effect::None, text)
     })
 }

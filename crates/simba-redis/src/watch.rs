@@ -39,7 +39,7 @@ pub(crate) async fn watch(
 
     match ended {
         Ok(()) => {
-            let text = format!("{}: the subscription was interrupted; resubscribing", config.shown());
+            let text = format!("{}: the subscription was interrupted; resubscribing", config.display_name());
             Failure::new(FailureKind::Unreachable, Effect::None, text)
         }
         Err(failure) => failure,
@@ -53,7 +53,7 @@ async fn listen(
     channel: &NotifyChannel,
     sink: &HintSink,
 ) -> Result<(), Failure> {
-    let late = |_| no_answer(config.shown(), Effect::None);
+    let late = |_| no_answer(config.display_name(), Effect::None);
     let id = channel.get_or(new_session_id()?.to_string());
     let prefix = config.prefix();
     let channels = [format!("{prefix}freed"), format!("{prefix}turn:{id}")];

@@ -163,18 +163,18 @@ fn whole_millis(time: Duration) -> Option<u64> {
 impl fmt::Display for When {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let is_for_people = f.alternate();
-        let shown = |time| if is_for_people { Exactly(time).to_string() } else { format!("{time:?}") };
+        let display = |time| if is_for_people { Exactly(time).to_string() } else { format!("{time:?}") };
         match &self.0 {
             Rule::Grid { period, offset } => {
-                write!(f, "every {}", shown(Duration::from_millis(*period)))?;
+                write!(f, "every {}", display(Duration::from_millis(*period)))?;
                 if *offset > 0 {
-                    write!(f, " at {}", shown(Duration::from_millis(*offset)))?;
+                    write!(f, " at {}", display(Duration::from_millis(*offset)))?;
                 }
                 Ok(())
             }
             #[cfg(feature = "cron")]
             Rule::Cron(cron) => cron.fmt(f),
-            Rule::Delay(delay) => write!(f, "{} after each run", shown(*delay)),
+            Rule::Delay(delay) => write!(f, "{} after each run", display(*delay)),
         }
     }
 }
@@ -200,11 +200,12 @@ impl FromStr for When {
         let unknown =
             || ScheduleError::Pattern { pattern: text.into(), why: "it has an unknown format".into() };
         if let Some(delay) = text.strip_suffix(" after each run") {
-            return Self::after(shown_duration(delay).ok_or_else(unknown)?);
+            return Self::after(parse_displayed_duration(delay).ok_or_else(unknown)?);
         }
         if let Some(grid) = text.strip_prefix("every ") {
             let (period, offset) = grid.split_once(" at ").unwrap_or((grid, "0s"));
-            let [period, offset] = [period, offset].map(|time| shown_duration(time).ok_or_else(unknown));
+            let [period, offset] =
+                [period, offset].map(|time| parse_displayed_duration(time).ok_or_else(unknown));
             return Self::every_at(period?, offset?);
         }
         #[cfg(feature = "cron")]
@@ -216,7 +217,7 @@ impl FromStr for When {
 }
 
 /// Reads whole milliseconds as `Debug` writes them: `1.5s`, `500ms`.
-fn shown_duration(text: &str) -> Option<Duration> {
+fn parse_displayed_duration(text: &str) -> Option<Duration> {
     if let Some(millis) = text.strip_suffix("ms") {
         return millis.parse().ok().map(Duration::from_millis);
     }

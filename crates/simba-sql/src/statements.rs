@@ -139,7 +139,7 @@ pub mod postgres {
         };
     }
 
-    /// The key of the advisory lock for the present term of the lease `l`.
+    /// The key of the advisory lock for the current term of the lease `l`.
     macro_rules! lease_mark {
         () => {
             "hashtextextended(l.tableoid || l.name, l.token)"

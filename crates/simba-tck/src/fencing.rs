@@ -164,18 +164,18 @@ fn token(value: u64) -> FencingToken {
 }
 
 /// A value in a message.
-fn shown(value: &Option<String>) -> String {
+fn display(value: &Option<String>) -> String {
     value.as_ref().map_or_else(|| "empty".to_owned(), |value| format!("{value:?}"))
 }
 
 fn accepted(resource: &Resource, value: u64, text: &str) -> Verdict {
     let written = resource.write(token(value), text)?;
     ensure!(written == Written::Accepted, "token {value} was refused");
-    let present = resource.read()?;
+    let current = resource.read()?;
     ensure!(
-        present.as_deref() == Some(text),
+        current.as_deref() == Some(text),
         "the resource accepted token {value}, but its value is {}, not {text:?}",
-        shown(&present)
+        display(&current)
     );
     Ok(())
 }
@@ -188,8 +188,8 @@ fn refused(resource: &Resource, value: u64) -> Verdict {
     ensure!(
         before == after,
         "the resource refused token {value}, but its value changed from {} to {}",
-        shown(&before),
-        shown(&after)
+        display(&before),
+        display(&after)
     );
     Ok(())
 }
@@ -243,7 +243,7 @@ fn nobody_writes_between_a_fenced_read_and_its_write(resource: &Resource, first:
         ensure!(admitted == Some(Written::Accepted), "token 8 was not admitted");
     }
     let read = resource.read()?;
-    ensure!(read.as_deref() == Some("100"), "admitting a token changed the value to {}", shown(&read));
+    ensure!(read.as_deref() == Some("100"), "admitting a token changed the value to {}", display(&read));
     refused(resource, 7)?;
 
     let stale = resource.admit(token(7))?;
@@ -295,12 +295,12 @@ fn check_and_write_are_one_step(resource: Resource) -> Verdict {
         }
 
         ensure!(highest_accepted, "round {round}: the highest token was refused");
-        let present = resource.read()?;
+        let current = resource.read()?;
         let expected = ((round + 1) * WRITERS).to_string();
         ensure!(
-            present.as_deref() == Some(expected.as_str()),
+            current.as_deref() == Some(expected.as_str()),
             "round {round}: a lower token overwrote a higher one: the value is {}, not {expected:?}",
-            shown(&present)
+            display(&current)
         );
     }
     Ok(())
@@ -329,8 +329,8 @@ fn an_accepted_write_is_never_undone(resource: Resource) -> Verdict {
     }
 
     let highest = TURNS * WRITERS;
-    let present = number(&resource)?;
-    ensure!(present == highest, "all are done, and the value is that of token {present}, not of {highest}");
+    let current = number(&resource)?;
+    ensure!(current == highest, "all are done, and the value is that of token {current}, not of {highest}");
     refused(&resource, highest - 1)
 }
 

@@ -221,13 +221,13 @@ pub(crate) async fn raise_token(
     for _ in 0..ROUNDS {
         let nodes = call.leases(std::slice::from_ref(name)).await?;
         let [lease, held] = nodes.first().cloned().unwrap_or_default();
-        let present = held.as_ref().and_then(token_of_held).or(lease.as_ref().and_then(token_of_lease));
-        if let Some(present) = present.filter(|present| *present >= above) {
-            return Ok(present);
+        let current = held.as_ref().and_then(token_of_held).or(lease.as_ref().and_then(token_of_lease));
+        if let Some(current) = current.filter(|current| *current >= above) {
+            return Ok(current);
         }
 
         // Joining the era of `above` may be enough. Otherwise each resize of a group would use up one.
-        let may_join = held.is_none() && present.is_some_and(|present| Era::of(present) < Era::of(above));
+        let may_join = held.is_none() && current.is_some_and(|current| Era::of(current) < Era::of(above));
         let era = if may_join { Era::of(above) } else { era };
 
         let mut ops = vec![match &lease {

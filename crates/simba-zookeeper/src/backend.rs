@@ -39,7 +39,7 @@ struct Inner {
 
 impl fmt::Debug for ZooKeeperBackend {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "ZooKeeperBackend({})", self.config().shown())
+        write!(f, "ZooKeeperBackend({})", self.config().display_name())
     }
 }
 

@@ -183,7 +183,7 @@ impl ZooKeeperConfig {
     }
 
     /// The servers' addresses, for messages.
-    pub(crate) fn shown(&self) -> String {
+    pub(crate) fn display_name(&self) -> String {
         format!("ZooKeeper at {}", self.hosts())
     }
 }

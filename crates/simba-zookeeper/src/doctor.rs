@@ -37,7 +37,7 @@ pub(crate) async fn examine(shared: &SharedConnection, deadline: Deadline) -> Ex
     let median = times[times.len() / 2].as_secs_f64() * 1e3;
     let mut findings = vec![Finding::ok(format!(
         "{}: reachable, {median:.2} ms median latency of 9 requests",
-        config.shown()
+        config.display_name()
     ))];
 
     // Only a read of a protected znode shows whether the password is right.

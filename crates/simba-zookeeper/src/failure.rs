@@ -44,7 +44,7 @@ impl Fault {
             Self::Over => {
                 let text = format!(
                     "{}: the connection's ZooKeeper session has ended; the next call reconnects",
-                    config.shown()
+                    config.display_name()
                 );
                 Failure::new(FailureKind::Unreachable, Effect::Unknown, text)
             }
@@ -52,7 +52,7 @@ impl Fault {
             Self::Node { error, .. } => {
                 let text = format!(
                     "{}: {error}; other clients are changing this znode concurrently",
-                    config.shown()
+                    config.display_name()
                 );
                 Failure::new(FailureKind::Busy, Effect::None, text)
             }
@@ -113,14 +113,14 @@ fn failure(config: &ZooKeeperConfig, error: &Error) -> Failure {
         ),
     };
 
-    Failure::new(kind, effect, format!("{}: {error}; {advice}", config.shown()))
+    Failure::new(kind, effect, format!("{}: {error}; {advice}", config.display_name()))
 }
 
 /// The failure of a call that has timed out.
 pub(crate) fn timed_out(config: &ZooKeeperConfig, effect: Effect) -> Failure {
     let text = format!(
         "{}: timed out; the server may be overloaded, unreachable or without a quorum, or the URL may have the wrong TLS setting",
-        config.shown()
+        config.display_name()
     );
     Failure::new(FailureKind::TimedOut, effect, text)
 }
@@ -129,21 +129,21 @@ pub(crate) fn timed_out(config: &ZooKeeperConfig, effect: Effect) -> Failure {
 pub(crate) fn disconnected(config: &ZooKeeperConfig) -> Failure {
     let text = format!(
         "{}: the connection was lost and not restored in time; check that ZooKeeper is running and reachable from this host",
-        config.shown()
+        config.display_name()
     );
     Failure::new(FailureKind::Unreachable, Effect::None, text)
 }
 
 /// No connection with TLS succeeded.
 pub(crate) fn tls_failed(config: &ZooKeeperConfig, why: &str) -> Failure {
-    Failure::new(FailureKind::Unreachable, Effect::None, format!("{}: {why}", config.shown()))
+    Failure::new(FailureKind::Unreachable, Effect::None, format!("{}: {why}", config.display_name()))
 }
 
 /// The directories of the nodes do not exist.
 pub(crate) fn missing(config: &ZooKeeperConfig) -> Failure {
     let text = format!(
         "{}: the znodes below {} are missing; let Simba create them with `simba schema apply`, or check the path in the URL",
-        config.shown(),
+        config.display_name(),
         config.base()
     );
     Failure::new(FailureKind::Unsuitable, Effect::None, text)
@@ -153,7 +153,7 @@ pub(crate) fn missing(config: &ZooKeeperConfig) -> Failure {
 pub(crate) fn unreadable(config: &ZooKeeperConfig, what: &str) -> Failure {
     let text = format!(
         "{}: cannot read the znodes below {} ({what}); check that every node runs the same version of Simba",
-        config.shown(),
+        config.display_name(),
         config.base()
     );
     Failure::new(FailureKind::Unsuitable, Effect::Unknown, text)

@@ -237,7 +237,7 @@ impl Session {
         let text = format!(
             "{}: this node has {} leases, and cannot acquire {left_out} more that are free; ZooKeeper cannot close a session whose \
              lease paths total more than {MAX_PATHS} bytes; spread the leases over more nodes, or use shorter names",
-            self.config.shown(),
+            self.config.display_name(),
             self.owned().len(),
         );
         Failure::new(FailureKind::Busy, Effect::None, text)

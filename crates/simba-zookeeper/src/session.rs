@@ -129,7 +129,7 @@ impl Session {
             let text = format!(
                 "{}: the session timeout is at most {timeout:?}, which is too short after a safety margin of two ticks of {tick:?}; \
                  raise maxSessionTimeout, or set the servers' tickTime as ?tick= in the URL",
-                config.shown()
+                config.display_name()
             );
             return Err(Failure::new(FailureKind::Unsuitable, Effect::None, text));
         }

@@ -57,7 +57,7 @@ pub(crate) async fn watch(
 
     match ended {
         Ok(()) | Err(Fault::Over) => {
-            let text = format!("{}: the watch was interrupted; restarting it", config.shown());
+            let text = format!("{}: the watch was interrupted; restarting it", config.display_name());
             Failure::new(FailureKind::Unreachable, Effect::None, text)
         }
         Err(fault) => fault.failed(config),

@@ -1,4 +1,4 @@
-//! The present faults of a proxy, and what it has passed on.
+//! The current faults of a proxy, and what it has passed on.
 
 use std::{
     sync::{Mutex, PoisonError},

@@ -207,7 +207,7 @@ impl Proxy {
         self.shared.change(|faults| faults.way(direction).flow = Flow::Pass);
     }
 
-    /// Holds all bytes of the present connections, in both directions, so that they are half open. New
+    /// Holds all bytes of the current connections, in both directions, so that they are half open. New
     /// connections work.
     ///
     /// ```
@@ -249,7 +249,7 @@ impl Proxy {
         self.shared.change(|faults| faults.frozen_below = 0);
     }
 
-    /// Resets the present connections at both ends. New connections work.
+    /// Resets the current connections at both ends. New connections work.
     ///
     /// ```
     /// # use std::{io::{Read, Write}, net::TcpStream};

@@ -337,7 +337,7 @@ impl EtcdCluster {
         format!("etcd://{}/?versions=any", hosts.join(","))
     }
 
-    /// The number of the present leader.
+    /// The number of the current leader.
     #[must_use]
     pub fn leader(&self) -> Option<usize> {
         self.members.iter().position(|member| member.process().is_running() && member.leads())

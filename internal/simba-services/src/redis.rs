@@ -252,7 +252,7 @@ impl Sentinels {
         format!("redis+sentinel://{}/main", hosts.join(","))
     }
 
-    /// The port of the present master, as the first Sentinel has it.
+    /// The port of the current master, as the first Sentinel has it.
     #[must_use]
     pub fn master_port(&self) -> Option<u16> {
         let question = ["sentinel", "get-master-addr-by-name", "main"];
@@ -360,7 +360,7 @@ impl Cluster {
         format!("redis+cluster://{}", hosts.join(","))
     }
 
-    /// The present master of a key's slot.
+    /// The current master of a key's slot.
     #[must_use]
     pub fn master_of(&self, key: &str) -> Option<&Redis> {
         let alive: Vec<&Redis> = self.servers.iter().filter(|s| s.process().is_running()).collect();

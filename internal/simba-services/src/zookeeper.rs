@@ -348,7 +348,7 @@ impl Ensemble {
         &mut self.servers
     }
 
-    /// The number of the present leader; `None` while there is none.
+    /// The number of the current leader; `None` while there is none.
     #[must_use]
     pub fn leader(&self) -> Option<usize> {
         self.servers

@@ -7,7 +7,7 @@ const BILLION: u64 = 1_000_000_000;
 /// it.
 #[derive(Clone, Debug)]
 pub(crate) struct Clock {
-    /// The true instant at which the present rate began.
+    /// The true instant at which the current rate began.
     since: u64,
     /// What the clock showed then: nanoseconds, and billionths of one.
     shown: u64,

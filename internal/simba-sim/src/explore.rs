@@ -459,7 +459,7 @@ impl Search {
         self.path.truncate(entered);
     }
 
-    /// Plays the present history from the start.
+    /// Plays the current history from the start.
     fn play(&mut self) -> Option<State> {
         let mut state = State::new(&self.bounds)?;
         for &step in &self.path {

@@ -9,7 +9,7 @@ use crate::{
     identity, keeper, log,
     output::{self, Format},
     runtime::block_on,
-    settings::{Settings, ShownSetting},
+    settings::{DisplayedSetting, Settings},
     store,
 };
 
@@ -22,11 +22,15 @@ pub(crate) fn show(settings: &Settings, format: Format) -> Result<ExitCode, Exit
     match format {
         Format::Json => {
             let store_id = identity::json(found.as_ref().ok());
-            output::json(&serde_json::json!({ "v": 1, "settings": settings.shown, "store_id": store_id }));
+            output::json(
+                &serde_json::json!({ "v": 1, "settings": settings.displayed, "store_id": store_id }),
+            );
         }
         Format::Text => {
-            let row = |shown: &ShownSetting| [shown.key, shown.text(), &shown.origin].map(str::to_owned);
-            output::columns(settings.shown.iter().map(row), &[]);
+            let row = |displayed: &DisplayedSetting| {
+                [displayed.key, displayed.text(), &displayed.origin].map(str::to_owned)
+            };
+            output::columns(settings.displayed.iter().map(row), &[]);
             output::line(match &found {
                 Ok(found) => match found.id() {
                     Some(id) => format!("the store at {} has ID {id}", found.place),
@@ -56,7 +60,7 @@ pub(crate) fn check(settings: &Settings) -> Result<ExitCode, Exit> {
     if !settings.url_is_default {
         drop(store::open_unchecked(settings, store::Open::Check)?);
     }
-    let mut origins: Vec<&str> = settings.shown.iter().map(|setting| setting.origin.as_str()).collect();
+    let mut origins: Vec<&str> = settings.displayed.iter().map(|setting| setting.origin.as_str()).collect();
     origins.sort_unstable();
     origins.dedup();
     log::info(format!("the configuration is valid; sources: {}", origins.join(", ")));

@@ -1,7 +1,7 @@
 //! `simba fence-test -- ADAPTER`: tests whether a resource refuses the writes of an old owner.
 //!
 //! The adapter is a program of the user. `ADAPTER write TOKEN VALUE` exits with 0 if the resource accepted
-//! the write, and with 10 if it refused it. `ADAPTER read` prints the present value, or nothing before the
+//! the write, and with 10 if it refused it. `ADAPTER read` prints the current value, or nothing before the
 //! first write. `SIMBA_FENCE_RESOURCE` names the resource, another one for each rule. With `--admit`,
 //! `ADAPTER admit TOKEN` records a token alone, and exits as a write does.
 

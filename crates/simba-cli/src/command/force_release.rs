@@ -83,9 +83,9 @@ pub(crate) fn force_release(
             log::info(format!("{name} is free{raised}"));
             Ok(ExitCode::SUCCESS)
         }
-        Forced::Other { token: present } => {
+        Forced::Other { token: current } => {
             let text = format!(
-                "{name} is held with token {present}, not {token}; nothing was changed; see `simba who {name}`"
+                "{name} is held with token {current}, not {token}; nothing was changed; see `simba who {name}`"
             );
             Err(Exit::new(NO, text))
         }

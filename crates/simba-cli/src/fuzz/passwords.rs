@@ -95,7 +95,7 @@ fn the_library_shows_no_password() {
 fn the_settings_show_no_password() {
     for_each_seed(url_with_password, |url| {
         match Settings::of_file(&format!("url = {}", toml::Value::from(url))) {
-            Ok(settings) => assert_hidden(&format!("{:?}", settings.shown)),
+            Ok(settings) => assert_hidden(&format!("{:?}", settings.displayed)),
             Err(exit) => assert_hidden(&hide_in_text(&exit.message)),
         }
     });

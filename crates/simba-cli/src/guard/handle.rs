@@ -42,7 +42,7 @@ pub(crate) struct CommandSpec {
     pub(crate) command: Vec<OsString>,
     /// Variables to set, or to remove.
     pub(crate) env: Vec<(&'static str, Option<String>)>,
-    /// The present deadline, in nanoseconds of the boot-time clock.
+    /// The current deadline, in nanoseconds of the boot-time clock.
     pub(crate) deadline: u64,
     pub(crate) timing: KillTiming,
     pub(crate) max_run: Option<Duration>,

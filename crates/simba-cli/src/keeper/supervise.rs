@@ -345,7 +345,7 @@ fn no_guard(what_failed: &str, error: &io::Error) -> Result<Outcome, Refused> {
 enum TermState {
     Valid,
     /// This process gives the lease up. It keeps it until the command has ended, but no longer than the
-    /// present deadline.
+    /// current deadline.
     HandedOver,
     /// The store may have given the lease to another process already.
     Lost,

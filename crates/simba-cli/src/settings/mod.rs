@@ -48,7 +48,7 @@ use sources::{FOR_ALL_USERS, Sources};
 
 /// A setting for people, without passwords.
 #[derive(Clone, Debug, PartialEq, Eq, serde::Serialize)]
-pub(crate) struct ShownSetting {
+pub(crate) struct DisplayedSetting {
     /// The name, as in a file.
     pub(crate) key: &'static str,
     pub(crate) value: String,
@@ -59,7 +59,7 @@ pub(crate) struct ShownSetting {
     pub(crate) origin: String,
 }
 
-impl ShownSetting {
+impl DisplayedSetting {
     pub(crate) fn text(&self) -> &str {
         self.for_people.as_deref().unwrap_or(&self.value)
     }
@@ -86,7 +86,7 @@ pub(crate) struct Settings {
     /// The password for the page.
     pub(crate) page_password: Option<String>,
     /// All settings, for `config show`.
-    pub(crate) shown: Vec<ShownSetting>,
+    pub(crate) displayed: Vec<DisplayedSetting>,
 }
 
 impl Settings {
@@ -173,18 +173,18 @@ impl Settings {
         let text = |key, value: String| {
             let origin =
                 if key == "url" { url_origin.as_ref() } else { sources.get(key).map(|found| &found.origin) };
-            ShownSetting {
+            DisplayedSetting {
                 key,
                 value,
                 for_people: None,
                 origin: origin.map_or("default", |origin| origin).to_owned(),
             }
         };
-        let time = |key, time: Duration| ShownSetting {
+        let time = |key, time: Duration| DisplayedSetting {
             for_people: Some(Exactly(time).to_string()),
             ..text(key, format!("{time:?}"))
         };
-        let shown = vec![
+        let displayed = vec![
             text("url", hide_in_url(&url).into_owned()),
             text("store_id", store_id.map_or("-".to_owned(), |id| id.to_string())),
             text("node", node.to_string()),
@@ -218,12 +218,12 @@ impl Settings {
             timing,
             connect_timeout,
             page_password,
-            shown,
+            displayed,
         })
     }
 
     fn origin(&self, key: &str) -> &str {
-        self.shown.iter().find(|shown| shown.key == key).map_or("", |shown| &shown.origin)
+        self.displayed.iter().find(|displayed| displayed.key == key).map_or("", |displayed| &displayed.origin)
     }
 
     fn url_origin(&self) -> &str {

@@ -113,8 +113,8 @@ impl Engine {
                 self.elections.set_phase(index, Phase::Draining(Box::new(Draining { serial, until })));
                 self.finish(ticket);
             }
-            Some(&Phase::CoolingDown { until: present }) => {
-                self.elections.set_phase(index, Phase::CoolingDown { until: present.max(until) });
+            Some(&Phase::CoolingDown { until: current }) => {
+                self.elections.set_phase(index, Phase::CoolingDown { until: current.max(until) });
                 self.finish(ticket);
             }
             Some(Phase::Parked | Phase::Waiting { .. } | Phase::Attempting(_)) => {

@@ -51,7 +51,7 @@ pub(crate) struct Placements {
 pub(super) struct Placed {
     pub(super) preference: Preference,
     /// Since when it has competed without a break. During a cooldown this lies ahead.
-    pub(super) present_since: Instant,
+    pub(super) competing_since: Instant,
     pub(super) is_eligible: bool,
     /// Until when it attracts nothing, because its work has failed.
     pub(super) withdrawn_until: Instant,
@@ -92,7 +92,7 @@ impl Placed {
     pub(super) const fn new(preference: Preference, competes_from: Instant) -> Self {
         Self {
             preference,
-            present_since: competes_from,
+            competing_since: competes_from,
             is_eligible: true,
             withdrawn_until: Instant::from_nanos(0),
             cooldown_until: competes_from,
@@ -103,7 +103,7 @@ impl Placed {
     }
 
     pub(super) fn ready_at(&self) -> Instant {
-        self.present_since.saturating_add(self.preference.preempt_delay).max(self.withdrawn_until)
+        self.competing_since.saturating_add(self.preference.preempt_delay).max(self.withdrawn_until)
     }
 
     pub(super) fn offer(&self, now: Instant) -> Offer {
@@ -112,7 +112,7 @@ impl Placed {
     }
 
     pub(super) fn restart_delay(&mut self, from: Instant) {
-        self.present_since = self.present_since.max(from);
+        self.competing_since = self.competing_since.max(from);
     }
 
     pub(super) fn backs_off(&self, now: Instant, node: &NodeLabel) -> bool {
@@ -144,7 +144,7 @@ impl Placements {
     pub(crate) fn resumed(&mut self, index: u32, now: Instant) {
         let Some(placed) = self.all.get_mut(&index) else { return };
         placed.cooldown_until = now;
-        placed.present_since = placed.present_since.min(now);
+        placed.competing_since = placed.competing_since.min(now);
     }
 
     /// A handover is complete. If it was a move, returns the end of the cooldown.

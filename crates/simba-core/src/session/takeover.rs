@@ -112,7 +112,7 @@ impl Engine {
             let token = held.token();
 
             match listed.get(&election.name) {
-                Some(&present) if present == token => {}
+                Some(&current) if current == token => {}
                 _ if held.id().serial >= later_terms => complete = false,
                 Some(&raised) if raised > token => {
                     let name = election.name.clone();

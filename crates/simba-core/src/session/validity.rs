@@ -109,12 +109,12 @@ impl DeadlineWriter {
     /// [`Latched`] if a reader has seen the current deadline pass. Nothing changes then.
     pub fn set(&mut self, to: Instant) -> Result<(), Latched> {
         let cell = &self.0.0;
-        let present = cell.load(Ordering::Acquire);
-        if present == ENDED {
+        let current = cell.load(Ordering::Acquire);
+        if current == ENDED {
             return Err(Latched);
         }
         // Only readers that see the end write besides, so a failed swap means that the session has ended.
-        match cell.compare_exchange(present, to.as_nanos(), Ordering::AcqRel, Ordering::Acquire) {
+        match cell.compare_exchange(current, to.as_nanos(), Ordering::AcqRel, Ordering::Acquire) {
             Ok(_) => Ok(()),
             Err(_) => Err(Latched),
         }

@@ -63,7 +63,7 @@ fn a_token_that_was_released_is_spent() {
     assert_eq!(rig.terms.last().map(|t| t.token()), Some(token(5)));
 }
 
-/// A late reply that names the token of the present term must not release it.
+/// A late reply that names the token of the current term must not release it.
 #[test]
 fn a_late_reply_with_the_present_token_releases_nothing() {
     let mut rig = Rig::live();

@@ -163,15 +163,15 @@ fn a_gap_in_the_versions_asks_for_the_list() {
 }
 
 /// Whether the owner of a lease, won at version 1, hears that somebody has freed it. Before that the store's
-/// versions went back to 0, and it answers "unchanged" whenever it is asked by its present one.
+/// versions went back to 0, and it answers "unchanged" whenever it is asked by its current one.
 fn hears_of_a_release_after_versions_went_back(mut rig: Rig, term: &Term) -> bool {
     let lease = || vec![grant("job", 1)];
     for leases in [lease(), lease(), vec![], vec![]] {
-        let present = u64::from(leases.is_empty());
+        let current = u64::from(leases.is_empty());
         rig.take();
         rig.advance(5_000);
-        let unchanged = rig.take().contains(&Event::KeepAlive(Some(present)));
-        let owned = if unchanged { Owned::Unchanged } else { listed(present, leases) };
+        let unchanged = rig.take().contains(&Event::KeepAlive(Some(current)));
+        let owned = if unchanged { Owned::Unchanged } else { listed(current, leases) };
         rig.answer(rig.keep_alive(), Ok(alive(15_000, owned)));
     }
     term.end_reason() == Some(RevokeReason::TakenOver)

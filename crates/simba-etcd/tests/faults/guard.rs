@@ -68,7 +68,7 @@ fn a_new_leader_moves_the_guard_of_a_session() {
     }
 }
 
-/// A session that renewed in the present term of Raft, and was ended too early after that.
+/// A session that renewed in the current term of Raft, and was ended too early after that.
 fn ended_early() -> (Etcd, Node, u64) {
     let mut server = Etcd::start();
     let node = open(&server.url());

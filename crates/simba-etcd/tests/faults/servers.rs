@@ -67,7 +67,7 @@ fn restart(server: &mut Etcd) {
     server.start_again();
 }
 
-/// Throws away all revisions but the present one.
+/// Throws away all revisions but the current one.
 fn compact(server: &Etcd) {
     let status = server.ctl(&["endpoint", "status", "-w", "json"]);
     let at = status.split("\"revision\":").nth(1).and_then(|rest| rest.split([',', '}']).next()).unwrap();

@@ -206,9 +206,9 @@ impl ObjectStore for Link {
         let body = content.body.clone();
         let replaces = replaces.cloned();
         self.send(move |world| {
-            let is_ignored = |present: Option<&Revision>| match world.conditions {
+            let is_ignored = |current: Option<&Revision>| match world.conditions {
                 Conditions::Obeyed | Conditions::NeverMet => false,
-                Conditions::Lax => present.is_none(),
+                Conditions::Lax => current.is_none(),
                 Conditions::IgnoredOnCreate => replaces.is_none(),
                 Conditions::IgnoredOnUpdate => replaces.is_some(),
             };
@@ -218,7 +218,7 @@ impl ObjectStore for Link {
             world.writes.fetch_add(1, Ordering::Relaxed);
             world
                 .objects
-                .write(&key, Some(&body), |present| present == replaces.as_ref() || is_ignored(present))
+                .write(&key, Some(&body), |current| current == replaces.as_ref() || is_ignored(current))
         })
         .await
     }
@@ -236,8 +236,8 @@ impl ObjectStore for Link {
         let key = key.to_owned();
         let revision = revision.clone();
         self.send(move |world| {
-            let allows = |present: Option<&Revision>| {
-                present == Some(&revision) || world.conditions == Conditions::Lax
+            let allows = |current: Option<&Revision>| {
+                current == Some(&revision) || world.conditions == Conditions::Lax
             };
             world.objects.write(&key, None, allows).is_some()
         })

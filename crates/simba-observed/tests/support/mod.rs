@@ -11,7 +11,7 @@ pub(crate) struct Objects(Mutex<Inner>);
 #[derive(Debug, Default)]
 struct Inner {
     writes: u64,
-    /// Every state of each key, the present one last.
+    /// Every state of each key, the current one last.
     history: BTreeMap<String, Vec<Option<Object>>>,
 }
 
@@ -21,7 +21,7 @@ impl Objects {
         self.0.lock().unwrap().history.get(key)?.iter().rev().nth(back)?.clone()
     }
 
-    /// Writes, or deletes with `None`, if `allows` accepts the present revision.
+    /// Writes, or deletes with `None`, if `allows` accepts the current revision.
     pub(crate) fn write(
         &self,
         key: &str,

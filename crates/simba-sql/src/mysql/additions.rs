@@ -118,8 +118,10 @@ pub(super) async fn lock_schema(pool: &ConnectionPool, limit: Duration) -> Resul
     let lock =
         format!("select 'yes' from dual where get_lock('simba_schema', {})", limit.as_secs().clamp(1, 30));
     if MysqlConnector::query(&own, lock, limit).await?.is_empty() {
-        let text =
-            format!("{}: another client is changing the schema; retrying", pool.connector().config.shown());
+        let text = format!(
+            "{}: another client is changing the schema; retrying",
+            pool.connector().config.display_name()
+        );
         return Err(Failure::new(FailureKind::Busy, Effect::None, text));
     }
     Ok(own)

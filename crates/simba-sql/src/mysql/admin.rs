@@ -15,8 +15,8 @@ use crate::{
 
 pub(crate) fn forced(results: &ResultSets) -> Parsed<Forced> {
     let row = only(results)?;
-    let Some(present) = column::<Option<i64>>(row, 0)? else { return Ok(Forced::Free) };
-    let token = token(present)?;
+    let Some(current) = column::<Option<i64>>(row, 0)? else { return Ok(Forced::Free) };
+    let token = token(current)?;
     Ok(if column(row, 1)? { Forced::Freed { token } } else { Forced::Other { token } })
 }
 
@@ -25,7 +25,7 @@ pub(crate) fn forced(results: &ResultSets) -> Parsed<Forced> {
 const IN_ORDER: &str = "set optimizer_switch = \
     if(@@optimizer_switch like '%block_nested_loop=%', 'block_nested_loop=off', @@optimizer_switch)";
 
-/// Raises a token that is below `above` to `next`, and selects the present one. The owner's version rises in
+/// Raises a token that is below `above` to `next`, and selects the current one. The owner's version rises in
 /// the same step.
 pub(crate) fn raise_text(key: &str, above: FencingToken, next: FencingToken) -> String {
     format!(

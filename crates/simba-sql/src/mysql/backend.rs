@@ -57,7 +57,7 @@ struct Inner {
 
 impl fmt::Debug for MysqlBackend {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "MysqlBackend({})", self.config().shown())
+        write!(f, "MysqlBackend({})", self.config().display_name())
     }
 }
 
@@ -119,7 +119,7 @@ impl MysqlBackend {
     }
 
     fn parsed<T>(&self, parsed: Parsed<T>) -> Result<T, Failure> {
-        parsed.map_err(|what| unreadable(self.config().shown(), what))
+        parsed.map_err(|what| unreadable(self.config().display_name(), what))
     }
 
     fn key_list(&self, names: &[LeaseName]) -> String {
@@ -245,7 +245,7 @@ impl Backend for MysqlBackend {
         grants: &[Grant],
         limit: Duration,
     ) -> Result<ReleaseReport, Failure> {
-        let at = &self.config().shown();
+        let at = &self.config().display_name();
         let call = |grants: Vec<Grant>, limit| async move {
             parts::release(at, &grants, limit, |part, limit| self.release_part(session, part, limit)).await
         };
@@ -305,7 +305,7 @@ impl Backend for MysqlBackend {
     ) -> Result<FencingToken, Failure> {
         let text = admin::raise_text(&self.key(name), above, next_token(above)?);
         let results = self.call(limit, text).await?;
-        self.parsed(replies::present_token(&results))
+        self.parsed(replies::current_token(&results))
     }
 
     async fn claim(

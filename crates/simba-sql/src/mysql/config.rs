@@ -71,7 +71,7 @@ impl MysqlConfig {
     }
 
     /// The server, as messages name it.
-    pub(crate) fn shown(&self) -> String {
+    pub(crate) fn display_name(&self) -> String {
         match &self.server {
             Endpoint::Tcp(_) => format!("MySQL at {}/{}", self.hosts(), self.database),
             Endpoint::Socket(path) => format!("MySQL at {}, database {}", path.display(), self.database),

@@ -57,7 +57,7 @@ impl Connector for MysqlConnector {
     }
 
     fn shown(&self) -> String {
-        self.config.shown()
+        self.config.display_name()
     }
 
     /// The only host of a URL may be a replica, for commands that only read.
@@ -97,7 +97,7 @@ pub(crate) struct OpenConnection {
     conn: Conn,
     server: Arc<Server>,
     host: Arc<MysqlConfig>,
-    /// The present limit of a wait for a lock, in seconds.
+    /// The current limit of a wait for a lock, in seconds.
     lock_wait: Option<u64>,
     /// Whether the version of the tables was checked.
     has_tables: bool,

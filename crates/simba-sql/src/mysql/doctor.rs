@@ -62,12 +62,15 @@ async fn examine_store(pool: &ConnectionPool, limit: Duration) -> Examination {
 }
 
 async fn examine_server(pool: &ConnectionPool, deadline: Deadline) -> Examination {
-    let shown = pool.connector().config.shown();
+    let display_name = pool.connector().config.display_name();
     let found = find_schema(pool, deadline.left()).await;
     if found == Ok(SchemaState::Missing) && may_create(pool, deadline).await {
-        return examine_unborn(&shown, compare_hosts(pool.connector(), Need::All, deadline.left()).await);
+        return examine_unborn(
+            &display_name,
+            compare_hosts(pool.connector(), Need::All, deadline.left()).await,
+        );
     }
-    if let Some(failed) = examine_schema(&shown, found, schema::VERSION, "run `simba schema apply`") {
+    if let Some(failed) = examine_schema(&display_name, found, schema::VERSION, "run `simba schema apply`") {
         return failed;
     }
 
@@ -76,7 +79,7 @@ async fn examine_server(pool: &ConnectionPool, deadline: Deadline) -> Examinatio
         Ok(median) => median,
         Err(failure) => return Examination::failed(failure.message, ""),
     };
-    let mut findings = reachable(&shown, median, schema::VERSION);
+    let mut findings = reachable(&display_name, median, schema::VERSION);
     findings.push(Finding::ok("sysdate() advances during a statement"));
     findings.push(Finding::ok("transactions are read committed, as each connection sets them"));
 

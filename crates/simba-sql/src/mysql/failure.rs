@@ -14,7 +14,7 @@ pub(crate) fn before(config: &MysqlConfig, error: &Error) -> Failure {
 
 /// An error of a call.
 pub(crate) fn during(config: &MysqlConfig, error: &Error) -> Failure {
-    let at = config.shown();
+    let at = config.display_name();
     if let Error::Server(server) = error {
         let (kind, effect, advice) = of_server(server);
         return Failure::new(kind, effect, format!("{at}: {}; {advice}", server.message));

@@ -164,7 +164,7 @@ pub async fn check_lease(
 
     let sql = statements::LEASE;
     let values = Params::Positional(vec![Value::from(key)]);
-    let Some((present, Some(session))): Option<(i64, Option<Vec<u8>>)> =
+    let Some((current, Some(session))): Option<(i64, Option<Vec<u8>>)> =
         transaction.exec_first(sql, values).await?
     else {
         return Ok(LeaseCheck::Over);
@@ -173,7 +173,7 @@ pub async fn check_lease(
     let sql = statements::SESSION;
     let values = Params::Positional(vec![Value::from(session)]);
     let live: Option<i64> = transaction.exec_first(sql, values).await?;
-    Ok(if present == number && live == Some(1) { LeaseCheck::Owned } else { LeaseCheck::Over })
+    Ok(if current == number && live == Some(1) { LeaseCheck::Owned } else { LeaseCheck::Over })
 }
 
 fn is_among(error: &mysql_async::Error, codes: &[u16]) -> bool {

@@ -45,7 +45,7 @@ pub(crate) async fn identify(
     let access = if new.is_some() && config.create { Access::Create } else { Access::Read };
     let find = || async {
         let results = run(pool, FIND.to_owned(), access, deadline.left()).await?;
-        found(&results, new).map_err(|what| unreadable(config.shown(), what))
+        found(&results, new).map_err(|what| unreadable(config.display_name(), what))
     };
 
     let mut state = find().await?;

@@ -58,11 +58,9 @@ pub(crate) fn follow_signs(
         if waits.is_some_and(|count| count != "0") {
             found = MysqlConnector::report_rows(&pool, deadline).await.unwrap_or_default().pop();
         }
-        log.found(
-            found.map(|found| {
-                format!("{}: {}; {}", pool.connector().config.shown(), found.text, found.advice)
-            }),
-        );
+        log.found(found.map(|found| {
+            format!("{}: {}; {}", pool.connector().config.display_name(), found.text, found.advice)
+        }));
 
         if has_marks {
             let delete = format!(
@@ -225,6 +223,6 @@ pub(crate) async fn holders(pool: &ConnectionPool, limit: Duration) -> Option<St
     Some(format!(
         "{}: the renewal waits for {lock}; {remedy}; the server does not report who holds the lock, so look for it as an administrator, \
          with `show processlist`{others}",
-        pool.connector().config.shown()
+        pool.connector().config.display_name()
     ))
 }

@@ -124,13 +124,13 @@ async fn log_in_at(host: &MysqlConfig, ip: Option<IpAddr>) -> Result<(Conn, Serv
 pub(crate) fn read_only(host: &MysqlConfig, effect: Effect) -> Failure {
     let text = format!(
         "{}: the server is a replica or read-only; put the primary in the URL, or list all hosts",
-        host.shown()
+        host.display_name()
     );
     Failure::new(FailureKind::Busy, effect, text)
 }
 
 pub(crate) fn unsuitable(config: &MysqlConfig, what: &str) -> Failure {
-    Failure::new(FailureKind::Unsuitable, Effect::None, format!("{}: {what}", config.shown()))
+    Failure::new(FailureKind::Unsuitable, Effect::None, format!("{}: {what}", config.display_name()))
 }
 
 pub(crate) async fn run(conn: &mut Conn, text: String) -> Result<ResultSets, Error> {

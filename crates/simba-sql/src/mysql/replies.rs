@@ -36,7 +36,7 @@ pub(crate) fn owner_of(row: &Row, from: usize) -> Parsed<Arc<Owner>> {
 
 pub(crate) fn keep_alive(results: &ResultSets, keys: &StoredNames) -> Parsed<KeepAlive> {
     let row = only(results)?;
-    let Some(present) = column::<Option<i64>>(row, 0)? else { return Ok(KeepAlive::Expired) };
+    let Some(current) = column::<Option<i64>>(row, 0)? else { return Ok(KeepAlive::Expired) };
     let remaining = micros(column(row, 1)?);
     let Some(list) = results.get(1) else {
         return Ok(KeepAlive::Alive { remaining, owned: Owned::Unchanged });
@@ -48,7 +48,7 @@ pub(crate) fn keep_alive(results: &ResultSets, keys: &StoredNames) -> Parsed<Kee
             leases.push(Grant { name, token: token(column(row, 1)?)? });
         }
     }
-    Ok(KeepAlive::Alive { remaining, owned: Owned::Listed { version: version(present)?, leases } })
+    Ok(KeepAlive::Alive { remaining, owned: Owned::Listed { version: version(current)?, leases } })
 }
 
 /// The versions before and after; `None` if the session is over.
@@ -114,7 +114,7 @@ pub(crate) fn admission(results: &ResultSets) -> Parsed<(bool, bool)> {
 }
 
 /// A single token.
-pub(crate) fn present_token(results: &ResultSets) -> Parsed<FencingToken> {
+pub(crate) fn current_token(results: &ResultSets) -> Parsed<FencingToken> {
     token(column(only(results)?, 0)?)
 }
 

@@ -78,7 +78,7 @@ pub(crate) async fn find(
     let failed = |error: Error| before(host, &error);
     let (mut found, sees_procedures, facts) = version_and_facts(conn).await.map_err(failed)?;
     if found.as_ref().is_none_or(|found| *found == schema::VERSION.to_string()) {
-        require(&catalog::flaws(&facts), &host.shown())?;
+        require(&catalog::flaws(&facts), &host.display_name())?;
     }
 
     // A user who may not create procedures may just not see them. Its first call will tell.

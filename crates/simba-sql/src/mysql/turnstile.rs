@@ -75,7 +75,7 @@ impl NamedLocks {
         let results =
             run_beside(&pool, &self.node, enter, Access::Server, wait.saturating_add(CALL_TIMEOUT)).await?;
         let (has_waited, is_admitted) = replies::admission(&results)
-            .map_err(|what| unreadable(self.node.connector().config.shown(), what))?;
+            .map_err(|what| unreadable(self.node.connector().config.display_name(), what))?;
 
         let node = self.node.clone();
         let leave: BoxFuture<'static, ()> = Box::pin(async move {
@@ -105,6 +105,6 @@ impl Turnstile for NamedLocks {
 
 impl fmt::Debug for NamedLocks {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "NamedLocks({})", self.node.connector().config.shown())
+        write!(f, "NamedLocks({})", self.node.connector().config.display_name())
     }
 }

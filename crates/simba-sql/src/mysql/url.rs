@@ -210,13 +210,13 @@ mod tests {
     #[test]
     fn own_urls() {
         let one = config("mariadb://app:p%40s+s@[::1]:7000/leases?ssl-mode=VERIFY_IDENTITY&ssl-ca=/ca.pem");
-        assert_eq!(one.shown(), "MySQL at [::1]:7000/leases");
+        assert_eq!(one.display_name(), "MySQL at [::1]:7000/leases");
         assert_eq!((one.user.as_str(), one.password.as_ref().map(|one| &*one.0)), ("app", Some("p@s+s")));
         assert_eq!(mode(&one), Mode::On(CertificateCheck::Identity));
         assert!(one.tls.unwrap().files.ca.is_some());
         let plain = config("mysql://app@h/x");
         assert_eq!((mode(&plain), plain.password.as_ref()), (Mode::Off, None));
-        assert_eq!(plain.shown(), "MySQL at h:3306/x");
+        assert_eq!(plain.display_name(), "MySQL at h:3306/x");
     }
 
     #[test]

@@ -65,7 +65,7 @@ struct Inner {
 
 impl fmt::Debug for PostgresBackend {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "PostgresBackend({})", self.config().shown())
+        write!(f, "PostgresBackend({})", self.config().display_name())
     }
 }
 
@@ -158,7 +158,7 @@ impl PostgresBackend {
     }
 
     fn parsed<T>(&self, parsed: Parsed<T>) -> Result<T, Failure> {
-        parsed.map_err(|what| unreadable(self.config().shown(), what))
+        parsed.map_err(|what| unreadable(self.config().display_name(), what))
     }
 
     fn keys<'a>(&self, names: impl Iterator<Item = &'a LeaseName>) -> Vec<String> {
@@ -382,7 +382,7 @@ impl Backend for PostgresBackend {
         limit: Duration,
     ) -> Result<ReleaseReport, Failure> {
         self.0.searches.forget(grants);
-        let at = &self.config().shown();
+        let at = &self.config().display_name();
         let call = |grants: Vec<Grant>, limit| async move {
             parts::release(at, &grants, limit, |part, limit| self.release_part(session, part, limit)).await
         };
@@ -471,7 +471,7 @@ impl Backend for PostgresBackend {
 
         let call = |client: Arc<MarkedClient>| async move { client.query_with(admin::RAISE, params).await };
         let rows = connection::call(&self.0.pool, false, limit, call).await?;
-        self.parsed(replies::present_token(&rows))
+        self.parsed(replies::current_token(&rows))
     }
 
     async fn claim(

@@ -112,7 +112,7 @@ impl PostgresConfig {
             tracing::warn!(
                 "{}: the CA file {} does not exist, so the server's certificate is not verified; correct the path, and set \
                  sslmode=verify-full",
-                self.shown(),
+                self.display_name(),
                 ca.display()
             );
         }
@@ -126,7 +126,7 @@ impl PostgresConfig {
     }
 
     /// The servers, as messages name them.
-    pub(crate) fn shown(&self) -> String {
+    pub(crate) fn display_name(&self) -> String {
         format!("PostgreSQL at {}", self.place())
     }
 

@@ -63,7 +63,7 @@ impl Connector for PostgresConnector {
     }
 
     fn shown(&self) -> String {
-        self.config().shown()
+        self.config().display_name()
     }
 
     async fn dial(connector: &Arc<Self>, demand: Demand) -> Result<Counted<OpenConnection>, Failure> {
@@ -221,6 +221,6 @@ pub(crate) async fn step<T>(
     config: &PostgresConfig,
     call: impl Future<Output = Result<T, Error>>,
 ) -> Result<T, Failure> {
-    let result = timeout(STEP, call).await.map_err(|_| no_answer(config.shown(), Effect::None))?;
+    let result = timeout(STEP, call).await.map_err(|_| no_answer(config.display_name(), Effect::None))?;
     result.map_err(|error| before(config, &error))
 }

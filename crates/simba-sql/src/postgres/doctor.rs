@@ -74,14 +74,17 @@ async fn examine_server(pool: &ConnectionPool, state: SchemaState, deadline: Dea
 
     if state == SchemaState::Missing {
         return match call_server(pool, deadline.left(), obstacle_to_creation).await {
-            Ok(None) => {
-                examine_unborn(&config.shown(), compare_hosts(logins, Need::All, deadline.left()).await)
+            Ok(None) => examine_unborn(
+                &config.display_name(),
+                compare_hosts(logins, Need::All, deadline.left()).await,
+            ),
+            Ok(Some(why)) => {
+                Examination::failed(format!("{} reachable, but {why}", config.display_name()), "")
             }
-            Ok(Some(why)) => Examination::failed(format!("{} reachable, but {why}", config.shown()), ""),
             Err(failure) => Examination::failed(failure.message, ""),
         };
     }
-    if let Some(failed) = examine_schema(&config.shown(), Ok(state), schema::VERSION, "") {
+    if let Some(failed) = examine_schema(&config.display_name(), Ok(state), schema::VERSION, "") {
         return failed;
     }
 
@@ -91,7 +94,7 @@ async fn examine_server(pool: &ConnectionPool, state: SchemaState, deadline: Dea
         Ok(median) => median,
         Err(failure) => return Examination::failed(failure.message, ""),
     };
-    let mut findings = reachable(&config.shown(), median, schema::VERSION);
+    let mut findings = reachable(&config.display_name(), median, schema::VERSION);
 
     // Before the facts, whose time is compared with this host's clock.
     let releases: Finding = releases(pool, deadline).await;
@@ -262,7 +265,7 @@ async fn hears_releases(pool: &ConnectionPool, deadline: Deadline) -> Result<boo
         return Ok(true);
     }
 
-    let late = || no_answer(config.shown(), Effect::None);
+    let late = || no_answer(config.display_name(), Effect::None);
     let step: Deadline = Deadline::after(limit);
     let open = pool.connector().logins.until(step).await?;
     let (client, mut heard): Listening = open.listen(limit).ok_or_else(late)?;

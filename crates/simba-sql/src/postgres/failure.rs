@@ -14,7 +14,7 @@ pub(crate) fn before(config: &PostgresConfig, error: &Error) -> Failure {
 
 /// An error of a call.
 pub(crate) fn during(config: &PostgresConfig, error: &Error) -> Failure {
-    let at = config.shown();
+    let at = config.display_name();
     if matches!(error, Error::ForeignReply) {
         let text =
             format!("{at}: {error}; reconnecting. If a pooler is in between, add ?broadcast=off to the URL");

@@ -49,7 +49,8 @@ pub(crate) async fn identify(
     let create = new.is_some() && config.create;
     let find =
         || call(pool, create, deadline.left(), |client| async move { client.query_typed(FIND, &[]).await });
-    let read = |rows: &[Row]| parse_identity(rows, new).map_err(|what| unreadable(config.shown(), what));
+    let read =
+        |rows: &[Row]| parse_identity(rows, new).map_err(|what| unreadable(config.display_name(), what));
     let rows = match find().await {
         Err(failure) if new.is_none() && failure.kind == FailureKind::Unsuitable => {
             let ask = |client| async move { version(&client).await };

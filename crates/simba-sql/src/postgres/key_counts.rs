@@ -82,9 +82,9 @@ impl KeyCounts {
         let Some(row) = rows.first() else { return self.forget(session) };
 
         if let Some(Counting::Apart(count)) = self.0.lock().get_mut(&session)
-            && let Ok(present) = row.try_get::<_, i64>("key_count")
+            && let Ok(current) = row.try_get::<_, i64>("key_count")
         {
-            *count = present.cast_unsigned();
+            *count = current.cast_unsigned();
         }
     }
 

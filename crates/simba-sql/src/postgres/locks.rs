@@ -162,6 +162,6 @@ pub(crate) async fn holders(pool: &ConnectionPool, limit: Duration) -> Option<St
     Some(format!(
         "{}: the renewal waits for a lock on {table}, held by {holders}; finish that transaction or terminate it with \
          pg_terminate_backend, and keep Simba's tables out of LOCK TABLE, VACUUM FULL, REINDEX without CONCURRENTLY, and migrations",
-        pool.connector().config().shown()
+        pool.connector().config().display_name()
     ))
 }

@@ -93,7 +93,7 @@ impl Logins {
     pub(crate) async fn until(&self, deadline: Deadline) -> Result<Counted<OpenConnection>, Failure> {
         timeout_at(deadline.0, self.to_primary(Demand::new(Purpose::Call, deadline.left())))
             .await
-            .map_err(|_| no_answer(self.config.shown(), Effect::None))?
+            .map_err(|_| no_answer(self.config.display_name(), Effect::None))?
     }
 
     pub(crate) async fn to_primary(&self, demand: Demand) -> Result<Counted<OpenConnection>, Failure> {

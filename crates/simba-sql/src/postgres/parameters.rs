@@ -458,7 +458,7 @@ mod tests {
     fn urls() {
         let url = "postgresql://app:p%40ss@a,b:7000/leases?sslmode=verify-full&sslrootcert=/ca.pem&application_name=x+y";
         let config = with(&[], url).unwrap();
-        assert_eq!(config.shown(), "PostgreSQL at a:5432,b:7000/leases");
+        assert_eq!(config.display_name(), "PostgreSQL at a:5432,b:7000/leases");
         assert_eq!(config.server.get_password(), Some(&b"p@ss"[..]));
         assert_eq!(config.server.get_application_name(), Some("x y"));
         assert!(config.encrypts() && config.broadcast);

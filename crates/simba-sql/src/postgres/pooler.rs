@@ -111,7 +111,7 @@ async fn send_and_wait(
                 return Ok(true);
             }
         }
-        Err(no_answer(sender.connector().config().shown(), Effect::None))
+        Err(no_answer(sender.connector().config().display_name(), Effect::None))
     };
     tokio::time::timeout(limit, arrives).await.unwrap_or(Ok(false))
 }

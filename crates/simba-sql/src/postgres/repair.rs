@@ -122,7 +122,7 @@ pub(crate) async fn apply(pool: &ConnectionPool, deadline: Deadline) -> Result<(
 
     // A restore in progress would fail at each row and object that a repair has added.
     let survey = Survey::of(pool, deadline).await?;
-    require(&survey.flaws, &pool.connector().config().shown())?;
+    require(&survey.flaws, &pool.connector().config().display_name())?;
 
     if survey.version.is_none() && survey.lost.is_empty() {
         change(&schema::lacks_table("simba_meta"), schema::BASE).await.map_err(not_made)?;

@@ -197,7 +197,7 @@ pub(crate) fn named_claims(rows: &[Row], names: &StoredNames) -> Parsed<Claims> 
 }
 
 /// A single token.
-pub(crate) fn present_token(rows: &[Row]) -> Parsed<FencingToken> {
+pub(crate) fn current_token(rows: &[Row]) -> Parsed<FencingToken> {
     token(column(rows.first().ok_or("the reply is empty")?, 0)?)
 }
 

@@ -25,8 +25,9 @@ select from pg_settings where name = 'default_transaction_read_only' and source 
 
 /// Returns a value that distinguishes this primary from other servers.
 pub(crate) async fn of_primary(config: &PostgresConfig, client: &MarkedClient) -> Result<String, Failure> {
-    let refuse =
-        |kind, what: &str| Err(Failure::new(kind, Effect::None, format!("{}: {what}", config.shown())));
+    let refuse = |kind, what: &str| {
+        Err(Failure::new(kind, Effect::None, format!("{}: {what}", config.display_name())))
+    };
     let [server, is_standby, is_read_only, is_direct, settings @ ..] =
         ask(client).await.map_err(|error| before(config, &error))?;
     if is_direct == "on" {
@@ -58,7 +59,7 @@ pub(crate) async fn of_primary(config: &PostgresConfig, client: &MarkedClient) -
 pub(crate) fn standby(config: &PostgresConfig) -> Failure {
     let what =
         "the server is a standby, which does not allow writes; put the primary in the URL, or list all hosts";
-    Failure::new(FailureKind::Busy, Effect::None, format!("{}: {what}", config.shown()))
+    Failure::new(FailureKind::Busy, Effect::None, format!("{}: {what}", config.display_name()))
 }
 
 async fn ask(client: &MarkedClient) -> Result<[String; 6], Error> {

@@ -58,7 +58,7 @@ pub(crate) async fn find(logins: &Logins, client: &MarkedClient, create: bool) -
     }
 
     if let Some(keys) = keys.map_err(failed)? {
-        require(&flaws(&keys, "key"), &config.shown())?;
+        require(&flaws(&keys, "key"), &config.display_name())?;
 
         // A restore may be about to create this table, without its key.
         if !keys.iter().any(|[table, ..]| table == "simba_lease") {
@@ -78,7 +78,7 @@ pub(crate) async fn find(logins: &Logins, client: &MarkedClient, create: bool) -
 }
 
 fn unsuitable(config: &PostgresConfig, what: &str) -> Failure {
-    Failure::new(FailureKind::Unsuitable, Effect::None, format!("{}: {what}", config.shown()))
+    Failure::new(FailureKind::Unsuitable, Effect::None, format!("{}: {what}", config.display_name()))
 }
 
 /// Creates the tables, unless the database has a part of them or another store. Those cases need an operator.

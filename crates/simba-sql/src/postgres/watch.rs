@@ -49,7 +49,7 @@ pub(crate) async fn watch(
         if !earliest_idle_close.left().is_zero() {
             let text = format!(
                 "{}: the listening connection closed; reconnecting",
-                pool.connector().config().shown()
+                pool.connector().config().display_name()
             );
             return Failure::new(FailureKind::Unreachable, Effect::None, text);
         }
@@ -154,7 +154,7 @@ fn behind_a_pooler(config: &PostgresConfig) -> Failure {
     let text: String = format!(
         "{}: notifications do not arrive, which is typical behind a pooler, so waiters poll; for immediate handovers, \
          use a direct connection",
-        config.shown()
+        config.display_name()
     );
     Failure::new(FailureKind::Unsuitable, Effect::None, text)
 }
@@ -162,5 +162,5 @@ fn behind_a_pooler(config: &PostgresConfig) -> Failure {
 /// Calls use the same connection meanwhile, and do not wait for this.
 async fn ping(config: &PostgresConfig, client: &MarkedClient) -> Result<(), Failure> {
     let reply = tokio::time::timeout(STEP, client.run_short("")).await;
-    reply.map_err(|_| no_answer(config.shown(), Effect::None))?.map_err(|error| during(config, &error))
+    reply.map_err(|_| no_answer(config.display_name(), Effect::None))?.map_err(|error| during(config, &error))
 }

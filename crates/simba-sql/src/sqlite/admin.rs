@@ -82,14 +82,14 @@ impl Statements {
 
         // An expired session holds nothing, although the lease's row still names it.
         let now = self.clock.now();
-        let Some((present, ..)) = found.filter(|(_, clock, expires)| self.is_live(clock, *expires, now))
+        let Some((current, ..)) = found.filter(|(_, clock, expires)| self.is_live(clock, *expires, now))
         else {
             return Ok(Applied { value: Forced::Free, freed: false });
         };
 
-        let present = read_token(present)?;
-        if present != token {
-            return Ok(Applied { value: Forced::Other { token: present }, freed: false });
+        let current = read_token(current)?;
+        if current != token {
+            return Ok(Applied { value: Forced::Other { token: current }, freed: false });
         }
 
         // The last token cannot rise. The lease is freed all the same, and nobody can acquire it again.
@@ -104,7 +104,7 @@ impl Statements {
         Ok(Applied { value: Forced::Freed { token: raised }, freed: true })
     }
 
-    /// Raises a token that is below `above` to `next`, and returns the present one. The triggers tell the
+    /// Raises a token that is below `above` to `next`, and returns the current one. The triggers tell the
     /// owner.
     pub(crate) fn raise_token(
         &self,
@@ -118,7 +118,7 @@ impl Statements {
             .prepare_cached("update simba_lease set token = ?2 where name = ?1 and token < ?3")?
             .execute(params![key, next.as_i64(), above.as_i64()])?;
 
-        let present = match raised {
+        let current = match raised {
             0 => tx
                 .prepare_cached("select token from simba_lease where name = ?1")?
                 .query_row([&key], |row| row.get(0))
@@ -126,8 +126,8 @@ impl Statements {
             _ => Some(next.as_i64()),
         };
 
-        let token = match present {
-            Some(present) => read_token(present)?,
+        let token = match current {
+            Some(current) => read_token(current)?,
             None => {
                 tx.prepare_cached("insert into simba_lease (name, token, acquired_ns) values (?1, ?2, 0)")?
                     .execute(params![key, next.as_i64()])?;

@@ -181,12 +181,12 @@ pub(crate) fn a_stale_check_locks_nothing(shared: &impl Shared) {
         owner.release(lease, over, PLENTY).expect("a release");
         (lease, over, shared.connect())
     });
-    let present = owner.take("~account=x", PLENTY).expect("a lease");
+    let current = owner.take("~account=x", PLENTY).expect("a lease");
     let stale = stale.map(|(lease, over, mut work)| {
         assert_eq!(work.check(lease, token(over)), LeaseCheck::Over);
         work
     });
-    owner.release("~account=x", present, PLENTY).expect("a release");
+    owner.release("~account=x", current, PLENTY).expect("a release");
     for lease in ["~account=l", "~account=m", "~account=n", "job"] {
         assert!(owner.take(lease, PLENTY).expect("a lease") > 0, "{lease}");
     }

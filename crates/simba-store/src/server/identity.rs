@@ -78,10 +78,13 @@ impl ServerIdentity {
         let primaries = self.primary.as_ref().zip(other.primary.as_ref());
         // One primary may have got its identity between the two questions.
         let is_new = primaries.is_some() && (self.store.is_none() || other.store.is_none());
-        let shown = |id: Option<StoreId>| id.map_or("none".to_owned(), |id| id.to_string());
+        let display = |id: Option<StoreId>| id.map_or("none".to_owned(), |id| id.to_string());
         if self.store != other.store && !is_new {
-            let what =
-                format!("are different stores (identities {} and {})", shown(self.store), shown(other.store));
+            let what = format!(
+                "are different stores (identities {} and {})",
+                display(self.store),
+                display(other.store)
+            );
             return Some((what, "remove one of them from the URL, or make them one cluster"));
         }
         let advice = "stop the one that should not be the primary, or make it a read-only replica, also after a restart";

@@ -300,11 +300,11 @@ async fn a_late_release_calls_nobody(store: Shared) -> Verdict {
     let other: Grant = Grant { name: name("other"), token: owner.win("other").await? };
     owner.release("job", token).await?;
     first.is_called(Duration::ZERO).await?;
-    let present: FencingToken = first.wins().await?;
+    let current: FencingToken = first.wins().await?;
     let grants: [Grant; 2] = [Grant { name: name("job"), token }, other];
     owner.store.release(owner.session, &grants, LIMIT).await.map_err(|e| format!("release: {e}"))?;
     let_a_turn_pass(&store).await;
     next.turns.lock().clear();
-    first.node.release("job", present).await?;
+    first.node.release("job", current).await?;
     next.is_called(Duration::ZERO).await
 }

@@ -91,8 +91,8 @@ async fn a_token_that_is_high_enough_stays(store: Shared) -> Verdict {
     let token = a.win("job").await?;
     let (version, _) = a.owned().await?;
     for floor in [FencingToken::FIRST, token] {
-        let present = raise(&store, "job", floor).await?;
-        ensure!(present == token, "{token:?} is not below {floor:?}, and became {present:?}");
+        let current = raise(&store, "job", floor).await?;
+        ensure!(current == token, "{token:?} is not below {floor:?}, and became {current:?}");
     }
     let (after, list) = a.owned().await?;
     ensure!(after == version, "nothing was raised, and the version went from {version:?} to {after:?}");

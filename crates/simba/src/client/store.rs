@@ -96,12 +96,12 @@ pub(crate) fn open(url: &str) -> Result<Arc<dyn DynBackend>, Error> {
 /// Never shows the URL itself, which may hold a password.
 fn refuse(what: String) -> Error {
     let list = |wanted: bool, show: fn(&StoreKind) -> String| {
-        let found: Vec<_> = KINDS.iter().filter(|kind| kind.present == wanted).map(show).collect();
+        let found: Vec<_> = KINDS.iter().filter(|kind| kind.is_enabled == wanted).map(show).collect();
         if found.is_empty() { "none".to_owned() } else { found.join(", ") }
     };
-    let present = list(true, |kind| format!("{:?}", kind.example).replace(' ', "\", \""));
+    let enabled = list(true, |kind| format!("{:?}", kind.example).replace(' ', "\", \""));
     let absent = list(false, |kind| format!("{0} (feature \"{0}\" of simba-lease)", kind.feature));
-    Error::Url(format!("{what}; this program supports: {present}; not compiled in: {absent}").into())
+    Error::Url(format!("{what}; this program supports: {enabled}; not compiled in: {absent}").into())
 }
 
 #[cfg(feature = "memory")]

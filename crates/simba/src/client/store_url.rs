@@ -8,7 +8,7 @@ pub(super) struct StoreKind {
     pub(super) schemes: &'static [&'static str],
     pub(super) feature: &'static str,
     /// Whether this build has it.
-    pub(super) present: bool,
+    pub(super) is_enabled: bool,
     /// One URL, or several with spaces between them.
     pub(super) example: &'static str,
 }
@@ -17,19 +17,19 @@ pub(super) const KINDS: [StoreKind; 9] = [
     StoreKind {
         schemes: &["sqlite"],
         feature: "sqlite",
-        present: cfg!(feature = "sqlite"),
+        is_enabled: cfg!(feature = "sqlite"),
         example: "sqlite:/var/lib/app/simba.db",
     },
     StoreKind {
         schemes: &["postgres", "postgresql"],
         feature: "postgres",
-        present: cfg!(feature = "postgres"),
+        is_enabled: cfg!(feature = "postgres"),
         example: "postgres://app@db.example/app",
     },
     StoreKind {
         schemes: &["mysql", "mariadb", "mysql2"],
         feature: "mysql",
-        present: cfg!(feature = "mysql"),
+        is_enabled: cfg!(feature = "mysql"),
         example: "mysql://app@db.example/app",
     },
     StoreKind {
@@ -55,37 +55,37 @@ pub(super) const KINDS: [StoreKind; 9] = [
             "redis-socket",
         ],
         feature: "redis",
-        present: cfg!(feature = "redis"),
+        is_enabled: cfg!(feature = "redis"),
         example: "redis://leases.example",
     },
     StoreKind {
         schemes: &["etcd", "etcds"],
         feature: "etcd",
-        present: cfg!(feature = "etcd"),
+        is_enabled: cfg!(feature = "etcd"),
         example: "etcd://one.example,two.example,three.example",
     },
     StoreKind {
         schemes: &["zk", "zks", "zookeeper"],
         feature: "zookeeper",
-        present: cfg!(feature = "zookeeper"),
+        is_enabled: cfg!(feature = "zookeeper"),
         example: "zk://zk1.example,zk2.example,zk3.example",
     },
     StoreKind {
         schemes: &["k8s", "kubernetes"],
         feature: "kubernetes",
-        present: cfg!(feature = "kubernetes"),
+        is_enabled: cfg!(feature = "kubernetes"),
         example: "k8s:NAMESPACE",
     },
     StoreKind {
         schemes: &["s3", "gs", "az"],
         feature: "bucket",
-        present: cfg!(feature = "bucket"),
+        is_enabled: cfg!(feature = "bucket"),
         example: "s3://BUCKET/PREFIX gs://BUCKET/PREFIX az://CONTAINER/PREFIX",
     },
     StoreKind {
         schemes: &["memory"],
         feature: "memory",
-        present: cfg!(feature = "memory"),
+        is_enabled: cfg!(feature = "memory"),
         example: "memory:",
     },
 ];

@@ -128,7 +128,7 @@ pub(super) fn own() -> io::Result<Vec<Directory>> {
 }
 
 /// The directories of this user that are there now.
-pub(super) fn present() -> impl Iterator<Item = Directory> {
+pub(super) fn existing() -> impl Iterator<Item = Directory> {
     candidates().into_iter().filter_map(|path| check_own(path).ok())
 }
 

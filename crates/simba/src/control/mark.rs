@@ -13,7 +13,7 @@ use std::{
     time::Duration,
 };
 
-use super::directory::{entered, is_for_all_users, own, present};
+use super::directory::{entered, existing, is_for_all_users, own};
 use crate::clock::{BootClock, Clock, millis};
 
 const FILE: &str = "drained";
@@ -58,7 +58,7 @@ fn unless_missing(result: io::Result<()>) -> io::Result<()> {
 pub fn drained() -> Option<Duration> {
     let host = Path::new(HOST.0).join(HOST.1);
     let by_root = fs::symlink_metadata(&host).is_ok_and(|found| found.is_file() && found.uid() == 0);
-    let marks = present().map(|directory| directory.path.join(FILE)).chain(by_root.then_some(host));
+    let marks = existing().map(|directory| directory.path.join(FILE)).chain(by_root.then_some(host));
     let until = marks.filter_map(|path| fs::read_to_string(path).ok()?.trim().parse::<u64>().ok()).max()?;
     let left = until.checked_sub(BootClock.unix_millis()).filter(|left| *left > 0)?;
     Some(Duration::from_millis(left))

@@ -98,7 +98,7 @@ pub(crate) fn start(shared: &Arc<Shared>, location: Option<Location>) {
 /// Keeps a socket for as long as the client is open.
 struct ControlSocket {
     handler: RequestHandler,
-    /// The path of the present socket, which no other socket ever has.
+    /// The path of the current socket, which no other socket ever has.
     path: Option<PathBuf>,
     is_reported: bool,
 }

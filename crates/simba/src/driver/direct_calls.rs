@@ -21,7 +21,7 @@ use super::{
 use crate::error::Error;
 
 impl Shared {
-    /// Makes one call within `limit`. It gets the store and the present session. Returns `None` if the driver
+    /// Makes one call within `limit`. It gets the store and the current session. Returns `None` if the driver
     /// is gone.
     pub(crate) async fn call_store<T: Send + 'static, F>(
         &self,

@@ -21,7 +21,7 @@ use super::lock_mailbox::{Demand, FailedAttempt, Mailbox, RequestId};
 /// later input.
 pub(crate) type LateId = Arc<OnceLock<ElectionId>>;
 
-/// The store and the present session, or why a call fails without being made.
+/// The store and the current session, or why a call fails without being made.
 pub(super) type Access = Result<(Arc<dyn DynBackend>, Option<SessionId>), Failure>;
 
 /// Returns the task of a call, when flow control lets it go.

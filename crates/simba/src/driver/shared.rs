@@ -219,7 +219,7 @@ impl Shared {
     pub(crate) fn begin_drain(&self, duration: Duration) {
         let until = self.clock.now().saturating_add(duration);
         self.drain
-            .send_modify(|present| *present = Some(present.map_or(until, |present| present.max(until))));
+            .send_modify(|current| *current = Some(current.map_or(until, |current| current.max(until))));
         self.events.publish(Event::Drained { left: self.drained().unwrap_or_default() });
     }
 

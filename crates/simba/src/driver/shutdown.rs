@@ -43,7 +43,7 @@ impl Shared {
         self.shutdown.delayed_stops.subscribe()
     }
 
-    /// The time until the session's present deadline.
+    /// The time until the session's current deadline.
     pub(crate) fn time_to_deadline(&self) -> Duration {
         let deadline = lock(&self.engine).session().deadline;
         deadline.map_or(Duration::ZERO, |deadline| deadline.saturating_since(self.clock.now()))

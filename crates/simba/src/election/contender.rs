@@ -76,7 +76,7 @@ pub(crate) struct Contender {
     /// Cancelled when the election is over.
     pub(crate) over: CancellationToken,
     finishes: Finishes,
-    /// The present holder of the lease, if something here wants to know it.
+    /// The current holder of the lease, if something here wants to know it.
     holder: OnceLock<watch::Sender<Held>>,
 }
 

@@ -75,7 +75,7 @@ pub(super) struct Runner<W, T, E> {
     policy: Policy,
     failures: u32,
     leftovers: Leftovers,
-    /// The present term, while it has not been revoked.
+    /// The current term, while it has not been revoked.
     term: Option<Term>,
     end: WorkEnd<T, E>,
 }
@@ -165,7 +165,7 @@ where
         lock(&self.mailbox.contender().state).has_graceful_work = is_running && is_graceful;
     }
 
-    /// Starts a run under the present term, if that has not ended.
+    /// Starts a run under the current term, if that has not ended.
     fn begin_run(&mut self) -> Option<CurrentRun<R>> {
         let term = self.term.clone().filter(Term::is_valid)?;
         let guard = term.enter()?;

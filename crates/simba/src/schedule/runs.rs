@@ -212,7 +212,7 @@ pub(super) struct HeldBack {
 }
 
 impl HeldBack {
-    /// Waits for the end of the present run. Returns `false` if the handover is called off before that.
+    /// Waits for the end of the current run. Returns `false` if the handover is called off before that.
     pub(super) async fn ended(&self) -> bool {
         loop {
             // Subscribe before the check, so that no change is missed.

@@ -90,7 +90,7 @@ impl ObjectStore for Site {
         if !self.write.is_zero() {
             sleep(self.write).await;
         }
-        Ok(self.objects.write(key, Some(&content.body), |present| present == replaces))
+        Ok(self.objects.write(key, Some(&content.body), |current| current == replaces))
     }
 
     async fn list(&self, directory: &str) -> Result<Vec<Listed>, Failure> {

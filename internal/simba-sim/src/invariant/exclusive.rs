@@ -88,8 +88,8 @@ impl Exclusive {
                 if list[index].node != node {
                     continue;
                 }
-                let present = deadline(&list[index].term).unwrap_or(0);
-                if std::mem::replace(&mut list[index].deadline, present) >= present {
+                let current = deadline(&list[index].term).unwrap_or(0);
+                if std::mem::replace(&mut list[index].deadline, current) >= current {
                     continue;
                 }
                 let moved = &list[index];

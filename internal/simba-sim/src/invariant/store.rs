@@ -114,16 +114,16 @@ impl StoreModel {
         if let Some(owner) = self.leases[name].0 {
             self.lives(now, owner);
         }
-        let (owner, present) = self.leases[name];
+        let (owner, current) = self.leases[name];
         let right = match owner {
             None => Forced::Free,
-            Some(_) if present != token.get() => {
-                FencingToken::new(present).map_or(Forced::Free, |token| Forced::Other { token })
+            Some(_) if current != token.get() => {
+                FencingToken::new(current).map_or(Forced::Free, |token| Forced::Other { token })
             }
             Some(_) => {
                 self.free(name);
-                self.leases[name].1 = present + 1;
-                FencingToken::new(present + 1).map_or(Forced::Free, |token| Forced::Freed { token })
+                self.leases[name].1 = current + 1;
+                FencingToken::new(current + 1).map_or(Forced::Free, |token| Forced::Freed { token })
             }
         };
         if answer != right {
@@ -143,8 +143,8 @@ impl StoreModel {
         if let Some(owner) = self.leases[name].0 {
             self.lives(now, owner);
         }
-        let (owner, present) = self.leases[name];
-        if present < above.get() {
+        let (owner, current) = self.leases[name];
+        if current < above.get() {
             self.leases[name].1 = above.get() + u64::from(owner.is_some());
             if let Some(known) = owner.and_then(|owner| self.sessions.get_mut(&owner)) {
                 known.version += 1;
@@ -380,15 +380,15 @@ impl StoreModel {
                 }
                 self.lower_bound(exact, expires, nanos(*remaining))?;
 
-                let present = self.version(session);
+                let current = self.version(session);
                 let right = match owned {
-                    Owned::Unchanged => named == Some(present),
-                    Owned::Listed { version, .. } => named != Some(present) && *version == present,
+                    Owned::Unchanged => named == Some(current),
+                    Owned::Listed { version, .. } => named != Some(current) && *version == current,
                 };
                 if !right {
                     return Err((
                         "C8",
-                        format!("named {named:?} at {present:?}, and was answered {owned:?}"),
+                        format!("named {named:?} at {current:?}, and was answered {owned:?}"),
                     ));
                 }
 

@@ -14,9 +14,9 @@ pub(crate) struct Election {
     pub(crate) id: ElectionId,
     pub(crate) work: bool,
     pub(crate) state: State,
-    /// The work of the present or the last term runs.
+    /// The work of the current or the last term runs.
     pub(crate) running: bool,
-    /// The listener never learnt of the present term.
+    /// The listener never learnt of the current term.
     silent: bool,
     /// Until when nothing may be tried, whatever the state.
     pub(crate) cool_until: u64,
@@ -30,7 +30,7 @@ pub(crate) struct Election {
     rechecks: &'static [u64],
     all_rechecks: &'static [u64],
     pub(crate) progress_timeout: Option<u64>,
-    /// The start of the present term, or its last progress.
+    /// The start of the current term, or its last progress.
     progressed: u64,
 }
 
@@ -155,8 +155,8 @@ impl Ledger {
                 handover.tickets.extend(ticket);
                 return;
             }
-            State::Drain { until: present, .. } | State::Cool { until: present } => {
-                *present = (*present).max(until);
+            State::Drain { until: current, .. } | State::Cool { until: current } => {
+                *current = (*current).max(until);
             }
             State::Idle { .. } | State::Attempt(_) | State::Won(_) => {
                 election.state = State::Cool { until };

@@ -84,7 +84,7 @@ pub(crate) struct Ledger {
     pub(crate) open_failures: u32,
     pub(crate) calls: BTreeMap<CallId, Call>,
     pub(crate) elections: Vec<Option<Election>>,
-    /// The greatest token released, by name, in the present session.
+    /// The greatest token released, by name, in the current session.
     pub(crate) floors: Vec<Option<FencingToken>>,
     /// The greatest token seen, by name, since the process began.
     pub(crate) highest: Vec<Option<FencingToken>>,
@@ -339,7 +339,7 @@ impl Ledger {
         self.due.finished.append(&mut self.close_tickets);
     }
 
-    /// Whether the present session is being closed, or was, by the client's own close.
+    /// Whether the current session is being closed, or was, by the client's own close.
     pub(crate) const fn is_past_close(&self) -> bool {
         self.closed || self.close_call.is_some()
     }

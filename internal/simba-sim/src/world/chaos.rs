@@ -308,8 +308,8 @@ impl World {
 
         let judged = match (self.rng.index(5), held) {
             (4, _) => {
-                let present = self.store.model.token(name);
-                let above = FencingToken::new(present + self.rng.below(5)).unwrap_or(FencingToken::FIRST);
+                let current = self.store.model.token(name);
+                let above = FencingToken::new(current + self.rng.below(5)).unwrap_or(FencingToken::FIRST);
                 return self.raise(name, above);
             }
             (0, Some((session, _))) => {
@@ -317,9 +317,9 @@ impl World {
                 let answer = self.store.store.evict(now, session);
                 self.store.model.evicted(now, session, answer, &self.store.store)
             }
-            (draw @ (1 | 2), Some((_, present))) => {
-                let token = if draw == 1 { Some(present) } else { present.next() };
-                let token = token.unwrap_or(present);
+            (draw @ (1 | 2), Some((_, current))) => {
+                let token = if draw == 1 { Some(current) } else { current.next() };
+                let token = token.unwrap_or(current);
                 self.trace(|| format!("a person forces name {name} free, at token {token}"));
                 let answer = self.store.store.force_release(now, &lease, token);
                 self.store.model.forced(now, (name, token), answer, &self.store.store)

@@ -173,11 +173,11 @@ mod tests {
     #[test]
     fn a_later_process_with_the_same_pid_gets_no_signal() {
         let mut child = child();
-        let present = Process::of(child.id()).unwrap();
-        let former = Process { start: present.start - 1, ..present };
+        let current = Process::of(child.id()).unwrap();
+        let former = Process { start: current.start - 1, ..current };
 
         assert_eq!(former.signal(Signal::TERM), Err(Errno::SRCH));
-        assert_eq!(present.signal(Signal::KILL), Ok(()));
+        assert_eq!(current.signal(Signal::KILL), Ok(()));
         assert_eq!(child.wait().unwrap().signal(), Some(Signal::KILL.as_raw()));
     }
 

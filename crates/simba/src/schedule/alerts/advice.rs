@@ -39,7 +39,7 @@ pub enum Advice {
     ManualRun,
     /// The job has lost a run, but not the one that the alert is about.
     OtherRunLost,
-    /// New leaders keep restarting its fixed delay. The present one runs it at this time.
+    /// New leaders keep restarting its fixed delay. The current one runs it at this time.
     Postponed(PlannedInstant),
     /// The last claim lies ahead of the leader's clock.
     ClaimAhead,

@@ -115,7 +115,7 @@ impl Outage {
         }
     }
 
-    /// How long the present outage has lasted, or else the last one.
+    /// How long the current outage has lasted, or else the last one.
     pub(super) fn lasted(&self) -> Duration {
         let Some((began, ended)) = self.span else { return self.last.0 };
         ended.saturating_since(began).max(self.inherited.unwrap_or_default())

@@ -64,7 +64,7 @@ pub(crate) fn refusal(
 
     let list = job.owed_list(now);
     let Some(owed) = list.get(time) else { return Some(Refusal::NotOwed) };
-    let present = seen(job, &list, time);
+    let current = seen(job, &list, time);
     // The ledger can show a failure before the history has its start. After that, only operators start a run.
     let is_late_record = before.is_unrecorded && !owed.is_manual;
 
@@ -72,9 +72,9 @@ pub(crate) fn refusal(
         Some(Refusal::Running)
     } else if !owed.is_final {
         Some(Refusal::Pending)
-    } else if present.started != before.started && !is_late_record {
+    } else if current.started != before.started && !is_late_record {
         Some(Refusal::Attempted)
-    } else if present.is_cleared && !before.is_cleared {
+    } else if current.is_cleared && !before.is_cleared {
         Some(Refusal::Cleared)
     } else {
         None

@@ -99,12 +99,12 @@ impl<'a> Admission<'a> {
 }
 
 /// The wait as the views show it. Dropping it removes it from them.
-struct ShownWait<'a> {
+struct PublishedWait<'a> {
     lead: &'a Lead<'a>,
     waiting: Option<Waiting>,
 }
 
-impl ShownWait<'_> {
+impl PublishedWait<'_> {
     fn set(&mut self, waiting: Option<Waiting>) {
         if waiting != self.waiting {
             self.lead.journal.change(Change::Waits(self.lead.term.token(), waiting.clone()));
@@ -113,7 +113,7 @@ impl ShownWait<'_> {
     }
 }
 
-impl Drop for ShownWait<'_> {
+impl Drop for PublishedWait<'_> {
     fn drop(&mut self) {
         self.set(None);
     }
@@ -281,7 +281,7 @@ impl Lead<'_> {
         reported_time: Option<PlannedInstant>,
     ) -> Result<(), Over> {
         let since = self.now();
-        let mut shown = ShownWait { lead: self, waiting: None };
+        let mut published = PublishedWait { lead: self, waiting: None };
         let mut pace = Pace::new(self, time < self.began_at);
         self.sleep(NOTICEABLE_WAIT).await?;
 
@@ -296,14 +296,14 @@ impl Lead<'_> {
             waiting.scheduled = reported_time;
             waiting.behind = self.plan.member.retry_ahead();
             waiting.is_moving = pace.is_moving(waiting.lock.as_ref()).await;
-            if shown.waiting.is_none() {
+            if published.waiting.is_none() {
                 match self.plan.member.count_wait() {
                     ..LOGGED_WAITS => self.report_wait(reported_time, &waiting.to_string()),
                     LOGGED_WAITS => self.report_wait(reported_time, &format!("{waiting}; {FURTHER_WAITS}")),
                     _ => {}
                 }
             }
-            shown.set(Some(waiting));
+            published.set(Some(waiting));
 
             self.sleep(self.shared.timing.renew().min(LOOK_INTERVAL)).await?;
         }

@@ -107,7 +107,7 @@ impl Request {
     pub(crate) fn is_open(self, now: u64) -> bool {
         match self.progress {
             RequestState::Waiting => now.saturating_sub(self.asked_at) <= EXPIRY_SECONDS,
-            // By a term that is over: the present one would know.
+            // By a term that is over: the current one would know.
             RequestState::Taken => true,
             RequestState::Withdrawn | RequestState::Lost | RequestState::Ended(_) => false,
         }

@@ -48,7 +48,7 @@ impl Trigger {
 
         match self.backfill {
             Some(backfill) => self.start_backfill(backfill, limit).await,
-            None => self.start_present(limit).await,
+            None => self.start_run_now(limit).await,
         }
     }
 
@@ -57,7 +57,7 @@ impl Trigger {
     /// # Errors
     /// [`TriggerError::Lock`].
     pub async fn withdraw(&self) -> Result<bool, TriggerError> {
-        let Some(backfill) = self.backfill else { return self.withdraw_present().await };
+        let Some(backfill) = self.backfill else { return self.withdraw_run_now().await };
 
         let stage = self.backfills().change_waiting(backfill, BackfillState::Withdrawn).await?;
         Ok(stage == Some(BackfillState::Withdrawn))

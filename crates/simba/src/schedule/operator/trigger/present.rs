@@ -13,7 +13,7 @@ use crate::{
 };
 
 impl Trigger {
-    pub(super) async fn start_present(&self, limit: Duration) -> Result<TriggeredRun, TriggerError> {
+    pub(super) async fn start_run_now(&self, limit: Duration) -> Result<TriggeredRun, TriggerError> {
         let began = self.client.now();
         let deadline = began.saturating_add(limit);
         let left = || deadline.saturating_since(self.client.now());
@@ -61,7 +61,7 @@ impl Trigger {
         }
     }
 
-    pub(super) async fn withdraw_present(&self) -> Result<bool, TriggerError> {
+    pub(super) async fn withdraw_run_now(&self) -> Result<bool, TriggerError> {
         let mut was_waiting = false;
         let withdrawn = |last: Option<Request>| {
             let last = last.filter(|last| last.progress == RequestState::Waiting)?;
@@ -102,7 +102,7 @@ impl Trigger {
 
     /// Withdraws a request if it still waits. Otherwise returns what became of it.
     async fn withdraw_since(&self, first: u64) -> Result<Option<Request>, TriggerError> {
-        if self.withdraw_present().await? {
+        if self.withdraw_run_now().await? {
             return Ok(None);
         }
         let last = self.register.read().await?;
