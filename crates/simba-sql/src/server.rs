@@ -113,7 +113,7 @@ pub(crate) fn examine_schema(
 
 /// The examination of a server on which the first session can create the tables. `split` says if the URL has
 /// several primaries.
-pub(crate) fn examine_unborn(at: &str, split: Option<Finding>) -> Examination {
+pub(crate) fn examine_without_tables(at: &str, split: Option<Finding>) -> Examination {
     let text = format!("{at} reachable; Simba's tables are missing, and this user may create them");
     let advice = "the first `simba run` creates them, as does `simba schema apply`; then run `simba doctor` again for all checks";
     let findings = std::iter::once(Finding::new(Level::Note, text, advice)).chain(split).collect();

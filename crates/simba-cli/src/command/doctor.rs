@@ -20,10 +20,10 @@ use crate::{
 };
 
 pub(crate) fn doctor(settings: &Settings, args: &DoctorArgs, format: Format) -> Result<ExitCode, Exit> {
-    let unborn =
-        store::file_at(&settings.url).filter(|file| settings.client.store_id.is_none() && is_unborn(file));
+    let new_file = store::file_at(&settings.url)
+        .filter(|file| settings.client.store_id.is_none() && needs_creating(file));
     let (examined, found) = block_on(async {
-        if let Some(file) = unborn {
+        if let Some(file) = new_file {
             return Ok((rehearse(&file, settings).await, None));
         }
 
@@ -84,7 +84,7 @@ pub(crate) fn doctor(settings: &Settings, args: &DoctorArgs, format: Format) -> 
 }
 
 /// Whether the first run would create this SQLite store: the file is missing, or empty and writable.
-fn is_unborn(file: &Path) -> bool {
+fn needs_creating(file: &Path) -> bool {
     match file.metadata() {
         Ok(found) => found.is_file() && found.len() == 0 && access(file, Access::WRITE_OK).is_ok(),
         Err(error) => error.kind() == ErrorKind::NotFound,

@@ -88,7 +88,7 @@ pub(super) fn to_json(job: &ScheduleRecord, now: PlannedInstant) -> Value {
     let preview = Preview::of_unchanged(job, now);
 
     let describe = |time: &OwedTime| {
-        let fate = Fate::of(time, preview.as_ref());
+        let forecast = Forecast::of(time, preview.as_ref());
         json!({
             "scheduled": output::instant(time.scheduled),
             "scheduled_ms": time.scheduled.as_millis(),
@@ -98,7 +98,7 @@ pub(super) fn to_json(job: &ScheduleRecord, now: PlannedInstant) -> Value {
             "manual": time.is_manual,
             "uncertain": time.is_uncertain,
             "final": time.is_final,
-            "passed_over": matches!(fate, Fate::NoRestart | Fate::Skipped | Fate::Collapses(_)),
+            "passed_over": matches!(forecast, Forecast::NoRestart | Forecast::Skipped | Forecast::Collapses(_)),
         })
     };
     json!({
@@ -151,21 +151,22 @@ fn rows(job: &ScheduleRecord, list: &OwedList, now: PlannedInstant) -> Vec<Row> 
     let Some(when) = &job.when else { return Vec::new() };
     let preview = Preview::of_unchanged(job, now);
 
-    let mut times: Vec<_> = list.times.iter().map(|time| (time, Fate::of(time, preview.as_ref()))).collect();
-    times.extend(list.cleared.iter().map(|time| (time, Fate::Cleared)));
+    let mut times: Vec<_> =
+        list.times.iter().map(|time| (time, Forecast::of(time, preview.as_ref()))).collect();
+    times.extend(list.cleared.iter().map(|time| (time, Forecast::Cleared)));
     times.sort_by_key(|(time, _)| time.scheduled);
 
-    let row = |(time, fate): (&OwedTime, Fate)| {
+    let row = |(time, forecast): (&OwedTime, Forecast)| {
         let cause = if time.is_manual { " (triggered manually)" } else { "" };
-        let detail = match fate {
-            Fate::Cleared => "cleared by a manual run; check whether its work was done",
-            Fate::Final if time.is_uncertain => "will not run by itself; check whether it should",
-            Fate::Final => "will not run by itself",
-            Fate::Running => "in progress",
-            Fate::NoRestart => "will not run by itself, unless you edit the job",
-            Fate::Skipped => "will be skipped",
-            Fate::Collapses(run) => &format!("the run for {} stands for it", output::local(when, run)),
-            Fate::Open => "may still run by itself",
+        let detail = match forecast {
+            Forecast::Cleared => "cleared by a manual run; check whether its work was done",
+            Forecast::Final if time.is_uncertain => "will not run by itself; check whether it should",
+            Forecast::Final => "will not run by itself",
+            Forecast::Running => "in progress",
+            Forecast::NoRestart => "will not run by itself, unless you edit the job",
+            Forecast::Skipped => "will be skipped",
+            Forecast::Collapses(run) => &format!("the run for {} stands for it", output::local(when, run)),
+            Forecast::Open => "may still run by itself",
         };
         Row {
             scheduled: time.scheduled,
@@ -188,7 +189,7 @@ pub(super) fn warn_if_cut(job: &ScheduleRecord, list: &OwedList) {
 }
 
 /// What becomes of an owed time. `simba cron --plan` says the same of an unchanged job.
-enum Fate {
+enum Forecast {
     Cleared,
     Final,
     Running,
@@ -199,7 +200,7 @@ enum Fate {
     Open,
 }
 
-impl Fate {
+impl Forecast {
     fn of(time: &OwedTime, preview: Option<&Preview>) -> Self {
         if time.is_final {
             return Self::Final;

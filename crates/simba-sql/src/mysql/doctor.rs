@@ -20,7 +20,7 @@ use super::{
 use crate::{
     additions, blockers,
     inventory::{describe, incomplete, requirements::is_refused},
-    server::{Facts, examine_schema, examine_unborn, reachable, unread_settings},
+    server::{Facts, examine_schema, examine_without_tables, reachable, unread_settings},
 };
 
 pub(crate) async fn examine(pool: &ConnectionPool, limit: Duration) -> Examination {
@@ -65,7 +65,7 @@ async fn examine_server(pool: &ConnectionPool, deadline: Deadline) -> Examinatio
     let display_name = pool.connector().config.display_name();
     let found = find_schema(pool, deadline.left()).await;
     if found == Ok(SchemaState::Missing) && may_create(pool, deadline).await {
-        return examine_unborn(
+        return examine_without_tables(
             &display_name,
             compare_hosts(pool.connector(), Need::All, deadline.left()).await,
         );

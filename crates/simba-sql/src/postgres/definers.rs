@@ -34,10 +34,10 @@ async fn unchecked(pool: &ConnectionPool, deadline: Deadline) -> Result<Vec<Obje
 
 pub(crate) async fn examine(pool: &ConnectionPool, deadline: Deadline) -> Vec<Finding> {
     let outdated = unchecked(pool, deadline).await.map(|all| (!all.is_empty()).then(|| finding(&all)));
-    let powerless = powerless(pool, deadline).await;
+    let missing_privileges = missing_privileges(pool, deadline).await;
 
-    match (outdated, powerless) {
-        (Ok(outdated), Ok(powerless)) => outdated.into_iter().chain(powerless).collect(),
+    match (outdated, missing_privileges) {
+        (Ok(outdated), Ok(missing_privileges)) => outdated.into_iter().chain(missing_privileges).collect(),
         (Err(failure), _) | (_, Err(failure)) => {
             vec![Finding::new(Level::Warn, format!("cannot check the functions: {failure}"), "")]
         }
@@ -45,7 +45,7 @@ pub(crate) async fn examine(pool: &ConnectionPool, deadline: Deadline) -> Vec<Fi
 }
 
 /// Finds the functions whose owner lacks a privilege that they need, or the trigger on their deletes.
-async fn powerless(pool: &ConnectionPool, deadline: Deadline) -> Result<Option<Finding>, Failure> {
+async fn missing_privileges(pool: &ConnectionPool, deadline: Deadline) -> Result<Option<Finding>, Failure> {
     let sql = format!(
         "select p.proname::text, p.proowner::regrole::text, format('alter function %s.%I(%s) owner to %s;', \
              p.pronamespace::regnamespace, p.proname, oidvectortypes(p.proargtypes), l.relowner::regrole), \
@@ -98,7 +98,7 @@ fn finding(functions: &[Object]) -> Finding {
 
 /// Replaces the outdated functions. A user who may not do that only gets a warning.
 pub(crate) async fn upgrade(pool: &ConnectionPool, deadline: Deadline) -> Result<(), Failure> {
-    if let Some(Finding { text, advice, .. }) = powerless(pool, deadline).await? {
+    if let Some(Finding { text, advice, .. }) = missing_privileges(pool, deadline).await? {
         tracing::warn!("{text}; {advice}");
     }
 

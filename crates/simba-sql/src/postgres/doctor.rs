@@ -24,7 +24,7 @@ use super::{
 use crate::{
     additions, blockers,
     inventory::{incomplete, requirements::is_refused},
-    server::{Facts, examine_schema, examine_unborn, reachable, unread_settings},
+    server::{Facts, examine_schema, examine_without_tables, reachable, unread_settings},
 };
 
 /// How long the doctor waits for its own notification. It arrives within a round trip, or behind a pooler
@@ -74,7 +74,7 @@ async fn examine_server(pool: &ConnectionPool, state: SchemaState, deadline: Dea
 
     if state == SchemaState::Missing {
         return match call_server(pool, deadline.left(), obstacle_to_creation).await {
-            Ok(None) => examine_unborn(
+            Ok(None) => examine_without_tables(
                 &config.display_name(),
                 compare_hosts(logins, Need::All, deadline.left()).await,
             ),

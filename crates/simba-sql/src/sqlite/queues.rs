@@ -204,9 +204,11 @@ impl Statements {
 
         let mut notifications: Vec<String> = vec![format!("{} 0 {key}", first.session)];
         if let Some(next) = self.first(tx, key, first.number)? {
-            let deputy = if is_reachable(&next.session) { None } else { deputy(tx, key, next.number)? };
-            notifications
-                .extend([next.session].into_iter().chain(deputy).map(|session| format!("{session} 1 {key}")));
+            let fallback_waiter =
+                if is_reachable(&next.session) { None } else { fallback_waiter(tx, key, next.number)? };
+            notifications.extend(
+                [next.session].into_iter().chain(fallback_waiter).map(|session| format!("{session} 1 {key}")),
+            );
         }
         Ok(notifications)
     }
@@ -254,7 +256,7 @@ impl Statements {
 
 /// The first session after a place that has a wake-up socket. If none has, as in other containers, the one
 /// that came last.
-fn deputy(tx: &Transaction<'_>, key: &str, after: i64) -> Sql<Option<String>> {
+fn fallback_waiter(tx: &Transaction<'_>, key: &str, after: i64) -> Sql<Option<String>> {
     let mut later: Vec<String> = tx
         .prepare_cached(
             "select session from simba_queue where name = ?1 and place > ?2 order by place limit 64",

@@ -402,7 +402,7 @@ impl Member {
                  if the run never returns, restart this process"
             ));
         }
-        let taken = view.with_a_stranger(&self.assignment.borrow().target);
+        let taken = view.held_by_non_member(&self.assignment.borrow().target);
         let index = self.taken.lasts(taken, now, lease * 2)?;
         let name = partition_name(self.group.as_str(), index);
         Some(format!(

@@ -112,7 +112,7 @@ impl View {
     }
 
     /// The first of these partitions that is held by somebody who is no member.
-    pub(super) fn with_a_stranger(&self, partitions: &[u32]) -> Option<u32> {
+    pub(super) fn held_by_non_member(&self, partitions: &[u32]) -> Option<u32> {
         let is_stranger = |held: &HeldRecord| !self.alive.contains_key(&held.session);
         partitions.iter().copied().find(|index| self.held.get(index).is_some_and(is_stranger))
     }
