@@ -170,11 +170,11 @@ fn display(value: &Option<String>) -> String {
 
 fn accepted(resource: &Resource, value: u64, text: &str) -> Verdict {
     let written = resource.write(token(value), text)?;
-    ensure!(written == Written::Accepted, "token {value} was refused");
+    ensure!(written == Written::Accepted, "expected token {value} to be accepted, got a refusal");
     let current = resource.read()?;
     ensure!(
         current.as_deref() == Some(text),
-        "the resource accepted token {value}, but its value is {}, not {text:?}",
+        "expected the value {text:?} after token {value} was accepted, got {}",
         display(&current)
     );
     Ok(())
@@ -183,11 +183,14 @@ fn accepted(resource: &Resource, value: u64, text: &str) -> Verdict {
 fn refused(resource: &Resource, value: u64) -> Verdict {
     let before = resource.read()?;
     let written = resource.write(token(value), "stale")?;
-    ensure!(written == Written::Refused, "token {value} was accepted after a higher one");
+    ensure!(
+        written == Written::Refused,
+        "expected token {value} to be refused after a higher one, got an accepted write"
+    );
     let after = resource.read()?;
     ensure!(
         before == after,
-        "the resource refused token {value}, but its value changed from {} to {}",
+        "expected the value to stay {} after token {value} was refused, got {}",
         display(&before),
         display(&after)
     );
@@ -195,7 +198,7 @@ fn refused(resource: &Resource, value: u64) -> Verdict {
 }
 
 fn the_first_write_is_accepted(resource: Resource) -> Verdict {
-    ensure!(resource.read()?.is_none(), "a fresh resource already has a value");
+    ensure!(resource.read()?.is_none(), "expected a fresh resource to have no value, got one");
     accepted(&resource, 7, "first")
 }
 
@@ -233,21 +236,28 @@ fn a_refusal_does_not_lower_what_is_remembered(resource: Resource) -> Verdict {
 /// A paused owner resumes after the next one has read. If its write were accepted, the next write would undo
 /// it. `first` is the result of admitting token 7.
 fn nobody_writes_between_a_fenced_read_and_its_write(resource: &Resource, first: Written) -> Verdict {
-    ensure!(first == Written::Accepted, "a fresh resource did not admit token 7");
+    ensure!(first == Written::Accepted, "expected a fresh resource to admit token 7, got {first:?}");
     refused(resource, 6)?;
     accepted(resource, 7, "100")?;
 
     // The second time is a retry after a lost reply.
     for _ in 0..2 {
         let admitted = resource.admit(token(8))?;
-        ensure!(admitted == Some(Written::Accepted), "token 8 was not admitted");
+        ensure!(admitted == Some(Written::Accepted), "expected token 8 to be admitted, got {admitted:?}");
     }
     let read = resource.read()?;
-    ensure!(read.as_deref() == Some("100"), "admitting a token changed the value to {}", display(&read));
+    ensure!(
+        read.as_deref() == Some("100"),
+        "expected the value to stay \"100\" after a token was admitted, got {}",
+        display(&read)
+    );
     refused(resource, 7)?;
 
     let stale = resource.admit(token(7))?;
-    ensure!(stale == Some(Written::Refused), "token 7 was admitted after a higher one");
+    ensure!(
+        stale == Some(Written::Refused),
+        "expected token 7 to be refused after a higher one, got {stale:?}"
+    );
     refused(resource, 7)?;
 
     accepted(resource, 8, "110")
@@ -294,12 +304,12 @@ fn check_and_write_are_one_step(resource: Resource) -> Verdict {
             }
         }
 
-        ensure!(highest_accepted, "round {round}: the highest token was refused");
+        ensure!(highest_accepted, "round {round}: expected the highest token to be accepted, got a refusal");
         let current = resource.read()?;
         let expected = ((round + 1) * WRITERS).to_string();
         ensure!(
             current.as_deref() == Some(expected.as_str()),
-            "round {round}: a lower token overwrote a higher one: the value is {}, not {expected:?}",
+            "round {round}: expected the highest token's value {expected:?}, got {}",
             display(&current)
         );
     }
@@ -330,7 +340,10 @@ fn an_accepted_write_is_never_undone(resource: Resource) -> Verdict {
 
     let highest = TURNS * WRITERS;
     let current = number(&resource)?;
-    ensure!(current == highest, "all are done, and the value is that of token {current}, not of {highest}");
+    ensure!(
+        current == highest,
+        "expected the value of token {highest} after all writes, got that of token {current}"
+    );
     refused(&resource, highest - 1)
 }
 
@@ -339,16 +352,19 @@ fn write_and_look(resource: &Resource, mine: u64, seen: u64) -> Result<u64, Stri
     let after = number(resource)?;
     match written {
         Written::Accepted => {
-            ensure!(after >= mine, "token {mine} was accepted, and then the value is that of token {after}");
+            ensure!(
+                after >= mine,
+                "expected the value of token {mine} or a higher one after it was accepted, got that of token {after}"
+            );
         }
         Written::Refused => {
             ensure!(
                 after > mine,
-                "token {mine} was refused, and the value is that of the lower token {after}"
+                "expected the value of a higher token after token {mine} was refused, got that of token {after}"
             );
         }
     }
-    ensure!(after >= seen, "the value went back from that of token {seen} to that of token {after}");
+    ensure!(after >= seen, "expected the value of token {seen} or a higher one, got that of token {after}");
     Ok(after)
 }
 

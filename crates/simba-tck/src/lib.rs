@@ -57,6 +57,20 @@ macro_rules! ensure {
 }
 pub(crate) use ensure;
 
+/// Like `ensure!` for `actual == expected`, with both values in the message.
+macro_rules! ensure_eq {
+    ($actual:expr, $expected:expr, $what:literal $(,)?) => {
+        match (&$actual, &$expected) {
+            (actual, expected) => {
+                if *actual != *expected {
+                    return Err(format!("{}: expected {expected:?}, got {actual:?}", $what));
+                }
+            }
+        }
+    };
+}
+pub(crate) use ensure_eq;
+
 /// A case and its result.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Judged {

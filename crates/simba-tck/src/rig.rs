@@ -39,7 +39,9 @@ pub fn wait<T>(future: impl Future<Output = T>) -> T {
     let Some(limit) = LIMIT.take() else { return RUNTIME.block_on(future) };
     // The call's own timer is on the same runtime and fires first, however long the machine stalls.
     let ended = RUNTIME.block_on(async { tokio::time::timeout(limit + DELAY, future).await });
-    ended.unwrap_or_else(|_| panic!("the call ignores its limit of {limit:?}"))
+    ended.unwrap_or_else(|_| {
+        panic!("expected the call to return within its timeout of {limit:?}, got no result")
+    })
 }
 
 /// A store and a session on it.
@@ -80,7 +82,7 @@ impl Node {
         match self.keep_alive(limit)? {
             KeepAlive::Alive { owned: Owned::Listed { leases, .. }, .. } => Ok(Some(leases)),
             KeepAlive::Expired => Ok(None),
-            other => panic!("a keep-alive without a known version lists everything: {other:?}"),
+            other => panic!("expected a list from a keep-alive without a known version, got {other:?}"),
         }
     }
 
@@ -164,10 +166,13 @@ pub fn again<T>(what: &str, mut call: impl FnMut(Duration) -> Result<T, Failure>
         match call(Duration::from_secs(2) + begun.elapsed() / 2) {
             Ok(answer) => return answer,
             Err(failure) if begun.elapsed() < Duration::from_secs(60) => {
-                assert!(retried(&failure), "{what}: the engine would not retry after {failure:?}");
+                assert!(
+                    retried(&failure),
+                    "{what}: expected a failure that the engine retries, got {failure:?}"
+                );
                 thread::sleep(Duration::from_millis(20));
             }
-            Err(failure) => panic!("{what}: still fails after a minute: {failure:?}"),
+            Err(failure) => panic!("{what}: expected success within a minute, got {failure:?}"),
         }
     }
 }
@@ -215,7 +220,7 @@ pub fn rush(open: impl Fn() -> Arc<dyn DynBackend> + Sync, nodes: u64, rounds: u
                     let released = wait(node.store.release(node.session, &won, PLENTY)).err();
                     failures.extend(released.filter(|failure| !failure.message.contains("works under")));
                 }
-                Ok(Acquired::Expired) => panic!("the session of node {number} is over"),
+                Ok(Acquired::Expired) => panic!("expected a live session for node {number}, got Expired"),
                 Err(failure) => failures.push(failure),
             }
 
@@ -231,14 +236,14 @@ pub fn rush(open: impl Fn() -> Arc<dyn DynBackend> + Sync, nodes: u64, rounds: u
 
             match node.keep_alive(PLENTY) {
                 Ok(KeepAlive::Alive { .. }) => {}
-                Ok(KeepAlive::Expired) => panic!("the session of node {number} is over"),
+                Ok(KeepAlive::Expired) => panic!("expected a live session for node {number}, got Expired"),
                 Err(failure) => failures.push(failure),
             }
         }
 
         assert!(
             again("a keep-alive", |limit| node.owned(limit)).is_some(),
-            "the session of node {number} is over"
+            "expected a live session for node {number}, got Expired"
         );
         failures
     };
@@ -283,7 +288,10 @@ impl Watcher {
         let task = RUNTIME.spawn(async move {
             loop {
                 let failure = store.watch(sink.clone()).await;
-                assert!(retried(&failure), "the client would not restart the watch after {failure:?}");
+                assert!(
+                    retried(&failure),
+                    "expected a failure after which the client restarts the watch, got {failure:?}"
+                );
                 tokio::time::sleep(Duration::from_millis(50)).await;
             }
         });
@@ -314,7 +322,7 @@ impl Watcher {
     pub fn waits_for(&self, hint: &Hint, when: &str) {
         let begun = now();
         while !self.has_heard(hint) {
-            assert!(begun.elapsed() < Duration::from_secs(60), "{hint:?} does not arrive {when}");
+            assert!(begun.elapsed() < Duration::from_secs(60), "expected {hint:?} {when}, got no such hint");
             thread::sleep(Duration::from_millis(5));
         }
     }

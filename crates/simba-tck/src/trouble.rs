@@ -37,7 +37,7 @@ pub fn a_restart_ends_no_term<S>(
     assert_eq!(again("a keep-alive", |limit| node.owned(limit)), Some(vec![grant("a", token)]));
     again("a release", |limit| node.release("a", token, limit));
     let next = again("an acquire", |limit| node.take("a", limit));
-    assert!(next > token, "tokens rise across the restart: {next} after {token}");
+    assert!(next > token, "expected a token above {token} after the restart, got {next}");
 }
 
 /// One URL lists two independent servers. A client detects that they are two stores, whichever it contacts
@@ -57,11 +57,17 @@ pub fn separate_servers_in_one_url_are_found(stores: [Arc<dyn DynBackend>; 2], n
             (was_in_time || matches!(found.state, IdentityState::Split(_))).then_some(found)
         };
         let found = (0..20).find_map(|_| attempt()).expect("both servers answer in time");
-        assert!(matches!(&found.state, IdentityState::Split(text) if names_both(text)), "{found:?}");
+        assert!(
+            matches!(&found.state, IdentityState::Split(text) if names_both(text)),
+            "expected Split with both servers, got {found:?}"
+        );
         found.check(None).expect_err("no client may use it");
         let examined = wait(store.examine(PLENTY));
         let is_found = |finding: &Finding| finding.level == Level::Fail && names_both(&finding.text);
-        assert!(examined.findings.iter().any(is_found), "{examined:?}");
+        assert!(
+            examined.findings.iter().any(is_found),
+            "expected a finding about the separate servers, got {examined:?}"
+        );
     }
 }
 
@@ -120,10 +126,13 @@ pub fn a_frozen_server_outlives_no_limit(
     thaw();
     // Each reply must belong to its own call.
     let owned = again("a keep-alive", |limit| node.owned(limit)).expect("nobody ended the session");
-    assert!(owned.contains(&grant("a", token)), "{owned:?}");
+    assert!(owned.contains(&grant("a", token)), "expected `a` with {token:?} in the list, got {owned:?}");
     let late = owned.iter().find(|grant| grant.name == name("b")).map(|grant| grant.token.get());
     let now = again("an acquire", |limit| node.take("b", limit));
-    assert!(now > 0 && late.is_none_or(|late| late == now), "{late:?} {now}");
+    assert!(
+        now > 0 && late.is_none_or(|late| late == now),
+        "expected a token above 0 that equals {late:?} if that was granted, got {now}"
+    );
 }
 
 /// The network silently drops a client's connections. One call fails, and the next one succeeds.
@@ -195,8 +204,11 @@ pub fn the_watch_comes_back<S>(
 fn queue(waiter: &Node, leases: &[String]) -> Watcher {
     let names: Vec<_> = leases.iter().map(|lease| name(lease)).collect();
     let reply = wait(waiter.store.acquire_or_queue(waiter.session, &names, &[], PLENTY)).expect("a reply");
-    let Acquired::Judged { outcomes, .. } = reply else { panic!("the session lives") };
-    assert!(outcomes.iter().all(|outcome| matches!(outcome, Outcome::Held(_))), "{outcomes:?}");
+    let Acquired::Judged { outcomes, .. } = reply else { panic!("expected a live session, got Expired") };
+    assert!(
+        outcomes.iter().all(|outcome| matches!(outcome, Outcome::Held(_))),
+        "expected only Held, got {outcomes:?}"
+    );
     let watcher = Watcher::start(Arc::clone(&waiter.store));
     watcher.waits_for(&Hint::Missed, "at first");
     watcher
@@ -232,7 +244,10 @@ pub fn who_waits_in_a_queue_hears_of_no_other_release(owner: &Node, waiter: &Nod
     owner.release("b", tokens[1], PLENTY).expect("a release");
     owner.release("a", tokens[0], PLENTY).expect("a release");
     watcher.waits_for(&Hint::Freed(name("a")), "after its release");
-    assert!(!watcher.has_heard(&Hint::Freed(name("b"))), "it does not wait for b");
+    assert!(
+        !watcher.has_heard(&Hint::Freed(name("b"))),
+        "expected no hint for b, which the node does not wait for, got one"
+    );
 }
 
 /// For the same stores, which limit the places of a client. It hears of the release of each lease that it
@@ -249,6 +264,9 @@ pub fn who_waits_for_very_many_leases_hears_of_each(owner: &Node, waiter: &Node,
     for (lease, token) in leases.iter().zip(tokens) {
         owner.release(lease, token, PLENTY).expect("a release");
         watcher.waits_for(&Hint::Freed(name(lease)), "after its release");
-        assert!(waiter.take(lease, PLENTY).expect("an acquire") > token, "{lease} is free");
+        assert!(
+            waiter.take(lease, PLENTY).expect("an acquire") > token,
+            "expected a token above {token} for the free lease {lease}, got one that is not"
+        );
     }
 }

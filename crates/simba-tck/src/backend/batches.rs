@@ -3,7 +3,7 @@
 use simba_backend::{Acquired, FencingToken, Grant, LeaseName, Outcome};
 
 use super::{Case, LEASE, Node, Shared, case, name};
-use crate::{Verdict, ensure};
+use crate::{Verdict, ensure, ensure_eq};
 
 pub(crate) fn cases() -> Vec<Case> {
     vec![
@@ -37,12 +37,19 @@ async fn a_thousand_names_of_every_kind(store: Shared) -> Verdict {
             (1, Outcome::Held(_)) | (2, Outcome::Won { .. }) => true,
             _ => false,
         };
-        ensure!(right, "job-{n:04} was {}: {outcome:?}", ["its own", "another's", "free"][n % 3]);
+        ensure!(
+            right,
+            "expected the outcome for job-{n:04}, which was {}, got {outcome:?}",
+            ["its own", "another's", "free"][n % 3]
+        );
     }
 
-    ensure!(step.after.0 - step.before.0 == 333, "333 of a thousand were won, and the version went {step:?}");
+    ensure!(
+        step.after.0 - step.before.0 == 333,
+        "expected the version to rise by the 333 leases won, got {step:?}"
+    );
     let (_, list) = a.owned().await?;
-    ensure!(list.len() == 667, "{} leases are listed, not 667", list.len());
+    ensure!(list.len() == 667, "expected 667 leases in the list, got {}", list.len());
     Ok(())
 }
 
@@ -64,17 +71,17 @@ async fn a_thousand_releases_of_every_kind(store: Shared) -> Verdict {
     grants.extend(numbered("never", 10).into_iter().map(|name| Grant { name, token: tokens[0] }));
 
     let raised = a.release_all(&grants).await?;
-    ensure!(raised == 300, "300 of a thousand match, and the version rose by {raised}");
+    ensure!(raised == 300, "expected the version to rise by the 300 matching releases, got {raised}");
 
     let (_, left) = a.owned().await?;
     let expected = mine.iter().zip(&tokens).skip(1).step_by(2).map(|(n, t)| (n.to_string(), t.get()));
     ensure!(
         left == expected.collect::<Vec<_>>(),
-        "others are left than those with the wrong token: {}",
+        "expected only the leases with a wrong token to remain, got {} leases that differ from them",
         left.len()
     );
     let (_, list) = b.owned().await?;
-    ensure!(list.len() == 390, "another session has {} of 390 leases left", list.len());
+    ensure!(list.len() == 390, "expected another session to keep its 390 leases, got {}", list.len());
     Ok(())
 }
 
@@ -88,37 +95,39 @@ async fn a_batch_of_released_names_changes_hands(store: Shared) -> Verdict {
     };
 
     let old = a.win_all(&names).await?;
-    ensure!(
-        a.release_all(&with(&old)).await? == 20,
-        "20 leases are released, and the version says otherwise"
-    );
+    ensure_eq!(a.release_all(&with(&old)).await?, 20, "the rise of the version after 20 releases");
 
     let new = b.win_all(&names).await?;
-    ensure!(old.iter().zip(&new).all(|(old, new)| old < new), "the tokens {old:?} are followed by {new:?}");
+    ensure!(old.iter().zip(&new).all(|(old, new)| old < new), "expected tokens above {old:?}, got {new:?}");
 
     for (node, tokens, whose) in [(&a, &new, "another session's leases"), (&b, &old, "former terms")] {
         let raised = node.release_all(&with(tokens)).await?;
-        ensure!(raised == 0, "{whose} are released, and the version rose by {raised}");
+        ensure!(raised == 0, "expected no rise of the version after releasing {whose}, got {raised}");
     }
     let (_, owned) = b.owned().await?;
-    ensure!(owned.len() == 20, "{} of 20 leases are left", owned.len());
+    ensure!(owned.len() == 20, "expected all 20 leases to remain, got {}", owned.len());
 
-    ensure!(
-        b.release_all(&with(&new)).await? == 20,
-        "20 leases are released, and the version says otherwise"
-    );
+    ensure_eq!(b.release_all(&with(&new)).await?, 20, "the rise of the version after 20 releases");
     Ok(())
 }
 
 async fn a_name_given_twice_is_one_lease(store: Shared) -> Verdict {
     let a = Node::lasting(&store, "a").await?;
     let (step, outcomes) = a.judged(&["x", "y", "x"].map(name)).await?;
-    let Outcome::Won { token } = outcomes[0] else { return Err(format!("x was free: {outcomes:?}")) };
-    ensure!(outcomes[2] == outcomes[0], "the same name twice: {outcomes:?}");
-    ensure!(step.after.0 - step.before.0 == 2, "two leases by three names, and the version went {step:?}");
+    let Outcome::Won { token } = outcomes[0] else {
+        return Err(format!("expected Won for the free lease x, got {outcomes:?}"));
+    };
+    ensure!(outcomes[2] == outcomes[0], "expected equal outcomes for a repeated name, got {outcomes:?}");
+    ensure!(
+        step.after.0 - step.before.0 == 2,
+        "expected the version to rise by 2 for two leases under three names, got {step:?}"
+    );
     let grant = Grant { name: name("x"), token };
     let raised = a.release_all(&[grant.clone(), grant]).await?;
-    ensure!(raised == 1, "one lease released twice in a batch raised the version by {raised}");
+    ensure!(
+        raised == 1,
+        "expected the version to rise by 1 for a lease released twice in a batch, got {raised}"
+    );
     Ok(())
 }
 
@@ -126,7 +135,7 @@ async fn an_empty_batch_of_a_dead_session_is_answered_so(store: Shared) -> Verdi
     let a = Node::lasting(&store, "a").await?;
     a.close().await?;
     let got = a.acquire_all(&[]).await?;
-    ensure!(got == Acquired::Expired, "the session is closed, and an empty batch is answered {got:?}");
+    ensure!(got == Acquired::Expired, "expected Expired for an empty batch of a closed session, got {got:?}");
     Ok(())
 }
 
@@ -152,7 +161,11 @@ async fn every_list_fits_its_version(store: Shared) -> Verdict {
                     for _ in 0..4 {
                         // Leases are only added, so the version equals their number.
                         let (version, list) = node.owned().await?;
-                        ensure!(version.0 == list.len() as u64, "{} leases at {version:?}", list.len());
+                        ensure!(
+                            version.0 == list.len() as u64,
+                            "expected the version to equal the {} leases won, got {version:?}",
+                            list.len()
+                        );
                         tokio::task::yield_now().await;
                     }
                     Ok(())

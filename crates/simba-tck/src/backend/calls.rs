@@ -32,7 +32,11 @@ async fn poll_and_drop<T>(mut call: BoxFuture<'_, T>, mut polls: u32) {
 /// The session lives, and owns as many leases as its version has counted: nothing is half done.
 async fn is_clean(node: &Node, after: &str) -> Verdict {
     let (version, list) = node.owned().await.map_err(|e| format!("after {after}: {e}"))?;
-    ensure!(version.0 == list.len() as u64, "after {after}: {version:?} and {} leases", list.len());
+    ensure!(
+        version.0 == list.len() as u64,
+        "after {after}: expected a version equal to the {} leases won, got {version:?}",
+        list.len()
+    );
     Ok(())
 }
 
@@ -61,7 +65,7 @@ async fn a_call_may_be_dropped_at_any_poll(store: Shared) -> Verdict {
         let after = format!("after a release dropped at poll {polls}");
         b.release_all(&grants).await.map_err(|e| format!("{after}: {e}"))?;
         let next = b.win(&job).await.map_err(|e| format!("{after}: {e}"))?;
-        ensure!(next > token, "{after} the token went from {token:?} to {next:?}");
+        ensure!(next > token, "{after}: expected a token above {token:?}, got {next:?}");
 
         let c = b.again(LEASE * 100).await?;
         poll_and_drop(c.store.close(c.session, LIMIT), polls).await;
@@ -83,7 +87,10 @@ async fn a_call_without_time_left_ends_at_once(store: Shared) -> Verdict {
             drop(a.store.acquire(a.session, &names, limit).await);
             drop(a.store.keep_alive(a.session, None, limit).await);
         });
-        ensure!(calls.await.is_ok(), "calls with a limit of {limit:?} are not over after {DELAY:?}");
+        ensure!(
+            calls.await.is_ok(),
+            "expected calls with a timeout of {limit:?} to return, got no result within {DELAY:?}"
+        );
         is_clean(&a, "calls without time left").await?;
     }
     a.win("job").await.map(drop)
@@ -93,28 +100,36 @@ async fn a_held_up_call_ends_at_its_limit(store: Shared) -> Verdict {
     let a = Node::lasting(&store, "a").await?;
     a.win("first").await?;
 
-    let Some(held) = store.hold() else { return Err("the store could be held up, and now it cannot".into()) };
+    let Some(held) = store.hold() else {
+        return Err("expected `hold` to stall the store as it did before, got None".into());
+    };
     let limit = Duration::from_millis(200);
     let names = [name("second")];
     let late = |_| format!("a call with a limit of {limit:?} is not over {DELAY:?} later");
 
     let acquired = tokio::time::timeout(limit + DELAY, a.store.acquire(a.session, &names, limit));
     let Err(failure) = acquired.await.map_err(late)? else {
-        return Err("the store is held up, and answers".into());
+        return Err("expected a failure from a stalled store, got an answer".into());
     };
 
     let renewed = tokio::time::timeout(limit + DELAY, a.store.keep_alive(a.session, None, limit));
-    ensure!(renewed.await.map_err(late)?.is_err(), "the store is held up, and answers a keep-alive");
+    ensure!(
+        renewed.await.map_err(late)?.is_err(),
+        "expected a keep-alive to fail on a stalled store, got an answer"
+    );
 
     drop(held);
     is_clean(&a, "calls that were held up").await?;
     let (_, list) = a.owned().await?;
     ensure!(
         failure.effect == Effect::Unknown || list.len() == 1,
-        "a call failed without effect, it was said, and what is owned is {list:?}"
+        "expected no change after a failure without effect, got the leases {list:?}"
     );
 
     let (_, outcomes) = a.judged(&names).await?;
-    ensure!(matches!(outcomes[0], Outcome::Won { .. }), "the store goes on, and answers {outcomes:?}");
+    ensure!(
+        matches!(outcomes[0], Outcome::Won { .. }),
+        "expected Won once the store has resumed, got {outcomes:?}"
+    );
     Ok(())
 }

@@ -40,19 +40,26 @@ async fn of_many_at_once_one_gives_the_identity(store: Shared) -> Verdict {
         match found.state {
             IdentityState::Born(own) if own == *id => winners.push(own),
             IdentityState::Known(other) if other != *id => {}
-            state => return Err(format!("{id} was offered to a new store: {state:?}")),
+            state => {
+                return Err(format!(
+                    "expected a new store to take {id} or report another identity, got {state:?}"
+                ));
+            }
         }
         seen.extend(found.id());
     }
 
     let [winner] = winners[..] else {
-        return Err(format!("{winners:?} were all told that the store is new"));
+        return Err(format!("expected exactly one caller to be told that the store is new, got {winners:?}"));
     };
-    ensure!(seen.iter().all(|id| *id == winner), "they read different identities: {seen:?}");
+    ensure!(seen.iter().all(|id| *id == winner), "expected all callers to read {winner:?}, got {seen:?}");
 
     // The winner repeats its call, as after a lost reply.
     let again = identify(&store, Some(winner)).await?.state;
-    ensure!(again == IdentityState::Born(winner), "the same call again: {again:?}");
+    ensure!(
+        again == IdentityState::Born(winner),
+        "expected Born({winner:?}) when the call is repeated, got {again:?}"
+    );
     Ok(())
 }
 
@@ -62,15 +69,24 @@ async fn only_a_store_without_leases_is_new(store: Shared) -> Verdict {
     node.release("job", token).await?;
     for _ in 0..2 {
         let state = identify(&store, None).await?.state;
-        ensure!(state == IdentityState::Unnamed, "nobody has given it an identity: {state:?}");
+        ensure!(
+            state == IdentityState::Unnamed,
+            "expected Unnamed for a store without an identity, got {state:?}"
+        );
     }
     let first = StoreId::new(1 << 127);
     let second = StoreId::new(2);
     let state = identify(&store, Some(first)).await?.state;
-    ensure!(state == IdentityState::Given(first), "it has had leases: {state:?}");
+    ensure!(
+        state == IdentityState::Given(first),
+        "expected Given({first:?}) for a store that has had leases, got {state:?}"
+    );
     for new in [None, Some(second)] {
         let state = identify(&store, new).await?.state;
-        ensure!(state == IdentityState::Known(first), "it has an identity: {state:?}");
+        ensure!(
+            state == IdentityState::Known(first),
+            "expected Known({first:?}) for a store with an identity, got {state:?}"
+        );
     }
     Ok(())
 }

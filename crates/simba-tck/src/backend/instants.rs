@@ -39,7 +39,10 @@ async fn a_session_lives_for_all_of_what_remains(store: Shared) -> Verdict {
     let a = Node { store: handle, session: opened.session };
     store.advance(opened.remaining.saturating_sub(MOMENT));
     let KeepAlive::Alive { remaining, .. } = a.keep_alive(None).await? else {
-        return Err(format!("opened for {:?}, and over {MOMENT:?} before that", opened.remaining));
+        return Err(format!(
+            "expected the session to last {:?}, got an expiry {MOMENT:?} earlier",
+            opened.remaining
+        ));
     };
     store.advance(remaining.saturating_sub(MOMENT));
     a.renew().await.map_err(|e| format!("renewed for {remaining:?}; {MOMENT:?} before that: {e}"))
@@ -59,7 +62,7 @@ async fn a_session_that_had_released_stays_dead(store: Shared) -> Verdict {
         let got = a.acquire_all(&names).await?;
         ensure!(
             got == Acquired::Expired,
-            "it has run out, and its acquire of free leases is answered {got:?}: {names:?}"
+            "expected Expired for an expired session's acquire of {names:?}, got {got:?}"
         );
         a.is_over("it held nothing any more when it ran out").await?;
 
@@ -83,7 +86,7 @@ async fn no_judgement_is_taken_back_by_the_clock(store: Shared) -> Verdict {
             _ => drop(a.release(&job, token).await?),
         }
 
-        ensure!(store.step_back(LEASE), "the clock could be set back, and now it cannot");
+        ensure!(store.step_back(LEASE), "expected true from `step_back` as before, got false");
         a.is_over(&format!("its own {judge} found it dead, then the clock was set back")).await?;
         let b = Node::lasting(&store, "b").await?;
         b.win(&job).await?;
@@ -91,7 +94,7 @@ async fn no_judgement_is_taken_back_by_the_clock(store: Shared) -> Verdict {
 
     // A step back does not extend a session either: the lease duration counts from the renewal.
     let a = Node::open(&store, "a").await?;
-    ensure!(store.step_back(LEASE / 2), "the clock could be set back, and now it cannot");
+    ensure!(store.step_back(LEASE / 2), "expected true from `step_back` as before, got false");
     a.renew().await?;
     store.advance(OVER);
     a.is_over("its lease time has passed since its last renewal").await
@@ -120,13 +123,15 @@ async fn a_renewal_and_a_takeover_across_the_instant_of_expiry(store: Shared) ->
         let at = format!("round {round}: a keep-alive is answered {kept:?}, a takeover {won:?}");
 
         match (&kept, won) {
-            (KeepAlive::Alive { .. }, Some(_)) => return Err(format!("both have succeeded in {at}")),
+            (KeepAlive::Alive { .. }, Some(_)) => {
+                return Err(format!("{at}; expected one of them to fail, got two successes"));
+            }
             (KeepAlive::Alive { owned, .. }, None) => {
                 let all = Owned::Listed {
                     version: simba_backend::Version(1),
                     leases: vec![Grant { name: name(&job), token }],
                 };
-                ensure!(*owned == all, "the session lives without its lease in {at}");
+                ensure!(*owned == all, "{at}; expected the live session to own {all:?}, got {owned:?}");
                 b.refused(&job).await.map_err(|e| format!("{e} in {at}"))?;
             }
             (KeepAlive::Expired, won) => {
@@ -135,7 +140,7 @@ async fn a_renewal_and_a_takeover_across_the_instant_of_expiry(store: Shared) ->
                     Some(next) => next,
                     None => b.take_over(&store, &job).await.map_err(|e| format!("{e} in {at}"))?,
                 };
-                ensure!(next > token, "the token went from {token:?} to {next:?} in {at}");
+                ensure!(next > token, "{at}; expected a token above {token:?}, got {next:?}");
             }
         }
 
@@ -196,13 +201,16 @@ async fn nothing_is_written_for_the_dead(store: Shared) -> Verdict {
     gone.release("job", token).await?;
     store.advance(OVER);
     let got = gone.acquire_all(&[name("job"), name("fresh")]).await?;
-    ensure!(got == Acquired::Expired, "its acquire is answered {got:?}");
+    ensure!(got == Acquired::Expired, "expected Expired for the acquire, got {got:?}");
     let query = simba_backend::InspectQuery { prefix: String::new(), after: None, limit: 10 };
     let page = store.handle().inspect(&query, LIMIT).await.map_err(|e| e.to_string())?;
     let records: Vec<_> = page.leases.iter().map(|l| (l.name.as_str(), l.token, l.held.is_some())).collect();
-    ensure!(records == [("job", token, false)], "an acquire that was answered Expired left {records:?}");
+    ensure!(
+        records == [("job", token, false)],
+        "expected no change from an acquire that returned Expired, got {records:?}"
+    );
     let released = gone.release("job", token).await?;
-    ensure!(released == Released { step: None }, "its release is answered {released:?}");
+    ensure!(released == Released { step: None }, "expected a release without a step, got {released:?}");
     gone.close().await
 }
 
@@ -222,11 +230,11 @@ async fn a_held_lease_keeps_its_token_over_a_restart(store: Shared) -> Verdict {
     let a = Node::open(&store, "a").await?;
     let token = a.win("job").await?;
     drop(a);
-    ensure!(store.reopen(), "the store could be started again, and now it cannot");
+    ensure!(store.reopen(), "expected true from `reopen` as before, got false");
     // The session may have survived the restart.
     store.advance(OVER);
     let next = Node::lasting(&store, "b").await?.take_over(&store, "job").await?;
-    ensure!(next > token, "a lease was held over a restart; its token went from {token:?} to {next:?}");
+    ensure!(next > token, "expected a token above {token:?}, which was held during a restart, got {next:?}");
     Ok(())
 }
 
@@ -237,8 +245,12 @@ async fn acquiring_again_renews_nothing(store: Shared) -> Verdict {
     a.win("job").await?;
     let query = simba_backend::InspectQuery { prefix: "job".into(), after: None, limit: 1 };
     let page = store.handle().inspect(&query, LIMIT).await.map_err(|e| e.to_string())?;
-    let held = page.leases.first().and_then(|lease| lease.held.as_ref()).ok_or("it is held")?;
-    ensure!(held.held_for >= LEASE / 2, "acquiring again began a new term: {held:?}");
+    let held = page
+        .leases
+        .first()
+        .and_then(|lease| lease.held.as_ref())
+        .ok_or("expected a held lease, got no holder")?;
+    ensure!(held.held_for >= LEASE / 2, "expected a repeated acquire to continue the term, got {held:?}");
     store.advance(LEASE / 2);
     a.is_over("only keep-alives renew, and an acquire is none").await
 }

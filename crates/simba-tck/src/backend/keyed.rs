@@ -13,7 +13,7 @@ use simba_backend::{
 };
 
 use super::{Case, LEASE, LIMIT, Node, Shared, Store, case, eventually, name};
-use crate::{Verdict, ensure};
+use crate::{Verdict, ensure, ensure_eq};
 
 pub(crate) fn cases() -> Vec<Case> {
     let keyed = |store: &dyn Store| store.handle().profile().keyed_locks;
@@ -57,7 +57,7 @@ async fn names(node: &Node, prefix: &str) -> Result<Vec<String>, String> {
 
 async fn only_stay(node: &Node, expected: &[&str]) -> Verdict {
     let found = names(node, LeaseName::KEYED).await?;
-    ensure!(found == expected, "the store has the records {found:?}, and should have {expected:?}");
+    ensure!(found == expected, "expected the records {expected:?}, got {found:?}");
     Ok(())
 }
 
@@ -65,17 +65,20 @@ async fn a_key_has_one_owner_and_rising_tokens(store: Shared) -> Verdict {
     let a = Node::lasting(&store, "a").await?;
     let b = Node::lasting(&store, "b").await?;
     let first = a.win(ADA).await?;
-    ensure!(a.win(ADA).await? == first, "a repeated acquire changed the token");
+    ensure_eq!(a.win(ADA).await?, first, "the token of a repeated acquire");
     let held = b.refused(ADA).await?;
-    ensure!(held.token == Some(first), "the owner has {first:?}, and the refusal is {held:?}");
-    ensure!(held.holder.is_some_and(|owner| owner.node.as_str() == "a"), "the refusal names another owner");
+    ensure!(held.token == Some(first), "expected the owner's token {first:?} in the refusal, got {held:?}");
+    ensure!(
+        held.holder.is_some_and(|owner| owner.node.as_str() == "a"),
+        "expected the owner `a` in the refusal, got another or none"
+    );
     let other = b.win(BOB).await?;
-    ensure!(other > first, "the family granted {other:?} after {first:?}");
+    ensure!(other > first, "expected the family to grant a token above {first:?}, got {other:?}");
     b.release(BOB, other).await?;
     a.release(ADA, first).await?;
     only_stay(&a, &[FAMILY]).await?;
     let second = b.win(ADA).await?;
-    ensure!(second > other, "the family granted {second:?} after {other:?}");
+    ensure!(second > other, "expected the family to grant a token above {other:?}, got {second:?}");
     // Late releases, by the former owner and with the former token.
     a.release(ADA, first).await?;
     b.release(ADA, first).await?;
@@ -93,26 +96,29 @@ async fn a_batch_mixes_keys_families_and_names(store: Shared) -> Verdict {
 
     // One key is given twice.
     let (step, outcomes) = a.judged(&[&batch[..], &batch[..1]].concat()).await?;
-    ensure!(outcomes.first() == outcomes.last(), "a key that is given twice has two outcomes");
+    ensure_eq!(outcomes.first(), outcomes.last(), "the two outcomes for a repeated key");
 
     let mut grants = Vec::new();
     for (at, (name, outcome)) in batch.into_iter().zip(outcomes).enumerate() {
         match outcome {
             Outcome::Won { token } if !(3..5).contains(&at) => grants.push(Grant { name, token }),
             Outcome::Held(_) if (3..5).contains(&at) => {}
-            other => return Err(format!("the outcome for {name} is {other:?}")),
+            other => return Err(format!("expected Won for {name}, got {other:?}")),
         }
     }
 
     let count = grants.len() as u64;
-    ensure!(step.after.0 - step.before.0 == count, "{count} leases were won, and the step is {step:?}");
+    ensure!(
+        step.after.0 - step.before.0 == count,
+        "expected the version to rise by the {count} leases won, got {step:?}"
+    );
     let mut expected: Vec<_> =
         grants.iter().map(|grant| (grant.name.to_string(), grant.token.get())).collect();
     expected.sort();
-    ensure!(a.owned().await? == (step.after, expected), "the list differs from the outcomes");
+    ensure_eq!(a.owned().await?, (step.after, expected), "the version and the list after the acquire");
 
-    ensure!(a.release_all(&grants).await? == count, "the release did not count {count} leases");
-    ensure!(a.release_all(&grants).await? == 0, "a repeated release changed the version");
+    ensure_eq!(a.release_all(&grants).await?, count, "the rise of the version after a release");
+    ensure_eq!(a.release_all(&grants).await?, 0, "the rise of the version after a repeated release");
     only_stay(&a, &["~a", "~a-b", "~a=1"]).await
 }
 
@@ -134,9 +140,12 @@ async fn tokens_of_a_contended_key_rise(store: Shared) -> Verdict {
                     keys.iter().zip(node.judged(&keys).await?.1).zip(&*state)
                 {
                     let Outcome::Won { token } = outcome else { continue };
-                    ensure!(!busy.swap(true, Ordering::SeqCst), "{name} has two owners");
+                    ensure!(!busy.swap(true, Ordering::SeqCst), "expected one owner of {name}, got two");
                     let before = last.swap(token.get(), Ordering::SeqCst);
-                    ensure!(token.get() > before, "{name} got {token:?} after {before}");
+                    ensure!(
+                        token.get() > before,
+                        "expected a token above {before} for {name}, got {token:?}"
+                    );
                     tokio::task::yield_now().await;
                     busy.store(false, Ordering::SeqCst);
                     grants.push(Grant { name: name.clone(), token });
@@ -167,7 +176,7 @@ async fn a_close_and_an_eviction_leave_no_key(store: Shared) -> Verdict {
     store.handle().evict(b.session, LIMIT).await.map_err(|e| format!("evict: {e}"))?;
     only_stay(&b, &[FAMILY]).await?;
     let next = Node::lasting(&store, "c").await?.win(BOB).await?;
-    ensure!(next > last, "the term after {last:?} has {next:?}");
+    ensure!(next > last, "expected a token above {last:?}, got {next:?}");
     Ok(())
 }
 
@@ -178,7 +187,7 @@ async fn an_expired_session_leaves_no_key(store: Shared) -> Verdict {
     let tokens = crashed.win_all(&[name(ADA), name(BOB)]).await?;
     store.advance(LEASE + Duration::from_millis(20));
     let next = b.take_over(&store, ADA).await?;
-    ensure!(next > tokens[0], "the term after {:?} has {next:?}", tokens[0]);
+    ensure!(next > tokens[0], "expected a token above {:?}, got {next:?}", tokens[0]);
     // Nobody asks for the other key again.
     let expected = [FAMILY, ADA, "~other", "~other=1"];
     for _ in 0..300 {
@@ -200,17 +209,24 @@ async fn a_forced_release_frees_exactly_one_term_of_a_key(store: Shared) -> Verd
     let first = a.win(ADA).await?;
     let (version, _) = a.owned().await?;
     let forced = force(first).await?;
-    ensure!(matches!(forced, Forced::Freed { .. }), "the forced release returned {forced:?}");
+    ensure!(matches!(forced, Forced::Freed { .. }), "expected Freed from the forced release, got {forced:?}");
     only_stay(&a, &[FAMILY]).await?;
-    ensure!(force(first).await? == Forced::Free, "the key is free");
+    ensure_eq!(force(first).await?, Forced::Free, "a forced release of a free key");
     let second = b.win(ADA).await?;
-    ensure!(second > first, "the term after {first:?} has {second:?}");
-    ensure!(force(first).await? == Forced::Other { token: second }, "the key has another term");
+    ensure!(second > first, "expected a token above {first:?}, got {second:?}");
+    ensure_eq!(
+        force(first).await?,
+        Forced::Other { token: second },
+        "a forced release of a key in a later term"
+    );
     // The former owner does not know yet.
     a.release(ADA, first).await?;
     a.refused(ADA).await?;
     let (after, owned) = a.owned().await?;
-    ensure!(after != version && owned.is_empty(), "the former owner has {after:?} and {owned:?}");
+    ensure!(
+        after != version && owned.is_empty(),
+        "expected a new version and no leases for the former owner, got {after:?} and {owned:?}"
+    );
     Ok(())
 }
 
@@ -230,14 +246,23 @@ async fn a_raise_covers_all_keys_of_a_family(store: Shared) -> Verdict {
                 .map_err(|e| format!("raise: {e}"))?;
         }
         let token = a.win(key).await?;
-        ensure!(token > floor, "{key} has {token:?}, and {family} was raised above {floor:?}");
-        ensure!(a.owned().await?.1.contains(&(key.to_owned(), token.get())), "the list lacks {token:?}");
+        ensure!(
+            token > floor,
+            "expected a token above the floor {floor:?} of {family} for {key}, got {token:?}"
+        );
+        ensure!(
+            a.owned().await?.1.contains(&(key.to_owned(), token.get())),
+            "expected {key} with {token:?} in the list, got a list without it"
+        );
         a.release(key, token).await?;
     }
 
-    ensure!(a.win(ADA).await? == low, "a held key lost its token");
+    ensure_eq!(a.win(ADA).await?, low, "the token of a key that is held during a raise");
     a.release(ADA, low).await?;
-    ensure!(a.win(ADA).await? > floor, "the next term of a key that was held is not above {floor:?}");
+    ensure!(
+        a.win(ADA).await? > floor,
+        "expected a token above {floor:?} for the key's next term, got one that is not"
+    );
     Ok(())
 }
 
@@ -247,11 +272,14 @@ async fn only_a_keyed_prefix_lists_keys(store: Shared) -> Verdict {
     keys.sort();
     let tokens = a.win_all(&keys.iter().map(|key| name(key)).collect::<Vec<_>>()).await?;
     a.win("account").await?;
-    ensure!(names(&a, "").await? == ["account"], "a list of all leases has keyed locks");
-    ensure!(names(&a, "~account=").await? == keys, "the pages are incomplete or out of order");
+    ensure_eq!(names(&a, "").await?, ["account"], "a list of all leases, which omits keyed locks");
+    ensure_eq!(names(&a, "~account=").await?, keys, "the keys of all pages");
     let found = list(&a, &keys[0]).await?;
     let shown = found.first().and_then(|record| Some((record.token, record.held.as_ref()?.session)));
-    ensure!(shown == Some((tokens[0], a.session)), "the first key is listed as {found:?}");
+    ensure!(
+        shown == Some((tokens[0], a.session)),
+        "expected the first key with its token and session, got {found:?}"
+    );
     Ok(())
 }
 
@@ -271,19 +299,25 @@ async fn a_waiter_for_a_key_is_notified(store: Shared) -> Verdict {
     });
 
     let handover = async {
-        ensure!(eventually(|| listens.load(Ordering::SeqCst)).await, "the watch does not begin");
+        ensure!(
+            eventually(|| listens.load(Ordering::SeqCst)).await,
+            "expected the watch to begin, got no hint that it listens"
+        );
         let first = owner.win(ADA).await?;
 
         let keys = [name(ADA)];
         let asked = waiter.store.acquire_or_queue(waiter.session, &keys, &[], LIMIT).await;
         let is_refused = matches!(&asked, Ok(Acquired::Judged { outcomes, .. }) if matches!(outcomes[..], [Outcome::Held(_)]));
-        ensure!(is_refused, "the key is held, and the reply is {asked:?}");
+        ensure!(is_refused, "expected Held for a held key, got {asked:?}");
 
         owner.release(ADA, first).await?;
-        ensure!(eventually(|| is_notified.load(Ordering::SeqCst)).await, "the waiter is not notified");
+        ensure!(
+            eventually(|| is_notified.load(Ordering::SeqCst)).await,
+            "expected a notification for the waiter, got none"
+        );
 
         let second = waiter.win(ADA).await?;
-        ensure!(second > first, "the term after {first:?} has {second:?}");
+        ensure!(second > first, "expected a token above {first:?}, got {second:?}");
         waiter.release(ADA, second).await?;
         only_stay(&owner, &[FAMILY]).await
     };

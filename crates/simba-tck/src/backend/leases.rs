@@ -43,7 +43,7 @@ async fn a_release_frees(store: Shared) -> Verdict {
     let first = a.win("job").await?;
     a.release("job", first).await?;
     let second = b.win("job").await?;
-    ensure!(second > first, "token {second:?} after {first:?}");
+    ensure!(second > first, "expected a token above {first:?}, got {second:?}");
     Ok(())
 }
 
@@ -96,8 +96,11 @@ async fn a_late_release_frees_no_later_term(store: Shared) -> Verdict {
 async fn a_release_of_what_never_was_is_no_fault(store: Shared) -> Verdict {
     let a = Node::lasting(&store, "a").await?;
     let released = a.release("never", FencingToken::FIRST).await?;
-    let step = released.step.ok_or("the session lives")?;
-    ensure!(step.before == step.after, "nothing was released, and the version rose: {step:?}");
+    let step = released.step.ok_or("expected a live session, got a release without a step")?;
+    ensure!(
+        step.before == step.after,
+        "expected no rise of the version when nothing is released, got {step:?}"
+    );
     a.renew().await
 }
 
@@ -107,11 +110,14 @@ async fn acquiring_again_answers_the_same_token(store: Shared) -> Verdict {
     let (version, _) = a.owned().await?;
     for _ in 0..3 {
         let again = a.win("job").await?;
-        ensure!(again == first, "the owner acquired again and got {again:?} after {first:?}");
+        ensure!(again == first, "expected {first:?} from the owner's repeated acquire, got {again:?}");
     }
     let (after, list) = a.owned().await?;
-    ensure!(after == version, "acquiring again raised the version from {version:?} to {after:?}");
-    ensure!(list == [("job".to_owned(), first.get())], "the list is {list:?}");
+    ensure!(after == version, "expected {version:?} after a repeated acquire, got {after:?}");
+    ensure!(
+        list == [("job".to_owned(), first.get())],
+        "expected only `job` with {first:?} in the list, got {list:?}"
+    );
     Ok(())
 }
 
@@ -130,7 +136,7 @@ async fn tokens_rise_over_release_expiry_and_close(store: Shared) -> Verdict {
     for round in 0..9 {
         let node = Node::open_for(&store, "a", if round % 3 == 2 { LEASE } else { LEASE * 100 }).await?;
         let token = node.take_over(&store, "job").await?;
-        ensure!(token.get() > last, "round {round}: token {token:?} after {last}");
+        ensure!(token.get() > last, "round {round}: expected a token above {last}, got {token:?}");
         last = token.get();
         match round % 3 {
             0 => drop(node.release("job", token).await?),
@@ -147,7 +153,7 @@ async fn tokens_rise_by_one(store: Shared) -> Verdict {
         let token = node.win("job").await?;
         ensure!(
             token.get() == expected,
-            "token {token:?}, not {expected}: the tokens are claimed to be consecutive"
+            "expected token {expected} from a store with consecutive tokens, got {token:?}"
         );
         if expected % 2 == 0 {
             node.release("job", token).await?;
@@ -164,7 +170,10 @@ async fn tokens_are_constant_in_a_term(store: Shared) -> Verdict {
     for _ in 0..5 {
         store.advance(LEASE / 10);
         let (_, list) = a.owned().await?;
-        ensure!(list == [("job".to_owned(), token.get())], "a renewal changed the list to {list:?}");
+        ensure!(
+            list == [("job".to_owned(), token.get())],
+            "expected only `job` with {token:?} after a renewal, got {list:?}"
+        );
     }
     Ok(())
 }
@@ -173,7 +182,7 @@ async fn tokens_survive_a_restart(store: Shared) -> Verdict {
     let a = Node::lasting(&store, "a").await?;
     let token = a.win("job").await?;
     a.release("job", token).await?;
-    ensure!(store.reopen(), "the store could be started again when it was asked first, and now it cannot");
+    ensure!(store.reopen(), "expected true from `reopen` as before, got false");
     let b = Node::lasting(&store, "b").await?;
     let next = match b.acquire("job").await? {
         Outcome::Won { token } => token,
@@ -183,7 +192,7 @@ async fn tokens_survive_a_restart(store: Shared) -> Verdict {
             b.win("job").await?
         }
     };
-    ensure!(next > token, "after a restart the token is {next:?}, and it was {token:?} before");
+    ensure!(next > token, "expected a token above {token:?} after a restart, got {next:?}");
     Ok(())
 }
 
@@ -213,7 +222,7 @@ async fn names_are_compared_byte_for_byte(store: Shared) -> Verdict {
         b.refused(one).await?;
 
         a.release(one, mine).await?;
-        b.refused(one).await.err().ok_or(format!("{one} was released, and is still held"))?;
+        b.refused(one).await.err().ok_or(format!("expected {one} to be free after its release, got Held"))?;
         b.release(one, b.win(one).await?).await?;
         b.release(other, theirs).await?;
     }
@@ -227,23 +236,29 @@ async fn a_batch_is_judged_name_by_name(store: Shared) -> Verdict {
     let theirs: Vec<_> = names.iter().step_by(2).cloned().collect();
     b.acquire_all(&theirs).await?;
     let Acquired::Judged { outcomes, step } = a.acquire_all(&names).await? else {
-        return Err("the session lives".into());
+        return Err("expected a live session, got Expired".into());
     };
-    ensure!(outcomes.len() == 1_000, "{} outcomes for 1,000 names", outcomes.len());
+    ensure!(outcomes.len() == 1_000, "expected 1,000 outcomes, got {}", outcomes.len());
     for (n, outcome) in outcomes.iter().enumerate() {
         let won = matches!(outcome, Outcome::Won { .. });
-        ensure!(won == (n % 2 == 1), "job-{n:04}: {outcome:?}");
+        ensure!(won == (n % 2 == 1), "expected only the odd names to be won, got {outcome:?} for job-{n:04}");
     }
-    ensure!(step.after.0 - step.before.0 == 500, "500 leases were won, and the version went {step:?}");
+    ensure!(
+        step.after.0 - step.before.0 == 500,
+        "expected the version to rise by the 500 leases won, got {step:?}"
+    );
     Ok(())
 }
 
 async fn an_empty_batch_changes_nothing(store: Shared) -> Verdict {
     let a = Node::lasting(&store, "a").await?;
     let Acquired::Judged { outcomes, step } = a.acquire_all(&[]).await? else {
-        return Err("the session lives".into());
+        return Err("expected a live session, got Expired".into());
     };
-    ensure!(outcomes.is_empty() && step.before == step.after, "{outcomes:?} {step:?}");
+    ensure!(
+        outcomes.is_empty() && step.before == step.after,
+        "expected no outcomes and no rise of the version, got {outcomes:?} and {step:?}"
+    );
     Ok(())
 }
 
@@ -255,11 +270,21 @@ async fn a_refusal_tells_of_the_holder(store: Shared) -> Verdict {
     let b = Node::lasting(&store, "b").await?;
     let held = b.refused("job").await?;
     let passed = opened.elapsed() + skipped;
-    ensure!(held.holder.as_deref() == Some(&owner("holder-7")), "the holder is told as {:?}", held.holder);
-    ensure!(held.token == Some(token), "its token as {:?}", held.token);
-    let left = held.remaining.ok_or("how long it has left is not told")?;
-    ensure!(left <= LEASE * 4 / 5 + Duration::from_millis(1), "{left:?} of {LEASE:?} are left after a fifth");
-    ensure!(left + passed >= LEASE * 3 / 4, "only {left:?} of {LEASE:?} are left within {passed:?}");
+    ensure!(
+        held.holder.as_deref() == Some(&owner("holder-7")),
+        "expected the holder `holder-7`, got {:?}",
+        held.holder
+    );
+    ensure!(held.token == Some(token), "expected the holder's token {token:?}, got {:?}", held.token);
+    let left = held.remaining.ok_or("expected the remaining time in the refusal, got None")?;
+    ensure!(
+        left <= LEASE * 4 / 5 + Duration::from_millis(1),
+        "expected at most four fifths of {LEASE:?} to remain, got {left:?}"
+    );
+    ensure!(
+        left + passed >= LEASE * 3 / 4,
+        "expected about four fifths of {LEASE:?} to remain, less {passed:?}, got {left:?}"
+    );
     // The lease is free just after the reported time.
     store.advance(left + Duration::from_millis(20));
     let c = Node::lasting(&store, "c").await?;

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use simba_backend::{Claim, Claimed, Claims, FencingToken, Forced, Grant, PlannedInstant, Repeat};
 
 use super::{Case, LEASE, LIMIT, Node, Shared, case, full_batches, name, reopens};
-use crate::{Verdict, ensure};
+use crate::{Verdict, ensure, ensure_eq};
 
 pub(crate) fn cases() -> Vec<Case> {
     vec![
@@ -60,7 +60,10 @@ impl Node {
     async fn term_with(&self, planned: PlannedInstant) -> Result<FencingToken, String> {
         let token = self.win("job").await?;
         let claimed = self.claim(token, planned).await?;
-        ensure!(claimed == Claimed::Granted, "{planned:?} was not claimed before: {claimed:?}");
+        ensure!(
+            claimed == Claimed::Granted,
+            "expected Granted for the first claim of {planned:?}, got {claimed:?}"
+        );
         self.release("job", token).await?;
         Ok(token)
     }
@@ -71,27 +74,40 @@ impl Node {
 async fn an_instant_is_claimed_once(store: Shared) -> Verdict {
     let a = Node::lasting(&store, "a").await?;
     let b = Node::lasting(&store, "b").await?;
-    ensure!(a.last("job").await?.is_none(), "nothing was claimed yet");
+    ensure!(a.last("job").await?.is_none(), "expected no last claim before the first, got one");
     let first = a.term_with(night(1)).await?;
     let standing = Claim { planned: night(1), token: first, finished: false };
 
     let second = b.win("job").await?;
     for planned in [night(1), night(0), PlannedInstant::from_millis(0).ok_or("an instant")?] {
         let claimed = b.claim(second, planned).await?;
-        ensure!(claimed == Claimed::Refused(standing), "{planned:?} after {standing:?}: {claimed:?}");
+        ensure!(
+            claimed == Claimed::Refused(standing),
+            "expected Refused for {planned:?} after {standing:?}, got {claimed:?}"
+        );
     }
-    ensure!(b.last("job").await? == Some(standing), "a refused claim has changed the record");
+    ensure_eq!(b.last("job").await?, Some(standing), "the last claim after a refused one");
 
-    ensure!(b.claim(second, night(2)).await? == Claimed::Granted, "a later instant is free");
+    ensure_eq!(b.claim(second, night(2)).await?, Claimed::Granted, "a claim of a later time");
     let last = b.last("job").await?;
-    ensure!(last == Some(Claim { planned: night(2), token: second, finished: false }), "{last:?}");
+    ensure!(
+        last == Some(Claim { planned: night(2), token: second, finished: false }),
+        "expected the next term's unfinished claim, got {last:?}"
+    );
 
     // The same term claims its instants in order too, however near they lie.
     let next = PlannedInstant::from_millis(night(2).as_millis() + 1).ok_or("an instant")?;
-    ensure!(b.claim(second, next).await? == Claimed::Granted, "a later instant of the same term");
+    ensure_eq!(b.claim(second, next).await?, Claimed::Granted, "a claim of a later time in the same term");
     let back = b.claim(second, night(2)).await?;
-    ensure!(matches!(back, Claimed::Refused(_)), "the term has claimed a later one since: {back:?}");
-    ensure!(b.claim(second, PlannedInstant::MAX).await? == Claimed::Granted, "the last instant there is");
+    ensure!(
+        matches!(back, Claimed::Refused(_)),
+        "expected Refused after the term has claimed a later time, got {back:?}"
+    );
+    ensure_eq!(
+        b.claim(second, PlannedInstant::MAX).await?,
+        Claimed::Granted,
+        "a claim of the latest possible time"
+    );
     Ok(())
 }
 
@@ -100,31 +116,41 @@ async fn a_claim_needs_the_lease(store: Shared) -> Verdict {
     let b = Node::lasting(&store, "b").await?;
     let token = a.win("job").await?;
 
-    ensure!(b.claim(token, night(1)).await? == Claimed::NotOwner, "another session owns the lease");
+    ensure_eq!(b.claim(token, night(1)).await?, Claimed::NotOwner, "a claim under another session's lease");
     let foreign = token.next().ok_or("a token")?;
-    ensure!(a.claim(foreign, night(1)).await? == Claimed::NotOwner, "the term has another token");
+    ensure_eq!(a.claim(foreign, night(1)).await?, Claimed::NotOwner, "a claim with a wrong token");
 
     a.release("job", token).await?;
-    ensure!(a.claim(token, night(1)).await? == Claimed::NotOwner, "it was given back");
+    ensure_eq!(a.claim(token, night(1)).await?, Claimed::NotOwner, "a claim after a release");
 
     let second = a.win("job").await?;
-    ensure!(a.claim(token, night(1)).await? == Claimed::NotOwner, "that term is over");
+    ensure_eq!(
+        a.claim(token, night(1)).await?,
+        Claimed::NotOwner,
+        "a claim with the token of an earlier term"
+    );
 
     let forced = store.handle().force_release(&name("job"), second, LIMIT).await;
-    ensure!(matches!(forced, Ok(Forced::Freed { .. })), "{forced:?}");
-    ensure!(a.claim(second, night(1)).await? == Claimed::NotOwner, "it was taken away");
+    ensure!(
+        matches!(forced, Ok(Forced::Freed { .. })),
+        "expected Freed from the forced release, got {forced:?}"
+    );
+    ensure_eq!(a.claim(second, night(1)).await?, Claimed::NotOwner, "a claim after a forced release");
 
     let b = b.again(LEASE).await?;
     let third = b.win("job").await?;
     store.advance(LEASE * 2);
-    ensure!(b.claim(third, night(1)).await? == Claimed::NotOwner, "the session is over");
+    ensure_eq!(b.claim(third, night(1)).await?, Claimed::NotOwner, "a claim of an expired session");
 
     let c = Node::lasting(&store, "c").await?;
     let fourth = c.take_over(&store, "job").await?;
     c.close().await?;
-    ensure!(c.claim(fourth, night(1)).await? == Claimed::NotOwner, "the session was closed");
+    ensure_eq!(c.claim(fourth, night(1)).await?, Claimed::NotOwner, "a claim of a closed session");
 
-    ensure!(Node::open(&store, "d").await?.last("job").await?.is_none(), "nothing was to be written");
+    ensure!(
+        Node::open(&store, "d").await?.last("job").await?.is_none(),
+        "expected no last claim after claims that returned NotOwner, got one"
+    );
     Ok(())
 }
 
@@ -133,12 +159,15 @@ async fn a_claim_may_be_repeated_by_its_term(store: Shared) -> Verdict {
     let token = a.win("job").await?;
     for attempt in 1..=3 {
         let claimed = a.claim(token, night(1)).await?;
-        ensure!(claimed == Claimed::Granted, "attempt {attempt}: its answer may have been lost: {claimed:?}");
+        ensure!(
+            claimed == Claimed::Granted,
+            "attempt {attempt}: expected Granted for a term's repeated claim, got {claimed:?}"
+        );
     }
-    ensure!(a.finish(token, night(1)).await?, "it is the last one claimed");
+    ensure!(a.finish(token, night(1)).await?, "expected true from finishing the last claim, got false");
     let done = Claim { planned: night(1), token, finished: true };
     let claimed = a.claim_of("job", token, night(1), Repeat::Unfinished).await?;
-    ensure!(claimed == Claimed::Refused(done), "it was finished: {claimed:?}");
+    ensure!(claimed == Claimed::Refused(done), "expected Refused for a finished run, got {claimed:?}");
     Ok(())
 }
 
@@ -146,27 +175,42 @@ async fn a_run_is_finished_by_its_own_term(store: Shared) -> Verdict {
     let a = Node::lasting(&store, "a").await?;
     let b = Node::lasting(&store, "b").await?;
     let first = a.win("job").await?;
-    ensure!(!a.finish(first, night(1)).await?, "nothing was claimed");
+    ensure!(!a.finish(first, night(1)).await?, "expected false from finishing before any claim, got true");
 
-    ensure!(a.claim(first, night(1)).await? == Claimed::Granted, "nothing was claimed before");
-    ensure!(!a.finish(first, night(2)).await?, "that instant was not claimed");
+    ensure_eq!(a.claim(first, night(1)).await?, Claimed::Granted, "the first claim");
+    ensure!(
+        !a.finish(first, night(2)).await?,
+        "expected false from finishing a time that was not claimed, got true"
+    );
     let other = first.next().ok_or("a token")?;
-    ensure!(!b.finish(other, night(1)).await?, "it was claimed by another term");
-    ensure!(a.last("job").await?.is_some_and(|claim| !claim.finished), "nobody has finished it");
+    ensure!(
+        !b.finish(other, night(1)).await?,
+        "expected false from finishing another term's claim, got true"
+    );
+    ensure!(
+        a.last("job").await?.is_some_and(|claim| !claim.finished),
+        "expected an unfinished claim, got a finished one or none"
+    );
 
     // A run can be marked as finished after its term has ended.
     a.close().await?;
     for _twice in 0..2 {
-        ensure!(a.finish(first, night(1)).await?, "it is the last one claimed");
+        ensure!(a.finish(first, night(1)).await?, "expected true from finishing the last claim, got false");
     }
 
     let second = b.win("job").await?;
     let standing = Claim { planned: night(1), token: first, finished: true };
-    ensure!(b.last("job").await? == Some(standing), "it was finished");
+    ensure_eq!(b.last("job").await?, Some(standing), "the last claim after it was finished");
 
-    ensure!(b.claim(second, night(2)).await? == Claimed::Granted, "a later instant");
-    ensure!(!b.finish(first, night(1)).await?, "a later one was claimed since");
-    ensure!(b.last("job").await?.is_some_and(|claim| !claim.finished), "the late word was of another run");
+    ensure_eq!(b.claim(second, night(2)).await?, Claimed::Granted, "a claim of a later time");
+    ensure!(
+        !b.finish(first, night(1)).await?,
+        "expected false from finishing a claim after a later one, got true"
+    );
+    ensure!(
+        b.last("job").await?.is_some_and(|claim| !claim.finished),
+        "expected the later claim to stay unfinished, got a finished one or none"
+    );
     Ok(())
 }
 
@@ -175,20 +219,29 @@ async fn what_was_not_finished_is_offered_again(store: Shared) -> Verdict {
     let b = Node::lasting(&store, "b").await?;
     let first = a.term_with(night(1)).await?;
     let second = b.win("job").await?;
-    ensure!(matches!(b.claim(second, night(1)).await?, Claimed::Refused(_)), "not without asking for it");
+    ensure!(
+        matches!(b.claim(second, night(1)).await?, Claimed::Refused(_)),
+        "expected Refused for an unfinished run that is not claimed as a repeat, got another answer"
+    );
     let earlier = b.claim_of("job", second, night(0), Repeat::Unfinished).await?;
-    ensure!(matches!(earlier, Claimed::Refused(_)), "{earlier:?}");
+    ensure!(matches!(earlier, Claimed::Refused(_)), "expected Refused for an earlier time, got {earlier:?}");
     for _twice in 0..2 {
         let again = b.claim_of("job", second, night(1), Repeat::Unfinished).await?;
-        ensure!(again == Claimed::Granted, "term {first} did not finish it: {again:?}");
+        ensure!(
+            again == Claimed::Granted,
+            "expected Granted for a run that term {first} did not finish, got {again:?}"
+        );
     }
-    ensure!(!a.finish(first, night(1)).await?, "it is another term's now");
-    ensure!(b.finish(second, night(1)).await?, "it was claimed again");
+    ensure!(
+        !a.finish(first, night(1)).await?,
+        "expected false from finishing a run that another term has claimed again, got true"
+    );
+    ensure!(b.finish(second, night(1)).await?, "expected true from finishing the repeated claim, got false");
     b.release("job", second).await?;
     let third = a.win("job").await?;
     let refused = a.claim_of("job", third, night(1), Repeat::Unfinished).await?;
     let standing = Claim { planned: night(1), token: second, finished: true };
-    ensure!(refused == Claimed::Refused(standing), "{refused:?}");
+    ensure!(refused == Claimed::Refused(standing), "expected Refused({standing:?}), got {refused:?}");
     Ok(())
 }
 
@@ -197,9 +250,12 @@ async fn schedules_are_apart(store: Shared) -> Verdict {
     for text in ["job", "Job", "job.1", "jo"] {
         let token = a.win(text).await?;
         let claimed = a.claim_of(text, token, night(1), Repeat::Never).await?;
-        ensure!(claimed == Claimed::Granted, "{text:?} was not claimed before: {claimed:?}");
+        ensure!(
+            claimed == Claimed::Granted,
+            "expected Granted for the first claim of {text:?}, got {claimed:?}"
+        );
     }
-    ensure!(a.last("jobs").await?.is_none(), "nobody has claimed anything of it");
+    ensure!(a.last("jobs").await?.is_none(), "expected no last claim for `jobs`, got one");
     Ok(())
 }
 
@@ -207,20 +263,23 @@ async fn a_claim_outlives_its_term(store: Shared) -> Verdict {
     let a = Node::lasting(&store, "a").await?;
     let token = a.term_with(night(1)).await?;
     let standing = Some(Claim { planned: night(1), token, finished: false });
-    ensure!(a.last("job").await? == standing, "after a release");
+    ensure_eq!(a.last("job").await?, standing, "the last claim after a release");
     a.close().await?;
     store.advance(LEASE * 2);
     let b = Node::lasting(&store, "b").await?;
-    ensure!(b.last("job").await? == standing, "after a close: {:?}", b.last("job").await?);
+    ensure_eq!(b.last("job").await?, standing, "the last claim after a close");
     Ok(())
 }
 
 async fn a_claim_survives_a_restart(store: Shared) -> Verdict {
     let token = Node::lasting(&store, "a").await?.term_with(night(1)).await?;
-    ensure!(store.reopen(), "the store can be started again");
+    ensure!(store.reopen(), "expected true from `reopen` as before, got false");
     let b = Node::lasting(&store, "b").await?;
     let last = b.last("job").await?;
-    ensure!(last == Some(Claim { planned: night(1), token, finished: false }), "{last:?}");
+    ensure!(
+        last == Some(Claim { planned: night(1), token, finished: false }),
+        "expected the unfinished claim from before the restart, got {last:?}"
+    );
     Ok(())
 }
 
@@ -238,7 +297,10 @@ async fn of_two_owners_that_race_one_claims(store: Shared) -> Verdict {
         let taker = store.handle();
         let next = tokio::spawn(async move {
             let forced = taker.force_release(&name("job"), first, LIMIT).await;
-            ensure!(matches!(forced, Ok(Forced::Freed { .. })), "{forced:?}");
+            ensure!(
+                matches!(forced, Ok(Forced::Freed { .. })),
+                "expected Freed from the forced release, got {forced:?}"
+            );
             let second = next.win("job").await?;
             let claimed = next.claim(second, night(round)).await?;
             next.release("job", second).await?;
@@ -248,7 +310,10 @@ async fn of_two_owners_that_race_one_claims(store: Shared) -> Verdict {
         let late = late.await.map_err(|e| e.to_string())??;
         let next = next.await.map_err(|e| e.to_string())??;
         let granted = [late, next].iter().filter(|claimed| **claimed == Claimed::Granted).count();
-        ensure!(granted == 1, "round {round}: the first term was told {late:?}, the next one {next:?}");
+        ensure!(
+            granted == 1,
+            "round {round}: expected exactly one Granted, got {late:?} in the first term and {next:?} in the next"
+        );
     }
     Ok(())
 }
@@ -270,6 +335,6 @@ async fn a_batch_has_the_claims_of_its_names(store: Shared) -> Verdict {
     for batch in full_batches(&*a.store, &["job.t:", "jo", "Job", "job"]) {
         found.extend(a.store.claims_of(&batch, LIMIT).await.map_err(|e| format!("claims_of: {e}"))?);
     }
-    ensure!(found == expected, "{expected:?} were claimed, and {found:?} are read");
+    ensure!(found == expected, "expected the claims {expected:?}, got {found:?}");
     Ok(())
 }

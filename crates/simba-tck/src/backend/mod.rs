@@ -158,7 +158,7 @@ fn run_one(case: &Case, store: Box<dyn Store>) -> Verdict {
         match limited {
             Ok(Ok(verdict)) => verdict,
             Ok(Err(panic)) => Err(format!("the backend panicked: {panic}")),
-            Err(_) => Err(format!("the case did not end within {CASE_TIMEOUT:?}")),
+            Err(_) => Err(format!("expected the case to finish within {CASE_TIMEOUT:?}, got no result")),
         }
     })
 }
@@ -304,7 +304,7 @@ impl Node {
         let (_, outcomes) = self.judged(names).await?;
         let token = |(name, outcome)| match outcome {
             Outcome::Won { token } => Ok(token),
-            Outcome::Held(held) => Err(format!("{name} should be free, and is held: {held:?}")),
+            Outcome::Held(held) => Err(format!("expected Won for the free lease {name}, got {held:?}")),
         };
         names.iter().zip(outcomes).map(token).collect()
     }
@@ -313,23 +313,29 @@ impl Node {
     pub(crate) async fn judged(&self, names: &[LeaseName]) -> Result<(VersionStep, Vec<Outcome>), String> {
         match self.acquire_all(names).await? {
             Acquired::Judged { step, outcomes } if outcomes.len() == names.len() => Ok((step, outcomes)),
-            other => Err(format!("{} outcomes were expected, not {other:?}", names.len())),
+            other => Err(format!("expected {} outcomes, got {other:?}", names.len())),
         }
     }
 
     /// Releases all `grants`, and returns by how much the version rose. The session must be alive.
     pub(crate) async fn release_all(&self, grants: &[Grant]) -> Result<u64, String> {
         let released = self.store.release(self.session, grants, LIMIT).await;
-        let step = released.map_err(|e| format!("release: {e}"))?.step.ok_or("the session lives")?;
-        step.after.0.checked_sub(step.before.0).ok_or(format!("the version fell: {step:?}"))
+        let step = released
+            .map_err(|e| format!("release: {e}"))?
+            .step
+            .ok_or("expected a live session, got a release without a step")?;
+        step.after
+            .0
+            .checked_sub(step.before.0)
+            .ok_or(format!("expected a version that does not fall, got {step:?}"))
     }
 
     /// Fails unless the session is over for a keep-alive and for an acquire.
     pub(crate) async fn is_over(&self, why: &str) -> Verdict {
         let kept = self.keep_alive(None).await?;
-        ensure!(kept == KeepAlive::Expired, "{why}: a keep-alive is answered {kept:?}");
+        ensure!(kept == KeepAlive::Expired, "{why}: expected Expired from a keep-alive, got {kept:?}");
         let got = self.acquire_all(&[name("over")]).await?;
-        ensure!(got == Acquired::Expired, "{why}: an acquire is answered {got:?}");
+        ensure!(got == Acquired::Expired, "{why}: expected Expired from an acquire, got {got:?}");
         Ok(())
     }
 
@@ -341,23 +347,21 @@ impl Node {
     pub(crate) async fn acquire(&self, text: &str) -> Result<Outcome, String> {
         match self.acquire_all(&[name(text)]).await? {
             Acquired::Judged { outcomes, .. } if outcomes.len() == 1 => Ok(outcomes[0].clone()),
-            other => Err(format!("one outcome was expected for {text}, not {other:?}")),
+            other => Err(format!("expected one outcome for {text}, got {other:?}")),
         }
     }
 
     pub(crate) async fn win(&self, text: &str) -> Result<FencingToken, String> {
         match self.acquire(text).await? {
             Outcome::Won { token } => Ok(token),
-            Outcome::Held(held) => Err(format!("{text} should be free, and is held: {held:?}")),
+            Outcome::Held(held) => Err(format!("expected Won for the free lease {text}, got {held:?}")),
         }
     }
 
     pub(crate) async fn refused(&self, text: &str) -> Result<Held, String> {
         match self.acquire(text).await? {
             Outcome::Held(held) => Ok(held),
-            Outcome::Won { token } => {
-                Err(format!("{text} should be held elsewhere, and was won with {token:?}"))
-            }
+            Outcome::Won { token } => Err(format!("expected Held for {text}, got Won with {token:?}")),
         }
     }
 
@@ -373,7 +377,7 @@ impl Node {
     pub(crate) async fn renew(&self) -> Verdict {
         match self.keep_alive(None).await? {
             KeepAlive::Alive { .. } => Ok(()),
-            KeepAlive::Expired => Err("the session should live, and is answered Expired".into()),
+            KeepAlive::Expired => Err("expected a live session, got Expired".into()),
         }
     }
 
@@ -385,7 +389,7 @@ impl Node {
                 list.sort();
                 Ok((version, list))
             }
-            other => Err(format!("a list was asked for, not {other:?}")),
+            other => Err(format!("expected a list of leases, got {other:?}")),
         }
     }
 

@@ -37,7 +37,7 @@ impl Node {
         match self.try_once(store, text).await? {
             Outcome::Won { token } => Ok(token),
             Outcome::Held(held) => {
-                Err(format!("the owner of {text} has expired, and still holds it: {held:?}"))
+                Err(format!("expected Won for {text}, whose owner has expired, got {held:?}"))
             }
         }
     }
@@ -52,14 +52,17 @@ async fn a_candidate_observes_a_whole_lease_duration(store: Shared) -> Verdict {
     let left: Option<Duration> = b.refused("job").await?.remaining;
     ensure!(
         left.is_some_and(|left| left > LEASE / 2 && left <= LEASE),
-        "the first look leaves {left:?} of {LEASE:?}"
+        "expected more than half and at most all of {LEASE:?} to remain at the first read, got {left:?}"
     );
     let skipped: Duration = skip(&store, LEASE * 8 / 10);
     let is_won: bool = matches!(b.acquire("job").await?, Outcome::Won { .. });
     let passed: Duration = begun.elapsed() + skipped;
-    ensure!(!is_won || passed >= LEASE, "the lease was taken {passed:?} after the first look");
+    ensure!(
+        !is_won || passed >= LEASE,
+        "expected no takeover within {LEASE:?} of the first read, got one after {passed:?}"
+    );
     let second: FencingToken = b.take_over(&store, "job").await?;
-    ensure!(second > first, "token {second:?} after {first:?}");
+    ensure!(second > first, "expected a token above {first:?}, got {second:?}");
     Ok(())
 }
 
@@ -74,7 +77,10 @@ async fn a_renewal_at_the_last_moment_defeats_an_observer(store: Shared) -> Verd
     let skipped: Duration = skip(&store, LEASE * 6 / 10);
     let is_won: bool = matches!(b.acquire("job").await?, Outcome::Won { .. });
     let passed: Duration = sent.elapsed() + skipped;
-    ensure!(!is_won || !is_renewed || passed >= LEASE * 2, "the lease was taken {passed:?} after a renewal");
+    ensure!(
+        !is_won || !is_renewed || passed >= LEASE * 2,
+        "expected a renewal to delay the takeover, got one after {passed:?}"
+    );
     Ok(())
 }
 
@@ -82,11 +88,15 @@ async fn a_refusal_by_a_live_owner_is_final(store: Shared) -> Verdict {
     let token: FencingToken = Node::lasting(&store, "holder-7").await?.win("job").await?;
     store.advance(LEASE / 5);
     let held = Node::lasting(&store, "b").await?.refused("job").await?;
-    ensure!(held.holder.as_deref() == Some(&owner("holder-7")), "the holder is {:?}", held.holder);
-    ensure!(held.token == Some(token), "its token is {:?}", held.token);
+    ensure!(
+        held.holder.as_deref() == Some(&owner("holder-7")),
+        "expected the holder `holder-7`, got {:?}",
+        held.holder
+    );
+    ensure!(held.token == Some(token), "expected the holder's token {token:?}, got {:?}", held.token);
     ensure!(
         held.remaining.is_none(),
-        "a caller that tries once would wait {:?} for a live owner",
+        "expected no remaining time for a live owner, got {:?}, which a single attempt would wait for",
         held.remaining
     );
     Ok(())

@@ -38,21 +38,34 @@ async fn inspect_shows_holders_and_free_leases(store: Shared) -> Verdict {
 
     let page = inspect(&store, "", None, 10).await?;
     let names: Vec<_> = page.leases.iter().map(|l| l.name.to_string()).collect();
-    ensure!(names == ["free", "held"], "in the order of their names: {names:?}");
-    ensure!(page.leases[0].held.is_none() && page.leases[0].token == free, "{:?}", page.leases[0]);
+    ensure!(names == ["free", "held"], "expected `free` and then `held`, got {names:?}");
+    ensure!(
+        page.leases[0].held.is_none() && page.leases[0].token == free,
+        "expected a free lease with token {free:?}, got {:?}",
+        page.leases[0]
+    );
 
-    let held = page.leases[1].held.as_ref().ok_or("it is held")?;
-    ensure!(page.leases[1].token == token && held.session == a.session, "{held:?}");
-    ensure!(*held.owner == owner("web-2"), "{held:?}");
+    let held = page.leases[1].held.as_ref().ok_or("expected a held lease, got no holder")?;
+    ensure!(
+        page.leases[1].token == token && held.session == a.session,
+        "expected the holder's token and session, got {held:?}"
+    );
+    ensure!(*held.owner == owner("web-2"), "expected the owner `web-2`, got {held:?}");
     ensure!(
         held.held_for >= LEASE / 4 && held.renewed_ago >= LEASE / 4,
-        "a quarter of {LEASE:?} has passed: {held:?}"
+        "expected ages of at least a quarter of {LEASE:?}, got {held:?}"
     );
-    ensure!(held.remaining <= LEASE * 3 / 4 + Duration::from_millis(1), "{held:?}");
+    ensure!(
+        held.remaining <= LEASE * 3 / 4 + Duration::from_millis(1),
+        "expected at most three quarters of {LEASE:?} to remain, got {held:?}"
+    );
 
     store.advance(LEASE);
     let page = inspect(&store, "held", None, 10).await?;
-    ensure!(page.leases.len() == 1 && page.leases[0].held.is_none(), "its session ran out: {page:?}");
+    ensure!(
+        page.leases.len() == 1 && page.leases[0].held.is_none(),
+        "expected one free lease after its session has expired, got {page:?}"
+    );
     Ok(())
 }
 
@@ -66,18 +79,24 @@ async fn inspect_gives_pages(store: Shared) -> Verdict {
     let mut after: Option<String> = None;
     loop {
         let page = inspect(&store, "job-", after.as_deref(), 10).await?;
-        ensure!(page.leases.len() <= 10, "{} records for a limit of 10", page.leases.len());
+        ensure!(page.leases.len() <= 10, "expected at most 10 records on a page, got {}", page.leases.len());
         seen.extend(page.leases.iter().map(|l| l.name.clone()));
-        ensure!(seen.len() <= names.len(), "the pages hold more than there is: {} of 25", seen.len());
+        ensure!(seen.len() <= names.len(), "expected at most 25 records on all pages, got {}", seen.len());
         if !page.more {
             break;
         }
         after = seen.last().map(ToString::to_string);
     }
 
-    ensure!(seen == names, "the pages hold {} of 25", seen.len());
-    ensure!(!inspect(&store, "job-", None, 25).await?.more, "there is nothing behind the last one");
-    ensure!(inspect(&store, "nothing", None, 10).await?.leases.is_empty(), "no name begins with that");
+    ensure!(seen == names, "expected all 25 names in order, got {} names that differ from them", seen.len());
+    ensure!(
+        !inspect(&store, "job-", None, 25).await?.more,
+        "expected no more pages after the last name, got `more`"
+    );
+    ensure!(
+        inspect(&store, "nothing", None, 10).await?.leases.is_empty(),
+        "expected no leases for an unused prefix, got some"
+    );
     Ok(())
 }
 
@@ -88,8 +107,8 @@ async fn inspect_needs_no_session_and_changes_nothing(store: Shared) -> Verdict 
     store.advance(LEASE * 6 / 10);
     inspect(&store, "", None, 10).await?;
     store.advance(LEASE * 6 / 10);
-    ensure!(a.is_expired().await?, "looking at a lease renewed it");
-    ensure!(before.1.len() == 1, "{before:?}");
+    ensure!(a.is_expired().await?, "expected the session to expire although it was inspected, got a renewal");
+    ensure!(before.1.len() == 1, "expected one lease, got {before:?}");
     Ok(())
 }
 
@@ -115,6 +134,9 @@ async fn a_watch_tells_of_releases_and_closes(store: Shared) -> Verdict {
 
 async fn tells_of(heard: &Heard, what: &str) -> Verdict {
     let told = |hint| matches!(&hint, Hint::Freed(name) if name.as_str() == what) || hint == Hint::Missed;
-    ensure!(eventually(|| taken(heard).into_iter().any(told)).await, "the watch does not report {what}");
+    ensure!(
+        eventually(|| taken(heard).into_iter().any(told)).await,
+        "expected the watch to report {what}, got no such hint"
+    );
     Ok(())
 }

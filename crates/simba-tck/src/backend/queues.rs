@@ -72,7 +72,7 @@ impl Waiter {
         let answer = store.acquire_or_queue(*session, &[name("job")], &[], LIMIT).await;
         match answer.map_err(|e| format!("acquire: {e}"))? {
             Acquired::Judged { mut outcomes, .. } if outcomes.len() == 1 => Ok(outcomes.remove(0)),
-            other => Err(format!("the answer for one lease is {other:?}")),
+            other => Err(format!("expected one outcome, got {other:?}")),
         }
     }
 
@@ -80,7 +80,7 @@ impl Waiter {
         let outcome: Outcome = self.asks().await?;
         ensure!(
             matches!(outcome, Outcome::Held(_)),
-            "somebody else has the lease, and the answer is {outcome:?}"
+            "expected Held for another session's lease, got {outcome:?}"
         );
         Ok(())
     }
@@ -93,7 +93,7 @@ impl Waiter {
     async fn is_called(&self, after: Duration) -> Verdict {
         let turn = Turn { session: self.node.session, name: name("job"), after };
         let called = || self.turns.lock().contains(&turn);
-        ensure!(eventually(called).await, "{turn:?} does not come");
+        ensure!(eventually(called).await, "expected the notification {turn:?}, got none");
         Ok(())
     }
 
@@ -143,7 +143,10 @@ async fn is_given_to_the_first(store: &Shared, asked: &[LeaseName]) -> Result<bo
     let ((outcome, waited), won) = tokio::join!(again, turn);
 
     if let Outcome::Won { .. } = outcome?.1[0] {
-        ensure!(waited >= Turn::LASTS, "the lease was kept for the first, and another has got it");
+        ensure!(
+            waited >= Turn::LASTS,
+            "expected the lease to be kept for the first waiter, got another winner after {waited:?}"
+        );
         for node in [&owner, &first.node, &next.node] {
             node.close().await?;
         }
@@ -169,18 +172,23 @@ async fn who_has_left_or_tries_once_is_not_called(store: Shared) -> Verdict {
     let names = [name("job"), name("other")];
     let answer = asked.acquire_or_queue(*session, &names, &names[..1], LIMIT).await;
     let answer = answer.map_err(|e| format!("acquire: {e}"))?;
-    let Acquired::Judged { outcomes, .. } = &answer else { return Err(format!("{answer:?}")) };
-    ensure!(matches!(**outcomes, [Outcome::Held(_), Outcome::Won { .. }]), "the answer is {outcomes:?}");
+    let Acquired::Judged { outcomes, .. } = &answer else {
+        return Err(format!("expected outcomes, got {answer:?}"));
+    };
+    ensure!(
+        matches!(**outcomes, [Outcome::Held(_), Outcome::Won { .. }]),
+        "expected Held and then Won, got {outcomes:?}"
+    );
 
     leaves.waits().await?;
     leaves.leaves().await?;
 
     owner.release("job", token).await?;
     let outcome = owner.acquire("job").await?;
-    ensure!(matches!(outcome, Outcome::Won { .. }), "nobody waits, and the answer is {outcome:?}");
+    ensure!(matches!(outcome, Outcome::Won { .. }), "expected Won when nobody waits, got {outcome:?}");
     for waiter in [&once, &leaves] {
         let heard = waiter.turns.lock().clone();
-        ensure!(heard.is_empty(), "nobody waits, and somebody is called: {heard:?}");
+        ensure!(heard.is_empty(), "expected no notification when nobody waits, got {heard:?}");
     }
     Ok(())
 }
@@ -238,7 +246,7 @@ async fn is_passed_once(store: &Shared) -> Result<bool, String> {
     next.node.release("job", token).await?;
     last.is_called(Duration::ZERO).await?;
     let heard = last.turns.lock().len();
-    ensure!(heard == 1 || is_late, "the last one was called {heard} times, and it had one turn");
+    ensure!(heard == 1 || is_late, "expected one notification for the last waiter, got {heard}");
     last.wins().await?;
     for node in [&sleeps.node, &last.node] {
         node.close().await?;
@@ -287,7 +295,7 @@ async fn many_silent_sessions_do_not_stop_who_waits(store: Shared) -> Verdict {
         }
         let_a_turn_pass(&store).await;
     }
-    Err("each silent session has had a turn, and the lease is still kept".to_owned())
+    Err("expected the lease to be free after each silent session's turn, got Held".to_owned())
 }
 
 async fn many_silent_sessions_do_not_stop_who_tries_once(store: Shared) -> Verdict {

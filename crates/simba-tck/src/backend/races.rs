@@ -41,9 +41,9 @@ async fn of_eight_that_race_one_wins(store: Shared) -> Verdict {
             }
         }
 
-        ensure!(won.len() == 1, "round {round}: {} of 8 won", won.len());
+        ensure!(won.len() == 1, "round {round}: expected 1 winner of 8, got {}", won.len());
         let (winner, token) = &won[0];
-        ensure!(token.get() > last, "round {round}: token {token:?} after {last}");
+        ensure!(token.get() > last, "round {round}: expected a token above {last}, got {token:?}");
         last = token.get();
         winner.release("job", *token).await?;
     }
@@ -63,11 +63,11 @@ async fn batches_in_opposite_orders_do_not_block_each_other(store: Shared) -> Ve
         let mut won = 0;
         for call in [first, second] {
             let Acquired::Judged { outcomes, .. } = call.await.map_err(|e| e.to_string())?? else {
-                return Err("the session lives".into());
+                return Err("expected a live session, got Expired".into());
             };
             won += outcomes.iter().filter(|outcome| matches!(outcome, Outcome::Won { .. })).count();
         }
-        ensure!(won == 50, "round {round}: 50 names were won {won} times");
+        ensure!(won == 50, "round {round}: expected 50 wins for 50 names, got {won}");
     }
     Ok(())
 }
@@ -139,10 +139,13 @@ async fn race(a: Node, b: Node, job: String) -> Verdict {
     if !renewed && !taken {
         taken = matches!(b.acquire(&job).await?, Outcome::Won { .. });
     }
-    ensure!(!(renewed && taken), "{job}: the session was renewed and its lease was taken over");
-    ensure!(renewed || taken, "{job}: the session is over, and its lease is still held");
+    ensure!(!(renewed && taken), "{job}: expected either a renewal or a takeover, got both");
+    ensure!(renewed || taken, "{job}: expected either a renewal or a takeover, got neither");
     if taken {
-        ensure!(a.is_expired().await?, "{job}: the loser's next renewal was accepted");
+        ensure!(
+            a.is_expired().await?,
+            "{job}: expected Expired from the loser's next keep-alive, got a renewal"
+        );
     }
     Ok(())
 }

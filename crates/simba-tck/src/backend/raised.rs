@@ -39,17 +39,17 @@ async fn the_token_of_a_free_lease_is_raised(store: Shared) -> Verdict {
         raise(&store, lease, floor).await?;
 
         let token = a.win(lease).await?;
-        ensure!(token > floor, "{lease} has token {token:?}, and {floor:?} was asked for as the least");
+        ensure!(token > floor, "expected a token above the floor {floor:?} for {lease}, got {token:?}");
         let (_, list) = a.owned().await?;
         ensure!(
             list.contains(&(lease.to_owned(), token.get())),
-            "{token:?} was won, and the list is {list:?}"
+            "expected {lease} with {token:?} in the list, got {list:?}"
         );
         a.release(lease, token).await?;
 
         let b = Node::lasting(&store, "b").await?;
         let next = b.win(lease).await?;
-        ensure!(next > token, "the term after {token:?} has {next:?}");
+        ensure!(next > token, "expected a token above {token:?}, got {next:?}");
         b.close().await?;
     }
     Ok(())
@@ -64,25 +64,28 @@ async fn the_owner_keeps_its_lease_under_the_raised_token(store: Shared) -> Verd
 
     let floor = above(low)?;
     let raised = raise(&store, "job", floor).await?;
-    ensure!(raised > floor, "the owner's term has {raised:?}, and {floor:?} was asked for as the least");
+    ensure!(raised > floor, "expected the owner's token to be above the floor {floor:?}, got {raised:?}");
 
     let held = b.refused("job").await?;
-    ensure!(held.token == Some(raised), "the record has {raised:?}, and the refusal says {:?}", held.token);
+    ensure!(held.token == Some(raised), "expected {raised:?} in the refusal, got {:?}", held.token);
 
     let (after, list) = a.owned().await?;
-    ensure!(after != version, "the owner's version is still {version:?}, so it hears nothing");
+    ensure!(
+        after != version,
+        "expected a new version, which tells the owner of the raise, got {version:?} again"
+    );
     let expected = [("job".to_owned(), raised.get()), ("other".to_owned(), other.get())];
-    ensure!(list == expected, "the owner's list is {list:?}, and must be {expected:?}");
+    ensure!(list == expected, "expected the owner's list {expected:?}, got {list:?}");
 
     // The release of the term that it ends frees nothing. Its next acquire returns the raised token.
     a.release("job", low).await?;
     b.refused("job").await?;
     let again = a.win("job").await?;
-    ensure!(again == raised, "the owner got {again:?} after {raised:?}");
+    ensure!(again == raised, "expected {raised:?} from the owner's repeated acquire, got {again:?}");
 
     a.release("job", raised).await?;
     let next = b.win("job").await?;
-    ensure!(next > raised, "the term after {raised:?} has {next:?}");
+    ensure!(next > raised, "expected a token above {raised:?}, got {next:?}");
     Ok(())
 }
 
@@ -92,11 +95,17 @@ async fn a_token_that_is_high_enough_stays(store: Shared) -> Verdict {
     let (version, _) = a.owned().await?;
     for floor in [FencingToken::FIRST, token] {
         let current = raise(&store, "job", floor).await?;
-        ensure!(current == token, "{token:?} is not below {floor:?}, and became {current:?}");
+        ensure!(
+            current == token,
+            "expected {token:?} to stay, because it is not below {floor:?}, got {current:?}"
+        );
     }
     let (after, list) = a.owned().await?;
-    ensure!(after == version, "nothing was raised, and the version went from {version:?} to {after:?}");
-    ensure!(list == [("job".to_owned(), token.get())], "the list is {list:?}");
+    ensure!(after == version, "expected {version:?} when nothing is raised, got {after:?}");
+    ensure!(
+        list == [("job".to_owned(), token.get())],
+        "expected only `job` with {token:?} in the list, got {list:?}"
+    );
     Ok(())
 }
 
@@ -104,14 +113,14 @@ async fn a_raised_token_survives_expiry(store: Shared) -> Verdict {
     let a = Node::lasting(&store, "a").await?;
     let floor = above(a.win("job").await?)?;
     let raised = raise(&store, "job", floor).await?;
-    ensure!(raised > floor, "{floor:?} was asked for as the least, and the token is {raised:?}");
+    ensure!(raised > floor, "expected a token above the floor {floor:?}, got {raised:?}");
     a.close().await?;
     let b = Node::open(&store, "b").await?;
     let next = b.win("job").await?;
-    ensure!(next > raised, "the term after {raised:?} has {next:?}");
+    ensure!(next > raised, "expected a token above {raised:?}, got {next:?}");
     store.advance(super::LEASE + std::time::Duration::from_millis(20));
     let c = Node::lasting(&store, "c").await?;
     let last = c.take_over(&store, "job").await?;
-    ensure!(last > next, "the term after {next:?} has {last:?}");
+    ensure!(last > next, "expected a token above {next:?}, got {last:?}");
     Ok(())
 }

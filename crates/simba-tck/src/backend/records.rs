@@ -8,7 +8,7 @@ use simba_backend::{
 };
 
 use super::{Case, LIMIT, Node, Shared, Store, case, full_batches, name, reopens};
-use crate::{Verdict, ensure, runtime};
+use crate::{Verdict, ensure, ensure_eq, runtime};
 
 pub(crate) fn cases() -> Vec<Case> {
     vec![
@@ -67,27 +67,33 @@ async fn write(
 async fn a_write_replaces_only_its_version(store: Shared) -> Verdict {
     let a = node(&store, "a").await?.store;
     let b = store.handle();
-    ensure!(read(&*a, NOTE, "job").await?.is_none(), "nothing was written yet");
+    ensure!(read(&*a, NOTE, "job").await?.is_none(), "expected no record before the first write, got one");
 
     let mut versions: Vec<Option<Record>> = vec![None];
     // The same text again is a new version too.
     for text in ["one", "two", "one", "one", ""] {
         let last = versions.last().and_then(Option::as_ref);
         let new = write(&*a, (NOTE, "job"), last, (None, text)).await?;
-        ensure!(RecordVersion::of(new.as_ref()) > RecordVersion::of(last), "{new:?} follows {last:?}");
+        ensure!(
+            RecordVersion::of(new.as_ref()) > RecordVersion::of(last),
+            "expected a version above that of {last:?}, got {new:?}"
+        );
 
         for old in &versions {
             let late = write(&*b, (NOTE, "job"), old.as_ref(), (None, "late")).await?;
-            ensure!(late.is_none(), "{old:?} was replaced before, and now by {late:?}");
+            ensure!(late.is_none(), "expected a write over the outdated {old:?} to be refused, got {late:?}");
         }
 
         let found = read(&*b, NOTE, "job").await?;
-        ensure!(found == new, "{new:?} was written, and {found:?} is read");
+        ensure!(found == new, "expected to read {new:?}, got {found:?}");
         versions.push(new);
     }
 
     let made = write(&*a, (NOTE, "other"), versions[1].as_ref(), (None, "x")).await?;
-    ensure!(made.is_none() && read(&*a, NOTE, "other").await?.is_none(), "a missing record has no version");
+    ensure!(
+        made.is_none() && read(&*a, NOTE, "other").await?.is_none(),
+        "expected a write with a version to leave a missing record missing, got a record"
+    );
     Ok(())
 }
 
@@ -99,7 +105,10 @@ async fn a_record_comes_back_as_it_was_written(store: Shared) -> Verdict {
     for (token, text) in [(0, " 7 '; \\ \"%\r\n\u{e9} "), (1, &longest), (0, "$$ ?"), (u64::MAX >> 1, " ")] {
         last = write(&*a, (NOTE, &lease), last.as_ref(), (FencingToken::new(token), text)).await?;
         let found = read(&*store.handle(), NOTE, &lease).await?;
-        ensure!(last.is_some() && found == last, "{last:?} was written, and {found:?} is read");
+        ensure!(
+            last.is_some() && found == last,
+            "expected to read the written record {last:?}, got {found:?}"
+        );
     }
     Ok(())
 }
@@ -118,7 +127,11 @@ async fn records_are_listed_by_kind_and_name(store: Shared) -> Verdict {
             let after = found.last().map(|record| record.name.clone());
             let query = RecordQuery::page(NOTE, InspectQuery { prefix: prefix.into(), after, limit });
             let page = reply("read_records", a.read_records(&query, LIMIT).await)?;
-            ensure!(page.len() <= limit as usize, "a page of {limit} has {} records", page.len());
+            ensure!(
+                page.len() <= limit as usize,
+                "expected at most {limit} records on a page, got {}",
+                page.len()
+            );
             let is_last = page.len() < limit as usize;
             found.extend(page);
             if is_last {
@@ -128,12 +141,15 @@ async fn records_are_listed_by_kind_and_name(store: Shared) -> Verdict {
 
         let found: Vec<_> = found.iter().map(|record| (record.name.as_str(), &*record.text)).collect();
         let wanted: Vec<_> = names.iter().filter(|name| name.starts_with(prefix)).map(|n| (*n, *n)).collect();
-        ensure!(found == wanted, "pages of {limit} with the prefix {prefix:?} have {found:?}");
+        ensure!(
+            found == wanted,
+            "expected {wanted:?} on pages of {limit} with the prefix {prefix:?}, got {found:?}"
+        );
     }
 
     let query = InspectQuery { prefix: String::new(), after: None, limit: 100 };
     let leases = a.inspect(&query, LIMIT).await.map_err(|e| format!("inspect: {e}"))?.leases;
-    ensure!(leases.is_empty(), "records are listed as leases: {leases:?}");
+    ensure!(leases.is_empty(), "expected no records in the list of leases, got {leases:?}");
     Ok(())
 }
 
@@ -161,7 +177,7 @@ async fn of_writers_that_race_one_wins(store: Shared) -> Verdict {
         let found = read(&*a, NOTE, &lease).await?;
         ensure!(
             won.len() == 1 && won.first() == found.as_ref(),
-            "{won:?} were written, and {found:?} is read"
+            "expected one winning write, and to read it, got the winners {won:?} and the record {found:?}"
         );
     }
     Ok(())
@@ -195,29 +211,40 @@ async fn a_guarded_claim_needs_the_version_and_the_lease(store: Shared) -> Verdi
 
     write(&*operator, (NOTE, "job"), None, (None, "another kind")).await?;
     write(&*operator, (RecordKind::PAUSE, "job.1"), None, (None, "another lease")).await?;
-    ensure!(claim(&a, token, 1, None).await? == Some(Claimed::Granted), "the record is missing, as was read");
+    ensure_eq!(
+        claim(&a, token, 1, None).await?,
+        Some(Claimed::Granted),
+        "a claim on condition that a missing record is missing"
+    );
 
     let mut known = None;
     for second in [2, 3] {
         let new = write(&*operator, (RecordKind::PAUSE, "job"), known.as_ref(), (None, "paused")).await?;
         let stale = claim(&a, token, second, known.as_ref()).await?;
-        ensure!(stale.is_none(), "the record has changed, and the claim is answered {stale:?}");
-        ensure!(claimed_second(&*operator).await? == Some(second - 1), "a refused claim was written");
+        ensure!(stale.is_none(), "expected None for a claim on an outdated record, got {stale:?}");
+        ensure_eq!(
+            claimed_second(&*operator).await?,
+            Some(second - 1),
+            "the last claimed time after a refused claim"
+        );
 
         known = new;
         let fresh = claim(&a, token, second, known.as_ref()).await?;
         ensure!(
             fresh == Some(Claimed::Granted),
-            "the version is current, and the claim is answered {fresh:?}"
+            "expected Granted for a claim on the current version, got {fresh:?}"
         );
     }
 
     let earlier = claim(&a, token, 1, known.as_ref()).await?;
-    ensure!(matches!(earlier, Some(Claimed::Refused(_))), "an earlier time is answered {earlier:?}");
+    ensure!(
+        matches!(earlier, Some(Claimed::Refused(_))),
+        "expected Refused for an earlier time, got {earlier:?}"
+    );
 
     a.release("job", token).await?;
     let former = claim(&a, token, 4, known.as_ref()).await?;
-    ensure!(former == Some(Claimed::NotOwner), "a former owner is answered {former:?}");
+    ensure!(former == Some(Claimed::NotOwner), "expected NotOwner for a former owner, got {former:?}");
     Ok(())
 }
 
@@ -250,7 +277,7 @@ async fn no_claim_follows_a_write_that_has_returned(store: Shared) -> Verdict {
         let now = claimed_second(&*operator).await?;
         ensure!(
             known.is_some() && now == then,
-            "{then:?} was claimed when the write returned, and then {now:?}"
+            "expected the write to succeed and the last claim to stay {then:?}, got {known:?} and {now:?}"
         );
     }
     Ok(())
@@ -261,9 +288,12 @@ async fn a_record_survives_a_restart(store: Shared) -> Verdict {
     let written = write(&*a.store, (NOTE, "job"), None, (Some(a.win("job").await?), "kept")).await?;
     a.close().await?;
     drop(a);
-    ensure!(store.reopen(), "the store can be started again");
+    ensure!(store.reopen(), "expected true from `reopen` as before, got false");
     let found = read(&*node(&store, "b").await?.store, NOTE, "job").await?;
-    ensure!(written.is_some() && found == written, "{written:?} was written, and {found:?} is read");
+    ensure!(
+        written.is_some() && found == written,
+        "expected to read the written record {written:?}, got {found:?}"
+    );
     Ok(())
 }
 
@@ -282,6 +312,6 @@ async fn a_batch_has_the_records_of_its_kind_and_names(store: Shared) -> Verdict
         found.extend(reply("records_of", a.records_of(NOTE, &batch, LIMIT).await)?);
     }
     found.sort_by(|one, other| one.name.cmp(&other.name));
-    ensure!(found == expected, "{expected:?} were written, and {found:?} are read");
+    ensure!(found == expected, "expected the records {expected:?}, got {found:?}");
     Ok(())
 }

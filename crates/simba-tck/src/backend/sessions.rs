@@ -5,7 +5,7 @@ use std::{collections::BTreeSet, time::Duration};
 use simba_backend::{Acquired, KeepAlive, Outcome, Released, SessionId};
 
 use super::{Case, LEASE, LIMIT, Node, Shared, case, name, owner, skip};
-use crate::{Verdict, ensure, rig::now};
+use crate::{Verdict, ensure, ensure_eq, rig::now};
 
 pub(crate) fn cases() -> Vec<Case> {
     vec![
@@ -33,17 +33,30 @@ async fn remaining_is_never_more_than_granted(store: Shared) -> Verdict {
     let handle = store.handle();
     let lease = LEASE * 100;
     let opened = handle.open(lease, &owner("a"), LIMIT).await.map_err(|e| e.to_string())?;
-    ensure!(opened.granted <= lease, "granted {:?} of {lease:?}", opened.granted);
-    ensure!(opened.remaining <= opened.granted, "remaining {:?} of {:?}", opened.remaining, opened.granted);
+    ensure!(opened.granted <= lease, "expected at most {lease:?} to be granted, got {:?}", opened.granted);
+    ensure!(
+        opened.remaining <= opened.granted,
+        "expected at most the granted {:?} to remain, got {:?}",
+        opened.granted,
+        opened.remaining
+    );
     let node = Node { store: handle, session: opened.session };
     store.advance(LEASE / 4);
     match node.keep_alive(None).await? {
         KeepAlive::Alive { remaining, .. } => {
-            ensure!(remaining <= opened.granted, "renewed to {remaining:?} of {:?}", opened.granted);
-            ensure!(remaining > opened.granted / 2, "renewed to {remaining:?} of {:?} only", opened.granted);
+            ensure!(
+                remaining <= opened.granted,
+                "expected a renewal to at most the granted {:?}, got {remaining:?}",
+                opened.granted
+            );
+            ensure!(
+                remaining > opened.granted / 2,
+                "expected a renewal to more than half of the granted {:?}, got {remaining:?}",
+                opened.granted
+            );
             Ok(())
         }
-        KeepAlive::Expired => Err("expired at the start of its lease".into()),
+        KeepAlive::Expired => Err("expected a new session to be alive, got Expired".into()),
     }
 }
 
@@ -60,7 +73,10 @@ async fn survives(store: &Shared, pauses: u32, pause: Duration) -> Verdict {
         let sent = now();
         if taken || a.is_expired().await? {
             let passed = renewed.elapsed() + skipped;
-            ensure!(passed >= LEASE, "the session has expired within {passed:?} of {LEASE:?}");
+            ensure!(
+                passed >= LEASE,
+                "expected the session to last {LEASE:?}, got an expiry within {passed:?}"
+            );
             break;
         }
         renewed = sent;
@@ -79,8 +95,8 @@ async fn a_session_ends_when_it_is_not_renewed(store: Shared) -> Verdict {
     let first = a.win("job").await?;
     store.advance(LEASE + Duration::from_millis(20));
     let second = b.take_over(&store, "job").await?;
-    ensure!(second > first, "the new term has token {second:?} after {first:?}");
-    ensure!(a.is_expired().await?, "the old owner is told that it lives");
+    ensure!(second > first, "expected a token above {first:?}, got {second:?}");
+    ensure!(a.is_expired().await?, "expected Expired from the former owner's keep-alive, got a renewal");
     Ok(())
 }
 
@@ -92,12 +108,12 @@ async fn an_expired_session_is_never_revived(store: Shared) -> Verdict {
     let a = Node::open(&store, "a").await?;
     store.advance(LEASE + Duration::from_millis(20));
     for _ in 0..3 {
-        ensure!(a.is_expired().await?, "a keep-alive revived a session that had run out");
+        ensure!(
+            a.is_expired().await?,
+            "expected Expired from the keep-alive of an expired session, got a renewal"
+        );
     }
-    ensure!(
-        a.acquire_all(&[name("job")]).await? == Acquired::Expired,
-        "its acquire was not answered Expired"
-    );
+    ensure_eq!(a.acquire_all(&[name("job")]).await?, Acquired::Expired, "an acquire of an expired session");
     Ok(())
 }
 
@@ -109,9 +125,9 @@ async fn an_expired_session_stays_dead_after_its_lease_was_taken_and_freed(store
     store.advance(LEASE + Duration::from_millis(20));
     let token = b.take_over(&store, "job").await?;
     b.release("job", token).await?;
-    ensure!(a.is_expired().await?, "the late renewal was accepted");
+    ensure!(a.is_expired().await?, "expected Expired from a late keep-alive, got a renewal");
     let next = b.win("job").await?;
-    ensure!(next > token, "token {next:?} after {token:?}");
+    ensure!(next > token, "expected a token above {token:?}, got {next:?}");
     Ok(())
 }
 
@@ -121,9 +137,16 @@ async fn a_clock_that_steps_back_revives_nothing(store: Shared) -> Verdict {
     a.win("job").await?;
     store.advance(LEASE + Duration::from_millis(20));
     b.win("job").await?;
-    ensure!(store.step_back(LEASE), "the clock could be set back when it was asked first, and now it cannot");
-    ensure!(a.is_expired().await?, "the clock stepped back, and a session that was over lives again");
-    ensure!(a.acquire_all(&[name("other")]).await? == Acquired::Expired, "and acquires");
+    ensure!(store.step_back(LEASE), "expected true from `step_back` as before, got false");
+    ensure!(
+        a.is_expired().await?,
+        "expected an expired session to stay expired after the clock stepped back, got a renewal"
+    );
+    ensure_eq!(
+        a.acquire_all(&[name("other")]).await?,
+        Acquired::Expired,
+        "an acquire of an expired session after the clock stepped back"
+    );
     b.renew().await
 }
 
@@ -136,15 +159,12 @@ async fn after_a_step_back_a_dead_owner_is_over_within_a_lease(store: Shared) ->
     let b = Node::lasting(&store, "b").await?;
     let token = a.win("job").await?;
 
-    ensure!(
-        store.step_back(LEASE * 50),
-        "the clock could be set back when it was asked first, and now it cannot"
-    );
+    ensure!(store.step_back(LEASE * 50), "expected true from `step_back` as before, got false");
     b.renew().await?;
     let held = b.refused("job").await?;
     ensure!(
         held.remaining.is_none_or(|left| left <= LEASE + Duration::from_millis(1)),
-        "the clock stepped back, and its owner is said to have more than a lease left: {held:?}"
+        "expected at most one lease duration to remain after the clock stepped back, got {held:?}"
     );
 
     store.advance(LEASE / 2);
@@ -152,22 +172,30 @@ async fn after_a_step_back_a_dead_owner_is_over_within_a_lease(store: Shared) ->
 
     store.advance(LEASE / 2 + Duration::from_millis(20));
     let next = b.win("job").await?;
-    ensure!(next > token, "{next} is not above {token}");
+    ensure!(next > token, "expected a token above {token}, got {next}");
     Ok(())
 }
 
 async fn gets_nothing(node: &Node, other: &Node) -> Verdict {
-    ensure!(node.is_expired().await?, "its keep-alive is answered as if it lived");
-    ensure!(node.acquire_all(&[name("x"), name("y")]).await? == Acquired::Expired, "its acquire is judged");
     ensure!(
-        node.release("x", simba_backend::FencingToken::FIRST).await? == Released { step: None },
-        "its release counts"
+        node.is_expired().await?,
+        "expected Expired from the keep-alive of a session that is not alive, got a renewal"
+    );
+    ensure_eq!(
+        node.acquire_all(&[name("x"), name("y")]).await?,
+        Acquired::Expired,
+        "an acquire of a session that is not alive"
+    );
+    ensure_eq!(
+        node.release("x", simba_backend::FencingToken::FIRST).await?,
+        Released { step: None },
+        "a release of a session that is not alive"
     );
     // The acquire wrote nothing: the names are free, and consecutive tokens start at the first one.
     let token = other.win("x").await?;
     ensure!(
         !other.store.profile().capabilities.consecutive_tokens || token.get() == 1,
-        "the refused acquire used a token up"
+        "expected token 1, because a refused acquire uses none, got {token:?}"
     );
     Ok(())
 }
@@ -200,7 +228,7 @@ async fn close_frees_everything_at_once(store: Shared) -> Verdict {
     a.close().await?;
     for n in 0..100 {
         let token = b.win(&format!("job-{n}")).await?;
-        ensure!(token.get() > 1, "job-{n} has token {token:?} again");
+        ensure!(token.get() > 1, "expected a token above 1 for job-{n}, got {token:?}");
     }
     Ok(())
 }
@@ -233,7 +261,7 @@ async fn ids_are_never_used_again(store: Shared) -> Verdict {
     let mut seen = BTreeSet::new();
     for n in 0..50 {
         let node = Node::lasting(&store, "a").await?;
-        ensure!(seen.insert(node.session), "session {:?} came twice", node.session);
+        ensure!(seen.insert(node.session), "expected a new session ID, got {:?} again", node.session);
         if n % 2 == 0 {
             node.close().await?;
         }
@@ -272,7 +300,10 @@ async fn leases_of_all_lengths(store: Shared) -> Verdict {
             opened = node.open(lease, &owner, LIMIT).await;
         }
         let opened = opened.map_err(|e| e.to_string())?;
-        ensure!(opened.remaining <= lease && opened.granted <= lease, "{lease:?} became {opened:?}");
+        ensure!(
+            opened.remaining <= lease && opened.granted <= lease,
+            "expected a session of at most {lease:?}, got {opened:?}"
+        );
     }
     Ok(())
 }

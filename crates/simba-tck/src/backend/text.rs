@@ -77,11 +77,11 @@ async fn names_come_back_byte_for_byte(store: Shared) -> Verdict {
 
     let given: BTreeSet<String> = given.iter().map(ToString::to_string).collect();
     let listed: BTreeSet<_> = a.owned().await?.1.into_iter().map(|(name, _)| name).collect();
-    ensure!(listed == given, "given were {given:?}, and a keep-alive lists {listed:?}");
+    ensure!(listed == given, "expected a keep-alive to list {given:?}, got {listed:?}");
 
     let seen = page(&store, "", None, 100).await?;
     let seen: BTreeSet<_> = seen.leases.iter().map(|lease| lease.name.to_string()).collect();
-    ensure!(seen == given, "given were {given:?}, and inspect shows {seen:?}");
+    ensure!(seen == given, "expected inspect to list {given:?}, got {seen:?}");
     Ok(())
 }
 
@@ -111,7 +111,7 @@ async fn a_prefix_is_plain_text(store: Shared) -> Verdict {
     for (prefix, expected) in expected {
         let page = page(&store, prefix, None, 100).await?;
         let seen: Vec<_> = page.leases.iter().map(|lease| lease.name.as_str()).collect();
-        ensure!(seen == expected, "below {prefix:?} are {expected:?}, and {seen:?} are shown");
+        ensure!(seen == expected, "expected {expected:?} for the prefix {prefix:?}, got {seen:?}");
     }
     Ok(())
 }
@@ -128,21 +128,28 @@ async fn pages_of_every_size_are_whole_and_in_order(store: Shared) -> Verdict {
         let mut after = None;
         loop {
             let page = page(&store, "", after, limit).await?;
-            ensure!(page.leases.len() <= limit as usize, "{} records for {limit}", page.leases.len());
+            ensure!(
+                page.leases.len() <= limit as usize,
+                "expected at most {limit} records on a page, got {}",
+                page.leases.len()
+            );
             seen.extend(page.leases.into_iter().map(|lease| lease.name));
-            ensure!(seen.len() <= names.len(), "pages of {limit} show more than there is: {seen:?}");
-            ensure!(!page.more || seen.len() < names.len(), "pages of {limit}: there is nothing more");
+            ensure!(seen.len() <= names.len(), "expected each name once on pages of {limit}, got {seen:?}");
+            ensure!(
+                !page.more || seen.len() < names.len(),
+                "expected no more pages of {limit} after the last name, got `more`"
+            );
             if !page.more {
                 break;
             }
             after = seen.last().cloned();
         }
-        ensure!(seen == names, "pages of {limit} show {seen:?}, and should show {names:?}");
+        ensure!(seen == names, "expected {names:?} on pages of {limit}, got {seen:?}");
     }
 
     let gone = page(&store, "", Some(name("b.10.gone")), 1).await?;
     let next = gone.leases.first().map(|lease| lease.name.as_str());
-    ensure!(next == Some("b.11"), "behind b.10.gone comes b.11, and shown is {next:?}");
+    ensure!(next == Some("b.11"), "expected b.11 after b.10.gone, got {next:?}");
     Ok(())
 }
 
@@ -165,12 +172,16 @@ async fn an_owner_comes_back_as_it_was_given(store: Shared) -> Verdict {
         a.win("job").await?;
 
         let page = page(&store, "job", None, 1).await?;
-        let held = page.leases.first().and_then(|lease| lease.held.as_ref()).ok_or("it is held")?;
-        ensure!(*held.owner == owner, "{owner:?} comes back as {:?}", held.owner);
+        let held = page
+            .leases
+            .first()
+            .and_then(|lease| lease.held.as_ref())
+            .ok_or("expected a held lease, got no holder")?;
+        ensure!(*held.owner == owner, "expected inspect to return {owner:?}, got {:?}", held.owner);
 
         let b = Node::lasting(&store, "b").await?;
         let holder = b.refused("job").await?.holder;
-        ensure!(holder.as_deref() == Some(&owner), "{owner:?} is told to others as {holder:?}");
+        ensure!(holder.as_deref() == Some(&owner), "expected {owner:?} in the refusal, got {holder:?}");
         a.close().await?;
     }
     Ok(())
@@ -197,7 +208,7 @@ pub(super) async fn is_on(heard: &Heard, node: &Node) -> Verdict {
             return Ok(());
         }
     }
-    Err("a hundred leases were released, and the watch told of none".into())
+    Err("expected the watch to report one of a hundred releases, got no hint".into())
 }
 
 async fn a_watch_tells_of_every_lease_of_a_close(store: Shared) -> Verdict {
@@ -223,7 +234,10 @@ async fn a_watch_tells_of_every_lease_of_a_close(store: Shared) -> Verdict {
         }
         left.is_empty()
     });
-    ensure!(reported.await, "a close freed {left:?} too, and the watch does not report them");
+    ensure!(
+        reported.await,
+        "expected the watch to report {left:?}, which a close has freed, got no hint for them"
+    );
 
     watch.abort();
     Ok(())
@@ -237,6 +251,9 @@ async fn a_watch_ends_with_its_future(store: Shared) -> Verdict {
     let watch = tokio::spawn(async move { watcher.watch(sink).await });
     is_on(&heard, &a).await?;
     watch.abort();
-    ensure!(eventually(|| Arc::strong_count(&heard) == 1).await, "a dropped watch keeps its sink");
+    ensure!(
+        eventually(|| Arc::strong_count(&heard) == 1).await,
+        "expected a dropped watch to drop its sink, got a sink that is still referenced"
+    );
     Ok(())
 }
