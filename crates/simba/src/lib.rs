@@ -134,78 +134,58 @@
 
 pub mod rules;
 
-// The layers, from the bottom up. Each uses only those before it.
-pub mod clock;
+// The foundation.
 mod error;
-mod executor;
-mod fence;
-mod offer;
 #[cfg_attr(unix, path = "platform/unix.rs")]
 #[cfg_attr(windows, path = "platform/windows.rs")]
 mod platform;
 mod runtime;
-mod user_code;
 
-pub mod blocking;
-mod counters;
-mod job_status;
-mod last_claim;
-mod wait;
-
+// The lease client.
+mod client;
 mod driver;
 
-#[cfg(unix)]
-#[cfg_attr(not(simba_interface), doc(hidden))]
-pub mod control;
-#[cfg(windows)]
-use platform::control;
-
-mod metrics;
-
-mod client;
-
+// The primitives.
 mod election;
-
-mod lock;
-mod register;
-
-mod count;
-
-mod parts;
-
 pub mod group;
-pub mod keyed;
+mod lock;
+mod metadata;
 pub mod placement;
-pub mod presence;
-pub mod schedule;
 pub mod semaphore;
 
-mod any_lock;
-mod lock_or_term;
-
+// The scheduler. The modules before it do not know it, which `cargo xtask tidy` checks.
 #[cfg(feature = "jobs")]
-mod toml_entry;
-
-mod settings;
-
-#[cfg(feature = "jobs")]
+#[path = "schedule/jobs/mod.rs"]
 pub mod jobs;
+pub mod schedule;
+
+mod operations;
+
 #[cfg(feature = "memory")]
 pub mod testing;
 
 mod topics;
 
+pub use lock::keyed;
+#[cfg(unix)]
+#[cfg_attr(not(simba_interface), doc(hidden))]
+pub use operations::control;
+pub use operations::presence;
+#[cfg(windows)]
+use platform::control;
+pub use runtime::{blocking, clock};
+
+pub use client::settings::SettingsReader;
 pub use client::{Builder, Inspector, Simba, StoreOptions};
 pub use driver::Event;
+pub use election::fence::{FencedCell, Stale};
 pub use election::{Election, ElectionBuilder, Flow, Interrupt, OnError, Term};
 pub use error::{Error, ErrorKind, LeadError, TermExpired};
-pub use fence::{FencedCell, Stale};
 pub use lock::{Lock, LockAll, LockError, LockTerm, LockTerms};
+pub use runtime::wait::Completion;
 #[doc(inline)]
 pub use semaphore::{Permit, Semaphore};
-pub use settings::SettingsReader;
 pub use topics::{connecting, inspecting, leading, locking, observing};
-pub use wait::Completion;
 
 pub use simba_backend as backend;
 pub use simba_backend::{FencingToken, LeaseName, NameError, PlannedInstant, StaleWrite, TokenError};
@@ -241,7 +221,7 @@ pub use {
 // The plumbing of the CLI, Python and `simba-sqlx`.
 #[cfg(feature = "jobs")]
 #[cfg_attr(not(simba_interface), doc(hidden))]
-pub use toml_entry::TomlEntry;
+pub use client::settings::toml_entry::TomlEntry;
 #[cfg_attr(not(simba_interface), doc(hidden))]
 pub use {
     client::{GracePeriod, destination, plain_url, usual_url},
@@ -251,7 +231,7 @@ pub use {
 #[doc(hidden)]
 pub use {
     client::{OutageCause, OutageCauses},
-    lock_or_term::{LockOrTerm, Ownership},
+    lock::lock_or_term::{LockOrTerm, Ownership},
     simba_core::{FailureStreak, own_leases},
 };
 

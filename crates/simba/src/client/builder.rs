@@ -22,10 +22,9 @@ use crate::{
     control::{self, Location},
     driver::{Driver, Event, Parts},
     error::Error,
-    executor::Executor,
-    metrics::{self, MetricSet},
+    operations::metrics::{self, MetricSet},
     platform::host_name,
-    runtime,
+    runtime::{self, executor::Executor},
 };
 
 /// Configures a [`Simba`] client: its node label, its timing and its callbacks.

@@ -7,9 +7,12 @@ use std::{fmt, sync::Arc, time::Duration};
 use crate::{
     driver::{EndedTerm, Events, Shared},
     error::Error,
-    executor::Executor,
-    metrics, runtime,
-    wait::{Completion, lock},
+    operations::metrics,
+    runtime::{
+        self,
+        executor::Executor,
+        wait::{Completion, lock},
+    },
 };
 
 /// The client of a store, from which you create elections, locks, schedules and groups.

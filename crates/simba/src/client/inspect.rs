@@ -19,9 +19,7 @@ use crate::{
     clock::{BootClock, ClientClock, Clock},
     driver::new_store_id,
     error::Error,
-    runtime,
-    user_code::caught_call,
-    wait::lock,
+    runtime::{self, user_code::caught_call, wait::lock},
 };
 
 /// The number of records in a page.

@@ -14,7 +14,7 @@ use super::{OutageCause, OutageCauses};
 use crate::{
     blocking::block_on,
     driver::{Entry, Event, Events, Shared},
-    user_code::{caught_sync, panic_text},
+    runtime::user_code::{caught_sync, panic_text},
 };
 
 /// How long an observer's thread sleeps when it runs out of events. That batches them under load, without a

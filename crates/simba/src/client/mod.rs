@@ -14,9 +14,11 @@ mod destination;
 mod driver_url;
 mod grace_period;
 mod log;
+pub(crate) mod offer;
 mod outage_causes;
 mod records;
 mod servers;
+pub(crate) mod settings;
 mod signals;
 #[cfg(feature = "serde")]
 mod snapshot_form;

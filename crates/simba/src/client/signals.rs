@@ -5,7 +5,12 @@ use tokio::sync::oneshot;
 use tokio_util::sync::CancellationToken;
 
 use super::handle::Simba;
-use crate::{driver::Shared, error::Error, platform, runtime, wait::Completion};
+use crate::{
+    driver::Shared,
+    error::Error,
+    platform,
+    runtime::{self, wait::Completion},
+};
 
 /// `timeout` signals a process once by itself, and once more with its group. So signals within this time are
 /// one.

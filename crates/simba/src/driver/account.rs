@@ -5,7 +5,7 @@ use simba_core::RevokeReason;
 use std::sync::Arc;
 
 use super::{events::Event, loss::EndedTerm, registration::Use, shared::Shared};
-use crate::counters::LeaseKind;
+use crate::driver::counters::LeaseKind;
 
 impl Shared {
     /// Remembers a loss that showed only at the release of a lock, and returns its event. The term was

@@ -19,7 +19,7 @@ use tokio_util::sync::ReusableBoxFuture;
 use tracing::level_filters::LevelFilter;
 
 use super::loss::Loss;
-use crate::wait::lock;
+use crate::runtime::wait::lock;
 
 /// Something that happened in a client; see [`Simba::events`](crate::Simba::events) and
 /// [`Builder::on_event`](crate::Builder::on_event).

@@ -12,7 +12,7 @@ use std::{
 use tokio::task::AbortHandle;
 
 use super::{events::Event, input::Input, shared::Shared};
-use crate::user_code::{caught, driver_panicked};
+use crate::runtime::user_code::{caught, driver_panicked};
 
 /// A backend need not report that its watch has begun. It is assumed to listen after this time, which allows
 /// for a login.

@@ -12,7 +12,7 @@ use simba_backend::{DynBackend, Effect, Expiry, Failure, FailureKind, Identity, 
 use std::{num::NonZeroUsize, sync::Mutex, time::Duration};
 
 use super::{events::Event, timeout::bounded};
-use crate::wait::lock;
+use crate::runtime::wait::lock;
 
 #[derive(Debug)]
 pub(crate) struct KnownStore {

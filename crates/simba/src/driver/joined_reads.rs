@@ -34,7 +34,7 @@ use super::{
     shared::Shared,
     timeout::bounded,
 };
-use crate::{error::Error, wait::lock};
+use crate::{error::Error, runtime::wait::lock};
 
 /// The most records in one call. They are much larger than claims.
 pub(crate) const RECORD_PAGE: u32 = 100;

@@ -16,7 +16,7 @@ use super::{
     shared::Shared,
     stored_number::StoredNumber,
 };
-use crate::{error::Error, wait::lock};
+use crate::{error::Error, runtime::wait::lock};
 
 /// A request for a lock, and later the lock. Dropping it leaves the queue, or releases the lock in the
 /// background.

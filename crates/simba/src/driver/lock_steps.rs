@@ -14,7 +14,7 @@ use super::{
     locks::{Queue, Request, State, Table},
     shared::Shared,
 };
-use crate::{clock::timer_now, error::Error, wait::lock};
+use crate::{clock::timer_now, error::Error, runtime::wait::lock};
 
 /// The table of locks, while it is locked.
 pub(super) struct LockSteps<'a> {

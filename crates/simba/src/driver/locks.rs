@@ -28,7 +28,7 @@ use super::{
     events::{Event, Publisher},
     lock_mailbox::{Demand, FailedAttempt, Mail, Mailbox, Obstacle, RequestId},
 };
-use crate::wait::lock;
+use crate::runtime::wait::lock;
 
 #[derive(Default)]
 pub(crate) struct Locks {

@@ -9,7 +9,7 @@ use std::{
     time::Duration,
 };
 
-use crate::wait::lock;
+use crate::runtime::wait::lock;
 
 /// Why a term was lost: what happened since the last successful renewal. As text, it also says what to
 /// change.

@@ -4,7 +4,7 @@ use simba_backend::{Acquired, Failure, KeepAlive, Outcome as Judged};
 use simba_core::{Instant, Reply, Request};
 
 use super::{renewals::Sent, shared::Shared};
-use crate::counters::{Outcome, Times};
+use crate::driver::counters::{Outcome, Times};
 
 /// A call without a result yet.
 pub(super) struct Measured {

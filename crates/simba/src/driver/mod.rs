@@ -10,6 +10,7 @@
 //! code that blocks every other thread cannot make a keep-alive late. No user code runs on that thread.
 
 mod account;
+pub(crate) mod counters;
 mod direct_calls;
 mod event_description;
 mod event_table;

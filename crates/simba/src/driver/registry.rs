@@ -15,7 +15,7 @@ use super::{
     registration::{Pause, Registration, RunningWork, Use},
     shared::Shared,
 };
-use crate::{error::Error, wait::lock};
+use crate::{error::Error, runtime::wait::lock};
 
 impl Shared {
     /// Takes a name for an election, a schedule or a group.

@@ -8,7 +8,7 @@ use simba_core::{Instant, Reply, RevokeReason};
 use std::{sync::Mutex, time::Duration};
 
 use super::loss::Loss;
-use crate::wait::lock;
+use crate::runtime::wait::lock;
 
 /// If the engine wakes up later than this, the process was paused. A busy machine causes shorter delays.
 const LATE: Duration = Duration::from_millis(200);

@@ -28,7 +28,7 @@ use super::{
     shutdown::Shutdown,
     terms::TermTable,
 };
-use crate::{clock::ClientClock, counters::Counters, error::Error, wait::lock};
+use crate::{clock::ClientClock, driver::counters::Counters, error::Error, runtime::wait::lock};
 
 /// The name of a semaphore, its slots, and whether its permits are preemptible.
 pub(crate) type SemaphoreKey = (LeaseName, u32, bool);

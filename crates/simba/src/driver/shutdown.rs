@@ -14,7 +14,7 @@ use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 
 use super::shared::Shared;
-use crate::wait::lock;
+use crate::runtime::wait::lock;
 
 /// How far a client has got with stopping.
 #[derive(Default)]

@@ -5,7 +5,7 @@ use simba_core::semaphore::{record_name, slot_of};
 use std::collections::BTreeSet;
 
 use super::{lock_mailbox::CountRead, shared::Shared, stored_number::StoredNumber};
-use crate::wait::lock;
+use crate::runtime::wait::lock;
 
 /// The name under which the count of a slot's semaphore is recorded.
 fn record_of(slot: &LeaseName) -> Option<LeaseName> {

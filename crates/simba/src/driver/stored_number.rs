@@ -5,7 +5,7 @@
 
 use simba_backend::{Claim, PlannedInstant};
 
-/// The number in the last claim of one of Simba's own leases; see [`register`](crate::register).
+/// The number in the last claim of one of Simba's own leases; see [`register`](crate::metadata::register).
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct StoredNumber(PlannedInstant);
 

@@ -39,7 +39,11 @@ use super::{
     waits::Waits,
     wake::{self, Precision},
 };
-use crate::{clock::ClientClock, counters::Counters, user_code::caught_sync, wait::lock};
+use crate::{
+    clock::ClientClock,
+    driver::counters::Counters,
+    runtime::{user_code::caught_sync, wait::lock},
+};
 
 /// The maximum number of inputs to handle before the outputs are executed.
 const MAX_INPUTS: usize = 1_024;

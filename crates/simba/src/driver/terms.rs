@@ -5,7 +5,7 @@ use simba_core::{Instant, Term, TermId};
 use std::sync::Mutex;
 use tokio_util::sync::CancellationToken;
 
-use crate::wait::lock;
+use crate::runtime::wait::lock;
 
 /// It has an entry only for a term that somebody waits for or works under: a lease that is merely held costs
 /// nothing here.

@@ -3,7 +3,7 @@
 use simba_backend::{Effect, Failure, FailureKind, Roughly};
 use std::{future::Future, time::Duration};
 
-use crate::user_code::caught_call;
+use crate::runtime::user_code::caught_call;
 
 /// Waits for a call no longer than its limit, and turns a panic of the backend into a failure.
 pub(super) async fn bounded<T>(

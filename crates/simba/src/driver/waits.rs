@@ -16,7 +16,7 @@ use super::{
     shared::Shared,
     timeout::bounded,
 };
-use crate::wait::lock;
+use crate::runtime::wait::lock;
 
 /// The most queues that one call leaves.
 const MAX_LEAVES: usize = 100;

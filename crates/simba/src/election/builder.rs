@@ -20,10 +20,9 @@ use super::{
 };
 use crate::{
     blocking::block_on,
-    client::Simba,
+    client::{Simba, offer::Offer},
     driver::{Input, Registration},
     error::{Error, LeadError},
-    offer::Offer,
     placement, runtime,
 };
 

@@ -17,7 +17,7 @@ use super::{
 use crate::{
     driver::{FailedAttempt, Input, LateId, Pause, Registration, RunningWork, Shared, Use},
     error::Error,
-    wait::{Completion, lock},
+    runtime::wait::{Completion, lock},
 };
 
 /// Whether this node leads, as the client knows it.

@@ -10,7 +10,7 @@ use std::{any::Any, fmt::Debug, sync::Arc, time::Duration};
 use super::contender::Contender;
 use crate::{
     driver::{Pause, Shared},
-    wait::Completion,
+    runtime::wait::Completion,
 };
 
 /// What a handover waits for.

@@ -23,7 +23,7 @@ use crate::{
     client::Simba,
     error::Error,
     placement,
-    wait::{Completion, lock},
+    runtime::wait::{Completion, lock},
 };
 
 /// A handle to a running election or schedule. Use it to ask who leads, to step down, or to stop.

@@ -10,7 +10,7 @@ use crate::{
     client::{Simba, process},
     driver::Event,
     error::Error,
-    wait::lock,
+    runtime::wait::lock,
 };
 
 /// How long a reply of the store serves further callers. A standby that redirects every request then costs

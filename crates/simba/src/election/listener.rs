@@ -6,7 +6,7 @@ use std::future::Future;
 use super::{mailbox::Mailbox, reporter::Message, term::Term};
 use crate::{
     driver::Event,
-    user_code::{caught, panic_text, within},
+    runtime::user_code::{caught, panic_text, within},
 };
 
 /// Callbacks for when this node gains and loses a lease. Register them with

@@ -9,6 +9,7 @@ mod term;
 
 mod builder;
 mod contender;
+pub(crate) mod fence;
 mod finish;
 mod handle;
 mod leader;

@@ -15,7 +15,7 @@ use super::{
 use crate::{
     driver::{ElectionObserver, Event, FailedAttempt, Input, Registration, Shared},
     error::Error,
-    wait::lock,
+    runtime::wait::lock,
 };
 
 /// A message for the task that runs the user code of an election.

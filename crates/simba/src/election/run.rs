@@ -10,8 +10,8 @@ use super::{
     term::{Term, WorkGuard},
     work::{Flow, WorkOutput},
 };
-use crate::{
-    runtime,
+use crate::runtime::{
+    self,
     user_code::{Panic, caught, caught_sync, within, within_sync},
 };
 

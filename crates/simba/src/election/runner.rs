@@ -22,8 +22,10 @@ use super::{
 use crate::{
     driver::Event,
     error::{Error, LeadError, TermExpired},
-    user_code::{Panic, caught_sync, panic_text},
-    wait::lock,
+    runtime::{
+        user_code::{Panic, caught_sync, panic_text},
+        wait::lock,
+    },
 };
 
 /// How often the pause after a failure is doubled.

@@ -18,7 +18,10 @@ use super::{
     term::{Term, WorkGuard},
     work::Interrupt,
 };
-use crate::{error::Error, runtime, user_code};
+use crate::{
+    error::Error,
+    runtime::{self, user_code},
+};
 
 impl Term {
     /// Starts a task that belongs to the term. In a scheduled run, use

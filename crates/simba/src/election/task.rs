@@ -4,7 +4,7 @@ use simba_backend::BoxFuture;
 use std::{future::Future, pin::pin, time::Duration};
 
 use super::{contender::EndGuard, mailbox::Mailbox, reporter::Message};
-use crate::{driver::Shared, offer::Unstarted};
+use crate::{client::offer::Unstarted, driver::Shared};
 
 /// The fields are dropped in this order, so that a stop completes after the user's values are gone.
 pub(super) struct ElectionTask {

@@ -17,8 +17,7 @@ use crate::{
     blocking::block_on_while,
     driver::{Input, Shared},
     error::TermExpired,
-    runtime,
-    wait::lock,
+    runtime::{self, wait::lock},
 };
 
 /// One period in which this node owns a lease. It tells your work whether it may continue, and carries the

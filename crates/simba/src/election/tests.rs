@@ -22,7 +22,7 @@ use crate::{
     clock::{ClientClock, Clock, ManualClock},
     driver::{Driver, Event, Parts, Shared},
     error::Error,
-    wait::lock,
+    runtime::wait::lock,
 };
 
 fn parts(pid: u32, clock: &ManualClock) -> Parts {

@@ -6,7 +6,7 @@ use std::{collections::BTreeMap, fmt};
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 
-use crate::{election::Term, wait::Completion};
+use crate::{election::Term, runtime::wait::Completion};
 
 /// The argument passed to the work of a partition.
 #[derive(Clone, Debug)]

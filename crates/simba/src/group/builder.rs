@@ -14,14 +14,16 @@ use super::{
     stalls::Stalls,
 };
 use crate::{
-    client::Simba,
-    count,
+    client::{
+        Simba,
+        offer::{Idle, Offer},
+    },
     driver::Shared,
     election::{Flow, Interrupt, OnError, Term, WorkOutput},
     error::Error,
     lock::LockError,
-    offer::{Idle, Offer},
-    wait::lock,
+    metadata::count,
+    runtime::wait::lock,
 };
 
 /// Work that is split into partitions, which Simba spreads evenly over all nodes that join the group.

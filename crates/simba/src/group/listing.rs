@@ -7,9 +7,9 @@ use std::collections::BTreeMap;
 use super::view::{GroupRecord, groups};
 use crate::{
     client::{Inspector, or_none},
-    count,
     driver::StoredNumber,
     error::Error,
+    metadata::count,
 };
 
 /// Marks a retired group. It holds the group's [`generation`] at that time, so the next member ends the

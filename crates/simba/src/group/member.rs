@@ -25,12 +25,12 @@ use tokio::sync::watch;
 use super::{assignment::Assignment, floor, gate::Gate, membership::Membership, stalls::Stalls, view::View};
 use crate::{
     client::{Inspector, Simba},
-    count,
     driver::Event,
     election::{Election, Term},
     error::Error,
     lock::LockTerm,
-    wait::{Completion, lock},
+    metadata::count,
+    runtime::wait::{Completion, lock},
 };
 
 /// How many partitions a member releases at a time, to raise their tokens.

@@ -10,7 +10,7 @@ use std::{
     time::Duration,
 };
 
-use crate::{election::Term, wait::lock};
+use crate::{election::Term, runtime::wait::lock};
 
 /// The latest run of each partition.
 #[derive(Clone)]

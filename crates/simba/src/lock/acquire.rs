@@ -17,8 +17,7 @@ use super::{
 };
 use crate::{
     client::Simba,
-    counters::Outcome,
-    driver::{Demand, FailedAttempt, LockKind, LockRequest, Obstacle, StoredNumber},
+    driver::{Demand, FailedAttempt, LockKind, LockRequest, Obstacle, StoredNumber, counters::Outcome},
     election::Term,
     error::{Error, ErrorKind},
 };

@@ -14,8 +14,11 @@
 //! caller has taken is released.
 
 mod acquire;
+pub(crate) mod any_lock;
 mod error;
 mod joint;
+pub mod keyed;
+pub(crate) mod lock_or_term;
 mod many;
 mod term;
 mod together;

@@ -16,8 +16,7 @@ use std::{collections::VecDeque, future::poll_fn, iter::once, pin::pin, task::Po
 use super::{acquire::Lock, error::LockError, term::LockTerm};
 use crate::{
     client::Simba,
-    counters::Outcome,
-    driver::{Demand, LockRequest},
+    driver::{Demand, LockRequest, counters::Outcome},
 };
 
 /// How often a task tries all its missing locks. Then it takes them one by one, so that the attempts for many

@@ -12,7 +12,9 @@ use simba_core::placement::Preference;
 use tokio::sync::Notify;
 
 use super::board::Board;
-use crate::{client::Simba, driver::Event, election::Contender, error::Error, lock::LockError, wait::lock};
+use crate::{
+    client::Simba, driver::Event, election::Contender, error::Error, lock::LockError, runtime::wait::lock,
+};
 
 /// The most rounds in a renew interval. Changes that come faster are published together.
 const MAX_ROUNDS: u32 = 5;

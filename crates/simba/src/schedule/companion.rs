@@ -31,8 +31,8 @@ use super::{
 use crate::{
     driver::{Event, StoredNumber},
     election::{Contender, Leadership},
-    job_status::between,
     lock::{LockError, LockTerm},
+    schedule::job_status::between,
 };
 
 /// How often this node asks for the pattern of one leader. An older version announces none.

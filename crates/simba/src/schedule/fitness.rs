@@ -6,11 +6,10 @@ use std::sync::Arc;
 use super::plan::Plan;
 use crate::{
     blocking::block_on,
+    client::offer::{Idle, Offer},
     election::Contender,
-    executor::Executor,
-    offer::{Idle, Offer},
     placement::set_eligible,
-    runtime,
+    runtime::{self, executor::Executor},
 };
 
 /// Calls it once per renew interval, until the definition is replaced or the schedule is over. The check is

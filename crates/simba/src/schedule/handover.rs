@@ -22,7 +22,7 @@ use super::{
     runs::Runs,
     stored::journal::{Change, Journal},
 };
-use crate::{election::Term, job_status::between, wait::lock};
+use crate::{election::Term, runtime::wait::lock, schedule::job_status::between};
 
 /// The next run of one term, whichever definitions of the schedule lead in it.
 pub(super) struct NextRun {

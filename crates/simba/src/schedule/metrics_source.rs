@@ -22,12 +22,14 @@ use super::{
 };
 use crate::{
     client::{Inspector, or_none},
-    counters::{Outcome, Times},
-    driver::Registration,
+    driver::{
+        Registration,
+        counters::{Outcome, Times},
+    },
     election::Contender,
     error::Error,
-    job_status::{Facts, Status},
-    wait::lock,
+    runtime::wait::lock,
+    schedule::job_status::{Facts, Status},
 };
 
 /// The bounds for runs of a schedule.

@@ -78,6 +78,8 @@ mod client_state;
 mod companion;
 mod fitness;
 mod handover;
+mod job_status;
+mod last_claim;
 mod local;
 mod metrics_source;
 mod operator;
@@ -101,9 +103,9 @@ mod throttle;
 mod tick;
 mod work;
 
-pub use crate::job_status::{State, Status};
 pub use alerts::{Alert, AlertKind};
 pub use builder::{Schedule, up_to};
+pub use job_status::{State, Status};
 pub use operator::{
     cancel::CancelError,
     commands::{PauseOptions, Paused},

@@ -31,7 +31,7 @@ use super::client_state::ClientState;
 use crate::{
     driver::{Shared, record_batch},
     error::Error,
-    wait::lock,
+    runtime::wait::lock,
 };
 
 /// Only views and metrics need a leader to poll the pause, and a standby the leader's definition. A client

@@ -37,7 +37,7 @@ use tokio::sync::Notify;
 use tokio_util::sync::CancellationToken;
 
 use super::stored::last_seen::LastSeen;
-use crate::{job_status::between, wait::lock};
+use crate::{runtime::wait::lock, schedule::job_status::between};
 
 /// How long it counts that a standby has missed no run. This node may read a new claim at any time.
 const STANDBYS_KNOWN_FOR: Duration = Duration::from_secs(1);

@@ -7,7 +7,7 @@ use simba_backend::LeaseName;
 use simba_core::Instant;
 
 use super::client_state::ClientState;
-use crate::{driver::Shared, wait::lock};
+use crate::{driver::Shared, runtime::wait::lock};
 
 /// Long enough for a few scrapes.
 const SHOWN_FOR: Duration = Duration::from_secs(600);

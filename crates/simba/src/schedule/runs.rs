@@ -9,7 +9,7 @@ use std::{
 use tokio::sync::Notify;
 
 use super::metrics_source::RunCounters;
-use crate::{driver::Shared, wait::lock};
+use crate::{driver::Shared, runtime::wait::lock};
 
 /// How long the term stays valid for work that begins after a stop, unless the lease duration is shorter.
 /// With the default handover after it, that fits into the 30 seconds of Kubernetes and gunicorn.

@@ -18,9 +18,8 @@ use super::{
 use crate::{
     driver::{Input, Shared},
     election::{Contender, Flow, Term},
-    executor::Executor,
     placement,
-    wait::lock,
+    runtime::{executor::Executor, wait::lock},
 };
 
 /// The started schedules of one client.

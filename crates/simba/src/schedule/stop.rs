@@ -15,7 +15,7 @@ use super::runs::{HeldBack, Runs, StopTime};
 use crate::{
     driver::{Event, Pause, Shared},
     election::{AttemptLink, Contender, Election, Finisher},
-    wait::Completion,
+    runtime::wait::Completion,
 };
 
 impl Election {

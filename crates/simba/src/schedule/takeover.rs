@@ -9,7 +9,7 @@ use simba_core::schedule::{
 };
 use simba_schedule::When;
 
-use crate::job_status::{between, earlier, end, settle_counterparts};
+use crate::schedule::job_status::{between, earlier, end, settle_counterparts};
 
 /// How long the change from one definition to the next may take on a busy host. It needs no call to the
 /// store.

@@ -15,7 +15,7 @@ use std::{
 use tokio::sync::Semaphore;
 
 use super::client_state::ClientState;
-use crate::{driver::Shared, wait::lock};
+use crate::{driver::Shared, runtime::wait::lock};
 
 /// The size of a group. Two are in flight, so that the store is not idle between them.
 const GROUP: usize = 50;

@@ -24,8 +24,7 @@ use crate::{
     election::{AttemptLink, Interrupt, Scope, Subtask, Term},
     error::Error,
     lock::LockTerm,
-    runtime,
-    wait::lock,
+    runtime::{self, wait::lock},
 };
 
 /// The argument of a scheduled run: the time that it is for, and the term under which it runs.

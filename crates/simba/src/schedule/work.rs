@@ -11,8 +11,10 @@ use super::tick::Tick;
 use crate::{
     driver::Shared,
     election::{Flow, WorkOutput},
-    executor::{Executor, Task},
-    user_code::{caught, caught_sync, panic_text, within},
+    runtime::{
+        executor::{Executor, Task},
+        user_code::{caught, caught_sync, panic_text, within},
+    },
 };
 
 /// Returns why this node cannot do the work.

@@ -15,10 +15,10 @@ use tracing::Instrument;
 use super::search::Slots;
 use crate::{
     client::Simba,
-    count,
     election::Term,
     error::Error,
     lock::{LockError, LockTerm, wait_span},
+    metadata::count,
 };
 
 /// A limit on concurrent work: at most [`slots`](Self::slots) tasks, on all nodes together, hold a

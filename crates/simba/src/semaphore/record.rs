@@ -4,7 +4,7 @@ use simba_backend::{LeaseName, LeaseRecord};
 use simba_core::semaphore::{self, record_name};
 use std::collections::BTreeMap;
 
-use crate::{client::Inspector, count, driver::StoredNumber, error::Error};
+use crate::{client::Inspector, driver::StoredNumber, error::Error, metadata::count};
 
 /// A semaphore in the store.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -18,11 +18,11 @@ use super::{
 };
 use crate::{
     client::Simba,
-    count,
-    counters::Outcome,
+    driver::counters::Outcome,
     error::Error,
     lock::{InTheWay, Lock, LockError, LockTerm, SlotAttempt},
-    wait::lock,
+    metadata::count,
+    runtime::wait::lock,
 };
 
 /// How often a task reads the count while another one records it. That takes a few round trips, once in

@@ -17,7 +17,7 @@ use crate::{
     driver::{SemaphoreKey, Shared},
     error::Error,
     lock::{Lock, LockError, LockTerm},
-    wait::lock,
+    runtime::wait::lock,
 };
 
 struct Waiters {

@@ -23,8 +23,8 @@ use crate::{
     driver::{Driver, Parts, Shared},
     election::Term,
     group::Partition,
+    runtime::wait::lock,
     schedule::Tick,
-    wait::lock,
 };
 
 /// Longer than a test takes, also in a debugger.

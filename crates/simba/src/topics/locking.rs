@@ -1,6 +1,3 @@
 //! The minor types of locks. Start with [`Lock`](crate::Lock).
 
-pub use crate::{
-    any_lock::AnyLock,
-    lock::{Acquire, AcquireAll, InTheWay, JointTerm},
-};
+pub use crate::lock::{Acquire, AcquireAll, InTheWay, JointTerm, any_lock::AnyLock};

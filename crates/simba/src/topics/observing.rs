@@ -6,5 +6,5 @@ pub use simba_core::{ElectionView, Role, SessionEnd, SessionStatus, SessionView}
 pub use crate::{
     client::Snapshot,
     driver::{EndedTerm, EventDescription, Events, Loss, Severity},
-    metrics::MetricSet,
+    operations::metrics::MetricSet,
 };

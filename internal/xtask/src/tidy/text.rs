@@ -33,7 +33,7 @@ const SWEEPS: &str = "internal/simba-sim/tests/client/";
 
 /// The only files that read a clock of the operating system.
 const CLOCKS: &[&str] = &[
-    "crates/simba/src/clock.rs",
+    "crates/simba/src/runtime/clock.rs",
     "crates/simba-store/src/platform.rs",
     "crates/simba-sql/src/sqlite/worker.rs",
     // The limits of calls to a server, on the runtime's clock; and the server's own beside this host's, for a

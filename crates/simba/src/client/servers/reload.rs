@@ -23,7 +23,7 @@ use crate::{
     client::{store_options::StoreOptions, usual_url::usual_url},
     clock::{BootClock, Clock},
     error::Error,
-    user_code::{caught, caught_call, driver_panicked},
+    runtime::user_code::{caught, caught_call, driver_panicked},
 };
 
 /// The least time between two reads of the URL. A burst of denied calls then causes one read.

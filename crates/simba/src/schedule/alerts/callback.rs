@@ -20,20 +20,24 @@ use super::{
     rules::Rules,
 };
 use crate::{
-    client::Simba,
+    client::{
+        Simba,
+        offer::{Idle, Offer},
+    },
     driver::Shared,
     election::WorkOutput,
     error::Error,
-    executor::Executor,
-    offer::{Idle, Offer},
-    runtime,
+    runtime::{
+        self,
+        executor::Executor,
+        user_code::{caught_sync, panic_text, within_sync},
+        wait::lock,
+    },
     schedule::{
         client_state::ClientState,
         started::Started,
         work::{OnOutcome, call_within},
     },
-    user_code::{caught_sync, panic_text, within_sync},
-    wait::lock,
 };
 
 const ROUTE: &str = "on_alert";

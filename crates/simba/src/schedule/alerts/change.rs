@@ -4,7 +4,7 @@ use serde::{Deserialize, Serialize};
 use simba_backend::PlannedInstant;
 use simba_core::schedule::{Run, RunOutcome};
 
-use crate::job_status::{GRACE, earlier};
+use crate::schedule::job_status::{GRACE, earlier};
 
 /// The kind of an alert about a job.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]

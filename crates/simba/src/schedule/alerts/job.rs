@@ -16,7 +16,7 @@ use super::{
     rules::Rules,
     view::View,
 };
-use crate::job_status::{GRACE, State, between};
+use crate::schedule::job_status::{GRACE, State, between};
 
 /// How often the state is read while a run is overdue.
 pub(super) const CHECK_INTERVAL: Duration = Duration::from_secs(20);

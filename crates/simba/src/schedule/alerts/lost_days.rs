@@ -23,7 +23,7 @@ use super::{
     change::{Change, Condition, Position},
     view::View,
 };
-use crate::job_status::{Facts, between};
+use crate::schedule::job_status::{Facts, between};
 
 const HOUR: Duration = Duration::from_secs(3_600);
 

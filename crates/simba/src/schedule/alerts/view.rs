@@ -12,8 +12,10 @@ use simba_schedule::When;
 use super::{change::Position, rules::Rules};
 use crate::{
     clock::millis,
-    job_status::{GRACE, State, Status, end, later},
-    schedule::ScheduleRecord,
+    schedule::{
+        ScheduleRecord,
+        job_status::{GRACE, State, Status, end, later},
+    },
 };
 
 pub(super) struct View<'a> {

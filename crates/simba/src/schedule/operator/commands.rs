@@ -9,8 +9,10 @@ use super::listing::ScheduleRecord;
 use crate::{
     client::{Inspector, READS_PAUSES, or_none},
     error::Error,
-    job_status::later,
-    schedule::stored::history::{self, HISTORY},
+    schedule::{
+        job_status::later,
+        stored::history::{self, HISTORY},
+    },
 };
 
 /// The options of [`Inspector::pause_schedule`].

@@ -15,13 +15,15 @@ use crate::{
     client::{Inspector, READS_PAUSES, or_none},
     driver::StoredNumber,
     error::Error,
-    job_status::{Facts, Status},
     placement::{self, Candidate},
-    schedule::stored::{
-        definition,
-        history::{self, HISTORY},
-        patterns::{self, LedBy},
-        warnings::{self, WARNINGS, Warning},
+    schedule::{
+        job_status::{Facts, Status},
+        stored::{
+            definition,
+            history::{self, HISTORY},
+            patterns::{self, LedBy},
+            warnings::{self, WARNINGS, Warning},
+        },
     },
 };
 

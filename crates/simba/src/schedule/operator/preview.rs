@@ -8,14 +8,12 @@ use simba_core::schedule::{Account, Agenda, Calendar, Pause, Run, RunOutcome, Sp
 use simba_schedule::{ScheduleOptions, When, text};
 
 use super::{difference::Difference, listing::ScheduleRecord};
-use crate::{
+use crate::schedule::{
     job_status::later,
     last_claim::last_claim,
-    schedule::{
-        plan::policy,
-        stored::definition,
-        takeover::{PauseRead, Predecessor, Takeover},
-    },
+    plan::policy,
+    stored::definition,
+    takeover::{PauseRead, Predecessor, Takeover},
 };
 
 /// How a definition compares with the one that has led last.

@@ -16,10 +16,14 @@ use super::{
 use crate::{
     driver::Event,
     election::Flow,
-    job_status::{between, usual_duration},
     lock::{LockError, LockTerm},
-    schedule::{queue::QueueStage, runs::RunGuard, stored::journal::Change},
-    wait::lock,
+    runtime::wait::lock,
+    schedule::{
+        job_status::{between, usual_duration},
+        queue::QueueStage,
+        runs::RunGuard,
+        stored::journal::Change,
+    },
 };
 
 /// A shorter wait is not recorded. A free lock takes less, so it costs no write to the history.

@@ -14,12 +14,15 @@ use super::{
     supervisor::Supervisor,
 };
 use crate::{
-    counters::{Outcome, Timer},
-    driver::{Event, Shared},
+    driver::{
+        Event, Shared,
+        counters::{Outcome, Timer},
+    },
     election::{AttemptLink, Interrupt, Leftovers, Scope},
-    job_status::{Facts, MIN_HANG, between, later},
+    runtime::wait::lock,
     schedule::{
         alerts::are_lost_days,
+        job_status::{Facts, MIN_HANG, between, later},
         operator::cancel,
         outcome::{self, StopReason},
         plan::restarts,
@@ -28,7 +31,6 @@ use crate::{
         tick::Tick,
         work::OnOutcome,
     },
-    wait::lock,
 };
 
 const NEXT_RUN_FIRST: &str = "the next scheduled run comes first";

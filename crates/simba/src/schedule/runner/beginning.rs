@@ -12,16 +12,16 @@ use simba_schedule::When;
 use super::{Lead, Over};
 use crate::{
     driver::Event,
-    job_status::later,
-    last_claim::last_claim,
+    runtime::wait::lock,
     schedule::{
         alerts::are_lost_days,
+        job_status::later,
+        last_claim::last_claim,
         plan::{missed_text, restarts},
         queue::QueueStage,
         takeover::{PauseRead, Predecessor, Start, Takeover},
         throttle::{self, Turn},
     },
-    wait::lock,
 };
 
 /// What a term makes of the records.

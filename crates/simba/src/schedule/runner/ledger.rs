@@ -20,8 +20,8 @@ use super::{Lead, Over};
 use crate::{
     client::or_none,
     election::Flow,
-    job_status::between,
     schedule::{
+        job_status::between,
         operator::cancel,
         stored::{history, journal::Change},
         takeover::{PauseRead, settle_by_history},

@@ -46,8 +46,8 @@ use super::{
 use crate::{
     driver::{Event, Shared},
     election::{Flow, Term},
-    job_status::between,
-    wait::lock,
+    runtime::wait::lock,
+    schedule::job_status::between,
 };
 
 /// The longest sleep without reading the wall clock. If the clock is set forward, a run starts at most this

@@ -11,10 +11,12 @@ use simba_core::schedule::{Calendar, Moved, RunEnd};
 use super::{EndedRun, Lead, Over};
 use crate::{
     election::Flow,
-    job_status::{between, later},
     placement::begin_move,
-    schedule::stored::journal::Change,
-    wait::lock,
+    runtime::wait::lock,
+    schedule::{
+        job_status::{between, later},
+        stored::journal::Change,
+    },
 };
 
 /// After a step-down for failed runs, a node attracts the job again after this many scheduled times. So a

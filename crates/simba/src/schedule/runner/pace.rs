@@ -9,7 +9,7 @@ use simba_backend::{FencingToken, LeaseName};
 use simba_core::{Instant, semaphore::record_name};
 
 use super::Lead;
-use crate::{job_status::GRACE, schedule::queue::QueueStage};
+use crate::schedule::{job_status::GRACE, queue::QueueStage};
 
 /// The longest time between two looks at the queue.
 pub(super) const LOOK_INTERVAL: Duration = Duration::from_secs(15);

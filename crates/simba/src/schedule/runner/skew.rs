@@ -7,7 +7,7 @@ use simba_backend::{PlannedInstant, Roughly};
 use simba_core::schedule::{Calendar, Step, TOLERATED_SKEW};
 
 use super::Lead;
-use crate::{job_status::between, schedule::stored::journal::Change};
+use crate::schedule::{job_status::between, stored::journal::Change};
 
 pub(super) struct Skew {
     is_logged: bool,

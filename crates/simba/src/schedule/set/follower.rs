@@ -19,7 +19,11 @@ use crate::{
     driver::{Event, Shared},
     election::{Election, Flow},
     error::Error,
-    executor::Executor,
+    runtime::{
+        executor::Executor,
+        user_code::{caught_sync, panic_text},
+        wait::lock,
+    },
     schedule::{
         alerts::{AlertKind, callback, resend::Resend},
         builder::Schedule,
@@ -27,8 +31,6 @@ use crate::{
         tick::Tick,
         work::call_within,
     },
-    user_code::{caught_sync, panic_text},
-    wait::lock,
 };
 
 /// The longest wait after a failed load. A node whose first load fails has no jobs until the next one.

@@ -29,11 +29,13 @@ pub use entries::SetEntry;
 use self::follower::{Configure, Follower, Load, Loader, Template};
 use super::{builder::Schedule, tick::Tick};
 use crate::{
-    client::Simba,
+    client::{
+        Simba,
+        offer::{Idle, Offer},
+    },
     election::WorkOutput,
     error::Error,
-    offer::{Idle, Offer},
-    wait::Completion,
+    runtime::wait::Completion,
 };
 
 const DEFAULT_REFRESH: Duration = Duration::from_secs(60);

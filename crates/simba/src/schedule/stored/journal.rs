@@ -30,11 +30,11 @@ use crate::{
     driver::{Event, Shared},
     election::Term,
     error::Error,
+    runtime::wait::lock,
     schedule::{
         client_state::ClientState,
         throttle::{self, Turn},
     },
-    wait::lock,
 };
 
 /// The most changes that wait for the store. More would only push each other out of the history.

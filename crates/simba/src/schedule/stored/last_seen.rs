@@ -14,8 +14,8 @@ use simba_backend::{Claim, FencingToken, LeaseName, PlannedInstant, Record, Reco
 use crate::{
     driver::{Event, Shared},
     error::Error,
+    runtime::wait::lock,
     schedule::client_state::ClientState,
-    wait::lock,
 };
 
 #[derive(Debug, Default)]

@@ -6,7 +6,7 @@
 //!
 //! # The idea
 //! The name of a lease is a text. Each pattern of a schedule has a lease `SCHEDULE.p:PATTERN`. Its
-//! [register](crate::register) says which term has led with this pattern last, and when it began. So the
+//! [register](crate::metadata::register) says which term has led with this pattern last, and when it began. So the
 //! pattern in force is the latest one, if it belongs to the current term. Nobody holds its lease for longer
 //! than it takes to write the number.
 //!
@@ -27,7 +27,7 @@ use crate::{
     client::Simba,
     driver::StoredNumber,
     lock::{LockError, LockTerm},
-    register::{self, Unwritten},
+    metadata::register::{self, Unwritten},
 };
 
 /// Ends a pattern that was cut; its hash follows.

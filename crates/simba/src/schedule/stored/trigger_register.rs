@@ -10,7 +10,7 @@
 //! * *Step in as the leader.* The request would wait for as long as the schedule has a leader.
 //!
 //! # The idea
-//! A [register](crate::register) under the lease `SCHEDULE.t:` has the time of the last request and its
+//! A [register](crate::metadata::register) under the lease `SCHEDULE.t:` has the time of the last request and its
 //! progress. Only the holder of that lease changes it, so two processes never take or withdraw the same
 //! request. The leader looks there between two runs. It writes that it has taken the request before it starts
 //! the run.
@@ -38,8 +38,8 @@ use crate::{
     driver::StoredNumber,
     error::Error,
     lock::{LockError, LockTerm},
-    register::{self, Unwritten},
-    wait::lock,
+    metadata::register::{self, Unwritten},
+    runtime::wait::lock,
 };
 
 /// The bits for the progress.

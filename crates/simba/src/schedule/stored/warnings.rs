@@ -9,7 +9,7 @@ use serde::{Deserialize, Serialize};
 use simba_backend::{LeaseName, NodeLabel, PlannedInstant, Record, RecordKind};
 
 use super::history;
-use crate::{client::Inspector, error::Error, job_status::between};
+use crate::{client::Inspector, error::Error, schedule::job_status::between};
 
 pub(crate) const WARNINGS: RecordKind = RecordKind::new("warnings");
 

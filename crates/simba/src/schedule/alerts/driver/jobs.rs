@@ -17,7 +17,7 @@ use simba_core::{
 
 use super::{Alerts, WatchedJob};
 use crate::{
-    job_status::{GRACE, between, later},
+    runtime::wait::lock,
     schedule::{
         alerts::{
             advice::Advice,
@@ -27,9 +27,9 @@ use crate::{
             route::Route,
             view::View,
         },
+        job_status::{GRACE, between, later},
         stored::{journal::Journal, last_seen::LastSeen},
     },
-    wait::lock,
 };
 
 /// An alert about one job.

@@ -31,9 +31,8 @@ use crate::{
     client::{Inspector, Simba},
     clock::Clock,
     error::Error,
-    job_status::earlier,
-    schedule::{ScheduleRecord, started::Started, stored::journal::Journal},
-    wait::lock,
+    runtime::wait::lock,
+    schedule::{ScheduleRecord, job_status::earlier, started::Started, stored::journal::Journal},
 };
 
 const ALERT: RecordKind = RecordKind::new("alert");

@@ -12,16 +12,18 @@ use simba_core::SessionStatus;
 
 use super::{Alerts, WatchedJob};
 use crate::{
-    job_status::earlier,
-    schedule::alerts::{
-        advice::Advice,
-        job::{Delivery, Occasion},
-        outage::{Access, UNREADABLE_AFTER, Undelivered},
-        record::AlertRecord,
-        route::{Route, node_routes},
-        view::View,
+    runtime::wait::lock,
+    schedule::{
+        alerts::{
+            advice::Advice,
+            job::{Delivery, Occasion},
+            outage::{Access, UNREADABLE_AFTER, Undelivered},
+            record::AlertRecord,
+            route::{Route, node_routes},
+            view::View,
+        },
+        job_status::earlier,
     },
-    wait::lock,
 };
 
 /// How many jobs one summary names. A webhook may post only its subject, so all must fit there.

@@ -14,6 +14,7 @@ use crate::{
     client::Inspector,
     driver::RECORD_PAGE,
     error::Error,
+    runtime::wait::lock,
     schedule::{
         ScheduleRecord,
         alerts::{
@@ -22,7 +23,6 @@ use crate::{
         },
         throttle,
     },
-    wait::lock,
 };
 
 /// A listing also has the leases that announce a job's expression, and those that mark other definitions.

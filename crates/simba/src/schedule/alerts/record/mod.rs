@@ -14,9 +14,9 @@ use super::{
     rules::Rules,
     view::View,
 };
-use crate::{
+use crate::schedule::{
     job_status::{GRACE, between, earlier, end, later},
-    schedule::stored::history,
+    stored::history,
 };
 
 /// The process that is sending alerts, and its time when it last made progress. Others compare it only with

@@ -10,7 +10,7 @@ use std::{
 };
 use tokio_util::sync::{CancellationToken, WaitForCancellationFutureOwned};
 
-use crate::user_code;
+use crate::runtime::user_code;
 
 /// Locks a mutex, ignoring poison. Its data must be consistent wherever a panic can occur.
 pub(crate) fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {

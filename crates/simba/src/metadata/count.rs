@@ -21,7 +21,7 @@ use crate::{
     driver::StoredNumber,
     error::Error,
     lock::{LockError, LockTerm},
-    register::{self, Unwritten},
+    metadata::register::{self, Unwritten},
 };
 
 /// The bits of the stored number that hold the count.

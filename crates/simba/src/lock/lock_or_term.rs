@@ -5,9 +5,8 @@ use simba_core::{RevokeReason, semaphore::slot_of};
 use std::{future::poll_fn, pin::pin, task::Poll, time::Duration};
 
 use crate::{
-    any_lock::AnyLock,
     election::Term,
-    lock::{LockError, LockTerms},
+    lock::{LockError, LockTerms, any_lock::AnyLock},
 };
 
 /// A lock to acquire, or a term that the caller has already.

@@ -8,7 +8,7 @@ use simba_core::{
     semaphore,
 };
 
-use crate::{client::Inspector, count, driver::StoredNumber, error::Error};
+use crate::{client::Inspector, driver::StoredNumber, error::Error, metadata::count};
 
 impl Inspector {
     /// Returns the partitions and slots of this name: those of the recorded count, even if nobody has held

@@ -2,7 +2,7 @@
 
 use std::{borrow::Cow, time::Duration};
 
-use crate::counters::{Reading, Times};
+use crate::driver::counters::{Reading, Times};
 
 /// The labels of a sample.
 pub(super) type Labels = Vec<(&'static str, Cow<'static, str>)>;

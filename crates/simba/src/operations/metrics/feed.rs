@@ -17,9 +17,8 @@ use super::{
     family::{Family, Labels, Samples},
 };
 use crate::{
-    counters::Reading,
-    driver::Shared,
-    user_code::{caught_sync, panic_text},
+    driver::{Shared, counters::Reading},
+    runtime::user_code::{caught_sync, panic_text},
 };
 
 /// How often the recorder gets new values: more often than a usual scrape.
@@ -48,10 +47,12 @@ impl Feed {
         loop {
             let begun = self.client.clock.now();
             if let Err(panic) = caught_sync(|| self.hand_over()) {
+                // Users' filters name this target.
                 tracing::error!(
-                    "the metrics recorder panicked and will receive no more metrics: {}",
-                    panic_text(&panic)
-                );
+                target: "simba::metrics::feed",
+                                    "the metrics recorder panicked and will receive no more metrics: {}",
+                                    panic_text(&panic)
+                                );
                 return;
             }
 
@@ -256,7 +257,7 @@ mod tests {
 
     #[test]
     fn new_observations_keep_their_buckets_and_their_sum() {
-        let times = crate::counters::Histogram::new(&[0.1, 1.0]);
+        let times = crate::driver::counters::Histogram::new(&[0.1, 1.0]);
         times.observe(Duration::from_millis(100));
         let before = times.read();
         assert_eq!(since(None, &before), [(0.1, 1)]);

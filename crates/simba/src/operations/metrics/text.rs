@@ -130,7 +130,7 @@ mod tests {
 
     #[test]
     fn buckets_count_all_that_is_shorter() {
-        let times = crate::counters::Histogram::new(&[0.5, 2.0]);
+        let times = crate::driver::counters::Histogram::new(&[0.5, 2.0]);
         for millis in [250, 500, 1_000, 3_000] {
             times.observe(std::time::Duration::from_millis(millis));
         }

@@ -1,6 +1,6 @@
 //! The time series that the rules in `monitoring/alerts.yml` read. A test of `simba-axum` compares the two.
 
-use crate::{counters::Outcome, job_status::State};
+use crate::{driver::counters::Outcome, schedule::State};
 
 pub(super) const FAMILIES: [&str; 12] = [
     "simba_leader",

@@ -23,8 +23,7 @@ use super::{
 use crate::{
     clock::{BootClock, Clock},
     driver::{Event, Shared},
-    runtime,
-    wait::lock,
+    runtime::{self, wait::lock},
 };
 
 const VARIABLE: &str = "SIMBA_DRAINABLE";

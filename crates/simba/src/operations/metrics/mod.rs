@@ -19,7 +19,7 @@ pub(crate) use set::choose;
 use std::sync::Arc;
 
 use self::text::Text;
-use crate::{driver::Shared, wait::lock};
+use crate::{driver::Shared, runtime::wait::lock};
 
 /// The metrics of a client as text.
 pub(crate) fn text(client: &Arc<Shared>) -> String {

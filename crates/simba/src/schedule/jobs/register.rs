@@ -7,7 +7,7 @@ use super::{
     job::{Job, Start},
     settings::{JobSettings, JobsError},
 };
-use crate::{client::Simba, election::Election, error::Error, group::GroupTask, wait::Completion};
+use crate::{client::Simba, election::Election, error::Error, group::GroupTask, runtime::wait::Completion};
 
 /// Starts a job whose settings are right, and adds it to the others.
 type Ready<S> = Box<dyn FnOnce(S, &mut Jobs) -> Result<(), Error>>;

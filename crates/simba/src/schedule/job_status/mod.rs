@@ -14,7 +14,7 @@ use simba_backend::{Claim, PlannedInstant};
 use simba_core::schedule::{Account, Calendar, History, OwedList, Pause, Run, RunOutcome};
 use simba_schedule::When;
 
-use crate::{clock::millis, last_claim::last_claim};
+use crate::{clock::millis, schedule::last_claim::last_claim};
 
 /// By default a run may start this late before the state is [`State::Overdue`]. That covers a failover, and
 /// clocks that differ.

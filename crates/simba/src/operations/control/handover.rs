@@ -20,7 +20,7 @@ use crate::{
     client::Simba,
     clock::millis,
     driver::{Event, Events, Pause, Registration, RunningWork, Shared},
-    wait::lock,
+    runtime::wait::lock,
 };
 
 /// Work that is being killed for a lost lease has ended within this time.

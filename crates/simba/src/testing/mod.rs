@@ -57,7 +57,7 @@ use tokio::sync::watch;
 use crate::{
     client::{Builder, Simba},
     clock::{BootClock, Clock, ManualClock, RuntimeClock},
-    wait::lock,
+    runtime::wait::lock,
 };
 
 pub use arguments::{lose, partition, retry_of, term, term_with_token, tick, tick_at};

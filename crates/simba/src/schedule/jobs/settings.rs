@@ -8,8 +8,8 @@ use simba_schedule::{
 use std::collections::BTreeSet;
 
 use super::job::Attribute;
-use crate::{
-    settings::environment,
+use crate::client::settings::{
+    environment,
     toml_entry::{TomlEntry, Value},
 };
 

@@ -4,6 +4,8 @@
 mod reader;
 #[cfg(feature = "jobs")]
 mod session;
+#[cfg(feature = "jobs")]
+pub(crate) mod toml_entry;
 mod values;
 
 #[cfg(feature = "jobs")]

@@ -10,10 +10,12 @@ use super::{
     set::{self, MetricSet},
 };
 use crate::{
-    counters::{Counters, Histogram},
-    driver::{Shared, Use},
+    driver::{
+        Shared, Use,
+        counters::{Counters, Histogram},
+    },
+    runtime::wait::lock,
     schedule::{Reported, RunCounters, State, recent_removals},
-    wait::lock,
 };
 
 /// It has one sample for each schedule, in every set.

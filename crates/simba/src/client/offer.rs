@@ -22,8 +22,10 @@ use tokio_util::sync::CancellationToken;
 
 use crate::{
     driver::{Event, Shared},
-    executor::{Executor, Task},
-    runtime,
+    runtime::{
+        self,
+        executor::{Executor, Task},
+    },
 };
 
 /// A task before its first poll.

@@ -8,7 +8,7 @@ use simba_schedule::text::duration;
 
 use crate::{
     client::{Builder, StoreOptions},
-    metrics::MetricSet,
+    operations::metrics::MetricSet,
 };
 
 /// The keys of the table `[session]`.
