@@ -75,8 +75,6 @@ mod builder;
 #[doc(hidden)]
 pub mod alerts;
 mod client_state;
-mod companion;
-mod fitness;
 mod handover;
 mod job_status;
 mod last_claim;
@@ -88,6 +86,7 @@ mod plan;
 mod poller;
 mod progress;
 mod queue;
+mod readiness;
 mod removals;
 mod retire;
 #[doc(hidden)]
@@ -101,6 +100,7 @@ mod stored;
 mod takeover;
 mod throttle;
 mod tick;
+mod watcher;
 mod work;
 
 pub use alerts::{Alert, AlertKind};

@@ -10,10 +10,9 @@ use simba_backend::LeaseName;
 
 use super::{
     client_state::ClientState,
-    companion::Watcher,
-    fitness,
     plan::{Context, Plan},
-    runner,
+    readiness, runner,
+    watcher::Watcher,
 };
 use crate::{
     driver::{Input, Shared},
@@ -70,7 +69,7 @@ impl Started {
     fn start_watchers(&self, contender: &Arc<Contender>, plan: &Plan) {
         Watcher::start(&self.context, contender, plan);
         placement::set_preference(&self.context.client, contender, plan.preference());
-        fitness::watch(self.executor.clone(), contender, plan);
+        readiness::watch(self.executor.clone(), contender, plan);
     }
 
     pub(super) fn plan(&self) -> Arc<Plan> {

@@ -12,7 +12,7 @@ use tokio_util::sync::CancellationToken;
 
 use super::{
     entries::{Entries, Job},
-    trouble::{Applied, BadEntry, LogEntry, ProblemTracker},
+    problems::{Applied, BadEntry, LogEntry, ProblemTracker},
 };
 use crate::{
     client::Simba,

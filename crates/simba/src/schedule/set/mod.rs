@@ -15,7 +15,7 @@
 
 mod entries;
 mod follower;
-mod trouble;
+mod problems;
 
 use std::{fmt, sync::Arc, time::Duration};
 

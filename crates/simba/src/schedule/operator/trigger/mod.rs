@@ -1,10 +1,10 @@
-//! Asking for a manual run, for the `present` or for a `past` time.
+//! Asking for a manual run, either now (`run_now`) or for a `past` time.
 
 mod error;
 mod handle;
 mod past;
-mod present;
 mod run;
+mod run_now;
 
 pub use error::{NotStarted, TriggerError};
 pub use handle::Trigger;
