@@ -3,6 +3,7 @@
 
 mod crates;
 mod guarantees;
+mod layers;
 mod limits;
 mod links;
 mod release;
@@ -38,6 +39,7 @@ pub(crate) fn run() -> Vec<String> {
     faults.extend(sources.iter().flat_map(shell::check));
     let words = guarantees::words(&sources);
     faults.extend(guarantees::check(&sources, &words));
+    faults.extend(layers::check(&sources));
     faults.extend(limits::check(&sources));
     faults.extend(links::check(&sources));
     faults.extend(test_files::check(&sources));
