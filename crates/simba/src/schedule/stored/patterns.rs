@@ -6,9 +6,9 @@
 //!
 //! # The idea
 //! The name of a lease is a text. Each pattern of a schedule has a lease `SCHEDULE.p:PATTERN`. Its
-//! [register](crate::metadata::register) says which term has led with this pattern last, and when it began. So the
-//! pattern in force is the latest one, if it belongs to the current term. Nobody holds its lease for longer
-//! than it takes to write the number.
+//! [register](crate::metadata::register) says which term has led with this pattern last, and when it began.
+//! So the pattern in force is the latest one, if it belongs to the current term. Nobody holds its lease for
+//! longer than it takes to write the number.
 //!
 //! A node that stands by with another pattern holds the lease of its own pattern, so that everybody can see
 //! it.

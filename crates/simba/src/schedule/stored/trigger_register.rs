@@ -10,10 +10,10 @@
 //! * *Step in as the leader.* The request would wait for as long as the schedule has a leader.
 //!
 //! # The idea
-//! A [register](crate::metadata::register) under the lease `SCHEDULE.t:` has the time of the last request and its
-//! progress. Only the holder of that lease changes it, so two processes never take or withdraw the same
-//! request. The leader looks there between two runs. It writes that it has taken the request before it starts
-//! the run.
+//! A [register](crate::metadata::register) under the lease `SCHEDULE.t:` has the time of the last request
+//! and its progress. Only the holder of that lease changes it, so two processes never take or withdraw the
+//! same request. The leader looks there between two runs. It writes that it has taken the request before it
+//! starts the run.
 //!
 //! What a crash, a delay or a lost reply leaves behind:
 //! * a request that nobody takes: it expires, because whoever waits renews its time.
