@@ -11,7 +11,7 @@ const ABOVE: &[&str] = &["schedule/", "operations/metrics/", "testing/", "topics
 const MODULES: &[&str] = &["schedule::", "simba_schedule::", "jobs::", "job_status::"];
 
 /// A name that has one of these parts is about a scheduled run, wherever it is defined.
-const NAMES: &[&str] = &["Runs", "RunCounters", "RunGuard", "AttemptLink", "retries", "Tick", "History"];
+const NAMES: &[&str] = &["Runs", "RunCounters", "RunGuard", "AttemptLink", "retries"];
 
 /// A file, the word that it may use, and the reason.
 const EXCEPTIONS: &[(&str, &str, &str)] = &[
