@@ -64,7 +64,7 @@ class Callback:
 
     def _start(self, request: _native.Request) -> None:
         if len(self._running) >= self.max_threads:
-            return request.fail(f"{self.most_threads} earlier calls have not returned yet")
+            return request.fail(f"{self.max_threads} earlier calls have not returned yet")
 
         self._running.add(request)
         try:
