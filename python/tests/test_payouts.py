@@ -70,8 +70,8 @@ def until_check_alerts(site: Site, day: date) -> None:
     assert "to repair or mark as done" in site.type("simba history check-payouts")
 
 
-def repair_monday(site: Site) -> None:
-    site.type(f"simba repair payouts --at {berlin(MONDAY).isoformat()}")
+def repair_monday(site: Site, flags: str = "") -> None:
+    site.type(f"simba repair payouts --at {berlin(MONDAY).isoformat()} {flags}")
 
 
 @row("the run crashes each host that starts it")
@@ -207,7 +207,7 @@ def run_now_after_midnight(site: Site) -> None:
 
     # Monday's check has just caught up and alerted, so Tuesday's is too early for a reminder.
     until_check_alerts(site, WEDNESDAY)
-    repair_monday(site)
+    repair_monday(site, "--even-if-cleared")
     site.type("simba trigger check-payouts --wait")
     site.assert_paid_once(MONDAY, TUESDAY, WEDNESDAY)
 
