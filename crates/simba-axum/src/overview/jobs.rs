@@ -199,7 +199,7 @@ fn detail(job: &ScheduleRecord, status: &Status, owed: &OwedList, now: PlannedIn
         parts.push(format!("owes {bound}{count} {}", if count == 1 { "run" } else { "runs" }));
     }
 
-    // Without a run in progress, one run that is due is no backlog.
+    // Without a run in progress, a single due run is not a backlog.
     match waiting_runs(job, owed, now) {
         1 if status.is_running => parts.push("1 run waiting".to_owned()),
         0 | 1 => {}

@@ -10,7 +10,7 @@ use std::{
 };
 use tokio_util::sync::CancellationToken;
 
-use super::{lock_mailbox::LockKind, shared::Shared};
+use super::lock_mailbox::LockKind;
 
 /// The names of elections, schedules and groups, each with its registration.
 pub(crate) type Names = HashMap<LeaseName, Weak<dyn Registration>>;
@@ -34,11 +34,6 @@ pub(crate) enum Pause {
 }
 
 impl Pause {
-    /// Whether it belongs to a drain that was ended early.
-    pub(crate) fn is_cancelled(self, client: &Shared) -> bool {
-        matches!(self, Self::Until(_)) && client.is_drain_cancelled()
-    }
-
     pub(crate) fn left(self, now: Instant) -> Duration {
         match self {
             Self::For(long) => long,

@@ -9,7 +9,7 @@ use std::{
     future::Future,
     sync::{
         Arc, Mutex, Weak,
-        atomic::{AtomicBool, AtomicU64, Ordering},
+        atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering},
     },
     time::Duration,
 };
@@ -23,9 +23,8 @@ use super::{
     locks::Locks,
     loss::EndedTerms,
     process::Process,
-    registration::{Names, RunningWork},
+    registration::{Names, Pause, RunningWork},
     renewals::Renewals,
-    shutdown::Shutdown,
     terms::TermTable,
 };
 use crate::{clock::ClientClock, driver::counters::Counters, error::Error, runtime::wait::lock};
@@ -88,6 +87,18 @@ pub(crate) struct Semaphores {
     pub(crate) slot_counts: Mutex<HashMap<LeaseName, u32>>,
     /// The preemptible semaphores in use.
     pub(super) standbys: Mutex<Vec<Weak<LeaseName>>>,
+}
+
+/// How far a client has got with stopping.
+#[derive(Default)]
+pub(super) struct Shutdown {
+    pub(super) grace: Mutex<Duration>,
+    /// Each stop that waits for work has a receiver.
+    pub(super) delayed_stops: watch::Sender<()>,
+    /// The number of tasks for which a close waits.
+    pub(super) unfinished: AtomicUsize,
+    pub(super) has_begun: AtomicBool,
+    pub(super) is_closing: AtomicBool,
 }
 
 /// The session's state, for those who wait for a change.
@@ -169,9 +180,9 @@ impl Shared {
         Some(until.saturating_since(self.clock.now())).filter(|left| !left.is_zero())
     }
 
-    /// Whether the last drain was ended early, or there has been none.
-    pub(crate) fn is_drain_cancelled(&self) -> bool {
-        self.drain.borrow().is_none()
+    /// Whether this pause belongs to a drain that was ended early.
+    pub(crate) fn is_pause_cancelled(&self, pause: Pause) -> bool {
+        matches!(pause, Pause::Until(_)) && self.drain.borrow().is_none()
     }
 
     /// How long an election that starts now waits for the end of a drain. A task that holds a lock may need

@@ -3,10 +3,7 @@
 //! The close revokes all locks, so it comes after the work that may still need one.
 
 use std::{
-    sync::{
-        Arc, Mutex, Weak,
-        atomic::{AtomicBool, AtomicUsize, Ordering},
-    },
+    sync::{Arc, Weak, atomic::Ordering},
     time::Duration,
 };
 
@@ -15,18 +12,6 @@ use tokio_util::sync::CancellationToken;
 
 use super::shared::Shared;
 use crate::runtime::wait::lock;
-
-/// How far a client has got with stopping.
-#[derive(Default)]
-pub(super) struct Shutdown {
-    grace: Mutex<Duration>,
-    /// Each stop that waits for work has a receiver.
-    delayed_stops: watch::Sender<()>,
-    /// The number of tasks for which a close waits.
-    pub(super) unfinished: AtomicUsize,
-    pub(super) has_begun: AtomicBool,
-    pub(super) is_closing: AtomicBool,
-}
 
 impl Shared {
     /// How long a stop lets a step of the work continue in its term.

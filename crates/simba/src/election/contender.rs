@@ -364,7 +364,7 @@ impl Registration for Contender {
         }
 
         Box::pin(async move {
-            if pause.is_cancelled(&self.shared) {
+            if self.shared.is_pause_cancelled(pause) {
                 return;
             }
             if self.is_task() && waits {

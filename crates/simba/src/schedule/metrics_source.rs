@@ -4,7 +4,6 @@
 //! leads, so that a lone node's alerts do not resolve while it steps down.
 
 use std::{
-    any::Any,
     sync::{
         Arc, Mutex, OnceLock, Weak,
         atomic::{AtomicUsize, Ordering},
@@ -16,17 +15,10 @@ use simba_backend::{FencingToken, LeaseName, PlannedInstant, RecordKind, RecordV
 use simba_core::schedule::{Pause, RunOutcome};
 use simba_schedule::When;
 
-use super::{
-    runs::Runs,
-    stored::{history, journal::Journal},
-};
+use super::stored::{history, journal::Journal};
 use crate::{
     client::{Inspector, or_none},
-    driver::{
-        Registration,
-        counters::{Outcome, Times},
-    },
-    election::Contender,
+    driver::counters::{Outcome, Times},
     error::Error,
     runtime::wait::lock,
     schedule::job_status::{Facts, Status},
@@ -52,13 +44,6 @@ impl Default for RunCounters {
 }
 
 impl RunCounters {
-    /// The counters of a name in use, if that is a schedule.
-    pub(crate) fn of(registration: &dyn Registration) -> Option<Arc<Self>> {
-        let registration: &dyn Any = registration;
-        let runs = Runs::of(registration.downcast_ref::<Contender>()?)?;
-        Some(Arc::clone(&runs.counters))
-    }
-
     pub(crate) fn report(&self, now: PlannedInstant, leads: bool) -> Reported {
         let source = self.status.get().and_then(Weak::upgrade);
         source.map(|source| source.report(now, leads)).unwrap_or_default()

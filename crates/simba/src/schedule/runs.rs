@@ -3,13 +3,18 @@
 
 use simba_core::Instant;
 use std::{
+    any::Any,
     sync::{Arc, Mutex},
     time::Duration,
 };
 use tokio::sync::Notify;
 
 use super::metrics_source::RunCounters;
-use crate::{driver::Shared, runtime::wait::lock};
+use crate::{
+    driver::{Registration, Shared},
+    election::{Contender, Finisher},
+    runtime::wait::lock,
+};
 
 /// How long the term stays valid for work that begins after a stop, unless the lease duration is shorter.
 /// With the default handover after it, that fits into the 30 seconds of Kubernetes and gunicorn.
@@ -77,7 +82,22 @@ impl Drop for RunGuard<'_> {
     }
 }
 
+impl RunCounters {
+    /// The counters of a name in use, if that is a schedule.
+    pub(crate) fn of(registration: &dyn Registration) -> Option<Arc<Self>> {
+        let registration: &dyn Any = registration;
+        let runs = Runs::of(registration.downcast_ref::<Contender>()?)?;
+        Some(Arc::clone(&runs.counters))
+    }
+}
+
 impl Runs {
+    /// The runs of this election, if it is a schedule.
+    pub(super) fn of(election: &Contender) -> Option<Arc<Self>> {
+        let finisher: Arc<dyn Any + Send + Sync> = Arc::<dyn Finisher>::clone(election.finisher()?);
+        finisher.downcast().ok()
+    }
+
     /// Begins a run, unless runs are held back.
     pub(super) fn begin(&self) -> Option<RunGuard<'_>> {
         let mut state = lock(&self.state);

@@ -9,7 +9,7 @@
 //! continues, because the next run could begin before the task does.
 
 use simba_backend::BoxFuture;
-use std::{any::Any, sync::Arc, time::Duration};
+use std::{sync::Arc, time::Duration};
 
 use super::runs::{HeldBack, Runs, StopTime};
 use crate::{
@@ -40,7 +40,7 @@ impl Election {
     /// Like [`stop`](Self::stop), but a schedule first finishes the run in progress, with its retries, and
     /// starts no other. The lease is renewed meanwhile. Nothing happens until you await the result.
     ///
-    /// If that run itself awaits it, it resolves at once, and the schedule stops when the run has finished.
+    /// If that run itself awaits it, it resolves immediately, and the schedule stops when the run has finished.
     ///
     /// # Cancel safety
     /// If you drop the future before the run has finished, the schedule continues.
@@ -111,7 +111,7 @@ impl Finisher for Runs {
             let held_back = self.hold_back();
 
             // The drain may have ended before this task began, which has lifted no hold.
-            if pause.is_cancelled(&election.shared) {
+            if election.shared.is_pause_cancelled(pause) {
                 return;
             }
 
@@ -149,12 +149,6 @@ impl Finisher for Runs {
 }
 
 impl Runs {
-    /// The runs of this election, if it is a schedule.
-    pub(super) fn of(election: &Contender) -> Option<Arc<Self>> {
-        let finisher: Arc<dyn Any + Send + Sync> = Arc::<dyn Finisher>::clone(election.finisher()?);
-        finisher.downcast().ok()
-    }
-
     /// Waits until the run has finished, or has had its time.
     async fn let_run_finish(&self, election: &Contender, grace: Duration, is_starting: bool) {
         let shared = &election.shared;
