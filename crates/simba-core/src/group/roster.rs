@@ -197,8 +197,8 @@ impl<M: Copy + Ord> Roster<M> {
     /// The moves of a member towards the last target.
     ///
     /// It gives up at most `max` of the partitions that it owns at a time, and immediately all others
-    /// that it contends for. A member that did not see itself in the last look (`None`), or has no part in the
-    /// target, has a wrong view. It moves nothing.
+    /// that it contends for. A member that did not see itself in the last look (`None`), or has no part in
+    /// the target, has a wrong view. It moves nothing.
     ///
     /// ```
     /// use core::time::Duration;

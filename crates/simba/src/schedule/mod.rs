@@ -81,6 +81,7 @@ mod last_claim;
 mod local;
 mod metrics_source;
 mod operator;
+mod options;
 mod outcome;
 mod plan;
 mod poller;
@@ -104,7 +105,7 @@ mod watcher;
 mod work;
 
 pub use alerts::{Alert, AlertKind};
-pub use builder::{Schedule, up_to};
+pub use builder::Schedule;
 pub use job_status::{State, Status};
 pub use operator::{
     cancel::CancelError,
@@ -114,6 +115,7 @@ pub use operator::{
     repair::Refused,
     trigger::{NotStarted, Trigger, TriggerError, TriggeredRun},
 };
+pub use options::up_to;
 pub use outcome::StopReason;
 pub use set::{ScheduleEach, ScheduleSet, SetEntry};
 pub use simba_core::schedule::{

@@ -40,7 +40,8 @@ impl Election {
     /// Like [`stop`](Self::stop), but a schedule first finishes the run in progress, with its retries, and
     /// starts no other. The lease is renewed meanwhile. Nothing happens until you await the result.
     ///
-    /// If that run itself awaits it, it resolves immediately, and the schedule stops when the run has finished.
+    /// If that run itself awaits it, it resolves immediately, and the schedule stops when the run has
+    /// finished.
     ///
     /// # Cancel safety
     /// If you drop the future before the run has finished, the schedule continues.
