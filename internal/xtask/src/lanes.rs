@@ -1,8 +1,24 @@
 //! Which tests may run at the same time.
 //!
 //! Most tests in real time wait for a lease or a process, so one test per core leaves the processor idle. But
-//! leases expire, and a test with a short deadline fails without a bug if it has to wait for a core. Those
-//! tests are listed here, and run before the others.
+//! leases expire, and a test with a short deadline fails without a bug if it has to wait for a core. The
+//! runner therefore puts each test in a lane, and prints the lane next to each program's time.
+//!
+//! | lane | tests | how many run at once |
+//! |---|---|---|
+//! | alone | [`ALONE`]; in the last tier, all in real time | one per core, before the next two lanes |
+//! | sleeping | the CLI's other tests without a server | three per core, alongside one paired program |
+//! | paired | all others in real time | two programs, each with one test per core |
+//! | background | the engine's tests and the simulations | one per core, at idle priority |
+//!
+//! [`ALONE`] lists the tests with a deadline of about two seconds or less, and those that flood the machine.
+//! The tests in the background read no real clock, so a stall cannot fail them. Conformance suites choose
+//! their own number of concurrent cases: those on etcd and `ZooKeeper` mostly sleep, so several share one
+//! server.
+//!
+//! In CI, the steps that only lint and the build of `simba-sqlx` also run in the background. The summary
+//! shows when each step started and how long it took. A background step gets only the processor time that the
+//! others leave, so its duration is not its cost.
 
 use std::fmt;
 

@@ -11,6 +11,14 @@
 //!
 //! Callers are cancelled and nodes crash after the faults too. That is normal use, and a client may lose no
 //! wake-up through it.
+//!
+//! Promptness is a rule because the normal retry hides every lost wake-up from a test that only waits. It
+//! applies once the clients have had time to recover from the last network fault. The bound is seven round
+//! trips, plus one reservation for each dead waiter, plus one poll on a store that polls. [`State::max_wait`]
+//! gives the reason for each part, and adds the search for a semaphore's slot.
+//!
+//! There is one exception. A release notifies two waiters. If the first is dead and the second does not come
+//! either, the others have only their normal retry. `docs/contributing/adr/0032-queues.md` explains why.
 
 use std::{collections::BTreeMap, ops::Range};
 

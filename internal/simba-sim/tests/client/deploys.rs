@@ -1,4 +1,7 @@
 //! What the start and the handover of many schedules cost, and that the runs which are due go first.
+//!
+//! The tests start a thousand schedules on a slow store and hand them over. They count the calls, and check
+//! that the runs which come due meanwhile start once and soon.
 
 use std::{
     sync::{Arc, Mutex},

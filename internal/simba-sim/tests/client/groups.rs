@@ -2,6 +2,8 @@
 //!
 //! Each run of a partition writes to the rows of its keys. A row accepts only a token above that of the run
 //! before, whichever partition that had.
+//!
+//! Members also restart and are cut off. After the faults, every key must have an owner.
 
 use std::{
     collections::BTreeMap,

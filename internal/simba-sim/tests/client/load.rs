@@ -1,4 +1,6 @@
 //! Liveness on stores with latency and a limited service rate. Nothing fails but what the load breaks.
+//!
+//! The tests cover slow links, overload by one node, and a thousand nodes that want one lock.
 
 use std::{
     sync::{Arc, Mutex},

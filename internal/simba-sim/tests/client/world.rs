@@ -1,5 +1,9 @@
-//! A world: the seed draws a store and a few bursts of callers. Nodes crash in any burst, and the network
-//! fails in some.
+//! A world of real clients. The seed draws how the store wakes waiters: by polls, a turnstile, a broadcast or
+//! queues. It also draws a few bursts of callers, which use locks, keyed locks, `lock_all`, a semaphore, an
+//! election and a schedule.
+//!
+//! In any burst, callers are cancelled or time out, and nodes crash. In some bursts the network also delays
+//! and loses messages.
 
 use std::{
     collections::BTreeMap,

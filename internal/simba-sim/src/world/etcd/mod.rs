@@ -13,6 +13,8 @@
 //! The model is simpler than the real one. A transaction executes at the instant at which it reaches a member
 //! with a majority, and is lost otherwise. A client asks one member in a call, and the next one after a call
 //! without a reply. At most one member is cut off at a time.
+//!
+//! Tokens are revisions. The model also has etcd's whole seconds and late answers.
 
 use std::{
     collections::{BTreeMap, BTreeSet},

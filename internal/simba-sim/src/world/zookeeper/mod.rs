@@ -11,6 +11,8 @@
 //! The model is simpler than the real one. The leader executes a write at the instant at which it arrives. A
 //! reply names the session of its connection; the real client must ask for that. At most one server is cut
 //! off at a time.
+//!
+//! Tokens are the numbers of transactions. A client that returns may get another session.
 
 use std::{
     collections::{BTreeMap, BTreeSet},

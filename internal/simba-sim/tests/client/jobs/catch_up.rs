@@ -1,4 +1,12 @@
 //! The retries of runs that catch up. They cost no other run, and build up no backlog.
+//!
+//! Under `missed = "last=N"`, later runs wait for the retries of a run that catches up. In all random worlds,
+//! `retries_happen` checks that these retries come and finish in time, and `owed_times_run` checks that their
+//! leader drops no run for them.
+//!
+//! Those worlds are too short for a long backlog, so this file draws separate outages, limits and deploys. It
+//! runs each with and without retries, and every run that starts without them must also start with them. If
+//! the job always fails, the wait of its runs must not keep growing.
 
 use std::{
     collections::BTreeMap,

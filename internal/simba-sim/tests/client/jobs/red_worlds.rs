@@ -1,4 +1,17 @@
 //! Which red worlds fail a sweep. A world is red if it breaks a rule.
+//!
+//! One red world among the fixed seeds of CI fails its test. In a fresh sweep, which includes any range that
+//! you choose, the rank of the rule decides:
+//!
+//! * A *fatal* rule fails the sweep in a single world. An overlap, a repeated run, a run that vanishes, a
+//!   false success, harmful advice and trouble that never alerts are fatal. So are a panic and every other
+//!   rule about runs and views.
+//! * A *budgeted* rule is about the timing or the number of alerts: a late, early, repeated or needless
+//!   alert, or a missing reminder or `recovered`. An alert that misses its deadline, but comes while its
+//!   trouble lasts, breaks only `alerts_are_prompt`. [`BUDGET`] limits the share of such worlds.
+//!
+//! A sweep continues after a red world. It immediately prints that world's rules, each with all its red seeds
+//! so far, and prints a table of them at the end.
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -1,6 +1,17 @@
 //! The known red seeds, the excused ones, and the seeds whose worlds follow a [script](Script).
 //!
 //! No fresh sweep reaches a seed with a script.
+//!
+//! An excuse and a known red seed differ in their reach. An excuse describes a cause, applies in every world
+//! that has it, and is counted. For example, after a node has crashed while it sent an alert, each process
+//! waits for that sender (`docs/edge-cases/alerts.md`). The checker excuses a hang that ends during that
+//! wait, but not one that outlasts it. An entry in [`KNOWN_RED`] covers one rule in one world, so the same
+//! fault under another seed is still red.
+//!
+//! CI checks that the seeds in [`EXCUSED`] still reach their causes, and that the known ones stay red. A
+//! change of the generator, or of the client's calls, can turn a seed into another world. That is why the
+//! known red seeds take their jobs and events from a script. Write one for any other seed that no longer
+//! reaches its fault.
 
 use std::ops::Range;
 

@@ -2,6 +2,12 @@
 //!
 //! The wall clock skips the idle hours. Events do not overlap, so each has one right result, and no time
 //! is exempt.
+//!
+//! The job goes through 31 days of failures, outages, rollbacks and concurrent repairs, under node labels
+//! that are stable, shared, or new at each deploy. Nights that were lost before a catch-up must have sent one
+//! alert, or none with `latest_only`.
+//!
+//! `cargo xtask sim months 17` replays a seed.
 
 mod books;
 mod days;

@@ -1,4 +1,7 @@
 //! Balanced jobs and a preferred leader, with the default timing.
+//!
+//! The tests take them through restarts, crashes and drains. They count each node's share and the moves, and
+//! check that no move interrupts, loses or repeats a run.
 
 mod fleet;
 

@@ -1,5 +1,7 @@
 //! Rolling deploys of a service whose work fails because of the stop: the program closes a client that its
 //! runs still use. The jobs are `at_least_once`, and no lease is lost, so the checker has no exemption.
+//!
+//! Each run that fails this way must be repeated. `cargo xtask sim failing-stops` runs these worlds.
 
 use std::sync::{Arc, Mutex, OnceLock};
 

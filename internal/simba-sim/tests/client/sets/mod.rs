@@ -1,4 +1,12 @@
-//! Sets of schedules that follow a table, on replicas whose loaders are stale or fail.
+//! Sets of schedules that follow a table. Replicas run `schedule_each` and `on_alert` while the table is
+//! edited, and their loaders are stale, fail, hang or return bad entries. Half of the worlds also have
+//! deploys, crashes and partitions.
+//!
+//! The checker judges only what the loaders, the work and the callbacks have seen. It counts the scheduled
+//! times that it leaves out because replicas had different periods. It also counts and excuses those that are
+//! uncertain under a shared label: see "A job that returns" in `docs/edge-cases/jobs.md`.
+//!
+//! `cargo xtask sim sets 17` replays a seed.
 
 mod checker;
 mod failing_stops;

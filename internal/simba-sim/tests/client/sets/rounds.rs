@@ -1,5 +1,8 @@
 //! Rolling deploys while a round of at-most-once runs moves through `max_running`, so that claims are always
 //! under way. No lease is lost, so the checker has no exemption.
+//!
+//! Each scheduled time must get exactly one call, in a valid term. `cargo xtask sim rounds` runs these
+//! worlds.
 
 use std::{
     collections::BTreeMap,

@@ -1,6 +1,15 @@
 //! The cases that the rules do not judge. Each rests on a limit in `docs/explanation/guarantees.md`,
 //! in the rules of schedules and alerts or in their edge cases, or on events that are too close to tell their
 //! order, and each is counted.
+//!
+//! A scheduled time is *exempt* if both results are right. For example, a job with `missed = "skip"` may or
+//! may not run a time that comes within a second of a takeover. The other rules can *excuse* a case that the
+//! manual lists as a limit.
+//!
+//! Each sweep prints how often these applied, and in which rules. To keep the exemptions from growing
+//! unnoticed, a sweep of 25 worlds or more fails if fewer than 90% of the times before the calm get a
+//! verdict, or if more than 10 alerts are excused for each 100 delivered ones. A sample of under 5,000
+//! alerts, as in CI, varies more and may have 15.
 
 /// Its text is also the name of its count.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -19,6 +19,12 @@
 //! fault excuses only the node that it hit, and only for as long as it did.
 //!
 //! A rule is fatal, unless it is only about the timing or the number of alerts: see [`is_fatal`].
+//!
+//! The main rule, in `due`, does not believe the history. For each scheduled time, it works out from
+//! `docs/reference/schedules.md` whether that time had to run, and by when.
+//!
+//! The rules for alerts hold for each route by itself. A false alert is a violation, and so is each copy of
+//! an alert that no separate crash or lost write explains.
 
 mod account;
 mod advice;

@@ -1,6 +1,9 @@
 //! The work of a job. It takes several steps in a random time, may fail, and records what it did.
 //!
 //! What it reads only for the evidence, it reads from an unobserved term, so that Simba does not count it.
+//!
+//! Some steps run in subtasks. A run may check its term between steps, and may return without an error when
+//! it stops early.
 
 use std::{future::pending, sync::Arc};
 

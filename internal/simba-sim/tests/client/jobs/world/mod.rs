@@ -1,5 +1,18 @@
-//! A world: a few hosts run a few jobs, while operators and faults interfere. Then everything works for a
-//! while, and the checker judges.
+//! A world: a few hosts run a few jobs, while operators and faults interfere for some minutes. Then
+//! everything works for a while, and the checker judges.
+//!
+//! A seed draws up to three hosts and six jobs, with random options, intervals or cron expressions, and two
+//! locks. In some worlds the hosts have different jobs or different clocks. A test fails if a schedule has an
+//! option that no world draws.
+//!
+//! * **Operators** trigger, repair, mark as done, cancel, pause, drain and stop. They edit options and
+//!   expressions on all hosts at once, on one after the other, or on only some. They disable a job
+//!   everywhere, or move it to one host.
+//! * **Hosts** crash, freeze, lack the program, or have their clocks set.
+//! * **The store** is unreachable, refuses one kind of call, answers reads slowly, or loses its last seconds
+//!   of writes.
+//! * **Routes** of alerts break on one host, or for one recipient on all hosts. Two teams have a mailbox and
+//!   a pager each, and a job has one or two of these.
 
 mod commands;
 mod deploys;
