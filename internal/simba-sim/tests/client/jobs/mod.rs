@@ -103,6 +103,7 @@ fn more_worlds_with_rare_races_lose_no_run() {
         (753_694_307_498, "a node that cannot read has an old copy of an undelivered recovery"),
         (912_000_000_101, "a node wins the lease back after its move, and fails before it records its plan"),
         (2_346_140_253_311, "a term ends in a freeze, and passes on a time that has come since"),
+        (2_813_433_019_179, "a run waits for its spread after a restart that was abandoned after its own"),
     ] {
         assert_eq!(world::simulate(seed, false).violation, None, "seed {seed}: {race}");
     }

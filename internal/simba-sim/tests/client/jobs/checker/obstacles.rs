@@ -1,5 +1,7 @@
 //! What can keep a leader from starting a run: its own faults, its `max_running`, and the job's lock.
 
+use simba::schedule::RunOutcome;
+
 use super::{
     LAG,
     evidence::{Attempt, Cause, Evidence, NodeEvidence, Span},
@@ -108,7 +110,13 @@ impl Job<'_> {
         let pauses =
             self.pauses.iter().map(|pause| pause.command.start..pause.until + self.skew + CLOCK_CHECK);
 
-        reign.unhindered.without(&self.busy).without(&pauses.chain([initial_delay]).collect())
+        // A restart waits for its spread before the leader abandons it. The next run then has its own spread.
+        let reports = self.reports.iter().flatten();
+        let abandoned = reports.filter(|report| report.run.outcome == RunOutcome::Abandoned);
+        let abandonments = abandoned.map(|report| report.at..report.at + 1);
+
+        let delays: Spans = pauses.chain([initial_delay]).chain(abandonments).collect();
+        reign.unhindered.without(&self.busy).without(&delays)
     }
 
     /// When others may have had the job's lock, or all its slots.
