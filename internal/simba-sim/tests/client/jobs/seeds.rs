@@ -160,6 +160,8 @@ pub(super) const EXCUSED: &[Excused] = &[
         cause: "excused: the run of a fixed delay had not reached the history yet",
         script: None,
     },
+    // The store loses the end of a repair. The next repair waits until an operator ends the term.
+    Excused { seed: 2_813_433_019_460, cause: super::world::STUCK_REPAIR, script: None },
 ];
 
 const FIRST_SITUATION: u64 = 1_100_000_000_101;

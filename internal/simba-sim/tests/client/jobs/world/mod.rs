@@ -32,7 +32,7 @@ use self::faults::{FAULTS, HostFaults, RARER_FAULTS};
 use super::{
     checker::{judge, rule_names},
     definition::{Definition, RECIPIENTS, Slots, side_stream},
-    evidence::{Evidence, JobEvidence, NodeEvidence, Span, View},
+    evidence::{Cause, Evidence, JobEvidence, NodeEvidence, Span, View},
     process::Process,
     scene::{HostClock, Scene},
     seeds::script_of,
@@ -47,7 +47,12 @@ const BUSY: u64 = 420_000;
 /// How long everything works afterwards. A node checks each job at least every five minutes, and leaves an
 /// alert to a dead sender for one more.
 const CALM: u64 = 390_000;
+/// How long after the last fault an operator decides that a repair is stuck.
+const STUCK_AFTER: u64 = 900_000;
 const VIEW_INTERVAL: u64 = 10_000;
+
+/// Counted like the checker's exemptions.
+pub(super) const STUCK_REPAIR: &str = "excused: the store lost the end of a repair, and the next one waited";
 
 const OPERATIONS: &[&str] = &[
     "trigger",
@@ -123,6 +128,12 @@ pub(super) fn simulate(seed: u64, traces: bool) -> Report {
 
 fn instant(millis: u64) -> PlannedInstant {
     PlannedInstant::from_millis(millis).unwrap()
+}
+
+/// Whether a run for a past time ended while the store's writes were being lost.
+fn has_lost_repair_end(job: &JobEvidence) -> bool {
+    let mut repairs = job.attempts.iter().filter(|run| run.cause == Cause::Backfill);
+    repairs.any(|run| job.lost_writes.iter().any(|lost| lost.contains(&run.end)))
 }
 
 impl World {
@@ -261,9 +272,16 @@ impl World {
 
     async fn calm_down(&mut self) {
         self.pass(self.faults_until.saturating_sub(self.scene.now())).await;
+
+        let mut stuck_at = self.scene.now() + STUCK_AFTER;
         while !self.tasks.is_empty() {
             self.pass(RENEW).await;
             self.tasks.try_join_next().transpose().unwrap();
+
+            if self.scene.now() >= stuck_at {
+                stuck_at = u64::MAX;
+                self.free_stuck_repairs().await;
+            }
         }
 
         self.scene.evidence().calm_from = self.scene.now();
@@ -271,6 +289,19 @@ impl World {
 
         // The delay before an alert is sent again grows while the mailer fails.
         self.pass(CALM + self.mailer_time.min(BUSY)).await;
+    }
+
+    /// If the store has lost the end of a repair, the next one waits for it until the term ends. The operator
+    /// ends that term once, as `docs/edge-cases/jobs.md` advises. Any other endless wait remains a violation.
+    async fn free_stuck_repairs(&mut self) {
+        for job in 0..self.jobs.len() {
+            let may_be_stuck = has_lost_repair_end(&self.scene.evidence().jobs[job]);
+            if let Some(host) = self.leader(job).filter(|_| may_be_stuck) {
+                self.scene.note(STUCK_REPAIR, format_args!("job-{job}"));
+                self.operate_host("step-down", host, job, RENEW).await;
+            }
+        }
+        self.pass(self.faults_until.saturating_sub(self.scene.now())).await;
     }
 
     async fn interfere(&mut self, event: &'static str) {
