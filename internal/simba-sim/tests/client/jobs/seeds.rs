@@ -9,7 +9,7 @@
 //! fault under another seed is still red.
 //!
 //! CI checks that the seeds in [`EXCUSED`] still reach their causes, and that the known ones stay red. A
-//! change of the generator, or of the client's calls, can turn a seed into another world. That is why the
+//! change of the generator, or of the client's calls, can turn a seed into another world. That is why most
 //! known red seeds take their jobs and events from a script. Write one for any other seed that no longer
 //! reaches its fault.
 
@@ -58,6 +58,12 @@ pub(super) const KNOWN_RED: &[KnownRed] = &[
             }],
             events: &[(25, StepDown(10)), (40, BreakWrites(20)), (40, DenyClaims(20)), (55, Crash(20))],
         }),
+    },
+    KnownRed {
+        seed: 813_433_019_914,
+        rule: "shown_trouble_is_delivered",
+        reason: "a power cut hides a restart's success, so the job stays failing without an alert",
+        script: None,
     },
     KnownRed {
         seed: 1_100_000_000_004,
