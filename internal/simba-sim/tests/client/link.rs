@@ -152,6 +152,11 @@ impl Link {
         StruckCall { link: self, index: calls.len() - 1 }
     }
 
+    fn begin_claim(&self, grant: &Grant, planned: PlannedInstant) {
+        let now = self.site.time.elapsed();
+        self.site.state().nodes[self.node].claims_begun.entry((grant.clone(), planned)).or_insert(now);
+    }
+
     /// A slow read returns what the store had when it began.
     async fn delay_read(&self, what: &str) {
         let (max, until) = self.site.state().nodes[self.node].slow_reads;
@@ -446,6 +451,8 @@ impl Backend for Link {
         repeat: Repeat,
         _: Duration,
     ) -> Reply<Claimed> {
+        self.begin_claim(grant, planned);
+
         let grant = grant.clone();
         self.plain("claim", move |store, now| store.claim(now, session, &grant, planned, repeat)).await
     }
@@ -456,6 +463,8 @@ impl Backend for Link {
         claim: &GuardedClaim,
         _: Duration,
     ) -> Reply<IfRecords<Option<Claimed>>> {
+        self.begin_claim(&claim.grant, claim.planned);
+
         let claim = claim.clone();
         self.plain("claim", move |store, now| Ok(store.claim_unless(now, session, &claim))).await
     }

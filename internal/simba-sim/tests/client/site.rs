@@ -12,7 +12,7 @@ use std::{
 };
 
 use simba::clock::Clock;
-use simba_backend::{FailureKind, Hint, LeaseName, Profile, SessionId, Turn};
+use simba_backend::{FailureKind, Grant, Hint, LeaseName, PlannedInstant, Profile, SessionId, Turn};
 use simba_memory::Store;
 use tokio::{sync::mpsc::UnboundedSender, time::Instant};
 
@@ -121,6 +121,8 @@ pub(crate) struct Node {
     pub(crate) slow_reads: (u64, u64),
     /// Its calls that have met a fault, each with the time until the caller had a result or gave up.
     pub(crate) struck_calls: Vec<(Strike, Range<u64>)>,
+    /// When it first tried to claim each scheduled time of a term.
+    pub(crate) claims_begun: BTreeMap<(Grant, PlannedInstant), u64>,
     /// It only watches the store, and meets no fault.
     pub(crate) is_observer: bool,
     /// Its calls notify nobody.

@@ -12,6 +12,8 @@ pub(super) const BROKEN: &str = "broken";
 
 pub(super) const SHARED_LABEL: &str = "excused: uncertain after an outage under a shared label";
 
+pub(super) const SLOW_CLAIM: &str = "key dropped during a slow claim";
+
 /// A replica has a key *throughout* a scheduled time if it has it from this long before that time,
 const BEFORE: u64 = 5_000;
 /// until this long after it: enough for a handover and a queue,
@@ -54,6 +56,8 @@ pub(super) struct Run {
     pub(super) key: &'static str,
     pub(super) node: usize,
     pub(super) planned: u64,
+    /// When its node first tried to claim it. From then on it is in progress.
+    pub(super) claim_begun: u64,
     pub(super) span: Range<u64>,
     pub(super) is_finished: bool,
 }
@@ -79,6 +83,11 @@ impl Life {
             }
         }
         periods
+    }
+
+    /// Whether it has the key at this time, or has only just dropped it.
+    fn has_had(&self, key: &str, time: u64) -> bool {
+        self.periods(key, &(time.saturating_sub(SLACK)..time + 1)).iter().any(Option::is_some)
     }
 
     fn gains(&self, key: &str, span: &Range<u64>) -> bool {
@@ -128,11 +137,14 @@ fn runs_are_wanted_and_whole(evidence: &Evidence, key: &str, state: &mut State) 
     let runs: Vec<_> = evidence.runs_of(key).collect();
 
     for (index, run) in runs.iter().enumerate() {
-        let Run { node, planned, span, .. } = run;
-        let mut violate = |what| state.violate(format!("{key} for {planned} on n{node} {what}"));
+        let Run { node, planned, claim_begun, span, .. } = run;
+        let is_wanted = evidence.lives[node].has_had(key, *claim_begun);
+        if is_wanted && !evidence.lives[node].has_had(key, span.start) {
+            state.count(SLOW_CLAIM);
+        }
 
-        let recently = span.start.saturating_sub(SLACK)..span.start + 1;
-        if evidence.lives[node].periods(key, &recently).iter().all(Option::is_none) {
+        let mut violate = |what| state.violate(format!("{key} for {planned} on n{node} {what}"));
+        if !is_wanted {
             violate("has run, although that replica does not have the key");
         }
         if index > 0 && runs[index - 1].span.end > span.start {

@@ -25,7 +25,7 @@ use simba::{
 use tokio::time::{sleep, timeout};
 
 use self::{
-    checker::{BROKEN, Evidence, Rows, SHARED_LABEL},
+    checker::{BROKEN, Evidence, Rows, SHARED_LABEL, SLOW_CLAIM},
     replica::{Loader, Replica},
 };
 use crate::{
@@ -70,6 +70,15 @@ fn more_worlds_with_one_label_list_the_time_of_an_outage_as_uncertain() {
     let sweep = crate::Sweep::run(seed..seed + 1, |seed, _| simulate(seed, false));
     sweep.assert_no_violation("sets");
     sweep.assert_reached(SHARED_LABEL);
+}
+
+/// The store grants a claim, its reply is lost, and the leader drops the key before it can ask again.
+#[test]
+fn more_worlds_start_a_claimed_run_whose_key_was_dropped() {
+    let seed = 198_167_313_838;
+    let sweep = crate::Sweep::run(seed..seed + 1, |seed, _| simulate(seed, false));
+    sweep.assert_no_violation("sets");
+    sweep.assert_reached(SLOW_CLAIM);
 }
 
 #[test]

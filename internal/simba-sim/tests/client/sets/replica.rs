@@ -6,6 +6,7 @@ use simba::{
     Simba, Task,
     schedule::{Alert, Tick, When},
 };
+use simba_backend::Grant;
 use tokio::{task::JoinSet, time::sleep};
 
 use super::{
@@ -159,9 +160,13 @@ impl Service {
         let planned = tick.planned_millis() - WALL;
         self.note("bill", format_args!("{key} for {planned} on n{node}"));
 
+        let grant = Grant { name: tick.term().name().clone(), token: tick.token() };
+        let claim_begun = self.site.state().nodes[node].claims_begun[&(grant, tick.planned_instant())];
+
         let running = {
             let runs = &mut self.evidence.lock().unwrap().runs;
-            runs.push(Run { key, node, planned, span: self.now()..u64::MAX, is_finished: false });
+            let span = self.now()..u64::MAX;
+            runs.push(Run { key, node, planned, claim_begun, span, is_finished: false });
             Running(self.clone(), runs.len() - 1)
         };
 
