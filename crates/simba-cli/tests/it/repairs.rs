@@ -2,6 +2,8 @@
 
 use std::fs;
 
+use simba::sqlite::rusqlite::Connection;
+
 use crate::{
     page::{address, request},
     stage::{LONG_LEASE, OFTEN, Ran, Running, Stage, until},
@@ -173,6 +175,46 @@ fn an_interrupted_bulk_repair_names_the_untried_time_and_a_mark_names_its_failed
 
     let marked = stage.run(&["mark-done", "job", "--at", &second, "--reason=paid"]);
     says(&marked, 0, "the mark makes up for the failed run that web-1 started at");
+    job.end();
+}
+
+/// Follows "A store that loses writes" in `docs/edge-cases/jobs.md`.
+#[test]
+fn a_step_down_frees_a_repair_that_waits_for_a_lost_result() {
+    let stage = Stage::new();
+    let (job, [first, second]) = owing_job(&stage);
+    let repair = || stage.spawn(&["repair", "job", "--at", &first]);
+    let shows_repair = |outcome: &str| {
+        let entry = format!("{outcome} (triggered manually)");
+        until(&entry, || stage.run(&["history", "job"]).out.contains(&entry).then_some(()));
+    };
+
+    // After a third failure in a row, the leader would step down by itself.
+    fs::write(stage.path("fixed"), "").unwrap();
+    says(&stage.run(&["repair", "job", "--at", &second]), 0, "succeeded");
+
+    fs::rename(stage.path("fixed"), stage.path("slow")).unwrap();
+    let failing = repair();
+    shows_repair("running");
+    let file = Connection::open(stage.path("simba.db")).unwrap();
+    file.execute_batch("create table backup as select * from simba_record where kind = 'history'").unwrap();
+
+    fs::remove_file(stage.path("slow")).unwrap();
+    says(&failing.wait(), 3, "failed with code 3");
+    shows_repair("failed, code 3");
+    file.execute_batch("replace into simba_record select * from backup").unwrap();
+
+    fs::write(stage.path("fixed"), "").unwrap();
+    let waiting = repair();
+    waiting.until_it_says("waiting for its result");
+
+    says(&stage.run(&["step-down", "job", "--cooldown", "1s"]), 0, "has handed over");
+    says(&waiting.wait(), 1, "check what it has done before you try again");
+    shows_repair("interrupted");
+    assert_eq!(stage.read("tried"), format!("{second}\n{first}\n"));
+
+    says(&repair().wait(), 0, "succeeded");
+    assert_eq!(stage.read("tried"), format!("{second}\n{first}\n{first}\n"));
     job.end();
 }
 
