@@ -5,14 +5,14 @@ use std::{collections::BTreeMap, ops::Range};
 use simba::schedule::{Alert, AlertKind};
 
 use super::{KEYS, PERIODS};
-use crate::site::State;
+use crate::site::{RENEW, State};
 
 /// The key whose runs all fail.
 pub(super) const BROKEN: &str = "broken";
 
 pub(super) const SHARED_LABEL: &str = "excused: uncertain after an outage under a shared label";
 
-pub(super) const SLOW_CLAIM: &str = "key dropped during a slow claim";
+pub(super) const SLOW_CLAIM: &str = "excused: its key was dropped while a fault delayed its claim";
 
 /// A replica has a key *throughout* a scheduled time if it has it from this long before that time,
 const BEFORE: u64 = 5_000;
@@ -56,7 +56,7 @@ pub(super) struct Run {
     pub(super) key: &'static str,
     pub(super) node: usize,
     pub(super) planned: u64,
-    /// When its node first tried to claim it. From then on it is in progress.
+    /// When its node first tried to claim it.
     pub(super) claim_begun: u64,
     pub(super) span: Range<u64>,
     pub(super) is_finished: bool,
@@ -138,13 +138,16 @@ fn runs_are_wanted_and_whole(evidence: &Evidence, key: &str, state: &mut State) 
 
     for (index, run) in runs.iter().enumerate() {
         let Run { node, planned, claim_begun, span, .. } = run;
-        let is_wanted = evidence.lives[node].has_had(key, *claim_begun);
-        if is_wanted && !evidence.lives[node].has_had(key, span.start) {
+        let life = &evidence.lives[node];
+
+        let is_wanted = life.has_had(key, span.start);
+        let is_excused = !is_wanted && life.has_had(key, *claim_begun) && has_delayed_claim(run, state);
+        if is_excused {
             state.count(SLOW_CLAIM);
         }
 
         let mut violate = |what| state.violate(format!("{key} for {planned} on n{node} {what}"));
-        if !is_wanted {
+        if !is_wanted && !is_excused {
             violate("has run, although that replica does not have the key");
         }
         if index > 0 && runs[index - 1].span.end > span.start {
@@ -160,6 +163,14 @@ fn runs_are_wanted_and_whole(evidence: &Evidence, key: &str, state: &mut State) 
             violate("was cut short");
         }
     }
+}
+
+/// The limit of "Sets of jobs" in `docs/edge-cases/jobs.md`: a fault has delayed the claim until just before
+/// the start. A failed call is repeated within a renew interval.
+fn has_delayed_claim(run: &Run, state: &State) -> bool {
+    let since = run.span.start.saturating_sub(RENEW + SLACK).max(run.claim_begun);
+    let mut failed_calls = state.nodes[run.node].struck_calls.iter();
+    failed_calls.any(|(_, call)| call.start < run.span.start && call.end >= since)
 }
 
 /// While replicas disagree about its period, that of the leader applies, so those times are not judged. Nor

@@ -3,8 +3,9 @@
 //! deploys, crashes and partitions.
 //!
 //! The checker judges only what the loaders, the work and the callbacks have seen. It counts the scheduled
-//! times that it leaves out because replicas had different periods. It also counts and excuses those that are
-//! uncertain under a shared label: see "A job that returns" in `docs/edge-cases/jobs.md`.
+//! times that it leaves out because replicas had different periods. It also counts and excuses two limits
+//! from `docs/edge-cases/jobs.md`: a time that is uncertain under a shared label, and a run whose key is
+//! dropped while a fault delays its claim.
 //!
 //! `cargo xtask sim sets 17` replays a seed.
 
