@@ -33,6 +33,9 @@ const EVENTS: &str = "trigger, backfill, lost run, mark-done, refused mark, plan
     failed mail, alert about a disabled job, failing, overdue, hung, recovered, unreachable, unreadable, store_up, \
     brief outage";
 
+/// A sweep may excuse one stuck repair for so many worlds.
+const WORLDS_PER_STUCK_REPAIR: u64 = 200;
+
 /// No fixed seed may be red. Those of `SIMBA_SEEDS` count as fresh.
 fn judge_worlds(fixed_seeds: Range<u64>) -> Sweep {
     match chosen_seeds() {
@@ -46,9 +49,10 @@ fn judge_fresh_worlds(seeds: Range<u64>) -> Sweep {
     judge_sweep(seeds, red)
 }
 
-/// Also fails if the checker has exempted too many scheduled times or alerts.
+/// Also fails if the checker has exempted too many scheduled times, alerts or stuck repairs.
 fn judge_sweep(seeds: Range<u64>, mut red: RedWorlds) -> Sweep {
-    let is_sample = seeds.end - seeds.start >= 25;
+    let worlds = seeds.end - seeds.start;
+    let is_sample = worlds >= 25;
     let sweep = Sweep::run_with(seeds, world::simulate, |seed, report| {
         announce(&red.add(seed, &report.broken_rules));
     });
@@ -62,6 +66,10 @@ fn judge_sweep(seeds: Range<u64>, mut red: RedWorlds) -> Sweep {
     }
     assert!(red.are_tolerable(), "replay a seed with: cargo xtask sim jobs SEED");
     assert!(has_judged_enough || !is_sample, "the checker exempts too many scheduled times or alerts");
+
+    let stuck = *sweep.counts.get(world::STUCK_REPAIR).unwrap_or(&0);
+    let max_stuck = worlds.div_ceil(WORLDS_PER_STUCK_REPAIR);
+    assert!(stuck <= max_stuck, "{stuck} repairs were stuck in {worlds} worlds, which may have {max_stuck}");
     sweep
 }
 
