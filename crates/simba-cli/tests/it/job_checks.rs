@@ -75,7 +75,7 @@ fn a_failure_no_leader_an_unreadable_history_and_no_job_each_fail_the_check() {
 
     assert_eq!(stage.run(&["pause", "job"]).code, Some(0));
     assert_eq!(stage.run(&["jobs", "--check"]).code, Some(0));
-    let file = simba::sqlite::rusqlite::Connection::open(stage.path("simba.db")).unwrap();
+    let file = stage.open_database();
     assert_eq!(file.execute("update simba_record set content = 'edited' where kind = 'history'", []), Ok(1));
     fails(&stage, &[], "unreadable");
 }

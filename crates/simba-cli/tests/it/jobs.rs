@@ -93,7 +93,7 @@ fn a_record_that_was_edited_manually_hides_no_job_and_can_be_retired() {
         host.end();
     }
 
-    let file = simba::sqlite::rusqlite::Connection::open(stage.path("simba.db")).expect("the file");
+    let file = stage.open_database();
     let edit = |sql: &str| assert_eq!(file.execute(sql, []), Ok(1), "{sql}");
     let listed = || stage.run(&["jobs", "--json"]).json()["jobs"].as_array().map(Vec::len);
 

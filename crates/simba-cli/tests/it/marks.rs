@@ -15,8 +15,7 @@ fn restored(stage: &Stage) -> Vec<String> {
          update simba_record set content = '1 ' || json_set(substr(content, 3), '$.runs', json('[]'), \
             '$.plan.since_ms', (unixepoch() - 300 * {HOUR}) * 1000) where kind = 'history'"
     );
-    let file = simba::sqlite::rusqlite::Connection::open(stage.path("simba.db")).unwrap();
-    file.execute_batch(&forget).unwrap();
+    stage.open_database().execute_batch(&forget).unwrap();
     owed(stage)
 }
 

@@ -2,8 +2,6 @@
 
 use std::fs;
 
-use simba::sqlite::rusqlite::Connection;
-
 use crate::{
     page::{address, request},
     stage::{LONG_LEASE, OFTEN, Ran, Running, Stage, until},
@@ -196,7 +194,7 @@ fn a_step_down_frees_a_repair_that_waits_for_a_lost_result() {
     fs::rename(stage.path("fixed"), stage.path("slow")).unwrap();
     let failing = repair();
     shows_repair("running");
-    let file = Connection::open(stage.path("simba.db")).unwrap();
+    let file = stage.open_database();
     file.execute_batch("create table backup as select * from simba_record where kind = 'history'").unwrap();
 
     fs::remove_file(stage.path("slow")).unwrap();

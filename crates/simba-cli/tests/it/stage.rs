@@ -16,6 +16,7 @@ use rustix::{
     process::{Pid, PidfdFlags, Signal, kill_process, pidfd_open},
     time::{ClockId, clock_gettime},
 };
+use simba::sqlite::rusqlite::Connection;
 
 /// How long a test waits for anything, in seconds: a busy machine takes its time.
 const TIMEOUT_SECS: u64 = 90;
@@ -60,6 +61,11 @@ impl Stage {
     /// What stands in a file; nothing if it is not there.
     pub(crate) fn read(&self, name: &str) -> String {
         fs::read_to_string(self.path(name)).unwrap_or_default()
+    }
+
+    /// Opens the stage's own store, for a test that edits or blocks it.
+    pub(crate) fn open_database(&self) -> Connection {
+        Connection::open(self.path("simba.db")).expect("the stage's store")
     }
 
     /// Waits until a process has made this file.

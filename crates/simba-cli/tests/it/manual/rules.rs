@@ -1,7 +1,5 @@
 //! The examples in the pages on schedules, repairs and alerts. Each test sets up what a section describes.
 
-use simba::sqlite::rusqlite::Connection;
-
 use super::{pages::blocks_of, transcript::Transcript};
 use crate::stage::{OFTEN, SHORT_LEASE};
 
@@ -125,7 +123,7 @@ fn each_team_gets_one_alert_about_the_node() {
 
     let node = page.stage.spawn(&["cron", "jobs.toml", SHORT_LEASE, OFTEN]);
     page.stage.until_held("billing");
-    let blocker = Connection::open(page.stage.path("simba.db")).unwrap();
+    let blocker = page.stage.open_database();
     blocker.execute_batch("pragma busy_timeout = 60000; begin exclusive").unwrap();
     page.check("Alerts about a node");
 
