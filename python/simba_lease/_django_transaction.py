@@ -34,8 +34,8 @@ class DjangoTransaction(Transaction):
         require("Django", importlib.import_module("django.db.transaction").atomic(), "_from_testcase")
         super().__init__(connection)
         self._thread = threading.current_thread()
-        self._has_read = None if self.is_open() else False
-        self._first_read_at = math.inf
+        # Infinite until the transaction reads, and `None` while its first statements are unknown.
+        self._first_read_at: float | None = None if self.is_open() else math.inf
 
         self._wrap("commit", self._around_commit)
         self._wrap("rollback", self._around_rollback)
@@ -62,7 +62,7 @@ class DjangoTransaction(Transaction):
         return any(block._from_testcase for block in self._handle().atomic_blocks)
 
     def has_read(self) -> bool | None:
-        return self._has_read
+        return None if self._first_read_at is None else self._first_read_at < math.inf
 
     def _only_seems_open(self, hold: Hold) -> bool:
         """A cancelled block ends on another thread, perhaps before `atomic` has restored autocommit."""
@@ -71,7 +71,8 @@ class DjangoTransaction(Transaction):
 
     def _began_before(self, grant: Grant) -> bool:
         # A coroutine under `async_to_sync` cannot see the `atomic` block of its caller.
-        return grant.was_acquired_in_atomic or self._first_read_at < grant.acquired_at
+        has_read_before = self._first_read_at is not None and self._first_read_at < grant.acquired_at
+        return grant.was_acquired_in_atomic or has_read_before
 
     def is_repeatable_read(self) -> bool:
         # `None` is the default of a MySQL server.
@@ -79,14 +80,12 @@ class DjangoTransaction(Transaction):
         return level in (None, "repeatable read") or getattr(level, "name", "") == "REPEATABLE_READ"
 
     def _reset(self) -> list[_native.Operation[object]]:
-        self._has_read = False
         self._first_read_at = math.inf
         return super()._reset()
 
     def _around_statement(self, execute: Method, /, sql: object, *args: object, **kwargs: object) -> object:
         self._before_statement(sql)
-        if not self._has_read and self.is_open() and takes_snapshot(sql):
-            self._has_read = True
+        if not self.has_read() and self.is_open() and takes_snapshot(sql):
             self._first_read_at = time.monotonic()
 
         try:
