@@ -1,5 +1,5 @@
 use simba_backend::{LeaseName, RecordKind, RecordVersion, RecordWrite};
-use simba_core::schedule::{History, RunOutcome};
+use simba_core::schedule::{History, RecordedPlan, RunOutcome};
 use simba_schedule::When;
 
 use super::*;
@@ -170,4 +170,26 @@ fn an_unsaved_recovery_repeats_nothing_that_another_node_sends_or_has_sent() {
 
     let sending = AlertRecord { sender: Some((1, at(35))), ..base.clone() };
     assert_eq!(unsaved.merged_with(&sending, &base).sender, sending.sender);
+}
+
+#[test]
+fn an_alert_from_a_clock_that_was_ahead_repeats_no_older_run_of_its_term() {
+    // The history lacks this run, so only its time could tell which runs have followed it.
+    let record = told(&AlertRecord::default(), &run(99, RunOutcome::Failed));
+
+    let last_success = run(57, RunOutcome::Succeeded);
+    let next_alert = |leader: FencingToken| {
+        let mut history = History::default();
+        history.runs = vec![run(33, RunOutcome::Failed), run(9, RunOutcome::Succeeded)];
+        history.plan = Some(RecordedPlan::new("every 1d".to_owned(), at(0), leader));
+
+        let name = LeaseName::new("payroll").unwrap();
+        let view = View::of_outcome(&name, &history, None, &last_success, at(58));
+        let change = record.next_change(&view, Rules::default(), GRACE)?;
+        Some((change.condition, change.run?.scheduled))
+    };
+
+    assert_eq!(next_alert(FencingToken::FIRST), Some((Condition::Healthy, at(57))));
+    // A later leader supplies the recovery.
+    assert_eq!(next_alert(FencingToken::FIRST.next().unwrap()), None);
 }
