@@ -12,7 +12,7 @@ const PROBLEM_KINDS: &[&str] = &["failing", "overdue", "hung", "store_up"];
 /// Neither an alert that the run is late, nor one about a manual run, reports its failure.
 pub(super) fn failures_are_delivered(job: &Inbox<'_>) -> Verdict {
     for attempt in job.final_failures() {
-        let at = job.given_up_at(attempt);
+        let at = job.given_up_at(attempt).max(job.resumed_after_stall(attempt).unwrap_or(0));
         let began = job.last_recovery(attempt.end).max(job.repair_before(attempt).unwrap_or(0));
 
         // A first interruption needs no alert while a restart is to be expected.

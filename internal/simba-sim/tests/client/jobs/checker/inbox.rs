@@ -5,8 +5,8 @@ use std::ops::Deref;
 use simba::schedule::ScheduleOptions;
 
 use super::{
-    Exemption, GRACE, LAG,
-    evidence::{Alert, Attempt, Cause, Outcome, Span, View},
+    COOLDOWN, Exemption, GRACE, LAG,
+    evidence::{Alert, Attempt, Cause, Outcome, Span, TermEnd, View},
     millis,
     spans::Spans,
     timeline::Job,
@@ -177,7 +177,10 @@ impl Inbox<'_> {
     /// its own first look, so that lasts until one of them has stayed for long enough.
     pub(super) fn waits_for_crashed_senders(&self) -> Spans {
         let was_sending = |node: usize, at: u64| {
-            let is_recent = |alert: &Alert| alert.node == node && at < alert.at + LAG;
+            // A node stays the sender until it has recorded its delivery.
+            let is_unrecorded = |alert: &Alert| self.health[node].unrecorded.covers(alert.at + LAG, at);
+            let is_recent =
+                |alert: &Alert| alert.node == node && (at < alert.at + LAG || is_unrecorded(alert));
             // After a run, a node records that it sends before the delivery begins.
             let has_just_ended = |run: &Attempt| run.node == node && (at - LAG..at).contains(&run.end);
 
@@ -290,5 +293,14 @@ impl Inbox<'_> {
             entries.next().is_some_and(|entry| entry.outcome != "running")
         };
         self.views_between(attempt.end, u64::MAX).find(is_over).map_or(attempt.end, |view| view.at)
+    }
+
+    /// If this attempt has stalled, when the next leader could report it: at the latest after the cooldown.
+    pub(super) fn resumed_after_stall(&self, attempt: &Attempt) -> Option<u64> {
+        let term = self.terms.iter().find(|term| term.token == attempt.token)?;
+        let has_stalled = attempt.outcome == Outcome::Stopped && term.end == TermEnd::Stalled;
+        let successor = self.terms.iter().find(|next| next.token > term.token)?;
+
+        has_stalled.then_some(successor.span.start.min(term.span.end + self.world.lease + COOLDOWN))
     }
 }

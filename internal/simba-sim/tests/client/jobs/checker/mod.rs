@@ -64,6 +64,9 @@ const GRACE: u64 = 60_000;
 /// How long a takeover, a command or a write to the history may take without a fault.
 const LAG: u64 = 3_000;
 
+/// The longest time for which a node stays away after it has stepped down by itself.
+const COOLDOWN: u64 = 20_000;
+
 /// So many of a hundred scheduled times must get a verdict.
 const MIN_JUDGED: u64 = 90;
 

@@ -1,10 +1,13 @@
 //! An alert is true, comes only once, and its advice is safe.
 
+use simba::schedule::RunOutcome;
+
 use super::{
     Exemption, GRACE, LAG, Skip, Verdict, ensure,
     evidence::{Alert, Attempt, Outcome},
     inbox::{Inbox, MAX_DELIVERY},
     millis,
+    progress::is_abandoned_without_record,
 };
 
 impl Inbox<'_> {
@@ -304,9 +307,21 @@ pub(super) fn failures_are_true(job: &Inbox<'_>) -> Verdict {
             };
             term.span.end <= alert.at && run.is_none_or(is_unrecorded)
         });
+
+        // The term that abandons a run has made no attempt, and its entry may never reach the history.
+        let names_abandonment = job.reports.iter().flatten().any(|report| {
+            report.run.outcome == RunOutcome::Abandoned
+                && alert.run == Some((report.run.token.get(), report.run.scheduled.as_millis()))
+        });
+        let last = job.scheduled().rfind(|run| is_its_time(run.scheduled) && run.start <= alert.at);
+        let lacks_entry =
+            names_abandonment && last.is_some_and(|run| is_abandoned_without_record(job, run, alert.at));
+
+        let exemptions =
+            [(Exemption::UNRECORDED, is_cut_off), (Exemption::UNRECORDED_ABANDONMENT, lacks_entry)];
         let began = job.terms.iter().find(|term| is_its_term(term.token)).map_or(0, |term| term.span.start);
         ensure!(
-            job.is_excused(alert.at, &[(Exemption::UNRECORDED, is_cut_off)])
+            job.is_excused(alert.at, &exemptions)
                 || job.is_excused(alert.at, &job.alert_exemptions(began, alert.at)),
             "the run of {alert:?} has not failed"
         );

@@ -3,15 +3,12 @@
 use simba::schedule::RunOutcome;
 
 use super::{
-    Exemption, LAG, Verdict, ensure,
+    COOLDOWN, Exemption, LAG, Verdict, ensure,
     evidence::{Attempt, Cause, Outcome, TermEnd, Trigger},
     millis,
     spans::Spans,
     timeline::Job,
 };
-
-/// The longest time for which a node stays away after it has stepped down by itself.
-const COOLDOWN: u64 = 20_000;
 
 /// Otherwise every time could count as missed.
 pub(super) fn a_free_job_gets_a_leader(job: &Job<'_>) -> Verdict {
@@ -131,7 +128,7 @@ pub(super) fn restarts_happen(job: &Job<'_>) -> Verdict {
 }
 
 /// Whether a leader has rightly reported this run as abandoned by then, while it could not write the history.
-fn is_abandoned_without_record(job: &Job<'_>, run: &Attempt, by: u64) -> bool {
+pub(super) fn is_abandoned_without_record(job: &Job<'_>, run: &Attempt, by: u64) -> bool {
     let starts = job.scheduled().filter(|other| other.scheduled == run.scheduled && other.retry == 0).count();
 
     job.reports.iter().flatten().any(|report| {

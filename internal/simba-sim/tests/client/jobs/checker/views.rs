@@ -84,6 +84,13 @@ pub(super) fn every_time_is_accounted_for(job: &Job<'_>) -> Verdict {
             Some(run) if !job.health[run.node].unrecorded.touches(run.start, run.end) => run.end,
             _ => due.saturating_add(job.longest_grace() + job.own_delays() + 2 * job.skew),
         };
+
+        // A new expression can catch up a past time. No view knows of that time before the expression leads.
+        let is_listed = job.times.iter().any(|listed| listed.at == time);
+        let introduced = job.reigns_between(time, u64::MAX).find(|reign| reign.settings.has_time(time));
+        let known_from = introduced.filter(|_| !is_listed).map_or(0, |reign| reign.span.start);
+        let shown_from = shown_from.max(known_from);
+
         let ok_views =
             || job.views_between(shown_from.saturating_add(LAG), served_at).filter(|view| view.state == "ok");
         let Some(view) = ok_views().next() else { continue };

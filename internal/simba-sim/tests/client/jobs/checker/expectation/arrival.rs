@@ -5,7 +5,7 @@ use simba::schedule::Missed;
 use super::{
     super::{
         Exemption, GRACE, LAG,
-        evidence::{Span, TermEnd},
+        evidence::{Cause, Span, TermEnd},
         obstacles::CLOCK_CHECK,
         spans::Spans,
         timeline::{Job, Reign},
@@ -102,9 +102,15 @@ impl Course<'_> {
         let still_tries = job.health[last.term.node].unrecorded.covers(last.span.end + LAG, from);
         let passed_on = if still_tries { first } else { self.time.at };
         let first_try = job.noticed_at(last.term.node, last.span.end);
+        // A manual run lasts until its end is recorded, and then the handover looks at the next time again.
+        let follows_manual_run = job.attempts.iter().any(|run| {
+            run.token == last.term.token
+                && run.cause == Cause::Trigger
+                && job.health[last.term.node].unrecorded.covers(run.end, from)
+        });
         if is_retried
             && from < last.span.end + job.world.lease
-            && passed_on < first_try + max_wait + self.skew + LAG
+            && (follows_manual_run || passed_on < first_try + max_wait + self.skew + LAG)
         {
             return Branches::either(Exemption::FAULTY_HANDOVER);
         }
