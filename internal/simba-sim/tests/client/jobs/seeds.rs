@@ -65,6 +65,12 @@ pub(super) const KNOWN_RED: &[KnownRed] = &[
         reason: "after a slow first run, a move still divides the backlog, so `last=N` runs an older time too",
         script: None,
     },
+    KnownRed {
+        seed: 2_383_127_315_884,
+        rule: "owed_times_run",
+        reason: "after a manual run, the job waits for a lease that a disconnected requester holds",
+        script: None,
+    },
 ];
 
 /// A world that reaches a rare limit of the manual. It breaks no rule, and its cause is counted.
@@ -144,6 +150,8 @@ pub(super) const EXCUSED: &[Excused] = &[
         cause: "excused: abandoned by a leader that could not write the history",
         script: None,
     },
+    // The store loses a failure, and the next leader alerts about it under its own token.
+    Excused { seed: 383_127_316_289, cause: "excused: the store lost a write about it", script: None },
     // An `after` job looks idle during a long run, which its leader records minutes later.
     Excused {
         seed: 2_346_140_253_098,

@@ -317,8 +317,18 @@ pub(super) fn failures_are_true(job: &Inbox<'_>) -> Verdict {
         let lacks_entry =
             names_abandonment && last.is_some_and(|run| is_abandoned_without_record(job, run, alert.at));
 
-        let exemptions =
-            [(Exemption::UNRECORDED, is_cut_off), (Exemption::UNRECORDED_ABANDONMENT, lacks_entry)];
+        // When the store has lost a failure, a later leader restores it under its own token.
+        let is_restored = last.is_some_and(|run| {
+            run.outcome == Outcome::Failed
+                && alert.run.is_some_and(|(token, _)| run.token < token)
+                && job.has_lost_write(run.end, run.end + LAG)
+        });
+
+        let exemptions = [
+            (Exemption::UNRECORDED, is_cut_off),
+            (Exemption::UNRECORDED_ABANDONMENT, lacks_entry),
+            (Exemption::STORE_FORGOT, is_restored),
+        ];
         let began = job.terms.iter().find(|term| is_its_term(term.token)).map_or(0, |term| term.span.start);
         ensure!(
             job.is_excused(alert.at, &exemptions)
