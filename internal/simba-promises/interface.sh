@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
-# Fails if a program that was written against the libraries of the last release would not compile with those of this tree.
-# That release, the last line of commits.txt, has passed against the earlier ones. Arguments name other commits instead.
+# Prints what the visible Rust API of the last release had, and this tree lacks or has changed. It fails only if it cannot compare them.
+# `cargo xtask all interface` looks for each of these breaks in UPGRADING.md.
 #
 # cargo-semver-checks compares rustdoc's JSON of both. By itself it builds all dependencies for each crate and each side;
 # here one build serves all.
@@ -20,10 +20,10 @@ options() {
         /^\[/ { table = $0 }
         table == "[package]" && $1 == "name" { package = $3; print "--package=" package }
         table == "[features]" && $2 == "=" && $1 != "planted" { print "--features=" package "/" $1 }
-    ' "$1"/crates/*/Cargo.toml
+    ' "$1"/crates/*/Cargo.toml | sort
 }
 
-# describe TREE TO OPTION..: writes rustdoc's JSON of every library. Fails if the tree lacks a package or a feature.
+# describe TREE TO OPTION..: writes rustdoc's JSON of every library.
 describe() {
     (
         cd "$1"
@@ -34,45 +34,44 @@ describe() {
         # The JSON format is unstable, and the checker reads that of this compiler.
         # Without the private fields, it would think that programs can construct every struct.
         export RUSTC_BOOTSTRAP=1 RUSTDOCFLAGS="-Zunstable-options --output-format=json --document-hidden-items --cap-lints=allow"
-        # The checker skips hidden items. This reveals those that the documentation has shown before.
-        RUSTDOCFLAGS+=" --cfg=simba_interface"
         cargo doc --quiet --lib --no-deps --document-private-items --target-dir "$work/build" "${@:3}"
     )
     rm -rf "$2" && mkdir -p "$2" && mv "$work"/build/doc/simba*.json "$2"
 }
 
-broken=()
+# missing WHAT: reports a break that the checker cannot see, in its format.
+missing() {
+    printf -- '--- failure missing ---\nFailed in:\n  %s\n\n' "$1"
+}
+
 tree=$work/tree
-described=
-commits=${*:-$(tail -n 1 internal/simba-promises/commits.txt)}
-for commit in $commits; do
-    original=$(internal/simba-promises/old.sh tree "$commit")
-    rm -rf "$tree" && mkdir -p "$work" && cp -r "$original" "$tree"
-    # With its own versions, each commit would build most dependencies again.
-    cp Cargo.lock "$tree"
+original=$(internal/simba-promises/old.sh tree)
+rm -rf "$tree" && mkdir -p "$work" && cp -r "$original" "$tree"
+# With its own versions, the release would build most dependencies again.
+cp Cargo.lock "$tree"
 
-    if [ "$commit" = 8cd6a83 ]; then
-        # This method was there for a planted bug.
-        sed -i 's/^    pub fn alone(/    #[doc(hidden)] pub fn alone(/' "$tree/crates/simba-backend/src/renewal/seated.rs"
-    fi
-    mapfile -t selected < <(options "$tree")
-    describe "$tree" "$work/old" "${selected[@]}"
-    if [ "${selected[*]}" != "$described" ]; then
-        describe . "$work/new" "${selected[@]}"
-        described=${selected[*]}
-    fi
+mapfile -t old_options < <(options "$tree")
+mapfile -t new_options < <(options .)
+describe "$tree" "$work/old" "${old_options[@]}"
+describe . "$work/new" "${new_options[@]}"
 
-    for old in "$work"/old/*.json; do
-        name=$(basename "$old")
-        cargo semver-checks --release-type minor --baseline-rustdoc "$old" --current-rustdoc "$work/new/$name" >"$work/said" 2>&1 || {
-            broken+=("${name%.json}@$commit")
-            cat "$work/said"
-        }
-    done
+for feature in $(comm -23 <(options "$tree") <(options .) | sed -n 's/^--features=//p'); do
+    missing "feature $feature"
 done
-if [ ${#broken[@]} -gt 0 ]; then
-    echo "Programs that use these libraries may no longer compile: ${broken[*]}." >&2
-    echo "Restore the items named above; you may deprecate them." >&2
-    exit 1
-fi
-echo "every library has what it had at ${commits//$'\n'/ }"
+
+for old in "$work"/old/*.json; do
+    new=$work/new/$(basename "$old")
+    if [ ! -e "$new" ]; then
+        missing "crate $(basename "$old" .json)"
+        continue
+    fi
+
+    code=0
+    CARGO_TERM_COLOR=never cargo semver-checks --release-type minor --baseline-rustdoc "$old" --current-rustdoc "$new" >"$work/said" || code=$?
+    cat "$work/said"
+    # 100 means that it has finished, and found breaks.
+    [ "$code" = 0 ] || { [ "$code" = 100 ] && grep -q '^--- failure ' "$work/said"; } || {
+        echo "cargo-semver-checks could not compare $(basename "$old" .json); see above, and use its version $checker" >&2
+        exit 70
+    }
+done

@@ -3,7 +3,7 @@
 use std::{path::Path, process::Command};
 
 use crate::{
-    book, built, dist, install, mutants, package, platforms, simulations, sources, standalone,
+    book, built, dist, install, interface, mutants, package, platforms, simulations, sources, standalone,
     steps::{Report, cargo},
     suites,
     tiers::{FULL_BUILD, Group, THOROUGH, Tier},
@@ -35,11 +35,9 @@ const PARTS: &[Part] = &[
     ("python", "the Python package", Tests(Group::Python)),
     ("other-tests", "the engine, chaos, the remaining crates and the doctests", Tests(Group::Rest)),
     ("sqlx", "as the command `sqlx`", Steps(|report, _| sqlx(report))),
-    ("old-versions", "the builds that the next three need", Steps(|report, _| build_old_versions(report))),
-    ("promises", "old programs and stores, and rolling upgrades", Tests(Group::Promises)),
-    ("mixed-sql", "old nodes beside new ones, on the SQL stores", Tests(Group::MixedOnSql)),
-    ("mixed-others", "the same on the other stores", Tests(Group::MixedOnOthers)),
-    ("interface", "the public Rust API against the last release", Steps(compare_interface)),
+    ("promises", "the last release's interfaces, rolling upgrades, and all stored data", Tests(Group::Promises)),
+    ("mixed", "nodes of the last release beside new ones, on every store", Tests(Group::Mixed)),
+    ("interface", "the visible Rust API against the last release and UPGRADING.md", Steps(compare_interface)),
     ("job-worlds", "3,000 fresh simulated worlds with jobs", Sweeps(&[JOB_SWEEPS])),
     ("client-worlds", "the client's other large simulations", Sweeps(&[THOROUGH, "--skip", JOB_SWEEPS])),
     ("engine-worlds", "as the command `sim`", Steps(|report, _| simulations::engine(report, &[]))),
@@ -72,9 +70,9 @@ pub(crate) fn run(report: &mut Report, root: &Path, parts: &[&Part]) {
     for (name, _, work) in parts {
         report.part(name, |report| match *work {
             Tests(group) => {
-                // These tests have less time than the builds may take.
-                if matches!(group, Group::Promises | Group::MixedOnSql | Group::MixedOnOthers) {
-                    build_old_versions(report);
+                // These tests have less time than that build may take.
+                if matches!(group, Group::Promises | Group::Mixed) {
+                    build_last_release(report);
                 }
                 built::test(report, root, Tier::Thorough(group));
             }
@@ -94,14 +92,14 @@ fn check_book(report: &mut Report, root: &Path) {
     book::check(report);
 }
 
-fn build_old_versions(report: &mut Report) {
+fn build_last_release(report: &mut Report) {
     let mut old = Command::new("internal/simba-promises/old.sh");
     old.arg("command");
-    report.run("the old commands", old);
+    report.run("the last release", old);
 }
 
 fn compare_interface(report: &mut Report, _: &Path) {
-    report.run("public interface", Command::new("internal/simba-promises/interface.sh"));
+    report.check("public interface", interface::check);
 }
 
 pub(crate) fn mutants(report: &mut Report, root: &Path, wanted: &[String]) {
@@ -144,8 +142,7 @@ mod tests {
             ("simba-etcd", "tck", "", Some("stores")),
             ("simba-python", "pytest", "a", Some("python")),
             ("simba-promises", "it", "a", Some("promises")),
-            ("simba-promises", "it", "side_by_side::servers::a_postgres", Some("mixed-sql")),
-            ("simba-promises", "it", "side_by_side::servers::a_etcd", Some("mixed-others")),
+            ("simba-promises", "it", "side_by_side::servers::a_postgres", Some("mixed")),
             ("simba-new", "lib", "a", Some("other-tests")),
         ] {
             let runs = |group| Tier::Thorough(group).runs(&Program::named(package, target), test);

@@ -9,6 +9,7 @@ mod built;
 mod dist;
 mod git;
 mod install;
+mod interface;
 mod lanes;
 mod mutants;
 mod package;
@@ -252,7 +253,8 @@ fn name_later_tiers(report: &mut Report) {
         "all of these, more simulated worlds, the documentation and the test apparatus: `cargo xtask ci`"
             .into(),
     );
-    report.leave_out("topologies, native clients, old versions, chaos and mutants: `cargo xtask all`".into());
+    report
+        .leave_out("topologies, native clients, mixed versions, chaos and mutants: `cargo xtask all`".into());
 }
 
 /// Runs the README's command, then everything else that is not thorough. The linters run in the background.

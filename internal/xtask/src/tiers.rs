@@ -148,8 +148,7 @@ pub(crate) enum Group {
     Stores,
     Python,
     Promises,
-    MixedOnSql,
-    MixedOnOthers,
+    Mixed,
     Rest,
 }
 
@@ -162,10 +161,7 @@ impl Group {
             "cli" => Self::Cli,
             "sql" | "redis" | "etcd" | "zookeeper" | "kubernetes" | "bucket" => Self::Stores,
             "python" => Self::Python,
-            "promises" if test.starts_with("side_by_side::") => {
-                let is_sql = ["sqlite", "postgres", "mariadb"].iter().any(|store| test.ends_with(store));
-                if is_sql { Self::MixedOnSql } else { Self::MixedOnOthers }
-            }
+            "promises" if test.starts_with("side_by_side::") => Self::Mixed,
             "promises" => Self::Promises,
             _ => Self::Rest,
         }

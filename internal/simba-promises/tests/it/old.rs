@@ -1,4 +1,4 @@
-//! The commits whose promises are tested, with their data, their commands and their Python packages.
+//! The data of all releases, and the command and the Python package of the last one.
 
 use std::{
     fs,
@@ -19,46 +19,58 @@ pub(crate) fn commits() -> Vec<String> {
     list.split_whitespace().map(str::to_owned).collect()
 }
 
-/// The first commit with run history, pauses, keyed locks, semaphores, Kubernetes, buckets and Python.
+/// The commit of the last release.
+pub(crate) fn last() -> String {
+    commits().pop().expect("a commit")
+}
+
+/// The first commit with Kubernetes and buckets.
 pub(crate) const V0_1_1: &str = "738f9b85";
+
+/// The commits whose stores were dumped.
+pub(crate) fn dumped() -> Vec<String> {
+    commits().into_iter().filter(|commit| path(&format!("data/{commit}/stores.tar.gz")).exists()).collect()
+}
 
 /// This commit and the later ones.
 pub(crate) fn since(first: &str) -> Vec<String> {
-    let later: Vec<String> = commits().into_iter().skip_while(|commit| commit != first).collect();
+    let later: Vec<String> = dumped().into_iter().skip_while(|commit| commit != first).collect();
     assert!(!later.is_empty(), "commits.txt lacks {first}");
     later
 }
 
-/// The text of `data/COMMIT/NAME`.
-pub(crate) fn data(commit: &str, name: &str) -> String {
-    let path = path(&format!("data/{commit}/{name}"));
+/// The text of `data/FILE`: what a release has promised.
+pub(crate) fn recorded(file: &str) -> String {
+    let path = path(&format!("data/{file}"));
     fs::read_to_string(&path).unwrap_or_else(|error| panic!("{}: {error}", path.display()))
 }
 
-/// Runs `old.sh`, and returns the paths that it prints. The first call builds what is missing, which takes
+/// The text of a file in `data/COMMIT/stores.tar.gz`: what a release has stored.
+pub(crate) fn data(commit: &str, name: &str) -> String {
+    let archive = path(&format!("data/{commit}/stores.tar.gz"));
+    output_of(Command::new("tar").arg("-xzOf").arg(archive).arg(name))
+}
+
+fn output_of(command: &mut Command) -> String {
+    let output = command.stderr(Stdio::inherit()).output().expect("tar and bash");
+    assert!(output.status.success(), "{command:?} has failed; see above");
+    String::from_utf8(output.stdout).expect("text")
+}
+
+/// Runs `old.sh`, and returns the path that it prints. The first call builds the release, which takes
 /// minutes.
-fn provide(arguments: &[&str]) -> Vec<PathBuf> {
-    // All builds share one directory.
+fn provide(what: &str) -> PathBuf {
     static ALONE: Mutex<()> = Mutex::new(());
     let _alone = ALONE.lock().expect("an earlier build has failed");
-    let built = Command::new(path("old.sh")).args(arguments).stderr(Stdio::inherit()).output().expect("bash");
-    assert!(built.status.success(), "an old commit cannot be built; see above");
-    String::from_utf8(built.stdout).expect("paths").lines().map(PathBuf::from).collect()
+    output_of(Command::new(path("old.sh")).arg(what)).trim_end().into()
 }
 
-/// Each commit with the path of its command.
-pub(crate) fn commands() -> Vec<(String, PathBuf)> {
-    let paths = provide(&["command"]);
-    assert_eq!(paths.len(), commits().len(), "{paths:?}");
-    commits().into_iter().zip(paths).collect()
+/// The path of the last release's command.
+pub(crate) fn command() -> PathBuf {
+    provide("command")
 }
 
-/// The path of one commit's command.
-pub(crate) fn command(commit: &str) -> PathBuf {
-    provide(&["command", commit]).pop().expect("a path")
-}
-
-/// The `PYTHONPATH` for a commit's package.
-pub(crate) fn package(commit: &str) -> PathBuf {
-    provide(&["python", commit]).pop().expect("a path")
+/// The `PYTHONPATH` for the last release's package.
+pub(crate) fn package() -> PathBuf {
+    provide("python")
 }

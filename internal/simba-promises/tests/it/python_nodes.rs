@@ -1,12 +1,13 @@
-//! Programs written against an earlier Python package keep working, and old and new Python processes exclude
-//! each other.
+//! The Python package has the names and signatures of the last release, and processes of both exclude each
+//! other.
 
 use std::path::Path;
 
 use simba_services::{Postgres, Redis};
 
 use crate::{
-    old::{V0_1_1, package, path, since},
+    breaks::promised,
+    old::{last, package, path, recorded},
     shell::{Shell, today},
     side_by_side::{contend, contend_for_a_slot},
 };
@@ -23,27 +24,23 @@ fn python(package: Option<&Path>) -> String {
     python
 }
 
-fn keeps_the_promise(commit: &str, python: &str) {
-    let [interface, names, program] = [
-        "tests/python/interface.py",
-        &format!("data/{commit}/python.txt"),
-        &format!("data/{commit}/program.py"),
-    ]
-    .map(path);
+fn has_the_interface(python: &str, read: fn(&str) -> String) {
     let shell = Shell::new(today());
-    shell.succeed(&format!("{python} {} {}", interface.display(), names.display()));
-    assert_eq!(shell.succeed(&format!("{python} {}", program.display())), "done\n");
+    let names = read(&format!("{}/python.txt", last()));
+    std::fs::write(shell.path("names"), names).expect("a directory of ours");
+
+    shell.succeed(&format!("{python} {} names", path("tests/python/interface.py").display()));
 }
 
 #[test]
-fn old_programs_keep_working() {
-    since(V0_1_1).iter().for_each(|commit| keeps_the_promise(commit, &python(None)));
+fn no_name_or_argument_is_missing() {
+    has_the_interface(&python(None), promised);
 }
 
-/// A commit's data is right only if its own package fits it.
+/// The list is right only if the last release fits it.
 #[test]
 fn thorough_the_old_package_is_described_rightly() {
-    since(V0_1_1).iter().for_each(|commit| keeps_the_promise(commit, &python(Some(&package(commit)))));
+    has_the_interface(&python(Some(&package())), recorded);
 }
 
 #[test]
@@ -70,43 +67,36 @@ fn a_name_that_is_missing_or_takes_other_arguments_is_seen() {
 }
 
 /// The package has no rules of its own, so three kinds of store suffice. `side_by_side` covers the others.
-fn share<S>(start: impl Fn() -> S, url: impl Fn(&S) -> String) {
-    for commit in since(V0_1_1) {
-        // The harness shows it if the test fails.
-        eprintln!("beside commit {commit}");
-        let [old, new] = [Some(package(&commit)), None].map(|package| {
-            format!("{} {}", python(package.as_deref()), path("tests/python/run.py").display())
-        });
-        let store = start();
-        let hosts = ["old", "new"].map(|name| (name, Shell::on(today(), &url(&store))));
-        // The old package creates the tables.
-        hosts[0].1.succeed(&format!("{old} -c true"));
-        contend(&hosts, [&old, &new], "");
-        contend(&hosts, [&old, &new], "--key ada");
-        // An old package locks the name of an enum's member, or else its value. Today's excludes both.
-        contend(&hosts, [&old, &new], "--key ada --enum");
-        contend(&hosts, [&old, &format!("{new} --enum")], "--key ada");
-        contend_for_a_slot(&hosts, [&old, &new]);
-    }
+fn share(url: &str) {
+    let [old, new] = [Some(package()), None]
+        .map(|package| format!("{} {}", python(package.as_deref()), path("tests/python/run.py").display()));
+    let hosts = ["old", "new"].map(|name| (name, Shell::on(today(), url)));
+
+    // The old package creates the tables.
+    hosts[0].1.succeed(&format!("{old} -c true"));
+    contend(&hosts, [&old, &new], "");
+    contend(&hosts, [&old, &new], "--key ada");
+    // A member of an enum is the same key as its value.
+    contend(&hosts, [&old, &new], "--key ada --enum");
+    contend(&hosts, [&old, &format!("{new} --enum")], "--key ada");
+    contend_for_a_slot(&hosts, [&old, &new]);
 }
 
 #[test]
 fn thorough_versions_share_sqlite() {
-    let directory = || tempfile::tempdir().expect("a temporary directory");
-    share(directory, |directory| format!("sqlite:{}", directory.path().join("simba.db").display()));
+    let directory = tempfile::tempdir().expect("a temporary directory");
+    share(&format!("sqlite:{}", directory.path().join("simba.db").display()));
 }
 
 #[test]
 fn thorough_versions_share_postgres() {
-    let start = || {
-        let server = Postgres::start();
-        server.create_database("simba");
-        server
-    };
-    share(start, |server| server.url("simba"));
+    let server = Postgres::start();
+    server.create_database("simba");
+    share(&server.url("simba"));
 }
 
 #[test]
 fn thorough_versions_share_redis() {
-    share(Redis::start, Redis::url);
+    let server = Redis::start();
+    share(&server.url());
 }

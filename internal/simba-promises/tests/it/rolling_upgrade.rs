@@ -1,10 +1,11 @@
-//! Two hosts of `simba cron` are upgraded one after the other, and then downgraded again. No run is lost, and
-//! none is repeated. The commands themselves write the evidence, so the test does not trust the history.
+//! Two hosts of `simba cron` are upgraded from the last release one after the other, and then downgraded
+//! again. No run is lost, and none is repeated. The commands themselves write the evidence, so the test does
+//! not trust the history.
 //!
 //! A busy machine makes runs late, and then most policies may skip them. So a job either catches up with all
 //! its times, or has only one. That time is the same for all such jobs, and comes soon after the start.
 
-use std::{collections::BTreeMap, fs, path::Path, thread, time::Duration};
+use std::{collections::BTreeMap, fs, thread, time::Duration};
 
 use serde_json::Value;
 use simba::clock::{BootClock, Clock};
@@ -15,14 +16,8 @@ use crate::{
     shell::{Background, Shell, today},
 };
 
-/// The first commit whose leaders hand over a run that waits, and the last one without `mark-done`.
-const V0_1_4: &str = "22cc1831";
-/// The first commit with `mark-done`.
-const V0_1_5: &str = "655664d8";
-
 /// The exit code after a stop by SIGTERM.
 const TERMINATED: i32 = 143;
-const UNAVAILABLE: i32 = 69;
 
 const OLD: &str = "old";
 const NEW: &str = "new";
@@ -78,8 +73,8 @@ struct Host {
 }
 
 impl Fleet {
-    fn new(old: &Path, url: &str) -> Self {
-        let old = Shell::on(old, url);
+    fn new(url: &str) -> Self {
+        let old = Shell::on(&old::command(), url);
         old.succeed("simba schema apply --yes");
         Self { old, new: Shell::on(today(), url), time: BootClock.unix_millis() / 1_000 + HEAD_START }
     }
@@ -252,8 +247,8 @@ fn repair(fleet: &Fleet, leader: &str) {
     }
 }
 
-fn upgrade_and_return(old: &Path, url: &str) {
-    let fleet = Fleet::new(old, url);
+fn upgrade_and_return(url: &str) {
+    let fleet = Fleet::new(url);
     let jobs = jobs_file(&fleet);
 
     // Each lock keeps a run waiting for one more handover.
@@ -327,62 +322,9 @@ fn assert_frequent_runs(runs: &BTreeMap<String, Vec<Run>>) {
     }
 }
 
-/// An older leader knows no `mark-done`, so the command refuses it. An older standby gets a warning.
-fn mark_beside_an_old_host(old: &Path, url: &str) {
-    let fleet = Fleet::new(old, url);
-    let jobs = fleet.single_job("failed", "at_least_once = true", r#"[ "$SIMBA_BY_HAND" = 1 ]"#)
-        + &fleet.single_job("waits", r#"lock = "gate""#, "true");
-    let mark = |job: &str| {
-        fleet.new.run(&format!("simba mark-done {job} {} --reason 'paid manually' --json", at(fleet.time)))
-    };
-
-    let gate = fleet.close_gate("gate");
-    let first = fleet.start("a", OLD, &jobs);
-    fleet.await_leader(&first, &jobs);
-    fleet.await_time();
-    fleet.await_run("failed");
-    until("the run waits", || fleet.jobs().iter().any(|job| job["state"] == "waiting"));
-
-    for job in ["failed", "waits"] {
-        let refused = mark(job);
-        assert_eq!(refused.code, Some(UNAVAILABLE), "{refused:?}");
-        assert!(!fleet.new.succeed(&format!("simba history {job}")).contains("paid manually"));
-    }
-    fleet.flush("failed");
-
-    let second = fleet.start("b", NEW, &jobs);
-    fleet.stop(first);
-    fleet.await_leader(&second, &jobs);
-    let standby = fleet.start("a", OLD, &jobs);
-
-    for job in ["failed", "waits"] {
-        let marked = mark(job);
-        assert_eq!(marked.code, Some(0), "{marked:?}");
-
-        let answer: Value = serde_json::from_str(&marked.out).expect("JSON");
-        let ignored_by = answer["ignored_by"].as_array().expect("a list");
-        let named = |node: &str| ignored_by.iter().filter_map(Value::as_str).find(|it| it.starts_with(node));
-        assert!(named("a ").is_some_and(|process| marked.err.contains(process)), "{marked:?}");
-        assert_eq!(named("b "), None);
-    }
-
-    fleet.open_gate("gate", gate);
-    fleet.flush("failed");
-    fleet.flush("waits");
-
-    fleet.stop(second);
-    fleet.await_leader(&standby, &jobs);
-    fleet.flush("failed");
-    fleet.flush("waits");
-    fleet.stop(standby);
-
-    fleet.assert_runs("failed", &[(OLD, false)]);
-    fleet.assert_runs("waits", &[]);
-}
-
 /// Each version marks a run that waits under a leader of the other one. No leader starts such a run.
-fn mark_for_the_other_version(old: &Path, url: &str) {
-    let fleet = Fleet::new(old, url);
+fn mark_for_the_other_version(url: &str) {
+    let fleet = Fleet::new(url);
     let names = ["marked-by-new", "marked-by-old"];
     let jobs = names.map(|job| fleet.single_job(job, &format!("lock = \"gate-{job}\""), "true")).concat();
     let gates = names.map(|job| fleet.close_gate(&format!("gate-{job}")));
@@ -413,70 +355,34 @@ fn mark_for_the_other_version(old: &Path, url: &str) {
     }
 }
 
-/// Runs a test with the command of each commit, on a new store.
-fn on<S>(commits: &[String], start: impl Fn() -> S, url: impl Fn(&S) -> String, test: fn(&Path, &str)) {
-    for commit in commits {
-        // The harness shows it if the test fails.
-        eprintln!("beside commit {commit}");
-        let old = old::command(commit);
-        let store = start();
-        test(&old, &url(&store));
-    }
-}
-
-fn on_sqlite(commits: &[String], test: fn(&Path, &str)) {
-    let directory = || tempfile::tempdir().expect("a temporary directory");
-    on(
-        commits,
-        directory,
-        |directory| format!("sqlite:{}", directory.path().join("simba.db").display()),
-        test,
-    );
-}
-
-fn on_postgres(commits: &[String], test: fn(&Path, &str)) {
-    let url = |server: &Postgres| {
-        server.create_database("simba");
-        server.url("simba")
-    };
-    on(commits, Postgres::start, url, test);
-}
-
 #[test]
 fn thorough_no_run_is_lost_or_repeated_on_sqlite() {
-    on_sqlite(&old::since(V0_1_4), upgrade_and_return);
+    let directory = tempfile::tempdir().expect("a temporary directory");
+    upgrade_and_return(&format!("sqlite:{}", directory.path().join("simba.db").display()));
 }
 
 #[test]
 fn thorough_no_run_is_lost_or_repeated_on_postgres() {
-    on_postgres(&old::since(V0_1_4), upgrade_and_return);
+    let server = Postgres::start();
+    server.create_database("simba");
+    upgrade_and_return(&server.url("simba"));
 }
 
 #[test]
 fn thorough_no_run_is_lost_or_repeated_on_mariadb() {
-    let url = |server: &MariaDb| {
-        server.create_database("simba");
-        server.url("simba")
-    };
-    on(&old::since(V0_1_4), MariaDb::start, url, upgrade_and_return);
+    let server = MariaDb::start();
+    server.create_database("simba");
+    upgrade_and_return(&server.url("simba"));
 }
 
 #[test]
 fn thorough_no_run_is_lost_or_repeated_on_redis() {
-    on(&old::since(V0_1_4), Redis::start, Redis::url, upgrade_and_return);
-}
-
-#[test]
-fn thorough_a_mark_starts_no_run_on_sqlite() {
-    on_sqlite(&[V0_1_4.to_owned()], mark_beside_an_old_host);
-}
-
-#[test]
-fn thorough_a_mark_starts_no_run_on_postgres() {
-    on_postgres(&[V0_1_4.to_owned()], mark_beside_an_old_host);
+    let server = Redis::start();
+    upgrade_and_return(&server.url());
 }
 
 #[test]
 fn thorough_a_mark_binds_the_other_version_on_sqlite() {
-    on_sqlite(&old::since(V0_1_5), mark_for_the_other_version);
+    let directory = tempfile::tempdir().expect("a temporary directory");
+    mark_for_the_other_version(&format!("sqlite:{}", directory.path().join("simba.db").display()));
 }

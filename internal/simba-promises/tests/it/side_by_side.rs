@@ -1,4 +1,4 @@
-//! While hosts are upgraded one after the other, processes of an earlier commit and of today share a store.
+//! While hosts are upgraded one after the other, processes of the last release and of today share a store.
 //! They contend for a lock, a keyed lock and a semaphore, pause each other's schedule, and hand over a lease,
 //! a schedule and a partition group.
 
@@ -19,33 +19,21 @@ const RUNS: usize = 5;
 
 pub(crate) type Hosts = [(&'static str, Shell); 2];
 
-/// Gives each old command a new store to share with today's.
-fn share<S>(start: impl Fn() -> S, url: impl Fn(&S) -> String) {
-    share_since(&old::commits()[0], start, url);
-}
+/// The old command creates a store, and shares it with today's.
+fn share(url: &str) {
+    let hosts = [("old", Shell::on(&old::command(), url)), ("new", Shell::on(today(), url))];
+    hosts[0].1.succeed("simba schema apply --yes");
 
-/// The same for a kind of store that the commit `first` added.
-fn share_since<S>(first: &str, start: impl Fn() -> S, url: impl Fn(&S) -> String) {
-    let commits = old::since(first);
-    for (commit, simba) in old::commands().into_iter().filter(|(commit, _)| commits.contains(commit)) {
-        // The harness shows it if the test fails.
-        eprintln!("beside commit {commit}");
-        let store = start();
-        let url = url(&store);
-        let hosts = [("old", Shell::on(&simba, &url)), ("new", Shell::on(today(), &url))];
-        hosts[0].1.succeed("simba schema apply --yes");
-        let run = "simba run contended --wait --lease 1m --renew 2s";
-        contend(&hosts, [run; 2], "");
-        if old::since(old::V0_1_1).contains(&commit) {
-            // Buckets have no keyed locks.
-            if !url.starts_with("s3:") {
-                contend(&hosts, [run; 2], "--key ada");
-            }
-            contend_for_a_slot(&hosts, [run; 2]);
-            steer(&hosts);
-        }
-        hand_over(&hosts);
+    let run = "simba run contended --wait --lease 1m --renew 2s";
+    contend(&hosts, [run; 2], "");
+    // Buckets have no keyed locks.
+    if !url.starts_with("s3:") {
+        contend(&hosts, [run; 2], "--key ada");
     }
+    contend_for_a_slot(&hosts, [run; 2]);
+
+    steer(&hosts);
+    hand_over(&hosts);
 }
 
 /// Today's version keeps one of two slots, so all others contend for the second.
@@ -111,7 +99,6 @@ fn steer([(_, old), (_, new)]: &Hosts) {
         let history: Value =
             serde_json::from_str(&host.succeed("simba history steered --json")).expect("JSON");
 
-        // The outcome does not say it: 0.1.1 shows the times that a pause has skipped as `ended`.
         let is_skipped = |entry: &Value| entry["missed"] != 0 && entry["started"].is_null();
         let entries = history["runs"].as_array().expect("runs");
         entries.iter().filter(|entry| !is_skipped(entry)).cloned().collect()
@@ -183,54 +170,56 @@ fn is_even(groups: &str) -> bool {
 
 #[test]
 fn thorough_versions_share_sqlite() {
-    let directory = || tempfile::tempdir().expect("a temporary directory");
-    share(directory, |directory| format!("sqlite:{}", directory.path().join("simba.db").display()));
+    let directory = tempfile::tempdir().expect("a temporary directory");
+    share(&format!("sqlite:{}", directory.path().join("simba.db").display()));
 }
 
 mod servers {
     use simba_services::{Etcd, Kubernetes, MariaDb, Minio, Postgres, Redis, ZooKeeper};
 
-    use super::{share, share_since};
-    use crate::old::V0_1_1;
+    use super::share;
 
     #[test]
     fn thorough_versions_share_postgres() {
-        share(Postgres::start, |server| {
-            server.create_database("simba");
-            server.url("simba")
-        });
+        let server = Postgres::start();
+        server.create_database("simba");
+        share(&server.url("simba"));
     }
 
     #[test]
     fn thorough_versions_share_mariadb() {
-        share(MariaDb::start, |server| {
-            server.create_database("simba");
-            server.url("simba")
-        });
+        let server = MariaDb::start();
+        server.create_database("simba");
+        share(&server.url("simba"));
     }
 
     #[test]
     fn thorough_versions_share_redis() {
-        share(Redis::start, Redis::url);
+        let server = Redis::start();
+        share(&server.url());
     }
 
     #[test]
     fn thorough_versions_share_etcd() {
-        share(Etcd::start, Etcd::url);
+        let server = Etcd::start();
+        share(&server.url());
     }
 
     #[test]
     fn thorough_versions_share_zookeeper() {
-        share(ZooKeeper::start, ZooKeeper::url);
+        let server = ZooKeeper::start();
+        share(&server.url());
     }
 
     #[test]
     fn thorough_versions_share_kubernetes() {
-        share_since(V0_1_1, Kubernetes::start, |server| server.url("default", "admin"));
+        let server = Kubernetes::start();
+        share(&server.url("default", "admin"));
     }
 
     #[test]
     fn thorough_versions_share_minio() {
-        share_since(V0_1_1, Minio::start, |server| server.url("simba"));
+        let server = Minio::start();
+        share(&server.url("simba"));
     }
 }

@@ -1,4 +1,4 @@
-"""Like `simba run contended --wait`, with the Python package. It must work with that of every commit."""
+"""Like `simba run contended --wait`, with the Python package. It must also work with the last release."""
 
 import argparse
 import enum

@@ -1,4 +1,4 @@
-//! The command has every flag that it had, and does what it did.
+//! The command has every flag that it had, and does what it did, apart from the deliberate breaks.
 
 mod flags;
 mod transcript;
@@ -8,53 +8,69 @@ use std::path::Path;
 use simba_services::Redis;
 
 use crate::{
-    old::{commands, commits, data},
+    breaks::promised,
+    old::{self, commits, recorded},
     shell::{Shell, today},
 };
 
-fn has_flags(commit: &str, simba: &Path) {
-    let faults = flags::missing(&data(commit, "flags.txt"), &Shell::new(simba));
-    assert!(faults.is_empty(), "{commit}:\n{faults}");
+/// Reads a file of `data`, with or without the edits of the breaks.
+type Read = fn(&str) -> String;
+
+/// Checks a file of each release, and reports all faults together.
+fn check_each(name: &str, read: Read, faults_of: impl Fn(&str) -> String) {
+    let mut report = String::new();
+    for commit in commits() {
+        let file = format!("{commit}/{name}");
+        let faults = faults_of(&read(&file));
+        if !faults.is_empty() {
+            report += &format!("{file}:\n{faults}\n");
+        }
+    }
+    assert!(
+        report.is_empty(),
+        "{report}If a break is deliberate, record it as tests/it/breaks.rs describes."
+    );
 }
 
-fn follows_transcript(commit: &str, simba: &Path) {
-    let faults = transcript::broken(&data(commit, "command.txt"), || Shell::new(simba));
-    assert!(faults.is_empty(), "{commit}:\n{faults}");
+fn has_flags(simba: &Path, read: Read) {
+    check_each("flags.txt", read, |table| flags::missing(table, &Shell::new(simba)));
 }
 
-fn follows_transcript_on(server: &Redis, commit: &str, simba: &Path) {
-    drop(server.cli(&["flushall"]));
-    let faults = transcript::broken(&data(commit, "command-redis.txt"), || Shell::on(simba, &server.url()));
-    assert!(faults.is_empty(), "{commit}:\n{faults}");
+fn follows_transcripts(simba: &Path, read: Read) {
+    check_each("command.txt", read, |lines| transcript::broken(lines, || Shell::new(simba)));
+}
+
+fn follows_transcripts_on_redis(simba: &Path, read: Read) {
+    let server = Redis::start();
+    check_each("command-redis.txt", read, |lines| {
+        drop(server.cli(&["flushall"]));
+        transcript::broken(lines, || Shell::on(simba, &server.url()))
+    });
 }
 
 #[test]
 fn no_flag_is_missing() {
-    commits().iter().for_each(|commit| has_flags(commit, today()));
+    has_flags(today(), promised);
 }
 
 #[test]
 fn every_line_does_what_it_did() {
-    commits().iter().for_each(|commit| follows_transcript(commit, today()));
+    follows_transcripts(today(), promised);
 }
 
 #[test]
 fn every_line_does_what_it_did_on_redis() {
-    let server = Redis::start();
-    commits().iter().for_each(|commit| follows_transcript_on(&server, commit, today()));
+    follows_transcripts_on_redis(today(), promised);
 }
 
-/// A commit's data is right only if its own command fits it.
+/// The data is right only if the last release fits it.
 #[test]
 fn thorough_the_old_command_is_described_rightly() {
-    for (commit, simba) in commands() {
-        has_flags(&commit, &simba);
-        follows_transcript(&commit, &simba);
-    }
+    has_flags(&old::command(), recorded);
+    follows_transcripts(&old::command(), recorded);
 }
 
 #[test]
 fn thorough_the_old_command_is_described_rightly_on_redis() {
-    let server = Redis::start();
-    commands().iter().for_each(|(commit, simba)| follows_transcript_on(&server, commit, simba));
+    follows_transcripts_on_redis(&old::command(), recorded);
 }

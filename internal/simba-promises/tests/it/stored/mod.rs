@@ -24,7 +24,7 @@ use simba::{
     schedule::{RunEnd, ScheduleRecord},
 };
 
-use crate::old::{commits, data};
+use crate::old::{data, dumped};
 
 const LIMIT: Duration = Duration::from_secs(60);
 
@@ -248,7 +248,7 @@ async fn acquires_above(simba: &Simba, name: &str, last: u64) -> Done {
 
 #[tokio::test]
 async fn sqlite_opens_whole() -> Done {
-    for commit in commits() {
+    for commit in dumped() {
         let directory = tempfile::tempdir()?;
         let path = directory.path().join("simba.db");
         let open = || simba::sqlite::rusqlite::Connection::open(&path).expect("a file of ours");

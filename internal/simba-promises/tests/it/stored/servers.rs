@@ -17,12 +17,12 @@ use simba_services::{Etcd, MariaDb, Postgres, Redis, ZooKeeper};
 use zookeeper_client::{Acls, Client, CreateMode};
 
 use super::{Done, LIMIT, as_of_now, opens_whole, request};
-use crate::old::{commits, data};
+use crate::old::{data, dumped};
 
 #[tokio::test]
 async fn postgres_opens_whole() -> Done {
     let server = Postgres::start();
-    for commit in commits() {
+    for commit in dumped() {
         server.create_database(&commit);
         let sql = |text: &str| server.sql(&commit, text);
         drop(sql(&as_of_now(&data(&commit, "postgres.sql"))));
@@ -85,7 +85,7 @@ async fn many_names_are_acquired_by_the_functions_of_postgres() -> Done {
 #[tokio::test]
 async fn mariadb_opens_whole() -> Done {
     let server = MariaDb::start();
-    for commit in commits() {
+    for commit in dumped() {
         server.create_database(&commit);
         drop(server.sql(&commit, &as_of_now(&data(&commit, "mysql.sql"))));
         // Waiters queue at a named lock of the server, which is not stored.
@@ -97,7 +97,7 @@ async fn mariadb_opens_whole() -> Done {
 #[tokio::test]
 async fn redis_opens_whole() -> Done {
     let server = Redis::start();
-    for commit in commits() {
+    for commit in dumped() {
         drop(server.cli(&["flushall"]));
         drop(server.cli(&["eval", &as_of_now(&data(&commit, "redis.lua")), "0"]));
         let is_queued = async || server.cli(&["exists", "simba:q:held"]).trim() == "1";
@@ -108,7 +108,7 @@ async fn redis_opens_whole() -> Done {
 
 /// Where a commit's keys or nodes are. The oldest one keeps the default.
 fn root(commit: &str) -> &str {
-    if commit == commits()[0] { "simba" } else { commit }
+    if commit == dumped()[0] { "simba" } else { commit }
 }
 
 /// The dump of a commit, below its root.
@@ -155,7 +155,7 @@ pub(super) fn call_etcd(
 #[tokio::test]
 async fn etcd_opens_whole() -> Done {
     let server = Etcd::start();
-    let text: String = commits().iter().map(|commit| dump(commit, "etcd.txt")).collect();
+    let text: String = dumped().iter().map(|commit| dump(commit, "etcd.txt")).collect();
     let records = records(&text);
     let lease = |hex: &str| i64::from_str_radix(hex, 16).expect("a lease");
     for session in sessions(&records) {
@@ -174,7 +174,7 @@ async fn etcd_opens_whole() -> Done {
         let answer = call_etcd(&server, "kv/txn", &json!({ "success": puts }))?;
         assert_eq!(answer["header"]["revision"], revision.to_string(), "somebody else writes too");
     }
-    for commit in commits() {
+    for commit in dumped() {
         let root = root(&commit);
         let url = if root == "simba" { server.url() } else { format!("{}/?prefix={root}/", server.url()) };
         let [key, range_end] = ['/', '0'].map(|end| BASE64_STANDARD.encode(format!("{root}//q/held{end}")));
@@ -230,7 +230,7 @@ async fn restore(
 
 #[tokio::test]
 async fn zookeeper_opens_whole() -> Done {
-    for commit in commits() {
+    for commit in dumped() {
         let server = ZooKeeper::start();
         let client = connect(&server).await?;
         let _owners = restore(&server, &client, &dump(&commit, "zookeeper.txt")).await?;
