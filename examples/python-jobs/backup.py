@@ -23,5 +23,4 @@ def backup(tick: simba.Tick) -> None:
         raise subprocess.CalledProcessError(child.returncode, child.args)
 
 
-client.shutdown_on_signal()
 client.run()

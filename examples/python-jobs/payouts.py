@@ -49,5 +49,4 @@ def check_payouts(tick: simba.Tick) -> None:
         raise RuntimeError(f"payouts is {job.state}; see `simba history payouts`")
 
 
-client.shutdown_on_signal()
 client.run()

@@ -13,6 +13,5 @@ def remind(term: simba.Term) -> None:
         term.sleep(1)  # raises Lost when the term ends
 
 
-client.shutdown_on_signal()
 client.lead("reminders", remind)
 client.run()

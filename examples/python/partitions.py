@@ -14,6 +14,5 @@ def bill(partition: simba.Partition) -> None:
         partition.term.sleep(2)  # raises Lost when the partition moves
 
 
-client.shutdown_on_signal()
 client.join("billing", 4, bill)
 client.run()

@@ -4,7 +4,7 @@ import os
 
 import simba_lease as simba
 
-client = simba.Client(os.environ.get("SIMBA_URL", "sqlite:example.db"), grace=60)
+client = simba.Client(os.environ.get("SIMBA_URL", "sqlite:example.db"))
 
 
 @client.schedule("report", every=2)  # or cron="0 3 * * *", tz="Europe/Berlin"
@@ -12,5 +12,4 @@ def report(tick: simba.Tick) -> None:
     print(f"report of {tick.planned:%X} with token {tick.token}")
 
 
-client.shutdown_on_signal()
 client.run()

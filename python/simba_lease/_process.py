@@ -11,6 +11,7 @@ import atexit
 import concurrent.futures.thread
 import logging
 import os
+import signal
 import sys
 import threading
 import time
@@ -35,6 +36,12 @@ from .errors import Closed
 Work: TypeAlias = Callable[[Any], object]
 
 logger = logging.getLogger("simba_lease")
+
+_DEFAULT_GRACE = 15
+"""The library's, in seconds. For so long, a repeated SIGTERM does not terminate the program."""
+
+_EXIT_SECONDS = 5
+"""How long other threads may delay the exit after a SIGTERM that the program does not know of."""
 
 
 @dataclass(eq=False)
@@ -93,7 +100,7 @@ class Session:
         self.runs: dict[_native.Call, _native.Worker] = {}
         """The scheduled runs in progress."""
         self.is_stopping = self.is_signalled = False
-        self.grace = settings.grace
+        self.grace = _DEFAULT_GRACE if settings.grace is None else settings.grace
         self.grace_ends = 0.0
         """After a signal, on the monotonic clock."""
         self.was_left = False
@@ -134,6 +141,7 @@ class _Process:
         self.sessions: WeakKeyDictionary[object, Session] = WeakKeyDictionary()
         self.log: _native.Log | None = None
         self.shared_loop = SharedLoop()
+        self.must_exit = False
         self._workers: Workers | None = None
 
     def workers(self) -> Workers:
@@ -177,12 +185,42 @@ def _write_log(log: _native.Log) -> None:
             log.set_debug(logger.isEnabledFor(logging.DEBUG))
 
 
+def _flush_log() -> None:
+    log = this_process().log
+    while log and (record := log.take()):
+        logger.log(record[0], "%s", record[1])
+
+
+def terminate() -> None:
+    """Raises the SIGTERM that `run` has held back."""
+    _flush_log()
+    signal.raise_signal(signal.SIGTERM)
+
+
+def terminate_at_exit() -> None:
+    """Like `terminate`, but only if threads or child processes outlive the main thread."""
+    this_process().must_exit = True
+
+
+def _terminate_after_jobs() -> None:
+    """The signal has not reached the clients that the program started without `run`."""
+    for closed in [session.close() for session in list(this_process().sessions.values())]:
+        wait(closed)
+    terminate()
+
+
 def _finish_runs() -> None:
     """Lets the runs in progress finish while thread pools still accept work, which ends before `atexit`.
 
     The main thread has ended, but the program continues while it has a plain thread. Unless it has crashed,
     it also continues for a call in a pool.
     """
+    if this_process().must_exit:
+        timer = threading.Timer(_EXIT_SECONDS, _terminate_after_jobs)
+        timer.daemon = True
+        with suppress(RuntimeError):
+            timer.start()
+
     has_pools = bool(pool_calls() or pool_queues())
     if has_pools or _working_sessions():
         with suppress(RuntimeError):
@@ -302,5 +340,4 @@ def _close_all() -> None:
 
     if had_work:
         _warn_of_child_processes()
-    while process.log and (record := process.log.take()):
-        logger.log(record[0], "%s", record[1])
+    _flush_log()

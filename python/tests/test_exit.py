@@ -10,7 +10,7 @@ import asyncio, threading
 from concurrent.futures import ThreadPoolExecutor
 import simba_lease
 
-client = simba_lease.Client("memory:", lease=300)
+client = simba_lease.Client("memory:", lease=300, grace=0)
 pool = ThreadPoolExecutor(2)
 begun, exiting = threading.Event(), threading.Event()
 threading._register_atexit(exiting.set)
@@ -199,8 +199,7 @@ def test_after_a_crash_a_run_has_its_grace_period_and_a_call_its_locks(script):
         client = simba.Client("memory:", lease=300, grace=300)
 
         def consume():
-            while not client.is_shutting_down:
-                time.sleep(0.01)
+            leader.wait()
             with client.lock("a"):
                 print("locked")
 
@@ -211,6 +210,7 @@ def test_after_a_crash_a_run_has_its_grace_period_and_a_call_its_locks(script):
             tick.term.sleep(0.3)
             pool.submit(print, "finished").result()
 
+        leader = client.lead("leader", simba.Term.wait)
         consumer = pool.submit(consume)
         client.start()
         begun.wait()

@@ -16,7 +16,7 @@ YEARLY = "0 0 1 1 *"
 
 @pytest.fixture
 def client():
-    with simba.Client("memory:", **TIMING) as client:
+    with simba.Client("memory:", grace=0, **TIMING) as client:
         yield client
 
 
@@ -74,49 +74,31 @@ def test_a_job_replaces_itself_after_its_run_and_is_removed(client):
     until(lambda: "again" in events)
 
 
-def test_a_replaced_run_is_told_to_stop_and_keeps_the_lease(client):
+@pytest.mark.parametrize("is_async", [False, True])
+def test_a_replacement_lets_the_attempt_finish_and_keeps_the_lease(client, is_async):
     ticks = queue.Queue()
     may_return = threading.Event()
-
-    @client.schedule("job", every=0.05)
-    def old(tick):
-        ticks.put(tick)
-        may_return.wait(TIMEOUT)
-
-    first = ticks.get(timeout=TIMEOUT)
-    client.schedule("job", every=1, replace=True)(ticks.put)
-    assert first.term.wait(TIMEOUT) and first.term.end_reason == "stopped" and ticks.empty()
-
-    may_return.set()
-    assert ticks.get(timeout=TIMEOUT).token > first.token
-    until(
-        lambda: (
-            (first.planned, "interrupted") in [(run.planned, run.outcome) for run in client.history("job")]
-        )
-    )
-
-
-@pytest.mark.parametrize("is_async", [False, True])
-def test_a_run_that_a_replacement_interrupts_is_repeated_if_it_must_run_at_least_once(client, is_async):
-    ticks = queue.Queue()
-    schedule = client.schedule(
-        "job", every=1, missed="last=500", at_least_once=True, graceful=False, replace=True
-    )
+    schedule = client.schedule("job", every=0.5, at_least_once=True, graceful=False, replace=True)
 
     def blocking(tick):
         ticks.put(tick)
-        tick.term.sleep(3600)
+        may_return.wait(TIMEOUT)
 
     async def awaiting(tick):
-        ticks.put(tick)
-        await asyncio.sleep(3600)
+        await asyncio.to_thread(blocking, tick)
 
     schedule(awaiting if is_async else blocking)
     first = ticks.get(timeout=TIMEOUT)
-    schedule(ticks.put)
+    later = queue.Queue()
+    schedule(later.put)
+    assert not first.term.wait(0.7) and later.empty()
 
-    assert ticks.get(timeout=TIMEOUT).planned == first.planned
-    until(lambda: "interrupted" in [run.outcome for run in client.history("job")])
+    may_return.set()
+    second = later.get(timeout=TIMEOUT)
+    assert second.token == first.token and second.planned > first.planned
+    until(
+        lambda: (first.planned, "succeeded") in [(run.planned, run.outcome) for run in client.history("job")]
+    )
 
 
 @pytest.mark.parametrize("is_async", [False, True])
@@ -228,7 +210,7 @@ def test_idle_schedules_need_no_threads():
     ran = queue.Queue()
     names = [f"tenant-{number}" for number in range(100)]
 
-    with simba.Client("memory:") as client:
+    with simba.Client("memory:", grace=0) as client:
         before = set(threading.enumerate())
         for name in names:
             client.schedule(name, cron=YEARLY)(print)

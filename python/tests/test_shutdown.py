@@ -259,18 +259,17 @@ def finishes(process, *lines, code=0):
 
 
 def finishes_interrupted(process):
-    """The run has read its term as invalid, which is all that the log reports."""
+    """The run has returned after its term, which is all that the log reports."""
     output, errors = process.communicate(timeout=TIMEOUT)
     assert (process.returncode, output.split()) == (0, ["finished"])
-    [error] = errors.splitlines()
-    assert "interrupted: returned after it was told to stop" in error
+    assert "interrupted: returned after its term had ended" in errors and "Traceback" not in errors
 
 
 def test_an_exit_lets_a_run_finish_that_uses_a_thread_pool(script):
     code = """
         import threading
         from concurrent.futures import ThreadPoolExecutor
-        client, begun = simba.Client("memory:", lease=300), threading.Event()
+        client, begun = simba.Client("memory:", lease=300, grace=0), threading.Event()
 
         @client.schedule("job", every=0.05)
         def job(tick):
@@ -299,15 +298,15 @@ JOB = """
 """
 PROGRAMS = {
     "threads": f"""
-    client = simba.Client("memory:", lease=300){JOB}
+    client = simba.Client("memory:", lease=300, grace=0){JOB}
     client.run()
     """,
     "asyncio": f"""
-    client = simba.AsyncClient("memory:", lease=300){JOB}
+    client = simba.AsyncClient("memory:", lease=300, grace=0){JOB}
     asyncio.run(client.run())
     """,
     "a lock in the main thread": f"""
-    client = simba.Client("memory:", lease=300){JOB}
+    client = simba.Client("memory:", lease=300, grace=0){JOB}
     with client.lock("a") as term:
         client.start()
         while not client.is_shutting_down or client.leader("job"):
@@ -327,7 +326,7 @@ PROGRAMS = {
             async with client.lock("request"):
                 pass
 
-    client = simba.AsyncClient("memory:", lease=300){JOB}
+    client = simba.AsyncClient("memory:", lease=300, grace=0){JOB}
     asyncio.run(main())
     """,
 }

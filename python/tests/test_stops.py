@@ -89,6 +89,7 @@ STOPS = {
     "a slow end of the event loop": (SLOW_END_OF_LOOP, enter),
     "KeyboardInterrupt": ("client.run()", to_process(signal.SIGINT)),
     "KeyboardInterrupt, also in the children": ("client.run()", to_group(signal.SIGINT)),
+    "SIGTERM without a handler": ("client.run()", to_process(signal.SIGTERM)),
     "SIGTERM": (ON_SIGNAL, to_process(signal.SIGTERM)),
     "SIGTERM, also to the children": (ON_SIGNAL, to_group(signal.SIGTERM)),
     "SIGTERM in asyncio, also to the children": (ASYNC_ON_SIGNAL, to_group(signal.SIGTERM)),
