@@ -15,6 +15,7 @@ from . import _native
 from ._django import closing_connections, closing_connections_async
 from ._jobs import Alert, alert_of
 from ._process import Session, logger, this_process
+from ._threads import Threads
 from ._wait import wait, wait_async
 from ._work import working_for
 from .errors import Closed
@@ -103,11 +104,15 @@ class Callback:
 
         async def run() -> None:
             watch = asyncio.create_task(cancel_if_abandoned(asyncio.current_task()))
+            # No lease depends on these threads, but their Django connections must be closed.
+            threads = Threads(is_work=True)
+            threads.follow()
             try:
                 async with closing_connections_async():
                     results.append(await awaitable)
             finally:
                 watch.cancel()
+                threads.leave(is_finished=True)
 
         loop = self.session.loop
         if loop is None:

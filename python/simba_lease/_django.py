@@ -47,22 +47,26 @@ def usable_connection(connection: Any) -> Any:
     return connection
 
 
-def _close_connections() -> None:
+def _close_connections(only_broken: bool = False) -> None:
     if db := django_db():
         for connection in db.connections.all(initialized_only=True):
             # An async test case lends its own thread, which is in a transaction.
-            if not connection.in_atomic_block:
+            if not connection.in_atomic_block and (not only_broken or _is_broken(connection)):
                 with suppress(db.Error):
                     connection.close()
 
 
+def _is_broken(connection: Any) -> bool:
+    return connection.connection is not None and connection.errors_occurred and not connection.is_usable()
+
+
 @contextmanager
-def closing_connections() -> Iterator[None]:
+def closing_connections(only_broken: bool = False) -> Iterator[None]:
     """Closes the connections of this thread after the block."""
     try:
         yield
     finally:
-        _close_connections()
+        _close_connections(only_broken)
 
 
 @asynccontextmanager

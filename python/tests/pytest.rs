@@ -276,6 +276,7 @@ fn with_versions(versions: &str) {
     let environment = format!("python-{versions}");
 
     pytest_in(&environment, "memory:", &["test_lock_api.py", "test_schedules.py"]);
+    pytest_in(&environment, "memory:", &["test_threads.py", "test_failed_blocks.py", "-k", "not tracers"]);
     pytest_in(&environment, &url, &["test_fencing.py", "test_transactions.py"]);
     pytest_in(&environment, &url, &["test_programs.py"]);
     pytest_in(&environment, &url, DJANGO_STORE);

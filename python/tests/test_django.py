@@ -138,10 +138,41 @@ def test_the_command_fails_without_jobs(manage, tmp_path):
     assert "jobs.py" in manage("simba_jobs", code=1)
 
 
+def test_a_pool_of_a_project_keeps_its_connection_until_that_breaks(manage, database):
+    if "sqlite" in database["ENGINE"]:
+        pytest.skip("Django never finds a connection to SQLite broken")
+
+    manage(
+        *shell("""
+        import asyncio, queue, simba_lease
+        from concurrent.futures import ThreadPoolExecutor
+        from django.db import connection
+
+        pool, used = ThreadPoolExecutor(1), queue.Queue()
+
+        def query():
+            connection.cursor().execute("select 1")
+            used.put(connection.connection)
+
+        with simba_lease.Client("memory:", lease=300) as plain:
+
+            @plain.schedule("job", every=0.1)
+            async def job(tick):
+                await asyncio.get_running_loop().run_in_executor(pool, query)
+
+            first = used.get(timeout=60)
+            assert used.get(timeout=60) is first
+            pool.submit(first.close).result()
+            while used.get(timeout=60) is first:
+                pass
+        """)
+    )
+
+
 def test_each_kind_of_work_closes_its_connections(manage):
     manage(
         *shell("""
-        import queue, simba_lease
+        import asyncio, queue, simba_lease
         from asgiref.sync import sync_to_async
         from django.db import connections
 
@@ -161,6 +192,7 @@ def test_each_kind_of_work_closes_its_connections(manage):
         for start in (
             lambda client: client.schedule("job", every=0.1)(fail),
             lambda client: client.schedule("job", every=0.1)(query_async),
+            lambda client: client.schedule("job", every=0.1)(lambda _: asyncio.to_thread(query, _)),
             lambda client: client.lead("leader", query),
             lambda client: client.join("group", 1, query),
         ):

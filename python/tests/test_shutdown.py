@@ -77,7 +77,7 @@ def test_a_leader_keeps_its_lease_for_the_thread_of_its_cancelled_task(way):
 
 
 @pytest.mark.parametrize("end", ["cancel", "close"])
-@pytest.mark.parametrize("way", sorted(WAYS.keys() - {"executor"}))
+@pytest.mark.parametrize("way", WAYS)
 def test_a_cancelled_block_keeps_its_lock_for_its_thread(way, end):
     step = Step()
 
