@@ -125,10 +125,16 @@ def test_a_new_file_in_the_root_directory_warns_before_it_exists(form, name, tmp
 
 
 @pytest.mark.filterwarnings("error::RuntimeWarning")
-def test_a_namespace_that_is_ignored_warns(url, monkeypatch):
+def test_a_namespace_that_would_be_ignored_is_refused(url, monkeypatch):
     monkeypatch.setenv("SIMBA_NAMESPACE", "production")
     simba.Client(url, env=True)
     simba.Client(url, namespace="")
+    simba.Client(url, namespace="staging")
+    simba.Client("memory:")
 
-    with pytest.warns(RuntimeWarning, match="SIMBA_NAMESPACE=production"):
-        simba.Client(url)
+    for kind in simba.Client, simba.AsyncClient:
+        with pytest.raises(ValueError, match=r"SIMBA_NAMESPACE=production .* env=True or namespace="):
+            kind(url)
+
+    monkeypatch.setenv("SIMBA_NAMESPACE", "")
+    simba.Client(url)
