@@ -116,7 +116,7 @@ class Callback:
 
         loop = self.session.loop
         if loop is None:
-            this_process().shared_loop.run(self.what, run())
+            this_process().shared_loop.run(None, run())
         elif loop.is_running():
             asyncio.run_coroutine_threadsafe(run(), loop).result()
         else:

@@ -1,9 +1,10 @@
 """What an attempt has started ends with it."""
 
 import asyncio
+import threading
 
 import pytest
-from conftest import TIMEOUT, TIMING
+from conftest import TIMEOUT, TIMING, until
 
 import simba_lease as simba
 
@@ -52,7 +53,7 @@ def test_a_run_that_returns_before_its_task_is_warned_of_once(caplog):
     with simba.Client("memory:", **TIMING) as client:
         tasks = []
 
-        @client.schedule("invoices", cron=YEARLY, shared_loop=True)
+        @client.schedule("invoices", cron=YEARLY)
         async def invoices(tick):
             tasks.extend(map(asyncio.create_task, [send_mail(), heartbeat()]))
             await asyncio.sleep(0)
@@ -62,4 +63,28 @@ def test_a_run_that_returns_before_its_task_is_warned_of_once(caplog):
             client.trigger("invoices", wait=True, timeout=TIMEOUT)
 
     [warning] = [text for text in caplog.messages if "cancels that task" in text]
-    assert "'invoices'" in warning and "send_mail()" in warning and "AsyncClient" in warning
+    assert "'invoices'" in warning and "send_mail()" in warning and "shared_loop" in warning
+
+
+@pytest.mark.parametrize("end", ["succeeds", "fails", "returns after its term"])
+def test_on_the_shared_loop_only_a_run_that_succeeds_leaves_its_tasks(end):
+    tasks, may_end = [], threading.Event()
+
+    with simba.Client("memory:", grace=0, **TIMING) as client:
+
+        @client.schedule("report", cron=YEARLY, shared_loop=True)
+        async def report(tick):
+            tasks.append(asyncio.create_task(asyncio.Event().wait()))
+            await asyncio.to_thread(may_end.wait, TIMEOUT)
+            if end == "fails":
+                raise ConnectionError
+            if end == "returns after its term":
+                client.begin_shutdown()
+                await tick.term.ended()
+
+        client.trigger("report", timeout=TIMEOUT)
+        may_end.set()
+        until(lambda: [run for run in client.history("report") if run.outcome != "running"])
+
+    assert tasks[0].cancelled() == (end != "succeeds")
+    tasks[0].get_loop().call_soon_threadsafe(tasks[0].cancel)
