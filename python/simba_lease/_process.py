@@ -38,7 +38,7 @@ Work: TypeAlias = Callable[[Any], object]
 logger = logging.getLogger("simba_lease")
 
 _DEFAULT_GRACE = 15
-"""The library's, in seconds. For so long, a repeated SIGTERM does not terminate the program."""
+"""The library's, in seconds."""
 
 _EXIT_SECONDS = 5
 """How long other threads may delay the exit after a SIGTERM that the program does not know of."""
@@ -100,11 +100,18 @@ class Session:
         self.runs: dict[_native.Call, _native.Worker] = {}
         """The scheduled runs in progress."""
         self.is_stopping = self.is_signalled = False
-        self.grace = _DEFAULT_GRACE if settings.grace is None else settings.grace
+        self._grace = settings.grace
         self.grace_ends = 0.0
         """After a signal, on the monotonic clock."""
         self.was_left = False
         """Whether the end of `with client:` or of `run` has closed it."""
+
+    @property
+    def grace(self) -> float:
+        """For so long, a repeated SIGTERM does not terminate the program."""
+        if self._grace is None:
+            return _DEFAULT_GRACE if self.schedules else 0
+        return self._grace
 
     def begin_shutdown(self) -> _native.Operation[None]:
         self.is_stopping = True
