@@ -21,7 +21,7 @@ def client():
 
 
 @pytest.mark.parametrize("shared_loop", [False, True])
-def test_a_job_keeps_its_event_loop_but_not_its_tasks_and_threads(client, shared_loop):
+def test_a_job_keeps_its_event_loop_and_ends_with_its_own_threads(client, shared_loop):
     loops = []
     tasks = []
     steps = []
@@ -35,9 +35,11 @@ def test_a_job_keeps_its_event_loop_but_not_its_tasks_and_threads(client, shared
         client.schedule(name, cron=YEARLY, shared_loop=shared_loop)(job)
     for name in "aab":
         client.trigger(name, wait=True, timeout=TIMEOUT)
-        assert tasks[-1].cancelled() and len(steps) == len(tasks)
+        assert tasks[-1].cancelled() != shared_loop and len(steps) == len(tasks)
 
     assert loops[0] is loops[1] and (loops[1] is loops[2]) == shared_loop
+    for task in tasks if shared_loop else ():
+        task.get_loop().call_soon_threadsafe(task.cancel)
 
 
 def test_a_run_cancels_no_task_of_another_job_on_its_loop(client):
