@@ -59,9 +59,6 @@ class Database:
         if hasattr(connection, "get_bind"):
             # A `scoped_session` returns the real one.
             self.session = connection() if callable(connection) else connection
-            # A handler of a flush may not flush again.
-            if not self.is_flushing:
-                self.session.flush()
             connection = self.session.connection(bind_arguments=bind)
 
         self.is_django = hasattr(connection, "vendor")
@@ -88,6 +85,11 @@ class Database:
     @property
     def is_flushing(self) -> bool:
         return getattr(self.session, "_flushing", False)
+
+    def flush(self) -> None:
+        # A handler of a flush may not flush again.
+        if self.session is not None and not self.is_flushing:
+            self.session.flush()
 
     def execute(self, sql: str, *values: object) -> _Result:
         sql, ordered = self._translate(sql, values)
@@ -148,9 +150,10 @@ class Database:
         return getattr(pooled, "driver_connection", pooled)
 
     def may_have_begun(self) -> bool:
-        """Asks MySQL whether a statement has begun a transaction. Not every driver reports the answer."""
-        # PyMySQL updates its status only after a statement without rows.
-        self.execute("do 0")
+        """Whether a statement has begun a transaction. Not every driver reports the answer."""
+        if self.dialect == "mysql":
+            # PyMySQL updates its status only after a statement without rows.
+            self.execute("do 0")
         return _reports_transaction(self._driver()) is not False
 
     def is_repeatable_read(self) -> bool:

@@ -152,8 +152,8 @@ def model_of(model: object, key: str, token_column: str) -> SqlAlchemyModel | Dj
     )
 
 
-def models_that_convert(table: str, column: str) -> Iterator[str]:
-    """Yields the names of the models that would not store a value of this column as it is."""
+def models_that_convert(table: str, column: str, value: object) -> Iterator[str]:
+    """Yields the names of the models that would not store this value of the column as it is."""
     field = model_field(table, column) if django_db() else None
     if field and _django_converts(field):
         yield field.model.__name__
@@ -163,7 +163,9 @@ def models_that_convert(table: str, column: str) -> Iterator[str]:
         for mapper in registry.mappers:
             if getattr(mapper.local_table, "fullname", None) != table:
                 continue
-            if any(one.name == column and _sqlalchemy_converts(one.type) for one in mapper.local_table.c):
+            if any(
+                one.name == column and _sqlalchemy_converts(one.type, value) for one in mapper.local_table.c
+            ):
                 yield mapper.class_.__name__
 
 
@@ -172,10 +174,12 @@ def _django_converts(field: object) -> bool:
     return _overrides(field, "django.", methods)
 
 
-def _sqlalchemy_converts(kind: object) -> bool:
-    is_decorated = isinstance(kind, sys.modules["sqlalchemy"].TypeDecorator)
-    is_enum = getattr(kind, "enum_class", None) is not None
-    return is_decorated or is_enum or _overrides(kind, "sqlalchemy.", ("bind_processor", "bind_expression"))
+def _sqlalchemy_converts(kind: Any, value: object) -> bool:
+    if _overrides(kind, "sqlalchemy.", ("process_bind_param", "bind_processor", "bind_expression")):
+        return True
+    if isinstance(kind, sys.modules["sqlalchemy"].TypeDecorator):
+        return type(kind).__module__.startswith("sqlalchemy.") or _sqlalchemy_converts(kind.impl, value)
+    return isinstance(value, getattr(kind, "enum_class", None) or ())
 
 
 def _overrides(value: object, package: str, methods: tuple[str, ...]) -> bool:

@@ -36,8 +36,6 @@ class Rival:
         """The future of the latest deposit on a thread, for each key."""
         self.blocked = set()
         """The keys whose lease its latest deposit has got while their row was locked."""
-        self.were_blocked = set()
-        """The same for all its deposits during the owner's request."""
 
     def lock(self, key, wait):
         return self.program.lock_of(self.client, key, wait=wait)
@@ -98,24 +96,28 @@ class Rival:
             return not all(db.scalar(query.with_for_update(skip_locked=True)) for query in queries)
 
     def book(self, key, term):
+        reads_first = self.program.rival_reads_first
         while True:
             try:
-                self.book_once(key, term)
+                self.book_once(key, term, reads_first)
                 break
+            except simba.FenceError:
+                has_snapshots = self.engine.name == "mysql" and self.program.isolation == "REPEATABLE READ"
+                assert reads_first and has_snapshots, "a sound rival is refused"
+                reads_first = False
             except sa.exc.OperationalError as error:
                 if not is_conflict(error):
                     raise
 
         self.confirmed[key] += AMOUNT
 
-    def book_once(self, key, term):
+    def book_once(self, key, term, reads_first):
         row = Account.id == self.program.row_of(key)
 
         with self.engine.begin() as db:
-            if self.program.rival_reads_first:
+            if reads_first:
                 db.scalar(sa.select(sa.func.count(Account.id)))
             if self.is_row_locked(key):
-                self.were_blocked.add(key)
                 self.blocked.add(key)
 
             accounts.admit(db, key, term)

@@ -1,6 +1,6 @@
 """Generates small programs that book deposits under locks, disturbs them, and checks five invariants.
 
-1. A deposit whose commit returned is never lost, unless it read too early and Simba has warned of that.
+1. A deposit whose commit returned is never lost. Only one that has read too early may be refused instead.
 2. A deposit that was rejected, or whose commit raised, is never stored.
 3. An owner without a rival or a loss never fails. If it has fenced, that holds however long it is idle.
 4. Nobody waits for their own lock, also not through a rival that waits for their row.
@@ -16,13 +16,13 @@ import os
 import random
 from collections import Counter
 from concurrent.futures import ThreadPoolExecutor
-from contextlib import contextmanager
+from contextlib import closing, contextmanager, nullcontext
 from typing import NamedTuple
 
 import django.db
 import pytest
 import sqlalchemy as sa
-from asgiref.sync import async_to_sync, sync_to_async
+from asgiref.sync import async_to_sync
 from conftest import TIMEOUT, TIMING, restart_limit, until
 from hypothesis import HealthCheck, given, seed, settings
 from hypothesis import strategies as st
@@ -34,6 +34,7 @@ from program_frameworks import (
     WithSession,
     WithTwoDatabases,
     configure_django,
+    elsewhere,
 )
 from program_run import KEYS, Block, Program, Request, Run
 from test_fencing import DRIVERS
@@ -71,7 +72,7 @@ SHAPES = (
 BLOCKS = st.builds(
     Block,
     key=st.sampled_from(KEYS),
-    protection=st.sampled_from(["lease", "admit", "write", "late admit", "admit in a listener"]),
+    protection=st.sampled_from(["nothing", "lease", "admit", "write", "late admit", "admit in a listener"]),
     wait=st.sampled_from([None, 0, TIMEOUT]),
     savepoint=st.sampled_from([None, None, "released", "rolled back"]),
     events=st.dictionaries(st.sampled_from(STEPS), st.sampled_from(EVENTS), max_size=3),
@@ -135,8 +136,8 @@ def engines():
     Base.metadata.drop_all(engines[LEVELS[0]])
 
 
-# The second lock is a blocking one, and is released before the commit.
-@pytest.mark.filterwarnings("ignore:this call blocks", "ignore:this lock is released before")
+# The second lock is a blocking one.
+@pytest.mark.filterwarnings("ignore:this call blocks")
 @pytest.mark.parametrize(
     "framework", [WithSession, WithTwoDatabases, WithConnection, WithAsyncSession, WithDjango]
 )
@@ -163,9 +164,8 @@ def test_a_program_keeps_the_invariants(engines, framework, is_fresh):
         seeded(limits(given(program=GENERATED)(check)))()
 
     print(dict(counts))
-    waived = sum(count for name, count in counts.items() if name.startswith("waived"))
     assert counts["rival's deposits"], "the rival never deposits"
-    assert waived < counts["requests"] / 4, "the first invariant is waived too often"
+    assert counts["refused requests"] < counts["requests"] / 2, "too few requests reach their commit"
 
 
 def test_a_cancelled_block_that_ends_just_after_a_rollback_keeps_no_lock(engines, monkeypatch):
@@ -199,23 +199,25 @@ def test_a_cancelled_block_that_ends_just_after_a_rollback_keeps_no_lock(engines
         assert not kept
 
 
-def test_a_read_before_a_lock_under_async_to_sync_gets_the_warning(engines):
+@pytest.mark.parametrize("reads_first", [False, True])
+def test_an_old_snapshot_is_refused_under_async_to_sync_on_a_new_connection(engines, reads_first):
     """The coroutine has other connections than the thread that is in `atomic`."""
-    db = django.db.connections["repeatable"]
+    entries = WithDjango.entry.objects.using("repeatable")
 
     async def handler():
-        async with store.owner.lock("account") as term:
-            await sync_to_async(term.keep_until_commit)(db)
+        async with store.owner.lock("account"):
+            await entries.acount()
+            await entries.acreate()
 
-    def request(reads_first):
-        with django.db.transaction.atomic("repeatable"):
+    def request():
+        with closing(django.db.connections["repeatable"]), django.db.transaction.atomic("repeatable"):
             if reads_first:
-                WithDjango.account.objects.using("repeatable").count()
+                entries.count()
             async_to_sync(handler)()
-        return ["REPEATABLE READ" in text for text in store.owner._session().locks._warnings]
+            assert store.owner.lock("account").locked()
 
-    with store_of("memory") as store:
-        assert request(reads_first=False) == []
-        assert request(reads_first=True) == [True]
-        store.owner._session().locks._warnings.clear()
-        assert request(reads_first=False) == []
+    before = entries.count()
+    refusal = pytest.raises(simba.FenceError, match="READ COMMITTED")
+    with store_of("memory") as store, refusal if reads_first else nullcontext():
+        elsewhere(request)
+    assert entries.count() == before + (not reads_first)

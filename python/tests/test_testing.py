@@ -110,16 +110,21 @@ def test_the_log_goes_to_logging(caplog):
         assert level("elected") == "DEBUG"
 
 
-def test_a_lock_inside_a_django_transaction_warns(recwarn):
+def test_a_django_transaction_keeps_a_lock_without_simbas_app():
+    import django
     from django.conf import settings
-    from django.db import transaction
+    from django.db import connection, transaction
 
     settings.configure(DATABASES={"default": {"ENGINE": "django.db.backends.sqlite3", "NAME": ":memory:"}})
+    django.setup()
+    connection.cursor().execute("create table entry (id integer)")
+
     with simba.Client("memory:") as client:
-        with client.lock("a"), transaction.atomic():
-            assert not [warning for warning in recwarn if "atomic" in str(warning.message)]
-        with pytest.warns(RuntimeWarning, match="outside of atomic"), transaction.atomic(), client.lock("a"):
-            pass
+        with transaction.atomic():
+            with client.lock("a") as term:
+                connection.cursor().execute("insert into entry values (1)")
+            assert term.is_valid
+        assert not term.is_valid
 
 
 def test_tokens_rise_from_one_store_of_a_test_to_the_next():

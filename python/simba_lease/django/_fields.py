@@ -94,7 +94,9 @@ def admit(model: type[ModelT], pk: object, token: Term | int, *, using: str | No
         # Raises the model's DoesNotExist, if that is the reason.
         rows.get()
         raise
-    return rows.get()
+
+    # A plain read would take a snapshot, before the transaction's next `admit`.
+    return (rows.select_for_update() if connection.vendor == "mysql" else rows).get()
 
 
 def fence(model: type[ModelT], pk: object, token: Term | int, *, using: str | None = None) -> ModelT:

@@ -33,6 +33,14 @@ class Plain(models.Model):
     fencing_token = models.BigIntegerField(default=0)
 
 
+class Order(models.Model):
+    state = models.CharField(default="new", max_length=20)
+    price = models.DecimalField(default=0, max_digits=10, decimal_places=2)
+    items = models.JSONField(default=list)
+    changed = models.DateTimeField(auto_now=True)
+    fencing_token = TokenField()
+
+
 class ReversedField(models.TextField):
     def get_prep_value(self, value):
         return value[::-1]

@@ -1,5 +1,4 @@
 import uuid
-import warnings
 
 from django.core import serializers
 from django.core.exceptions import FieldError
@@ -69,16 +68,10 @@ class Tokens(TestCase):
         documents.write(connection, key, 7, {"data": {"a": [1]}})
         self.assertEqual(admit(Document, str(key), 7).data, {"a": [1]})
 
-    def test_a_plain_column_keeps_its_token_and_warns(self):
-        old, table = Plain.objects.create(), simba.FencedTable("shop_plain")
-        table.admit(connection, old.pk, 7)
-        with warnings.catch_warnings(action="error"):
-            old.save(update_fields=["balance"])
-            Plain.objects.get().save()
-        with self.assertWarnsRegex(RuntimeWarning, "TokenField") as caught:
-            old.save()
-        self.assertEqual(caught.filename, __file__)
-        self.assertRaises(simba.Stale, table.admit, connection, old.pk, 6)
+    def test_a_column_that_save_can_lower_is_refused(self):
+        pk = Plain.objects.create().pk
+        for table in simba.FencedTable("shop_plain"), simba.FencedTable(Plain):
+            self.assertRaisesRegex(simba.FenceError, "TokenField", table.admit, connection, pk, 7)
 
 
 class Locks(TransactionTestCase):
@@ -87,17 +80,11 @@ class Locks(TransactionTestCase):
             simba.FenceError, "transaction", admit, Account, Account.objects.create().pk, 1
         )
 
-    def test_a_lock_that_is_released_before_the_commit_warns(self):
-        with warnings.catch_warnings(action="error"), client.lock("outer"), transaction.atomic():
-            pass
-        with self.assertWarnsRegex(RuntimeWarning, "commit"), transaction.atomic(), client.lock("inner"):
-            pass
-
-    def test_without_a_block_only_the_release_counts(self):
+    def test_a_lock_without_a_block_is_kept_too(self):
         lock = client.lock("manual")
-        with warnings.catch_warnings(action="error"), transaction.atomic():
-            lock.acquire()
-            transaction.on_commit(lock.release)
-        lock.acquire()
-        with self.assertWarnsRegex(RuntimeWarning, "commit"), transaction.atomic():
+        with transaction.atomic():
+            term = lock.acquire()
+            Account.objects.create()
             lock.release()
+            self.assertTrue(term.is_valid)
+        self.assertFalse(term.is_valid)

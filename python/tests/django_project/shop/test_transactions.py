@@ -1,7 +1,9 @@
+import pickle
 import warnings
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import closing, suppress
 
+from asgiref.sync import async_to_sync
 from django.db import connection, connections, transaction
 from django.db.models import F, signals
 from django.test import TestCase, TransactionTestCase
@@ -9,7 +11,7 @@ from django.test import TestCase, TransactionTestCase
 import simba_lease as simba
 from simba_lease.django import admit, client, fence
 
-from .models import Account, Entry, Label, Plain, Savings, Secret
+from .models import Account, Entry, Label, Order, Savings, Secret
 
 
 def deposit(pk, **options):
@@ -18,6 +20,15 @@ def deposit(pk, **options):
         account.balance += 1
         account.save()
     return term
+
+
+def elsewhere(function, *arguments):
+    def request():
+        with closing(connections["default"]):
+            return function(*arguments)
+
+    with ThreadPoolExecutor(1) as pool:
+        return pool.submit(request).result()
 
 
 class Kept(TransactionTestCase):
@@ -32,6 +43,30 @@ class Kept(TransactionTestCase):
             self.assertEqual(deposit(self.pk).token, deposit(self.pk).token)
             self.assertTrue(self.lock.locked())
         self.assertEqual(Account.objects.get().balance, 2)
+
+    def test_only_a_block_that_writes_is_kept(self):
+        rows = Account.objects.all()
+        for step, options, is_kept in [
+            (lambda: rows.update(balance=1), {}, True),
+            (lambda: rows.update(balance=1), {"transaction": False}, False),
+            (transaction.atomic(rows.count), {}, False),
+            (rows.count, {"transaction": connection}, True),
+        ]:
+            with transaction.atomic():
+                Account.objects.create()
+                with client.lock("account", **options) as term:
+                    step()
+                self.assertEqual(term.is_valid, is_kept)
+            self.assertFalse(term.is_valid)
+
+    def test_a_coroutine_keeps_its_lock_on_a_new_connection(self):
+        async def view():
+            async with self.lock as term:
+                await Account.objects.aupdate(balance=1)
+            return term
+
+        self.assertEqual(elsewhere(transaction.atomic(lambda: async_to_sync(view)().is_valid)), True)
+        self.assertFalse(self.lock.locked())
 
     def test_a_rollback_releases_it(self):
         with suppress(KeyError), transaction.atomic():
@@ -80,7 +115,61 @@ class Kept(TransactionTestCase):
         self.assertRaises(simba.Stale, fence, Account, self.pk, 6)
 
 
+class LoadedEarlier(TransactionTestCase):
+    def test_an_outdated_instance_is_refused_until_it_is_reloaded(self):
+        created = Account.objects.create()
+        for account in created, Account.objects.get():
+            elsewhere(deposit, account.pk)
+
+            with transaction.atomic(), client.lock("account", key=account.pk, wait=60):
+                account.balance += 1
+                self.assertRaisesRegex(simba.FenceError, "'balance'.*refresh_from_db", account.save)
+                account.refresh_from_db()
+                account.balance += 1
+                account.save()
+        self.assertEqual(Account.objects.get().balance, 4)
+
+    def test_an_instance_that_overwrites_nothing_is_saved(self):
+        def claim(order):
+            Order.objects.update(state="claimed")
+            order.state = "paid"
+
+        def changed_elsewhere(order):
+            elsewhere(lambda: Order.objects.update(price=F("price") + 1))
+            order.price = F("price") + 1
+
+        for change in (
+            lambda order: order.items.append(1),
+            lambda order: elsewhere(lambda: Order.objects.get().save()),
+            lambda order: elsewhere(fence, Order, order.pk, 7),
+            claim,
+            changed_elsewhere,
+        ):
+            Order.objects.all().delete()
+            order = Order.objects.create(price=0.1 + 0.2)
+            change(order)
+            with client.lock("order"):
+                order.save()
+
+    def test_other_fields_may_have_changed(self):
+        order = Order.objects.create()
+        elsewhere(lambda: Order.objects.update(price=5))
+        with client.lock("order"):
+            order.save(update_fields=["state"])
+        with client.lock("api", transaction=False):
+            order.save()
+
+    def test_a_pickle_of_an_instance_does_not_need_simba(self):
+        Label.objects.create()
+        self.assertNotIn(b"simba_lease", pickle.dumps(Label.objects.get()))
+
+
 class InTests(TestCase):
+    def test_a_block_that_writes_keeps_nothing(self):
+        with transaction.atomic(), client.lock("account") as term:
+            Account.objects.create()
+        self.assertFalse(term.is_valid)
+
     def test_the_transaction_of_a_test_keeps_nothing(self):
         with warnings.catch_warnings(action="error"), transaction.atomic():
             self.assertFalse(deposit(Account.objects.create().pk).is_valid)
@@ -92,11 +181,11 @@ class InTests(TestCase):
 
 class Signals(TestCase):
     def test_the_application_can_send_them_with_any_arguments(self):
-        plain = Plain.objects.create()
-        simba.FencedTable(Plain).admit(connection, plain.pk, 7)
+        order = Order.objects.create()
+        simba.FencedTable(Order).admit(connection, order.pk, 7)
 
         for signal in signals.pre_save, signals.post_save:
-            for instance in Label.objects.create(), Account.objects.create(), plain:
+            for instance in Label.objects.create(), Account.objects.create(), order:
                 for arguments in (
                     {},
                     {"instance": instance},
@@ -105,14 +194,14 @@ class Signals(TestCase):
                     {"instance": object(), "using": "default", "raw": True},
                 ):
                     replies = signal.send_robust(type(instance), **arguments)
-                    self.assertEqual({reply for _, reply in replies}, {None})
+                    self.assertEqual([reply for _, reply in replies if reply is not None], [])
 
     def test_the_key_of_a_fenced_table_can_be_saved_as_an_expression(self):
-        simba.FencedTable(Plain, key="balance")
-        plain = Plain.objects.create()
-        plain.balance = F("balance") + 1
-        plain.save()
-        self.assertEqual(Plain.objects.get().balance, 1)
+        simba.FencedTable(Order, key="price")
+        order = Order.objects.create()
+        order.price = F("price") + 1
+        order.save()
+        self.assertEqual(Order.objects.get().price, 1)
 
 
 class Models(TestCase):
@@ -122,7 +211,7 @@ class Models(TestCase):
         secrets.write(connection, "ada", 7, {"text": "plain"})
         self.assertEqual(Secret.objects.get().text, "plain")
 
-        with self.assertWarnsRegex(RuntimeWarning, r"FencedTable\(Secret\)"):
+        with self.assertRaisesRegex(simba.FenceError, r"FencedTable\(Secret\)"):
             simba.FencedTable("shop_secret", "owner").write(connection, "ada", 7, {"text": "plain"})
 
     def test_a_write_reaches_the_tables_of_parent_and_child(self):
