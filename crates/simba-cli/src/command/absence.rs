@@ -48,7 +48,7 @@ impl RejoinBackoff {
                 self.failed += 1;
                 is_idle && self.failed >= FEW
             }
-            Outcome::Exited(_) | Outcome::TooLong => {
+            Outcome::Exited(_) | Outcome::TooLong | Outcome::WaitedTooLong => {
                 *self = Self::default();
                 false
             }

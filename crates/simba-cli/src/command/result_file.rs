@@ -78,7 +78,7 @@ impl RunResult {
             Outcome::Exited(code) if run.unrecorded.is_some() => ("unrecorded", Some(code)),
             Outcome::Exited(code) if run.ran_unprotected => ("lost", Some(code)),
             Outcome::Exited(code) | Outcome::NotStarted(code) => ("ran", Some(code)),
-            Outcome::TooLong => ("too_long", None),
+            Outcome::TooLong | Outcome::WaitedTooLong => ("too_long", None),
             Outcome::Lost | Outcome::Stalled => ("lost", None),
             Outcome::GuardDied => ("guard_died", None),
             Outcome::NoGuard => ("not_run", None),

@@ -54,6 +54,9 @@ pub(crate) struct CommandSpec {
     pub(crate) stdin: Stdin,
     pub(crate) launch: Option<Launch>,
     pub(crate) children: Children,
+    /// Under `--once`: how long daemons may take to exit after the processes of the command's session.
+    pub(crate) daemon_wait: Duration,
+    pub(crate) success_codes: Vec<u8>,
     pub(crate) is_once: bool,
 }
 
@@ -164,7 +167,10 @@ impl GuardHandle {
             command.args(["--max-run-ms", &millis(limit).to_string()]);
         }
         if spec.is_once {
-            command.arg("--once");
+            command.args(["--once", "--daemon-wait-ms", &millis(spec.daemon_wait).to_string()]);
+        }
+        for code in &spec.success_codes {
+            command.args(["--success-code", &code.to_string()]);
         }
         if spec.notify {
             command.arg("--notify");

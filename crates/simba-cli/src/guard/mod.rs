@@ -27,7 +27,7 @@
 //! | keeper killed | the control socket closes, and the guard kills the tree at once |
 //! | guard frozen | the keeper kills the guard and the tree before the deadline |
 //! | guard killed | the command dies by the parent-death signal; the keeper, a subreaper too, inherits and kills the rest |
-//! | command exits | the guard terminates its other processes, or waits for them with `--wait-for-children`; only then does the keeper release the lease |
+//! | command exits | the guard [waits for its other processes, or terminates them](children); only then does the keeper release the lease |
 //!
 //! The guard finds the tree through `/proc` by parentage: a process that left its group or its session is
 //! still a descendant of its subreaper. It kills until it has no child any more, which alone proves that none
@@ -59,7 +59,7 @@ mod shortage;
 mod stdin;
 mod wire;
 
-pub(crate) use children::Children;
+pub(crate) use children::{Children, MAX_SESSION_WAIT};
 pub(crate) use entry::run_if_internal;
 pub(crate) use handle::{CommandSpec, GuardHandle, KillTiming, Pipes, has_guards, reap_orphans};
 pub(crate) use launch::{Launch, raise_file_limit};

@@ -63,6 +63,7 @@ pub(crate) fn flags_as_keys(advice: &str) -> String {
         .replace("--max-run", "max_run")
         .replace("--progress-timeout", "progress_timeout")
         .replace("--kill-after", "kill_after")
+        .replace("--wait-for-children=false", "wait_for_children = false")
         .replace("--wait-for-children", "wait_for_children")
         .replace("--lease", "lease in the jobs file (or --lease)")
 }
@@ -93,7 +94,7 @@ impl CommandName {
 
     /// The message about processes that a command has left running, and that are asked to end.
     pub(super) fn left(&self, processes: &[String]) -> String {
-        // Under --once, a wait would record a failed background migration as done.
+        // Under --once, that flag would record a failed background migration as done.
         let advice = if self.is_once {
             "stop them in your script"
         } else {
@@ -105,6 +106,19 @@ impl CommandName {
             self.list(processes),
             for_this_command(advice.to_owned())
         )
+    }
+
+    /// The message about processes for which a run has waited until its time limit.
+    pub(super) fn left_too_long(&self, processes: &[String]) -> String {
+        format!(
+            "{} has exited, but its background processes have reached the time limit; terminating {}",
+            self.text,
+            self.list(processes)
+        )
+    }
+
+    pub(super) fn child_failed(&self, process: u32, code: i32) -> String {
+        format!("{} has exited, and its background process {process} then ended with code {code}", self.text)
     }
 
     pub(super) fn list(&self, processes: &[String]) -> String {

@@ -411,6 +411,7 @@ impl Reader<'_> {
 
         let mut plan = plan?;
         plan.children = children;
+        plan.success_codes = success_codes;
 
         Some(Job {
             name: name.ok()?,
@@ -418,7 +419,6 @@ impl Reader<'_> {
             when: self.shared_calendar(&table, scheduled.when),
             options,
             plan: plan.into(),
-            success_codes,
             history_stderr,
             on_failure: table.command("on_failure"),
             on_success: table.command("on_success"),

@@ -35,8 +35,6 @@ pub(crate) struct Job {
     pub(crate) when: When,
     pub(crate) options: ScheduleOptions,
     pub(crate) plan: Arc<Plan>,
-    /// The exit codes that count like 0.
-    pub(crate) success_codes: Vec<u8>,
     pub(crate) history_stderr: bool,
     pub(crate) on_failure: Option<Vec<OsString>>,
     pub(crate) on_success: Option<Vec<OsString>>,

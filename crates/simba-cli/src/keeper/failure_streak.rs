@@ -30,7 +30,7 @@ impl CommandFailures {
     pub(crate) fn after(&mut self, outcome: Outcome, lasted: Duration) -> Option<Duration> {
         let has_failed = match outcome {
             Outcome::NotStarted(_) => return Some(self.streak.unfit(self.renew)),
-            Outcome::Exited(1..) | Outcome::TooLong => lasted < HEALTHY_RUN,
+            Outcome::Exited(1..) | Outcome::TooLong | Outcome::WaitedTooLong => lasted < HEALTHY_RUN,
             Outcome::Exited(0) => false,
             Outcome::Lost | Outcome::Stalled | Outcome::GuardDied | Outcome::NoGuard => return None,
         };

@@ -4,7 +4,10 @@ use std::fs;
 
 use rustix::process::Signal;
 
-use crate::sandbox::{CliSandbox, LONG_LEASE, Running, like, send, side_by_side, until};
+use crate::sandbox::{CliSandbox, LONG_LEASE, NO_WAIT, Running, like, send, side_by_side, until};
+
+/// Outlives its command, and finishes once the test has made the file `go`.
+const UPLOAD: &str = "(until [ -e go ]; do sleep 0.05; done; touch uploaded) &";
 
 /// `simba run`, in the place of a shell that has run this line before. The command has begun.
 fn behind(sandbox: &CliSandbox, line: &str) -> Running {
@@ -123,4 +126,73 @@ fn each_process_gets_one_stop_signal_and_its_grace_period() {
         let ran = if flags[0].starts_with("--max-run") { keeper.wait() } else { keeper.end() };
         assert_eq!(sandbox.read("heard"), "TERM\nclean\n", "{flags:?}: {ran:?}");
     });
+}
+
+#[test]
+fn a_run_holds_its_lease_until_its_background_work_has_finished() {
+    let sandbox = CliSandbox::new();
+    let keeper = sandbox.spawn(&["run", "job", LONG_LEASE, "--verbose", "-c", UPLOAD]);
+    keeper.until_it_says("has exited; waiting for ");
+    assert_eq!(sandbox.run(&["who", "job"]).code, Some(0));
+
+    fs::write(sandbox.path("go"), "").unwrap();
+    assert_eq!(keeper.wait().code, Some(0));
+    assert!(sandbox.path("uploaded").exists());
+}
+
+#[test]
+fn a_job_waits_for_its_background_work_after_any_code_that_is_a_success() {
+    let sandbox = CliSandbox::new();
+    let work = format!("{UPLOAD} exit 24");
+    let job = sandbox.spawn(&["every", "job", "--every=1s", "--success-codes=24", LONG_LEASE, "-c", &work]);
+    job.until_it_says("the run waits for ");
+
+    fs::write(sandbox.path("go"), "").unwrap();
+    job.until_it_says("succeeded in");
+    assert!(sandbox.path("uploaded").exists());
+}
+
+#[test]
+fn background_work_that_is_cut_short_is_no_success() {
+    let sandbox = CliSandbox::new();
+    let late = sandbox.run(&["run", "job", LONG_LEASE, "--max-run=5s", "-c", "sleep 600 & echo $! > pid"]);
+    assert_eq!(late.code, Some(124), "{late:?}");
+    if cfg!(not(simba_portable)) {
+        assert!(
+            late.err.contains(&format!("terminating sleep (process {})", pid(&sandbox, "pid"))),
+            "{late:?}"
+        );
+    }
+
+    let stopped = sandbox.spawn(&["run", "job", LONG_LEASE, "--verbose", "-c", UPLOAD]);
+    stopped.until_it_says("has exited; waiting for ");
+    assert_eq!(stopped.end().code, Some(143));
+    assert_eq!(sandbox.processes_of("job"), [0_u32; 0]);
+}
+
+#[test]
+fn nothing_waits_after_a_failure_under_a_leader_or_against_the_flag() {
+    let cases = [
+        (&["run", "job", "-c", "sleep 600 & exit 3"][..], 3),
+        (&["run", "job", NO_WAIT, "-c", "sleep 600 &"], 0),
+        (&["lead", "job", "--on-exit=quit", "-c", "sleep 600 &"], 0),
+    ];
+    side_by_side(cases, |(args, code)| {
+        let sandbox = CliSandbox::new();
+        let ran = sandbox.run(&[args, &[LONG_LEASE]].concat());
+        assert_eq!(ran.code, Some(code), "{ran:?}");
+        assert_eq!(sandbox.processes_of("job"), [0_u32; 0]);
+    });
+}
+
+#[cfg(not(simba_portable))]
+#[test]
+fn a_daemon_is_terminated_only_after_the_work_that_may_need_it() {
+    let sandbox = CliSandbox::new();
+    let work = "setsid sleep 600 & agent=$!; (sleep 1; kill -0 $agent && touch uploaded) &";
+    let ran = sandbox.run(&["run", "job", LONG_LEASE, "-c", work]);
+
+    assert_eq!(ran.code, Some(0), "{ran:?}");
+    assert!(sandbox.path("uploaded").exists());
+    assert_eq!(sandbox.processes_of("job"), [0_u32; 0]);
 }

@@ -228,8 +228,8 @@ fn an_edit_of_the_hooks_keeps_a_pending_retry() {
 #[test]
 fn background_work_finishes_or_shows_in_the_history() {
     let sandbox = CliSandbox::new();
-    let jobs = "[defaults]\ncron = '@yearly'\n[jobs.cut]\ncommand = 'sleep 600 &'\n\
-                [jobs.whole]\ncommand = '(sleep 1; touch delivered) &'\nwait_for_children = true";
+    let jobs = "[defaults]\ncron = '@yearly'\n[jobs.cut]\ncommand = 'sleep 600 &'\nwait_for_children = false\n\
+                [jobs.whole]\ncommand = '(sleep 1; touch delivered) &'";
     write(&sandbox, jobs);
     let cron = start(&sandbox, &[]);
 

@@ -8,7 +8,7 @@ use rustix::fs::{FlockOperation, flock};
 
 use crate::{
     guard::last_stamp,
-    sandbox::{CliSandbox, LONG_LEASE},
+    sandbox::{CliSandbox, LONG_LEASE, NO_WAIT},
 };
 
 /// Writes the time into a file for ever, after it has tried to get away. In C, since a shell has no threads
@@ -61,7 +61,7 @@ int main(int count, char **given) {
 /// when all have exited.
 fn is_outlived(sandbox: &CliSandbox, line: &str) -> bool {
     let line = format!("exec 9> lock; flock 9 || exit; {line}");
-    let ran = sandbox.run(&["run", "out", LONG_LEASE, "--kill-after", "300ms", "-q", "-c", &line]);
+    let ran = sandbox.run(&["run", "out", LONG_LEASE, NO_WAIT, "--kill-after", "300ms", "-q", "-c", &line]);
     assert_eq!(ran.code, Some(0), "{line}: {ran:?}");
     let is_locked =
         flock(File::open(sandbox.path("lock")).expect("a file"), FlockOperation::NonBlockingLockExclusive)

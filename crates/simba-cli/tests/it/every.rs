@@ -4,7 +4,7 @@ use std::{collections::BTreeMap, fs, os::unix::fs::PermissionsExt};
 
 use rustix::process::Signal;
 
-use crate::sandbox::{CliSandbox, LONG_LEASE, OFTEN, Running, SHORT_LEASE, like, send, until};
+use crate::sandbox::{CliSandbox, LONG_LEASE, NO_GRACE, OFTEN, Running, SHORT_LEASE, like, send, until};
 
 /// What was run: the planned instant, the token.
 fn runs(sandbox: &CliSandbox) -> Vec<(u64, u64)> {
@@ -64,7 +64,7 @@ fn an_interrupted_run_is_run_again_if_that_was_asked_for() {
         let sandbox = CliSandbox::new();
         let line =
             format!("echo $SIMBA_RUN_ID $SIMBA_TOKEN >> {}; exec sleep 60", sandbox.path("log").display());
-        let mut args = vec!["every", "job", "--every", "1s", "-c", &line];
+        let mut args = vec!["every", "job", "--every", "1s", NO_GRACE, "-c", &line];
         if again {
             args.insert(4, "--at-least-once");
         }
@@ -143,7 +143,7 @@ fn a_run_that_stops_itself_for_ever_is_given_up() {
 fn an_interrupted_run_that_is_not_repeated_is_reported() {
     let sandbox = CliSandbox::new();
     let line = format!("echo $SIMBA_RUN_ID $SIMBA_TOKEN >> {}; exec sleep 60", sandbox.path("log").display());
-    let every = ["every", "job", "--every", "1s", SHORT_LEASE, OFTEN, "-c", &line];
+    let every = ["every", "job", "--every", "1s", SHORT_LEASE, OFTEN, NO_GRACE, "-c", &line];
     let host = sandbox.spawn(&every);
     until("a run", || (runs(&sandbox).len() == 1).then_some(()));
     host.signal(Signal::KILL);
@@ -192,7 +192,8 @@ fn a_stopped_command_counts_as_interrupted_even_if_it_exits_with_zero() {
         sandbox.path("log").display()
     );
     for count in 1..=2 {
-        let host = sandbox.spawn(&["every", "job", "--every", "1s", "--at-least-once", "-c", &line]);
+        let host =
+            sandbox.spawn(&["every", "job", "--every", "1s", "--at-least-once", NO_GRACE, "-c", &line]);
         until("a run", || (runs(&sandbox).len() == count).then_some(()));
         assert_eq!(host.end().code, Some(0));
     }

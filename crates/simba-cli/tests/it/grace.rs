@@ -29,9 +29,9 @@ fn outcomes(sandbox: &CliSandbox) -> Vec<String> {
 fn a_run_keeps_its_term_its_signals_and_its_outcome_in_the_grace_period() {
     side_by_side([("0", "succeeded"), ("3", "failed")], |(code, outcome)| {
         let sandbox = CliSandbox::new();
-        let job = running_job(&sandbox, &["--grace=10m"]);
+        let job = running_job(&sandbox, &[]);
         job.signal(Signal::TERM);
-        job.until_it_says("has 10m to finish");
+        job.until_it_says("a run in progress has 60s to finish");
         job.signal(Signal::USR1);
         sandbox.until_there("reloaded");
 
@@ -42,20 +42,33 @@ fn a_run_keeps_its_term_its_signals_and_its_outcome_in_the_grace_period() {
 }
 
 #[test]
-fn a_run_is_interrupted_by_default_after_the_grace_period_and_by_a_second_signal() {
-    side_by_side([None, Some("--grace=100ms"), Some("--grace=10m")], |grace| {
+fn a_run_is_interrupted_after_the_grace_period_and_by_a_second_signal() {
+    side_by_side(["--grace=0s", "--grace=100ms", "--grace=10m"], |grace| {
         let sandbox = CliSandbox::new();
-        let job = running_job(&sandbox, grace.as_slice());
+        let job = running_job(&sandbox, &[grace]);
         job.signal(Signal::TERM);
-        if grace == Some("--grace=10m") {
+        if grace == "--grace=10m" {
             job.until_it_says("to finish");
             job.signal(Signal::HUP);
         }
 
         let stopped = job.wait();
-        assert_eq!(stopped.err.contains("increase --grace"), grace == Some("--grace=100ms"), "{stopped:?}");
+        assert_eq!(stopped.err.contains("increase --grace"), grace == "--grace=100ms", "{stopped:?}");
+        assert!(!stopped.err.contains("the client's grace period"), "{stopped:?}");
         assert_eq!(outcomes(&sandbox), ["interrupted"]);
     });
+}
+
+#[test]
+fn a_command_that_exits_with_0_after_the_grace_period_is_uncertain() {
+    let sandbox = CliSandbox::new();
+    let work = "trap 'exit 0' TERM; touch started; while :; do sleep 0.05; done";
+    let job = sandbox.spawn(&["every", "job", "--every=1s", "--grace=100ms", LONG_LEASE, OFTEN, "-c", work]);
+    job.until("the run", || sandbox.path("started").exists()).end();
+
+    let history = sandbox.run(&["history", "job", "--json"]).json();
+    let run = history["runs"].as_array().unwrap().iter().find(|run| run["outcome"] == "interrupted");
+    assert_eq!(run.unwrap()["uncertain"], true, "{history}");
 }
 
 #[test]

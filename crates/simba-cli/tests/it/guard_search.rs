@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use crate::sandbox::{CliSandbox, LONG_LEASE};
+use crate::sandbox::{CliSandbox, LONG_LEASE, NO_WAIT};
 
 /// Logs each directory that a process lists.
 const LOG_LISTINGS: &str = r#"
@@ -45,7 +45,8 @@ fn a_kill_does_not_list_the_processes_of_the_host() {
     assert!(cc.status().unwrap().success());
 
     let script = "trap '' TERM; sleep 600 & setsid sleep 600 &";
-    let mut simba = sandbox.simba(&["run", "export", LONG_LEASE, "--kill-after=300ms", "-c", script]);
+    let mut simba =
+        sandbox.simba(&["run", "export", LONG_LEASE, NO_WAIT, "--kill-after=300ms", "-c", script]);
     assert!(simba.env("LD_PRELOAD", sandbox.path("log.so")).output().unwrap().status.success());
     assert_eq!(sandbox.processes_of("export"), [0_u32; 0]);
 
@@ -62,7 +63,7 @@ fn the_child_of_any_thread_gets_the_stop_signal() {
 
     let worker = "trap \"echo TERM > got; exit\" TERM; : > ready; while :; do sleep 0.05; done";
     let script = format!("./threaded '{worker}' & until test -e ready; do sleep 0.02; done");
-    sandbox.run(&["run", "export", LONG_LEASE, "--kill-after=30s", "-c", &script]);
+    sandbox.run(&["run", "export", LONG_LEASE, NO_WAIT, "--kill-after=30s", "-c", &script]);
 
     assert_eq!(sandbox.read("got"), "TERM\n");
 }

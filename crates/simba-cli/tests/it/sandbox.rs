@@ -31,6 +31,12 @@ pub(crate) const SHORT_LEASE: &str = "--lease=6s";
 /// with it.
 pub(crate) const OFTEN: &str = "--renew=1s";
 
+/// For a test that stops a job during a run which never finishes.
+pub(crate) const NO_GRACE: &str = "--grace=0s";
+
+/// For a test of how the processes that outlive a command are terminated.
+pub(crate) const NO_WAIT: &str = "--wait-for-children=false";
+
 /// For a test that needs the reply to a call which `simba` does not repeat.
 pub(crate) const LONG_CALL_TIMEOUT: &str = "--renew=30s";
 

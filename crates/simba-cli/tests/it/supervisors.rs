@@ -121,7 +121,7 @@ fn each_manifest_gives_its_jobs_a_grace_period_and_outlasts_its_stop() {
         let runs = |verb| words(&text).windows(2).any(|pair| pair == ["simba", verb]);
         let mut stop = seconds(&text, "lease").unwrap_or(DEFAULT_LEASE);
         if runs("cron") || runs("every") {
-            let grace = seconds(&text, "grace").unwrap_or(if runs("cron") { GRACE } else { 0 });
+            let grace = seconds(&text, "grace").unwrap_or(GRACE);
             assert!(grace >= GRACE, "{origin}: a run has only {grace} s to finish");
             stop += grace + HOOK_TIMEOUT;
         }

@@ -46,6 +46,18 @@ fn a_script_has_its_terminal_again_after_a_command_that_has_asked() {
     }
 }
 
+#[cfg(not(simba_portable))]
+#[test]
+fn an_interactive_shell_ends_its_run_although_it_has_background_jobs() {
+    let sandbox = CliSandbox::new();
+    let line = format!("exec {} run job -q -- bash --norc", env!("CARGO_BIN_EXE_simba"));
+    let (shell, mut keyboard) = at_a_terminal(&sandbox, &line);
+    keyboard.write_all(b"sleep 600 & disown; exit 0\n").expect("a keyboard");
+
+    assert_eq!(shell.wait().code, Some(0));
+    assert_eq!(sandbox.processes_of("job"), [0_u32; 0]);
+}
+
 #[test]
 fn a_command_that_asks_can_be_suspended_and_continued() {
     let sandbox = CliSandbox::new();

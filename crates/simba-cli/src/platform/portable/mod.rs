@@ -21,6 +21,9 @@ pub(crate) use tree::{Tree, adopt_orphans, kill_abandoned, needs_waking, spare_d
 /// The command needs a group of its own. So does the guard, which has to survive a kill of the shell's job.
 pub(crate) const SHARES_JOB: bool = false;
 
+/// The system's first process gets the exit status of an orphan.
+pub(crate) const REAPS_ORPHANS: bool = false;
+
 /// The file of this program. After an upgrade it holds the new version.
 pub(crate) fn own_program() -> PathBuf {
     env::current_exe().unwrap_or_else(|_| "simba".into())

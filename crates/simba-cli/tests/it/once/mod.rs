@@ -199,7 +199,11 @@ void *work(void *unused) { sleep(600); return unused; }
 int main(void) { pthread_t thread; pthread_create(&thread, 0, work, 0); pthread_exit(0); }
 END
 ./child &";
-    assert_exit(MigrationCallers::new().call("v1", &[], work), 79, "terminated its background processes");
+    assert_exit(
+        MigrationCallers::new().call("v1", &[NO_WAIT], work),
+        79,
+        "terminated its background processes",
+    );
 }
 
 #[test]
@@ -207,16 +211,56 @@ fn a_command_whose_children_were_terminated_is_not_done() {
     side_by_side(["sleep 600 &", "trap '' TERM; sleep 600 &"], |work| {
         let site = MigrationCallers::new();
         assert_exit(
-            site.call("v1", &["--kill-after=500ms"], work),
+            site.call("v1", &[NO_WAIT, "--kill-after=500ms"], work),
             79,
             "terminated its background processes",
         );
-        assert_exit(site.simba(&["run", "migrate", LONG_LEASE, "--kill-after=500ms", "-c", work]), 0, "");
+        assert_exit(
+            site.simba(&["run", "migrate", LONG_LEASE, NO_WAIT, "--kill-after=500ms", "-c", work]),
+            0,
+            "",
+        );
 
         assert_exit(site.call("v1", &["--wait-for-children"], "(sleep 0.5; echo run >> runs) &"), 0, "");
         assert_eq!(site.runs(), 1);
         site.assert_skips("v1");
     });
+}
+
+#[cfg(not(simba_portable))]
+#[test]
+fn a_key_is_done_only_if_each_leftover_process_succeeds() {
+    let cases = [
+        ("(sleep 1; echo run >> runs) &", 0),
+        ("setsid sh -c 'sleep 1; echo run >> runs' &", 0),
+        ("sleep 600 & echo run >> runs; kill $!", 0),
+        ("(sleep 1; exit 3) &", 79),
+        ("setsid sh -c 'sleep 1; exit 3' &", 79),
+        ("setsid sh -c 'sleep 1; kill -KILL $$' &", 79),
+    ];
+    side_by_side(cases, |(work, code)| {
+        let site = MigrationCallers::new();
+        let said = if code == 0 { "" } else { "one of its background processes failed" };
+        assert_exit(site.call("v1", &[], work), code, said);
+
+        assert_exit(site.call("v1", &[], WORK), 0, if code == 0 { "is already done" } else { "" });
+        assert_eq!(site.runs(), 1, "{work}");
+    });
+}
+
+#[cfg(not(simba_portable))]
+#[test]
+fn a_daemon_that_outlasts_a_lease_duration_fails_the_key() {
+    let site = MigrationCallers::new();
+    let call = site.simba(&["run", "migrate", "--once=v1", "--lease=10s", "-c", "setsid sleep 600 &"]);
+    assert_exit(call, 79, "terminated its background processes");
+}
+
+#[cfg(simba_portable)]
+#[test]
+fn a_leftover_process_whose_exit_code_is_invisible_fails_the_key() {
+    let call = MigrationCallers::new();
+    assert_exit(call.call("v1", &[], "sleep 600 &"), 79, "terminated its background processes");
 }
 
 #[test]
@@ -229,7 +273,7 @@ fn each_leftover_process_is_named_whether_it_is_terminated_or_awaited() {
         assert_eq!(named.count(), 7, "{ran:?}");
     };
 
-    let failed = assert_exit(site.call("v1", &["--quiet"], work), 79, "stop them in your script");
+    let failed = assert_exit(site.call("v1", &["--quiet", NO_WAIT], work), 79, "stop them in your script");
     assert_named(&failed);
     assert!(!failed.err.contains("--wait-for-children"), "{failed:?}");
 
