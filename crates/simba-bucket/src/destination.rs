@@ -38,14 +38,12 @@ impl BucketConfig {
                 .within(namespace.as_ref())
         });
 
-        let mut destination = Destination::new(cloud.scheme(), [bucket])
+        Destination::new(cloud.scheme(), [bucket])
             .within(endpoint.as_ref().map(|url| url.as_str().trim_end_matches('/')))
             .within(account.map(|(name, _)| name))
             .within(Some(prefix))
             .within(namespace.as_ref())
-            .resolved(resolved);
-        destination.outside_credentials = login.is_none().then_some("your cloud credentials");
-        destination
+            .resolved(resolved)
     }
 }
 

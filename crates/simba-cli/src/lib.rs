@@ -154,12 +154,18 @@ fn dispatch(cli: Cli) -> Result<ExitCode, Exit> {
             command::run::run(settings, &args)
         }
         Command::Lead(args) => command::lead::lead(settings()?, &args),
+        Command::Every(args) if args.next.is_some() || args.test_alert => {
+            command::every::every(Settings::load_offline(&global)?, &args, format)
+        }
         Command::Every(args) => command::every::every(settings()?, &args, format),
         Command::Cron(args) if args.import => command::cron::import(&args),
         Command::Cron(args) if args.check => {
             command::cron::check(&Settings::load_for_check(&global)?, &args, format)
         }
         Command::Cron(args) if args.plan => command::cron_plan::plan(&settings()?, &args, format),
+        Command::Cron(args) if args.test_alert.is_some() => {
+            command::cron::cron(Settings::load_offline(&global)?, &args)
+        }
         Command::Cron(args) => command::cron::cron(settings()?, &args),
         Command::Jobs(args) => command::jobs::jobs(&settings()?, &args, format),
         Command::Trigger(args) => trigger(args),
@@ -176,7 +182,7 @@ fn dispatch(cli: Cli) -> Result<ExitCode, Exit> {
             None => command::prefix::resume(&settings()?, &args, no_input, format),
         },
         Command::Retire(args) => command::manage::retire(&settings()?, &args, format),
-        Command::Health(args) => command::health::health(&Settings::load_for_report(&global)?, &args, format),
+        Command::Health(args) => command::health::health(&Settings::load_offline(&global)?, &args, format),
         Command::Join(args) => command::join::join(settings()?, &args),
         Command::Check(args) => command::check::check(&args),
         Command::Progress => command::check::progress(),

@@ -1,4 +1,4 @@
-//! Splits a shell command line at its top-level operators.
+//! Splits a shell command line at its top-level operators, and quotes a word for one.
 //!
 //! This is not a shell parser. It finds the places where a line can safely be cut, and gives up on any syntax
 //! that could mislead it.
@@ -15,6 +15,15 @@ impl<'a> Part<'a> {
     /// The first word after the assignments.
     pub(crate) fn program(&self) -> &'a str {
         self.text.split_whitespace().find(|word| !word.contains('=')).unwrap_or_default()
+    }
+}
+
+/// A word that a shell reads back unchanged.
+pub(crate) fn quote(word: &str) -> String {
+    if word.chars().all(|c| c.is_alphanumeric() || "/._-:".contains(c)) {
+        word.to_owned()
+    } else {
+        format!("'{}'", word.replace('\'', r"'\''"))
     }
 }
 

@@ -22,7 +22,6 @@ pub struct KubernetesConfig {
     pub(crate) server: Option<Uri>,
     /// An earlier login has used the pod's service account.
     pub(crate) is_in_pod: bool,
-    pub(crate) refuses_named_plugin: bool,
     pub(crate) refuses_legacy_certificates: bool,
     pub(crate) namespace: Option<Namespace>,
 }
@@ -97,7 +96,6 @@ impl KubernetesConfig {
             server,
             namespace,
             is_in_pod: _,
-            refuses_named_plugin: _,
             refuses_legacy_certificates: _,
         } = self;
 
@@ -117,21 +115,10 @@ impl KubernetesConfig {
                 .within(namespace.as_ref())
         };
 
-        let mut destination = Destination::new("kubernetes", cluster.into_iter().chain([written]))
+        Destination::new("kubernetes", cluster.into_iter().chain([written]))
             .within(kubernetes_namespace.as_ref())
             .within(namespace.as_ref())
-            .resolved(found.as_ref().map(resolved));
-        destination.outside_credentials = Some("the credentials of a kubeconfig or a service account");
-        destination.runs_named_plugin = found.is_some_and(|config| login::runs_named_plugin(self, &config));
-        destination
-    }
-
-    /// Whether to refuse a credential plugin in the kubeconfig that the URL names, unless that is the user's
-    /// usual one.
-    #[must_use]
-    pub const fn refuse_named_plugin(mut self, refuse: bool) -> Self {
-        self.refuses_named_plugin = refuse;
-        self
+            .resolved(found.as_ref().map(resolved))
     }
 
     simba_store::config_setters!(namespace);

@@ -28,7 +28,7 @@ use simba_store::{
 
 use crate::{
     KubernetesConfig,
-    login::{find, log_in, unusable},
+    login::{log_in, resolve, unusable},
     transport,
 };
 
@@ -210,7 +210,7 @@ fn kind_of(method: &Method, path: &str) -> Option<RequestKind> {
 
 /// Reads files, and may run a credential plugin.
 fn connect(ours: KubernetesConfig, first: &OnceLock<KubernetesConfig>) -> Result<Fetched<Login>, Failure> {
-    let (mut config, found) = find(first.get().cloned().unwrap_or(ours))?;
+    let (mut config, found) = resolve(first.get().cloned().unwrap_or(ours))?;
     let legacy_certificates: bool = !found.refuses_legacy_certificates;
     first.get_or_init(|| found);
 

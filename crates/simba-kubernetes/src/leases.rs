@@ -15,7 +15,7 @@ use crate::{
     connection::{Connector, Reply},
     doctor,
     layout::{Layout, preconditions, revision},
-    login::find,
+    login::resolve,
     manifests, watch,
 };
 
@@ -210,7 +210,7 @@ impl ObjectStore for Leases {
 
     fn schema(&self) -> Option<Schema> {
         let ours: &KubernetesConfig = &self.connector.config;
-        let implied = || Some(find(ours.clone()).ok()?.0.default_namespace);
+        let implied = || Some(resolve(ours.clone()).ok()?.0.default_namespace);
         Some(manifests::schema(
             ours.kubernetes_namespace.clone().or_else(implied).as_deref().unwrap_or("default"),
         ))

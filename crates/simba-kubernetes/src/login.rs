@@ -23,33 +23,6 @@ use crate::{
 /// expires.
 const REREAD: Duration = Duration::from_secs(60);
 
-/// Like [`resolve`], for a login. It checks the plugin each time, because the file may have changed.
-pub(crate) fn find(ours: KubernetesConfig) -> Result<(Config, KubernetesConfig), Failure> {
-    let (config, ours) = resolve(ours)?;
-    if ours.refuses_named_plugin && runs_named_plugin(&ours, &config) {
-        return Err(unusable(
-            "it has a credential plugin, which this URL may not run; if you trust the file, put it in KUBECONFIG",
-        ));
-    }
-    Ok((config, ours))
-}
-
-/// Whether a login runs a program from a kubeconfig that only the URL has chosen.
-pub(crate) fn runs_named_plugin(ours: &KubernetesConfig, config: &Config) -> bool {
-    let Some(named) = &ours.kubeconfig else { return false };
-
-    let listed = env::var_os("KUBECONFIG").unwrap_or_default();
-    let in_home = env::home_dir().map(|home| home.join(".kube/config"));
-    let is_usual = env::split_paths(&listed).chain(in_home).any(|path| path == *named);
-
-    // The provider `gcp` runs a command too.
-    let user = &config.auth_info;
-    let has_command =
-        user.auth_provider.as_ref().is_some_and(|provider| provider.config.contains_key("cmd-path"));
-
-    !is_usual && (user.exec.is_some() || has_command)
-}
-
 /// Reads the kubeconfig or the service account. Also returns settings that lead to the same Leases again,
 /// even after `kubectl config use-context`: a node that followed it would compete in another cluster.
 pub(crate) fn resolve(mut ours: KubernetesConfig) -> Result<(Config, KubernetesConfig), Failure> {

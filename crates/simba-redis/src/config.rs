@@ -57,7 +57,7 @@ impl RedisConfig {
             db,
             prefix,
             namespace,
-            tls,
+            tls: _,
             user: _,
             password: _,
             password_source: _,
@@ -71,11 +71,7 @@ impl RedisConfig {
             Topology::Cluster => "redis+cluster",
         };
 
-        Destination::new(kind, servers)
-            .within(Some(db))
-            .within(Some(prefix))
-            .within(namespace.as_ref())
-            .with_login(tls.as_ref())
+        Destination::new(kind, servers).within(Some(db)).within(Some(prefix)).within(namespace.as_ref())
     }
 
     simba_store::config_setters!(password_source, namespace, broadcast);

@@ -6,7 +6,7 @@
 
 use std::{collections::BTreeSet, fmt::Display, fs};
 
-/// The leases to which a URL leads, and the credentials that a login there uses.
+/// The leases to which a URL leads.
 ///
 /// It involves no request. So two names of one server, or a server and its pooler, count as different stores.
 #[derive(Clone, Debug)]
@@ -18,12 +18,6 @@ pub struct Destination {
     scope: Vec<String>,
     /// The same place with the values that the URL leaves to a file or to the environment.
     resolved: Option<Box<Self>>,
-    /// Whether the store uses a password command.
-    pub takes_password: bool,
-    /// Names credentials that the login takes from outside the URL, other than a password command.
-    pub outside_credentials: Option<&'static str>,
-    /// Whether the login runs a program from a file that the URL names, and that is not the user's usual one.
-    pub runs_named_plugin: bool,
 }
 
 impl Destination {
@@ -33,9 +27,6 @@ impl Destination {
             servers: servers.into_iter().map(|server| normalize(server.to_string())).collect(),
             scope: vec![kind.to_owned()],
             resolved: None,
-            takes_password: false,
-            outside_credentials: None,
-            runs_named_plugin: false,
         }
     }
 
@@ -53,33 +44,12 @@ impl Destination {
         self
     }
 
-    /// Declares a login with a password, and with the client certificate of these TLS settings.
-    #[cfg(feature = "server")]
-    pub fn with_login(mut self, tls: Option<&crate::Tls>) -> Self {
-        let identity = tls.and_then(|tls| tls.files.identity.as_ref());
-
-        self.takes_password = true;
-        self.outside_credentials = identity.map(|_| "a client certificate");
-        self
-    }
-
     /// Whether both lead to the same leases. One common server is enough, because a URL need not list all.
     #[must_use]
     pub fn is_same_store(&self, other: &Self) -> bool {
-        let (one, other) = self.comparable(other);
+        // A process that cannot read its kubeconfig, for example, has only the URL.
+        let (one, other) = self.resolved.as_deref().zip(other.resolved.as_deref()).unwrap_or((self, other));
         one.scope == other.scope && !one.servers.is_disjoint(&other.servers)
-    }
-
-    /// Whether this is the same store, with no server that the other one lacks.
-    #[must_use]
-    pub fn is_part_of(&self, other: &Self) -> bool {
-        let (one, other) = self.comparable(other);
-        one.is_same_store(other) && one.servers.is_subset(&other.servers)
-    }
-
-    /// A process that cannot read its kubeconfig, for example, has only the URL.
-    fn comparable<'a>(&'a self, other: &'a Self) -> (&'a Self, &'a Self) {
-        self.resolved.as_deref().zip(other.resolved.as_deref()).unwrap_or((self, other))
     }
 
     /// Like [`keys`](Self::keys), for the [resolved](Self::resolved) place. Empty if there is none.

@@ -14,7 +14,7 @@ use crate::{
     args::{CronArgs, PlacementArgs},
     crontab,
     duration::show,
-    exit::{CONFIG, DENIED, Exit, USAGE},
+    exit::{DENIED, Exit, USAGE},
     guard, http,
     job::{
         Roster,
@@ -29,7 +29,6 @@ use crate::{
     settings::Settings,
     shorten::{list, shorten},
     signals::Signals,
-    store,
 };
 
 /// How often the status for the log and the service manager is updated. Only people read it.
@@ -38,9 +37,6 @@ const STATUS_INTERVAL: Duration = Duration::from_secs(1);
 pub(crate) fn cron(mut settings: Settings, args: &CronArgs) -> Result<ExitCode, Exit> {
     if let Some(job) = &args.test_alert {
         return test_alert(&settings, args, job.as_ref());
-    }
-    if args.require_store {
-        require_store(&settings)?;
     }
 
     guard::raise_file_limit();
@@ -73,20 +69,6 @@ pub(crate) fn cron(mut settings: Settings, args: &CronArgs) -> Result<ExitCode, 
         node.client.close().await;
         stopped.and(Err(exit))
     }))
-}
-
-/// On the default store, every host would run every job. A single host may rely on it, though.
-fn require_store(settings: &Settings) -> Result<(), Exit> {
-    if !settings.url_is_default {
-        return Ok(());
-    }
-
-    let problem = "no store is set, so each host would run every job; set url in /etc/simba.toml";
-    if store::file_at(&settings.url).is_some_and(|file| file.exists()) {
-        log::warn(format!("{problem} (for a single host, to {:?})", settings.url));
-        return Ok(());
-    }
-    Err(Exit::new(CONFIG, format!("{problem} (for a single host, to \"sqlite:/var/lib/simba.db\")")))
 }
 
 fn test_alert(settings: &Settings, args: &CronArgs, only: Option<&LeaseName>) -> Result<ExitCode, Exit> {
@@ -125,7 +107,6 @@ fn load(
         }
     }
 
-    file.mixed_slots().values().for_each(log::warn);
     Ok(file)
 }
 
@@ -240,13 +221,12 @@ struct JobJson<'a> {
     /// In the job's time zone.
     next: Option<String>,
     next_ms: Option<u64>,
-    /// Why its command, its lock, a hook or the mailer cannot work on this host.
+    /// Why its command, a hook or the mailer cannot work on this host.
     warnings: Vec<String>,
 }
 
 pub(crate) fn check(settings: &Settings, args: &CronArgs, format: Format) -> Result<ExitCode, Exit> {
     let file = file::load(&args.file, settings, args.placement, None)?;
-    let mut mixed_slots = file.mixed_slots();
     report::outage_warnings(file.jobs.values()).iter().for_each(log::warn);
 
     let mut jobs = Vec::new();
@@ -255,7 +235,7 @@ pub(crate) fn check(settings: &Settings, args: &CronArgs, format: Format) -> Res
             log::warn(format!("\"{name}\": {caution}"));
         }
 
-        let mut warnings = Vec::from_iter(mixed_slots.remove(name));
+        let mut warnings = Vec::new();
         if job.enabled {
             let program = job.plan.program().check();
             warnings

@@ -224,10 +224,8 @@ pub(crate) fn drain(
 
 /// The processes of this host that hold leases on the store, and what was not checked.
 fn holders(settings: Result<Settings, Exit>) -> (Vec<Holder>, Option<String>) {
-    let unnamed = "no store is configured; add --url, or set SIMBA_URL";
-    let read = settings.and_then(|settings| Ok((read(&settings, "")?, settings.url_is_default)));
-    match read {
-        Ok((leases, is_default)) => (on_this_host(leases), is_default.then(|| unnamed.to_owned())),
+    match settings.and_then(|settings| read(&settings, "")) {
+        Ok(leases) => (on_this_host(leases), None),
         Err(exit) => (Vec::new(), Some(exit.message)),
     }
 }

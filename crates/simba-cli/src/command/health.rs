@@ -34,7 +34,7 @@ struct ProcessJson {
 pub(crate) fn health(settings: &Settings, args: &HealthArgs, format: Format) -> Result<ExitCode, Exit> {
     // A probe may lack the URL that its service has.
     let concerns = |health: &Health| {
-        (settings.url_is_default || health.may_use(&settings.url, settings.client.namespace.as_ref()))
+        (!settings.has_store() || health.may_use(&settings.url, settings.client.namespace.as_ref()))
             && args.name.as_ref().is_none_or(|name| health.concerns(name.as_str()))
     };
     let answers = block_on(async {

@@ -15,6 +15,7 @@ use std::{
 };
 
 use rustix::process::{Pid, Signal, kill_process};
+use simba::sqlite::SqliteConfig;
 use simba::sqlite::rusqlite::Connection;
 use tokio::{
     io::{AsyncBufReadExt, BufReader},
@@ -29,6 +30,8 @@ use crate::{
     log,
     output::{self, Format},
     runtime::block_on,
+    settings::suggested_file,
+    shell::quote,
     signals::stop_signal,
 };
 use history::{Record, Verdict, What, judge};
@@ -387,13 +390,10 @@ impl<'a> Demo<'a> {
                     output::line(format!("check failed: {}", verdict.faults.join("; ")));
                 }
 
-                let simba = own_command();
                 output::line(
                     "\nNext, run a command under a lock, see its lease, and list the other commands:",
                 );
-                for arguments in ["run hello -- echo hi", "status --all", "--help"] {
-                    output::line(format!("  {simba} {arguments}"));
-                }
+                next_steps().into_iter().for_each(output::line);
             }
         }
 
@@ -401,17 +401,14 @@ impl<'a> Demo<'a> {
     }
 }
 
-/// This program as it was started, quoted for a shell. After `cargo demo` it is not in the `PATH`, and
-/// `cargo run` would compile it again, with all stores.
-fn own_command() -> String {
-    let program = env::args_os().next().unwrap_or_else(|| "simba".into());
-    let program = program.to_string_lossy();
+fn next_steps() -> [String; 3] {
+    // After `cargo demo` this program is not in the `PATH`, and `cargo run` would compile it again.
+    let simba = quote(&env::args_os().next().unwrap_or_else(|| "simba".into()).to_string_lossy());
+    let file = suggested_file().unwrap_or_else(|| env::temp_dir().join("simba.db"));
+    let url = quote(&SqliteConfig::new(file).url());
 
-    if program.chars().all(|c| c.is_alphanumeric() || "/._-".contains(c)) {
-        program.into_owned()
-    } else {
-        format!("'{}'", program.replace('\'', r"'\''"))
-    }
+    [format!("run hello --url {url} -- echo hi"), format!("status --all --url {url}"), "--help".to_owned()]
+        .map(|arguments| format!("  {simba} {arguments}"))
 }
 
 fn signal(pid: u32, signal: Signal) {

@@ -8,9 +8,10 @@ use std::env;
 use simba::{Destination, group::key_hash};
 
 use super::{
-    keys::{PARENT_MARKS, PARENT_STORE},
-    rule::{Nesting, ParentStore},
+    keys::PARENT_MARKS,
+    sources::{Kind, Sources},
 };
+use crate::log;
 
 /// The fact that the store is on a server.
 const SHARED: &str = "shared";
@@ -21,22 +22,17 @@ const URL: &str = "SIMBA_URL";
 /// The `simba` under which this process runs. The default stands for none.
 #[derive(Default)]
 pub(super) struct Parent {
-    /// The value of [`PARENT_STORE`].
-    store: String,
-    /// The value of [`PARENT_MARKS`]. A parent up to 0.1.4 passes none.
+    /// The value of [`PARENT_MARKS`].
     marks: String,
-    /// Whether this process may use another store than its parent.
-    allows_any_store: bool,
 }
 
 impl Parent {
     pub(super) fn of_this_process() -> Self {
-        let read = |name| env::var(name).unwrap_or_default();
-        Self { store: read(PARENT_STORE), marks: read(PARENT_MARKS), allows_any_store: false }
+        Self { marks: env::var(PARENT_MARKS).unwrap_or_default() }
     }
 
-    pub(super) fn with_any_store(self) -> Self {
-        Self { allows_any_store: true, ..self }
+    pub(super) const fn exists(&self) -> bool {
+        !self.marks.is_empty()
     }
 
     /// Whether this variable still has the value with which the parent started its command.
@@ -47,26 +43,37 @@ impl Parent {
         }
     }
 
-    /// Compares the parent's store with the one at this URL.
-    pub(super) fn nesting(&self, url: &str, destination: Option<&Destination>) -> Nesting {
-        let keys = destination.map(keys).unwrap_or_default();
-        let store = if self.allows_any_store || url.is_empty() {
-            ParentStore::Unknown
-        } else if self.store == url || keys.iter().any(|key| self.has(key)) {
-            ParentStore::Same
-        } else if self.has(SHARED) {
-            ParentStore::OtherShared
-        } else if !self.marks.is_empty() {
-            ParentStore::OtherSqlite
-        } else {
-            ParentStore::Unknown
+    /// A nested command can find other files than its parent did, and must change the store only by an explicit
+    /// choice. Two URLs may lead to one server, so only a SQLite file under a shared store is surely wrong.
+    pub(super) fn compare(&self, url: &str, destination: Option<&Destination>, sources: &mut Sources) {
+        let origin_if_found = |key| {
+            let source = sources.source_of(key).filter(|source| source.kind == Kind::Found)?;
+            Some(source.value(key)?.origin.clone())
         };
+        let advice = "give the outer simba --keep-url, or choose this one's store with --url, --config or SIMBA_CONFIG";
 
-        Nesting {
-            store,
-            has_marks: !self.marks.is_empty(),
-            has_url: !self.allows_any_store && !self.store.is_empty(),
-            has_no_namespace: env::var_os("SIMBA_NAMESPACE").is_some_and(|name| name.is_empty()),
+        if destination.map(keys).unwrap_or_default().iter().any(|key| self.has(key)) {
+            // A parent's namespace is in a variable, which overrides every file.
+            let has_none = env::var_os("SIMBA_NAMESPACE").is_some_and(|name| name.is_empty());
+            if let Some(origin) = origin_if_found("namespace").filter(|_| has_none) {
+                sources.refuse(format!(
+                    "{origin}: this sets a namespace, but the simba under which the command runs has none, so their leases \
+                     would not exclude each other; if you mean that, pass --namespace, and otherwise set SIMBA_CONFIG to \
+                     the settings file of the outer simba"
+                ));
+            }
+        } else if let Some(origin) = origin_if_found("url") {
+            if self.has(SHARED) && url.starts_with("sqlite:") {
+                sources.refuse(format!(
+                    "{origin}: this names a SQLite store, but the command runs under another simba with a shared store, whose \
+                     nodes it would not exclude; {advice}"
+                ));
+            } else {
+                log::warn(format!(
+                    "{origin}: this seems to name another store than that of the simba under which the command runs, so their \
+                     leases may not exclude each other; {advice}"
+                ));
+            }
         }
     }
 

@@ -88,7 +88,7 @@ fn a_mistake_of_a_beginner_gets_a_remedy() {
     }
 
     fs::write(sandbox.path("simba.toml"), "password = 'secret'").expect("a file");
-    refused(&sandbox.run(&["config", "check"]), 64, "the password of the web UI");
+    refused(&sandbox.run(&["config", "check", "--config=simba.toml"]), 64, "the password of the web UI");
 }
 
 #[test]
@@ -172,14 +172,6 @@ fn a_relative_path_in_a_settings_file_begins_at_that_file() {
     assert!(sandbox.path("settings/my app.db").exists());
     assert_eq!(fs::read_dir(sandbox.path("a")).expect("a directory").count(), 0, "no second store");
 
-    // The store of an earlier version.
-    fs::write(sandbox.path("b/my app.db"), "").expect("a file");
-    for source in sources {
-        let ran = from("b", source);
-        refused(&ran, 64, "settings/my app.db");
-        refused(&ran, 64, "b/my app.db, which exists");
-    }
-
     fs::write(sandbox.path("settings/app.toml"), "url = \"sqlite:~/simba.db\"\n").expect("a file");
     refused(&from("a", sources[0]), 64, "several users share this file");
 }
@@ -189,11 +181,11 @@ fn settings_from_files() {
     let sandbox = CliSandbox::new();
     fs::write(sandbox.path("simba.toml"), "nodee = \"x\"\n[session]\nlease_duration = \"5\"\n")
         .expect("a file");
-    let ran = sandbox.run(&["config", "show"]);
+    let ran = sandbox.run(&["config", "show", "--config=simba.toml"]);
     refused(&ran, 64, "simba.toml:1: \"nodee\" is not a setting; did you mean \"node\"?");
     refused(&ran, 64, "simba.toml:3: \"5\" is not a duration");
     fs::write(sandbox.path("simba.toml"), "node = \n").expect("a file");
-    refused(&sandbox.run(&["config", "show"]), 64, "is not valid TOML");
+    refused(&sandbox.run(&["config", "show", "--config=simba.toml"]), 64, "is not valid TOML");
     refused(&sandbox.run(&["config", "show", "--config", "missing.toml"]), 64, "cannot read missing.toml");
 }
 
@@ -208,7 +200,7 @@ fn settings_of_any_length() {
     let long = "x".repeat(500_000);
     fs::write(sandbox.path("simba.toml"), format!("node = \"{long}\"\n[jobs.a]\ncron = \"{long}\"\n"))
         .expect("a file");
-    let ran = sandbox.run(&["config", "show", "--namespace", &long[..100_000]]);
+    let ran = sandbox.run(&["config", "show", "--config=simba.toml", "--namespace", &long[..100_000]]);
     for part in ["simba.toml:1: the value has 500000 bytes", "simba.toml:3: ", "--namespace: the value has"] {
         refused(&ran, 64, part);
     }
@@ -257,13 +249,14 @@ fn all_errors_in_the_settings_are_reported_together() {
     let sandbox = CliSandbox::new();
     fs::write(sandbox.path("simba.toml"), "margni = \"1s\"\n[session]\ndrift = 0.7\n[jobs.a]\nevry = \"5m\"\ncron = \"0 3 31 2 *\"\nenabled = \"yes\"\n")
         .expect("a file");
-    fs::create_dir_all(sandbox.path(".config/simba")).expect("a directory");
-    fs::write(sandbox.path(".config/simba/config.toml"), "namespace = \"a/b\"\n").expect("a file");
 
     let ask = |verb: &[&str]| {
         let mut command = sandbox.simba_without_url(verb);
         command.env("SIMBA_URL", "postgres://app:s3cret@db:99999/app").env("SIMBA_SESSION__MARGN", "1s");
-        command.env("SIMBA_JOBS__A_EVERY", "5m");
+        command
+            .env("SIMBA_JOBS__A_EVERY", "5m")
+            .env("SIMBA_CONFIG", "simba.toml")
+            .env("SIMBA_NAMESPACE", "a/b");
         Running::of(&mut command).wait()
     };
 
@@ -275,7 +268,7 @@ fn all_errors_in_the_settings_are_reported_together() {
             "simba.toml:5: \"evry\" is not a job setting; did you mean \"every\"?",
             "simba.toml:6: ",
             "simba.toml:7: \"yes\" must be true or false",
-            ".config/simba/config.toml:1: \"a/b\" cannot be a namespace",
+            "SIMBA_NAMESPACE: \"a/b\" cannot be a namespace",
             "SIMBA_SESSION__MARGN is not a setting; did you mean SIMBA_SESSION__MARGIN?",
             "SIMBA_JOBS__A_EVERY: expected a job and a key",
             "SIMBA_URL: ",
@@ -286,16 +279,7 @@ fn all_errors_in_the_settings_are_reported_together() {
         assert!(!ran.err.contains("s3cret"), "{ran:?}");
     }
 
-    // The weaker sources are hidden by the stronger ones, and still read.
-    fs::write(sandbox.path("simba.toml"), "namespace = \"file\"\nconnect_timeout = \"7s\"\n")
-        .expect("a file");
-    fs::write(sandbox.path(".config/simba/config.toml"), "namespace = \"user\"\nnode = \"user\"\n")
-        .expect("a file");
-    let shown = sandbox.run(&["config", "show"]).out;
-    for part in ["file", "simba.toml:1", ".config/simba/config.toml:2", "7s"] {
-        assert!(shown.contains(part), "{part}: {shown}");
-    }
-
+    fs::remove_file(sandbox.path("simba.toml")).expect("a file");
     let checked = sandbox.run(&["config", "check"]);
     assert_eq!(
         (checked.code, checked.err.contains("the configuration is valid")),

@@ -221,9 +221,9 @@ fn on_kubernetes() {
     let server = Kubernetes::start();
     let at = |namespace: &str, user: &str| Cloud::new(&server.url(namespace, user), server.port());
     let cloud = at("default", "admin");
-    let unused = cloud.run(&["status", "--namespace=default"]);
+    let unused = Running::of(cloud.simba(&["status"]).env("SIMBA_NAMESPACE", "default")).wait();
     let place = format!("k8s:default on {}, Simba namespace default: 0 leases", cloud.proxy.addr());
-    assert!(unused.err.contains(&place) && unused.err.contains("is not kubectl's flag"), "{unused:?}");
+    assert!(unused.err.contains(&place), "{unused:?}");
     cloud.pages_of_a_proxy_cost_no_term_and_free_no_lease(Some(&(
         server.certificates().cert(),
         server.certificates().key(),

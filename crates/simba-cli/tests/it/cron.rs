@@ -332,25 +332,6 @@ fn a_command_stops_when_its_run_is_cancelled_or_its_lock_is_lost() {
 }
 
 #[test]
-fn the_unit_needs_a_store_unless_the_default_one_exists() {
-    let sandbox = CliSandbox::new();
-    write(&sandbox, QUICK);
-    let unit = include_str!("../../../../packaging/systemd/simba-cron.service");
-    let line = unit.lines().find(|line| line.starts_with("ExecStart=")).unwrap();
-    let flags: Vec<_> = line.split(' ').filter(|word| word.starts_with("--")).collect();
-    let service = || Running::of(sandbox.simba_without_url(&["cron", "jobs.toml"]).args(&flags));
-
-    for _restart in 0..2 {
-        assert_eq!(service().wait().code, Some(78));
-    }
-
-    Running::of(&mut sandbox.simba_without_url(&["run", "earlier", "--", "true"])).wait();
-    let cron = service();
-    sandbox.until_there("quick");
-    assert!(cron.end().err.contains("no store is set"));
-}
-
-#[test]
 fn systemd_learns_who_leads_and_which_lines_are_warnings() {
     let sandbox = CliSandbox::new();
     write(&sandbox, &format!("{QUICK}[jobs.a]\nevery = '1s'\ncommand = 'false'"));

@@ -55,7 +55,7 @@ fn a_mistake_in_a_file_gets_its_remedy() {
     }
 
     fs::rename(sandbox.path("jobs.toml"), sandbox.path("simba.toml")).unwrap();
-    let status = sandbox.run(&["status"]);
+    let status = sandbox.run(&["status", "--config=simba.toml"]);
     assert!(status.code == Some(64) && status.err.contains("simba cron jobs.toml"), "{status:?}");
 }
 

@@ -9,8 +9,7 @@ fn a_command_comes_only_from_a_file_that_nobody_else_can_have_written() {
     let sandbox = CliSandbox::new();
     fs::write(sandbox.path("simba.toml"), "password_command = \"echo canary\"\n").unwrap();
     for (mode, flags, code) in [
-        (0o600, &[][..], 64),
-        (0o644, &["--config=simba.toml"], 0),
+        (0o644, &["--config=simba.toml"][..], 0),
         (0o664, &["--config=simba.toml"], 64),
         (0o646, &["--config=simba.toml"], 64),
     ] {

@@ -21,7 +21,8 @@ const RUN: [&str; 5] = ["run", "job", "--wait", "--", "true"];
 #[test]
 fn the_doctor_succeeds_on_a_missing_file_if_a_run_would_and_creates_nothing() {
     let sandbox = CliSandbox::new();
-    let first = Running::of(&mut sandbox.simba_without_url(&["doctor"])).wait();
+    let suggested = format!("sqlite:{}", sandbox.path(".local/state/simba/simba.db").display());
+    let first = run_on(&sandbox, &suggested, &["doctor"]);
     assert!(first.code == Some(0) && first.out.contains("does not exist yet"), "{first:?}");
     assert!(
         first.out.contains("opened and closed a test session") && !first.out.contains(".simba-doctor"),

@@ -132,10 +132,10 @@ fn on_mariadb() {
 }
 
 #[test]
-fn a_missing_default_store_is_not_taken_for_an_empty_one() {
+fn a_missing_file_is_not_taken_for_an_empty_one() {
     let sandbox = CliSandbox::new();
     for line in [&["status"][..], &["wait", "job", "--free"], &["run", "job", "--", "true"]] {
-        let ran = Running::of(sandbox.simba_without_url(line).env("SIMBA_STORE_ID", "1".repeat(32))).wait();
+        let ran = Running::of(sandbox.simba(line).env("SIMBA_STORE_ID", "1".repeat(32))).wait();
         assert_refused(line[0], &ran);
     }
 }

@@ -302,20 +302,19 @@ fn a_drain_that_ends_before_its_handovers_is_no_success() {
 }
 
 // Guarantee: `simba wait` reports when a lease is free or held, and creates no store by looking.
-/// Waits for a lease to be held and to be free, with a limit, also before there is a store.
+/// Waits for a lease to be held and to be free, with a limit.
 #[test]
 fn wait_returns_when_the_lease_is_in_the_wanted_state() {
     let sandbox = CliSandbox::new();
-    let unnamed = |args: &[&str]| Running::of(&mut sandbox.simba_without_url(args)).wait();
-    assert_eq!(unnamed(&["wait", "job", "--free"]).code, Some(0), "there is no store, and nobody holds it");
-    let late = unnamed(&["wait", "job", "--held", "--timeout", "300ms"]);
-    assert_eq!(late.code, Some(124), "{late:?}");
-    assert!(late.err.contains("\"job\" was not held within 300ms"), "{late:?}");
-    assert!(!sandbox.path(".local").exists(), "looking makes nothing");
     let misnamed = sandbox.run(&["wait", "job", "--free"]);
     assert_eq!(misnamed.code, Some(69), "a store that is named and not there is a mistake: {misnamed:?}");
+    assert!(!sandbox.path("simba.db").exists(), "looking makes nothing");
 
     assert_eq!(sandbox.run(&["run", "job", "--", "true"]).code, Some(0));
+    let late = sandbox.run(&["wait", "job", "--held", "--timeout", "300ms"]);
+    assert_eq!(late.code, Some(124), "{late:?}");
+    assert!(late.err.contains("\"job\" was not held within 300ms"), "{late:?}");
+
     let waiting = sandbox.spawn(&["wait", "job", "--held", "--every", "20ms"]);
     let holder = sandbox.spawn(&["run", "job", "-c", UNTIL_GO]);
     let seen = waiting.wait();
@@ -613,7 +612,7 @@ fn config_show_tells_where_each_value_comes_from() {
         "node = \"web-9\"\n[session]\nlease_duration = \"30s\"\nmargin = \"80ms\"\n",
     )
     .expect("a file");
-    let mut command = sandbox.simba(&["config", "show", "--lease", "20s"]);
+    let mut command = sandbox.simba(&["config", "show", "--config=simba.toml", "--lease", "20s"]);
     command.env("SIMBA_SESSION__MARGIN", "90ms");
     let shown = Running::of(&mut command).wait().out;
     let has = |parts: &[&str]| shown.lines().any(|line| parts.iter().all(|part| line.contains(part)));
@@ -622,21 +621,6 @@ fn config_show_tells_where_each_value_comes_from() {
     assert!(has(&["session.margin", "90ms", "SIMBA_SESSION__MARGIN"]), "{shown}");
     assert!(has(&["session.renew_interval", "6.666", "default"]), "{shown}");
     assert!(has(&["url", "SIMBA_URL"]), "{shown}");
-}
-
-/// Without a URL: a file in the user's state directory, and one line that says so.
-#[test]
-fn without_a_url_the_state_directory_is_used() {
-    let sandbox = CliSandbox::new();
-    // Looking makes nothing.
-    let run = |args: &[&str]| Running::of(&mut sandbox.simba_without_url(args)).wait();
-    assert_eq!(run(&["status"]).code, Some(0));
-    assert!(!sandbox.path(".local").exists());
-    let ran = run(&["run", "job", "--", "true"]);
-    assert!(ran.code == Some(0) && ran.err.contains("local to this user and host"), "{ran:?}");
-    assert!(sandbox.path(".local/state/simba/simba.db").exists());
-    let none = run(&["status", "--url", "sqlite:none.db"]);
-    assert_eq!(none.code, Some(69), "a store that was named must be there");
 }
 
 // Guarantee: A service sends watchdog pings to its service manager while its engine works, and none while it
@@ -714,15 +698,12 @@ fn a_call_within_a_command_needs_the_stores_url() {
 fn a_call_within_a_command_never_falls_back_to_a_private_store() {
     let sandbox = CliSandbox::new();
     fs::write(sandbox.path("shared.toml"), "url = 'sqlite:shared.db'").unwrap();
-    fs::write(sandbox.path("default.toml"), "url = 'sqlite:.local/state/simba/simba.db'").unwrap();
 
     for (outer, inner, code) in [
         ("--config=shared.toml", "run job -- true", 64),
         ("--config=shared.toml", "who job", 64),
         ("--config=shared.toml", "run job --config=shared.toml -- true", 75),
         ("--config=shared.toml", "health --timeout=60s", 0),
-        ("--quiet", "run job -- true", 75),
-        ("--config=default.toml", "run job -- true", 75),
     ] {
         let line = format!("{} {inner}; echo $?", env!("CARGO_BIN_EXE_simba"));
         let ran = Running::of(&mut sandbox.simba_without_url(&["run", "job", outer, "-c", &line])).wait();

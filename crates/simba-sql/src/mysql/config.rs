@@ -40,7 +40,7 @@ impl MysqlConfig {
             others,
             database,
             namespace,
-            tls,
+            tls: _,
             user: _,
             password: _,
             password_source: _,
@@ -53,7 +53,6 @@ impl MysqlConfig {
         Destination::new("mysql", others.iter().chain([server]))
             .within(Some(database))
             .within(namespace.as_ref())
-            .with_login(tls.as_ref())
     }
 
     simba_store::config_setters!(password_source, namespace, create, terminate);

@@ -38,8 +38,6 @@ pub struct PostgresConfig {
     pub(crate) sends_host_name: bool,
     /// The password file.
     pub(crate) passwords: Option<PathBuf>,
-    /// Names `PGPASSWORD` or the URL's `passfile`, if one of them supplies the password.
-    pub(crate) outside_password: Option<&'static str>,
     pub(crate) password_source: PasswordSource,
     pub(crate) broadcast: bool,
     pub(crate) namespace: Option<Namespace>,
@@ -65,8 +63,7 @@ impl PostgresConfig {
             hosts,
             schema,
             namespace,
-            tls,
-            outside_password,
+            tls: _,
             encrypts_if_refused: _,
             sends_host_name: _,
             passwords: _,
@@ -86,16 +83,10 @@ impl PostgresConfig {
         let schemas = schemas.split(',').map(|name| name.trim_matches([' ', '"']));
         let schemas: Vec<_> = schemas.filter(|name| !["$user", "public"].contains(name)).collect();
 
-        let mut destination = Destination::new("postgres", servers)
+        Destination::new("postgres", servers)
             .within(Some(self.database()))
             .within(Some(schemas.join(",")))
             .within(namespace.as_ref())
-            .with_login(Some(tls));
-
-        let is_filed = (0..hosts.len()).any(|index| self.filed_password(index).is_some());
-        let password = outside_password.or(is_filed.then_some("a password from your password file"));
-        destination.outside_credentials = password.or(destination.outside_credentials);
-        destination
     }
 
     pub(crate) fn encrypts(&self) -> bool {

@@ -24,14 +24,7 @@ pub fn destination(url: &str, namespace: Option<&Namespace>) -> Option<Destinati
     let mut options = StoreOptions::default().password(|| Ok(String::new()));
     options.namespace = namespace.cloned();
 
-    let usual = usual_url(url).ok()?;
-    let mut destination = ask_store(&usual, &options).ok()??;
-
-    // Only etcdctl's environment variables add a login to a URL.
-    if usual.contains('@') && !url.contains('@') {
-        destination.outside_credentials = Some("ETCDCTL_USER");
-    }
-    Some(destination)
+    ask_store(&usual_url(url).ok()?, &options).ok()?
 }
 
 fn ask_store(url: &str, options: &StoreOptions) -> Result<Option<Destination>, Error> {

@@ -19,7 +19,6 @@ use std::{fmt, io, panic::AssertUnwindSafe, sync::Arc};
 pub struct StoreOptions {
     pub(super) namespace: Option<Namespace>,
     pub(super) create: bool,
-    pub(super) refuse_named_plugin: bool,
     pub(super) renewed_url: Option<UrlReader>,
     pub(super) password_source: PasswordSource,
     #[cfg(feature = "sqlite")]
@@ -34,7 +33,6 @@ impl fmt::Debug for StoreOptions {
         f.debug_struct("StoreOptions")
             .field("namespace", &self.namespace)
             .field("create", &self.create)
-            .field("refuse_named_plugin", &self.refuse_named_plugin)
             .field("renewed_url", &self.renewed_url.is_some())
             .finish_non_exhaustive()
     }
@@ -45,7 +43,6 @@ impl Default for StoreOptions {
         Self {
             namespace: None,
             create: true,
-            refuse_named_plugin: false,
             renewed_url: None,
             password_source: PasswordSource::default(),
             #[cfg(feature = "sqlite")]
@@ -64,13 +61,6 @@ impl StoreOptions {
     /// Whether the first session creates missing tables or a missing file. The default is `true`.
     pub const fn create(mut self, create: bool) -> Self {
         self.create = create;
-        self
-    }
-
-    /// Whether to refuse a credential plugin in the kubeconfig that the URL names, unless that is the user's
-    /// usual one. Set it if somebody else may have written the URL. The default is `false`.
-    pub const fn refuse_named_plugin(mut self, refuse: bool) -> Self {
-        self.refuse_named_plugin = refuse;
         self
     }
 

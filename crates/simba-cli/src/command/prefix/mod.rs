@@ -17,7 +17,6 @@ use simba::{
     schedule::{Pause, ScheduleRecord},
 };
 
-use super::leases::store_is_missing;
 use crate::{
     args::TargetArgs,
     exit::{Exit, NO, USAGE},
@@ -42,12 +41,10 @@ async fn find_jobs(
         ));
     }
 
-    if !store_is_missing(settings) {
-        let store = store::inspector(settings)?;
-        let jobs = store.schedules(prefix).await?;
-        if !jobs.is_empty() {
-            return Ok((store, jobs));
-        }
+    let store = store::inspector(settings)?;
+    let jobs = store.schedules(prefix).await?;
+    if !jobs.is_empty() {
+        return Ok((store, jobs));
     }
     Err(Exit::new(USAGE, format!("no job's name starts with {prefix:?}; `simba jobs` lists them")))
 }

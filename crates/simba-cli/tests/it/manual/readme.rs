@@ -13,7 +13,8 @@ fn block(part: &str) -> Block {
 
 fn start(sandbox: &CliSandbox, command: &str) -> Running {
     let mut sh = shell(sandbox, "sh");
-    sh.args(["-c", &format!("exec 2>&1; exec {command}")]).env("SIMBA_NODE", "web-1");
+    let export = block("export SIMBA_URL=sqlite:").script();
+    sh.args(["-c", &format!("{export}\nexec 2>&1; exec {command}")]).env("SIMBA_NODE", "web-1");
     Running::of(sh.env("SIMBA_SESSION__LEASE_DURATION", "10m").env("SIMBA_SESSION__RENEW_INTERVAL", "5s"))
 }
 

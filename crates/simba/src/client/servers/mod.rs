@@ -117,12 +117,8 @@ impl ServerStore for simba_zookeeper::ZooKeeperBackend {
 #[cfg(feature = "kubernetes")]
 impl ServerStore for simba_kubernetes::KubernetesBackend {
     fn at(url: &str, options: &StoreOptions, before: Option<&Self>) -> Result<Self, Error> {
-        let leases = simba_kubernetes::Leases::new(configured!(
-            simba_kubernetes::KubernetesConfig,
-            url,
-            options,
-            refuse_named_plugin
-        ));
+        let leases =
+            simba_kubernetes::Leases::new(configured!(simba_kubernetes::KubernetesConfig, url, options));
         Ok(match before {
             Some(before) => before.reloaded(leases),
             None => Self::new(leases),
