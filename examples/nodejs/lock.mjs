@@ -35,7 +35,7 @@ export async function withLock(name, flags, work) {
     if (!lease) longestAnswer = DEFAULT_LEASE_MS - MARGIN_MS;
   }
 
-  const child = spawn("simba", ["run", name, ...flags, "--pass-stdin", "-c", HOLD], {
+  const child = spawn("simba", ["run", name, ...flags, "-c", HOLD], {
     // In its own process group, so that Ctrl-C reaches only this program.
     detached: true,
     stdio: ["pipe", "pipe", "inherit"],

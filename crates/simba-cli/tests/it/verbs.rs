@@ -453,7 +453,7 @@ fn arguments_and_input_arrive_as_they_were() {
     assert_eq!(out, b"[][a b][line\nbreak][--][-x][\xff\xfe]");
 
     let mut child = sandbox
-        .simba(&["run", "job", "--pass-stdin", "--", "cat"])
+        .simba(&["run", "job", "--", "cat"])
         .stdin(Stdio::piped())
         .stdout(Stdio::piped())
         .spawn()
@@ -464,49 +464,34 @@ fn arguments_and_input_arrive_as_they_were() {
     keyboard.write_all(b"not this").expect("it fits");
     drop(keyboard);
     assert_eq!(
-        sandbox.simba(&["run", "job", "--", "cat"]).stdin(input).output().expect("it runs").stdout,
+        sandbox
+            .simba(&["run", "job", "--no-stdin", "--", "cat"])
+            .stdin(input)
+            .output()
+            .expect("it runs")
+            .stdout,
         b""
     );
 }
 
 #[test]
-fn a_run_warns_once_of_input_that_its_command_did_not_get_and_leaves_it_unread() {
-    use std::io::{Read, Write};
+fn only_a_command_that_runs_once_takes_a_file_as_its_input() {
     let sandbox = CliSandbox::new();
-    let run = |flags: &[&str], program: &str, input: Stdio| {
-        let args = [&["run", "job"], flags, &["--", program]].concat();
-        String::from_utf8(sandbox.simba(&args).stdin(input).output().expect("it runs").stderr).expect("text")
-    };
     fs::write(sandbox.path("input"), "select 1").expect("a file");
-    let file = || Stdio::from(fs::File::open(sandbox.path("input")).expect("the file"));
 
-    // The first run reports the new store.
-    sandbox.run(&["run", "job", "--", "true"]);
-
-    let (mut pipe, mut producer) = std::io::pipe().expect("a pipe");
-    assert_eq!(run(&[], "true", pipe.try_clone().expect("a pipe").into()), "", "it is empty, and open");
-    producer.write_all(b"select 1").expect("it fits");
-    drop(producer);
-
-    for input in [file(), pipe.try_clone().expect("a pipe").into()] {
-        let err = run(&[], "true", input);
-        assert_eq!(err.lines().count(), 1, "{err}");
-        assert!(err.contains("--no-stdin") && err.contains("--pass-stdin") && !err.contains("key"), "{err}");
-    }
-    let mut unread = String::new();
-    pipe.read_to_string(&mut unread).expect("text");
-    assert_eq!(unread, "select 1");
-
-    assert!(run(&["--once", "v1"], "true", file()).contains("needs a new key"));
-    for (flags, program, input) in [
-        (&["--once", "v1"][..], "true", file()),
-        (&["--no-stdin"], "true", file()),
-        (&["--pass-stdin"], "true", file()),
-        (&[], "./missing", file()),
-        (&[], "true", Stdio::null()),
+    for (line, code, out) in [
+        ("run job", 0, "select 1"),
+        ("run job --once=v1", 0, "select 1"),
+        ("lead job", 64, ""),
+        ("join group --partitions=1", 64, ""),
+        ("every nightly --every=1s", 64, ""),
+        ("lead job --on-exit=quit --pass-stdin", 0, "select 1"),
+        ("lead job --on-exit=quit --no-stdin", 0, ""),
     ] {
-        let err = run(flags, program, input);
-        assert!(!err.contains("stdin"), "{flags:?} {program}: {err}");
+        let mut simba = sandbox.simba(&Vec::from_iter(line.split(' ').chain([LONG_LEASE, "--", "cat"])));
+        let ran = Running::of(simba.stdin(fs::File::open(sandbox.path("input")).expect("the file"))).wait();
+        assert_eq!((ran.code, ran.out.as_str()), (Some(code), out), "{line}: {ran:?}");
+        assert_eq!(ran.err.contains("-c 'COMMAND < FILE'"), code == 64, "{line}: {ran:?}");
     }
 }
 
