@@ -9,7 +9,20 @@ use simba::{LeaseName, NameError};
 const UNEXPANDED: [char; 6] = ['$', '(', ')', '{', '}', '%'];
 
 /// Tags that move, and what programs print for a missing value.
-const UNCHANGING: [&str; 7] = ["latest", "main", "master", "", "null", "none", "undefined"];
+const UNCHANGING: &[&str] = &[
+    "latest",
+    "stable",
+    "edge",
+    "nightly",
+    "main",
+    "master",
+    "develop",
+    "head",
+    "",
+    "null",
+    "none",
+    "undefined",
+];
 
 /// How many characters of the key its record quotes.
 const QUOTED: usize = 512;
@@ -33,17 +46,19 @@ impl FromStr for OnceKey {
         if text.contains(char::is_whitespace) {
             return Err("the key contains whitespace; pass the release's name, such as v1.2.3".to_owned());
         }
+
+        // An image is judged by its last part: the digest if it has one, or else the tag.
+        let last = text.rsplit([':', '@']).next().unwrap_or_default();
+        if UNCHANGING.iter().any(|word| last.eq_ignore_ascii_case(word)) {
+            return Err("the key looks as if it never changes, so later releases would be skipped; pass a version such as \
+                        v1.2.3, a commit, or an image with its digest"
+                .to_owned());
+        }
         Ok(Self(text.to_owned()))
     }
 }
 
 impl OnceKey {
-    /// Judges an image by its last part: the digest if it has one, or else the tag.
-    pub(crate) fn looks_unchanging(&self) -> bool {
-        let last = self.0.rsplit([':', '@']).next().unwrap_or_default();
-        UNCHANGING.iter().any(|word| last.eq_ignore_ascii_case(word))
-    }
-
     /// Neither part contains a space, so different pairs hash different texts.
     pub(crate) fn record_name(&self, lease: &LeaseName) -> Result<LeaseName, NameError> {
         let digest = Sha256::digest(format!("{lease} {}", self.0));

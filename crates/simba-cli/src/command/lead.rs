@@ -180,10 +180,20 @@ async fn run_term(
     term: &Term,
     failure_streak: &mut CommandFailures,
 ) -> TermEnd {
+    let renew = keeper.client.timing().renew();
+    tokio::select! {
+        biased;
+        signal = signals.ending() => return TermEnd::Quit(Exit::by_signal(signal).code),
+        checked = keeper::refuse_mixed_slots(&keeper.client, term) => {
+            if let Err(exit) = checked {
+                return TermEnd::GivenUp(renew, format!("did not start: {}", exit.message));
+            }
+        }
+    }
+
     log::info(format!("leading {:?} with token {}", term.name().as_str(), term.token()));
     status(&format!("leading, token {}", term.token()));
 
-    let renew = keeper.client.timing().renew();
     loop {
         let begun = boot_nanos();
         let outcome = keeper.run(term, Vec::new(), signals).await.outcome;

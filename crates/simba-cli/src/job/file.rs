@@ -84,26 +84,20 @@ pub(crate) struct JobsFile {
     pub(crate) max_running: Option<NonZeroU32>,
 }
 
-impl JobsFile {
-    /// A warning for each job that uses a lock without slots, while another uses it with slots.
-    pub(crate) fn mixed_slots(&self) -> BTreeMap<&LeaseName, String> {
-        // A disabled job may run on another host.
-        let locking = self.jobs.values().filter_map(|job| Some((job.options.lock.as_ref()?, job)));
-        let with_slots: BTreeMap<_, _> =
-            locking.clone().filter(|(_, job)| job.options.slots.is_some()).collect();
+/// A fault for each job that uses a lock without slots, while another uses it with slots.
+fn mixed_slots(jobs: &Jobs) -> impl Iterator<Item = String> {
+    // A disabled job may run on another host.
+    let locking = jobs.values().filter_map(|job| Some((job.options.lock.as_ref()?, job)));
+    let with_slots: BTreeMap<_, _> = locking.clone().filter(|(_, job)| job.options.slots.is_some()).collect();
 
-        let mut warnings = BTreeMap::new();
-        for (lock, job) in locking.filter(|(_, job)| job.options.slots.is_none()) {
-            let Some(other) = with_slots.get(lock) else { continue };
-            let text = format!(
-                "\"{}\" uses the lock \"{lock}\" without slots, and \"{}\" with slots: these are two locks, which \
-                 do not exclude each other; give all its jobs the same slots, or none",
-                job.name, other.name
-            );
-            warnings.insert(&job.name, text);
-        }
-        warnings
-    }
+    locking.filter(|(_, job)| job.options.slots.is_none()).filter_map(move |(lock, job)| {
+        Some(format!(
+            "\"{}\" uses the lock \"{lock}\" without slots, and \"{}\" with slots: these are two locks, which \
+             do not exclude each other; give all its jobs the same slots, or none",
+            job.name,
+            with_slots.get(lock)?.name
+        ))
+    })
 }
 
 #[derive(Clone, Serialize)]
@@ -210,7 +204,7 @@ pub(crate) fn load(
     });
     let jobs = reader.file(&entries, &shown);
 
-    let faults: Vec<_> = reader.faults.into_iter().map(|(_, text)| text).collect();
+    let faults: Vec<_> = reader.faults.into_iter().map(|(_, text)| text).chain(mixed_slots(&jobs)).collect();
     if faults.is_empty() {
         Ok(JobsFile { jobs, timing, max_running })
     } else {

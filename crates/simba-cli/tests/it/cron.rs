@@ -242,25 +242,40 @@ fn background_work_finishes_or_shows_in_the_history() {
 }
 
 #[test]
-fn a_lock_with_and_without_slots_is_a_warning() {
-    const WARNING: &str = "do not exclude each other";
+fn a_file_with_a_lock_with_and_without_slots_is_refused() {
     let sandbox = CliSandbox::new();
-    for (one, other, warns) in [("", "slots = 2", true), ("slots = 2", "slots = 2", false), ("", "", false)] {
+    for (one, other, code) in [("", "slots = 2", 64), ("slots = 2", "slots = 2", 0), ("", "", 0)] {
         write(&sandbox, &format!("[defaults]\nlock = 'ledger'\n{SLOW}{one}\n{QUICK}{other}"));
-        let check = sandbox.run(&["cron", "jobs.toml", "--check", "--json"]);
-        assert_eq!(check.code, Some(0));
-        assert_eq!([check.err.contains(WARNING), check.out.contains(WARNING)], [warns; 2], "{check:?}");
+        let check = sandbox.run(&["cron", "jobs.toml", "--check"]);
+        assert_eq!((check.code, check.err.contains("do not exclude")), (Some(code), code != 0), "{check:?}");
     }
+}
 
-    // Between processes, only the store shows it.
-    let holder = sandbox.spawn(&["run", "ledger", LONG_LEASE, "--", "sleep", "600"]);
-    sandbox.until_held("ledger");
-    write(&sandbox, &format!("{SLOW}lock = 'ledger'\nslots = 2"));
-    let cron = sandbox.spawn(&["cron", "jobs.toml", LONG_LEASE, LONG_CALL_TIMEOUT]);
-    cron.until_it_says(WARNING);
+#[test]
+fn no_command_starts_while_its_name_is_held_with_and_without_slots() {
+    const REFUSAL: &str = "held both with and without slots";
 
-    holder.end();
-    sandbox.spawn(&["run", "ledger", LONG_LEASE, "--", "sleep", "600"]).until_it_says(WARNING);
+    side_by_side([("", " --slots=1"), (" --slots=2", "")], |(first, second)| {
+        let sandbox = CliSandbox::new();
+        let start = |line: String, work| {
+            sandbox.spawn(&Vec::from_iter(line.split(' ').chain([LONG_LEASE, LONG_CALL_TIMEOUT, "-c", work])))
+        };
+        let holder = start(format!("run ledger{first}"), "touch held; exec sleep 600");
+        sandbox.until_there("held");
+
+        let run = start(format!("run ledger --busy-ok{second}"), "touch ran").wait();
+        assert!(run.code == Some(78) && run.err.contains(REFUSAL), "{run:?}");
+        for service in ["lead ledger", "every job --every=1s --lock=ledger"] {
+            let service = start(format!("{service}{second}"), "touch ran");
+            service.until_it_says(REFUSAL);
+            service.end();
+        }
+        assert!(!sandbox.path("ran").exists());
+        assert!(sandbox.run(&["history", "job"]).out.contains("failed"));
+
+        holder.end();
+        assert_eq!(start(format!("run ledger{second}"), "true").wait().code, Some(0));
+    });
 }
 
 #[test]

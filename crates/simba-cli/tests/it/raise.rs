@@ -42,7 +42,10 @@ pub(crate) fn it_reaches_the_free_parts_and_names_the_others(
     let holder = hold("low");
     let term = run("who pay.1 --field=token").out;
 
-    let raised = raise("pay");
+    let raised =
+        spawn(&["tokens", "raise", "pay", &format!("--above={ABOVE}"), "--json", "--connect-timeout=60s"])
+            .wait();
+    assert_eq!(raised.code, Some(75), "{raised:?}");
     assert_eq!(raised.json()["raised"], json!(["pay.0", "pay.5", "pay.s:0"]), "{raised:?}");
     assert_eq!(raised.json()["held"], json!(["pay.1"]));
     assert!(raised.err.contains("repeat this command") && !raised.err.contains("every future"), "{raised:?}");
@@ -87,4 +90,8 @@ fn a_raise_warns_of_a_name_that_the_store_does_not_know() {
         assert_eq!(ran.err.contains("add --family"), !is_known && !name.ends_with("--family"), "{ran:?}");
     }
     assert_eq!(run("run order.17 -- printenv SIMBA_TOKEN").out, "2\n", "it is no partition");
+
+    assert_eq!(run("tokens raise account --above=900").code, Some(0));
+    let token = run("run account --key=ada -- printenv SIMBA_TOKEN").out;
+    assert!(token.trim().parse::<u64>().unwrap() > 900, "a known family needs no flag");
 }

@@ -286,16 +286,15 @@ fn each_leftover_process_is_named_whether_it_is_terminated_or_awaited() {
 }
 
 #[test]
-fn a_key_that_never_changes_gets_a_warning_at_its_run_and_at_a_skip() {
+fn a_key_that_never_changes_is_refused() {
     let site = MigrationCallers::new();
-    let unchanging = ["latest", "null", "app:latest", "app:", "host:5000/app:None", "app@"];
-    let changing = ["v1", "latest-3", "app:latest@sha256:0f", "main:v1"];
-
-    for key in unchanging.iter().chain(&changing) {
-        for message in ["", "is already done"] {
-            let ran = assert_exit(site.call(key, &[], WORK), 0, message);
-            assert_eq!(ran.err.contains("never changes"), unchanging.contains(key), "{key}: {ran:?}");
-        }
+    for key in ["latest", "null", "HEAD", "app:latest", "app:stable", "app:", "host:5000/app:None", "app@"] {
+        assert_exit(site.call(key, &[], WORK), 64, "never changes");
     }
-    assert_eq!(site.runs(), unchanging.len() + changing.len());
+
+    let changing = ["v1", "latest-3", "app:latest@sha256:0f", "main:v1"];
+    for key in changing {
+        assert_exit(site.call(key, &[], WORK), 0, "");
+    }
+    assert_eq!(site.runs(), changing.len());
 }

@@ -102,7 +102,7 @@ fn every_listed_key_can_be_used(console: &mut Console) {
         assert_eq!(console.run(&["status", "--json"]).json()["keys"][0]["name"], name);
         assert_eq!(console.run(&["nodes", "--json"]).json()["nodes"][0]["leases"], 1);
         console.expect(&["who", name], 0, "held by");
-        console.expect(&["wait", "upload", "--free"], 0, &format!("{name} is still held"));
+        console.expect(&["wait", "upload", "--free"], 64, &format!("{name} is still held"));
         console.expect(&["wait", name, "--held", "--timeout=80s"], 0, "held by");
 
         console.expect(&["force-release", "upload", "--token", token, "--yes"], 1, name);
