@@ -1,10 +1,6 @@
 //! Finds each cloud's endpoint and credentials: in the URL first, then where its own tools look.
 
-use std::{
-    path::PathBuf,
-    str::FromStr,
-    sync::{Arc, Once},
-};
+use std::{path::PathBuf, str::FromStr, sync::Arc};
 
 use object_store::{
     RetryConfig,
@@ -86,22 +82,34 @@ pub(crate) fn address(config: &BucketConfig, env: &Settings) -> Option<String> {
     Some(format!("{}:{}{}", url.host_str()?, url.port_or_known_default()?, url.path().trim_end_matches('/')))
 }
 
-/// The bucket's own URL works as an endpoint, but leads to other objects. It is not refused, because leases
-/// may be stored there.
-fn warn_of_bucket_in(server: &Url, config: &BucketConfig) {
-    static ONCE: Once = Once::new();
-    let host = server.domain().and_then(|host| host.strip_prefix(&config.bucket)?.strip_prefix('.'));
-    // On Azure the host, or an emulator's path, names the account.
-    let is_in_host = config.cloud != Cloud::Azure && host.is_some_and(|rest| rest.matches('.').count() > 1);
-    if is_in_host || server.path().split('/').any(|part| part == config.bucket) {
-        ONCE.call_once(|| {
-            tracing::warn!(
-                "the endpoint {server} seems to contain the bucket's name; nodes with the plain endpoint then use another store, and \
-                 run the same jobs; remove {:?} from the endpoint on all nodes",
-                config.bucket
-            );
-        });
+/// The bucket's own URL works as an endpoint, but leads to other objects than the plain one.
+fn refuse_bucket_in(server: &Url, config: &BucketConfig, env: &Settings) -> Result<(), String> {
+    const STYLE: &str = "AWS_VIRTUAL_HOSTED_STYLE_REQUEST";
+    let BucketConfig { bucket, cloud, .. } = config;
+    let style = env.get(STYLE).map(|style| style.to_ascii_lowercase());
+    // Then the endpoint must name the bucket.
+    if *cloud == Cloud::Amazon && matches!(style.as_deref(), Some("1" | "true" | "on" | "yes" | "y")) {
+        return Ok(());
     }
+
+    // On Azure the host names the account, or else an emulator's path does.
+    let domain = server.domain().filter(|domain| domain.contains('.'));
+    let has_account = *cloud == Cloud::Azure && domain.is_none();
+    let mut path = server.path_segments().into_iter().flatten().skip(usize::from(has_account));
+    let after_bucket = domain.and_then(|domain| domain.strip_prefix(bucket.as_str())?.strip_prefix('.'));
+    let is_in_host = *cloud != Cloud::Azure && after_bucket.is_some_and(|rest| rest.matches('.').count() > 1);
+
+    let exception = if path.any(|part| part == bucket) {
+        String::new()
+    } else if is_in_host && style.is_none() {
+        format!(", or set {STYLE}=false if the server itself has that name")
+    } else {
+        return Ok(());
+    };
+    Err(format!(
+        "the endpoint {server} contains the bucket's name, so nodes with the plain endpoint would use another store; remove \
+         {bucket:?} from the endpoint on all nodes{exception}"
+    ))
 }
 
 /// The variables with this prefix that `object_store` knows.
@@ -118,9 +126,7 @@ fn server(config: &BucketConfig, env: &Settings, otherwise: Option<&String>) -> 
     let fault = "the endpoint in the environment or the profile must be like https://HOST:9000";
     let parse = |text: &String| endpoint(text).ok_or(fault.to_owned());
     let server = config.endpoint.clone().map(Ok).or_else(|| otherwise.map(parse)).transpose()?;
-    if let Some(server) = server.as_ref().filter(|_| !env.contains_key("AWS_VIRTUAL_HOSTED_STYLE_REQUEST")) {
-        warn_of_bucket_in(server, config);
-    }
+    server.iter().try_for_each(|server| refuse_bucket_in(server, config, env))?;
     Ok(server)
 }
 
@@ -363,5 +369,28 @@ mod tests {
             assert_eq!(found(url, variables).as_deref(), Ok(expected), "{url} {variables}");
         }
         assert!(found("az://c", "").unwrap_err().contains("AZURE_STORAGE_ACCOUNT"));
+    }
+
+    #[test]
+    fn an_endpoint_with_the_name_of_its_bucket_is_refused() {
+        for (url, style, is_refused) in [
+            ("s3://leases?endpoint=http://minio.invalid:9000/leases", None, true),
+            ("s3://leases?endpoint=http://minio.invalid:9000/leases/", Some("false"), true),
+            ("s3://leases?endpoint=https://leases.s3.example.invalid", None, true),
+            ("s3://leases?endpoint=https://leases.s3.example.invalid", Some("true"), false),
+            ("s3://minio?endpoint=https://minio.storage.svc.invalid", Some("false"), false),
+            ("s3://minio?endpoint=https://minio.example.invalid", None, false),
+            ("gs://leases?endpoint=https://storage.invalid/leases", None, true),
+            ("az://app?endpoint=https://app.blob.example.invalid/app", None, true),
+            ("az://app?endpoint=https://app.blob.example.invalid", None, false),
+            ("az://app?endpoint=http://127.0.0.1:10000/app", None, false),
+            ("az://app?endpoint=http://127.0.0.1:10000/account/app", None, true),
+        ] {
+            let env = style
+                .iter()
+                .map(|style| ("AWS_VIRTUAL_HOSTED_STYLE_REQUEST".to_owned(), (*style).to_owned()));
+            let found = server(&BucketConfig::from_url(url).unwrap(), &env.collect(), None);
+            assert_eq!(found.is_err(), is_refused, "{url} {style:?}");
+        }
     }
 }

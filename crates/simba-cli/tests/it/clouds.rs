@@ -185,11 +185,8 @@ fn on_minio() {
         Running::of(locked.simba(&["schema", "grants"]).env("AWS_SSE_KMS_KEY_ID", "1")).wait().json();
     assert_eq!(policy["Statement"][2]["Resource"][0], "arn:aws:kms:*:*:key/1");
 
-    let pasted = at(&format!("{}/leases", server.url("pasted"))).run(&["run", "job", "--", "true"]).err;
-    assert!(
-        pasted.contains("contain the bucket's name") && pasted.contains("/leases; no other process"),
-        "{pasted}"
-    );
+    let pasted = at(&format!("{}/leases", server.url("pasted"))).run(&["run", "job", "--", "true"]);
+    assert!(pasted.code == Some(64) && pasted.err.contains("contains the bucket's name"), "{pasted:?}");
 }
 
 #[test]
