@@ -189,6 +189,26 @@ fn settings_from_files() {
     refused(&sandbox.run(&["config", "show", "--config", "missing.toml"]), 64, "cannot read missing.toml");
 }
 
+#[test]
+fn an_invisible_character_in_a_toml_file_is_named() {
+    let sandbox = CliSandbox::new();
+    for (line, said) in [
+        ("node =\u{a0}'a'", "unusual space, U+00A0"),
+        ("node\u{a0}= 'a'", "unusual space, U+00A0"),
+        ("\u{a0}\u{a0}node = 'a'", "unusual space, U+00A0"),
+        ("node = 'a'\u{202f}", "unusual space, U+202F"),
+        ("\u{200b}node = 'a'", "invisible character U+200B"),
+        ("node = a # b\u{a0}c", "quoted"),
+    ] {
+        fs::write(sandbox.path("a.toml"), format!("# a\u{a0}comment\n{line}\n")).expect("a file");
+        for args in [["config", "check", "--config=a.toml"], ["cron", "a.toml", "--check"]] {
+            let ran = sandbox.run(&args);
+            refused(&ran, 64, "a.toml:2 is not valid TOML");
+            refused(&ran, 64, said);
+        }
+    }
+}
+
 /// A log or a device in the place of the settings is refused at once, and a long value is not printed whole.
 #[test]
 fn settings_of_any_length() {

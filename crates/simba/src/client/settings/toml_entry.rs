@@ -1,6 +1,7 @@
 //! The one reader of settings files. The timing, the jobs and the command each take their keys from its
 //! entries.
 
+use simba_backend::hidden_in;
 use simba_schedule::text::line_numbers;
 use toml::de::{DeTable, DeValue};
 
@@ -40,7 +41,14 @@ impl TomlEntry {
         let origin = |offset: usize| format!("{source}:{}", line(offset));
         let table = DeTable::parse(text).map_err(|error| {
             let at = error.span().map_or_else(|| source.to_owned(), |span| origin(span.start));
-            format!("{at} is not valid TOML: {}", error.message())
+            match error.span().and_then(|span| invisible_near(text, span.start)) {
+                Some(found) => format!(
+                    "{at} is not valid TOML: the line has {} U+{:04X}; replace it with an ordinary space, or remove it",
+                    if found.is_whitespace() { "a no-break or other unusual space," } else { "the invisible character" },
+                    u32::from(found)
+                ),
+                None => format!("{at} is not valid TOML: {}", error.message()),
+            }
         })?;
         Ok(entries(table.get_ref(), &origin))
     }
@@ -82,6 +90,26 @@ impl TomlEntry {
             _ => self.strings().filter(|strings| strings.is_empty()),
         }
     }
+}
+
+/// A character that nobody sees, in the line with this offset and outside its strings and its comment. Text that is
+/// copied from a web page has them, and the parser would blame a missing quote.
+fn invisible_near(text: &str, offset: usize) -> Option<char> {
+    let start = text.get(..offset)?.rfind('\n').map_or(0, |end| end + 1);
+    let line = text[start..].lines().next()?.trim_start_matches('\u{feff}');
+
+    let mut quote = None;
+    for found in line.chars() {
+        match (quote, found) {
+            (None, '#') => break,
+            (None, '"' | '\'') => quote = Some(found),
+            (None, _) if !found.is_ascii() && hidden_in(found.encode_utf8(&mut [0; 4])).is_some() => {
+                return Some(found);
+            }
+            _ => quote = quote.filter(|open| *open != found),
+        }
+    }
+    None
 }
 
 fn entries(table: &DeTable<'_>, origin: &impl Fn(usize) -> String) -> Vec<TomlEntry> {
