@@ -393,7 +393,7 @@ impl<'a> Demo<'a> {
                 output::line(
                     "\nNext, run a command under a lock, see its lease, and list the other commands:",
                 );
-                next_steps().into_iter().for_each(output::line);
+                output::line(next_steps().join("\n"));
             }
         }
 

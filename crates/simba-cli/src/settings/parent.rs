@@ -43,8 +43,9 @@ impl Parent {
         }
     }
 
-    /// A nested command can find other files than its parent did, and must change the store only by an explicit
-    /// choice. Two URLs may lead to one server, so only a SQLite file under a shared store is surely wrong.
+    /// A nested command can find other files than its parent did, and must change the store only by an
+    /// explicit choice. Two URLs may lead to one server, so only a SQLite file under a shared store is surely
+    /// wrong.
     pub(super) fn compare(&self, url: &str, destination: Option<&Destination>, sources: &mut Sources) {
         let origin_if_found = |key| {
             let source = sources.source_of(key).filter(|source| source.kind == Kind::Found)?;

@@ -2,7 +2,7 @@
 
 use serde_json::Value;
 
-use crate::sandbox::{CliSandbox, LONG_LEASE, OFTEN, until};
+use crate::sandbox::{CliSandbox, LONG_LEASE, NO_GRACE, OFTEN, until};
 
 /// The only job of the sandbox.
 fn job(sandbox: &CliSandbox) -> Value {
@@ -172,7 +172,8 @@ fn a_repair_that_did_not_finish_advises_the_repair_and_never_a_trigger() {
     let unled = sandbox.run(&repair("1s"));
 
     let command = "touch began; exec sleep 600";
-    let host = sandbox.spawn(&["every", "job", "--cron", "0 3 1 1 *", LONG_LEASE, OFTEN, "-c", command]);
+    let host =
+        sandbox.spawn(&["every", "job", "--cron", "0 3 1 1 *", LONG_LEASE, OFTEN, NO_GRACE, "-c", command]);
     let lost = sandbox.spawn(&repair("60s"));
     sandbox.until_there("began");
     host.end();

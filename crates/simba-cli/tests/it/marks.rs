@@ -1,6 +1,6 @@
 //! `simba mark-done --from --until`, and the spellings of a scheduled time.
 
-use crate::sandbox::{CliSandbox, LONG_LEASE, Ran, until};
+use crate::sandbox::{CliSandbox, LONG_LEASE, NO_GRACE, Ran, until};
 
 const HOUR: u64 = 3_600;
 
@@ -71,7 +71,15 @@ fn a_long_range_names_the_unmarked_runs_that_it_pushes_off_the_list() {
 #[test]
 fn a_range_stops_at_a_run_in_progress() {
     let sandbox = CliSandbox::new();
-    let job = sandbox.spawn(&["every", "job", "--every=1s", LONG_LEASE, "-c", "touch runs; exec sleep 600"]);
+    let job = sandbox.spawn(&[
+        "every",
+        "job",
+        "--every=1s",
+        LONG_LEASE,
+        NO_GRACE,
+        "-c",
+        "touch runs; exec sleep 600",
+    ]);
     sandbox.until_there("runs");
     let times = until("a later run", || {
         let list = sandbox.run(&["history", "job", "--owed"]).out;

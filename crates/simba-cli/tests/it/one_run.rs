@@ -2,7 +2,7 @@
 
 use std::fs;
 
-use crate::sandbox::{CliSandbox, LONG_LEASE, OFTEN, Running, until};
+use crate::sandbox::{CliSandbox, LONG_LEASE, NO_GRACE, OFTEN, Running, until};
 
 fn start(sandbox: &CliSandbox, flags: &[&str]) -> Running {
     let job = sandbox.spawn(&[&["every", "job", LONG_LEASE, OFTEN], flags].concat());
@@ -19,7 +19,7 @@ fn a_job_waits_for_simba_run_and_stops_when_its_lock_is_lost() {
     let sandbox = CliSandbox::new();
     let holder = sandbox.spawn(&["run", "db", LONG_LEASE, "-c", "until [ -e go ]; do sleep 0.05; done"]);
     sandbox.until_held("db");
-    let job = start(&sandbox, &["--every=1s", "--lock=db", "-c", "touch ran; exec sleep 600"]);
+    let job = start(&sandbox, &["--every=1s", "--lock=db", NO_GRACE, "-c", "touch ran; exec sleep 600"]);
 
     until_shown(&sandbox, &["jobs"], "waiting for the lock \"db\"");
     assert_eq!(sandbox.run(&["jobs", "--json"]).json()["jobs"][0]["waiting"]["lock"], "db");

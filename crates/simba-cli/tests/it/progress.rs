@@ -1,13 +1,16 @@
 //! `--progress-timeout` and `simba progress`.
 
-use crate::sandbox::{CliSandbox, LONG_LEASE, side_by_side, until};
+use crate::sandbox::{CliSandbox, LONG_LEASE, NO_GRACE, side_by_side, until};
 
 const SIMBA: &str = env!("CARGO_BIN_EXE_simba");
 
 #[test]
 fn a_hung_command_is_terminated_before_another_host_takes_over() {
-    let modes =
-        [&["lead", "job"][..], &["every", "job", "--every", "1s"], &["join", "job", "--partitions", "1"]];
+    let modes = [
+        &["lead", "job"][..],
+        &["every", "job", "--every", "1s", NO_GRACE],
+        &["join", "job", "--partitions", "1"],
+    ];
     side_by_side(modes, |mode| {
         let sandbox = CliSandbox::new();
         let hangs = "trap 'echo stopped >> log; exit' TERM; echo hung >> log; sleep 600 & wait";

@@ -4,7 +4,7 @@ use std::fs;
 
 use crate::{
     page::{address, request},
-    sandbox::{CliSandbox, LONG_LEASE, OFTEN, Ran, Running, until},
+    sandbox::{CliSandbox, LONG_LEASE, NO_GRACE, OFTEN, Ran, Running, until},
 };
 
 /// Its first two times fail until the file `fixed` exists. `tried` has all their attempts, which last
@@ -249,7 +249,7 @@ fn the_log_has_each_success_but_no_failure_and_no_stopped_command() {
         trap 'exit 0' TERM; touch third
         while :; do sleep 0.1; done
     "#;
-    let job = sandbox.spawn(&["every", "job", "--every=1s", LONG_LEASE, "-c", script]);
+    let job = sandbox.spawn(&["every", "job", "--every=1s", LONG_LEASE, NO_GRACE, "-c", script]);
     sandbox.until_there("third");
     let log = job.end().err;
 

@@ -10,7 +10,7 @@ use std::fs;
 use rustix::process::Signal;
 use serde_json::Value;
 
-use crate::sandbox::{CliSandbox, LONG_LEASE, Ran, Running, send, side_by_side, until};
+use crate::sandbox::{CliSandbox, LONG_LEASE, NO_WAIT, Ran, Running, send, side_by_side, until};
 
 const WORK: &str = "echo run >> runs";
 

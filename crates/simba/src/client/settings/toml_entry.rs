@@ -92,8 +92,8 @@ impl TomlEntry {
     }
 }
 
-/// A character that nobody sees, in the line with this offset and outside its strings and its comment. Text that is
-/// copied from a web page has them, and the parser would blame a missing quote.
+/// A character that nobody sees, in the line with this offset and outside its strings and its comment. Text
+/// that is copied from a web page has them, and the parser would blame a missing quote.
 fn invisible_near(text: &str, offset: usize) -> Option<char> {
     let start = text.get(..offset)?.rfind('\n').map_or(0, |end| end + 1);
     let line = text[start..].lines().next()?.trim_start_matches('\u{feff}');

@@ -19,6 +19,7 @@ impl Flag {
         let value = self.value == old.value || (self.value == "[VALUE]" && old.value == "VALUE");
         // No words at all means that any text is taken.
         let words = self.words.is_empty()
+            || old.value.is_empty()
             || (!old.words.is_empty() && old.words.iter().all(|w| self.words.contains(w)));
         value && words && self.default == old.default
     }
@@ -89,7 +90,7 @@ fn parse_help(help: &str) -> Flags {
         let text = line.trim_start();
         let far = line.len() - text.len() >= 8;
         if text.starts_with('-') && !far {
-            let words: Vec<&str> = text.split([' ', ',']).collect();
+            let words: Vec<&str> = text.split([' ', ',', '[']).collect();
             names = words.iter().filter(|word| word.starts_with('-')).map(|&word| word.to_owned()).collect();
             let value = match text.split(' ').next_back() {
                 Some(last) if last.starts_with("[<") => "[VALUE]",
