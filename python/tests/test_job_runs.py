@@ -1,6 +1,7 @@
 """A run that waits for a lock, is cancelled, or is for a past time."""
 
 import asyncio
+import contextlib
 from datetime import UTC, datetime, timedelta
 
 import pytest
@@ -118,6 +119,26 @@ def test_owed_times_are_listed_repaired_once_and_marked(connect, name, caplog):
     assert not operator.repair(name, second)
     assert paid == [first]
     assert not {first, second} & set(failed())
+
+
+def test_a_bulk_repair_leaves_out_an_uncertain_run_after_it_has_left_the_history(connect, name):
+    owner = connect("owner")
+    runs = []
+
+    @owner.schedule(name, every=0.1)
+    def pay(tick):
+        runs.append(tick.planned)
+        if len(runs) == 1:
+            with contextlib.suppress(simba.SimbaError):
+                tick.term.ensure_valid(3600)
+
+    owner.start()
+    until(lambda: len(runs) > 25)
+
+    owed = owner.owed(name)
+    assert [time.planned for time in owed.times if time.is_uncertain] == runs[:1]
+    assert runs[0] not in [time.planned for time in owed.to_repair]
+    assert [run.planned for run in owner.history(name) if run.is_uncertain] == runs[:1]
 
 
 def test_a_bulk_repair_leaves_out_paused_and_cleared_runs(connect, name, caplog):

@@ -203,6 +203,9 @@ impl Page<'_> {
             if run.attempt > 1 || run.retried {
                 html.element("<small>attempt ", run.attempt, "</small>");
             }
+            if run.uncertain {
+                html.raw("<small>uncertain</small>");
+            }
             if job.record.history.is_no_longer_owed(run) {
                 html.raw("<small>no longer owed</small>");
             }

@@ -135,6 +135,8 @@ fn caution(time: &OwedTime, is_cleared: bool) -> &'static str {
         ""
     } else if is_cleared {
         "It was cleared by a manual run, which may have done its work."
+    } else if time.is_uncertain && time.had_started() {
+        "It is uncertain: it may have finished, so check whether its work was done."
     } else if time.is_uncertain {
         "The job has changed, so check whether another run has done its work."
     } else if time.had_started() {

@@ -78,6 +78,9 @@ fn problems_of(job: &ScheduleRecord, counts_owed: bool, now: PlannedInstant) -> 
         _ => {}
     }
 
+    if counts_owed || job.history.replaced.is_some() {
+        problems.extend(owed::why_cut(job, &job.owed_list(now)));
+    }
     if counts_owed {
         let list = job.owed_list(now);
         let count = list.count() + list.cleared.len();
@@ -125,7 +128,7 @@ fn list(jobs: &[ScheduleRecord], drained: &BTreeMap<&str, String>, now: PlannedI
     }
 }
 
-/// A check reports unknown lists itself. It is silent if nothing is owed, because cron mails any output.
+/// A check reports unknown and cut lists itself. It is silent if nothing is owed, because cron mails any output.
 fn list_owed(jobs: &[ScheduleRecord], now: PlannedInstant, format: Format, is_check: bool) {
     if !is_check {
         jobs.iter().filter_map(owed::why_unknown).for_each(log::warn);
@@ -140,7 +143,9 @@ fn list_owed(jobs: &[ScheduleRecord], now: PlannedInstant, format: Format, is_ch
     let mut rows = Vec::new();
     let lists = Vec::from_iter(jobs.iter().map(|job| job.owed_list(now)));
     for (job, list) in jobs.iter().zip(&lists) {
-        owed::warn_if_cut(job, list);
+        if !is_check {
+            owed::warn_if_cut(job, list);
+        }
         for [time, outcome, detail] in owed::grouped_rows(job, list, now) {
             rows.push([job.name.to_string(), time, outcome, detail]);
         }

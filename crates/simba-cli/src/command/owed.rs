@@ -160,6 +160,9 @@ fn rows(job: &ScheduleRecord, list: &OwedList, now: PlannedInstant) -> Vec<Row> 
         let cause = if time.is_manual { " (triggered manually)" } else { "" };
         let detail = match forecast {
             Forecast::Cleared => "cleared by a manual run; check whether its work was done",
+            Forecast::Final if time.is_uncertain && time.had_started() => {
+                "will not run by itself; uncertain, so check whether its work was done"
+            }
             Forecast::Final if time.is_uncertain => "will not run by itself; check whether it should",
             Forecast::Final => "will not run by itself",
             Forecast::Running => "in progress",
@@ -179,13 +182,24 @@ fn rows(job: &ScheduleRecord, list: &OwedList, now: PlannedInstant) -> Vec<Row> 
 }
 
 pub(super) fn warn_if_cut(job: &ScheduleRecord, list: &OwedList) {
-    if let Some((when, until)) = job.when.as_ref().zip(list.cut_until) {
-        log::warn(format!(
-            "the list of {:?} is cut: it may lack runs up to {}, because the history has limited room; check the job's logs for those",
-            job.name.as_str(),
-            output::local(when, until)
-        ));
-    }
+    why_cut(job, list).into_iter().for_each(log::warn);
+}
+
+/// The message for a list that may lack runs.
+pub(super) fn why_cut(job: &ScheduleRecord, list: &OwedList) -> Option<String> {
+    let until = job.local(list.cut_until?);
+    let why = if job.history.replaced.is_some() {
+        ", because its history was unreadable; the store has a copy in a record of the kind \"damaged\""
+    } else {
+        ""
+    };
+
+    Some(format!(
+        "the list of {:?} is cut: it may lack runs up to {until}{why}; look for them in the job's logs, and when \
+         their work is done: {}",
+        job.name.as_str(),
+        command_line(&job.name, &format!("mark-done --until {until} --reason TEXT"))
+    ))
 }
 
 /// What becomes of an owed time. `simba cron --plan` says the same of an unchanged job.

@@ -84,6 +84,39 @@ fn a_failure_no_leader_an_unreadable_history_and_no_job_each_fail_the_check() {
 }
 
 #[test]
+fn a_replaced_history_fails_the_check_until_it_is_marked_and_no_view_prints_its_copy() {
+    let sandbox = CliSandbox::new();
+    let start = || sandbox.spawn(&["every", "job", "--cron=0 3 29 2 *", LONG_LEASE, OFTEN, "--", "true"]);
+    let owed = || sandbox.run(&["history", "job", "--owed", "--json"]);
+    start().until("the plan", || owed().code == Some(0)).end();
+
+    // It fits into no single record.
+    let damaged = format!("s3cret\0{}", "é".repeat(9_000));
+    let file = sandbox.open_database();
+    let edit = "update simba_record set content = '1 ' || ?1 where kind = 'history'";
+    assert_eq!(file.execute(edit, [&damaged]), Ok(1));
+    let host = start().until("the new history", || owed().code == Some(0));
+
+    let copy =
+        "select group_concat(substr(content, 3), '' order by name) from simba_record where kind = 'damaged'";
+    assert_eq!(file.query_row(copy, [], |row| row.get(0)), Ok(damaged.replace('\0', "\\0")));
+    for view in [&["jobs"][..], &["jobs", "--owed"], &["history", "job"], &["status", "--all"], &["doctor"]] {
+        for ran in [sandbox.run(view), sandbox.run(&[view, &["--json"]].concat())] {
+            assert!(!(ran.out + &ran.err).contains("s3cret"), "{view:?}");
+        }
+    }
+
+    assert_eq!(sandbox.run(&["trigger", "job", "--wait", "--timeout=60s"]).code, Some(0));
+    fails(&sandbox, &[], "its history was unreadable");
+    fails(&sandbox, &["--owed"], "its history was unreadable");
+
+    let cut = owed().json()["cut_until"].as_str().unwrap().to_owned();
+    assert_eq!(sandbox.run(&["mark-done", "job", "--until", &cut, "--reason=paid", "--yes"]).code, Some(0));
+    assert_eq!(sandbox.run(&["jobs", "--check", "--owed"]).code, Some(0));
+    host.end();
+}
+
+#[test]
 fn an_overdue_job_fails_the_check() {
     let sandbox = CliSandbox::new();
     let flags = ["--every=1s", "--overdue-after=1s", "--lock=db", LONG_LEASE, OFTEN, "--", "true"];

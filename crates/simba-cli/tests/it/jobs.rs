@@ -150,7 +150,7 @@ fn failed_time(sandbox: &CliSandbox) -> String {
 }
 
 #[test]
-fn a_mark_warns_once_before_it_replaces_an_unreadable_history() {
+fn a_mark_warns_once_and_keeps_a_copy_before_it_replaces_an_unreadable_history() {
     let sandbox = CliSandbox::new();
     let time = failed_time(&sandbox);
     let cut =
@@ -162,6 +162,10 @@ fn a_mark_warns_once_before_it_replaces_an_unreadable_history() {
     assert_eq!(err.matches("the history is unreadable").count(), 1, "{err}");
     assert!(err.contains(&format!("{time} failed")) && !err.contains("code 3"), "{err}");
     assert!(!mark().contains("the history is unreadable"));
+
+    let copies = "select count(*) from simba_record where kind = 'damaged' and content like '%code 3%'";
+    assert_eq!(sandbox.open_database().query_row(copies, [], |row| row.get(0)), Ok(1));
+    assert!(sandbox.run(&["jobs", "--check"]).err.contains("unreadable"));
 }
 
 #[test]

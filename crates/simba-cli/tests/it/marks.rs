@@ -39,7 +39,7 @@ fn a_range_is_listed_first_and_includes_both_ends() {
     for wrong in [
         &["--yes"][..],
         &["--yes", "--from", &times[1]],
-        &["--yes", "--until", &times[1]],
+        &["--yes", "--until", "2200-01-01T00:00Z"],
         &["--yes", "--at", &times[1], "--until", &times[3]],
         &["--yes", "--from", &times[3], "--until", &times[1]],
         &["--yes", "--from", &times[1], "--until", "2200-01-01T00:00Z"],
@@ -66,6 +66,35 @@ fn a_long_range_names_the_unmarked_runs_that_it_pushes_off_the_list() {
         let asked = mark(&sandbox, &["--from", &times[2], "--until", &times[last]]);
         assert_eq!(asked.err.contains(&named), is_named, "{last}: {}", asked.err);
     }
+}
+
+#[test]
+fn a_cut_list_fails_the_check_until_a_range_covers_the_cut_and_every_earlier_run() {
+    let sandbox = CliSandbox::new();
+    let times = restored(&sandbox);
+    let cut = format!(
+        "update simba_record set content = '1 ' || json_set(substr(content, 3), '$.archive', \
+            json_object('cut_ms', unixepoch('{}') * 1000)) where kind = 'history'",
+        times[2]
+    );
+    sandbox.open_database().execute_batch(&cut).unwrap();
+    let advice = format!("simba mark-done job --until {}", times[2]);
+    let is_cut = || {
+        let check = sandbox.run(&["jobs", "--check", "--owed"]);
+        check.err.lines().any(|line| line.contains("check failed") && line.contains(&advice))
+    };
+
+    assert!(is_cut());
+    // The first leaves a run before the cut, the second ends before it, and the third begins after it.
+    for range in [[1, 3], [0, 1], [3, 4]] {
+        let marked = mark(&sandbox, &["--yes", "--from", &times[range[0]], "--until", &times[range[1]]]);
+        assert!(marked.code == Some(0) && is_cut(), "{range:?}: {marked:?}");
+    }
+
+    assert!(mark(&sandbox, &["--until", &times[2]]).code == Some(64) && is_cut());
+    let marked = mark(&sandbox, &["--yes", "--until", &times[2]]);
+    assert!(marked.err.contains("marked the unlisted runs") && !is_cut(), "{marked:?}");
+    assert!(owed(&sandbox).starts_with(&times[5..]));
 }
 
 #[test]

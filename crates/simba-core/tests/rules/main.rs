@@ -16,6 +16,7 @@ mod quarantine;
 mod queues;
 mod rig;
 mod sessions;
+mod spans;
 mod succession;
 mod takeover;
 mod timing;

@@ -37,12 +37,9 @@ impl Inspector {
             return Err(Error::StillLed { name, leader: Box::new((*held.owner).clone()) });
         }
 
-        self.update_record(HISTORY, &name, None, |now| {
-            history::warn_of_damage(&name, now);
-
-            let has_returned =
-                history::parse(now).plan.is_some_and(|plan| plan.token > token) && now != found.as_ref();
-            (!has_returned).then(|| history::to_text(&mut History::retired_after(token)))
+        self.update_history(&name, |history, now| {
+            let has_returned = history.plan.is_some_and(|plan| plan.token > token) && now != found.as_ref();
+            (!has_returned).then(|| History::retired_after(token))
         })
         .await?;
 

@@ -2,14 +2,19 @@
 
 use simba::backend::RecordKind;
 
-use super::{account::until, *};
+use super::{
+    account::{now, second_of, until},
+    *,
+};
 
 const HISTORY: RecordKind = RecordKind::new("history");
+
+const COPY: RecordKind = RecordKind::new("damaged");
 
 type Damage = fn(&str) -> String;
 
 /// Lets 25 runs fail, which pushes the first into the archive. Returns what the next leader reports after the
-/// damage.
+/// damage. If that is anything, the store must have the damaged text, and the list must be cut.
 async fn reports_after(damage: Damage) -> Vec<String> {
     let lab = Lab::new();
     let a = lab.node("a");
@@ -22,7 +27,7 @@ async fn reports_after(damage: Damage) -> Vec<String> {
     let store = a.inspect();
     let job_name = name("job");
     let edit = store.update_record(HISTORY, &job_name, None, |found| Some(damage(&found?.text)));
-    soon("the edit", edit).await.unwrap();
+    let damaged = soon("the edit", edit).await.unwrap().unwrap().text;
 
     let b = lab.node("b");
     let mut events = b.events();
@@ -38,7 +43,40 @@ async fn reports_after(damage: Damage) -> Vec<String> {
             reports.push(what.to_string());
         }
     }
+
+    let cut = record(&a, "job").await.owed_list(now(&lab)).cut_until;
+    let expected = if reports.is_empty() { (vec![], None) } else { (vec![damaged], Some(2_551)) };
+    assert_eq!((copies(&a).await, cut.map(second_of)), expected);
     reports
+}
+
+async fn copies(simba: &Simba) -> Vec<String> {
+    let records = soon("the copies", simba.inspect().records(COPY, "job.")).await.unwrap();
+    records.into_iter().map(|record| record.text).collect()
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_second_damage_during_a_term_keeps_the_first_copy_and_needs_another_mark() {
+    let lab = Lab::new();
+    let a = lab.node("a");
+    drop(Log::default().start(job(&a, "every 100s").latest_only(), Duration::ZERO));
+    let store = a.inspect();
+    let job_name = name("job");
+
+    for (text, second) in [("first", 150), ("second", 350)] {
+        until(&lab, second).await;
+        soon("the edit", store.update_record(HISTORY, &job_name, None, |_| Some(text.into()))).await.unwrap();
+        until(&lab, second + 190).await;
+
+        let cut = async || record(&a, "job").await.owed_list(now(&lab)).cut_until;
+        assert!(cut().await > Some(at(second)), "no success supersedes the damage");
+        soon("the mark", store.mark_unlisted(&job_name, now(&lab))).await.unwrap();
+        assert_eq!(cut().await, None);
+    }
+
+    let mut copies = copies(&a).await;
+    copies.sort();
+    assert_eq!(copies, ["first", "second"]);
 }
 
 #[tokio::test(start_paused = true)]
@@ -56,8 +94,10 @@ async fn a_leader_reports_once_what_it_can_still_read() {
         let (_, entries) = report.split_once("still readable: ").unwrap();
 
         let entries: Vec<_> = entries.split(", ").collect();
-        assert_eq!(entries.len(), 25, "{report}");
-        assert!(entries.iter().all(|entry| entry.len() == 27 && entry.ends_with("Z failed")), "{report}");
+        let [span, singles @ ..] = &entries[..] else { panic!("{report}") };
+        assert!(span.len() == 51 && span.contains("Z to ") && span.ends_with("Z failed"), "{report}");
+        assert_eq!(singles.len(), 20, "{report}");
+        assert!(singles.iter().all(|entry| entry.len() == 27 && entry.ends_with("Z failed")), "{report}");
     }
 }
 

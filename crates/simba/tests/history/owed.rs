@@ -4,6 +4,7 @@ use simba::schedule::{OwedList, Preview};
 
 use super::{
     account::{mark_done, now, second_of, unled_until, until},
+    alerts::Pager,
     outcomes::Reports,
     *,
 };
@@ -154,9 +155,12 @@ async fn a_preview_does_not_call_a_marked_time_missed() {
 async fn the_list_says_that_it_is_cut_after_an_older_version_has_dropped_the_archive() {
     let lab = Lab::new();
     let a = lab.node("a");
-    drop(job(&a, "every 10s").run_fn(|_| async { Err::<(), _>("no disk") }).unwrap());
-    until(&lab, 355).await;
-    assert_eq!((list(&lab).await.count(), list(&lab).await.cut_until), (35, None));
+    let work = |tick: Tick| async move {
+        if tick.planned_millis().is_multiple_of(20_000) { Err("no disk") } else { Ok(()) }
+    };
+    drop(job(&a, "every 10s").run_fn(work).unwrap());
+    until(&lab, 505).await;
+    assert_eq!((list(&lab).await.count(), list(&lab).await.cut_until), (25, None));
 
     let mut stored = record(&a, "job").await;
     let mut fields = serde_json::to_value(&stored.history).unwrap();
@@ -164,5 +168,72 @@ async fn the_list_says_that_it_is_cut_after_an_older_version_has_dropped_the_arc
     stored.history = serde_json::from_value(fields).unwrap();
 
     let list = stored.owed_list(now(&lab));
-    assert_eq!((list.count(), list.cut_until.map(second_of)), (30, Some(59)));
+    assert_eq!((list.count(), list.cut_until.map(second_of)), (20, Some(119)));
+}
+
+/// Version 0.1.10 reads only these two forms, and takes the whole history for unreadable otherwise.
+#[tokio::test(start_paused = true)]
+async fn spans_and_uncertain_runs_are_stored_in_the_form_of_missed_times() {
+    let lab = Lab::new();
+    let a = lab.node("a");
+    let work = |tick: Tick| async move {
+        match second_of(tick.planned_instant()) {
+            100..=400 | 800 => return Err("no disk"),
+            600 => drop(tick.term().ensure_valid(secs(3_600))),
+            _ => {}
+        }
+        Ok(())
+    };
+    drop(job(&a, "every 100s").run_fn(work).unwrap());
+    until(&lab, 3_050).await;
+
+    let [first, last, uncertain, single] = [100, 400, 600, 800].map(|second| at(second).as_millis());
+    let stored = serde_json::to_value(history(&a).await).unwrap();
+    let started = &stored["archive"]["entries"][0][2];
+    let expected = serde_json::json!([
+        ["failed", single, started, false],
+        ["interrupted", uncertain, uncertain, 1, true],
+        ["failed", first, last, 4, false],
+    ]);
+    assert_eq!(stored["archive"]["entries"], expected);
+
+    let to_repair = Vec::from_iter(list(&lab).await.to_repair().map(|time| second_of(time.scheduled)));
+    assert_eq!(to_repair, [100, 200, 300, 400, 800]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_list_is_cut_where_a_leader_has_dropped_failures_that_it_could_not_write() {
+    let lab = Lab::new();
+    let a = lab.node("a");
+    let work = |tick: Tick| async move {
+        if second_of(tick.planned_instant()) == 200 { Err("no disk") } else { Ok(()) }
+    };
+    drop(job(&a, "every 100s").run_fn(work).unwrap());
+    until(&lab, 150).await;
+
+    lab.store.set(Mode::RecordsDenied);
+    until(&lab, 2_550).await;
+    until(&lab, 5_050).await;
+    lab.store.set(Mode::Pass);
+    until(&lab, 5_550).await;
+
+    let list = list(&lab).await;
+    assert_eq!((list.times, list.cut_until), (vec![], Some(at(200))));
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_alert_of_an_uncertain_run_offers_no_repair() {
+    let lab = Lab::new();
+    let pager = Pager::default();
+    let a = pager.of(lab.node("a"));
+    drop(job(&a, USUAL).run_fn(async |tick| drop(tick.term().ensure_valid(secs(3_600)))).unwrap());
+    until(&lab, 200).await;
+
+    let [alert] = &pager.all()[..] else { panic!("{:#?}", pager.all()) };
+    let details = &alert.details;
+    assert!(
+        details.contains("cannot tell whether the work") && !details.contains("simba repair"),
+        "{details}"
+    );
+    assert!(!details.contains("no recorded result"), "{details}");
 }

@@ -7,6 +7,7 @@
 mod handover;
 mod log;
 mod retention;
+mod spans;
 mod summary;
 
 use alloc::{string::String, vec::Vec};
@@ -88,6 +89,13 @@ pub struct History {
     /// The [repaired](Self::repairs) times that have no entry any more, oldest first.
     #[cfg_attr(feature = "serde", serde(rename = "repaired_ms", skip_serializing_if = "Vec::is_empty"))]
     repaired: Vec<PlannedInstant>,
+    /// When this history took the place of an unreadable one, until an operator has marked that time.
+    #[cfg_attr(feature = "serde", serde(rename = "replaced_ms", skip_serializing_if = "Option::is_none"))]
+    #[doc(hidden)]
+    pub replaced: Option<PlannedInstant>,
+    /// An operator has marked all times up to this one as done, also those that the list has lacked.
+    #[cfg_attr(feature = "serde", serde(rename = "marked_ms", skip_serializing_if = "Option::is_none"))]
+    pub(super) marked_until: Option<PlannedInstant>,
     /// `None` if it is empty, or an older version has written the history last.
     #[cfg_attr(feature = "serde", serde(skip_serializing_if = "Option::is_none"))]
     archive: Option<Archive>,

@@ -28,7 +28,7 @@ pub enum Advice {
         /// Whether its run may have done some or all of its work.
         had_started: bool,
     },
-    /// An edit has left a scheduled time in doubt. A run for another one may have done its work.
+    /// The work of a scheduled time may be done: by its own run, or after an edit by that for another one.
     Uncertain {
         /// The scheduled time.
         at: PlannedInstant,
@@ -54,7 +54,7 @@ impl Advice {
         let run = about.and_then(|change| change.run.as_ref());
         let uncertain = |at| Self::Uncertain { at, last_success: status.last_success };
 
-        if let Some(run) = run.filter(|run| run.uncertain) {
+        if let Some(run) = run.filter(|run| run.uncertain && (run.backfill || !run.manual)) {
             return uncertain(run.last_time());
         }
         if status.is_running {

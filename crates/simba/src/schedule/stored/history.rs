@@ -1,12 +1,8 @@
 //! The history and the pause of a schedule as records: JSON in which readers ignore unknown fields.
 
-use std::collections::BTreeSet;
-
-use simba_backend::{LeaseName, PlannedInstant, Record, RecordKind};
-use simba_core::schedule::{History, Pause, Run, RunOutcome};
+use simba_backend::{PlannedInstant, Record, RecordKind};
+use simba_core::schedule::{History, Pause, Run};
 use simba_schedule::When;
-
-use crate::schedule::operator::command_line::utc;
 
 pub(crate) const HISTORY: RecordKind = RecordKind::new("history");
 
@@ -15,7 +11,7 @@ const MAX_TEXT: usize = 500;
 /// The longest end of a command's standard error, in bytes.
 const MAX_OUTPUT: usize = 2_000;
 
-/// A history that cannot be read starts again. One that an older version has written is completed.
+/// A history that [cannot be read](super::damage) starts again. One that an older version has written is completed.
 pub(crate) fn parse(record: Option<&Record>) -> History {
     let mut history: History =
         record.and_then(|record| serde_json::from_str(&record.text).ok()).unwrap_or_default();
@@ -29,52 +25,11 @@ pub(crate) fn parse(record: Option<&Record>) -> History {
     history
 }
 
-/// What a writer must report before it overwrites this record. `None` unless the record is unreadable.
-pub(crate) fn damage(record: Option<&Record>) -> Option<String> {
-    let text = &record.filter(|record| serde_json::from_str::<History>(&record.text).is_err())?.text;
-
-    let entries: BTreeSet<String> = text.split(['{', '[']).filter_map(salvage).collect();
-    let entries = if entries.is_empty() { "none".to_owned() } else { Vec::from_iter(entries).join(", ") };
-    Some(format!(
-        "the history is unreadable; replacing it, which forgets the owed runs; check in the job's logs which \
-         runs still need their work; entries that were still readable: {entries}"
-    ))
-}
-
-/// The same for an operator's command, which has no events.
-pub(crate) fn warn_of_damage(name: &LeaseName, record: Option<&Record>) {
-    if let Some(damage) = damage(record) {
-        tracing::warn!("\"{name}\": {damage}");
-    }
-}
-
-/// The times and the outcome in what is left of one entry. It quotes nothing, because errors and output may
-/// contain secrets or control characters.
-fn salvage(entry: &str) -> Option<String> {
-    let mut words: Vec<&str> = entry.split([':', ',', '}', ']']).map(str::trim).collect();
-    // The last word may be cut.
-    words.pop();
-
-    let value = |key: &str| words.iter().skip_while(|word| **word != key).nth(1);
-    let time = |word: Option<&&str>| PlannedInstant::from_millis(word?.parse().ok()?).map(utc);
-    let outcome = |word: Option<&&str>| {
-        let outcome: RunOutcome = serde_json::from_str(word?).ok()?;
-        word?.contains(outcome.as_str()).then_some(outcome)
-    };
-
-    // The archive stores an entry as an array that begins with the outcome.
-    let (outcome, first, last) = match outcome(words.first()) {
-        Some(outcome) => (Some(outcome), words.get(1), words.get(2).filter(|_| outcome.is_skipped())),
-        None => (outcome(value("\"outcome\"")), value("\"scheduled_ms\""), value("\"until_ms\"")),
-    };
-
-    let until = time(last).filter(|_| last != first).map_or_else(String::new, |last| format!(" to {last}"));
-    Some(format!("{}{until} {}", time(first)?, outcome.map_or("unknown", RunOutcome::as_str)))
-}
-
 /// Removes the texts of the oldest runs until the history fits into a record. The last failure keeps its
 /// texts longest. With very long node labels, the oldest entries must go too.
 pub(crate) fn to_text(history: &mut History) -> String {
+    history.compact(|pattern| pattern.parse::<When>().ok());
+
     let failure = history.runs.iter().position(Run::has_failed);
     let order = (0..history.runs.len()).rev().filter(|at| Some(*at) != failure).chain(failure);
     let shorten =

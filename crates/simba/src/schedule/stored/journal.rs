@@ -22,6 +22,7 @@ use simba_core::{
 use tokio::sync::Notify;
 
 use super::{
+    damage,
     history::{self, HISTORY},
     last_seen::LastSeen,
 };
@@ -34,7 +35,7 @@ use crate::{
     schedule::throttle::{self, Turn},
 };
 
-/// The most changes that wait for the store. More would only push each other out of the history.
+/// The most changes that wait for the store.
 const MAX_PENDING: usize = 4 * History::KEPT;
 
 /// The longest pause after a denied write. The history resumes within this time after a grant, and 300 jobs
@@ -67,6 +68,8 @@ pub(crate) enum Change {
     SwitchesOn(NodeLabel, PlannedInstant),
     /// This time needs no run, because its counterpart under another expression was repaired.
     Repairs(PlannedInstant),
+    /// Too many changes have waited, so owed runs up to this time will never be written.
+    Cuts(PlannedInstant),
 }
 
 impl Change {
@@ -107,6 +110,7 @@ impl Change {
             Self::AttributesSwitch(node, term, by, at) => history.attribute_switch(node, *term, *by, *at),
             Self::SwitchesOn(node, since) => history.switch_on(node, *since),
             Self::Repairs(time) => history.add_repair(*time),
+            Self::Cuts(until) => history.cut(*until),
         }
     }
 
@@ -225,7 +229,12 @@ impl State {
         self.pending.retain(|(_, earlier)| !change.supersedes(earlier));
         if self.pending.len() >= MAX_PENDING {
             let oldest_run = self.pending.iter().position(|(_, change)| matches!(change, Change::Run(_)));
-            self.pending.remove(oldest_run.unwrap_or(0));
+            if let Some((_, Change::Run(run))) = self.pending.remove(oldest_run.unwrap_or(0))
+                && run.lacks_success()
+                && !run.manual
+            {
+                self.push(Change::Cuts(run.last_time()));
+            }
         }
 
         self.count += 1;
@@ -519,10 +528,15 @@ impl Journal {
             state.stored = if state.has_tried { read? } else { or_none(read)? };
         }
 
-        let (write, count, damage) = {
+        let (write, count, unreadable) = {
             let mut state = lock(&self.state);
             state.has_tried = true;
-            let mut text = history::to_text(&mut state.history());
+            let mut history = state.history();
+            let unreadable = state.stored.as_ref().filter(|record| damage::is_unreadable(record)).cloned();
+            if unreadable.is_some() {
+                history.replace_unreadable(self.shared.clock.wall());
+            }
+            let mut text = history::to_text(&mut history);
             text.shrink_to_fit();
 
             // A write that has timed out could restore a change that was withdrawn since, such as a move.
@@ -539,21 +553,15 @@ impl Journal {
                 return Ok(());
             }
 
-            let damage =
-                if state.has_reported_damage { None } else { history::damage(state.stored.as_ref()) };
-            state.has_reported_damage |= damage.is_some();
-
             state.expected = version;
             let found = state.stored.as_ref();
             // A former leader may still report the end of its own run.
             let writer = state.token.max(found.and_then(|record| record.token));
-            (RecordWrite::new(HISTORY, self.name.clone(), found, writer, text)?, state.count, damage)
+            (RecordWrite::new(HISTORY, self.name.clone(), found, writer, text)?, state.count, unreadable)
         };
 
-        if let Some(damage) = damage {
-            let notice =
-                Event::ScheduleNotice { name: self.name.clone(), planned: None, what: damage.into() };
-            self.shared.events.publish(notice);
+        if let Some(record) = unreadable {
+            self.keep_copy(&record).await?;
         }
 
         let written = self.shared.write_record(write.clone()).await??;
@@ -564,6 +572,24 @@ impl Journal {
             state.is_current = true;
             state.has_reported_damage = false;
             state.mark_written(count);
+        }
+        Ok(())
+    }
+
+    /// Reports and copies the unreadable record that the next write replaces.
+    async fn keep_copy(&self, record: &Record) -> Result<(), Error> {
+        if !std::mem::replace(&mut lock(&self.state).has_reported_damage, true) {
+            let what = damage::report(record).into();
+            self.shared.events.publish(Event::ScheduleNotice {
+                name: self.name.clone(),
+                planned: None,
+                what,
+            });
+        }
+
+        for (name, text) in damage::copy_of(record)? {
+            // A conflict means that the copy exists.
+            self.shared.write_record(RecordWrite::new(damage::COPY, name, None, None, text)?).await??;
         }
         Ok(())
     }

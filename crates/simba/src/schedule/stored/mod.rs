@@ -3,6 +3,7 @@
 //! Processes of other versions share these formats, so a format may only gain fields.
 
 pub(super) mod backfill;
+mod damage;
 pub(super) mod definition;
 pub(super) mod history;
 pub(super) mod journal;
