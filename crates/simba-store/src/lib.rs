@@ -8,7 +8,6 @@
 pub mod credentials;
 mod destination;
 mod notify;
-mod old_certificates;
 mod pace;
 mod panic;
 pub mod platform;
@@ -20,8 +19,6 @@ mod tokens;
 
 pub use destination::Destination;
 pub use notify::{CallAddress, Listener, read_turn};
-#[doc(hidden)]
-pub use old_certificates::old_certificate_note;
 pub use pace::Pace;
 pub use panic::{Panic, driver_panicked, panic_text};
 pub use random::{new_session_id, random};

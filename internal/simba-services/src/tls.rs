@@ -27,7 +27,7 @@ pub enum CertificateKind {
     ClientOnly,
     /// The same, with a critical extension that nobody knows.
     UnknownExtension,
-    /// Only a common name, marked as a CA, and itself the CA file, as `openssl req -x509` makes it.
+    /// With alternative names, marked as a CA, and itself the CA file, as `openssl req -x509 -addext` makes it.
     SelfSigned,
     /// The same, past its validity period.
     SelfSignedExpired,
@@ -54,16 +54,6 @@ pub enum CertificateKind {
 }
 
 impl CertificateKind {
-    /// The kinds that OpenSSL accepts.
-    pub const VALID: [Self; 6] = [
-        Self::Usual,
-        Self::MarkedAsCa,
-        Self::CommonName,
-        Self::SelfSigned,
-        Self::Version1,
-        Self::Intermediate,
-    ];
-
     /// The kinds that OpenSSL refuses, for a host that has a DNS name.
     pub const INVALID: [Self; 12] = [
         Self::Expired,
@@ -147,7 +137,10 @@ fn issue(kind: CertificateKind, names: &[&str]) -> [String; 3] {
     let mut ca = root();
     let mut middle = Subject::new("An intermediate CA", CA);
 
-    let has_alternative_names = matches!(kind, Kind::Usual | Kind::Expired | Kind::MarkedAsCa);
+    let has_alternative_names = matches!(
+        kind,
+        Kind::Usual | Kind::Expired | Kind::MarkedAsCa | Kind::SelfSigned | Kind::SelfSignedExpired
+    );
     let mut server =
         Subject::new(if has_alternative_names { Certificates::COMMON_NAME } else { names[0] }, IsCa::NoCa);
     if has_alternative_names {

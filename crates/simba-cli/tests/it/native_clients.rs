@@ -136,7 +136,8 @@ const POSTGRES_WITHOUT_TLS: &[Row<'_>] = &[
     ("ada", "sslmode=disable", "PGSSLMODE=require", Both(Plain)),
     ("ada", "", "PGSSLCERT=missing", Both(Plain)),
     ("ada", "", "PGSSLCERT=missing;PGSSLKEY=missing;PGSSLROOTCERT=missing;PGSSLCRL=missing", Both(Plain)),
-    ("ada", "sslcert=missing&sslkey=missing&sslrootcert=missing&sslcrl=missing", "", Both(Plain)),
+    ("ada", "sslcert=missing&sslkey=missing&sslcrl=missing", "", Both(Plain)),
+    ("ada", "sslmode=prefer&sslrootcert=missing", "", Differs(Plain, Refused, "A CA file that is named")),
     ("ada", "sslmode=disable&sslcert=other.pem&sslrootcert=missing&sslcrl=other.pem", "", Both(Plain)),
     ("ada", "sslcert=other.pem", "", Differs(Plain, Refused, "without its key")),
     ("%61da", "", "", Both(Plain)),
@@ -155,9 +156,9 @@ const POSTGRES_WITHOUT_TLS: &[Row<'_>] = &[
 
 /// The certificate is for 127.0.0.1, and signed by `ca.pem`.
 const POSTGRES_WITH_TLS: &[Row<'_>] = &[
-    ("ada", "", "", Differs(Encrypted, Plain, "default `sslmode`")),
+    ("ada", "", "", Both(Encrypted)),
     ("ada", "sslmode=disable", "", Both(Plain)),
-    ("ada", "sslmode=allow", "", Both(Plain)),
+    ("ada", "sslmode=allow", "", Differs(Plain, Encrypted, "`allow`")),
     ("ada", "sslmode=prefer", "", Both(Encrypted)),
     ("ada", "sslmode=require", "", Both(Encrypted)),
     ("ada", "ssl=true", "", Both(Encrypted)),
@@ -167,9 +168,19 @@ const POSTGRES_WITH_TLS: &[Row<'_>] = &[
     ("ada", "sslmode=require", "PGSSLMINPROTOCOLVERSION=TLSv1.3", Differs(Encrypted, Refused, "`TLSv1.3`")),
     ("ada", "sslmode=require&sslrootcert=ca.pem", "", Both(Encrypted)),
     ("ada", "sslmode=require&sslrootcert=other.pem", "", Both(Refused)),
-    ("ada", "sslmode=require&sslrootcert=missing", "", Both(Encrypted)),
-    ("ada", "sslmode=require", "HOME=other;PGSSLROOTCERT=missing", Both(Encrypted)),
-    ("ada", "sslrootcert=missing", "", Both(Encrypted)),
+    (
+        "ada",
+        "sslmode=require&sslrootcert=missing",
+        "",
+        Differs(Encrypted, Refused, "A CA file that is named"),
+    ),
+    (
+        "ada",
+        "sslmode=require",
+        "HOME=other;PGSSLROOTCERT=missing",
+        Differs(Encrypted, Refused, "A CA file that is named"),
+    ),
+    ("ada", "sslrootcert=missing", "", Differs(Encrypted, Refused, "A CA file that is named")),
     ("ada", "sslmode=verify-full", "PGSSLROOTCERT=missing;SSL_CERT_FILE=ca.pem", Both(Refused)),
     ("ada", "sslmode=prefer&sslrootcert=other.pem", "", Differs(Plain, Refused, "falls back")),
     ("ada", "sslmode=prefer", "PGSSLROOTCERT=other.pem", Differs(Plain, Encrypted, "falls back")),
@@ -288,14 +299,20 @@ fn thorough_a_postgres_url_means_what_it_means_to_psql() {
 
     let ca_only = "sslmode=verify-ca&sslrootcert=ca.pem";
     let full = "sslmode=verify-full&sslrootcert=ca.pem";
-    for kind in Kind::VALID {
-        present(&server, &both, &Certificates::of_kind(kind, &["127.0.0.1"]));
-        compare(&mut both, &("ada", &format!("{full}&application_name={kind:?}"), "", Both(Encrypted)));
-    }
-    for kind in [Kind::Usual, Kind::Version1] {
-        present(&server, &both, &Certificates::of_kind(kind, &["db.example"]));
-        compare(&mut both, &("ada", ca_only, "", Both(Encrypted)));
-        compare(&mut both, &("ada", full, "", Both(Refused)));
+    let stricter = |words| Differs(Encrypted, Refused, words);
+    for (kind, host, with_ca_only, with_full) in [
+        (Kind::Usual, "127.0.0.1", Both(Encrypted), Both(Encrypted)),
+        (Kind::Usual, "db.example", Both(Encrypted), Both(Refused)),
+        (Kind::SelfSigned, "127.0.0.1", Both(Encrypted), Both(Encrypted)),
+        (Kind::CommonName, "127.0.0.1", Both(Encrypted), stricter("common name")),
+        (Kind::MarkedAsCa, "127.0.0.1", stricter("marked as a CA"), stricter("marked as a CA")),
+        (Kind::Version1, "127.0.0.1", stricter("version 1"), stricter("version 1")),
+    ] {
+        present(&server, &both, &Certificates::of_kind(kind, &[host]));
+        for (mode, expected) in [("", Both(Encrypted)), (ca_only, with_ca_only), (full, with_full)] {
+            let parameters = format!("application_name={kind:?}&{mode}");
+            compare(&mut both, &("ada", parameters.trim_end_matches('&'), "", expected));
+        }
     }
     for kind in Kind::INVALID {
         present(&server, &both, &Certificates::of_kind(kind, &["db.example"]));
@@ -313,7 +330,7 @@ const UNVERIFIED: &str = "--ssl --skip-ssl-verify-server-cert";
 const MARIADB: &[(&str, Row<'_>)] = &[
     ("--skip-ssl", ("ada", "ssl-mode=disabled", "", Both(Plain))),
     ("--skip-ssl", ("ada", "useSSL=false", "", Both(Plain))),
-    ("--skip-ssl-verify-server-cert", ("ada", "", "", Differs(Encrypted, Plain, "default `ssl-mode`"))),
+    ("--skip-ssl-verify-server-cert", ("ada", "", "", Both(Encrypted))),
     (UNVERIFIED, ("ada", "ssl-mode=PREFERRED", "", Both(Encrypted))),
     (UNVERIFIED, ("ada", "ssl-mode=required", "", Both(Encrypted))),
     (UNVERIFIED, ("ada", "useSSL=false&tls=skip-verify", "", Both(Encrypted))),
@@ -355,7 +372,7 @@ const MARIADB: &[(&str, Row<'_>)] = &[
         "--ssl-ca=ca.pem --ssl-cert=client.pem --ssl-key=missing",
         ("cat", "ssl-ca=ca.pem&ssl-cert=client.pem&ssl-key=missing", "", Both(Refused)),
     ),
-    ("--skip-ssl -pPASSWORD_TEXT", ("eve:ESCAPED", "", "", Both(Plain))),
+    ("--skip-ssl -pPASSWORD_TEXT", ("eve:ESCAPED", "ssl-mode=disabled", "", Both(Plain))),
     ("--skip-ssl -pwrong", ("eve:wrong", "", "", Both(Refused))),
     ("--skip-ssl", ("eve", "", "MYSQL_PWD=PASSWORD_TEXT", Differs(Plain, Refused, "`MYSQL_PWD`"))),
 ];
@@ -455,5 +472,10 @@ fn thorough_a_mysql_url_means_what_its_options_mean_to_the_mariadb_client() {
         let said = compare(&mut both, options, ("ada", parameters, "", expected));
         assert!(said.contains(words), "{kind:?}: {said}");
     }
+
+    let no_ca =
+        ("ada", "ssl-mode=verify_identity", "SSL_CERT_FILE=missing;SSL_CERT_DIR=missing", Both(Refused));
+    let said = compare(&mut both, "--ssl-verify-server-cert", no_ca);
+    assert!(said.contains("SSL_CERT_FILE"), "{said}");
     both.finish();
 }

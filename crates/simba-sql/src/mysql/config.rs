@@ -1,7 +1,12 @@
 //! The configuration of a store.
 
+use std::sync::Arc;
+
+use parking_lot::Mutex;
 use simba_backend::Namespace;
 use simba_store::{Destination, Endpoint, Password, Tls, credentials::PasswordSource};
+
+use super::open::TlsOffer;
 
 /// The configuration of a MySQL or MariaDB store. Its `Debug` output shows no password.
 ///
@@ -25,11 +30,17 @@ pub struct MysqlConfig {
     pub(crate) tls: Option<Tls>,
     /// Whether a server without TLS is accepted too.
     pub(crate) tls_is_optional: bool,
+    /// What the logins to `server` have found, if TLS is optional.
+    pub(crate) tls_offer: Arc<Mutex<TlsOffer>>,
     pub(crate) namespace: Option<Namespace>,
     pub(crate) create: bool,
     pub(crate) terminate: bool,
     pub(crate) broadcast: bool,
 }
+
+// Programs may rely on this, and a mutex without poisoning does not imply it.
+impl std::panic::RefUnwindSafe for MysqlConfig {}
+impl std::panic::UnwindSafe for MysqlConfig {}
 
 impl MysqlConfig {
     /// Where this configuration leads.
@@ -45,6 +56,7 @@ impl MysqlConfig {
             password: _,
             password_source: _,
             tls_is_optional: _,
+            tls_offer: _,
             create: _,
             terminate: _,
             broadcast: _,

@@ -41,7 +41,9 @@ pub(crate) struct MysqlConnector {
 
 impl MysqlConnector {
     pub(crate) fn new(config: MysqlConfig) -> Self {
-        let alone = |server| Arc::new(MysqlConfig { server, others: Vec::new(), ..config.clone() });
+        let alone = |server| {
+            Arc::new(MysqlConfig { server, others: Vec::new(), tls_offer: Arc::default(), ..config.clone() })
+        };
         let hosts = once(&config.server).chain(&config.others).cloned().map(alone).collect();
         Self { config, hosts, link: Link::default() }
     }

@@ -2,7 +2,7 @@
 
 use mysql_async::{DriverError, Error, ServerError};
 use simba_backend::{Effect, Failure, FailureKind};
-use simba_store::Endpoint;
+use simba_store::{CertificateCheck, Endpoint, tls_error};
 
 use super::{config::MysqlConfig, throttle};
 use crate::server::OWNER_IS_WORKING;
@@ -24,10 +24,17 @@ pub(crate) fn during(config: &MysqlConfig, error: &Error) -> Failure {
     {
         return Failure::new(FailureKind::Denied, Effect::None, format!("{at}: {why}"));
     }
-    let why = config.tls.as_ref().and_then(|tls| tls.explain(error)).unwrap_or_else(|| {
-        // The driver says this once for each of its layers.
-        format!("{}; {}", error.to_string().replace("Input/output error: ", ""), advice(config, error))
-    });
+    // The driver says this once for each of its layers.
+    let text = error.to_string().replace("Input/output error: ", "");
+    let explained = config.tls.as_ref().and_then(|tls| tls.explain(error));
+
+    // Simba never retries without TLS, because an attacker could cause such an error.
+    let is_unverified = config.tls.as_ref().is_some_and(|tls| tls.check == CertificateCheck::Nothing);
+    let why = if is_unverified && (tls_error(error).is_some() || text.contains("tls handshake")) {
+        format!("{}; to connect without TLS, set ssl-mode=disabled in the URL", explained.unwrap_or(text))
+    } else {
+        explained.unwrap_or_else(|| format!("{text}; {}", advice(config, error)))
+    };
     Failure::new(FailureKind::Unreachable, Effect::Unknown, format!("{at}: {why}"))
 }
 

@@ -22,6 +22,7 @@ use super::config::MysqlConfig;
 const ANY_HOST: &str = "NotValidForName";
 
 const ACCESS_DENIED: u16 = 1045;
+const TLS_REQUIRED: u16 = 3159;
 
 /// Tries a refused login once more. The driver 0.37.1 cuts a final zero off the server's random challenge. So
 /// MariaDB refuses one of 256 right logins by `ed25519`.
@@ -32,19 +33,62 @@ pub(crate) async fn open(config: &MysqlConfig, ip: Option<IpAddr>) -> Result<Con
     }
 }
 
+/// Whether a host offers TLS.
+///
+/// The driver can find out only by abandoning a login, and a server bans a host after `max_connect_errors` of
+/// those in a row. So a store asks once, also while its password is wrong, and again when the server may have
+/// been replaced.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(crate) enum TlsOffer {
+    #[default]
+    Possible,
+    Absent {
+        has_logged_in: bool,
+    },
+}
+
+impl TlsOffer {
+    /// The state after a login without TLS.
+    const fn after(self, error: Option<&Error>) -> Self {
+        match (self, error) {
+            (_, None) => Self::Absent { has_logged_in: true },
+            (Self::Possible | Self::Absent { has_logged_in: false }, Some(Error::Server(error)))
+                if error.code != TLS_REQUIRED =>
+            {
+                Self::Absent { has_logged_in: false }
+            }
+            _ => Self::Possible,
+        }
+    }
+}
+
 async fn open_once(config: &MysqlConfig, ip: Option<IpAddr>) -> Result<Conn, Error> {
     let Some(tls) = &config.tls else { return connect(options(config, None), ip).await };
+
+    let offer = *config.tls_offer.lock();
+    if offer == TlsOffer::Possible {
+        match open_encrypted(config, tls, ip).await {
+            Err(Error::Driver(DriverError::NoClientSslFlagFromServer)) if config.tls_is_optional => {}
+            opened => return opened,
+        }
+    }
+
+    let opened = connect(options(config, None), ip).await;
+    *config.tls_offer.lock() = offer.after(opened.as_ref().err());
+    opened
+}
+
+async fn open_encrypted(config: &MysqlConfig, tls: &Tls, ip: Option<IpAddr>) -> Result<Conn, Error> {
     let ssl = ssl(tls)?;
     let is_wrong_name =
         |error: &Error| matches!(tls_error(error), Some(InvalidCertificate(NotValidForNameContext { .. })));
-    let second = match connect(options(config, Some(ssl.clone())), ip).await {
-        Err(Error::Driver(DriverError::NoClientSslFlagFromServer)) if config.tls_is_optional => None,
+
+    match connect(options(config, Some(ssl.clone())), ip).await {
         Err(error) if tls.check == CertificateCheck::Authority && is_wrong_name(&error) => {
-            Some(ssl.with_danger_tls_hostname_override(Some(ANY_HOST)))
+            connect(options(config, Some(ssl.with_danger_tls_hostname_override(Some(ANY_HOST)))), ip).await
         }
-        opened => return opened,
-    };
-    connect(options(config, second), ip).await
+        opened => opened,
+    }
 }
 
 /// Limits the TCP connect, but not the login after it. The driver has no such setting, and accepts no socket.

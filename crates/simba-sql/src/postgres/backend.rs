@@ -89,8 +89,6 @@ impl PostgresBackend {
 
     fn with_counts(config: PostgresConfig, key_counts: Arc<KeyCounts>) -> Result<Self, Failure> {
         let names = StoredNames(config.namespace.clone());
-        config.warn_of_missing_ca();
-
         let connector = Arc::new(PostgresConnector::new(config)?);
         let pool = ConnectionPool::with_spare(&connector);
 

@@ -1,11 +1,10 @@
 //! The configuration of a store.
 
-use std::{collections::BTreeSet, path::PathBuf};
+use std::path::PathBuf;
 
-use parking_lot::Mutex;
 use simba_backend::{Failure, Namespace};
 use simba_store::{Address, Destination, Tls, credentials::PasswordSource};
-use tokio_postgres::config::{Config, SslMode};
+use tokio_postgres::config::Config;
 use tokio_postgres_rustls::MakeRustlsConnect;
 
 use super::{
@@ -32,8 +31,6 @@ pub struct PostgresConfig {
     /// A host that begins with a slash is the directory of a socket.
     pub(crate) hosts: Vec<Address>,
     pub(crate) tls: Tls,
-    /// Whether to encrypt after the server has refused a plain connection.
-    pub(crate) encrypts_if_refused: bool,
     /// Whether the TLS handshake names the host (SNI).
     pub(crate) sends_host_name: bool,
     /// The password file.
@@ -64,7 +61,6 @@ impl PostgresConfig {
             schema,
             namespace,
             tls: _,
-            encrypts_if_refused: _,
             sends_host_name: _,
             passwords: _,
             password_source: _,
@@ -87,26 +83,6 @@ impl PostgresConfig {
             .within(Some(self.database()))
             .within(Some(schemas.join(",")))
             .within(namespace.as_ref())
-    }
-
-    pub(crate) fn encrypts(&self) -> bool {
-        self.server.get_ssl_mode() != SslMode::Disable
-    }
-
-    /// Warns that the CA file is missing, where libpq would silently skip verification. A process warns once
-    /// for each file, however often it opens the store.
-    pub(crate) fn warn_of_missing_ca(&self) {
-        static WARNED: Mutex<BTreeSet<PathBuf>> = Mutex::new(BTreeSet::new());
-        if let (Some(ca), None) = (&self.tls.files.ca, self.tls.in_effect().0.ca)
-            && WARNED.lock().insert(ca.clone())
-        {
-            tracing::warn!(
-                "{}: the CA file {} does not exist, so the server's certificate is not verified; correct the path, and set \
-                 sslmode=verify-full",
-                self.display_name(),
-                ca.display()
-            );
-        }
     }
 
     /// The driver's TLS, with the files as they are now.

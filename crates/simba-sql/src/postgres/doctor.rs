@@ -6,6 +6,7 @@ use simba_backend::{Effect, Examination, Failure, Finding, Level, SchemaState, S
 use simba_store::{
     CertificateCheck, Deadline, Demand, Need, Purpose, clock_findings, no_answer, round_trip, with_host_roles,
 };
+use tokio_postgres::config::SslMode;
 
 use super::{
     calls::MarkedClient,
@@ -292,9 +293,11 @@ fn connections(facts: &Facts) -> Vec<Finding> {
 }
 
 fn encryption(config: &PostgresConfig, is_encrypted: bool) -> Option<Finding> {
-    let text = match config.tls.in_effect().1 {
+    let text = match config.tls.check {
         _ if config.hosts.iter().all(is_socket) => return None,
-        _ if !config.encrypts() && !is_encrypted => "the connection is not encrypted",
+        _ if config.server.get_ssl_mode() != SslMode::Require && !is_encrypted => {
+            "the connection is not encrypted"
+        }
         CertificateCheck::Nothing => {
             "the URL does not require verification of the server's certificate, so another server could impersonate it"
         }

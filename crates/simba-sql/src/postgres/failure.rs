@@ -1,7 +1,7 @@
 //! Translates errors of the server and the connection: what they prove, and what to do.
 
 use simba_backend::{Effect, Failure, FailureKind};
-use simba_store::with_sources;
+use simba_store::{CertificateCheck, with_sources};
 use tokio_postgres::error::{DbError, SqlState};
 
 use super::{config::PostgresConfig, error::Error};
@@ -20,7 +20,7 @@ pub(crate) fn during(config: &PostgresConfig, error: &Error) -> Failure {
             format!("{at}: {error}; reconnecting. If a pooler is in between, add ?broadcast=off to the URL");
         return Failure::new(FailureKind::Unreachable, Effect::Unknown, text);
     }
-    if let Some(why) = config.tls.explain(error) {
+    if let Some(why) = of_handshake(config, error) {
         return Failure::new(FailureKind::Unreachable, Effect::Unknown, format!("{at}: {why}"));
     }
     let Some(server) = error.as_db_error() else {
@@ -30,6 +30,18 @@ pub(crate) fn during(config: &PostgresConfig, error: &Error) -> Failure {
     };
     let (kind, effect, advice) = of_server(server);
     Failure::new(kind, effect, format!("{at}: {}; {advice}", server.message()))
+}
+
+/// Explains an error of TLS. Simba never retries without it, because an attacker could cause such an error.
+fn of_handshake(config: &PostgresConfig, error: &Error) -> Option<String> {
+    let why = config.tls.explain(error);
+    let causes = with_sources(error.to_string(), error);
+    if config.tls.check != CertificateCheck::Nothing || error.as_db_error().is_some() {
+        return why;
+    }
+
+    let why = why.or_else(|| causes.contains("TLS handshake").then_some(causes))?;
+    Some(format!("{why}; to connect without TLS, set sslmode=disable in the URL"))
 }
 
 /// Classifies a connection error by its text, because the driver exposes no error kinds.
@@ -51,7 +63,7 @@ fn of_server(error: &DbError) -> (FailureKind, Effect, &'static str) {
         return (FailureKind::Unsuitable, Effect::None, advice);
     }
 
-    const LOGIN: &str = "check the user, password and database in the URL; if the server requires TLS, add ?sslmode=verify-full";
+    const LOGIN: &str = "check the user, password and database in the URL";
     match code.code().split_at(2.min(code.code().len())) {
         // PgBouncer gives this code to all its errors. It refuses a password in the same words as the server.
         ("08", "P01") if error.message().ends_with("authentication failed") => {
@@ -68,6 +80,13 @@ fn of_server(error: &DbError) -> (FailureKind, Effect, &'static str) {
             FailureKind::Busy,
             Effect::None,
             "the server is a standby, or default_transaction_read_only is on; connect to the primary, with a role that may write",
+        ),
+        // `pg_hba.conf` has no matching line, or the role does not exist.
+        ("28", "000") => (
+            FailureKind::Denied,
+            Effect::None,
+            "check the user, password and database in the URL; if the server requires TLS, set sslmode=verify-full, and if it \
+             forbids TLS, sslmode=disable",
         ),
         ("28", _) | ("3D", _) => (FailureKind::Denied, Effect::None, LOGIN),
         ("42", "501") if error.where_().is_some_and(is_in_definer) => (

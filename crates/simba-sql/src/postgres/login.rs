@@ -27,10 +27,7 @@ use tokio::{
     time::timeout_at,
 };
 use tokio_postgres::{
-    AsyncMessage, Client, Config, Error, Socket,
-    config::{Host, SslMode},
-    error::{DbError, SqlState},
-    tls::MakeTlsConnect,
+    AsyncMessage, Client, Config, Error, Socket, config::SslMode, error::DbError, tls::MakeTlsConnect,
 };
 use tokio_postgres_rustls::MakeRustlsConnect;
 
@@ -55,28 +52,18 @@ pub(crate) struct Logins {
 /// The state of a login, which continues after its caller has timed out.
 struct Handshake {
     config: Arc<PostgresConfig>,
-    /// The connection options that each host accepted last.
-    negotiated: Vec<Mutex<Negotiated>>,
-}
-
-/// The connection options that an address accepts.
-#[derive(Clone, Copy, Debug, Default)]
-struct Negotiated {
-    /// It refuses `options`, as poolers do.
-    pooled: bool,
-    /// It refuses a plain connection.
-    encrypted: bool,
+    /// For each host, whether it refuses `options`, as poolers do.
+    is_pooled: Vec<AtomicBool>,
 }
 
 type Wire = tokio_postgres::Connection<Socket, <MakeRustlsConnect as MakeTlsConnect<Socket>>::Stream>;
-type Connected = (Client, Wire, Negotiated);
 
 impl Logins {
     pub(crate) fn new(config: PostgresConfig) -> Result<Self, Failure> {
         config.tls.load()?;
-        let negotiated = config.hosts.iter().map(|_| Mutex::default()).collect();
+        let is_pooled = config.hosts.iter().map(|_| AtomicBool::new(false)).collect();
         let config = Arc::new(config);
-        let handshake = Arc::new(Handshake { config: Arc::clone(&config), negotiated });
+        let handshake = Arc::new(Handshake { config: Arc::clone(&config), is_pooled });
         Ok(Self { config, link: Link::default(), handshake, may_be_overdue: AtomicBool::new(true) })
     }
 
@@ -137,15 +124,8 @@ impl Handshake {
             server.password(password);
         }
 
-        let last = || self.negotiated[host].lock();
-        let negotiation = Negotiation {
-            negotiated: *last(),
-            encrypts_if_refused: config.encrypts_if_refused,
-            tls: config.tls_connector()?,
-        };
-        let (client, wire, negotiated) =
-            negotiation.connect(server).await.map_err(|error| self.not_connected(error))?;
-        *last() = negotiated;
+        let connected = connect(&server, config.tls_connector()?, &self.is_pooled[host]).await;
+        let (client, wire) = connected.map_err(|error| self.not_connected(error))?;
 
         let mut open = OpenConnection::new(MarkedClient::new(client, config.schema.clone())?, wire);
         open.server = role::of_primary(config, &open.client).await?;
@@ -253,47 +233,23 @@ fn lacks_the_standby(notice: &DbError) -> bool {
     notice.routine() == Some("SyncRepWaitForLSN")
 }
 
-/// How to connect to an address.
-struct Negotiation {
-    /// The connection options that the host accepted last.
-    negotiated: Negotiated,
-    /// Whether to encrypt after a refusal.
-    encrypts_if_refused: bool,
+/// Connects with [`OPTIONS`], unless the host refuses them.
+async fn connect(
+    server: &Config,
     tls: MakeRustlsConnect,
-}
-
-impl Negotiation {
-    async fn connect(&self, mut server: Config) -> Result<Connected, Error> {
-        if self.negotiated.encrypted {
-            server.ssl_mode(SslMode::Require);
-        }
-
-        let refused = match self.connect_as_is(&server, self.negotiated).await {
-            Err(error) if self.encrypts_if_refused && may_refuse_plain(&error) => error,
+    is_pooled: &AtomicBool,
+) -> Result<(Client, Wire), Error> {
+    if !is_pooled.load(Ordering::Relaxed) {
+        let own = server.get_options().map(|own| format!("{own} ")).unwrap_or_default();
+        match server.clone().options(format!("{own}{OPTIONS}")).connect(tls.clone()).await {
+            Err(error) if may_refuse_options(&error) => {}
             connected => return connected,
-        };
-        if self.negotiated.encrypted || !matches!(server.get_hosts(), [] | [Host::Tcp(_), ..]) {
-            return Err(refused);
         }
-
-        let encrypted = Negotiated { encrypted: true, ..self.negotiated };
-        // If the server has no TLS, its first answer says more.
-        let better = |error: Error| if error.as_db_error().is_some() { error } else { refused };
-        self.connect_as_is(server.ssl_mode(SslMode::Require), encrypted).await.map_err(better)
     }
 
-    async fn connect_as_is(&self, server: &Config, negotiated: Negotiated) -> Result<Connected, Error> {
-        if !negotiated.pooled {
-            let own = server.get_options().map(|own| format!("{own} ")).unwrap_or_default();
-            match server.clone().options(format!("{own}{OPTIONS}")).connect(self.tls.clone()).await {
-                Err(error) if may_refuse_options(&error) => {}
-                connected => return connected.map(|(client, wire)| (client, wire, negotiated)),
-            }
-        }
-
-        let (client, wire) = server.connect(self.tls.clone()).await?;
-        Ok((client, wire, Negotiated { pooled: true, ..negotiated }))
-    }
+    let connected = server.connect(tls).await?;
+    is_pooled.store(true, Ordering::Relaxed);
+    Ok(connected)
 }
 
 /// Whether a refusal may be one of `options`. It is not if the login, the database, the number of connections
@@ -301,12 +257,6 @@ impl Negotiation {
 fn may_refuse_options(error: &Error) -> bool {
     let class = error.code().and_then(|code| code.code().get(..2));
     class.is_some_and(|class| !matches!(class, "28" | "3D" | "53" | "57"))
-}
-
-/// Whether a refusal may be one of a connection without TLS. The server gives it before it asks for a
-/// password.
-fn may_refuse_plain(error: &Error) -> bool {
-    error.code() == Some(&SqlState::INVALID_AUTHORIZATION_SPECIFICATION) || may_refuse_options(error)
 }
 
 /// The driver's settings for one of the hosts.

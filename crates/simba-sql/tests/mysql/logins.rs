@@ -1,7 +1,7 @@
 //! URLs and users as other clients have them, each by a connection to a server.
 
 use simba_backend::{FailureKind, IdentityState};
-use simba_services::{Brand, Certificates, Mysqld, free_port};
+use simba_services::{Brand, CertificateKind, Certificates, Mysqld, brand, free_port};
 use simba_tck::rig::{Node, PLENTY, wait};
 
 use crate::{Database, node, store};
@@ -20,6 +20,7 @@ pub(crate) fn connections_are_encrypted_as_the_url_says<B: Brand>() {
     let ca = ca.display();
 
     for (parameters, fits) in [
+        (String::new(), true),
         ("ssl-mode=REQUIRED".to_owned(), true),
         ("sslMode=PREFERRED".to_owned(), true),
         ("useSSL=true".to_owned(), true),
@@ -39,11 +40,42 @@ pub(crate) fn connections_are_encrypted_as_the_url_says<B: Brand>() {
 pub(crate) fn a_preferred_encryption_is_left_out_where_the_server_has_none<B: Brand>() {
     let database = Database::<B>::alone(&["--skip-ssl"]);
     let url = database.url();
-    assert_eq!(node(&format!("{url}?ssl-mode=preferred")).take("a", PLENTY), Ok(1));
+    assert_eq!(node(&url).take("a", PLENTY), Ok(1));
     for parameters in ["ssl-mode=required", "useSSL=true", "ssl-mode=preferred&tls=skip-verify"] {
         let failure = Node::open(store(&format!("{url}?{parameters}"))).expect_err("a server without TLS");
         assert!(failure.message.contains("remove ssl-mode"), "{failure}");
     }
+}
+
+/// The server bans a host that abandons too many logins in a row.
+#[test]
+fn a_store_asks_a_server_without_tls_only_once() {
+    let database = Database::<brand::MariaDb>::alone(&["--skip-ssl"]);
+    let abandoned = || database.sql("show global status like 'Aborted_connects_preauth'");
+    let count = |text: String| text.split_whitespace().last().and_then(|count| count.parse::<u32>().ok());
+    let before = count(abandoned()).expect("a count");
+
+    let wrong = store(&database.url().replace("simba:simba@", "simba:wrong@"));
+    for _ in 0..3 {
+        assert_eq!(Node::open(wrong.clone()).expect_err("a wrong password").kind, FailureKind::Denied);
+    }
+    assert!(count(abandoned()) <= Some(before + 1), "{} after {before}", abandoned());
+}
+
+/// The driver cannot read a certificate of X.509 version 1.
+#[test]
+fn a_failed_handshake_is_not_retried_in_plain_text() {
+    let certificates = Certificates::of_kind(CertificateKind::Version1, &["127.0.0.1"]);
+    let settings = [("cert", certificates.cert()), ("key", certificates.key())];
+    let settings = settings.map(|(name, path)| format!("--ssl-{name}={}", path.display()));
+    let database = Database::<brand::MariaDb>::alone(&settings.each_ref().map(String::as_str));
+
+    let failure = Node::open(store(&database.url())).expect_err("an old certificate");
+    assert!(
+        failure.message.contains("version 1") && failure.message.contains("set ssl-mode=disabled"),
+        "{failure}"
+    );
+    assert_eq!(node(&format!("{}?ssl-mode=disabled", database.url())).take("a", PLENTY), Ok(1));
 }
 
 pub(crate) fn a_socket_leads_to_the_same_leases_and_needs_no_port<B: Brand>() {
@@ -83,8 +115,8 @@ pub(crate) fn of_several_hosts_the_one_that_accepts_writes_is_used<B: Brand>() {
 }
 
 /// MariaDB's manual recommends the first kind.
-fn server_with_logins() -> Mysqld<simba_services::brand::MariaDb> {
-    let server = Mysqld::<simba_services::brand::MariaDb>::start();
+fn server_with_logins() -> Mysqld<brand::MariaDb> {
+    let server = Mysqld::<brand::MariaDb>::start();
     server.create_database("app");
     let sql = "install soname 'auth_ed25519'; \
                create user signed@'127.0.0.1' identified via ed25519 using password('pw'); \

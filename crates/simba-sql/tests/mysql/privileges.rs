@@ -78,7 +78,8 @@ pub(crate) fn a_failed_login_is_explained_without_the_password<B: Brand>() {
     }
 
     assert_eq!(database.sql("set global require_secure_transport = on"), "");
-    let failure = Node::open(store(&url)).expect_err("a connection without TLS");
+    let failure =
+        Node::open(store(&format!("{url}?ssl-mode=disabled"))).expect_err("a connection without TLS");
     assert_eq!(failure.kind, FailureKind::Denied, "{failure}");
     assert!(failure.message.contains("ssl-mode=verify_identity"), "{failure}");
 }

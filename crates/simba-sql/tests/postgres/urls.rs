@@ -4,6 +4,7 @@ use std::{fs, os::unix::fs::PermissionsExt};
 
 use simba_backend::FailureKind;
 use simba_services::{Certificates, Postgres};
+use simba_sql::postgres::{PostgresBackend, PostgresConfig};
 use simba_tck::rig::{Node, PLENTY, wait};
 
 use crate::{Database, node, store};
@@ -52,6 +53,8 @@ fn each_mode_of_tls_checks_what_it_checks_for_psql() {
     let open = |parameters: &str| Node::open(store(&format!("{}?{parameters}", server.url("postgres"))));
 
     for parameters in [
+        String::new(),
+        "sslmode=allow".to_owned(),
         "sslmode=prefer".to_owned(),
         "sslmode=require".to_owned(),
         "ssl=true".to_owned(),
@@ -59,9 +62,9 @@ fn each_mode_of_tls_checks_what_it_checks_for_psql() {
         format!("sslmode=verify-ca&sslrootcert={ca}"),
         format!("sslmode=verify-ca&sslrootcert={own}"),
     ] {
-        open(&parameters).unwrap_or_else(|failure| panic!("{parameters}: {failure}"));
+        let _node = open(&parameters).unwrap_or_else(|failure| panic!("{parameters}: {failure}"));
         let encrypted = "select bool_and(ssl) from pg_stat_ssl join pg_stat_activity using (pid) where application_name = 'simba'";
-        assert_ne!(server.sql("postgres", encrypted), "f", "{parameters}");
+        assert_eq!(server.sql("postgres", encrypted), "t", "{parameters}");
     }
 
     for (parameters, advice) in [
@@ -78,18 +81,30 @@ fn each_mode_of_tls_checks_what_it_checks_for_psql() {
 }
 
 #[test]
-fn a_missing_ca_file_is_verified_from_its_arrival_even_while_it_is_replaced() {
+fn a_missing_ca_file_is_an_error() {
+    for mode in ["allow", "prefer", "require", "verify-ca", "verify-full"] {
+        let url = format!("postgres://app@127.0.0.1/app?sslmode={mode}&sslrootcert=/no/ca.pem");
+        let failure = PostgresBackend::new(PostgresConfig::from_url(&url).expect("a URL")).expect_err(mode);
+        assert!(failure.message.contains("the sslrootcert file /no/ca.pem"), "{mode}: {failure}");
+    }
+}
+
+/// The server offers TLS, but only with a cipher that rustls lacks.
+#[test]
+fn a_failed_handshake_is_not_retried_in_plain_text() {
     let certificates = Certificates::new();
-    let others = Certificates::new();
-    let server = Postgres::start_with_tls(&certificates);
-    let directory = tempfile::tempdir().expect("a directory");
-    let ca = directory.path().join("ca.pem");
-    let store = store(&format!("{}?sslmode=require&sslrootcert={}", server.url("postgres"), ca.display()));
-    fs::copy(others.ca(), &ca).expect("a file of ours");
-    Node::open(store.clone()).expect_err("another CA");
-    fs::remove_file(&ca).expect("a file of ours");
-    let failure = Node::open(store).expect_err("still the other CA");
-    assert!(failure.message.contains("sslrootcert=FILE"), "{failure}");
+    let mut server = Postgres::start_with_tls(&certificates);
+    for setting in
+        ["ssl_max_protocol_version = 'TLSv1.2'", "ssl_ciphers = 'ECDHE-ECDSA-AES128-SHA256'", "fsync = off"]
+    {
+        assert_eq!(server.sql("postgres", &format!("alter system set {setting}")), "");
+    }
+    server.stop();
+    server.start_again();
+
+    let failure = Node::open(store(&server.url("postgres"))).expect_err("no common cipher");
+    assert!(failure.message.contains("set sslmode=disable"), "{failure}");
+    assert_eq!(node(&format!("{}?sslmode=disable", server.url("postgres"))).take("a", PLENTY), Ok(1));
 }
 
 #[test]
@@ -99,7 +114,7 @@ fn a_login_may_be_a_certificate_or_a_line_of_the_password_file() {
     fs::set_permissions(directory.path(), fs::Permissions::from_mode(0o755)).expect("our own directory");
     let [rules, passwords] = ["rules", "passwords"].map(|name| directory.path().join(name));
     let text = "host all postgres 127.0.0.1/32 trust\nhostssl all eve 127.0.0.1/32 trust\nhostssl all ada 127.0.0.1/32 trust clientcert=verify-ca\n\
-                host all bob 127.0.0.1/32 scram-sha-256\n";
+                host all bob 127.0.0.1/32 scram-sha-256\nhostnossl all joe 127.0.0.1/32 trust\n";
     fs::write(&rules, text).expect("a file of ours");
     let server = Postgres::start_with_tls(&certificates);
     for (setting, file) in [("hba_file", &rules), ("ssl_ca_file", &certificates.ca())] {
@@ -111,7 +126,7 @@ fn a_login_may_be_a_certificate_or_a_line_of_the_password_file() {
     let mut server = server;
     server.kill();
     server.start_again();
-    let roles = "create role ada login superuser; create role eve login superuser; create role bob login superuser password 'p:w'";
+    let roles = "create role joe login superuser; create role ada login superuser; create role eve login superuser; create role bob login superuser password 'p:w'";
     assert_eq!(server.sql("postgres", roles), "");
     let url = |user: &str, parameters: &str| {
         server.url("postgres").replace("postgres@", &format!("{user}@")) + parameters
@@ -134,6 +149,10 @@ fn a_login_may_be_a_certificate_or_a_line_of_the_password_file() {
     assert!(node(&url("eve", "")).take("c", PLENTY).is_ok());
     let failure = Node::open(store(&url("eve", "?sslmode=disable"))).expect_err("a plain connection");
     assert_eq!(failure.kind, FailureKind::Denied, "{failure}");
+
+    let failure = Node::open(store(&url("joe", ""))).expect_err("an encrypted connection");
+    assert!(failure.message.contains("sslmode=disable"), "{failure}");
+    assert!(node(&url("joe", "?sslmode=disable")).take("d", PLENTY).is_ok());
 
     fs::write(&passwords, "127.0.0.1:*:postgres:bob:p\\:w\n").expect("a file of ours");
     let filed = url("bob", &format!("?passfile={}", passwords.display()));

@@ -1,7 +1,7 @@
-//! Compares the fallback for old certificates with rustls and OpenSSL, on chains that are generated from
-//! seeds. `SIMBA_CHAINS=17..18` repeats one.
+//! Compares Simba's verifier with rustls, on chains that are generated from seeds. `SIMBA_CHAINS=17..18`
+//! repeats one.
 
-use std::{env, fs, ops::Range, process::Command, time::Duration};
+use std::{env, fs, ops::Range, time::Duration};
 
 use rustls::{
     RootCertStore,
@@ -12,7 +12,7 @@ use rustls::{
 use simba_services::{
     Directory,
     Variation::{self, *},
-    issue_chain, program,
+    issue_chain,
 };
 use simba_store::{CertificateCheck, Tls, TlsFiles, TlsParameters, cryptography};
 
@@ -20,9 +20,6 @@ use simba_store::{CertificateCheck, Tls, TlsFiles, TlsParameters, cryptography};
 const NOW: u64 = 1_900_000_000;
 
 const HOST: &str = "db.example.test";
-
-/// The fallback accepts this wildcard in a common name. rustls and OpenSSL need two labels after the star.
-const SHORT_WILDCARD: (&str, &str) = ("*.test", "db.test");
 
 /// The name in the server's certificate, and the host in the URL.
 const OTHER_NAMES: [(&str, &str); 7] = [
@@ -32,10 +29,10 @@ const OTHER_NAMES: [(&str, &str); 7] = [
     ("*.example.test", "example.test"),
     ("other.example.test", HOST),
     ("db.example.test.other.test", HOST),
-    SHORT_WILDCARD,
+    ("*.test", "db.test"),
 ];
 
-/// The forms of a server's certificate for which the fallback exists.
+/// The forms of a server's certificate that OpenSSL accepts and rustls refuses.
 const OLD_FORMS: [Variation; 3] = [Version1, NoAlternativeName, IsCa(true)];
 
 /// They need no extension, so version 1 can have them too.
@@ -85,7 +82,7 @@ impl Case {
         let check = if random.one_in(4) { CertificateCheck::Authority } else { CertificateCheck::Identity };
 
         let mut chain = vec![Vec::new(); random.pick(&[1, 2, 2, 2, 3, 3, 3, 4, 4, 4])];
-        if !random.one_in(8) {
+        if random.one_in(2) {
             chain[0].push(random.pick(&OLD_FORMS));
         }
         if name != host && random.one_in(2) {
@@ -103,23 +100,16 @@ impl Case {
             chain[position].push(random.pick(&possible));
         }
 
-        let trusted = if random.one_in(20) { 0 } else { chain.len() - 1 };
+        let trusted = if random.one_in(4) { 0 } else { chain.len() - 1 };
         Self { name, host, check, chain, trusted }
     }
 
-    /// The same chain with all its flaws, but with a modern certificate for the server.
-    fn modernized(&self) -> Self {
-        let mut modern = self.clone();
-        modern.chain[0].retain(|variation| !OLD_FORMS.contains(variation));
-        modern
-    }
-
-    /// The same chain without the flaws that SECURITY.md lists as ignored.
-    fn without_listed_flaws(&self) -> Self {
-        let mut repaired = self.clone();
-        repaired.chain[0].retain(|variation| *variation != WrongKeyUsage);
-        repaired.chain[self.trusted].retain(|variation| matches!(variation, Permits(_)));
-        repaired
+    /// Whether the server's certificate is itself trusted, valid now, and for servers.
+    fn is_pinned(&self) -> bool {
+        self.trusted == 0
+            && !self.chain[0].iter().any(|flaw| matches!(flaw, Expired | NotYetValid))
+            && self.chain[0].iter().rfind(|usage| matches!(usage, ClientOnly | ServerOnly))
+                != Some(&ClientOnly)
     }
 
     fn issue(&self) -> Issued<'_> {
@@ -128,7 +118,6 @@ impl Case {
 
         let files = Directory::new(None);
         fs::write(files.join("ca.pem"), &pem[self.trusted]).unwrap();
-        fs::write(files.join("server.pem"), sent.concat()).unwrap();
 
         let der = |pem: &String| CertificateDer::from_pem_slice(pem.as_bytes()).unwrap();
         Issued { case: self, files, ca: der(&pem[self.trusted]), sent: sent.iter().map(der).collect() }
@@ -168,23 +157,14 @@ impl Issued<'_> {
         let Ok(server) = ParsedCertificate::try_from(&self.sent[0]) else { return false };
 
         verify_server_cert_signed_by_trust_anchor(&server, &roots, &self.sent[1..], now(), algorithms).is_ok()
-            && (self.case.check == CertificateCheck::Authority
-                || verify_server_name(&server, &self.host()).is_ok())
+            && self.has_the_name()
     }
 
-    fn openssl_accepts(&self) -> bool {
-        let mut openssl = Command::new(program("openssl"));
-        openssl.current_dir(self.files.join(""));
-        openssl.args(["verify", "-purpose", "sslserver", "-attime", &NOW.to_string()]);
-        openssl.args(["-trusted", "ca.pem", "-untrusted", "server.pem"]);
-        if self.case.check == CertificateCheck::Identity {
-            openssl.args(["-verify_hostname", self.case.host]);
-        }
-
-        // It exits with 1 if it does not understand its arguments.
-        let output = openssl.arg("server.pem").output().unwrap();
-        assert!(matches!(output.status.code(), Some(0 | 2)), "{output:?}");
-        output.status.success()
+    fn has_the_name(&self) -> bool {
+        self.case.check == CertificateCheck::Authority
+            || ParsedCertificate::try_from(&self.sent[0])
+                .and_then(|server| verify_server_name(&server, &self.host()))
+                .is_ok()
     }
 }
 
@@ -197,52 +177,26 @@ fn now() -> UnixTime {
 enum Verdict {
     Rejected,
     AsRustls,
-    AsOpenssl,
-    /// This and the next two are the exceptions in SECURITY.md.
     ItselfTrusted,
-    FlawThatRustlsIgnores,
-    ShortWildcard,
 }
 
 fn judge(case: &Case) -> Result<Verdict, &'static str> {
     let issued = case.issue();
     let rustls_accepts = issued.rustls_accepts();
     if issued.simba_accepts(false) != rustls_accepts {
-        return Err("without the fallback, Simba differs from rustls");
+        return Err("with legacy_certificates=off, Simba differs from rustls");
     }
 
-    match (issued.simba_accepts(true), rustls_accepts) {
-        (false, false) => Ok(Verdict::Rejected),
-        (false, true) => Err("Simba rejects what rustls accepts"),
-        (true, true) => Ok(Verdict::AsRustls),
-        (true, false) if issued.openssl_accepts() => Ok(Verdict::AsOpenssl),
-        (true, false) => exception(case),
+    let verdict = match (rustls_accepts, case.is_pinned() && issued.has_the_name()) {
+        (true, _) => Verdict::AsRustls,
+        (false, true) => Verdict::ItselfTrusted,
+        (false, false) => Verdict::Rejected,
+    };
+    if issued.simba_accepts(true) == (verdict != Verdict::Rejected) {
+        Ok(verdict)
+    } else {
+        Err("Simba differs from rustls and the exception in SECURITY.md")
     }
-}
-
-/// Finds the documented reason for accepting a chain that rustls and OpenSSL both reject.
-fn exception(case: &Case) -> Result<Verdict, &'static str> {
-    if case.trusted == 0 {
-        return Ok(Verdict::ItselfTrusted);
-    }
-
-    // The rest of such a chain must still pass.
-    let has_only_common_name =
-        case.chain[0].contains(&Version1) || case.chain[0].contains(&NoAlternativeName);
-    if has_only_common_name
-        && (case.name, case.host) == SHORT_WILDCARD
-        && case.check == CertificateCheck::Identity
-    {
-        return judge(&Case { name: case.host, ..case.clone() }).map(|_| Verdict::ShortWildcard);
-    }
-
-    if !case.modernized().issue().rustls_accepts() {
-        return Err("Simba accepts a flaw that OpenSSL rejects, and rustls too in a modern certificate");
-    }
-    if !case.without_listed_flaws().issue().openssl_accepts() {
-        return Err("Simba accepts a flaw that SECURITY.md does not list");
-    }
-    Ok(Verdict::FlawThatRustlsIgnores)
 }
 
 fn seeds() -> Range<u64> {
@@ -252,7 +206,7 @@ fn seeds() -> Range<u64> {
 }
 
 #[test]
-fn the_fallback_accepts_no_chain_that_rustls_and_openssl_reject() {
+fn simba_differs_from_rustls_only_for_a_certificate_that_is_itself_trusted() {
     let verdict = |seed: u64| {
         let case = Case::generate(seed);
         judge(&case).unwrap_or_else(|why| panic!("SIMBA_CHAINS={seed}..{}: {why}: {case:?}", seed + 1))
@@ -260,14 +214,9 @@ fn the_fallback_accepts_no_chain_that_rustls_and_openssl_reject() {
     let verdicts: Vec<Verdict> = seeds().map(verdict).collect();
 
     // A generator whose chains all pass, or all fail, would prove little.
-    for (wanted, least_percent) in [
-        (Verdict::Rejected, 25),
-        (Verdict::AsRustls, 5),
-        (Verdict::AsOpenssl, 20),
-        (Verdict::ItselfTrusted, 0),
-        (Verdict::FlawThatRustlsIgnores, 0),
-        (Verdict::ShortWildcard, 0),
-    ] {
+    for (wanted, least_percent) in
+        [(Verdict::Rejected, 25), (Verdict::AsRustls, 5), (Verdict::ItselfTrusted, 5)]
+    {
         let count = verdicts.iter().filter(|verdict| **verdict == wanted).count();
         eprintln!("{wanted:?}: {count}");
         assert!(verdicts.len() < 600 || count * 100 > least_percent * verdicts.len(), "too few: {wanted:?}");

@@ -65,7 +65,7 @@ fn connect(tls: &Tls, host: &str, to: &Certificates) -> Result<(), String> {
 #[test]
 fn a_valid_certificate_needs_its_ca_and_its_name() {
     let stranger = Certificates::new();
-    for kind in Kind::VALID {
+    for kind in [Kind::Usual, Kind::SelfSigned] {
         let own = Certificates::of_kind(kind, &[HOST]);
         for version in [&TLS12, &TLS13] {
             assert_eq!(
@@ -79,7 +79,8 @@ fn a_valid_certificate_needs_its_ca_and_its_name() {
         assert!(why.contains(HOST) && why.contains("not for other.example"), "{kind:?}: {why}");
         for check in [Nothing, Authority, Identity] {
             let why = connect(&client(Some(&stranger), check), HOST, &own).expect_err("another CA");
-            assert!(why.contains("is not signed by a CA of"), "{kind:?}: {why}");
+            let advice = if kind == Kind::Usual { "is not signed by a CA of" } else { "or trust it" };
+            assert!(why.contains(advice), "{kind:?}: {why}");
         }
     }
 }
@@ -96,16 +97,39 @@ fn an_invalid_certificate_passes_only_unverified() {
 }
 
 #[test]
-fn without_the_fallback_an_old_certificate_passes_only_unverified() {
-    let strict = |ca: Option<&Certificates>, check| client(ca, check).legacy_certificates(false);
-
-    for kind in Kind::VALID {
+fn an_old_certificate_is_refused_with_the_way_to_reissue_it() {
+    for (kind, flaw) in [
+        (Kind::MarkedAsCa, "is marked as a CA"),
+        (Kind::CommonName, "has no subject alternative name"),
+        (Kind::Version1, "is X.509 version 1"),
+        (Kind::Intermediate, "is X.509 version 1"),
+    ] {
         let own = Certificates::of_kind(kind, &[HOST]);
-        assert_eq!(connect(&strict(None, Nothing), HOST, &own), Ok(()), "{kind:?}");
+        assert_eq!(connect(&client(None, Nothing), HOST, &own), Ok(()), "{kind:?}");
 
-        match connect(&strict(Some(&own), Identity), HOST, &own) {
-            Ok(()) => assert_eq!(kind, Kind::Usual),
-            Err(why) => assert!(kind != Kind::Usual && why.contains("=off; reissue it"), "{kind:?}: {why}"),
+        let why = connect(&client(Some(&own), Identity), HOST, &own).expect_err("an old form");
+        assert!(why.contains(flaw) && why.contains("reissue it with subjectAltName"), "{kind:?}: {why}");
+        assert_eq!(connect(&client(Some(&own), Authority), HOST, &own).is_ok(), kind == Kind::CommonName);
+    }
+}
+
+#[test]
+fn a_certificate_that_is_itself_trusted_needs_no_chain() {
+    for (kind, passes_authority, passes_identity) in [
+        (Kind::Usual, true, true),
+        (Kind::MarkedAsCa, true, true),
+        (Kind::CommonName, true, false),
+        (Kind::Version1, true, false),
+        (Kind::Expired, false, false),
+        (Kind::SelfSignedExpired, false, false),
+        (Kind::ClientOnly, false, false),
+    ] {
+        let own = Certificates::of_kind(kind, &[HOST]);
+        for (check, passes) in [(Authority, passes_authority), (Identity, passes_identity)] {
+            let tls =
+                Tls::new(TlsFiles { ca: Some(own.cert()), identity: None }, check, TlsParameters::USUAL);
+            assert_eq!(connect(&tls, HOST, &own).is_ok(), passes, "{kind:?} with {check:?}");
+            assert!(connect(&tls.legacy_certificates(false), HOST, &own).is_err(), "{kind:?} with {check:?}");
         }
     }
 }
@@ -113,7 +137,7 @@ fn without_the_fallback_an_old_certificate_passes_only_unverified() {
 #[test]
 fn a_server_must_hold_the_key_of_its_certificate() {
     let other = Certificates::new();
-    for kind in [Kind::Usual, Kind::Version1] {
+    for kind in [Kind::Usual, Kind::SelfSigned, Kind::Version1] {
         let own = Certificates::of_kind(kind, &[HOST]);
         for tls in [client(None, Nothing), client(Some(&own), Identity)] {
             for version in [&TLS12, &TLS13] {
@@ -127,20 +151,10 @@ fn a_server_must_hold_the_key_of_its_certificate() {
 }
 
 #[test]
-fn a_common_name_counts_only_without_alternative_names() {
-    for (name, host, fits) in [
-        ("*.example", "DB.example", true),
-        ("*.example", "a.db.example", false),
-        ("*.example", "example", false),
-        ("127.0.0.1", "127.0.0.1", true),
-        ("*.0.0.1", "127.0.0.1", false),
-    ] {
-        let own = Certificates::of_kind(Kind::CommonName, &[name]);
-        assert_eq!(connect(&client(Some(&own), Identity), host, &own).is_ok(), fits, "{name} for {host}");
-    }
-    for kind in [Kind::Usual, Kind::MarkedAsCa] {
+fn a_common_name_is_no_host_name() {
+    for (kind, host) in [(Kind::Usual, Certificates::COMMON_NAME), (Kind::CommonName, HOST)] {
         let own = Certificates::of_kind(kind, &[HOST]);
-        assert!(connect(&client(Some(&own), Identity), Certificates::COMMON_NAME, &own).is_err(), "{kind:?}");
+        assert!(connect(&client(Some(&own), Identity), host, &own).is_err(), "{kind:?}");
     }
 }
 

@@ -67,7 +67,7 @@ class Urls(SimpleTestCase):
     def test_mysql_is_as_strict_as_its_driver(self):
         for options, query in [
             ({"charset": "utf8mb4", "init_command": "set x = 1"}, "tls=preferred"),
-            ({"ssl_disabled": True}, ""),
+            ({"ssl_disabled": True}, "ssl-mode=disabled"),
             ({"ssl": True}, "tls=required"),
             ({"ssl_mode": "VERIFY_IDENTITY"}, "ssl-mode=VERIFY_IDENTITY&tls=preferred"),
             ({"ssl": {"ca": "ca"}}, "tls=verify_identity&ssl-ca=ca"),

@@ -101,15 +101,6 @@ fn on_postgres_each_command_that_terminates_a_connection_says_so_once() {
 }
 
 #[test]
-fn on_postgres_a_missing_ca_file_is_a_warning() {
-    let server = Postgres::start();
-    let mut console =
-        Console::at(format!("{}?sslmode=prefer&sslrootcert=/no/ca.pem", server.url("postgres")));
-    let log = console.run(&["run", "job", "--log-format=json", "--", "true"]).err;
-    assert_eq!(levels(&log, "/no/ca.pem does not exist"), ["warning"], "{log}");
-}
-
-#[test]
 fn on_redis_a_node_warns_of_eviction_at_its_start() {
     let server = Redis::start();
     let mut console = Console::at(server.url());

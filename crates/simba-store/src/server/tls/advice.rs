@@ -5,38 +5,57 @@ use std::{error::Error, fmt, io, iter::successors, sync::Arc};
 use rustls::{CertificateError as Fault, OtherError};
 
 use super::Tls;
-use crate::{old_certificates::REISSUE, server::failure::SERVER_CERTIFICATE};
+use crate::server::failure::SERVER_CERTIFICATE;
 
-/// What rustls objects to in an old certificate, while the fallback is off. It carries its own advice,
-/// because Kubernetes has no [`Tls`] to explain it.
+const REISSUE: &str = "reissue it with subjectAltName=DNS:HOST (or IP:ADDRESS) and basicConstraints=CA:FALSE, \
+    for example with openssl x509 -req -extfile FILE";
+
+/// What rustls objects to in a certificate that OpenSSL may accept. It carries its own advice, because
+/// Kubernetes has no [`Tls`] to explain it.
 #[derive(Debug)]
-struct OldCertificate(&'static str);
+enum OldForm {
+    NoAlternativeName,
+    Version1,
+    MarkedAsCa,
+}
 
-impl fmt::Display for OldCertificate {
+impl fmt::Display for OldForm {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{SERVER_CERTIFICATE} {}, and the URL has legacy_certificates=off; {REISSUE}", self.0)
+        match self {
+            Self::NoAlternativeName => {
+                write!(f, "{SERVER_CERTIFICATE} has no subject alternative name; {REISSUE}")
+            }
+            Self::Version1 => {
+                write!(f, "{SERVER_CERTIFICATE} or that of an intermediate CA is X.509 version 1; {REISSUE}")
+            }
+            Self::MarkedAsCa => write!(
+                f,
+                "{SERVER_CERTIFICATE} is marked as a CA; {REISSUE}; or trust it: put the certificate itself into the CA file, \
+                 without legacy_certificates=off in the URL"
+            ),
+        }
     }
 }
 
-impl Error for OldCertificate {}
+impl Error for OldForm {}
 
 /// Adds advice to a refusal by rustls, if the cause is the certificate's old form.
-pub(super) fn without_fallback(refusal: rustls::Error) -> rustls::Error {
-    let flaw = match &refusal {
+pub(super) fn with_advice(refusal: rustls::Error) -> rustls::Error {
+    let form = match &refusal {
         rustls::Error::InvalidCertificate(Fault::NotValidForNameContext { presented, .. })
             if presented.is_empty() =>
         {
-            "has no subject alternative name"
+            OldForm::NoAlternativeName
         }
         rustls::Error::InvalidCertificate(Fault::Other(other)) => match other.0.downcast_ref() {
-            Some(webpki::Error::UnsupportedCertVersion) => "or that of an intermediate CA is X.509 version 1",
-            Some(webpki::Error::CaUsedAsEndEntity) => "is marked as a CA",
+            Some(webpki::Error::UnsupportedCertVersion) => OldForm::Version1,
+            Some(webpki::Error::CaUsedAsEndEntity) => OldForm::MarkedAsCa,
             _ => return refusal,
         },
         _ => return refusal,
     };
 
-    OtherError(Arc::new(OldCertificate(flaw))).into()
+    OtherError(Arc::new(form)).into()
 }
 
 impl Tls {
@@ -49,7 +68,11 @@ impl Tls {
 
         let fault = match tls_error(error)? {
             rustls::Error::InvalidCertificate(fault) => fault,
-            rustls::Error::Other(old) if old.0.is::<OldCertificate>() => return Some(old.to_string()),
+            rustls::Error::Other(other) => {
+                let form: &OldForm = other.0.downcast_ref()?;
+                let or_skip = if matches!(form, OldForm::NoAlternativeName) { &*or_skip } else { "" };
+                return Some(format!("{form}{or_skip}"));
+            }
             alert @ rustls::Error::AlertReceived(_) => {
                 return Some(format!(
                     "{alert}; the server may need a client certificate: ?{cert}=FILE&{key}=FILE"
@@ -62,11 +85,14 @@ impl Tls {
             Fault::UnknownIssuer | Fault::BadSignature => {
                 let trusted =
                     self.files.ca.as_ref().map_or("this system".into(), |path| path.to_string_lossy());
-                &format!("is not signed by a CA of {trusted}; specify its CA file with ?{ca}=FILE")
+                &format!(
+                    "is not signed by a CA of {trusted}; specify its CA file, or the certificate itself if it is self-signed, with ?{ca}=FILE"
+                )
             }
-            Fault::NotValidForNameContext { presented, .. } if presented.is_empty() => &format!(
-                "has no subject alternative name; reissue it with a subjectAltName for the host{or_skip}"
-            ),
+            // MySQL's driver has its own verifier, so this and the other old forms arrive without advice.
+            Fault::NotValidForNameContext { presented, .. } if presented.is_empty() => {
+                return Some(format!("{}{or_skip}", OldForm::NoAlternativeName));
+            }
             Fault::NotValidForNameContext { expected, presented } => &format!(
                 "is for {}, not for {}; use a host name from the certificate in the URL{or_skip}",
                 presented.join(", "),

@@ -207,11 +207,7 @@ impl DynBackend for ReloadingStore {
     fn examine(&self, limit: Duration) -> BoxFuture<'_, Examination> {
         Box::pin(async move {
             let examined = caught(self.0.current().store.examine(limit)).await;
-            let mut examined =
-                examined.unwrap_or_else(|panic| Examination::failed(driver_panicked(&panic).message, ""));
-
-            examined.findings.extend(simba_store::old_certificate_note());
-            examined
+            examined.unwrap_or_else(|panic| Examination::failed(driver_panicked(&panic).message, ""))
         })
     }
 
