@@ -61,7 +61,7 @@ pub(crate) trait Installer: Dialect {
     /// Whether this user could install additions.
     fn may_install(pool: &Pool<Self>, deadline: Deadline) -> impl Future<Output = bool> + Send;
 
-    /// Why only `simba schema apply` may install this addition, if that is so.
+    /// Why only `simba schema apply` may install this addition and what to do, if that is so.
     fn awaits_operator(
         _pool: &Pool<Self>,
         _addition: &Addition,
@@ -129,7 +129,18 @@ impl LazyAddition {
     ) -> Result<IfRecords<T>, Failure> {
         let deadline = Deadline::after(limit);
         if !self.require(pool, create, limit).await? {
-            return Ok(Err(NoRecords { advice: self.advice(pool) }));
+            // Readers poll, and must not double their calls.
+            let why =
+                if create { Box::pin(D::awaits_operator(pool, self.addition, deadline)).await } else { None };
+            let advice = match why {
+                Some(why) => format!(
+                    "{}: {} are not installed: {why}",
+                    pool.connector().shown(),
+                    self.addition.feature
+                ),
+                None => self.advice(pool),
+            };
+            return Ok(Err(NoRecords { advice }));
         }
         call(deadline.left()).await.map(Ok).map_err(|failure| self.failed(failure))
     }
@@ -214,7 +225,7 @@ pub(crate) async fn check<D: Installer>(
         let is_found = find(pool, addition, deadline).await?;
         if !is_found && D::may_install(pool, deadline).await {
             let advice = match D::awaits_operator(pool, addition, deadline).await {
-                Some(why) => format!("run `simba schema apply`; {why}"),
+                Some(why) => why,
                 None => "run `simba schema apply`, or their first use by this user installs them".to_owned(),
             };
             findings.push(Finding::new(Level::Note, format!("{feature} are not installed yet"), advice));

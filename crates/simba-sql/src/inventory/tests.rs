@@ -24,7 +24,7 @@ fn read(path: &str) -> String {
     fs::read_to_string(Path::new(env!("CARGO_MANIFEST_DIR")).join("../..").join(path)).unwrap()
 }
 
-/// The steps to uninstall, the move to a schema and the filter for Rails all rely on the prefix.
+/// The filter for Rails relies on the prefix.
 #[test]
 fn every_object_is_in_the_inventory_and_has_the_prefix() {
     for sql in SCHEMAS {
@@ -71,4 +71,16 @@ fn the_map_names_every_function() {
     let functions = names(postgres::schema::sql(), &["function"]);
 
     assert_eq!(mapped, functions.iter().map(|name| name.trim_start_matches("simba_")).collect());
+}
+
+#[test]
+fn the_manual_removes_and_moves_every_object_by_name() {
+    let block = |page: &str, start: &str| {
+        read(page).split("```").find(|block| block.starts_with(start)).expect(start).to_owned()
+    };
+
+    for sql in [block("docs/installing.md", "sql\n-- PostgreSQL"), block("docs/stores/postgresql.md", "sql")]
+    {
+        assert_eq!(mentioned(&sql), names(postgres::schema::sql(), &["table", "sequence", "function"]));
+    }
 }

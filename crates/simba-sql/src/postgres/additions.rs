@@ -13,6 +13,7 @@ use super::{
 use crate::{
     additions::{Addition, Installer},
     blockers::Dialect,
+    inventory::objects,
 };
 
 /// All that `simba schema apply` installs. `schema.rs` lists their statements and grants too.
@@ -85,8 +86,7 @@ impl Installer for PostgresConnector {
         );
         let sql = schema::change(pool.connector().config().schema(), &condition, &statements(addition));
 
-        call(pool, false, limit, |client| async move { publications::change_and_warn(&client, &sql).await })
-            .await
+        call(pool, false, limit, |client| async move { client.batch_execute(&sql).await }).await
     }
 
     async fn awaits_operator(
@@ -94,17 +94,15 @@ impl Installer for PostgresConnector {
         addition: &Addition,
         deadline: Deadline,
     ) -> Option<String> {
-        // The other additions are features, and this one is only an optimization.
-        if addition.key != KEY_COUNTS.key {
-            return None;
-        }
+        objects(addition.sql).find(|object| object.kind == "table")?;
 
-        let ask = |client: Arc<MarkedClient>| async move { publications::of_new_tables(&client).await };
+        let ask =
+            |client: Arc<MarkedClient>| async move { publications::obstacle(&client, addition.sql).await };
         match call(pool, false, deadline.left(), ask).await {
-            Ok(names) => names.first().map(|name| {
-                format!("the publication {name} would include simba_key_count, so create that table on its subscribers first")
-            }),
-            Err(failure) => Some(format!("cannot check whether a publication would include them: {failure}")),
+            Ok(why) => why.map(|why| format!("{why}; {}", publications::STEPS)),
+            Err(failure) => Some(format!(
+                "cannot check whether a publication would include them ({failure}); run `simba schema apply`"
+            )),
         }
     }
 
@@ -122,7 +120,6 @@ impl Installer for PostgresConnector {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::inventory::objects;
 
     fn functions(addition: &Addition) -> impl Iterator<Item = &'static str> {
         objects(addition.sql).filter(|object| object.kind == "function").map(|object| object.name)

@@ -18,6 +18,7 @@ use super::{
     login::{Listening, Logins},
     neighbours,
     pooler::try_listen,
+    publications,
     repair::{Survey, check_tables},
     role, schema, sequence,
     tables::{MOVE_AWAY, why_missing},
@@ -127,7 +128,9 @@ async fn obstacle_to_creation(client: MarkedClient) -> Result<Option<String>, Er
         schema::other_stores(named)
     );
 
-    if client.query_typed(&may_create, &[]).await?.is_empty() {
+    if client.query_typed(&may_create, &[]).await?.is_empty()
+        || publications::obstacle(&client, schema::BASE).await?.is_some()
+    {
         why_missing(&client).await.map(Some)
     } else {
         Ok(None)

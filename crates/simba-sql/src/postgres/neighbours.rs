@@ -5,7 +5,7 @@ use simba_store::Deadline;
 
 use super::{
     connection::{ConnectionPool, PostgresConnector},
-    schema::NAMED_STORES,
+    schema::{NAMED_STORES, PUBLIC_ROLES},
 };
 use crate::blockers::Dialect;
 
@@ -28,9 +28,10 @@ order by holders.age desc, own_age desc nulls last, since nulls first limit 1";
 
 /// Selects the roles that anybody can take, and what they can change. All functions but two run with the
 /// privileges of their caller. Those two check them, but bypass row security.
-const EXPOSED: &str = "\
+fn exposed() -> String {
+    format!("\
 with place as (select relnamespace as id from pg_class where oid = 'simba_lease'::regclass), roles as (
-    select oid as id, rolname as name from pg_roles where rolname in ('anon', 'authenticated', 'anonymous', 'web_anon')
+    select oid as id, rolname as name from pg_roles where rolname in ({PUBLIC_ROLES})
     union all select 0, 'public'
 )
 select string_agg(distinct roles.name::text, ', '), string_agg(distinct object::text, ', ') from place, roles, lateral (
@@ -39,7 +40,8 @@ select string_agg(distinct roles.name::text, ', '), string_agg(distinct object::
         when 'S' then has_sequence_privilege(roles.name, oid, 'update') end
     union all select proname from pg_proc where pronamespace = place.id and roles.id <> 0
         and (pg_has_role(roles.id, proowner, 'usage') or prosecdef and roles.id in (select grantee from aclexplode(proacl)))
-) objects where starts_with(object, 'simba_') and has_schema_privilege(roles.name, place.id, 'usage') having count(*) > 0";
+) objects where starts_with(object, 'simba_') and has_schema_privilege(roles.name, place.id, 'usage') having count(*) > 0")
+}
 
 pub(crate) async fn examine(pool: &ConnectionPool, deadline: Deadline) -> Vec<Finding> {
     let snapshot = ask(pool, OLD_SNAPSHOT, deadline, |holder, age| {
@@ -52,7 +54,8 @@ pub(crate) async fn examine(pool: &ConnectionPool, deadline: Deadline) -> Vec<Fi
             "let it finish or end it; run long dumps and reports on a standby without hot_standby_feedback",
         )
     });
-    let exposed = ask(pool, EXPOSED, deadline, |roles, objects| {
+    let exposed = exposed();
+    let exposed = ask(pool, &exposed, deadline, |roles, objects| {
         let text =
             format!("anybody who has the role {roles} can change leases and tokens, through {objects}");
         let advice = format!(

@@ -1,7 +1,8 @@
 //! Logical replication of the database that holds Simba's tables.
 //!
 //! A publication of all tables, or of a whole schema, includes each new table. A subscriber that lacks the
-//! table stops at the first write to it, and then applies none of the application's changes either.
+//! table stops at the first write to it, and then applies none of the application's changes either. So
+//! only `simba schema apply` creates such a table, and a node never does.
 
 use super::{
     calls::MarkedClient,
@@ -9,10 +10,13 @@ use super::{
     error::Error,
     schema,
 };
-use crate::inventory::objects;
+
+/// How to add tables without stopping a subscriber.
+pub(crate) const STEPS: &str = "run the `create table` statements of `simba schema print` on each subscriber, then \
+    `simba schema apply` on the publisher, and refresh the subscriptions";
 
 /// The publications that would include a new table of Simba.
-pub(crate) async fn of_new_tables(client: &MarkedClient) -> Result<Vec<String>, Error> {
+async fn of_new_tables(client: &MarkedClient) -> Result<Vec<String>, Error> {
     // PostgreSQL 14 has no catalog of published schemas, so this reads the dependencies of its rows.
     let sql = format!(
         "select pubname::text from pg_publication where puballtables or oid in ( \
@@ -23,27 +27,21 @@ pub(crate) async fn of_new_tables(client: &MarkedClient) -> Result<Vec<String>, 
     first_column(client, &sql).await
 }
 
-/// Runs a change of the schema, and warns if it has added tables to a publication.
-pub(crate) async fn change_and_warn(client: &MarkedClient, sql: &str) -> Result<(), Error> {
-    // A server may hide these catalogs.
-    let publications = of_new_tables(client).await.unwrap_or_default();
+/// Says which missing tables of this SQL file a publication would include, if any.
+pub(crate) async fn obstacle(client: &MarkedClient, file: &'static str) -> Result<Option<String>, Error> {
+    let publications = of_new_tables(client).await?;
     if publications.is_empty() {
-        return client.batch_execute(sql).await;
+        return Ok(None);
     }
 
-    let before = inventory(client).await?;
-    client.batch_execute(sql).await?;
-    let after = inventory(client).await?;
-
-    let tables = objects(schema::sql()).filter(|object| object.kind == "table").map(|table| table.name);
-    let created: Vec<_> = tables.filter(|name| after.has(name) && !before.has(name)).collect();
-    if !created.is_empty() {
-        tracing::warn!(
-            "created {}, which the publication {} includes; logical replication stops at a table that the subscriber lacks, so \
-             run the matching `create table` of `simba schema print` on each subscriber, and refresh its subscription",
-            created.join(", "),
-            publications.join(", ")
-        );
-    }
-    Ok(())
+    let missing = inventory(client).await?.lacks(file);
+    let tables: Vec<_> =
+        missing.iter().filter(|object| object.kind == "table").map(|table| table.name).collect();
+    Ok((!tables.is_empty()).then(|| {
+        format!(
+            "the publication {} would include {}, and logical replication stops at a table that the subscriber lacks",
+            publications.join(", "),
+            tables.join(", ")
+        )
+    }))
 }

@@ -10,9 +10,7 @@ use super::{
     connection::{ConnectionPool, call, call_server},
     definers,
     error::Error,
-    key_functions, neighbours,
-    publications::change_and_warn,
-    schema, sequence,
+    key_functions, neighbours, publications, schema, sequence,
     tables::{MOVE_AWAY, is_bound, version},
 };
 use crate::{
@@ -113,16 +111,25 @@ pub(crate) async fn check_tables(pool: &ConnectionPool, deadline: Deadline) -> R
     call_server(pool, deadline.left(), check).await
 }
 
-/// Creates the schema, even beside another store, or whatever it lacks.
+/// Creates the schema, even beside another store or in a publication, or whatever it lacks.
 pub(crate) async fn apply(pool: &ConnectionPool, deadline: Deadline) -> Result<(), Failure> {
     let change = |condition: &str, statements: &str| {
         let sql = schema::change(pool.connector().config().schema(), condition, statements);
-        call_server(pool, deadline.left(), |client| async move { change_and_warn(&client, &sql).await })
+        call_server(pool, deadline.left(), |client| async move { client.batch_execute(&sql).await })
     };
 
     // A restore in progress would fail at each row and object that a repair has added.
     let survey = Survey::of(pool, deadline).await?;
     require(&survey.flaws, &pool.connector().config().display_name())?;
+
+    // A server may hide these catalogs.
+    let ask = |client| async move { publications::obstacle(&client, schema::sql()).await };
+    if let Ok(Some(why)) = call_server(pool, deadline.left(), ask).await {
+        tracing::warn!(
+            "{why}; unless you have done so, run the `create table` statements of `simba schema print` on each subscriber; then \
+             refresh the subscriptions"
+        );
+    }
 
     if survey.version.is_none() && survey.lost.is_empty() {
         change(&schema::lacks_table("simba_meta"), schema::BASE).await.map_err(not_made)?;

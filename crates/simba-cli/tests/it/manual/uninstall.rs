@@ -53,7 +53,7 @@ fn on_postgres_it_removes_all_of_simba_and_nothing_else() {
     };
 
     sql(TABLES);
-    sql("create function simbad() returns int language sql as 'select 1'; create sequence simba_numbers");
+    sql("create function simba_fee() returns int language sql as 'select 1'; create sequence simba_numbers");
     install(&format!("{url}?schema=other"));
     let before = dump();
 

@@ -84,7 +84,9 @@ fn on_postgres_behind_pgbouncer_the_move_to_a_schema_keeps_the_tokens_and_one_st
     new.expect(&["doctor"], 69, "in the schema public");
 
     let page = include_str!("../../../../../docs/stores/postgresql.md");
+    sql("create table simba_notes (); create function simba_fee() returns int language sql as 'select 1'");
     sql(page.split("```").find_map(|block| block.strip_prefix("sql")).expect("the move"));
+    assert_eq!(server.sql("postgres", "select public.simba_fee(), count(*) from public.simba_notes"), "1|0");
     old.expect(RUN, 69, "in the schema simba");
     new.expect(RUN, 69, "simba schema apply");
     new.expect(APPLY, 0, "repaired");
@@ -224,8 +226,58 @@ fn on_postgres_health_and_step_down_reach_only_their_own_schema() {
 }
 
 #[test]
-fn on_postgres_a_node_adds_only_necessary_tables_to_a_publication() {
+fn on_postgres_another_user_or_search_path_creates_no_second_store() {
+    let server = Postgres::start();
+    let users = "create user web superuser; create schema authorization web; create schema tenant";
+    assert_eq!(server.sql("postgres", users), "");
+    let url = server.url("postgres");
+    Console::at(url.replace("postgres@", "web@")).expect(RUN, 0, "");
+
+    let mut tenant = Console::at(format!("{url}?options=-csearch_path%3Dtenant"));
+    Console::at(url.clone()).expect(RUN, 69, "set schema=web in every URL");
+    tenant.expect(RUN, 69, "set schema=web in every URL");
+
+    let mut shared = Console::at(format!("{url}?schema=web"));
+    shared.expect(APPLY, 0, "repaired");
+    assert_eq!(token(&mut shared, &["job"]), 2);
+
+    tenant.expect(APPLY, 0, "created");
+    assert_eq!(token(&mut tenant, &["job"]), 1);
+}
+
+#[test]
+fn on_postgres_the_roles_of_a_public_api_get_nothing_on_new_objects() {
+    let server = Postgres::start();
+    assert_eq!(server.sql("postgres", "create role anon; create role authenticated"), "");
+    let granted = "select string_agg(distinct name::text, ' ') from ( \
+        select relname, relacl from pg_class union all select proname, proacl from pg_proc \
+    ) objects (name, acl), aclexplode(acl) where grantee in ('anon'::regrole, 'authenticated'::regrole)";
+
+    for (database, query) in
+        [("used", ""), ("applied", "?schema=simba"), ("printed", ""), ("named", "?schema=simba")]
+    {
+        server.create_database(database);
+        let sql = |sql: &str| assert_eq!(server.sql(database, sql), "");
+        for kind in ["tables", "sequences", "functions"] {
+            sql(&format!("alter default privileges grant all on {kind} to anon, authenticated"));
+        }
+        sql("create table simba_notes ()");
+
+        let mut console = Console::at(server.url(database) + query);
+        match database {
+            "used" => console.expect(&["run", "migrate", "--once=first", "--", "true"], 0, ""),
+            "applied" => console.expect(APPLY, 0, "created"),
+            _ => sql(&console.run(&["schema", "print"]).out),
+        }
+        token(&mut console, &["account", "--key=ada"]);
+        assert_eq!(server.sql(database, granted), "simba_notes", "{database}");
+    }
+}
+
+#[test]
+fn on_postgres_a_node_adds_no_table_to_a_publication() {
     let server = Postgres::start_with(&["wal_level=logical"]);
+    let once = &["run", "migrate", "--once=first", "--", "true"];
 
     for (database, published, is_included) in [
         ("everything", "all tables", true),
@@ -233,32 +285,33 @@ fn on_postgres_a_node_adds_only_necessary_tables_to_a_publication() {
         ("theirs", "tables in schema public", false),
     ] {
         server.create_database(database);
-        let publish = format!("create schema simba; create publication reports for {published}");
-        assert_eq!(server.sql(database, &publish), "");
-
-        let has_counts =
-            || server.sql(database, "select to_regclass('simba.simba_key_count') is not null") == "t";
+        let sql = |sql: &str| server.sql(database, sql);
+        assert_eq!(sql(&format!("create schema simba; create publication reports for {published}")), "");
         let mut console = Console::at(server.url(database) + "?schema=simba");
-
-        let ran = console.run(&["run", "account", "--key=ada", "--wait=80s", "--", "true"]);
-        assert_eq!(ran.code, Some(0), "{ran:?}");
-        assert_eq!(has_counts(), !is_included, "{published}");
-        for table in ["simba_fire", "simba_queue"] {
-            assert_eq!(
-                ran.err.contains(&format!("{table}, which the publication reports")),
-                is_included,
-                "{ran:?}"
-            );
+        if !is_included {
+            console.expect(once, 0, "");
+            continue;
         }
 
-        if is_included {
-            let leader = console.spawn(&["every", "job", "--every=1s", "--", "true"]);
-            leader.until_it_says("created simba_record, which the publication reports");
-            leader.end();
-
-            console.expect(&["doctor"], 0, "would include simba_key_count");
-            console.expect(APPLY, 0, "created simba_key_count, which");
-            assert!(has_counts());
+        let tables = || sql("select count(*) from pg_publication_tables");
+        for command in [RUN, &["doctor"]] {
+            console.expect(command, 69, "the publication reports would include simba_meta");
         }
+        assert_eq!(tables(), "0");
+        console.expect(APPLY, 0, "the publication reports would include simba_meta");
+        assert_eq!(tables(), "7");
+
+        // A store that has never used its optional parts.
+        sql("set client_min_messages = error; set search_path = simba; \
+             drop table simba_queue, simba_record, simba_key_count; drop sequence simba_keyed_token; \
+             delete from simba_meta where key not in ('schema', 'store')");
+        console.expect(&["run", "account", "--key=ada", "--wait=80s", "--", "true"], 0, "");
+        console.expect(once, 69, "the publication reports would include simba_record");
+        console.expect(&["doctor"], 0, "would include simba_key_count");
+        assert_eq!(tables(), "4");
+
+        console.expect(APPLY, 0, "would include simba_key_count, simba_record, simba_queue");
+        assert_eq!(tables(), "7");
+        console.expect(once, 0, "");
     }
 }
