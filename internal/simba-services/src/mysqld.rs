@@ -92,6 +92,47 @@ pub type MySql = Mysqld<brand::MySql>;
 
 runs_as_a_process!(Mysqld<B>, TERM, B: Brand);
 
+/// Debian's MariaDB depends on it.
+const GALERA: &str = "/usr/lib/galera/libgalera_smm.so";
+
+impl MariaDb {
+    /// Starts a Galera cluster of two servers.
+    ///
+    /// # Panics
+    /// As [`start`](Self::start).
+    #[must_use]
+    pub fn start_galera() -> [Self; 2] {
+        let ports = [free_port(), free_port()];
+
+        [(ports[0], String::new()), (ports[1], format!("127.0.0.1:{}", ports[0]))].map(|(port, seed)| {
+            let mut server = Self::start_with(&["--innodb-flush-log-at-trx-commit=2"]);
+            server.stop();
+            server.settings.extend([
+                "--wsrep-on=ON".to_owned(),
+                "--binlog-format=ROW".to_owned(),
+                format!("--wsrep-provider={GALERA}"),
+                format!("--wsrep-cluster-address=gcomm://{seed}"),
+                format!("--wsrep-node-address=127.0.0.1:{port}"),
+                // The other ways to transfer the data start a daemon.
+                "--wsrep-sst-method=mysqldump".to_owned(),
+                "--wsrep-sst-auth=root:".to_owned(),
+                format!("--wsrep-sst-receive-address=127.0.0.1:{}", server.port),
+                format!(
+                    "--wsrep-provider-options=gmcast.listen_addr=tcp://127.0.0.1:{port};ist.recv_addr=127.0.0.1:{};gcache.size=8M",
+                    free_port()
+                ),
+            ]);
+            server.start_again();
+
+            let state = server.command("mysql", "show status like 'wsrep_local_state_comment'");
+            wait_until("the server has joined its cluster", || {
+                try_run(&state, None).is_ok_and(|state| state.contains("Synced"))
+            });
+            server
+        })
+    }
+}
+
 impl<B: Brand> Mysqld<B> {
     /// Starts one.
     ///

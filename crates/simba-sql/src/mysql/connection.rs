@@ -18,7 +18,7 @@ use tokio::{runtime::Handle, time::timeout_at};
 
 use super::{
     config::MysqlConfig,
-    failure::{during, is_blocked, is_ordinary},
+    failure::{DEMOTED, during, is_blocked, is_ordinary},
     login::{self, HAS_BECOME_READ_ONLY, ResultSets, Server, log_in, read_only},
     tables, throttle,
 };
@@ -29,6 +29,12 @@ const PING_AFTER: Duration = Duration::from_secs(1);
 
 /// How long a kill waits for a connection, and then for its reply: the default limit of a call.
 const KILLING: Duration = Duration::from_secs(5);
+
+/// The first pause. Another call of Simba usually holds a lock for less than this.
+const FIRST_PAUSE: Duration = Duration::from_millis(10);
+
+/// The longest pause between quick attempts, and so the delay of a run after the lock is gone.
+const MAX_PAUSE: Duration = Duration::from_millis(500);
 
 pub(crate) type ConnectionPool = Pool<MysqlConnector>;
 
@@ -204,20 +210,40 @@ pub(crate) async fn run(
     access: Access,
     limit: Duration,
 ) -> Result<ResultSets, Failure> {
-    run_beside(pool, &pool.cancelling(), text, access, limit).await
+    repeat(pool, &pool.cancelling(), &text, access, LockWait::WithinLimit, limit).await
 }
 
-/// As [`run`]. If the call is given up, a call on `killer` kills it.
-pub(crate) async fn run_beside(
+/// Runs statements, and repeats them within `limit` while they find a lock or lose a conflict. If the call is
+/// given up, a call on `killer` kills it.
+pub(crate) async fn repeat(
     pool: &ConnectionPool,
     killer: &ConnectionPool,
-    text: String,
+    text: &str,
     access: Access,
+    lock_wait: LockWait<'_>,
     limit: Duration,
 ) -> Result<ResultSets, Failure> {
-    match attempt(pool, killer, text, access, LockWait::WithinLimit, limit).await? {
-        Attempt::Done(results) => Ok(results),
-        Attempt::Blocked(failure) => Err(failure),
+    let deadline = Deadline::after(limit);
+    let mut backoff = FIRST_PAUSE;
+
+    loop {
+        let left = deadline.left();
+        let failure = match attempt(pool, killer, text.to_owned(), access, lock_wait, left).await? {
+            Attempt::Done(results) => return Ok(results),
+            Attempt::Blocked(failure) => failure,
+        };
+
+        // Most of the connection's time remains for other calls.
+        let took = left.saturating_sub(deadline.left());
+        let pause = backoff.max(took * 3);
+
+        // An attempt that runs out of time would close the connection.
+        if deadline.left() < pause + took + limit / 4 {
+            return Err(failure);
+        }
+
+        tokio::time::sleep(pause).await;
+        backoff = MAX_PAUSE.min(backoff * 2);
     }
 }
 
@@ -234,11 +260,11 @@ pub(crate) enum LockWait<'a> {
 
 pub(crate) enum Attempt {
     Done(ResultSets),
-    /// Another transaction holds a lock. Nothing has changed.
+    /// Another transaction holds a lock, or has won a conflict. Nothing has changed.
     Blocked(Failure),
 }
 
-/// As [`run_beside`], for a caller that may try again.
+/// One attempt of [`repeat`].
 pub(crate) async fn attempt(
     pool: &ConnectionPool,
     killer: &ConnectionPool,
@@ -254,7 +280,7 @@ pub(crate) async fn attempt(
     let open: &mut OpenConnection = &mut checkout;
     let writes = access >= Access::Write;
     if writes && open.server.primary.is_none() {
-        return Err(read_only(&open.host, Effect::None));
+        return Err(read_only(&open.host));
     }
 
     if access >= Access::Read && !open.has_tables {
@@ -305,7 +331,8 @@ pub(crate) async fn attempt(
         };
 
         if writes && results.pop().and_then(|rows| rows.first()?.get::<i64, _>(0)) != Some(0) {
-            return Err((read_only(&open.host, Effect::Unknown), false));
+            let text = format!("{}: {DEMOTED}", open.host.display_name());
+            return Err((Failure::new(FailureKind::Busy, Effect::Unknown, text), false));
         }
         open.has_written |= writes;
         Ok(Attempt::Done(results))

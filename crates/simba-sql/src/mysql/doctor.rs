@@ -2,7 +2,7 @@
 
 use std::{sync::Arc, time::Duration};
 
-use simba_backend::{Effect, Examination, Failure, Finding, Level, SchemaState, Survives, TokenPromise};
+use simba_backend::{Examination, Failure, Finding, Level, SchemaState, Survives, TokenPromise};
 use simba_store::{
     CertificateCheck, Connector, Deadline, Demand, Endpoint, Link, Need, Purpose, clock_findings, round_trip,
     with_host_roles,
@@ -34,7 +34,7 @@ pub(crate) async fn examine(pool: &ConnectionPool, limit: Duration) -> Examinati
 
 async fn role_of(link: &Link, host: &Arc<MysqlConfig>, limit: Duration) -> Result<&'static str, Failure> {
     match log_in(link, host, true, Demand::new(Purpose::Survey, limit)).await {
-        Err(failure) if failure == read_only(host, Effect::None) => Ok("a replica or read-only"),
+        Err(failure) if failure == read_only(host) => Ok("a replica or read-only"),
         login => login.map(|_| "a primary"),
     }
 }

@@ -7,6 +7,10 @@ use simba_store::{CertificateCheck, Endpoint, tls_error};
 use super::{config::MysqlConfig, throttle};
 use crate::server::OWNER_IS_WORKING;
 
+/// The URL may list the new primary, or lead to it through a proxy. The next login finds out.
+pub(crate) const DEMOTED: &str =
+    "the server has become read-only, as at a switchover; reconnecting to find the primary";
+
 /// An error before the call was sent: nothing has changed.
 pub(crate) fn before(config: &MysqlConfig, error: &Error) -> Failure {
     Failure { effect: Effect::None, ..during(config, error) }
@@ -50,10 +54,17 @@ pub(crate) fn is_ordinary(error: &Error) -> bool {
     }
 }
 
-/// Whether the call has found a lock of another transaction or lost a conflict in Group Replication, and has
-/// changed nothing.
+/// Whether the call has found a lock of another transaction or lost a conflict, and has changed nothing.
 pub(crate) fn is_blocked(error: &Error) -> bool {
-    matches!(error, Error::Server(ServerError { code: 1205 | 3572 | 3101, .. }))
+    matches!(error, Error::Server(error) if matches!(error.code, 1205 | 3572) || is_conflict(error))
+}
+
+/// Whether the server has rolled the transaction back in favour of another one, usually on another server of
+/// its cluster. Galera reports a deadlock, also as the engine's error 149 inside a failed commit (1180). Group
+/// Replication has the code 3101, and MariaDB's snapshot isolation 1020.
+fn is_conflict(error: &ServerError) -> bool {
+    let mut numbers = error.message.split(|char: char| !char.is_ascii_digit());
+    matches!(error.code, 1213 | 3101 | 1020) || error.code == 1180 && numbers.any(|number| number == "149")
 }
 
 /// What to do about an error of the connection.
@@ -138,12 +149,11 @@ fn of_server(error: &ServerError) -> (FailureKind, Effect, &'static str) {
             NONE,
             "the server accepts encrypted connections only: add ?ssl-mode=verify_identity",
         ),
-        1290 | 1792 | 1836 => {
-            (FailureKind::Busy, NONE, "the server is a replica or read-only; put the primary in the URL")
+        1290 | 1792 | 1836 => (FailureKind::Busy, NONE, DEMOTED),
+        1205 | 3572 => (FailureKind::Busy, NONE, "another transaction holds a lock; retrying"),
+        _ if is_conflict(error) => {
+            (FailureKind::Busy, NONE, "it conflicts with another transaction; retrying")
         }
-        1205 | 1213 | 1020 | 3572 => (FailureKind::Busy, NONE, "another transaction holds a lock; retrying"),
-        // Group Replication has rolled the transaction back at its commit.
-        3101 => (FailureKind::Busy, NONE, "it conflicts with a transaction on another member; retrying"),
         // The last one is ProxySQL's, which found no server in time.
         1040 | 1135 | 1203 | 1226 | 9001 => {
             (FailureKind::Busy, NONE, "the server has too many connections; retrying")

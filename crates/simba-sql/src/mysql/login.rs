@@ -28,7 +28,7 @@ select sleep(0.002) + (sysdate(6) = now(6)); \
 select 'now', unix_timestamp(); show status like 'Uptime'; \
 show global variables where variable_name in ('hostname', 'port', 'server_id', 'server_uuid', 'server_uid', 'datadir', 'read_only', \
     'innodb_read_only', 'transaction_read_only', 'tx_read_only', 'wsrep_on', 'group_replication_group_name', \
-    'version', 'thread_handling', 'max_connections', 'completion_type')";
+    'group_replication_single_primary_mode', 'version', 'thread_handling', 'max_connections', 'completion_type')";
 
 /// Each of these makes a server read-only unless it is off. Aurora's readers have the second. MariaDB 12 has
 /// more values than `ON`.
@@ -83,7 +83,7 @@ pub(crate) async fn log_in(
         async move {
             let (conn, server) = log_in_at(&host, ip).await?;
             if needs_primary && server.primary.is_none() {
-                return Err(read_only(&host, Effect::None));
+                return Err(read_only(&host));
             }
             Ok((conn, server))
         }
@@ -113,6 +113,10 @@ async fn log_in_at(host: &MysqlConfig, ip: Option<IpAddr>) -> Result<(Conn, Serv
         facts.0.extend(cluster.map_err(failed)?.into_iter().filter_map(pair));
     }
 
+    if !has_several_primaries(&mut conn, &facts).await.map_err(failed)? {
+        facts.0.remove("group_replication_group_name");
+    }
+
     // Otherwise a commit begins a transaction, or closes the connection. Not every proxy knows the variable.
     if !["", "NO_CHAIN"].contains(&facts.get("completion_type")) {
         conn.query_drop("set completion_type = 'NO_CHAIN'").await.map_err(failed)?;
@@ -121,9 +125,24 @@ async fn log_in_at(host: &MysqlConfig, ip: Option<IpAddr>) -> Result<(Conn, Serv
     Ok((conn, Server::new(&facts)))
 }
 
-pub(crate) fn read_only(host: &MysqlConfig, effect: Effect) -> Failure {
+/// Whether the server is a member of a replication group in which several members may accept writes.
+///
+/// The group's name is only a setting. A member that restarts without rejoining keeps it, and is writable. The
+/// function fails on such a server, and needs no privilege.
+async fn has_several_primaries(conn: &mut Conn, facts: &Facts) -> Result<bool, Error> {
+    if !facts.is("group_replication_single_primary_mode", "OFF") {
+        return Ok(false);
+    }
+
+    match conn.query_drop("do group_replication_get_communication_protocol()").await {
+        Err(Error::Server(_)) => Ok(false),
+        asked => asked.map(|()| true),
+    }
+}
+
+pub(crate) fn read_only(host: &MysqlConfig) -> Failure {
     let text = format!("{}: the server is a replica or read-only; {LIST_THE_PRIMARY}", host.display_name());
-    Failure::new(FailureKind::Busy, effect, text)
+    Failure::new(FailureKind::Busy, Effect::None, text)
 }
 
 pub(crate) fn unsuitable(config: &MysqlConfig, what: &str) -> Failure {

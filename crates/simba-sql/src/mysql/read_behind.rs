@@ -12,9 +12,9 @@ use simba_backend::{Claim, Effect, Failure, LeaseName};
 use simba_store::Deadline;
 
 use super::{
-    connection::{Access, Attempt, ConnectionPool, LockWait, attempt},
+    connection::{Access, Attempt, ConnectionPool, LockWait, attempt, repeat},
     login::ResultSets,
-    no_wait, replies,
+    replies,
 };
 use crate::names::StoredNames;
 
@@ -42,7 +42,8 @@ impl<'a> ReadBehind<'a> {
         wait: LockWait<'_>,
         limit: Duration,
     ) -> Result<ResultSets, Failure> {
-        let alone = |limit| no_wait::repeat(pool, acquire, Access::Write, wait, limit);
+        let killer = &pool.cancelling();
+        let alone = |limit| repeat(pool, killer, acquire, Access::Write, wait, limit);
         if self.wanted.is_empty() {
             return alone(limit).await;
         }
@@ -52,7 +53,7 @@ impl<'a> ReadBehind<'a> {
         let text = format!("{acquire}; {READ} where name in ('{}')", keys.join("','"));
         self.rows.lock().clear();
 
-        let failure = match attempt(pool, &pool.cancelling(), text, Access::Write, wait, limit).await {
+        let failure = match attempt(pool, killer, text, Access::Write, wait, limit).await {
             Ok(Attempt::Done(mut results)) => {
                 *self.rows.lock() = results.pop().unwrap_or_default();
                 return Ok(results);

@@ -14,7 +14,7 @@ use simba_backend::{Admission, BoxFuture, Failure, LeaseName, Turnstile};
 use simba_store::{Purpose, Stays, unreadable};
 
 use super::{
-    connection::{Access, ConnectionPool, run_beside},
+    connection::{Access, ConnectionPool, LockWait, repeat},
     replies,
 };
 use crate::names::StoredNames;
@@ -72,15 +72,23 @@ impl NamedLocks {
         let enter = format!(
             "set wait_timeout = 1; select is_used_lock({lock}) is not null, get_lock({lock}, {seconds}) <=> 1"
         );
-        let results =
-            run_beside(&pool, &self.node, enter, Access::Server, wait.saturating_add(CALL_TIMEOUT)).await?;
+        let results = repeat(
+            &pool,
+            &self.node,
+            &enter,
+            Access::Server,
+            LockWait::WithinLimit,
+            wait.saturating_add(CALL_TIMEOUT),
+        )
+        .await?;
         let (has_waited, is_admitted) = replies::admission(&results)
             .map_err(|what| unreadable(self.node.connector().config.display_name(), what))?;
 
         let node = self.node.clone();
         let leave: BoxFuture<'static, ()> = Box::pin(async move {
             let leave = format!("do release_lock({lock}); set wait_timeout = default");
-            let left = run_beside(&pool, &node, leave, Access::Server, CALL_TIMEOUT).await;
+            let left =
+                repeat(&pool, &node, &leave, Access::Server, LockWait::WithinLimit, CALL_TIMEOUT).await;
             // After a failure the connection closes, which frees the lock too.
             *connection = left.is_ok().then_some(pool);
         });

@@ -64,17 +64,33 @@ pub(crate) fn a_connection_that_the_server_ended_in_a_quiet_time_fails_no_call<B
     assert_eq!(node.owned(PLENTY), Ok(Some(vec![grant("a", 1)])));
 }
 
-/// A trigger raises the error with which a group rolls back the loser of a conflict.
-pub(crate) fn an_acquire_is_repeated_after_a_conflict_in_group_replication<B: Brand>() {
+/// A trigger raises the errors with which a cluster rolls back the loser of a conflict, at every second call.
+pub(crate) fn every_call_is_repeated_after_a_conflict<B: Brand>() {
     let database = Database::<B>::new();
     let node = node(&database.url());
-
-    let lose_once = "create trigger conflict before insert on simba_lease for each row \
-                     if @has_lost is null then set @has_lost = 1; signal sqlstate '40000' set mysql_errno = 3101; end if";
     let mut root = connect(&database.url().replace("simba:simba@", "root@"));
-    wait(root.query_drop(lose_once)).expect("a trigger");
+    let mut lose_with = |code: u16, text: &str| {
+        let trigger = format!(
+            "drop trigger if exists conflict; create trigger conflict before update on simba_session for each row begin \
+                 set @loses = not coalesce(@loses, 0); \
+                 if @loses then signal sqlstate '40000' set mysql_errno = {code}, message_text = '{text}'; end if; \
+             end"
+        );
+        wait(root.query_drop(trigger)).expect("a trigger");
+    };
 
-    assert_eq!(node.take("a", PLENTY), Ok(1));
+    for (token, (code, text)) in
+        (1..).zip([(3101, "rollback"), (1213, "Deadlock"), (1180, "Got error 149 during COMMIT")])
+    {
+        lose_with(code, text);
+        assert_eq!(node.take("a", PLENTY), Ok(token), "{code}");
+        assert_eq!(node.owned(PLENTY), Ok(Some(vec![grant("a", token)])), "{code}");
+        node.release("a", token, PLENTY).expect("a release");
+    }
+
+    // After another error, a commit may have succeeded.
+    lose_with(1180, "Got error 1149 during COMMIT");
+    assert_eq!(fails(PLENTY, |limit| node.take("a", limit)).effect, Effect::Unknown);
 }
 
 pub(crate) fn a_frozen_server_outlives_no_limit_and_loses_nothing<B: Brand>() {
@@ -302,7 +318,7 @@ pub(crate) fn locks_in_any_order_are_caught<B: Brand>() {
     assert_eq!(database.sql(&bent), "");
     let failures = rush(|| store(&database.url()), 12, 40);
     let met = deadlocks(&database);
-    assert!(met > 0 && !failures.is_empty(), "{met} deadlocks, {failures:?}");
+    assert!(met > 0, "no deadlock, {failures:?}");
 }
 
 // Guarantee: MariaDB and MySQL: an error anywhere in a call undoes the whole call.

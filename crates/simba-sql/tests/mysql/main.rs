@@ -2,6 +2,7 @@
 //! users with few privileges.
 
 mod blockers;
+mod clusters;
 mod faults;
 mod fencing;
 mod logins;
@@ -139,7 +140,7 @@ on! { on_mariadb, MariaDb,
     faults:
         a_restart_that_keeps_everything_ends_no_term
         connections_that_the_server_ends_are_replaced
-        an_acquire_is_repeated_after_a_conflict_in_group_replication
+        every_call_is_repeated_after_a_conflict
         a_frozen_server_outlives_no_limit_and_loses_nothing
         a_server_that_lost_everything_ends_the_sessions_and_serves_new_ones
         locked_rows_block_no_other_session
@@ -223,7 +224,7 @@ mod thorough {
             locked_rows_block_no_other_session
             a_locked_ledger_holds_up_only_its_schedule
             connections_that_the_server_ends_are_replaced
-        an_acquire_is_repeated_after_a_conflict_in_group_replication
+        every_call_is_repeated_after_a_conflict
             a_call_that_was_given_up_ends_on_the_server
             calls_that_were_given_up_do_not_wait_for_a_backup
             a_page_of_leases_does_not_read_the_others

@@ -181,8 +181,8 @@ fn weight(failure: &Failure) -> u8 {
     if is_final(failure) { 2 } else { u8::from(failure.kind == FailureKind::Busy) }
 }
 
-/// Describes the hosts that may be the primary, and then the standbys. Returns `None` unless there are both,
-/// or if a host has refused the login for good. A host without a failure is silent.
+/// Describes the hosts that may be the primary, and then the standbys. Returns `None` without a standby, for a
+/// single host, or if a host has refused the login for good. A host without a failure is silent.
 fn missing_primary(names: &[String], failures: &[Option<Failure>]) -> Option<String> {
     let mut suspects = Vec::new();
     let mut standbys = Vec::new();
@@ -197,7 +197,11 @@ fn missing_primary(names: &[String], failures: &[Option<Failure>]) -> Option<Str
         }
     }
 
-    (!suspects.is_empty() && !standbys.is_empty()).then(|| [suspects, standbys].concat().join("; "))
+    if suspects.is_empty() {
+        let advice = "unless a switchover is in progress, put the primary in the URL";
+        return (standbys.len() > 1).then(|| format!("{}; {advice}", standbys.join("; ")));
+    }
+    (!standbys.is_empty()).then(|| [suspects, standbys].concat().join("; "))
 }
 
 /// Runs all `questions` at once, and returns their answers: as soon as they are `enough`, and within `limit`.

@@ -252,7 +252,10 @@ fn an_error_begins_with_the_dead_primary(
         ran.out + &ran.err
     };
     let run = ["run", "job", "--", "true"];
-    assert!(error([standby, standby], &run).contains("put the primary in the URL"));
+    assert!(
+        error([standby, standby], &run)
+            .contains("unless a switchover is in progress, put the primary in the URL")
+    );
 
     let port = primary.port();
     let names_the_primary = |args: &[&str], why: &str| {
