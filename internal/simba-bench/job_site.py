@@ -96,15 +96,15 @@ class Postgres:
 class Redis:
     def __init__(self, site: JobSite) -> None:
         self.site = site
-        self.url = f"redis://127.0.0.1:{site.port}"
+        self.url = f"redis://127.0.0.1:{site.port}?restart_wait=off"
 
         self.process = site.spawn_server(
             "redis-server", "--bind", "127.0.0.1", "--port", site.port, "--dir", site.data
         )
-        site.wait_for("server", lambda: site.output("redis-cli", "-u", self.url, "ping"))
+        site.wait_for("server", lambda: site.output("redis-cli", "-p", site.port, "ping"))
 
     def statements(self) -> int:
-        stats = self.site.output("redis-cli", "-u", self.url, "info", "commandstats")
+        stats = self.site.output("redis-cli", "-p", self.site.port, "info", "commandstats")
         return sum(map(int, re.findall(r"cmdstat_eval\w*:calls=(\d+)", stats)))
 
 

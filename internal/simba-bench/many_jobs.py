@@ -44,7 +44,7 @@ class Trial:
 
     def start_store(self) -> Process:
         if self.args.store == "redis":
-            self.url = f"redis://127.0.0.1:{self.port}"
+            self.url = f"redis://127.0.0.1:{self.port}?restart_wait=off"
             return self.spawn(
                 "store", ["redis-server", "--bind", "127.0.0.1", "--port", self.port], signal.SIGINT
             )

@@ -47,7 +47,9 @@ def show(what: str, rounds: list[tuple[float, float]]) -> None:
 
 
 def main(url: str) -> None:
-    client, blocking, asynchronous = simba.Client(url), redis.from_url(url), redis.asyncio.from_url(url)
+    client, server = simba.Client(url), url.partition("?")[0]
+    blocking, asynchronous = redis.from_url(server), redis.asyncio.from_url(server)
+    client.ready()
 
     def ours(name: str) -> simba.Lock[simba.Term]:
         return client.lock(name, wait=5)

@@ -12,7 +12,7 @@ import simba_lease as simba
 def change(url, password):
     user = ["acl", "setuser", "ada", "reset", "on", f">{password}", "~*", "&*", "+@all"]
     for command in user, ["client", "kill", "user", "ada"]:
-        subprocess.run(["redis-cli", "-u", url, *command], check=True, capture_output=True)
+        subprocess.run(["redis-cli", "-u", url.partition("?")[0], *command], check=True, capture_output=True)
     return url.replace("//", "//ada@")
 
 

@@ -181,7 +181,7 @@ def test_an_exit_amid_work_is_clean_and_frees_the_leases(script, connect, name):
 
 
 def test_a_rotated_password_is_read_from_the_url_file(url, name, tmp_path):
-    admin, file = redis.Redis.from_url(url), tmp_path / "url"
+    admin, file = redis.Redis.from_url(url.partition("?")[0]), tmp_path / "url"
 
     def rotate(password):
         file.write_text(url.replace("://", f"://{name}:{password}@"))

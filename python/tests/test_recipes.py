@@ -183,14 +183,15 @@ def test_the_recipe_for_tenants_is_part_of_the_example():
     assert SNIPPETS["service.py"] in (ROOT / "examples/tenants/service.py").read_text()
 
 
-def test_gunicorn_runs_each_tick_once_while_workers_are_killed(notes, spawn, listener, command, tmp_path):
+def test_gunicorn_runs_each_tick_once_while_workers_are_killed(notes, spawn, listener, command, url, tmp_path):
+    # The last token gives the number of terms.
+    counting = {"SIMBA_URL": url + "&tokens=counter"} if url.startswith("redis") else {}
     app = tmp_path / "flask_app.py"
     quick = app.read_text().replace('cron="0 3 * * *"', 'every=0.25, missed="last=1000"')
     app.write_text(quick.replace("simba.Client(", "simba.Client(lease=3, "))
     arguments = ["--workers=4", "--preload", f"--bind=fd://{listener.fileno()}", "--no-control-socket"]
-    server = spawn(
-        BIN / "gunicorn", "-c", "gunicorn.conf.py", *arguments, "flask_app:app", pass_fds=[listener.fileno()]
-    )
+    arguments += ["-c", "gunicorn.conf.py", "flask_app:app"]
+    server = spawn(BIN / "gunicorn", *arguments, pass_fds=[listener.fileno()], env=counting)
     assert post(listener, "/accounts/ada/charge") == 200
     killed = []
     for _ in range(3):
@@ -374,7 +375,7 @@ def test_fastapi_locks_each_account(notes, spawn, listener, connect):
 
 def test_a_celery_prefork_task_holds_a_lock(notes, spawn, url, command, tmp_path):
     (tmp_path / "hold").touch()
-    broker = {"CELERY_BROKER_URL": url, "C_FORCE_ROOT": "1"}
+    broker = {"CELERY_BROKER_URL": url.partition("?")[0], "C_FORCE_ROOT": "1"}
     arguments = ["--pool=prefork", "--concurrency=2", "--without-mingle", "--without-gossip"]
     worker = spawn(BIN / "celery", "-A", Path("tasks.py").stem, "worker", *arguments, env=broker)
     assert spawn(sys.executable, "-c", "import tasks; tasks.bill.delay('eve')", env=broker).wait() == 0

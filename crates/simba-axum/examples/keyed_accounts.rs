@@ -41,7 +41,7 @@ async fn charge(term: Term, email: String) -> String {
 #[tokio::main]
 async fn main() -> Result<(), Box<dyn Error>> {
     let simba = Simba::connect(&std::env::var("SIMBA_URL").unwrap_or_else(|_| "memory:".into())).await?;
-    simba.ready(Duration::from_secs(10)).await?;
+    simba.ready(Duration::from_secs(30)).await?;
     let listener = tokio::net::TcpListener::bind("127.0.0.1:3000").await?;
     // After SIGTERM, running requests finish and can still take locks.
     axum::serve(listener, app(simba.clone()))

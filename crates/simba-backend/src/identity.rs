@@ -10,7 +10,7 @@
 use alloc::{format, string::String};
 use core::{fmt, str::FromStr};
 
-use crate::{Effect, Failure, FailureKind};
+use crate::{Effect, Failure, FailureKind, RestartWait};
 
 /// The identity of a store: a random number of 128 bits.
 ///
@@ -77,13 +77,15 @@ pub struct Identity {
     pub place: String,
     /// The identity, and how the store got it.
     pub state: IdentityState,
+    /// The last such wait, which may be long over. `None` if the store never waits.
+    pub restart_wait: Option<RestartWait>,
 }
 
 impl Identity {
     /// Creates a reply.
     #[must_use]
     pub fn new(place: impl Into<String>, state: IdentityState) -> Self {
-        Self { place: place.into(), state }
+        Self { place: place.into(), state, restart_wait: None }
     }
 
     /// The store's identity, if it has one.

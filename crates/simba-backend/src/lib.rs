@@ -104,6 +104,7 @@ mod name;
 mod record;
 pub mod renewal;
 mod reply;
+mod restart_wait;
 mod schema;
 mod session;
 mod token;
@@ -134,6 +135,7 @@ pub use reply::{
     AcquireReport, Acquired, Forced, Grant, Held, HeldRecord, InspectQuery, Inspection, KeepAlive,
     LeaseRecord, Opened, Outcome, Owned, ReleaseReport, Released, Version, VersionStep,
 };
+pub use restart_wait::RestartWait;
 pub use schema::{MissingAdditions, MissingObjects, Schema, SchemaState};
 pub use session::{Owner, SessionId, SessionIdError};
 pub use token::{FencingToken, TokenError};

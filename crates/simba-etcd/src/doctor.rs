@@ -175,7 +175,9 @@ fn judge(
         ));
     }
 
-    findings.push(count(statuses.len(), members));
+    let is_silent = |why: &String| !why.contains("permission denied");
+    let silent = statuses.iter().filter(|(_, status)| status.as_ref().is_err_and(is_silent)).count();
+    findings.push(count(statuses.len(), silent, members));
     findings.extend(alarm(alarms));
     findings.push(Finding::ok(if config.broadcast {
         "waiting nodes are notified of releases and expiries"
@@ -255,7 +257,7 @@ fn compaction(first: &Result<RangeResponse, Status>) -> Option<Finding> {
     }
 }
 
-fn count(named: usize, members: Option<&MemberListResponse>) -> Finding {
+fn count(named: usize, silent: usize, members: Option<&MemberListResponse>) -> Finding {
     let Some(list) = members else {
         return Finding::new(
             Level::Note,
@@ -277,6 +279,14 @@ fn count(named: usize, members: Option<&MemberListResponse>) -> Finding {
         0 | 1 => {
             Finding::new(Level::Note, "one member: while it is down, no lease can be acquired or renewed", "")
         }
+        n if silent > 0 => Finding::new(
+            Level::Warn,
+            format!(
+                "{n} members, with {silent} not answering; at most {} more may fail",
+                ((n - 1) / 2).saturating_sub(silent)
+            ),
+            "start or replace those that do not answer",
+        ),
         n if named < n => Finding::new(
             Level::Note,
             format!("the URL lists {named} of {n} members; Simba never uses the others"),
@@ -406,9 +416,13 @@ mod tests {
         let silent = judge(&config(), &[("a".into(), Err("frozen".into()))], None, None);
         assert_eq!(worst(&silent), Level::Warn);
 
-        assert_eq!(count(3, Some(&members(3))).level, Level::Ok);
-        assert_eq!(count(2, Some(&members(3))).level, Level::Note);
-        assert_eq!(count(2, Some(&members(1))).level, Level::Warn, "two clusters that nobody has used yet");
-        assert_eq!(count(4, Some(&members(4))).level, Level::Note);
+        assert_eq!(count(3, 0, Some(&members(3))).level, Level::Ok);
+        assert_eq!(count(2, 0, Some(&members(3))).level, Level::Note);
+        assert_eq!(
+            count(2, 0, Some(&members(1))).level,
+            Level::Warn,
+            "two clusters that nobody has used yet"
+        );
+        assert_eq!(count(4, 0, Some(&members(4))).level, Level::Note);
     }
 }

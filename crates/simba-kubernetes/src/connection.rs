@@ -12,7 +12,7 @@ use std::{
     time::Duration,
 };
 
-use http::{HeaderMap, Method, Request, Response, StatusCode, header};
+use http::{HeaderMap, Method, Request, Response, StatusCode, Uri, header};
 use jiff::{Timestamp, fmt::rfc2822::DateTimeParser};
 use kube::{Client, Config, client::Body};
 use parking_lot::Mutex;
@@ -114,7 +114,13 @@ impl Connector {
             _ => transport::client(&login.config, &login.tls).map_err(unusable)?,
         };
         *known = Some((resets, client.clone()));
-        Ok(Connection { client, namespace: login.config.default_namespace.clone(), place: self.place() })
+        let Config { default_namespace, proxy_url, .. } = &login.config;
+        Ok(Connection {
+            client,
+            namespace: default_namespace.clone(),
+            proxy: proxy_url.clone(),
+            place: self.place(),
+        })
     }
 
     /// Sends a request with credentials that the server accepts. A path without a leading slash is relative
@@ -222,6 +228,7 @@ fn connect(ours: KubernetesConfig, first: &OnceLock<KubernetesConfig>) -> Result
 pub(crate) struct Connection {
     client: Client,
     namespace: String,
+    proxy: Option<Uri>,
     pub(crate) place: String,
 }
 
@@ -266,7 +273,10 @@ impl Connection {
     }
 
     pub(crate) fn broken(&self, error: &kube::Error) -> Failure {
-        let text: String = with_sources(format!("{}: {error}", self.place), error);
+        // The proxy's URL may have a password.
+        let proxy = self.proxy.as_ref().and_then(|url| url.authority()?.as_str().rsplit('@').next());
+        let proxy = proxy.map_or_else(String::new, |proxy| format!(", through the proxy {proxy}"));
+        let text: String = with_sources(format!("{}{proxy}: {error}", self.place), error);
         // The HTTP client has no other way to say that it has sent nothing.
         let is_unsent: bool = successors(Some(error as &dyn Error), |error| (*error).source())
             .any(|error| error.to_string().contains("(Connect)"));
@@ -385,6 +395,20 @@ mod tests {
                 );
             }
         }
+    }
+
+    #[tokio::test]
+    async fn a_failed_tunnel_names_the_proxy_without_its_password() {
+        let directory = Directory::new(None);
+        let connector = write_kubeconfig(&directory, "prod", &serde_json::json!({ "token": "any" }));
+        let proxy = format!("127.0.0.1:{}", simba_services::free_port());
+        let file = std::fs::read_to_string(directory.join("config")).unwrap();
+        let through = format!(r#""proxy-url":"http://ada:canary@{proxy}","server""#);
+        std::fs::write(directory.join("config"), file.replace(r#""server""#, &through)).unwrap();
+
+        let message = connector.request(Method::GET, "a", None).await.map(drop).unwrap_err().message;
+        assert!(message.contains(&format!("through the proxy {proxy}: ")), "{message}");
+        assert!(!message.contains("canary"), "{message}");
     }
 
     #[test]

@@ -183,9 +183,8 @@ impl<S: ObjectStore> Protocol<S> {
         let took: Duration = self.now().saturating_sub(sent);
         self.close(call, session).await.and(read)?;
 
-        let tombstone = Session { state: State::Ended, owner, lease, renewed: 0, notes: Vec::new() };
         if !self.store.features().obeys_conditions
-            && let Some(finding) = self.race(call, &tombstone).await?
+            && let Some(finding) = self.examine_races(call, &owner).await?
         {
             return Ok(finding);
         }

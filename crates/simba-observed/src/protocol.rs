@@ -8,7 +8,7 @@ use std::{
 
 use parking_lot::Mutex;
 use simba_backend::{Failure, SessionId};
-use tokio::sync::Notify;
+use tokio::sync::{Notify, OnceCell};
 
 use crate::{
     Host, ObjectStore,
@@ -32,6 +32,8 @@ pub(crate) struct Node {
     pub(crate) observations: Mutex<Observations>,
     /// The store has passed the test of its conditions.
     pub(crate) is_probed: AtomicBool,
+    /// The result of the test of simultaneous writes.
+    pub(crate) is_racy: OnceCell<bool>,
     pub(crate) next_sweep: Mutex<Duration>,
     /// `None` until this node uses a keyed lock.
     pub(crate) next_keyed_sweep: Mutex<Option<Duration>>,
@@ -42,12 +44,13 @@ pub(crate) struct Node {
 }
 
 impl Node {
-    pub(crate) fn new(host: impl Host, is_probed: bool) -> Self {
+    pub(crate) fn new(host: impl Host, obeys_conditions: bool) -> Self {
         Self {
             host: Box::new(host),
             sessions: Mutex::default(),
             observations: Mutex::default(),
-            is_probed: AtomicBool::new(is_probed),
+            is_probed: AtomicBool::new(obeys_conditions),
+            is_racy: OnceCell::new_with(obeys_conditions.then_some(false)),
             next_sweep: Mutex::default(),
             next_keyed_sweep: Mutex::default(),
             redials: Notify::new(),

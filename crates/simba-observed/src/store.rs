@@ -127,7 +127,7 @@ pub struct Features {
     /// The least time between two attempts for a lease. The default is one second.
     pub min_poll_interval: Duration,
     /// Every server of this kind obeys the conditions of writes. Otherwise each process tests that with three
-    /// more writes, and the doctor also with simultaneous ones.
+    /// more writes, and the first ones on a store also with simultaneous writes.
     pub obeys_conditions: bool,
 }
 

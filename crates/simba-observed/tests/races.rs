@@ -1,4 +1,4 @@
-//! The doctor's races, on objects in memory whose writes have a flaw. `simba-bucket` runs them on real
+//! The races of the doctor and of the first nodes, on objects in memory whose writes have a flaw. `simba-bucket` runs them on real
 //! servers.
 
 mod support;
@@ -7,7 +7,7 @@ use std::{
     collections::BTreeSet,
     future::pending,
     sync::{
-        Mutex,
+        Arc, Mutex,
         atomic::{AtomicU32, Ordering::Relaxed},
     },
     time::Duration,
@@ -30,13 +30,14 @@ enum Overlap {
     Throttles,
     RefusesBoth,
     Hangs,
+    RefusesSlowly,
 }
 
 #[derive(Debug, Default)]
 struct Server {
     overlap: Overlap,
     obeys_conditions: bool,
-    objects: Objects,
+    objects: Arc<Objects>,
     in_progress: AtomicU32,
     overlaps: AtomicU32,
     /// The bodies of the writes that overlapped.
@@ -78,6 +79,10 @@ impl ObjectStore for Server {
         let skips_check = match self.overlap {
             Overlap::Throttles if is_second => {
                 return Err(Failure::new(FailureKind::Busy, Effect::None, "slow down"));
+            }
+            Overlap::RefusesSlowly if is_second => {
+                sleep(Duration::from_secs(2)).await;
+                false
             }
             Overlap::Hangs if is_second => pending().await,
             Overlap::RefusesBoth if self.overlaps.load(Relaxed) > overlaps_before => return Ok(None),
@@ -138,13 +143,61 @@ async fn a_race_without_a_winner_or_an_end_is_only_a_note() {
     }
 }
 
-#[tokio::test(start_paused = true)]
-async fn neither_a_node_nor_a_store_that_obeys_conditions_races() {
-    let bucket = Observed::new(Server::default());
-    bucket.open(LEASE, &owner(), PLENTY).await.unwrap();
+/// A new process on these objects.
+fn process(objects: &Arc<Objects>, overlap: Overlap) -> Observed<Server> {
+    Observed::new(Server { overlap, objects: Arc::clone(objects), ..Server::default() })
+}
 
+/// Starts a process within the default connect timeout. Returns how many races it has run.
+async fn races_of_a_start(objects: &Arc<Objects>, overlap: Overlap) -> Result<u32, Failure> {
+    let node = process(objects, overlap);
+    node.open(LEASE, &owner(), Duration::from_secs(10)).await?;
+    Ok(node.store().overlaps.load(Relaxed) / 3)
+}
+
+// Guarantee: A bucket server that is seen to accept two simultaneous writes is refused, until it passes the
+// doctor's test.
+#[tokio::test(start_paused = true)]
+async fn nodes_refuse_a_racy_server_until_it_passes_the_doctor() {
+    for flaw in [Overlap::AcceptsCreate, Overlap::AcceptsUpdate] {
+        let objects = Arc::default();
+
+        // The second process would not see the race.
+        for overlap in [flaw, Overlap::ChecksAgain] {
+            let refused = races_of_a_start(&objects, overlap).await.unwrap_err();
+            assert!(
+                refused.kind == FailureKind::Unsuitable && refused.message.contains("a race"),
+                "{refused}"
+            );
+            // Its session is closed in the background.
+            sleep(PLENTY).await;
+        }
+
+        process(&objects, Overlap::ChecksAgain).examine(PLENTY).await;
+        assert_eq!(races_of_a_start(&objects, Overlap::ChecksAgain).await, Ok(10));
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn nodes_share_the_races_of_a_store_and_none_waits_long() {
+    for (overlap, expected) in [
+        (Overlap::ChecksAgain, [10, 0, 0, 0, 0, 0]),
+        (Overlap::RefusesSlowly, [2, 2, 2, 2, 2, 0]),
+        (Overlap::RefusesBoth, [40, 0, 0, 0, 0, 0]),
+        (Overlap::Hangs, [1; 6]),
+    ] {
+        let objects = Arc::default();
+        for races in expected {
+            assert_eq!(races_of_a_start(&objects, overlap).await, Ok(races), "{overlap:?}");
+        }
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_store_that_obeys_conditions_is_not_raced() {
     let kubernetes = Observed::new(Server { obeys_conditions: true, ..Server::default() });
+    kubernetes.open(LEASE, &owner(), PLENTY).await.unwrap();
     kubernetes.examine(PLENTY).await;
 
-    assert_eq!([bucket, kubernetes].map(|backend| backend.store().overlaps.load(Relaxed)), [0, 0]);
+    assert_eq!(kubernetes.store().overlaps.load(Relaxed), 0);
 }

@@ -11,11 +11,11 @@ use std::{
 
 use redis::{Cmd, FromRedisValue, RedisWrite, Value};
 use simba_backend::{
-    AcquireReport, Acquired, Backend, Capabilities, Claim, Claimed, Claims, Examination, Failure,
-    FailureKind, FencingToken, Forced, ForgetQuery, Forgotten, Grant, GuardedClaim, HintSink, Identity,
-    IdentityState, IfRecords, InspectQuery, Inspection, KeepAlive, LeaseName, Opened, Owner, PlannedInstant,
-    Profile, RecordKind, RecordPage, RecordQuery, RecordVersion, RecordWrite, ReleaseReport, Released,
-    Repeat, Schema, SessionId, StoreId, Version,
+    AcquireReport, Acquired, Backend, Capabilities, Claim, Claimed, Claims, Effect, Examination, Failure,
+    FailureKind, FencingToken, Finding, Forced, ForgetQuery, Forgotten, Grant, GuardedClaim, HintSink,
+    Identity, IdentityState, IfRecords, InspectQuery, Inspection, KeepAlive, LeaseName, Opened, Owner,
+    PlannedInstant, Profile, RecordKind, RecordPage, RecordQuery, RecordVersion, RecordWrite, ReleaseReport,
+    Released, Repeat, RestartWait, Schema, SessionId, StoreId, Version,
 };
 use simba_store::{
     Deadline, Link, Need, Pool, Stays, after_password, again_if_cut, lease_micros, new_session_id,
@@ -52,7 +52,6 @@ struct Inner {
     /// another.
     pool: ConnectionPool,
     channel: Arc<NotifyChannel>,
-    has_checked_eviction: AtomicBool,
 }
 
 impl fmt::Debug for RedisBackend {
@@ -95,16 +94,7 @@ impl RedisBackend {
         let pool = Pool::new(&connector, Stays::Long);
         let prefix = config.prefix();
         let scripts = Scripts::new();
-        Ok(Self(Arc::new(Inner {
-            config,
-            prefix,
-            scripts,
-            link,
-            nodes,
-            pool,
-            channel,
-            has_checked_eviction: AtomicBool::new(false),
-        })))
+        Ok(Self(Arc::new(Inner { config, prefix, scripts, link, nodes, pool, channel })))
     }
 
     /// The configuration.
@@ -133,7 +123,7 @@ impl RedisBackend {
             Tokens::Counter => "counter",
             Tokens::Clock => "clock",
         });
-        call.arg(channel.map_or("", String::as_str)).arg(once.len());
+        call.arg(channel.map_or("", String::as_str)).arg(once.len()).arg(self.0.config.restart_wait);
         for name in once.iter().chain(names) {
             call.arg(name.as_str());
         }
@@ -142,6 +132,10 @@ impl RedisBackend {
     }
 
     fn acquired(&self, answer: Value) -> Result<Acquired, Failure> {
+        if answer == Value::Int(0) {
+            return Err(self.restart_wait());
+        }
+
         let answer = self.parsed(replies::acquired(answer))?;
         Ok(self.doubts_master_if(answer == Acquired::Expired, answer))
     }
@@ -165,12 +159,15 @@ impl RedisBackend {
         again_if_cut(limit, |limit| self.run(script, call, limit)).await
     }
 
-    /// Warns once, at the first session.
-    async fn check_eviction(&self, limit: Duration) {
-        if !self.0.has_checked_eviction.load(Ordering::Relaxed) {
-            let was_reached = cache::warn_of_eviction(&self.0.config, &self.0.pool, limit).await;
-            self.0.has_checked_eviction.fetch_or(was_reached, Ordering::Relaxed);
-        }
+    /// The failure of each acquire during the wait of `restart.lua`.
+    fn restart_wait(&self) -> Failure {
+        let text = format!(
+            "{} has just been started or flushed, and grants no lease for one lease duration, because owners that it \
+             has forgotten may still be working; for a test server, or one that syncs every write, add \
+             restart_wait=off to the URL's parameters",
+            self.0.config.display_name()
+        );
+        Failure::new(FailureKind::Busy, Effect::None, text)
     }
 
     /// If a session is over, another server than the one that opened it may have answered.
@@ -213,8 +210,11 @@ impl Backend for RedisBackend {
         call.arg(session.to_string()).arg(micros);
         call.arg(owner.node.as_str()).arg(owner.host.as_str()).arg(owner.pid).arg(&owner.version);
 
-        let (opened, ()) = tokio::join!(self.run::<i64>(script, &call, limit), self.check_eviction(limit));
-        opened?;
+        if let Some(policy) = self.run::<Option<String>>(script, &call, limit).await? {
+            let Finding { text, advice, .. } = cache::evicts(&policy);
+            let text = format!("{}: {text}; {advice}", self.0.config.display_name());
+            return Err(Failure::new(FailureKind::Unsuitable, Effect::None, text));
+        }
 
         let granted = Duration::from_micros(micros);
         Ok(Opened { session, granted, remaining: granted })
@@ -526,8 +526,6 @@ impl Backend for RedisBackend {
     }
 
     async fn examine(&self, limit: Duration) -> Examination {
-        self.0.has_checked_eviction.store(true, Ordering::Relaxed);
-
         let config = &self.0.config;
         after_password(&config.password_source, limit, |limit| doctor::examine(config, &self.0.pool, limit))
             .await
@@ -561,8 +559,8 @@ impl Backend for RedisBackend {
         let script = &self.0.scripts.identify;
         let deadline = Deadline::after(limit);
         let mut call = self.call(script);
-        call.arg(new.map_or_else(String::new, |id| id.to_string()));
-        let (found, is_empty) = self.run(script, &call, limit).await?;
+        call.arg(new.map_or_else(String::new, |id| id.to_string())).arg(self.0.config.restart_wait);
+        let (found, is_empty, since_restart): (_, _, Option<i64>) = self.run(script, &call, limit).await?;
         let state = IdentityState::of(self.parsed(identity::parse(found))?, new, is_empty);
         let split = identity::compare_hosts(
             &self.0.config,
@@ -571,7 +569,10 @@ impl Backend for RedisBackend {
             deadline.left() / 2,
         )
         .await;
-        Ok(simba_store::identity(identity::place(&self.0.config), state, split))
+
+        let mut identity = simba_store::identity(identity::place(&self.0.config), state, split);
+        identity.restart_wait = since_restart.map(|micros| RestartWait::new(micros, self.restart_wait()));
+        Ok(identity)
     }
 
     async fn watch(&self, sink: HintSink) -> Failure {

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use redis::{InfoDict, RedisResult};
+use redis::RedisResult;
 use simba_backend::{Finding, Level};
 
 use crate::{
@@ -16,28 +16,15 @@ const PAGES: usize = 10;
 
 const OWN_DATABASE: &str = "give Simba a database number or a server that nobody clears";
 
-/// The finding about a policy other than `noeviction`.
+/// The finding about an `allkeys` policy on a server with a memory limit.
 pub(crate) fn evicts(policy: &str) -> Finding {
     let text = format!(
-        "the server evicts keys when its memory is full (maxmemory-policy {policy}), and may then grant a lease twice"
+        "the server evicts any key when its memory is full (maxmemory-policy {policy}), and would then grant a lease twice"
     );
-    Finding::new(Level::Warn, text, "set maxmemory-policy noeviction, or use another server for leases")
-}
-
-/// Logs a warning if the server evicts keys. Returns `false` if the server was not reached.
-pub(crate) async fn warn_of_eviction(config: &RedisConfig, pool: &ConnectionPool, limit: Duration) -> bool {
-    // Managed servers refuse CONFIG, and some users may not run INFO either.
-    let ask = |mut connection: Commands| async move {
-        Ok(redis::cmd("INFO").arg("memory").query_async::<InfoDict>(&mut connection).await.ok())
-    };
-    let Ok(info) = call(pool, limit, ask).await else { return false };
-
-    let policy: Option<String> = info.and_then(|info| info.get("maxmemory_policy"));
-    if let Some(policy) = policy.filter(|policy| policy != "noeviction") {
-        let Finding { text, advice, .. } = evicts(&policy);
-        tracing::warn!("{}: {text}; {advice}", config.display_name());
-    }
-    true
+    Finding::fail(
+        text,
+        "set maxmemory-policy to noeviction or volatile-lru, or use another server for leases",
+    )
 }
 
 /// Looks for keys of other programs. It names none, because a key may hold a secret.

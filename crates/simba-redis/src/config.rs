@@ -6,11 +6,11 @@ use simba_store::{Destination, Endpoint, Password, Tls, credentials::PasswordSou
 /// How the store chooses a new token.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Tokens {
-    /// The last token plus one.
-    #[default]
+    /// The last token plus one. Such tokens repeat after the server has lost writes.
     Counter,
     /// The server's time in microseconds, or the last token plus one if that is higher. Such tokens rise even
     /// if the server has lost writes, unless its clock is behind by more than the length of a term.
+    #[default]
     Clock,
 }
 
@@ -27,7 +27,7 @@ pub(crate) enum Topology {
 /// ```
 /// use simba_redis::{RedisConfig, Tokens};
 ///
-/// let config = RedisConfig::from_url("redis://app:secret@leases.example:6380/2")?.tokens(Tokens::Clock);
+/// let config = RedisConfig::from_url("redis://app:secret@leases.example:6380/2")?.tokens(Tokens::Counter);
 /// assert!(!format!("{config:?}").contains("secret"));
 /// # Ok::<(), simba_redis::UrlError>(())
 /// ```
@@ -44,6 +44,7 @@ pub struct RedisConfig {
     pub(crate) prefix: String,
     pub(crate) namespace: Option<Namespace>,
     pub(crate) tokens: Tokens,
+    pub(crate) restart_wait: bool,
     pub(crate) broadcast: bool,
 }
 
@@ -62,6 +63,7 @@ impl RedisConfig {
             password: _,
             password_source: _,
             tokens: _,
+            restart_wait: _,
             broadcast: _,
         } = self;
 
@@ -79,6 +81,13 @@ impl RedisConfig {
     /// Sets how the store chooses tokens.
     pub const fn tokens(mut self, tokens: Tokens) -> Self {
         self.tokens = tokens;
+        self
+    }
+
+    /// Sets whether the store grants no lease for one lease duration after a restart or a flush of the server.
+    /// It is on by default. Turn it off only for a test server, or one that syncs every write.
+    pub const fn restart_wait(mut self, on: bool) -> Self {
+        self.restart_wait = on;
         self
     }
 

@@ -65,8 +65,8 @@ async fn examine_store(config: &Arc<RedisConfig>, pool: &ConnectionPool, limit: 
 
     let facts = call(pool, deadline.left(), facts).await.unwrap_or_else(|failure| {
         findings.push(Finding::new(
-            Level::Note,
-            format!("cannot read the server's settings: {}", failure.message),
+            Level::Warn,
+            format!("cannot read the server's settings, or notice its restarts: {}", failure.message),
             "grant the user the ACL permissions +info and +config|get",
         ));
         Facts::default()
@@ -100,7 +100,8 @@ impl Facts {
 }
 
 /// The settings that matter, and what `INFO` says of each for users that may not read settings.
-const SETTINGS: [&str; 4] = ["maxmemory-policy", "appendonly", "appendfsync", "min-replicas-to-write"];
+const SETTINGS: [&str; 5] =
+    ["maxmemory-policy", "appendonly", "appendfsync", "min-replicas-to-write", "min-replicas-max-lag"];
 
 async fn facts(mut connection: Commands) -> Result<Facts, RedisError> {
     let text: String = redis::cmd("INFO").query_async(&mut connection).await?;
@@ -171,9 +172,16 @@ fn judge(config: &RedisConfig, facts: &Facts) -> Vec<Finding> {
     });
 
     findings.push(match facts.get("maxmemory-policy") {
-        "noeviction" => Finding::ok("the server never evicts keys (maxmemory-policy noeviction)"),
         "" => unseen("whether the server evicts keys when its memory is full", "maxmemory-policy noeviction"),
-        policy => cache::evicts(policy),
+        policy if policy.starts_with("allkeys") && facts.get("maxmemory") != "0" => cache::evicts(policy),
+        policy if policy.starts_with("allkeys") => Finding::new(
+            Level::Note,
+            format!(
+                "the server has no memory limit; with one, Simba would refuse its maxmemory-policy {policy}"
+            ),
+            "",
+        ),
+        policy => Finding::ok(format!("the server never evicts leases (maxmemory-policy {policy})")),
     });
     findings.push(judge_log(config, facts));
     findings.extend(judge_replicas(facts));
@@ -199,8 +207,16 @@ fn judge(config: &RedisConfig, facts: &Facts) -> Vec<Finding> {
 /// A failover promotes one replica, and the others must still satisfy `min-replicas-to-write`. Without that
 /// setting a deposed master keeps granting leases, so the advice is never to lower it.
 fn judge_replicas(facts: &Facts) -> Option<Finding> {
-    let replicas = facts.number("connected_slaves");
+    // The server counts only replicas that are online and not behind.
+    let replicas =
+        facts.get("min_slaves_good_slaves").parse().unwrap_or_else(|_| facts.number("connected_slaves"));
     let needed = facts.number("min-replicas-to-write");
+
+    if needed > 0 && facts.get("min-replicas-max-lag") == "0" {
+        let text = "min-replicas-max-lag 0 turns min-replicas-to-write off, so a master that loses its replicas still accepts writes";
+        let advice = "set min-replicas-max-lag to at least 1, and below the lease duration, on every server";
+        return Some(Finding::new(Level::Warn, text, advice));
+    }
 
     if needed == 0 {
         let text = "a master that loses its replicas still accepts writes, and a failover loses them";
@@ -210,7 +226,7 @@ fn judge_replicas(facts: &Facts) -> Option<Finding> {
 
     let when = if replicas < needed { "now" } else { "after a failover" };
     let text = format!(
-        "too few replicas to accept writes {when}: the master has {replicas}, and min-replicas-to-write is {needed}"
+        "too few replicas to accept writes {when}: the master has {replicas} in sync, and min-replicas-to-write is {needed}"
     );
     let advice = format!("run at least {} replicas, because a failover promotes one of them", needed + 1);
     (facts.get("role") == "master" && replicas <= needed).then(|| Finding::new(Level::Warn, text, advice))
@@ -236,8 +252,11 @@ fn judge_log(config: &RedisConfig, facts: &Facts) -> Finding {
                 Tokens::Counter => {
                     "the server has no append-only file, so tokens may restart at 1 after a restart"
                 }
+                Tokens::Clock if config.restart_wait => {
+                    "the server has no append-only file, so after a crash schedules may repeat runs and lose their history"
+                }
                 Tokens::Clock => {
-                    "the server has no append-only file, so a crash may give a lease a second owner"
+                    "the server has no append-only file, so with restart_wait=off a crash may give a lease a second owner"
                 }
             },
             format!("set appendonly yes with appendfsync always{or_clock}"),
@@ -303,16 +322,31 @@ mod tests {
         let managed = [("maxmemory_policy", "noeviction"), ("aof_enabled", "1")];
         let managed = said("redis://h", &managed, &[]);
         assert!(managed.contains("never evicts") && managed.contains("cannot see when"), "{managed}");
-        let evicts = said("redis://h", &[("maxmemory_policy", "volatile-lru")], &[]);
-        assert!(evicts.contains("evicts keys when its memory is full"), "{evicts}");
+    }
+
+    #[test]
+    fn only_a_policy_that_can_evict_leases_fails() {
+        for (policy, limit, fails) in
+            [("volatile-lru", "9", false), ("allkeys-lru", "0", false), ("allkeys-lfu", "9", true)]
+        {
+            let said = said("redis://h", &[("maxmemory_policy", policy), ("maxmemory", limit)], &[]);
+            assert_eq!(said.contains("Fail"), fails, "{said}");
+        }
+    }
+
+    #[test]
+    fn replicas_that_are_behind_do_not_count() {
+        let info = [("role", "master"), ("connected_slaves", "2"), ("min_slaves_good_slaves", "0")];
+        let said = said("redis://h", &info, &[]);
+        assert!(said.contains("too few replicas to accept writes now"), "{said}");
     }
 
     #[test]
     fn no_advice_names_what_is_set() {
         let synced = [("appendonly", "yes"), ("appendfsync", "everysec")];
-        for url in ["redis://h", "redis://h?tokens=clock"] {
+        for url in ["redis://h", "redis://h?tokens=counter"] {
             assert!(!said(url, &[], &synced).contains("appendonly yes"), "{url}");
         }
-        assert!(!said("redis://h?tokens=clock", &[], &[("appendonly", "no")]).contains("use tokens=clock"));
+        assert!(!said("redis://h", &[], &[("appendonly", "no")]).contains("use tokens=clock"));
     }
 }

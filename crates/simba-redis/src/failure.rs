@@ -192,7 +192,7 @@ const fn of_code(code: Option<&str>) -> (FailureKind, &'static str) {
         b"NOAUTH" | b"WRONGPASS" => (FailureKind::Denied, LOGIN),
         b"OOM" => (
             FailureKind::Busy,
-            "the server is out of memory: raise maxmemory, and keep the policy noeviction",
+            "the server is out of memory: raise maxmemory, or delete data of other programs",
         ),
         b"NOREPLICAS" => (FailureKind::Busy, "retrying; start or add a replica if this persists"),
         b"MISCONF" | b"BUSY" | b"UNKILLABLE" => (FailureKind::Busy, "retrying"),

@@ -11,12 +11,14 @@
 //! * **Atomic calls.** Each call runs one script, and Redis runs one script at a time. The script reads the
 //!   server's clock. A session is a hash with its expiry. The first script that finds it expired deletes it,
 //!   so a clock that steps back cannot revive it.
-//! * **Tokens** are in one hash for all leases, which never expires. `tokens=counter` adds one to the last
-//!   token. `tokens=clock` uses the server's time in microseconds if that is higher, so tokens rise even
-//!   after a failover or an eviction has lost writes. Tokens are strings in the scripts, because Lua rounds
-//!   large numbers.
+//! * **Tokens** are in one hash for all leases, which never expires. A token is the server's time in
+//!   microseconds, or the last token plus one if that is higher, so tokens rise even after the server has lost
+//!   writes. `tokens=counter` always adds one. Tokens are strings in the scripts, because Lua rounds large
+//!   numbers.
+//! * **Lost data.** After a restart or a flush, the server grants nothing for one lease duration. No key that
+//!   records an owner has a time to live, and a server that may evict other keys opens no session.
 //! * **A session's leases** are fields of its own hash, and the fields give its version. So the next
-//!   keep-alive also notices a change made with `redis-cli`, and the loss of all records by an eviction.
+//!   keep-alive also notices a change made with `redis-cli`, and the loss of all records.
 //! * **Releases** are published by the script that makes them.
 //!
 //! # Connections
@@ -26,10 +28,9 @@
 //! and no other call.
 //!
 //! # Limits
-//! Replication is asynchronous, so a failover can lose the last writes. Redis may then grant a lease twice,
-//! with the same token if tokens are counted. With `tokens=clock` the tokens differ, and a resource that
-//! checks them stays safe. A step of the server's wall clock shifts every lease's expiry. `simba doctor`
-//! reports what applies to a server.
+//! Replication is asynchronous, so a failover can lose the last writes. Redis may then grant a lease twice.
+//! The two tokens differ unless they are counted, so a resource that checks them stays safe. A step of the
+//! server's wall clock shifts every lease's expiry. `simba doctor` reports what applies to a server.
 
 mod admin;
 mod backend;

@@ -44,6 +44,7 @@ impl Scripts {
         let prelude = include_str!("scripts/prelude.lua");
         let keys = include_str!("scripts/keyed.lua");
         let token = include_str!("scripts/token.lua");
+        let restart = include_str!("scripts/restart.lua");
         let record = include_str!("scripts/record.lua");
         let claim = include_str!("scripts/claim.lua");
         let acquire = include_str!("scripts/acquire.lua");
@@ -55,9 +56,9 @@ impl Scripts {
         Self {
             open: keyed(include_str!("scripts/open.lua")),
             keep_alive: keyed(include_str!("scripts/keep_alive.lua")),
-            acquire: keyed(&format!("{token}\n{acquire}")),
+            acquire: keyed(&format!("{token}\n{restart}\n{acquire}")),
             acquire_and_read: keyed(&format!(
-                "{token}\nlocal function acquire()\n{acquire}\nend\n{and_read}"
+                "{token}\n{restart}\nlocal function acquire()\n{acquire}\nend\n{and_read}"
             )),
             leave_queues: make(include_str!("scripts/leave_queues.lua")),
             release: keyed(include_str!("scripts/release.lua")),
@@ -74,7 +75,7 @@ impl Scripts {
             claims_of: make(include_str!("scripts/claims_of.lua")),
             records_of: make(include_str!("scripts/records_of.lua")),
             inspect: keyed(include_str!("scripts/inspect.lua")),
-            identify: make(include_str!("scripts/identify.lua")),
+            identify: make(&[restart, include_str!("scripts/identify.lua")].concat()),
         }
     }
 }

@@ -455,7 +455,7 @@ fn sync_without_delay(master: &Redis) {
 // Sentinels and Cluster nodes tell clients the servers' own addresses, which bypass any proxy.
 impl Store for Sentinels {
     fn url_of(&self, _: usize) -> String {
-        format!("{}?tokens=clock", self.url())
+        self.url()
     }
 
     fn processes(&self) -> Vec<&Process> {
@@ -483,7 +483,7 @@ impl Store for Sentinels {
 
 impl Store for Cluster {
     fn url_of(&self, _: usize) -> String {
-        format!("{}?tokens=clock", self.url())
+        self.url()
     }
 
     fn processes(&self) -> Vec<&Process> {

@@ -125,9 +125,16 @@ impl Redis {
         assert_eq!(self.cli(&["flushall"]), "OK");
     }
 
-    /// The URL.
+    /// The URL, without the wait after a start.
     #[must_use]
     pub fn url(&self) -> String {
+        let separator = if self.tls.is_some() { '&' } else { '?' };
+        format!("{}{separator}restart_wait=off", self.default_url())
+    }
+
+    /// The URL as a newcomer writes it. Older releases and other clients accept only this one.
+    #[must_use]
+    pub fn default_url(&self) -> String {
         match &self.tls {
             None => format!("redis://127.0.0.1:{}", self.port),
             Some(ca) => format!("rediss://127.0.0.1:{}?ca={ca}", self.port),
@@ -249,7 +256,7 @@ impl Sentinels {
     #[must_use]
     pub fn url(&self) -> String {
         let hosts: Vec<_> = self.ports().iter().map(|port| format!("127.0.0.1:{port}")).collect();
-        format!("redis+sentinel://{}/main", hosts.join(","))
+        format!("redis+sentinel://{}/main?restart_wait=off", hosts.join(","))
     }
 
     /// The port of the current master, as the first Sentinel has it.
@@ -357,7 +364,7 @@ impl Cluster {
     #[must_use]
     pub fn url(&self) -> String {
         let hosts: Vec<_> = self.servers.iter().take(3).map(|s| format!("127.0.0.1:{}", s.port)).collect();
-        format!("redis+cluster://{}", hosts.join(","))
+        format!("redis+cluster://{}?restart_wait=off", hosts.join(","))
     }
 
     /// The current master of a key's slot.

@@ -5,7 +5,6 @@
 
 mod auth;
 mod server;
-mod throttle;
 
 use std::sync::OnceLock;
 
@@ -18,6 +17,7 @@ use axum::{
 use hyper::service::Service;
 use hyper_util::service::TowerToHyperService;
 use simba::Simba;
+use simba_axum::Access;
 
 pub(crate) use server::Server;
 
@@ -28,8 +28,8 @@ use crate::{
     settings::Settings,
 };
 
-/// The routes of this process's client, once it has one. Empty if nobody listens.
-static ROUTES: OnceLock<OnceLock<Router>> = OnceLock::new();
+/// Who may read, and the routes of this process's client once it has one. Empty if nobody listens.
+static ROUTES: OnceLock<(Access, OnceLock<Router>)> = OnceLock::new();
 
 /// Opens the address for the page, if the user wants one, and serves it on a thread of its own from now on.
 pub(crate) fn begin(args: &ListenArgs, settings: &Settings) -> Result<(), Exit> {
@@ -43,14 +43,14 @@ pub(crate) fn begin(args: &ListenArgs, settings: &Settings) -> Result<(), Exit> 
     };
     let server = Server::open(address, &args.login, settings)?;
     log::info(format!("serving health checks, metrics and the web UI at {}", server.url()));
-    let routes = ROUTES.get_or_init(OnceLock::new);
+    let (_, routes) = ROUTES.get_or_init(|| (server.access.clone(), OnceLock::new()));
     server.run_alone(Router::new().fallback(move |request: Request| answer(routes, request)))
 }
 
 /// Serves the page of this client, if somebody listens.
 pub(crate) fn follow(client: &Simba) {
-    if let Some(routes) = ROUTES.get() {
-        routes.get_or_init(|| simba_axum::router(client));
+    if let Some((access, routes)) = ROUTES.get() {
+        routes.get_or_init(|| simba_axum::router(client, access.clone()));
     }
 }
 

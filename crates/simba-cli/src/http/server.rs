@@ -22,9 +22,10 @@ use hyper_util::{
     rt::{TokioIo, TokioTimer},
     service::TowerToHyperService,
 };
+use simba_axum::Access;
 use tokio::{runtime::Builder, sync::Semaphore, time::sleep};
 
-use super::auth::Auth;
+use super::auth::access;
 use crate::{
     address::Address,
     args::LoginArgs,
@@ -53,12 +54,12 @@ const ACCEPT_BACKOFF: Duration = Duration::from_millis(100);
 pub(crate) struct Server {
     listener: TcpListener,
     address: SocketAddr,
-    auth: Auth,
+    pub(crate) access: Access,
 }
 
 impl Server {
     pub(crate) fn open(address: Address, login: &LoginArgs, settings: &Settings) -> Result<Self, Exit> {
-        let auth = Auth::new(address, login, settings)?;
+        let access = access(address, login, settings)?;
         let open = || {
             let listener = TcpListener::bind(address.0)?;
             listener.set_nonblocking(true)?;
@@ -75,7 +76,7 @@ impl Server {
             };
             Exit::new(code, format!("cannot listen on {address}: {error}{advice}"))
         })?;
-        Ok(Self { listener, address, auth })
+        Ok(Self { listener, address, access })
     }
 
     /// Where a person on this host finds the page.
@@ -97,7 +98,7 @@ impl Server {
     /// Serves requests as long as the future is polled.
     pub(crate) async fn run(self, routes: Router) -> io::Result<()> {
         let listener = tokio::net::TcpListener::from_std(self.listener)?;
-        let routes = TowerToHyperService::new(self.auth.protect(routes));
+        let routes = TowerToHyperService::new(routes);
         let free = Arc::new(Semaphore::new(MAX_CONNECTIONS));
 
         loop {

@@ -306,7 +306,8 @@ fn backdate_the_alerts(sandbox: &CliSandbox, millis: u64) {
 
 #[cfg(feature = "server-tests")]
 fn allow_the_login(server: &simba_services::Redis) {
-    let add_user = ["-u", &server.url(), "acl", "setuser", "app", "on", ">secret", "~*", "&*", "+@all"];
+    let add_user =
+        ["-u", &server.default_url(), "acl", "setuser", "app", "on", ">secret", "~*", "&*", "+@all"];
     assert!(std::process::Command::new("redis-cli").args(add_user).output().unwrap().status.success());
 }
 

@@ -36,6 +36,9 @@ fn the_history_has_standard_error_only_with_the_flag() {
         "{table}"
     );
 
+    trigger(&["--history-stderr"], "echo 'no https://app:pw@rates.example/v1?key=k' >&2; exit 3");
+    assert_eq!(last_run(&sandbox, "failed")["stderr"], "no https://***@rates.example/v1?***");
+
     trigger(&["--max-run", "50ms"], "exec sleep 600");
     last_run(&sandbox, "timed_out");
 }

@@ -16,7 +16,7 @@ fn change(server: &Redis, password: &str) {
 }
 
 fn url(server: &Redis, password: &str) -> String {
-    format!("redis://ada:{password}@127.0.0.1:{}", server.port())
+    server.url().replace("//", &format!("//ada:{password}@"))
 }
 
 mod on_redis {

@@ -119,7 +119,7 @@ mod on_servers {
         a_node_leads_through_lifetimes(
             lifetimes,
             server.port(),
-            "redis://ada@127.0.0.1:PORT",
+            "redis://ada@127.0.0.1:PORT?restart_wait=off",
             4_000,
             |password| {
                 assert_eq!(

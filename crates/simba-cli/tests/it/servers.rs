@@ -49,9 +49,10 @@ impl Server for Redis {
         Self::start_with(&["--save", "", "--user", "ada", "on", &password, "~*", "&*", "+@all"])
     }
     fn url(port: u16, number: u32, who: &str) -> String {
-        format!("redis://{who}@127.0.0.1:{port}/{number}")
+        format!("redis://{who}@127.0.0.1:{port}/{number}?restart_wait=off")
     }
     const GRANTS: &'static str = "ACL SETUSER";
+    const COUNTS: bool = false;
 }
 
 impl Server for ZooKeeper {

@@ -95,7 +95,7 @@ fn on_sqlite() {
 #[test]
 fn on_redis() {
     let server = Redis::start();
-    let urls = [0, 1, 2].map(|db| format!("redis://127.0.0.1:{}/{db}", server.port()));
+    let urls = [0, 1, 2].map(|db| format!("{}&db={db}", server.url()));
     honours_store_id(&CliSandbox::new(), &urls, || drop(server.cli(&["flushall"])));
 }
 

@@ -75,7 +75,7 @@ fn a_confirmation_is_for_a_change() {
 fn names_that_are_used_once_are_forgotten_on_redis() {
     let server = Redis::start();
     let sandbox = CliSandbox::new();
-    let url = format!("{}?tokens=clock", server.url());
+    let url = server.url();
     let run = |args: &[&str]| sandbox.run(&[&["tokens"], args, &["--url", &url]].concat());
     let in_2020 = "1600000000000000";
     assert_eq!(run(&["raise", "order.1", "--above", in_2020]).code, Some(0));
@@ -92,8 +92,8 @@ fn names_that_are_used_once_are_forgotten_on_redis() {
     );
 
     let forget = ["tokens", "forget", "order.", "--yes"];
-    let counts = sandbox.run(&[&forget[..], &["--url", &server.url()]].concat());
-    assert_eq!((counts.code, counts.err.contains("add tokens=clock")), (Some(64), true), "{counts:?}");
+    let counts = sandbox.run(&[&forget[..], &["--url", &format!("{url}&tokens=counter")]].concat());
+    assert_eq!((counts.code, counts.err.contains("remove it from the URL")), (Some(64), true), "{counts:?}");
     assert_eq!(sandbox.run(&["run", "job", "--", "true"]).code, Some(0));
     let sqlite = sandbox.run(&forget);
     assert_eq!((sqlite.code, sqlite.err.contains("order % 1000")), (Some(64), true), "{sqlite:?}");

@@ -188,6 +188,9 @@ fn an_examination_of_three_members_counts_them() {
     let found = wait(store(&cluster.url()).examine(PLENTY));
     let away = format!("127.0.0.1:{} does not report", follower.port());
     assert!(found.findings.iter().any(|f| f.level == Level::Warn && f.text.starts_with(&away)), "{found:?}");
+    let tolerance: Vec<_> =
+        found.findings.iter().map(|f| &f.text).filter(|text| text.contains("may fail")).collect();
+    assert_eq!(tolerance, ["3 members, with 1 not answering; at most 0 more may fail"]);
 }
 
 /// Keep-alives that overlap an election may fail, and never report the session as expired.

@@ -6,6 +6,7 @@
 --                               with which it has compared its leases, then the time and the cursor of their
 --                               last verification; node, host, pid, client; for each of its leases a field
 --                               `=<name> <token>` with the time of the acquire
+--   <prefix>sessions     zset   for each session the time at which open.lua looks at it next, then its id
 --   <prefix>terms        hash   the last term of each name: `<session> <token>`. Only forget.lua deletes it,
 --                               so no token repeats. The field with the empty name is a stamp: a new one
 --                               means that records were lost. The field `=store`, which is no name, is the
@@ -28,8 +29,8 @@
 --                                 it is the next, and name
 --
 -- A session is alive while its hash exists and its expiry lies in the future. The first script that finds it
--- expired deletes it, so a clock that steps back cannot revive it. The time to live of the key only removes
--- sessions that no script meets.
+-- expired deletes it, so a clock that steps back cannot revive it. The key has no time to live, because the
+-- `volatile` policies evict such keys.
 --
 -- A lease is held while the session of its last term is alive and has the field for it. Nothing else records
 -- that. So the end of a session frees all its leases at once. The version follows from the number of fields,

@@ -118,7 +118,7 @@ fn a_server_that_becomes_a_replica_is_refused_and_serves_again_when_it_is_master
 }
 
 fn cluster_url(cluster: &Cluster) -> String {
-    format!("{}?prefix={{simba}}:", cluster.url())
+    format!("{}&prefix={{simba}}:", cluster.url())
 }
 
 /// The server that follows `master`.

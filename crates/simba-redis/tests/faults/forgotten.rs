@@ -12,7 +12,7 @@ use crate::rig::{PLENTY, name, open, store, wait};
 const DAY: Duration = Duration::from_secs(24 * 3600);
 
 fn clock(server: &Redis) -> String {
-    format!("{}?tokens=clock", server.url())
+    format!("{}&tokens=clock", server.url())
 }
 
 fn forget(store: &Arc<dyn DynBackend>, unused_for: Duration, only_count: bool) -> Result<Forgotten, Failure> {
@@ -117,7 +117,7 @@ fn names_stay_while_a_client_may_count_from_one() {
         assert_eq!((failure.kind, failure.effect), (FailureKind::Unsuitable, Effect::None), "{failure:?}");
         assert!(failure.message.contains(words), "{failure:?}");
     };
-    refused(forget(&by_counter.store, 30 * DAY, false), "add tokens=clock to the URL of every client");
+    refused(forget(&by_counter.store, 30 * DAY, false), "remove it from the URL of every client");
     refused(forget(&by_clock.store, DAY / 2, false), "use at least that time instead of 12h");
     assert_eq!(forget(&by_clock.store, DAY, false), Ok(Forgotten::default()));
 

@@ -29,7 +29,8 @@ fn a_plain_url_of_a_cluster_node_names_the_right_scheme() {
     );
     wait_until("both serve", || nodes.iter().all(|node| node.cli(&["cluster", "info"]).contains("state:ok")));
     for database in ["", "/2"] {
-        let failure = wait(store(&(nodes[1].url() + database)).open(LEASE, &owner(), PLENTY)).unwrap_err();
+        let failure =
+            wait(store(&(nodes[1].default_url() + database)).open(LEASE, &owner(), PLENTY)).unwrap_err();
         assert_eq!(failure.kind, FailureKind::Unsuitable, "{failure}");
         assert!(failure.message.contains("write redis+cluster://"), "{failure}");
     }

@@ -10,6 +10,7 @@ mod managed;
 mod privileges;
 mod queues;
 mod replies;
+mod restarts;
 mod rig;
 mod sentinel;
 mod servers;

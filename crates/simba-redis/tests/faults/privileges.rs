@@ -200,7 +200,7 @@ fn a_certificate_of_an_unknown_ca_is_refused() {
         let failure = refusal(&url);
         assert!(matches!(failure.kind, FailureKind::Unreachable | FailureKind::Unsuitable), "{failure:?}");
     }
-    assert_eq!(server.cli(&["dbsize"]).parse::<u32>(), Ok(3), "session, terms, names");
+    assert_eq!(server.cli(&["dbsize"]).parse::<u32>(), Ok(4), "the session, its index, terms, names");
 }
 
 /// The server wants to see a certificate, as it does unless it is told not to, and gets one.

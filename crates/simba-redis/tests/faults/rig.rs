@@ -8,13 +8,18 @@ use std::{
 
 use simba_backend::DynBackend;
 use simba_proxy::Proxy;
-use simba_redis::{RedisBackend, RedisConfig};
+use simba_redis::{RedisBackend, RedisConfig, Tokens};
 pub(crate) use simba_services::wait_until as eventually;
 use simba_services::{Cluster, Redis, Sentinels};
 pub(crate) use simba_tck::rig::{LEASE, Node, PLENTY, SHORT, Watcher, again, grant, name, owner, wait};
 
+/// It does not wait after a restart. Unless the URL chooses, it counts its tokens, so that tests know them.
 pub(crate) fn store(url: &str) -> Arc<dyn DynBackend> {
-    Arc::new(RedisBackend::new(RedisConfig::from_url(url).unwrap()).unwrap())
+    let mut config = RedisConfig::from_url(url).unwrap().restart_wait(false);
+    if !url.contains("tokens=") {
+        config = config.tokens(Tokens::Counter);
+    }
+    Arc::new(RedisBackend::new(config).unwrap())
 }
 
 pub(crate) fn open(url: &str) -> Node {

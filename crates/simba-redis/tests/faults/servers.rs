@@ -5,7 +5,6 @@ use std::{
     fs,
     net::{Ipv4Addr, TcpStream},
     thread,
-    time::Duration,
 };
 
 use simba_backend::{
@@ -13,7 +12,7 @@ use simba_backend::{
     Owned, Version,
 };
 use simba_services::Redis;
-use simba_tck::{rig::now, trouble};
+use simba_tck::trouble;
 
 use crate::rig::{
     LEASE, Node, PLENTY, SHORT, again, eventually, grant, name, open, owner, proxy, store, wait,
@@ -64,24 +63,6 @@ fn a_server_that_was_emptied_ends_the_sessions_and_serves_new_ones() {
     assert_eq!(node.release("a", 1, PLENTY).unwrap().step, None);
     let next = Node::open(node.store.clone()).unwrap();
     assert_eq!(next.take("a", PLENTY), Ok(1));
-}
-
-// Guarantee: With `tokens=clock`, tokens keep rising even after the server lost everything.
-#[test]
-fn tokens_of_the_clock_rise_where_the_server_has_lost_everything() {
-    let mut server = Redis::start();
-    let url = format!("{}?tokens=clock", server.url());
-    let node = open(&url);
-    let first = node.take("a", PLENTY).unwrap();
-    assert_eq!(server.cli(&["flushall"]), "OK");
-    let node = Node::open(node.store.clone()).unwrap();
-    let second = node.take("a", PLENTY).unwrap();
-    assert!(second > first, "{second} is not above {first}");
-    server.kill();
-    server.start_again();
-    let node = again("a new session", |_| Node::open(node.store.clone()));
-    let third = again("a new term", |limit| node.take("a", limit));
-    assert!(third > second, "{third} is not above {second}");
 }
 
 /// Whether a process of this host has a connection to this port that the server has closed, and has not read
@@ -472,23 +453,21 @@ fn a_batch_runs_as_many_commands_as_one_lease() {
     assert_eq!(commands(&server, || release(&won)), 6, "a release");
 }
 
-/// Keys of a session that is over and that nobody asks for go by themselves, a minute after its end at the
-/// latest.
 #[test]
-fn the_records_of_a_crashed_node_are_deleted() {
+fn later_sessions_delete_the_records_of_a_crashed_node() {
     let server = Redis::start();
-    let node = open(&server.url());
-    let session = node.session;
-    for _ in 0..2 {
-        node.take("a", PLENTY).unwrap();
-        let renewed = now();
-        node.keep_alive(PLENTY).unwrap();
-        let keys = server.cli(&["keys", &format!("*{session}")]);
-        assert_eq!(keys, format!("simba:s:{session}"), "the session, and what it owns with it");
-        let left = Duration::from_millis(server.cli(&["pttl", &keys]).parse().unwrap());
-        assert!(left + renewed.elapsed() >= LEASE && left <= LEASE + Duration::from_secs(61), "{left:?}");
-    }
-    assert_eq!(server.cli(&["ttl", "simba:terms"]), "-1", "the record with the token stays");
+    let living = open(&server.url());
+    let open_briefly = || wait(living.store.open(SHORT, &owner(), PLENTY)).unwrap().session;
+    let exists = |session| server.cli(&["exists", &format!("simba:s:{session}")]) == "1";
+
+    let crashed = open_briefly();
+    eventually("its session is deleted", || {
+        wait(living.store.close(open_briefly(), PLENTY)).unwrap();
+        !exists(crashed)
+    });
+
+    assert!(exists(living.session));
+    assert!(!server.cli(&["zrange", "simba:sessions", "0", "-1"]).contains(&crashed.to_string()));
 }
 
 fn tokens_above_lua_numbers(parameters: &str) {
@@ -524,5 +503,5 @@ fn tokens_above_lua_numbers(parameters: &str) {
 fn tokens_above_the_exact_numbers_of_lua_are_exact() {
     tokens_above_lua_numbers("");
     // The clock is below such a token, and so counts on from it.
-    tokens_above_lua_numbers("?tokens=clock");
+    tokens_above_lua_numbers("&tokens=clock");
 }

@@ -9,10 +9,7 @@ use std::{
 
 use simba_backend::FailureKind;
 use simba_services::{Certificates, Cluster, Redis, Sentinels};
-use simba_tck::{
-    backend::{judge, judge_only},
-    failed,
-};
+use simba_tck::{backend::judge, failed};
 
 use crate::{
     fixture::{RedisUnderTest, Servers},
@@ -82,10 +79,7 @@ fn the_suite_passes_on_a_cluster() {
 
 #[test]
 fn the_suite_passes_with_tokens_of_the_clock() {
-    let server = Arc::new(Mutex::new(Redis::start_durable()));
-    let of_tokens = |name: &str| ["C4_", "C6_", "C7_", "C13_"].iter().any(|clause| name.starts_with(clause));
-    let judged = judge_only(|| Box::new(RedisUnderTest::new(&server, "?tokens=clock")), of_tokens);
-    assert_eq!(failed(&judged), [""; 0], "{judged:#?}");
+    passes(Mutex::new(Redis::start_durable()));
 }
 
 /// A full server closes each connection at once. About one login in 1,000 is queued at that very moment.

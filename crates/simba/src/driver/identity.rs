@@ -8,7 +8,10 @@
 //! for a session. Its answer then counts for the next attempt, so that each attempt gets further than the one
 //! before.
 
-use simba_backend::{DynBackend, Effect, Expiry, Failure, FailureKind, Identity, IdentityState, StoreId};
+use simba_backend::{
+    DynBackend, Effect, Expiry, Failure, FailureKind, Identity, IdentityState, RestartWait, Roughly, StoreId,
+};
+use simba_core::Instant;
 use std::{num::NonZeroUsize, sync::Mutex, time::Duration};
 
 use super::{events::Event, timeout::bounded};
@@ -36,7 +39,14 @@ struct Memory {
     /// Offered to a store whose answer was lost. The next store needs another one, even if it is at the same
     /// place.
     offered: Option<StoreId>,
+    /// From the store's last reply, until a session opens.
+    restart_wait: Option<RestartWait>,
+    /// When the store grants leases to the last session, and why not before.
+    grants_from: Option<(Instant, Failure)>,
 }
+
+/// Covers a store whose clock is slower, and which reads it less often.
+const RESTART_WAIT_MARGIN: Duration = Duration::from_millis(200);
 
 impl KnownStore {
     pub(super) fn new(wanted: Option<StoreId>, backend: &dyn DynBackend) -> Self {
@@ -71,9 +81,10 @@ impl KnownStore {
         }
 
         match bounded(limit, self.ask(backend, limit)).await {
-            Ok(found) => {
+            Ok(mut found) => {
                 found.check(self.wanted)?;
                 lock(&self.memory).fresh = Some(found.state.clone());
+                lock(&self.memory).restart_wait = found.restart_wait.take();
                 Ok((found.id(), self.remember(found)))
             }
             Err(failure) if self.must_ask_again(&failure) => Err(Failure { effect: Effect::None, ..failure }),
@@ -90,6 +101,22 @@ impl KnownStore {
     /// A session is asked for. The next one needs a new answer.
     pub(super) fn use_answer(&self) {
         lock(&self.memory).fresh = None;
+    }
+
+    /// A session has opened. Logs if it must wait for its first lease.
+    pub(super) fn begin_restart_wait(&self, now: Instant, lease: Duration) {
+        let wait = lock(&self.memory).restart_wait.take();
+        let Some(wait) = wait.filter(|wait| !wait.left(lease).is_zero()) else { return };
+
+        let left = wait.left(lease).saturating_add(RESTART_WAIT_MARGIN);
+        tracing::warn!("waiting {}: {}", Roughly(left), wait.failure);
+        lock(&self.memory).grants_from = Some((now.saturating_add(left), wait.failure));
+    }
+
+    /// How long the store still grants no lease, and why.
+    pub(crate) fn restart_wait(&self, now: Instant) -> Option<(Duration, Failure)> {
+        let (end, failure) = lock(&self.memory).grants_from.clone()?;
+        (now < end).then(|| (end.saturating_since(now), failure))
     }
 
     async fn ask(&self, backend: &dyn DynBackend, limit: Duration) -> Result<Identity, Failure> {

@@ -85,6 +85,7 @@ async fn call_store(
 
             shared.store.use_answer();
             let opened = backend.open(lease, owner, limit).await?;
+            shared.store.begin_restart_wait(shared.clock.now(), opened.granted);
             shared.report(Input::StoreIdentity(id));
             Reply::Opened(opened)
         }

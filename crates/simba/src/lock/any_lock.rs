@@ -156,7 +156,7 @@ impl AnyLock {
 async fn lasting_refusal(client: &Simba) -> Error {
     let mut was_refused = false;
     while client.status() == SessionStatus::Opening {
-        let Err(Error::NotReady { last, .. }) = client.ready(REFUSAL_INTERVAL).await else { break };
+        let Err(Error::NotReady { last, .. }) = client.connected(REFUSAL_INTERVAL).await else { break };
 
         let refusal = last.filter(|last| matches!(last.kind, FailureKind::Denied | FailureKind::Unsuitable));
         match refusal {

@@ -118,6 +118,7 @@ mod with_redis {
     }
 
     impl Server for Redis {
+        const SILENT: &'static str = "&broadcast=off";
         const PING_BYTES: u64 = b"*1\r\n$4\r\nPING\r\n".len() as u64;
 
         fn service(&self) -> &dyn simba_services::Server {

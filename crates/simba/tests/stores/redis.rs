@@ -48,6 +48,24 @@ fn a_flushed_redis_gives_a_running_node_no_lock_that_is_held() {
     assert!(refused.to_string().contains("emptied or replaced"), "{refused}");
 }
 
+#[test]
+fn a_redis_that_has_just_started_is_not_ready_and_no_lock_is_busy() {
+    let server = Redis::start();
+    let timing = simba::Timing::builder().lease(secs(3_600)).build().unwrap();
+    let simba = Simba::builder_from_url(&server.0.default_url()).unwrap().timing(timing).build().unwrap();
+    wait(simba.connected(secs(50))).unwrap();
+
+    let lock = simba.lock("account").unwrap();
+    let errors = wait(async {
+        [
+            simba.ready(secs(1)).await.unwrap_err().to_string(),
+            lock.try_acquire().await.unwrap_err().to_string(),
+            lock.acquire().wait(secs(3)).await.unwrap_err().to_string(),
+        ]
+    });
+    assert!(errors.iter().all(|error| error.contains("restart_wait=off")), "{errors:#?}");
+}
+
 /// An answer takes a quarter of the lease time, and a new connection needs several of them.
 #[test]
 fn a_store_far_away_opens_a_session() {
@@ -55,7 +73,7 @@ fn a_store_far_away_opens_a_session() {
     let proxy = Proxy::start(SocketAddr::from((Ipv4Addr::LOCALHOST, server.0.port()))).unwrap();
     proxy.delay(Direction::ToServer, expiring().lease() / 8);
     proxy.delay(Direction::ToClient, expiring().lease() / 8);
-    let url = format!("redis://127.0.0.1:{}?broadcast=off", proxy.addr().port());
+    let url = format!("redis://127.0.0.1:{}?broadcast=off&restart_wait=off", proxy.addr().port());
     let simba = Simba::builder_from_url(&url).unwrap().timing(expiring()).build().unwrap();
     wait(simba.ready(secs(50))).unwrap();
     proxy.heal();

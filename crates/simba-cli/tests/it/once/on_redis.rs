@@ -36,7 +36,7 @@ impl CallersOnRedis {
     /// A caller whose write of this state waits in the proxy.
     fn held_at(&self, state: &str, flags: &[&str]) -> Running {
         self.proxy.hold_from(&format!(r#""state":"{state}""#));
-        let url = format!("--url=redis://{}", self.proxy.addr());
+        let url = format!("--url=redis://{}?restart_wait=off", self.proxy.addr());
         let caller = self.site.call("v1", &[&[&url, "--wait", "--result-file=result"], flags].concat(), WORK);
         caller.until("the write", || self.proxy.is_holding(Direction::ToServer))
     }
@@ -116,7 +116,8 @@ fn a_caller_that_finds_the_lease_busy_reads_the_record_again() {
 
     // The first read names only the record, so this holds the acquire.
     rig.proxy.hold_from("migrate");
-    let caller = rig.site.call("v1", &[&format!("--url=redis://{}", rig.proxy.addr())], WORK);
+    let caller =
+        rig.site.call("v1", &[&format!("--url=redis://{}?restart_wait=off", rig.proxy.addr())], WORK);
     let caller = caller.until("the acquire", || rig.proxy.is_holding(Direction::ToServer));
 
     // Later versions must read this format, and may add fields.
@@ -189,7 +190,7 @@ fn a_late_done_counts_before_the_next_start() {
     // The successor has read `started`, and its own write is on the way.
     let proxy = Proxy::start((Ipv4Addr::LOCALHOST, rig.server.port()).into()).unwrap();
     proxy.hold_from("started");
-    let successor = rig.site.call("v1", &[&format!("--url=redis://{}", proxy.addr())], WORK);
+    let successor = rig.site.call("v1", &[&format!("--url=redis://{}?restart_wait=off", proxy.addr())], WORK);
     let successor = successor.until("the write", || proxy.is_holding(Direction::ToServer));
 
     rig.proxy.heal();

@@ -232,7 +232,14 @@ fn on_redis_the_doctor_asks_for_a_replica_more_than_writes_need() {
     require("1");
     console.expect(&["doctor", "--strict"], 1, "too few replicas to accept writes after a failover");
 
+    let allow_lag =
+        |seconds| assert_eq!(master.cli(&["config", "set", "min-replicas-max-lag", seconds]), "OK");
+    allow_lag("0");
+    console.expect(&["doctor", "--strict"], 1, "min-replicas-max-lag 0 turns min-replicas-to-write off");
+    allow_lag("600");
+
     let _second = add_replica(2);
+    wait_until("both are in sync", || master.cli(&["info", "replication"]).contains("good_slaves:2"));
     console.expect(&["doctor", "--strict"], 0, "a master with 2 replicas");
     require("2");
     console.expect(&["doctor", "--strict"], 1, "run at least 3 replicas");

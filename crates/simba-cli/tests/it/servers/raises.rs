@@ -49,7 +49,7 @@ fn on_mariadb() {
 #[test]
 fn on_redis() {
     let server = Redis::start();
-    a_raise_reaches_the_parts(&Console::at(server.url()));
+    a_raise_reaches_the_parts(&Console::at(server.url() + "&tokens=counter"));
 }
 
 #[test]

@@ -101,12 +101,13 @@ fn on_postgres_each_command_that_terminates_a_connection_says_so_once() {
 }
 
 #[test]
-fn on_redis_a_node_warns_of_eviction_at_its_start() {
+fn on_a_redis_that_has_just_started_a_run_waits_and_says_why() {
     let server = Redis::start();
-    let mut console = Console::at(server.url());
-    for (policy, expected) in [("noeviction", &[][..]), ("volatile-lru", &["warning"])] {
-        assert_eq!(server.cli(&["config", "set", "maxmemory-policy", policy]), "OK");
-        let log = console.run(&["run", "job", "--log-format=json", "--", "true"]).err;
-        assert_eq!(levels(&log, "evicts keys"), expected, "{log}");
-    }
+    let mut console = Console::at(server.default_url());
+    let ran = console.run(&["run", "job", "--lease=10s", "--log-format=json", "--", "true"]);
+    assert_eq!(
+        (ran.code, levels(&ran.err, "restart_wait=off")),
+        (Some(0), vec!["warning".into()]),
+        "{ran:?}"
+    );
 }

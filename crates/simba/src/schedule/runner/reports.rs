@@ -6,6 +6,7 @@ use simba_schedule::When;
 use super::term_runner::TermRunner;
 use crate::{
     driver::Event,
+    redact::redact,
     schedule::{alerts::are_lost_days, work::OnOutcome},
 };
 
@@ -114,7 +115,10 @@ impl TermRunner<'_> {
         }
 
         for error in self.listeners().filter_map(|listener| listener.call(&run).err()) {
-            self.publish(Event::ListenerPanicked { name: self.term.name().clone(), error: error.into() });
+            self.publish(Event::ListenerPanicked {
+                name: self.term.name().clone(),
+                error: redact(&error).into(),
+            });
         }
     }
 }

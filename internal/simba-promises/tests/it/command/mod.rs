@@ -44,7 +44,8 @@ fn follows_transcripts_on_redis(simba: &Path, read: Read) {
     let server = Redis::start();
     check_each("command-redis.txt", read, |lines| {
         drop(server.cli(&["flushall"]));
-        transcript::broken(lines, || Shell::on(simba, &server.url()))
+        // The transcripts have the tokens of the former default.
+        transcript::broken(lines, || Shell::on(simba, &(server.url() + "&tokens=counter")))
     });
 }
 

@@ -18,14 +18,14 @@ const KNOWN: usize = 1_024;
 
 /// Each limit is the instant at which its wrong passwords are paid for.
 #[derive(Debug, Default)]
-pub(super) struct Throttle {
+pub(crate) struct Throttle {
     known: HashMap<IpAddr, u64>,
     others: u64,
 }
 
 impl Throttle {
     /// Returns whether a password is right, or `None` if its sender must wait.
-    pub(super) fn attempt(
+    pub(crate) fn attempt(
         &mut self,
         from: IpAddr,
         now: u64,
