@@ -2,7 +2,7 @@
 
 use std::{convert::Infallible, process::ExitCode, time::Duration};
 
-use simba::Election;
+use simba::{Election, schedule::LeftRetry};
 use tokio::{sync::broadcast, task::spawn_local, time::timeout};
 
 use super::{Job, Runner};
@@ -56,7 +56,7 @@ async fn delay_stop_signal(
     if !stop.from_terminal {
         log::info(format!("stopping; a run in progress has {} to finish", show(grace)));
         sd_notify::status("stopping");
-        skip_late_retry(election.clone(), job, grace);
+        leave_retry(election.clone(), grace);
         spawn_local(async move { election.stop_after_run().await });
 
         match timeout(grace, relay_until_stop(signals, relay)).await {
@@ -82,19 +82,22 @@ async fn relay_until_stop(signals: &mut Signals, relay: &broadcast::Sender<Caugh
     }
 }
 
-/// Makes a job that stops after its run give up a retry that is due after the grace period. The run has
-/// failed then, unless the next leader restarts it.
-pub(super) fn skip_late_retry(election: Election, job: &Job, grace: Duration) {
-    let restarts = job.options.at_least_once;
-
+/// Keeps a job that stops after its run from waiting for a retry. The next leader gets that of a scheduled run.
+/// A manual run has failed if its retry is due after the grace period.
+pub(super) fn leave_retry(election: Election, grace: Duration) {
     spawn_local(async move {
-        election.retry_is_too_late(grace).await;
-        log::info(format!("\"{}\": not waiting for its retry, which is due after --grace", election.name()));
+        let retry = election.retry_is_left(grace).await;
+        let name = election.name();
 
-        if restarts {
-            election.stop().await;
-        } else {
-            election.client().local_schedule(election.name()).cancel_retries();
+        match retry {
+            LeftRetry::ForNextLeader => {
+                log::info(format!("\"{name}\": leaving its retry to the next leader"));
+                election.stop().await;
+            }
+            LeftRetry::TooLate => {
+                log::info(format!("\"{name}\": not waiting for its retry, which is due after --grace"));
+                election.client().local_schedule(name).cancel_retries();
+            }
         }
     });
 }

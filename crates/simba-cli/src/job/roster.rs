@@ -17,7 +17,7 @@ use tokio::{
 use super::{
     Job,
     file::{Jobs, JobsFile},
-    grace::skip_late_retry,
+    grace::leave_retry,
     outlook,
     report::Outages,
     runner::{JobHandle, Runner},
@@ -189,19 +189,15 @@ impl Roster {
             return String::new();
         }
 
-        format!(
-            "; the change of {} takes effect after the run in progress, and the old schedule continues until \
-             then; to stop it earlier, use `simba pause`",
-            alerts::list(&names)
-        )
+        format!("; the change of {} takes effect after the run in progress", alerts::list(&names))
     }
 
-    /// Stops each job once its run has finished, or waits for a retry that is due after `grace`.
+    /// Stops each job once its run has finished, or waits for a retry.
     pub(crate) fn stop(&mut self, grace: Duration) {
         for (name, handle) in self.jobs.started() {
             // A removed job has no retries.
-            if let Some(job) = self.jobs.wanted().get(name) {
-                skip_late_retry(handle.election.clone(), job, grace);
+            if self.jobs.wanted().contains_key(name) {
+                leave_retry(handle.election.clone(), grace);
             }
         }
 

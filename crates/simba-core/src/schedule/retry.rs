@@ -1,8 +1,12 @@
 //! Whether a failed run is tried again.
 //!
-//! A retry needs no claim: its term has claimed the scheduled time, and marks it as finished only after the
-//! last attempt. So a term that ends between two attempts leaves an interrupted run, like one that ends
-//! during an attempt.
+//! Within a term, a retry needs no claim: the term has claimed the scheduled time, and marks it as finished
+//! only after the last attempt. A term that is lost between two attempts therefore leaves an interrupted run,
+//! like one that is lost during an attempt.
+//!
+//! A term that ends gracefully knows that its retry has not started, and records a [`PendingRetry`]. That
+//! record counts only while the open claim still has its token. The successor claims the time again before it
+//! starts the retry, so no third term can start it too.
 
 use core::time::Duration;
 
@@ -11,9 +15,24 @@ use simba_backend::PlannedInstant;
 use super::{
     Missed,
     calendar::{Calendar, times_from},
+    run::RunOutcome,
 };
 
-/// How a schedule repeats a failed run within one term.
+/// A retry that a leader has left to its successor. It is part of the entry of the attempt that has failed.
+#[doc(hidden)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
+pub struct PendingRetry {
+    /// The end of its delay.
+    #[cfg_attr(feature = "serde", serde(rename = "due_ms"))]
+    pub due: PlannedInstant,
+    /// How many retries came before it.
+    pub done: u32,
+    /// How the attempt has ended. Its entry is still `Running`, which version 0.1.10 reads as an interruption.
+    pub after: RunOutcome,
+}
+
+/// How a schedule repeats a failed run.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Retries {

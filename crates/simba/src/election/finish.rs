@@ -53,6 +53,6 @@ pub(crate) trait Finisher: Any + Debug + Send + Sync {
     /// Whether a step is in progress.
     fn is_busy(&self) -> bool;
 
-    /// Whether a stop would let a step continue in its term.
+    /// Whether a shutdown would let a step continue in its term.
     fn delays_stop(&self, client: &Shared) -> bool;
 }

@@ -17,6 +17,7 @@ use tokio::sync::mpsc;
 use super::{
     contender::{Contender, Leadership, TermEvent},
     leader::{LastReply, Leader},
+    scope::AttemptLink,
     term::Term,
 };
 use crate::{
@@ -180,8 +181,8 @@ impl Election {
     /// Stops the election: revokes its term, waits for its work (until the current deadline at most),
     /// releases the lease, and calls the listener.
     ///
-    /// A schedule first gives its run the client's [grace period](Simba::set_grace). Without one, it waits
-    /// only for a run that is being claimed.
+    /// A schedule first gives its run the [grace period](Simba::set_grace), if you have set one. Otherwise
+    /// it waits only for a run that is being claimed.
     ///
     /// The stop starts with the call, whether or not you await the result. The result resolves after the last
     /// callback. Then you can use the name again. You may call `stop` again, even after the end.
@@ -207,7 +208,7 @@ impl Election {
     /// Gives up the term in the same order as [`stop`](Self::stop), and competes again only when `cooldown`
     /// has passed, counted from now. Without a term it only suspends competing.
     ///
-    /// It interrupts a schedule's run without a grace period, so use [`stop`](Self::stop) for a deploy.
+    /// It interrupts a schedule's run without a grace period, so use [`Simba::close`] for a deploy.
     ///
     /// # Examples
     /// ```
@@ -341,7 +342,8 @@ impl Election {
     /// ```
     pub fn ended(&self) -> Completion {
         let contender = &self.0.contender;
-        Completion::on_request(contender.stop_requested.clone(), contender.over.clone(), contender.shared.id)
+        let (requested, over) = (contender.stop_requested.clone(), contender.over.clone());
+        Completion::on_request(requested, over, contender.shared.id, AttemptLink::end_of_grace)
     }
 
     /// Drops this handle, and lets the election run until it is stopped or the client closes.

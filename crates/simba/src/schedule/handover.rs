@@ -4,8 +4,8 @@
 //! its jitter or a manual run. When the term ends gracefully, the time goes into the history before the lease
 //! is released. After a crash nothing does, and the next leader follows its policy for missed runs.
 //!
-//! If that policy could drop the run, a failed write is repeated for as long as the engine keeps the lease.
-//! Otherwise a pooler that restarts during a deploy would be enough to lose it.
+//! If that policy could drop the run, or a retry is pending, a failed write is repeated for as long as the
+//! engine keeps the lease. Otherwise a pooler that restarts during a deploy would be enough to lose it.
 
 use std::sync::{
     Arc, Mutex,
@@ -97,11 +97,25 @@ impl NextRun {
             self.record(journal, deadline).await;
         }
 
-        // Otherwise the next leader could run a time that this one has reported as missed, or skip the first
-        // times of a new expression. The journal reports a failure.
-        if journal.has_unsaved_decision() {
+        // Otherwise the next leader could run a time that this one has reported as missed, skip the first
+        // times of a new expression, or drop a retry. The journal reports a failure.
+        while journal.has_unsaved_decision() {
             drop(journal.saved().await);
+            if !journal.has_unsaved_retry() || !self.may_repeat_write(journal, deadline).await {
+                return;
+            }
         }
+    }
+
+    /// Pauses after a failed write, and returns whether another one may succeed in time.
+    async fn may_repeat_write(&self, journal: &Journal, deadline: Option<Instant>) -> bool {
+        let shared = self.term.shared();
+        if !journal.awaits_store() {
+            return false;
+        }
+
+        shared.sleep_on_clock(shared.timing.renew() / 10).await;
+        Some(shared.clock.now()) < deadline
     }
 
     async fn record(&self, journal: &Arc<Journal>, deadline: Option<Instant>) {
@@ -115,12 +129,7 @@ impl NextRun {
             journal.change(Change::HandsOver(self.term.token(), Moved::new(shared.clock.wall(), time)));
             // The journal reports a failure.
             drop(journal.saved().await);
-            if !journal.awaits_store() || self.catches_up.load(Ordering::Relaxed) {
-                return;
-            }
-
-            shared.sleep_on_clock(renew / 10).await;
-            if Some(shared.clock.now()) >= deadline {
+            if self.catches_up.load(Ordering::Relaxed) || !self.may_repeat_write(journal, deadline).await {
                 return;
             }
         }

@@ -51,8 +51,32 @@ struct RunState {
     is_stop_delayed: bool,
     /// When the first stop began.
     stopped_at: Option<Instant>,
-    /// When the latest retry of the run is due, or was.
-    retry_at: Option<Instant>,
+    /// The retry for which the run waits.
+    retry: Option<AwaitedRetry>,
+    /// No retry starts that the next leader can start instead.
+    passes_retries_on: bool,
+}
+
+impl RunState {
+    fn passes_retry_on(&self) -> bool {
+        self.passes_retries_on && self.retry.is_some_and(|retry| !retry.is_manual)
+    }
+}
+
+#[derive(Clone, Copy, Debug)]
+struct AwaitedRetry {
+    due: Instant,
+    is_manual: bool,
+}
+
+/// Why a node that stops does not start a retry.
+#[doc(hidden)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum LeftRetry {
+    /// The next leader starts it.
+    ForNextLeader,
+    /// It belongs to a manual run, and is due after the grace period.
+    TooLate,
 }
 
 /// When a stop ends the term of a schedule.
@@ -76,7 +100,7 @@ impl Drop for RunGuard<'_> {
             state.is_running = false;
             state.is_starting = false;
             state.is_unclaimed = false;
-            state.retry_at = None;
+            state.retry = None;
         }
         self.0.changed.notify_waiters();
     }
@@ -129,9 +153,23 @@ impl Runs {
         self.changed.notify_waiters();
     }
 
-    pub(super) fn retry_planned(&self, due: Instant) {
-        lock(&self.state).retry_at = Some(due);
+    pub(super) fn await_retry(&self, due: Instant, is_manual: bool) {
+        lock(&self.state).retry = Some(AwaitedRetry { due, is_manual });
         self.changed.notify_waiters();
+    }
+
+    /// Ends that wait, unless a stop has decided to end the term during it.
+    pub(super) fn end_wait_for_retry(&self) -> bool {
+        let mut state = lock(&self.state);
+        let is_passed_on = state.passes_retry_on();
+        if !is_passed_on {
+            state.retry = None;
+        }
+        !is_passed_on
+    }
+
+    pub(super) fn pass_retries_on(&self) {
+        lock(&self.state).passes_retries_on = true;
     }
 
     pub(super) fn stopped_at(&self) -> Option<Instant> {
@@ -143,6 +181,7 @@ impl Runs {
         let mut state = lock(&self.state);
         state.stopped_at.get_or_insert(now);
         state.is_stopping = true;
+        state.passes_retries_on = true;
 
         if state.is_stop_delayed {
             StopTime::Pending
@@ -170,15 +209,24 @@ impl Runs {
         }
     }
 
-    /// Resolves when the run waits for a retry that is not due within the time that a stop gives it.
-    pub(super) async fn retry_is_too_late(&self, shared: &Shared, grace: Duration, is_starting: bool) {
+    /// Resolves when the run waits for a retry that it does not start in the time that a stop gives it.
+    pub(super) async fn retry_is_left(
+        &self,
+        shared: &Shared,
+        grace: Duration,
+        is_starting: bool,
+    ) -> LeftRetry {
         let mut limit = shared.clock.now().saturating_add(grace);
         if is_starting {
             self.until(|state| !state.is_starting).await;
             limit = limit.max(shared.clock.now().saturating_add(late_run(shared)));
         }
 
-        self.until(|state| state.retry_at.is_some_and(|due| due >= limit)).await;
+        tokio::select! {
+            biased;
+            () = self.until(RunState::passes_retry_on) => LeftRetry::ForNextLeader,
+            () = self.until(|state| state.retry.is_some_and(|retry| retry.due >= limit)) => LeftRetry::TooLate,
+        }
     }
 
     /// Waits until no run is in progress.

@@ -79,6 +79,7 @@ impl StartedSchedule {
     /// Makes the runner of the current definition return before its next attempt. The election then calls
     /// [`lead`](Self::lead) again, in the same term.
     pub(super) fn replace(&self, contender: &Arc<Contender>, plan: Plan) {
+        self.note_edit(contender, &plan);
         let plan = Arc::new(plan);
         let former = std::mem::replace(&mut *lock(&self.plan), Arc::clone(&plan));
         if !plan.extras.keeps_retries {
@@ -89,6 +90,16 @@ impl StartedSchedule {
         // The new definition may have fixed what failed.
         contender.command(|engine, now, id| engine.withdraw_until(id, now));
         self.start_watchers(contender, &plan);
+    }
+
+    /// A run in progress keeps the former definition going, but must not prolong its expression.
+    fn note_edit(&self, contender: &Contender, plan: &Plan) {
+        let Some(token) = contender.leadership().term().map(Term::token) else { return };
+        let recorded = self.context.journal.history().plan.filter(|recorded| recorded.token == token);
+
+        let is_edited = recorded.is_some_and(|recorded| recorded.pattern != plan.when.to_string());
+        let since = self.context.edited_at(token).unwrap_or(plan.started_at);
+        *lock(&self.context.edit) = is_edited.then_some((token, since));
     }
 
     /// The leader's work.

@@ -1,7 +1,7 @@
 //! How a schedule stops, steps down and hands over.
 //!
 //! A run that is interrupted may never run again, so a drain waits for it. A stop does interrupt a run, after
-//! the client's grace period. But a run that is being claimed has had no chance to do anything, and its claim
+//! the client's grace period, and leaves a pending retry to the next leader. But a run that is being claimed has had no chance to do anything, and its claim
 //! keeps every other node from running it. That run gets some time in a valid term, even without a grace
 //! period.
 //!
@@ -9,9 +9,12 @@
 //! continues, because the next run could begin before the task does.
 
 use simba_backend::BoxFuture;
-use std::{sync::Arc, time::Duration};
+use std::{
+    sync::{Arc, atomic::Ordering},
+    time::Duration,
+};
 
-use super::runs::{Runs, RunsBlockedGuard, StopTime};
+use super::runs::{LeftRetry, Runs, RunsBlockedGuard, StopTime};
 use crate::{
     driver::{Event, Pause, Shared},
     election::{AttemptLink, Contender, Election, Finisher},
@@ -29,12 +32,14 @@ impl Election {
         runs.is_starting()
     }
 
-    /// Resolves when a schedule's run waits for a retry that is not due within `grace` from now.
+    /// For a schedule that is about to stop: resolves when its run waits for a retry that this node will not
+    /// start within `grace` from now. You must stop the schedule then, or cancel its retries.
     #[doc(hidden)]
-    pub async fn retry_is_too_late(&self, grace: Duration) {
+    pub async fn retry_is_left(&self, grace: Duration) -> LeftRetry {
         let election = self.contender();
         let Some(runs) = Runs::of(election) else { return std::future::pending().await };
-        runs.retry_is_too_late(&election.shared, grace, false).await;
+        runs.pass_retries_on();
+        runs.retry_is_left(&election.shared, grace, false).await
     }
 
     /// Like [`stop`](Self::stop), but a schedule first finishes the run in progress, with its retries, and
@@ -48,7 +53,8 @@ impl Election {
     pub async fn stop_after_run(&self) {
         let election = self.contender();
         let Some(runs) = Runs::of(election) else { return self.stop().await };
-        if AttemptLink::of_caller_in(election.shared.id, &election.name).is_some() {
+        if let Some(caller) = AttemptLink::of_caller_in(election.shared.id, &election.name) {
+            caller.stops_schedule.store(true, Ordering::SeqCst);
             return runs.stop_after_own_run(election);
         }
 
@@ -145,7 +151,7 @@ impl Finisher for Runs {
     }
 
     fn delays_stop(&self, client: &Shared) -> bool {
-        self.continues_after_stop(client.grace())
+        self.continues_after_stop(client.shutdown_grace())
     }
 }
 
@@ -165,10 +171,16 @@ impl Runs {
             biased;
             () = self.nothing_claimed() => return,
             () = election.term_ended() => return,
-            () = self.retry_is_too_late(shared, grace, is_starting) => {
-                "interrupting its run, because its retry is due after the client's grace period"
+            retry = self.retry_is_left(shared, grace, is_starting) => match retry {
+                LeftRetry::ForNextLeader => "leaving its retry to the next leader",
+                LeftRetry::TooLate => {
+                    "interrupting its run, because its retry is due after the client's grace period"
+                }
+            },
+            () = expired => {
+                "interrupting its run; increase the client's grace period to allow more time: `set_grace` in Rust, \
+                 `grace` in Python"
             }
-            () = expired => "interrupting its run; increase the client's grace period to allow more time",
         };
 
         if !grace.is_zero() {

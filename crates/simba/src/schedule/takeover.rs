@@ -9,7 +9,7 @@ use simba_core::schedule::{
 };
 use simba_schedule::When;
 
-use crate::schedule::job_status::{between, earlier, end, settle_counterparts};
+use crate::schedule::job_status::{between, earlier, end, later, settle_counterparts};
 
 /// How long the change from one definition to the next may take on a busy host. It needs no call to the
 /// store.
@@ -47,6 +47,9 @@ pub(super) struct Takeover<'a> {
     pub(super) defined_at: PlannedInstant,
     /// How long a standby may take to acquire a free lease.
     pub(super) handover_time: Duration,
+    /// When the last leader's expression was replaced, if this node was that leader. A run may have kept the
+    /// former definition going since.
+    pub(super) edited_at: Option<PlannedInstant>,
     /// When this definition began to lead.
     pub(super) began_at: PlannedInstant,
     pub(super) now: PlannedInstant,
@@ -61,6 +64,8 @@ pub(super) struct Start {
     /// A time that is pending, although this expression does not count it.
     pub(super) inherited: Option<PlannedInstant>,
     pub(super) initial_delay: Option<Duration>,
+    /// The attempt whose retry this term takes over. The agenda knows nothing of that.
+    pub(super) retry: Option<Run>,
     /// Entries for the times that do not run.
     pub(super) skipped: Vec<Run>,
     pub(super) notices: Vec<(PlannedInstant, String)>,
@@ -69,12 +74,16 @@ pub(super) struct Start {
 impl Takeover<'_> {
     pub(super) fn by_calendar(&self, last: Option<Claim>, pause: &PauseRead) -> Start {
         let is_new_leader = matches!(self.predecessor, Predecessor::EarlierTerm) && self.moved().is_none();
+        let retry = self.history.unclaimed_retry(last).cloned();
+        let last = last.map(|last| Claim { finished: last.finished || retry.is_some(), ..last });
+
         let mut start = Start {
             agenda: self.agenda(self.when, last),
             installed: None,
             gave_up: None,
             inherited: None,
             initial_delay: if is_new_leader { self.initial_delay } else { None },
+            retry,
             skipped: Vec::new(),
             notices: Vec::new(),
         };
@@ -87,7 +96,7 @@ impl Takeover<'_> {
         }
 
         let former = self.former_agenda(last, pause, &mut start.skipped);
-        let behind = former.filter(|former| former.account().due(self.now).is_some());
+        let behind = former.filter(|former| former.account().due(self.former_until()).is_some());
         let has_skipped_former = !start.skipped.is_empty();
         self.install(&mut start, behind.as_ref());
         let installed = start.installed;
@@ -103,6 +112,8 @@ impl Takeover<'_> {
         }
         if let Some(former) = behind
             && let Some(missed) = start.agenda.account().left_behind(former.account(), self.now)
+            && let Some(missed) =
+                Span::of(former.account().calendar(), missed.first, missed.last.min(self.former_until()))
         {
             let what = "missed, and not caught up because the schedule has changed since";
             start.skipped.push(Run::skipped(missed, self.token, RunOutcome::Missed));
@@ -121,8 +132,8 @@ impl Takeover<'_> {
         agenda
     }
 
-    /// The time until the first run of a schedule with a fixed delay, unless the delay starts again.
-    pub(super) fn rest_of_delay(&self) -> Option<Duration> {
+    /// The rest of the last leader's wait under a fixed delay, if it has passed that on with its jitter.
+    pub(super) fn continued_wait(&self) -> Option<Duration> {
         let continued = match self.predecessor {
             Predecessor::Definition(_) => self.handover().filter(|_| self.former_plan().is_none()),
             Predecessor::EarlierTerm => self.moved(),
@@ -131,6 +142,36 @@ impl Takeover<'_> {
         // The last leader's clock may have been ahead.
         let rest = continued.map(|moved| between(moved.at.max(self.now), moved.next_run));
         rest.or(self.waiting_run().map(|_| self.initial_delay.unwrap_or_default()))
+    }
+
+    /// How long any other leader waits for its first run under a fixed delay, without the jitter.
+    pub(super) fn first_delay(&self, delay: Duration) -> Duration {
+        // The last leader's clock may have been ahead.
+        let rest = self.end_of_delay(delay).map(|end| between(self.now, end).min(delay));
+        self.initial_delay.or(rest).unwrap_or(delay)
+    }
+
+    /// `None` if the records do not say when the delay began.
+    fn end_of_delay(&self, delay: Duration) -> Option<PlannedInstant> {
+        let last = self.history.runs.iter().find(|run| !run.manual);
+        let last_end = last.and_then(|run| match run.duration {
+            _ if run.outcome.is_skipped() => Some(run.last_time()),
+            duration => duration.map(|_| end(run)),
+        });
+
+        // A leader that has run nothing passes on what it has inherited, or the delay that it has begun.
+        let plan = self.history.plan.as_ref().filter(|_| self.former_plan().is_none());
+        let idle_leader = plan.filter(|plan| last.is_none_or(|run| run.token < plan.token));
+        let end = idle_leader.and_then(|plan| plan.first_run).or_else(|| later(last_end?, delay))?;
+
+        Some(self.switched_off_until().and_then(|until| later(until, delay)).map_or(end, |off| off.max(end)))
+    }
+
+    /// The attempt whose retry a leader with a fixed delay takes over.
+    pub(super) fn retry_by_delay(&self) -> Option<Run> {
+        let plan = self.history.plan.as_ref()?;
+        let has_delay = plan.pattern.parse::<When>().is_ok_and(|when| when.delay().is_some());
+        self.history.handed_over_run().filter(|_| has_delay).cloned()
     }
 
     /// The token of the last claim, if its run was interrupted. A fixed delay restarts nothing and leaves the
@@ -181,10 +222,17 @@ impl Takeover<'_> {
     }
 
     fn handover(&self) -> Option<Moved> {
-        match self.predecessor {
-            Predecessor::Definition(next_run) => Some(Moved::new(self.began_at, next_run?)),
-            Predecessor::EarlierTerm => self.history.handover(),
-        }
+        let handover = match self.predecessor {
+            Predecessor::Definition(next_run) => Moved::new(self.began_at, next_run?),
+            Predecessor::EarlierTerm => self.history.handover()?,
+        };
+        let at = self.edited_at.map_or(handover.at, |edit| edit.min(handover.at));
+        Some(Moved::new(at, handover.next_run))
+    }
+
+    /// The former expression has no times after this one.
+    fn former_until(&self) -> PlannedInstant {
+        self.edited_at.map_or(self.now, |edit| edit.min(self.now))
     }
 
     fn waiting_run(&self) -> Option<PlannedInstant> {
@@ -381,7 +429,7 @@ impl Takeover<'_> {
         entries.extend(self.times_while_off(&agenda));
         agenda.set_installed(plan.installed.max(self.switched_off_until()));
 
-        agenda.read_pause(read.version, read.pause.as_ref(), read.asked_at, self.now);
+        agenda.read_pause(read.version, read.pause.as_ref(), read.asked_at, self.former_until());
         if let Some(times) = agenda.account().paused() {
             let mut paused = Run::skipped(times, self.token, RunOutcome::Paused);
             paused.error = read.pause.as_ref().and_then(|pause| pause.reason.clone());

@@ -136,9 +136,13 @@ impl Cluster {
 
     /// Returns a builder for a node with this label. Nodes with the same label share their connection to the
     /// store.
+    ///
+    /// The node has no [grace period](Simba::set_grace) unless you set one, because a close would wait for
+    /// it on a clock that nobody advances.
     pub fn node(&self, label: &str) -> Builder {
         let wire = Wire { store: self.store.clone(), cut: self.wire(label).subscribe() };
-        let builder = Simba::builder(wire).node(label).clock(Arc::new(self.clock.clone()));
+        let mut builder = Simba::builder(wire).node(label).clock(Arc::new(self.clock.clone()));
+        builder.grace = Some(Duration::ZERO);
 
         if self.is_paused() { builder.ambient_runtime() } else { builder }
     }

@@ -176,7 +176,7 @@ impl Facts<'_> {
 
         Status {
             state,
-            is_running: running.is_some(),
+            is_running: running.is_some_and(|run| run.is_in_progress() || self.led_for.is_some()),
             is_hung,
             failures,
             overdue,
@@ -312,7 +312,8 @@ impl Facts<'_> {
         times.filter(|time| *time >= since && !account.has_succeeded(*time)).min()
     }
 
-    /// A new leader starts the delay again. That excuses one more delay, however many leaders there are.
+    /// A new leader may start the delay again: after a run without a recorded end, or for its initial delay.
+    /// That excuses one more delay, however many leaders there are.
     fn end_of_delay(self, from: PlannedInstant, delay: Duration) -> Option<PlannedInstant> {
         let first_delay = self.initial_delay().unwrap_or(delay);
         let end = later(from, if Some(from) == self.since() { first_delay } else { delay })?;
@@ -348,7 +349,6 @@ impl Facts<'_> {
 
         let last = self.history.latest_unpaused();
         if let Some(delay) = when.delay() {
-            // Each new leader waits again.
             let elected = PlannedInstant::from_millis(now.as_millis().saturating_sub(millis(led_for)))?;
             let plan = self.history.plan.as_ref()?;
             let next = match last.filter(|run| run.token == plan.token) {

@@ -113,8 +113,12 @@ impl Preview {
         preview.differences = plan.map(|plan| Difference::list(plan, when, options)).unwrap_or_default();
         preview.change = if is_same { DefinitionChange::Unchanged } else { DefinitionChange::Changed };
         if !is_same {
-            preview.cancelled_retry =
-                job.history.runs.iter().find(|run| run.awaits_retry()).map(|run| run.scheduled);
+            preview.cancelled_retry = job
+                .history
+                .runs
+                .iter()
+                .find(|run| run.awaits_retry() && run.is_in_progress())
+                .map(|run| run.scheduled);
         }
 
         // All nodes get the job, so the last leader's node stands for them.
@@ -134,12 +138,13 @@ impl Preview {
             candidate_since: now,
             defined_at: now,
             handover_time: Duration::ZERO,
+            edited_at: None,
             began_at: now,
             now,
         };
 
-        if when.delay().is_some() {
-            preview.next = takeover.rest_of_delay().map_or(preview.next, |rest| later(now, rest));
+        if let Some(delay) = when.delay() {
+            preview.next = later(now, takeover.continued_wait().unwrap_or(takeover.first_delay(delay)));
         } else {
             preview.follow(job, last, &takeover, options);
         }
@@ -268,5 +273,5 @@ fn predecessor(job: &ScheduleRecord, now: PlannedInstant) -> Predecessor {
 }
 
 fn is_running_scheduled(job: &ScheduleRecord) -> bool {
-    job.history.runs.iter().any(|run| run.outcome == RunOutcome::Running && !run.manual)
+    job.history.runs.iter().any(|run| run.is_in_progress() && !run.manual)
 }

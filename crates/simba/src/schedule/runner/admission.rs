@@ -94,6 +94,8 @@ pub(super) struct Admission<'a> {
     /// How many scheduled times before it do not run.
     pub(super) missed: u32,
     pub(super) is_restart: bool,
+    /// The number of its first attempt's retry, which is zero unless an earlier term has handed that over.
+    pub(super) retry: u32,
 }
 
 impl<'a> Admission<'a> {
@@ -138,7 +140,7 @@ impl TermRunner<'_> {
         }
         lock(&self.context.failure_streak).fit();
 
-        Ok(Admission { turn, guard, missed: 0, is_restart: false })
+        Ok(Admission { turn, guard, missed: 0, is_restart: false, retry: 0 })
     }
 
     /// Waits while a handover is about to end the term, so that it interrupts no run.

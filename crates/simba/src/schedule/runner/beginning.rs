@@ -28,16 +28,20 @@ use crate::{
 struct Inherited {
     agenda: Agenda<When>,
     initial_delay: Option<Duration>,
+    retry: Option<Run>,
     pause: PauseRead,
     /// Whether the ledger has no claim yet.
     is_new: bool,
 }
 
 impl TermRunner<'_> {
-    /// Reports what did not run, and returns this term's agenda and its initial delay.
-    pub(super) async fn take_over(&self) -> Result<(Agenda<When>, Option<Duration>), RunnerExit> {
+    /// Reports what did not run. Returns this term's agenda, its initial delay, and the attempt that it must
+    /// retry.
+    pub(super) async fn take_over(
+        &self,
+    ) -> Result<(Agenda<When>, Option<Duration>, Option<Run>), RunnerExit> {
         // Boxed, so that the new schedules that wait for their turn take little memory.
-        let Inherited { mut agenda, initial_delay, pause, is_new } = Box::pin(self.inherit()).await?;
+        let Inherited { mut agenda, initial_delay, retry, pause, is_new } = Box::pin(self.inherit()).await?;
 
         // A schedule begins with its first term, so neither slow reads nor the initial delay cost it a run.
         let first_step = is_new.then(|| agenda.step(self.began_at.min(self.now())));
@@ -47,7 +51,7 @@ impl TermRunner<'_> {
         }
 
         self.apply_pause(&mut agenda, pause);
-        Ok((agenda, initial_delay))
+        Ok((agenda, initial_delay, retry))
     }
 
     async fn inherit(&self) -> Result<Inherited, RunnerExit> {
@@ -85,14 +89,17 @@ impl TermRunner<'_> {
         let claimed = last
             .and_then(|last| Some(Run::of_claim(LastRun::read(last, Some(&self.plan.when))?, last.token)));
         history.settle(claimed.clone(), |term| term == self.term.token());
-        if let Some(last) = last.as_mut().filter(|last| !last.finished && self.options.at_least_once) {
-            self.finish_if_cancelled(last, &mut history).await?;
+        if history.unclaimed_retry(last).is_none() {
+            self.interrupt_retry(&mut history);
+            if let Some(last) = last.as_mut().filter(|last| !last.finished && self.options.at_least_once) {
+                self.finish_if_cancelled(last, &mut history).await?;
+            }
         }
 
         self.still_leads()?;
-        let Start { agenda, installed, gave_up, inherited, initial_delay, mut skipped, notices } =
+        let Start { agenda, installed, gave_up, inherited, initial_delay, retry, mut skipped, notices } =
             self.takeover(&history).by_calendar(last, &pause);
-        if let Some(planned) = last.and_then(|last| agenda.cut_off(last)) {
+        if let Some(planned) = last.filter(|_| retry.is_none()).and_then(|last| agenda.cut_off(last)) {
             self.publish(Event::RunCutOff { name: self.term.name().clone(), planned });
         }
         self.report_interrupted(&history, |run| !run.manual && agenda.restarts(run.scheduled));
@@ -110,7 +117,7 @@ impl TermRunner<'_> {
         for run in &mut skipped {
             run.lost_days = are_lost_days(run, &self.plan.when, self.options, self.began_at);
         }
-        self.journal.lead(self.term, plan, claimed, &skipped);
+        self.lead(plan, claimed, &skipped);
 
         notices.iter().for_each(|(time, what)| self.notice(Some(*time), what));
         for run in &skipped {
@@ -119,7 +126,7 @@ impl TermRunner<'_> {
             }
         }
 
-        Ok(Inherited { agenda, initial_delay, pause, is_new: last.is_none() })
+        Ok(Inherited { agenda, initial_delay, retry, pause, is_new: last.is_none() })
     }
 
     /// Waits for the [throttle], but only until the first scheduled time after `mark`.
@@ -158,13 +165,16 @@ impl TermRunner<'_> {
         Ok(())
     }
 
-    /// Takes over a schedule with a fixed delay, which has no ledger. Returns the rest of a delay that
-    /// continues.
-    pub(super) async fn take_over_delay(&self, delay: Duration) -> Result<Option<Duration>, RunnerExit> {
+    /// Takes over a schedule with a fixed delay, which has no ledger. Returns the time until its first run,
+    /// and the attempt that it must retry instead.
+    pub(super) async fn take_over_delay(
+        &self,
+        delay: Duration,
+    ) -> Result<(Duration, Option<Run>), RunnerExit> {
         let mut history = self.read_history(None).await?;
 
         // Only the history says that a run has finished, and a handover may overtake that write.
-        let seems_running = history.runs.iter().any(|run| run.outcome == RunOutcome::Running);
+        let seems_running = history.runs.iter().any(Run::is_in_progress);
         if seems_running && self.has_listener() {
             self.sleep(self.short_wait() * 2).await?;
             history = self.read_history(None).await?;
@@ -172,15 +182,34 @@ impl TermRunner<'_> {
 
         self.still_leads()?;
         history.settle(None, |term| term == self.term.token());
+        let retry = self.takeover(&history).retry_by_delay();
+        if retry.is_none() {
+            self.interrupt_retry(&mut history);
+        }
+
         let takeover = self.takeover(&history);
         self.report_interrupted(&history, |_| false);
 
-        let rest = takeover.rest_of_delay();
+        let continued = takeover.continued_wait();
+        let wait = continued.unwrap_or(takeover.first_delay(delay));
         let mut plan = self.recorded_plan(takeover.switched_off_until());
         plan.gave_up = takeover.given_up_by_delay();
-        plan.first_run = later(self.now(), rest.or(self.options.initial_delay).unwrap_or(delay));
-        self.journal.lead(self.term, plan, None, &[]);
-        Ok(rest)
+        plan.first_run = later(self.now(), wait);
+        self.lead(plan, None, &[]);
+        Ok((continued.unwrap_or_else(|| self.with_jitter(wait)), retry))
+    }
+
+    /// Records a run as interrupted whose pending retry this term cannot claim.
+    fn interrupt_retry(&self, history: &mut History) {
+        if let Some(run) = history.handed_over_run().map(Run::cut_off) {
+            history.record(run.clone());
+            self.record(run);
+        }
+    }
+
+    fn lead(&self, plan: RecordedPlan, claimed: Option<Run>, skipped: &[Run]) {
+        self.journal.lead(self.term, plan, claimed, skipped);
+        *lock(&self.context.edit) = None;
     }
 
     /// Whether another definition has led in this term.
@@ -206,6 +235,7 @@ impl TermRunner<'_> {
             candidate_since: self.context.started_at,
             defined_at: self.plan.started_at,
             handover_time: FailureStreak::cooldown(self.shared.timing.renew()),
+            edited_at: history.plan.as_ref().and_then(|plan| self.context.edited_at(plan.token)),
             began_at: self.began_at,
             now: self.now(),
         }

@@ -199,9 +199,10 @@ impl TermRunner<'_> {
         &self,
         agenda: &mut Agenda<When>,
         planned: PlannedInstant,
+        repeat: Repeat,
     ) -> Result<bool, RunnerExit> {
         while agenda.is_still_due(planned) {
-            let claim = GuardedClaim::new(self.grant(), planned, agenda.repeat(), agenda.pause_version());
+            let claim = GuardedClaim::new(self.grant(), planned, repeat, agenda.pause_version());
             let reply = self.send_claim(&claim).await?;
             if let Some(claimed) = reply {
                 return self.judge(agenda, planned, claimed).await;
@@ -226,6 +227,11 @@ impl TermRunner<'_> {
             }
         }
         Ok(false)
+    }
+
+    /// Repeats the claim of the run in progress, which changes nothing, to learn whether the store writes.
+    pub(super) async fn can_write(&self, planned: PlannedInstant) -> bool {
+        self.shared.claim(self.grant(), planned, Repeat::Never).await.is_ok()
     }
 
     /// Repeats a claim until the store replies. A stop waits for that only if a try may have been written.

@@ -57,6 +57,12 @@ impl TermRunner<'_> {
         self.shared.clock.wall()
     }
 
+    /// The time up to which this definition's scheduled times have arrived. They end with an edit.
+    pub(super) fn schedule_time(&self) -> PlannedInstant {
+        let edit = self.context.edited_at(self.term.token());
+        edit.map_or(self.now(), |edit| edit.min(self.now()))
+    }
+
     /// The time between two tries of something that should soon succeed: small beside a renew interval.
     pub(super) fn short_wait(&self) -> Duration {
         self.shared.timing.renew() / 20

@@ -164,8 +164,14 @@ impl<K: Clone + Send + Sync + 'static> Follower<K> {
         }
     }
 
-    /// Runs until the set is `stopped` or the client shuts down, and then until its jobs have ended.
-    pub(super) async fn run(mut self, loader: Loader<K>, stopped: CancellationToken) {
+    /// Runs until the set is `stopped` or the client shuts down, and then until its jobs have ended. It
+    /// cancels `stopping` when it has told them to stop.
+    pub(super) async fn run(
+        mut self,
+        loader: Loader<K>,
+        stopped: CancellationToken,
+        stopping: CancellationToken,
+    ) {
         let tracker = Mutex::new(ProblemTracker::new(self.name.clone(), self.shared.node.clone()));
         let loads = Notify::new();
 
@@ -177,6 +183,7 @@ impl<K: Clone + Send + Sync + 'static> Follower<K> {
         }
 
         self.roster.started().for_each(|(_, handle)| drop(handle.election.stop()));
+        stopping.cancel();
         while self.roster.starter.ends.next().await.is_some() {}
     }
 

@@ -33,7 +33,7 @@ use crate::{
         Simba,
         offer::{Idle, TaskSpawner},
     },
-    election::WorkOutput,
+    election::{AttemptLink, WorkOutput},
     error::Error,
     runtime::wait::Completion,
 };
@@ -205,7 +205,8 @@ impl<K: Clone + Send + Sync + 'static> ScheduleEach<K> {
         };
 
         let over = [&set.stop_requested, &set.over].map(|token| token.clone().drop_guard());
-        let task = follower.run(loader, stopped.clone()).map(|()| drop(over)).boxed();
+        let task =
+            follower.run(loader, stopped.clone(), set.stop_requested.clone()).map(|()| drop(over)).boxed();
         offer.spawn(Box::new(Idle { task, stopped }));
         Ok(set)
     }
@@ -235,7 +236,7 @@ pub struct ScheduleSet {
     name: LeaseName,
     client: u64,
     stopped: CancellationToken,
-    /// Unlike `stopped`, a shutdown cancels it immediately.
+    /// Cancelled once its jobs have been told to stop, also by a shutdown.
     stop_requested: CancellationToken,
     over: CancellationToken,
 }
@@ -247,11 +248,10 @@ impl ScheduleSet {
         &self.name
     }
 
-    /// Stops loading, and [stops](crate::Election::stop) all its jobs on this node, as a shutdown does. The
-    /// stop starts whether or not you await the result.
+    /// Stops loading, and [stops](crate::Election::stop) all its jobs on this node. The stop starts
+    /// whether or not you await the result.
     pub fn stop(&self) -> Completion {
         self.stopped.cancel();
-        self.stop_requested.cancel();
         Completion::new(self.over.clone(), self.client)
     }
 
@@ -259,6 +259,7 @@ impl ScheduleSet {
     ///
     /// In work of the same client it resolves as soon as that stop or close is [requested](Completion).
     pub fn ended(&self) -> Completion {
-        Completion::on_request(self.stop_requested.clone(), self.over.clone(), self.client)
+        let (requested, over) = (self.stop_requested.clone(), self.over.clone());
+        Completion::on_request(requested, over, self.client, AttemptLink::end_of_grace)
     }
 }

@@ -17,7 +17,7 @@ use simba_backend::{
 };
 use simba_core::{
     Instant,
-    schedule::{History, Moved, RecordedPlan, Run, RunOutcome, SwitchedOffBy, Waiting},
+    schedule::{History, Moved, PendingRetry, RecordedPlan, Run, RunOutcome, SwitchedOffBy, Waiting},
 };
 use tokio::sync::Notify;
 
@@ -201,11 +201,15 @@ impl State {
 
     /// Whether the next leader would run other times without this change.
     fn is_decision(&self, change: &Change) -> bool {
+        let stored_plan = || history::parse(self.stored.as_ref()).plan;
         match change {
-            Change::Run(run) => run.outcome == RunOutcome::Missed,
+            Change::Run(run) if run.outcome == RunOutcome::Missed || run.pending_retry.is_some() => true,
+            // A fixed delay counts from the end of the last run.
+            Change::Run(run) if run.is_scheduled_attempt() => {
+                stored_plan().is_some_and(|plan| plan.first_run.is_some())
+            }
             Change::Leads(_, plan, _) => {
-                let former = history::parse(self.stored.as_ref()).plan;
-                plan.gave_up.is_some() || former.is_some_and(|former| former.pattern != plan.pattern)
+                plan.gave_up.is_some() || stored_plan().is_some_and(|former| former.pattern != plan.pattern)
             }
             _ => false,
         }
@@ -310,10 +314,16 @@ impl Journal {
         state.token == Some(term) && state.pending.is_empty()
     }
 
-    /// Whether this node has given up a time or installed an expression, and the store does not say so yet.
+    /// Whether the store lacks a change that decides what the next leader runs.
     pub(crate) fn has_unsaved_decision(&self) -> bool {
         let state = lock(&self.state);
         state.pending.iter().any(|(_, change)| state.is_decision(change))
+    }
+
+    /// Whether this node has handed a retry over, and the store does not say so yet.
+    pub(crate) fn has_unsaved_retry(&self) -> bool {
+        let is_retry = |change: &Change| matches!(change, Change::Run(run) if run.pending_retry.is_some());
+        lock(&self.state).pending.iter().any(|(_, change)| is_retry(change))
     }
 
     /// Whether changes are not written yet, and another attempt may succeed without an operator's help.
@@ -597,7 +607,7 @@ impl Journal {
     /// Records the start of a run.
     pub(crate) fn start(self: &Arc<Self>, run: Run) -> OpenRun<'_> {
         self.change(Change::Run(run.clone()));
-        OpenRun { journal: self, run, begun: self.shared.clock.now() }
+        OpenRun { journal: self, run, retry: None, begun: self.shared.clock.now() }
     }
 }
 
@@ -605,6 +615,8 @@ impl Journal {
 pub(crate) struct OpenRun<'a> {
     journal: &'a Arc<Journal>,
     pub(crate) run: Run,
+    /// The retry for which it waits in this term. The next leader gets it if the term ends gracefully.
+    pub(crate) retry: Option<(Term, PendingRetry)>,
     begun: Instant,
 }
 
@@ -619,7 +631,10 @@ impl Drop for OpenRun<'_> {
     fn drop(&mut self) {
         self.stop_clock();
         let mut run = self.run.clone();
-        if run.outcome == RunOutcome::Running {
+        let is_handed_over = |term: &Term| term.end_reason().is_some_and(|reason| !reason.is_loss());
+        run.pending_retry =
+            self.retry.take().filter(|(term, _)| is_handed_over(term)).map(|(_, retry)| retry);
+        if run.is_in_progress() {
             run.outcome = RunOutcome::Interrupted;
         }
         self.journal.change(Change::Run(run));
