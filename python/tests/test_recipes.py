@@ -183,7 +183,9 @@ def test_the_recipe_for_tenants_is_part_of_the_example():
     assert SNIPPETS["service.py"] in (ROOT / "examples/tenants/service.py").read_text()
 
 
-def test_gunicorn_runs_each_tick_once_while_workers_are_killed(notes, spawn, listener, command, url, tmp_path):
+def test_gunicorn_runs_each_tick_once_while_workers_are_killed(
+    notes, spawn, listener, command, url, tmp_path
+):
     # The last token gives the number of terms.
     counting = {"SIMBA_URL": url + "&tokens=counter"} if url.startswith("redis") else {}
     app = tmp_path / "flask_app.py"
