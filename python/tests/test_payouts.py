@@ -241,17 +241,28 @@ def failure_while_catching_up(site: PayoutSite) -> None:
 @row("a deploy between two attempts")
 def rolling_deploy_between_attempts(site: PayoutSite) -> None:
     del site.shorter[RETRY_DELAY]
-    site.bank.refuses = lambda seller, day: seller == "bob" and site.bank.calls[seller, day] <= 4
+    site.bank.refuses = lambda seller, day: seller == "bob" and site.bank.calls[seller, day] <= 3
     leader = begin_monday(site)
+    until(lambda: any(run.error for run in site.attempts(MONDAY)))
 
-    # Each of four hosts gets the run, and is the next to stop.
-    for host in range(1, 5):
-        node = f"web-{host}"
-        until(lambda node=node: any(run.error and run.node == node for run in site.attempts(MONDAY)))
-        standby = site.start_host()
-        site.stop(leader)
-        leader = standby
+    site.start_host()
+    site.stop(leader)
+    until(lambda: (owner := site.observer.leader("payouts")) and owner.node == "web-2")
 
+    # Each retry is due five minutes after the last attempt, and goes to the host that then leads.
+    for hour in "06:10", "06:20", "06:30":
+        site.jump_to(MONDAY, hour)
+        site.start_host()
+        node = f"web-{len(site.hosts) - 1}"
+        until(
+            lambda node=node: (
+                any(run.error and run.node == node for run in site.attempts(MONDAY))
+                or "succeeded" in site.outcomes(MONDAY)
+            )
+        )
+
+    attempts = [(run.attempt, run.node) for run in site.attempts(MONDAY)]
+    assert attempts == [(1, "web-1"), (2, "web-3"), (3, "web-4"), (4, "web-5")], attempts
     site.until_succeeded(MONDAY)
     site.assert_paid_once(MONDAY)
 

@@ -121,6 +121,7 @@ def test_a_run_that_fails_during_a_stop_or_awaits_its_retry_is_repeated(script, 
 
         ticks = []
         for job in REPEATED:
-            new.schedule(job, every=period, at_least_once=True)(ticks.append)
+            # A retry that was handed over waits no longer than the new leader's delay.
+            new.schedule(job, every=period, at_least_once=True, retries=1, retry_delay=0)(ticks.append)
         until(lambda: len(ticks) == len(REPEATED))
         assert all(tick.planned == last[tick.term.name].planned for tick in ticks)
