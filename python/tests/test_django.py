@@ -95,6 +95,7 @@ def test_the_tests_of_a_project_pass_and_take_no_real_lease(manage, database, pr
         assert "Destroying test database" in manage(
             "test", "shop.test_models", "shop.test_transactions", "shop.test_store.Store", *parallel
         )
+        manage("test", "shop.test_requests", HAS_USERS="1")
         assert "Creating test database" not in manage("test", "shop.test_store", LOCK_WHEN_READY="1")
         manage(*shell("import django.core.management as m; m.call_command('test', 'shop.test_store.Store')"))
 
