@@ -85,6 +85,16 @@ fn failures_during_a_stop() {
 }
 
 #[test]
+fn deploys_on_postgres() {
+    with_postgres(&["test_deploys.py"]);
+}
+
+#[test]
+fn thorough_deploys_on_postgres() {
+    with_postgres(&["test_deploys.py", "-m", "thorough"]);
+}
+
+#[test]
 fn the_end_of_the_main_thread() {
     pytest("memory:", &["test_exit.py"]);
 }
@@ -118,6 +128,11 @@ fn beside_the_sqlite_of_python() {
 #[test]
 fn on_postgres() {
     with_postgres(&["test_fencing.py", "test_transactions.py", "test_settings.py"]);
+}
+
+#[test]
+fn fastapi_on_postgres() {
+    with_postgres(&["test_fastapi.py"]);
 }
 
 #[test]
