@@ -18,6 +18,7 @@
 
 mod breaks;
 mod command;
+mod new_records;
 mod old;
 mod python_nodes;
 mod rolling_upgrade;
