@@ -1,11 +1,10 @@
 """Two owners write to a ledger in turn. Then a write of the first arrives late, and is rejected."""
 
-import os
 import sqlite3
 
 import simba_lease as simba
 
-client = simba.Client(os.environ.get("SIMBA_URL", "sqlite:example.db"))
+client = simba.Client()  # reads SIMBA_URL
 
 db = sqlite3.connect(":memory:")
 db.execute("create table ledger (id text primary key, balance integer, fencing_token integer)")

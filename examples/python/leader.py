@@ -1,10 +1,8 @@
 """Sends reminders from one process. The others stand by, and one takes over when the leader stops."""
 
-import os
-
 import simba_lease as simba
 
-client = simba.Client(os.environ.get("SIMBA_URL", "sqlite:example.db"))
+client = simba.Client()  # reads SIMBA_URL
 
 
 def remind(term: simba.Term) -> None:

@@ -1,10 +1,8 @@
 """Charges an account under a lock. A second process waits for its turn."""
 
-import os
-
 import simba_lease as simba
 
-client = simba.Client(os.environ.get("SIMBA_URL", "sqlite:example.db"))
+client = simba.Client()  # reads SIMBA_URL
 
 with client.lock("account", key="ada@example.com", wait=30) as term:
     for step in 1, 2, 3:

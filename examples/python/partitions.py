@@ -1,10 +1,8 @@
 """Divides twenty customers into four partitions, and shares those among all processes."""
 
-import os
-
 import simba_lease as simba
 
-client = simba.Client(os.environ.get("SIMBA_URL", "sqlite:example.db"))
+client = simba.Client()  # reads SIMBA_URL
 
 
 def bill(partition: simba.Partition) -> None:

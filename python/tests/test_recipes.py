@@ -389,8 +389,9 @@ def test_a_celery_prefork_task_holds_a_lock(notes, spawn, url, command, tmp_path
 
 
 def example(spawn, name):
-    """Starts a program of `examples/python` on its default store."""
-    return spawn("env", "-u", "SIMBA_URL", sys.executable, "-u", ROOT / f"examples/python/{name}.py")
+    """Starts a program of `examples/python` on a new store in the test's directory."""
+    program = ROOT / f"examples/python/{name}.py"
+    return spawn("env", "SIMBA_URL=sqlite:example.db", sys.executable, "-u", program)
 
 
 @pytest.mark.parametrize("program", ["leader", "schedule", "partitions"])

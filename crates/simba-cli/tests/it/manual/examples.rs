@@ -5,6 +5,7 @@ use crate::sandbox::{CliSandbox, Running, side_by_side, until};
 
 fn start(sandbox: &CliSandbox, script: &str) -> Running {
     let mut command = shell(sandbox, &format!("{ROOT}/examples/shell/{script}"));
+    command.env("SIMBA_URL", format!("sqlite:{}", sandbox.path("example.db").display()));
     Running::of(
         command.env("SIMBA_SESSION__LEASE_DURATION", "10m").env("SIMBA_SESSION__RENEW_INTERVAL", "1s"),
     )
