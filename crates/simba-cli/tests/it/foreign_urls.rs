@@ -36,7 +36,9 @@ fn one_store_of_zookeeper_has_many_urls() {
     let sandbox = CliSandbox::new();
     let url = format!("zk://{}/app", server.addr());
     let foreign = format!("{}/app", server.addr());
-    let made = Running::of(&mut sandbox.simba_without_url(&["run", "job", "--url", &foreign, "--", "true"]));
-    assert_eq!(made.wait().code, Some(0));
+    // A new server is slow to answer.
+    let run = ["run", "job", "--url", &foreign, "--connect-timeout=80s", "--", "true"];
+    let made = Running::of(&mut sandbox.simba_without_url(&run)).wait();
+    assert_eq!(made.code, Some(0), "{made:?}");
     assert_eq!(store(&sandbox, &url, &[]), store(&sandbox, &foreign, &[]));
 }

@@ -122,6 +122,7 @@ fn parallel_guesses_share_one_rate_limit() {
     let leader =
         sandbox.spawn(&["lead", "job", "--listen", "0", "--password-file", "password", "--", "sleep", "60"]);
     let address = address(&leader);
+    until("its start", || get(&address, "/readyz", "").starts_with("HTTP/1.1 200").then_some(()));
     let compared = AtomicU64::new(0);
     let begun = now_ns();
     side_by_side(0..60, |_| {

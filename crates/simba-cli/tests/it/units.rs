@@ -70,7 +70,7 @@ fn starts_and_ends(verb: &str, options: &str) {
 
 #[test]
 fn each_template_of_a_service_starts_its_command_and_ends_cleanly() {
-    let services = [("lead", ""), ("every", "--every '1s'"), ("join", "--partitions 1")];
+    let services = [("lead", ""), ("every", "--every '1s' --grace 1s"), ("join", "--partitions 1")];
     side_by_side(services, |(verb, options)| starts_and_ends(verb, options));
 }
 

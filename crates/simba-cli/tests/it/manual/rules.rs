@@ -1,5 +1,7 @@
 //! The examples in the pages on schedules, repairs and alerts. Each test sets up what a section describes.
 
+use rustix::process::Signal;
+
 use super::{pages::blocks_of, transcript::Transcript};
 use crate::sandbox::{OFTEN, SHORT_LEASE};
 
@@ -85,7 +87,10 @@ fn the_next_leader_restarts_an_interrupted_run() {
     let page = Transcript::of(GUIDE).after_downtime(1).with_command(STUCK);
     let first = page.start("Interrupted runs", "web-1");
     page.sandbox.until_there("started");
-    first.end();
+    first.signal(Signal::TERM);
+    first.until_it_says("to finish");
+    first.signal(Signal::HUP);
+    first.wait();
 
     let second = page.start("Interrupted runs", "web-2");
     page.check("Interrupted runs");

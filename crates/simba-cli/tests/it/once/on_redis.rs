@@ -237,7 +237,10 @@ fn an_unreadable_record_stays_and_nothing_runs() {
 #[test]
 fn the_advice_for_lost_tokens_works() {
     let rig = CallersOnRedis::new();
-    rig.set_record(r#"1 70 {"state":"started","node":"a","at_ms":1,"lease":"migrate","key":"v1"}"#);
+    // The token is far ahead of the server's clock.
+    rig.set_record(
+        r#"1 8000000000000000 {"state":"started","node":"a","at_ms":1,"lease":"migrate","key":"v1"}"#,
+    );
     let refused = assert_exit(rig.site.call("v1", &[], WORK), 69, "so nothing ran");
 
     let advice: Vec<&str> = refused.err.split('`').nth(1).unwrap().split(' ').collect();
