@@ -3,6 +3,7 @@
 use std::{
     fs,
     os::unix::{fs::PermissionsExt, net::UnixDatagram},
+    time::UNIX_EPOCH,
 };
 
 use rustix::process::Signal;
@@ -156,6 +157,33 @@ fn a_reload_lets_runs_finish_and_keeps_unchanged_leases() {
             && log.contains("only `simba jobs --check` and the Prometheus rules"),
         "{log}"
     );
+}
+
+#[test]
+fn no_time_of_the_old_schedule_runs_or_is_owed_after_a_reload_during_a_run() {
+    let sandbox = CliSandbox::new();
+    let rest = "missed = 'last=1000'\ncommand = 'echo ${SIMBA_RUN_ID#*@} >>runs; until [ -e go ]; do sleep 0.05; done'";
+    write(&sandbox, &format!("[jobs.a]\nevery = '200ms'\n{rest}"));
+    let cron = start(&sandbox, &[]);
+    until_in(&sandbox, "runs", "\n");
+
+    write(&sandbox, &format!("[jobs.a]\ncron = '0 3 29 2 *'\n{rest}"));
+    cron.signal(Signal::HUP);
+    cron.until_it_says("takes effect after the run in progress");
+    let now = || u64::try_from(UNIX_EPOCH.elapsed().unwrap().as_millis()).unwrap();
+    let reloaded = now();
+
+    until("more times of the old schedule", || (now() > reloaded + 1_000).then_some(()));
+    fs::write(sandbox.path("go"), "").unwrap();
+    until("the new schedule", || sandbox.run(&["jobs"]).out.contains("0 3 29 2 *").then_some(()));
+    until("the earlier times", || sandbox.run(&["jobs", "--check"]).code.filter(|code| *code == 0));
+    cron.end();
+
+    let list = sandbox.run(&["history", "a", "--owed", "--json"]).json();
+    let owed = list["owed"].as_array().unwrap().iter().map(|time| time["scheduled_ms"].as_u64().unwrap());
+    let runs = sandbox.read("runs");
+    let latest = runs.lines().map(|time| time.parse().unwrap()).chain(owed).max();
+    assert!(latest <= Some(reloaded), "reloaded at {reloaded}; ran {runs}; {list}");
 }
 
 #[test]
