@@ -316,7 +316,7 @@ mod tests {
         let nothing = said("redis://h", &[("redis_version", "7.1.0"), ("role", "master")], &[]);
         assert!(!nothing.contains("never evicts") && !nothing.contains("no append-only file"), "{nothing}");
         assert!(
-            nothing.contains("cannot see whether the server evicts") && !nothing.contains("Fail"),
+            nothing.contains("cannot see whether the server evicts") && !nothing.contains("level: Fail"),
             "{nothing}"
         );
         let managed = [("maxmemory_policy", "noeviction"), ("aof_enabled", "1")];
@@ -330,7 +330,7 @@ mod tests {
             [("volatile-lru", "9", false), ("allkeys-lru", "0", false), ("allkeys-lfu", "9", true)]
         {
             let said = said("redis://h", &[("maxmemory_policy", policy), ("maxmemory", limit)], &[]);
-            assert_eq!(said.contains("Fail"), fails, "{said}");
+            assert_eq!(said.contains("level: Fail"), fails, "{said}");
         }
     }
 
