@@ -186,7 +186,7 @@ fn on_minio() {
     assert_eq!(policy["Statement"][2]["Resource"][0], "arn:aws:kms:*:*:key/1");
 
     let pasted = at(&format!("{}/leases", server.url("pasted"))).run(&["run", "job", "--", "true"]);
-    assert!(pasted.code == Some(64) && pasted.err.contains("contains the bucket's name"), "{pasted:?}");
+    assert!(pasted.code == Some(69) && pasted.err.contains("contains the bucket's name"), "{pasted:?}");
 }
 
 #[test]

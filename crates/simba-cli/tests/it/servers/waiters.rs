@@ -250,7 +250,7 @@ fn the_name_of_a_semaphore_finds_its_leaders() {
         console.run(&["force-release", "api", "--token=1", "--yes", "--json"]).json()["result"],
         "other-term"
     );
-    console.expect(&["tokens", "raise", "api", "--above=9"], 0, "each slot");
+    console.expect(&["tokens", "raise", "api", "--above=9"], 75, "each slot");
 
     // It asks for no slot while its count differs.
     let other = lead(&console, "--slots=2");
