@@ -132,8 +132,8 @@ impl When {
         }
     }
 
-    /// With a fixed delay after the end of each run. Such runs have no scheduled times that another leader
-    /// could continue, and claim nothing. A new leader starts again.
+    /// With a fixed delay after the end of each run. Such runs have no scheduled times, and claim nothing.
+    /// A new leader continues the delay from the run history.
     ///
     /// # Errors
     /// [`ScheduleError::Period`].

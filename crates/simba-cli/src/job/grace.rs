@@ -82,8 +82,8 @@ async fn relay_until_stop(signals: &mut Signals, relay: &broadcast::Sender<Caugh
     }
 }
 
-/// Keeps a job that stops after its run from waiting for a retry. The next leader gets that of a scheduled run.
-/// A manual run has failed if its retry is due after the grace period.
+/// Keeps a job that stops after its run from waiting for a retry. The next leader gets that of a scheduled
+/// run. A manual run has failed if its retry is due after the grace period.
 pub(super) fn leave_retry(election: Election, grace: Duration) {
     spawn_local(async move {
         let retry = election.retry_is_left(grace).await;

@@ -157,7 +157,8 @@ fn thorough_no_run_vanishes_on_postgres() {
         operated.and(observer.join()).unwrap()
     });
 
-    let evidence = trial.into_evidence(observed);
+    let mut evidence = trial.into_evidence(observed);
+    evidence.settle_failures_in_outages();
     let attempts: usize = evidence.jobs.iter().map(|job| job.attempts.len()).sum();
     let alerts: usize = evidence.jobs.iter().map(|job| job.alerts.len()).sum();
     let judgement = checker::judge(&evidence, RULES);

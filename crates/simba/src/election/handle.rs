@@ -17,7 +17,7 @@ use tokio::sync::mpsc;
 use super::{
     contender::{Contender, Leadership, TermEvent},
     leader::{LastReply, Leader},
-    scope::AttemptLink,
+    scope::end_of_grace,
     term::Term,
 };
 use crate::{
@@ -343,7 +343,7 @@ impl Election {
     pub fn ended(&self) -> Completion {
         let contender = &self.0.contender;
         let (requested, over) = (contender.stop_requested.clone(), contender.over.clone());
-        Completion::on_request(requested, over, contender.shared.id, AttemptLink::end_of_grace)
+        Completion::on_request(requested, over, contender.shared.id, end_of_grace)
     }
 
     /// Drops this handle, and lets the election run until it is stopped or the client closes.

@@ -33,7 +33,7 @@ pub(crate) use finish::Finisher;
 pub use handle::{Election, LeadershipWatch, Terms};
 pub use leader::Leader;
 pub use listener::Listener;
-pub(crate) use scope::{AttemptLink, Leftovers, Scope};
+pub(crate) use scope::{AttemptLink, Leftovers, Scope, end_of_grace};
 pub(crate) use subtask::Subtask;
 pub use term::{Revoked, Term};
 pub use work::{Flow, Interrupt, OnError, WorkOutput};

@@ -1,9 +1,9 @@
 //! How a schedule stops, steps down and hands over.
 //!
 //! A run that is interrupted may never run again, so a drain waits for it. A stop does interrupt a run, after
-//! the client's grace period, and leaves a pending retry to the next leader. But a run that is being claimed has had no chance to do anything, and its claim
-//! keeps every other node from running it. That run gets some time in a valid term, even without a grace
-//! period.
+//! the client's grace period, and leaves a pending retry to the next leader. But a run that is being claimed
+//! has had no chance to do anything, and its claim keeps every other node from running it. That run gets some
+//! time in a valid term, even without a grace period.
 //!
 //! The order within these operations matters: whatever precedes a `spawn` must be done before the caller
 //! continues, because the next run could begin before the task does.

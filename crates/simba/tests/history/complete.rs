@@ -107,3 +107,27 @@ async fn the_tick_of_an_attempt_that_is_over_completes_nothing() {
     lab.run("the stop", election.stop()).await;
     assert_eq!(outcomes(&a).await, [(10, "failed"), (10, "failed")]);
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_completed_run_stays_in_progress_and_survives_a_crash() {
+    for when in ["every 600s at 10s", "10s after each run"] {
+        let lab = Lab::new();
+        let a = lab.killable_node("a");
+        let b = lab.node("b");
+        let work = |tick: Tick| async move {
+            tick.complete();
+            pending::<()>().await;
+        };
+        led(&job(&a.simba, when).at_least_once().run_fn(work).unwrap()).await;
+        let log = Log::default();
+        drop(log.start(job(&b, when).at_least_once(), secs(1)));
+
+        lab.run_for(secs(60)).await;
+        assert_eq!((outcomes(&b).await, lab.holder("job").as_deref()), (vec![(10, "running")], Some("a")));
+
+        a.kill().await;
+        lab.run_for(secs(60)).await;
+        assert_eq!(outcomes(&b).await[0], (10, "succeeded"), "{when}");
+        assert!(!log.seen().contains(&Some(10)), "{when}");
+    }
+}

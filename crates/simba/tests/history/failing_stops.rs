@@ -36,9 +36,8 @@ async fn is_repeated(lab: &Lab, configure: Configure) -> bool {
 
 #[tokio::test(start_paused = true)]
 async fn only_at_least_once_turns_a_last_failure_in_a_stop_into_an_interruption() {
-    let cases: [(Configure, &[&str]); 7] = [
+    let cases: [(Configure, &[&str]); 6] = [
         (|job| job.at_least_once(), &["interrupted"]),
-        (|job| job.at_least_once().retries(1), &["failed", "interrupted"]),
         (|job| job.at_least_once().retries(1).retry_delay(HOUR), &["interrupted"]),
         (|job| job.at_least_once().timeout(secs(8)), &["interrupted"]),
         (|job| job.at_least_once().timeout(secs(2)).interrupt(Interrupt::Cooperative), &["timed_out"]),
@@ -71,22 +70,34 @@ async fn a_manual_run_and_a_fixed_delay_keep_their_failures() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_stop_waits_only_for_a_retry_within_the_grace_period() {
-    let at_most_once: Configure = |job| job.retries(1).retry_delay(secs(100));
-    let at_least_once: Configure = |job| job.retries(1).retry_delay(secs(100)).at_least_once();
+async fn a_stop_leaves_the_retry_of_a_scheduled_run_to_the_next_leader() {
+    let at_most_once: Configure = |job| job.retries(1).retry_delay(secs(20));
+    let at_least_once: Configure = |job| job.retries(1).retry_delay(secs(20)).at_least_once();
 
-    for (configure, last) in [(at_most_once, "failed"), (at_least_once, "interrupted")] {
-        // The first attempt fails at 70, and its retry at 180.
-        let cases =
-            [(65, 5, vec!["interrupted"]), (109, 0, vec!["interrupted"]), (125, 55, vec!["failed", last])];
-
-        for (second, waited, expected) in cases {
+    for configure in [at_most_once, at_least_once] {
+        // The first attempt fails at 70.
+        for (second, waited) in [(65, 5), (89, 0)] {
             let lab = Lab::new();
             let election = failing_job(&lab, HOURLY, configure);
             lab.run_for(secs(second)).await;
 
-            assert_eq!(stop(&lab, &election).await, (waited, expected), "{second}");
-            assert_eq!(is_repeated(&lab, configure).await, last == "interrupted", "{second}");
+            assert_eq!(stop(&lab, &election).await, (waited, vec!["running"]), "{second}");
+            assert!(is_repeated(&lab, configure).await, "{second}");
+            assert_eq!(outcomes(&lab.node("operator")).await, [(60, "failed"), (60, "succeeded")]);
         }
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_stop_waits_for_the_retry_of_a_manual_run_only_within_the_grace_period() {
+    // The first attempt fails at 11, and its retry at 121.
+    for (seconds, waited, expected) in [(5, 5, vec!["interrupted"]), (65, 55, vec!["failed", "failed"])] {
+        let lab = Lab::new();
+        let election = failing_job(&lab, "every 3600s", |job| job.retries(1).retry_delay(secs(100)));
+        lab.run_for(secs(1)).await;
+        lab.run("the start", election.client().trigger("job").unwrap().start(secs(30))).await.unwrap();
+        lab.run_for(secs(seconds)).await;
+
+        assert_eq!(stop(&lab, &election).await, (waited, expected), "{seconds}");
     }
 }

@@ -86,7 +86,7 @@ async fn one_later_leader_reports_what_did_not_finish() {
     let missed = (240, "missed", 1);
     for (when, restarts, expected) in [
         ("every 120s", None, vec![(120, "interrupted", 2), missed]),
-        ("120s after each run", None, vec![(120, "interrupted", 2)]),
+        ("120s after each run", None, vec![(120, "interrupted", 2), (255, "succeeded", 1)]),
         ("every 120s", Some(0), vec![(120, "abandoned", 2), missed]),
         // A retry is no restart.
         ("every 120s", Some(1), vec![(120, "failed", 3), missed]),

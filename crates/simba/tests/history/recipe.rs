@@ -77,6 +77,6 @@ async fn each_seller_is_paid_once_although_a_deploy_breaks_the_run() {
 
     let new = lab.node("new");
     start(&new, Bank { closed: Arc::default(), ..bank.clone() }).unwrap();
-    lab.run_for(secs(60)).await;
+    lab.run_for(secs(360)).await;
     assert_eq!(bank.payments(), 2);
 }

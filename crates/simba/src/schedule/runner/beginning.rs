@@ -173,9 +173,11 @@ impl TermRunner<'_> {
     ) -> Result<(Duration, Option<Run>), RunnerExit> {
         let mut history = self.read_history(None).await?;
 
-        // Only the history says that a run has finished, and a handover may overtake that write.
+        // Only the history says that a run has started or finished, and a handover may overtake that write.
         let seems_running = history.runs.iter().any(Run::is_in_progress);
-        if seems_running && self.has_listener() {
+        let seems_due =
+            self.options.initial_delay.is_none() && self.takeover(&history).first_delay(delay).is_zero();
+        if seems_due || (seems_running && self.has_listener()) {
             self.sleep(self.short_wait() * 2).await?;
             history = self.read_history(None).await?;
         }

@@ -33,7 +33,7 @@ use crate::{
         Simba,
         offer::{Idle, TaskSpawner},
     },
-    election::{AttemptLink, WorkOutput},
+    election::{WorkOutput, end_of_grace},
     error::Error,
     runtime::wait::Completion,
 };
@@ -260,6 +260,6 @@ impl ScheduleSet {
     /// In work of the same client it resolves as soon as that stop or close is [requested](Completion).
     pub fn ended(&self) -> Completion {
         let (requested, over) = (self.stop_requested.clone(), self.over.clone());
-        Completion::on_request(requested, over, self.client, AttemptLink::end_of_grace)
+        Completion::on_request(requested, over, self.client, end_of_grace)
     }
 }

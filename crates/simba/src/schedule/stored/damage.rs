@@ -91,7 +91,8 @@ fn salvage(entry: &str) -> Option<String> {
         word?.contains(outcome.as_str()).then_some(outcome)
     };
 
-    // The archive stores an entry as an array that begins with the outcome. A span has a count after its ends.
+    // The archive stores an entry as an array that begins with the outcome. A span has a count after its
+    // ends.
     let is_span = words.get(3).is_some_and(|word| word.parse::<u32>().is_ok());
     let (outcome, first, last) = match outcome(words.first()) {
         Some(outcome) => {

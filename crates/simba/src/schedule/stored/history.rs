@@ -11,7 +11,8 @@ const MAX_TEXT: usize = 500;
 /// The longest end of a command's standard error, in bytes.
 const MAX_OUTPUT: usize = 2_000;
 
-/// A history that [cannot be read](super::damage) starts again. One that an older version has written is completed.
+/// A history that [cannot be read](super::damage) starts again. One that an older version has written is
+/// completed.
 pub(crate) fn parse(record: Option<&Record>) -> History {
     let mut history: History =
         record.and_then(|record| serde_json::from_str(&record.text).ok()).unwrap_or_default();

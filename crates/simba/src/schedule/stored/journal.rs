@@ -201,15 +201,11 @@ impl State {
 
     /// Whether the next leader would run other times without this change.
     fn is_decision(&self, change: &Change) -> bool {
-        let stored_plan = || history::parse(self.stored.as_ref()).plan;
         match change {
-            Change::Run(run) if run.outcome == RunOutcome::Missed || run.pending_retry.is_some() => true,
-            // A fixed delay counts from the end of the last run.
-            Change::Run(run) if run.is_scheduled_attempt() => {
-                stored_plan().is_some_and(|plan| plan.first_run.is_some())
-            }
+            Change::Run(run) => run.outcome == RunOutcome::Missed || run.pending_retry.is_some(),
             Change::Leads(_, plan, _) => {
-                plan.gave_up.is_some() || stored_plan().is_some_and(|former| former.pattern != plan.pattern)
+                let former = history::parse(self.stored.as_ref()).plan;
+                plan.gave_up.is_some() || former.is_some_and(|former| former.pattern != plan.pattern)
             }
             _ => false,
         }

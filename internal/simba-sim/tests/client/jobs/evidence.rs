@@ -34,6 +34,44 @@ pub(crate) struct Evidence {
     pub(crate) precision: u64,
 }
 
+impl Evidence {
+    /// `at_least_once` takes a failure for an interruption if a renewal fails at that time. A user cannot see
+    /// whether a fault has hit a renewal, so the node's report or the restart decides, but only during a
+    /// fault.
+    pub(crate) fn settle_failures_in_outages(&mut self) {
+        for job in &mut self.jobs {
+            for index in 0..job.attempts.len() {
+                let run = &job.attempts[index];
+                let settings = job.loads[run.load].settings.as_ref().unwrap();
+                let is_last = run.retry >= settings.options.retries.unwrap_or(0);
+                let restarts = settings.options.at_least_once && settings.when.delay().is_none();
+
+                let node = &self.nodes[run.node];
+                let mut faults = node.store_faults.iter().chain(&node.freezes);
+                let has_fault = faults
+                    .any(|fault| fault.start <= run.end + self.renew && run.start <= fault.end + self.renew);
+                if run.outcome != Outcome::Failed || run.cause != Cause::Schedule || !restarts || !has_fault {
+                    continue;
+                }
+
+                let is_same_run =
+                    |next: &&Attempt| (next.cause, next.scheduled) == (run.cause, run.scheduled);
+                let next = job.attempts[index + 1..].iter().find(is_same_run);
+                let is_its_failure = |report: &OutcomeReport| {
+                    (report.run.scheduled.as_millis(), report.run.outcome)
+                        == (run.scheduled, RunOutcome::Failed)
+                        && report.run.token.get() == run.token
+                };
+                let is_reported =
+                    job.reports.as_ref().is_none_or(|reports| reports.iter().any(is_its_failure));
+                if next.map_or(is_last && !is_reported, |next| next.retry == 0) {
+                    job.attempts[index].outcome = Outcome::Stopped;
+                }
+            }
+        }
+    }
+}
+
 #[derive(Debug, Default)]
 pub(crate) struct NodeEvidence {
     pub(crate) host: usize,

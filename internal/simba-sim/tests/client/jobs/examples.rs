@@ -459,16 +459,22 @@ fn a_job_that_hangs_sends_reminders() {
 }
 
 #[test]
-fn one_deploy_may_postpone_a_delay_but_many_may_not() {
-    for (deploys, expected) in [(1, &[][..]), (4, &[Condition::Overdue])] {
+fn only_an_initial_delay_lets_many_deploys_postpone_a_run() {
+    for (deploys, waits, expected) in [(4, false, &[][..]), (1, true, &[]), (4, true, &[Condition::Overdue])]
+    {
         run(async |site| {
             let simba = node(site);
+            let start = || {
+                let job = job(&node(site), "200s after each run");
+                let job = if waits { job.initial_delay(ms(200_000)) } else { job };
+                Runs::default().start(job, 1, |_| false)
+            };
             let deploy = async {
-                let mut leader = Runs::default().start(job(&node(site), "200s after each run"), 1, |_| false);
+                let mut leader = start();
                 for number in 1..=deploys {
                     until(site, number * 190).await;
                     leader.stop().await;
-                    leader = Runs::default().start(job(&node(site), "200s after each run"), 1, |_| false);
+                    leader = start();
                 }
                 leader
             };

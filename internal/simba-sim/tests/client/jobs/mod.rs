@@ -29,7 +29,8 @@ const EVENTS: &str = "trigger, backfill, lost run, mark-done, refused mark, plan
     edit after a repair, cancelled run, paused, resume, drain, end of a drain, step-down, stop, \
     hard stop, reload, new options, new expression, forgotten host, disable, pin, retirement, held lock, max_running, crash, \
     loss of the only host, power cut, outage, partition, failing call, lossy network, missing program, freeze, slow reads, clock step, lost write, \
-    eviction, forced release, retry, retry in a catch-up, subtask, refused subtask, early return, \
+    eviction, forced release, retry, retry in a catch-up, subtask, refused subtask, refused check, early return, \
+    handed-over retry, \
     failed mail, alert about a disabled job, failing, overdue, hung, recovered, unreachable, unreadable, store_up, \
     brief outage";
 

@@ -303,6 +303,28 @@ const SITUATIONS: &[Script] = &[
         }],
         events: &[(12, StepDown(3)), (520, StepDown(3))],
     },
+    // The leader changes between two attempts.
+    Script {
+        hosts: 2,
+        jobs: &[ScriptedJob {
+            when: "every 86400s at 10s",
+            options: |options| options.retries = Some(1),
+            attempts: &[Fails(1), Succeeds(1)],
+        }],
+        events: &[(13, StepDown(3))],
+    },
+    // The leader changes during a fixed delay.
+    Script {
+        hosts: 2,
+        jobs: &[ScriptedJob { when: "60s after each run", options: |_| {}, attempts: &[Succeeds(1); 3] }],
+        events: &[(100, StepDown(3))],
+    },
+    // The expression changes during a long run.
+    Script {
+        hosts: 1,
+        jobs: &[ScriptedJob { when: "every 20s at 10s", options: |_| {}, attempts: &[Succeeds(55)] }],
+        events: &[(15, Edit("every 86400s at 100s"))],
+    },
 ];
 
 pub(super) fn script_of(seed: u64) -> Option<Script> {

@@ -102,10 +102,13 @@ const RULES: &[Rule] = rules![
     due::no_backlog_runs,
     progress::a_free_job_gets_a_leader,
     progress::retries_happen,
+    progress::handed_over_retries_happen,
     progress::restarts_happen,
     progress::triggers_run,
     progress::delays_are_kept,
+    progress::deploys_keep_a_delay,
     unasked::no_time_runs_twice,
+    unasked::replaced_expressions_have_ended,
     unasked::repaired_times_stay_settled,
     unasked::given_up_times_stay_settled,
     unasked::moved_times_stay_settled,
@@ -164,7 +167,6 @@ const BUDGETED_RULES: &[InboxRule] = rules![
     noise::restarted_runs_are_quiet,
     noise::overdue_runs_are_late,
     noise::moving_queues_are_quiet,
-    noise::one_deploy_may_restart_a_delay,
     noise::summaries_name_affected_jobs,
 ];
 

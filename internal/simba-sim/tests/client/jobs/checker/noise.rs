@@ -6,7 +6,6 @@ use super::{
     Exemption, GRACE, LAG, Skip, Verdict, ensure,
     evidence::{Alert, Attempt, Outcome},
     inbox::{Inbox, MAX_DELIVERY},
-    millis,
     progress::is_abandoned_without_record,
 };
 
@@ -182,31 +181,6 @@ pub(super) fn moving_queues_are_quiet(job: &Inbox<'_>) -> Verdict {
                     &[(Exemption::DELAYED_ALERT, job.may_be_late(alert.since.unwrap_or(0), alert))]
                 ),
             "{alert:?} is about a queue that moves"
-        );
-    }
-    Ok(())
-}
-
-pub(super) fn one_deploy_may_restart_a_delay(job: &Inbox<'_>) -> Verdict {
-    for alert in job.of_kind("overdue") {
-        let Some(last) = job.attempts.iter().rfind(|run| run.start < alert.at) else { continue };
-        let reigns: Vec<_> = job.reigns_between(last.start, alert.at).collect();
-        let [before, after] = reigns[..] else { continue };
-        let Some(delay) = after.settings.when.delay().map(millis) else { continue };
-
-        let is_deploy = before.term.token != after.term.token
-            && before.expression == after.expression
-            && (last.end..last.end.saturating_add(delay)).contains(&after.span.start);
-        let is_restarted = !after.settings.may_move() && after.settings.options.initial_delay.is_none();
-        if last.outcome != Outcome::Succeeded || !is_deploy || !is_restarted || alert.since < Some(last.end) {
-            continue;
-        }
-
-        ensure!(
-            alert.since >= Some(after.span.start + delay - LAG)
-                || job.is_excused(alert.at, &job.illusions(last.start, alert.at)),
-            "{alert:?} ignores that the delay began again at {}",
-            after.span.start
         );
     }
     Ok(())

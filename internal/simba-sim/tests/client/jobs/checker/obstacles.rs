@@ -137,7 +137,8 @@ impl Job<'_> {
                 holders.push(attempt.span());
 
                 // A run that waits for its retry takes no slot. It only keeps its position on its node.
-                if options.slots.is_none() && attempt.node == reign.term.node && job.name != self.name {
+                let may_wait_here = attempt.node == reign.term.node || job.may_hand_over_retry(attempt);
+                if options.slots.is_none() && may_wait_here && job.name != self.name {
                     holders.extend(job.retry_wait_by_clock(attempt, behind));
                 }
             }

@@ -4,10 +4,10 @@ use simba::schedule::RunOutcome;
 
 use super::{
     COOLDOWN, Exemption, LAG, Verdict, ensure,
-    evidence::{Attempt, Cause, Outcome, TermEnd, Trigger},
+    evidence::{Attempt, Cause, Outcome, Settings, TermEnd, Trigger},
     millis,
     spans::Spans,
-    timeline::Job,
+    timeline::{Job, Reign},
 };
 
 /// Otherwise every time could count as missed.
@@ -36,7 +36,7 @@ pub(super) fn a_free_job_gets_a_leader(job: &Job<'_>) -> Verdict {
     Ok(())
 }
 
-/// A drain, a move and a graceful stop wait for the retries. They end in time, so they build up no backlog.
+/// A drain and a move wait for the retries. Those end in time, so they build up no backlog.
 pub(super) fn retries_happen(job: &Job<'_>) -> Verdict {
     for failed in job.scheduled() {
         let Some((earliest_end, latest_end)) = job.end_of_retries(failed) else { continue };
@@ -71,8 +71,62 @@ fn is_cut_short(job: &Job<'_>, attempt: &Attempt, by: u64) -> bool {
         .step_downs
         .iter()
         .any(|(node, span)| *node == term.node && (term.span.start..=by).contains(&span.start));
+    let is_stopped = job.world.nodes[term.node].life.end <= term.span.end;
     let is_faulty = job.health[term.node].disturbed.touches(term.span.end, term.span.end);
-    term.span.end <= by && (term.end != TermEnd::Graceful || is_ordered || is_faulty)
+    term.span.end <= by && (term.end != TermEnd::Graceful || is_ordered || is_stopped || is_faulty)
+}
+
+/// A stop or a step-down leaves a pending retry to the next leader, with its due time.
+pub(super) fn handed_over_retries_happen(job: &Job<'_>) -> Verdict {
+    for failed in job.scheduled().filter(|run| job.may_hand_over_retry(run)) {
+        let (term, settings) = (job.term_of(failed), job.settings_of(failed));
+        let retry = job.next_attempt(failed).filter(|next| next.retry > 0);
+        if retry.is_some_and(|retry| retry.token == failed.token) {
+            continue;
+        }
+
+        // An edit ends the retries, or changes their rules.
+        let rules = |it: &Settings| (it.when.to_string(), it.options.retries, it.retry_delay());
+        let is_edited = |until: u64| {
+            job.loads[failed.load + 1..]
+                .iter()
+                .any(|load| load.node == failed.node && load.at <= term.span.end)
+                || job.reigns_between(failed.end, until).any(|reign| rules(reign.settings) != rules(settings))
+        };
+        let due = failed.end + settings.retry_delay();
+        if let Some(retry) = retry {
+            let is_due = retry.start + 2 * job.skew + job.world.precision >= due;
+            ensure!(is_due || is_edited(retry.start), "{retry:?} does not wait for its delay");
+        }
+
+        let manual = job.attempts.iter().filter(|run| run.cause != Cause::Schedule);
+        let manual: Spans =
+            manual.flat_map(|run| [Some(run.span()), job.retry_wait(run)]).flatten().collect();
+        let deadline = job.reigns.iter().filter(|reign| reign.term.token > failed.token).find_map(|reign| {
+            let from = (due + 2 * job.skew).max(reign.span.start + reign.settings.initial_delay());
+            reign.unhindered.without(&manual).first_stretch(from, reign.reaction)
+        });
+        let Some(by) = deadline else { continue };
+
+        let is_called_off = is_edited(by)
+            || settings.next_after(failed.scheduled).is_some_and(|next| next <= by + job.skew)
+            || job.is_cancelled(failed.scheduled)
+            || job.is_paused_between(failed.end, by)
+            || job.is_retired_between(failed.end, by)
+            || job.marks.iter().any(|mark| mark.time == failed.scheduled)
+            || job.triggers.iter().any(|trigger| trigger.time == Some(failed.scheduled));
+        let exemptions = [
+            (Exemption::UNRECORDED, job.has_faulty_leader(failed.end, by)),
+            (Exemption::STORE_FORGOT, job.has_lost_write(failed.start - LAG, by)),
+        ];
+        ensure!(
+            is_called_off
+                || retry.is_some_and(|retry| retry.start <= by)
+                || job.is_excused(failed.end, &exemptions),
+            "no later term retries {failed:?} by {by}"
+        );
+    }
+    Ok(())
 }
 
 pub(super) fn restarts_happen(job: &Job<'_>) -> Verdict {
@@ -205,6 +259,42 @@ pub(super) fn delays_are_kept(job: &Job<'_>) -> Verdict {
                 "{next:?} comes too soon after {last:?}"
             );
         }
+    }
+    Ok(())
+}
+
+/// The delay counts from the end of the last run, however many leaders have come since.
+pub(super) fn deploys_keep_a_delay(job: &Job<'_>) -> Verdict {
+    let runs: Vec<_> = job.scheduled().collect();
+    for pair in runs.windows(2).filter(|pair| pair[0].outcome == Outcome::Succeeded) {
+        let (last, next) = (pair[0], pair[1]);
+        let Some(delay) = job.settings_of(last).when.delay().map(millis) else { continue };
+
+        let reigns: Vec<_> = job.reigns_between(last.end, next.start).collect();
+        let keeps_delay = |reign: &&Reign<'_>| {
+            reign.settings.when.delay().map(millis) == Some(delay)
+                && reign.settings.options.initial_delay.is_none()
+        };
+        let was_off = job.loads.iter().any(|load| load.settings.is_none() && load.at < next.start);
+        if !reigns.iter().all(keeps_delay) || was_off || job.is_paused_between(last.end, next.start) {
+            continue;
+        }
+
+        let spread = job.reigns.iter().map(|reign| reign.settings.spread()).max().unwrap_or(0);
+        let due = last.end + delay;
+        let chance = reigns.iter().find_map(|reign| {
+            job.chances_to_run(reign).first_stretch(due + 2 * job.skew, reign.reaction + spread)
+        });
+        let is_on_time = next.start + 2 * job.skew + job.world.precision >= due
+            && chance.is_none_or(|by| next.start <= by);
+        let exemptions = [
+            (Exemption::UNRECORDED, job.has_faulty_leader(last.start, next.start)),
+            (Exemption::STORE_FORGOT, job.has_lost_write(last.start - LAG, next.start)),
+        ];
+        ensure!(
+            is_on_time || job.is_excused(next.start, &exemptions),
+            "{next:?} was due at {due}, after {last:?}"
+        );
     }
     Ok(())
 }

@@ -9,7 +9,7 @@ use simba::{
 
 use super::{
     Judgement,
-    evidence::{Attempt, Cause, Entry, Evidence, JobEvidence, Outcome, Settings, Span, Term, View},
+    evidence::{Attempt, Cause, Entry, Evidence, JobEvidence, Outcome, Settings, Span, Term, TermEnd, View},
     expectation::{self, Expectation},
     instant, millis,
     obstacles::Health,
@@ -117,13 +117,26 @@ impl<'a> Job<'a> {
                 Some(next) => self.clock_of(next.term.node, next.span.start),
                 None => self.world.end,
             };
-            let until = until.max(self.clock_of(reign.term.node, reign.span.end));
+            let mut until = until.max(self.clock_of(reign.term.node, reign.span.end));
+            if let Some(edit) = self.edit_during_run(reign) {
+                until = until.min(self.clock_of(reign.term.node, edit));
+            }
 
             let from = times.last().map_or(from, |last| last.at.max(from));
             let later = successors(reign.settings.next_after(from), |time| reign.settings.next_after(*time));
             times.extend(later.take_while(|at| *at <= until).map(|at| Time { at, reign: index }));
         }
         times
+    }
+
+    /// When a reload has replaced the expression of this reign for good, while a run kept the reign going.
+    pub(super) fn edit_during_run(&self, reign: &Reign<'_>) -> Option<u64> {
+        let loads = self.loads.iter().filter(|load| load.node == reign.term.node);
+        let during = loads
+            .filter(|load| (reign.span.start..reign.span.end.min(reign.term.span.end)).contains(&load.at));
+        let expressions = during.filter_map(|load| Some((load.at, load.settings.as_ref()?.when.to_string())));
+        let edits = expressions.rev().take_while(|(_, expression)| *expression != reign.expression);
+        edits.last().map(|(at, _)| at)
     }
 
     /// The most by which a clock had been wrong when this time came.
@@ -306,8 +319,38 @@ impl JobEvidence {
         let ends =
             [next.map(|next| next.start), idle.map(|view| view.at), Some(self.term_of(attempt).span.end)];
         let end = ends.into_iter().flatten().min()?;
-        let is_retried = next.is_some_and(|next| next.retry > 0);
+        if end >= self.term_of(attempt).span.end && self.may_hand_over_retry(attempt) {
+            return Some(attempt.end..self.end_of_handed_over_wait(attempt, deadline));
+        }
+
+        let is_retried = next.is_some_and(|next| next.retry > 0 && next.token == attempt.token);
         Some(attempt.end..if is_retried { next?.start } else { end.min(deadline) })
+    }
+
+    /// Whether the term of this failed attempt would pass a pending retry on.
+    pub(super) fn may_hand_over_retry(&self, attempt: &Attempt) -> bool {
+        let term = self.term_of(attempt);
+        attempt.cause == Cause::Schedule
+            && self.retry_deadline(attempt).is_some()
+            && term.end != TermEnd::Lost
+            && attempt.end <= term.span.end
+    }
+
+    /// The history shows such a run as running, although the job does not run while it has no leader.
+    fn end_of_handed_over_wait(&self, attempt: &Attempt, deadline: u64) -> u64 {
+        let left = self.term_of(attempt).span.end;
+        let next = self.scheduled().find(|next| next.token > attempt.token);
+        let is_pending = |entry: &Entry| entry.scheduled == attempt.scheduled && entry.outcome == "running";
+        let settled =
+            self.views_between(left + super::LAG, u64::MAX).find(|view| !view.history.iter().any(is_pending));
+
+        match next {
+            Some(next) if next.retry > 0 && next.scheduled == attempt.scheduled => next.start,
+            _ => [next.map(|next| next.start), settled.map(|view| view.at)]
+                .into_iter()
+                .flatten()
+                .fold(deadline, u64::min),
+        }
     }
 
     pub(super) fn views_between(&self, from: u64, to: u64) -> impl Iterator<Item = &View> {

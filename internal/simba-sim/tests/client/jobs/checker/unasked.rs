@@ -4,7 +4,7 @@ use super::{
     Exemption, LAG, Skip, Verdict, ensure,
     evidence::{Attempt, Cause, Entry, Mark, Outcome},
     spans::Spans,
-    timeline::{Job, Repair},
+    timeline::{Job, Reign, Repair},
 };
 
 impl Job<'_> {
@@ -86,7 +86,7 @@ pub(super) fn no_time_runs_twice(job: &Job<'_>) -> Verdict {
     for attempt in job.scheduled() {
         let Some(next) = job.next_attempt(attempt) else { continue };
 
-        if next.token == attempt.token {
+        if next.token == attempt.token || (next.retry > 0 && job.may_hand_over_retry(attempt)) {
             let retries = job.settings_of(next).options.retries.unwrap_or(0);
             let is_retry = attempt.outcome != Outcome::Succeeded && next.retry == attempt.retry + 1;
             ensure!(is_retry && next.retry <= retries, "{next:?} repeats {attempt:?}");
@@ -97,7 +97,7 @@ pub(super) fn no_time_runs_twice(job: &Job<'_>) -> Verdict {
         let is_unfinished = attempt.outcome == Outcome::Stopped
             || job.retry_deadline(attempt).is_some()
             || job.term_of(attempt).span.end <= attempt.end;
-        let is_allowed = if job.settings_of(next).restarts() {
+        let is_allowed = if job.settings_of(next).restarts() && next.retry == 0 {
             is_unfinished || job.excuses_ignorance(attempt, next)
         } else {
             let is_lost = job.has_lost_run(attempt, job.term_of(next).span.start);
@@ -112,6 +112,32 @@ pub(super) fn no_time_runs_twice(job: &Job<'_>) -> Verdict {
         manual <= triggers || job.is_excused(0, &[(Exemption::STORE_FORGOT, !job.lost_writes.is_empty())]),
         "{manual} manual runs follow {triggers} triggers"
     );
+    Ok(())
+}
+
+/// A run that outlasts a reload does not prolong the former expression.
+pub(super) fn replaced_expressions_have_ended(job: &Job<'_>) -> Verdict {
+    for reign in &job.reigns {
+        let Some(edit) = job.edit_during_run(reign) else { continue };
+        let after = job.clock_of(reign.term.node, edit) + job.world.precision + 2 * job.skew;
+        let is_own = |time: u64| {
+            let has_it = |other: &Reign<'_>| other.settings.has_time(time) && other.span.start > edit;
+            (after..reign.span.end).contains(&time)
+                && reign.settings.has_time(time)
+                && !job.reigns.iter().any(has_it)
+        };
+
+        // Only this node knows when it was reloaded.
+        let next = job.reigns.iter().find(|next| next.span.start >= reign.span.end);
+        if next.is_none_or(|next| next.term.token != reign.term.token)
+            || job.has_faulty_leader(edit, reign.span.end + LAG)
+        {
+            continue;
+        }
+
+        let entry = job.entries.iter().find(|entry| is_own(entry.scheduled));
+        ensure!(entry.is_none(), "{entry:?} is of an expression that was replaced at {edit}");
+    }
     Ok(())
 }
 

@@ -358,6 +358,7 @@ impl World {
             }
         }
 
+        evidence.settle_failures_in_outages();
         let judgement = judge(&evidence, &rule_names().collect::<Vec<_>>());
         for line in &judgement.log {
             state.log(format_args!("* {line}"));
