@@ -96,6 +96,13 @@ pub struct RecordedPlan {
         serde(rename = "held_up_since_ms", default, skip_serializing_if = "Option::is_none")
     )]
     pub held_up_since: Option<PlannedInstant>,
+    /// When that leader's node got another expression. A run in progress can keep this plan for much longer.
+    #[cfg_attr(
+        feature = "serde",
+        serde(rename = "edited_ms", default, skip_serializing_if = "Option::is_none")
+    )]
+    #[doc(hidden)]
+    pub edited: Option<PlannedInstant>,
     /// When an operator switched the job off on that leader's node.
     #[cfg_attr(
         feature = "serde",
@@ -150,6 +157,7 @@ impl RecordedPlan {
             gave_up: None,
             inherited: None,
             held_up_since: None,
+            edited: None,
             switched_off: None,
             switched_off_by: None,
         }

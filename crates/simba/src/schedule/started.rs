@@ -11,6 +11,7 @@ use simba_backend::LeaseName;
 use super::{
     plan::{Context, Plan},
     readiness, runner,
+    stored::journal::Change,
     watcher::Watcher,
 };
 use crate::{
@@ -79,13 +80,13 @@ impl StartedSchedule {
     /// Makes the runner of the current definition return before its next attempt. The election then calls
     /// [`lead`](Self::lead) again, in the same term.
     pub(super) fn replace(&self, contender: &Arc<Contender>, plan: Plan) {
-        self.note_edit(contender, &plan);
         let plan = Arc::new(plan);
         let former = std::mem::replace(&mut *lock(&self.plan), Arc::clone(&plan));
         if !plan.extras.keeps_retries {
             former.ending.cancel();
         }
         former.replaced.cancel();
+        self.note_edit(contender, &plan);
 
         // The new definition may have fixed what failed.
         contender.command(|engine, now, id| engine.withdraw_until(id, now));
@@ -95,11 +96,15 @@ impl StartedSchedule {
     /// A run in progress keeps the former definition going, but must not prolong its expression.
     fn note_edit(&self, contender: &Contender, plan: &Plan) {
         let Some(token) = contender.leadership().term().map(Term::token) else { return };
-        let recorded = self.context.journal.history().plan.filter(|recorded| recorded.token == token);
+        let journal = &self.context.journal;
+        let Some(recorded) = journal.history().plan.filter(|recorded| recorded.token == token) else {
+            return;
+        };
 
-        let is_edited = recorded.is_some_and(|recorded| recorded.pattern != plan.when.to_string());
-        let since = self.context.edited_at(token).unwrap_or(plan.started_at);
-        *lock(&self.context.edit) = is_edited.then_some((token, since));
+        let is_edited = recorded.pattern != plan.when.to_string();
+        if is_edited != recorded.edited.is_some() && (!is_edited || self.context.runs.is_running()) {
+            journal.change(Change::Edits(token, is_edited.then_some(plan.started_at)));
+        }
     }
 
     /// The leader's work.

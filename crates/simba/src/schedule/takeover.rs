@@ -47,9 +47,6 @@ pub(super) struct Takeover<'a> {
     pub(super) defined_at: PlannedInstant,
     /// How long a standby may take to acquire a free lease.
     pub(super) handover_time: Duration,
-    /// When the last leader's expression was replaced, if this node was that leader. A run may have kept the
-    /// former definition going since.
-    pub(super) edited_at: Option<PlannedInstant>,
     /// When this definition began to lead.
     pub(super) began_at: PlannedInstant,
     pub(super) now: PlannedInstant,
@@ -226,13 +223,18 @@ impl Takeover<'_> {
             Predecessor::Definition(next_run) => Moved::new(self.began_at, next_run?),
             Predecessor::EarlierTerm => self.history.handover()?,
         };
-        let at = self.edited_at.map_or(handover.at, |edit| edit.min(handover.at));
+        let at = self.edited_at().map_or(handover.at, |edit| edit.min(handover.at));
         Some(Moved::new(at, handover.next_run))
+    }
+
+    /// When the last leader's expression was replaced on its own node.
+    fn edited_at(&self) -> Option<PlannedInstant> {
+        self.former_plan()?.edited
     }
 
     /// The former expression has no times after this one.
     fn former_until(&self) -> PlannedInstant {
-        self.edited_at.map_or(self.now, |edit| edit.min(self.now))
+        self.edited_at().map_or(self.now, |edit| edit.min(self.now))
     }
 
     fn waiting_run(&self) -> Option<PlannedInstant> {
@@ -284,7 +286,9 @@ impl Takeover<'_> {
     /// of that is due.
     fn install(&self, start: &mut Start, behind: Option<&Agenda<When>>) {
         let pattern = self.when.to_string();
-        start.set_installed(self.history.installed(&pattern, self.defined_at, behind.is_some()));
+        // No time may fall between the two expressions.
+        let since = self.edited_at().map_or(self.defined_at, |edit| edit.min(self.defined_at));
+        start.set_installed(self.history.installed(&pattern, since, behind.is_some()));
         let Some(former_plan) = self.former_plan() else { return };
 
         if let Ok(former) = former_plan.pattern.parse::<When>()

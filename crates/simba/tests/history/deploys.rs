@@ -263,3 +263,23 @@ async fn after_a_reload_no_later_time_of_the_old_schedule_runs_or_is_owed() {
         }
     }
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_crash_after_a_reload_during_a_run_loses_no_time_of_the_new_schedule() {
+    let lab = Lab::new();
+    let a = lab.killable_node("a");
+    let log = Log::default();
+    let election = log.start(job(&a.simba, "every 10s"), HOUR);
+    until(&lab, 15).await;
+
+    let new = |simba| job(simba, "every 100s at 80s").missed(up_to(9));
+    new(&a.simba).replace(&election, (), async |_, ()| ()).unwrap();
+    until(&lab, 35).await;
+    a.kill().await;
+
+    until(&lab, 300).await;
+    let b = lab.node("b");
+    drop(log.start(job(&b, "every 100s at 80s").missed(up_to(9)), secs(1)));
+    until(&lab, 310).await;
+    assert_eq!(log.seen(), [10, 80, 180, 280].map(Some));
+}

@@ -138,7 +138,6 @@ impl Preview {
             candidate_since: now,
             defined_at: now,
             handover_time: Duration::ZERO,
-            edited_at: None,
             began_at: now,
             now,
         };

@@ -117,7 +117,7 @@ impl TermRunner<'_> {
         for run in &mut skipped {
             run.lost_days = are_lost_days(run, &self.plan.when, self.options, self.began_at);
         }
-        self.lead(plan, claimed, &skipped);
+        self.journal.lead(self.term, plan, claimed, &skipped);
 
         notices.iter().for_each(|(time, what)| self.notice(Some(*time), what));
         for run in &skipped {
@@ -197,7 +197,7 @@ impl TermRunner<'_> {
         let mut plan = self.recorded_plan(takeover.switched_off_until());
         plan.gave_up = takeover.given_up_by_delay();
         plan.first_run = later(self.now(), wait);
-        self.lead(plan, None, &[]);
+        self.journal.lead(self.term, plan, None, &[]);
         Ok((continued.unwrap_or_else(|| self.with_jitter(wait)), retry))
     }
 
@@ -207,11 +207,6 @@ impl TermRunner<'_> {
             history.record(run.clone());
             self.record(run);
         }
-    }
-
-    fn lead(&self, plan: RecordedPlan, claimed: Option<Run>, skipped: &[Run]) {
-        self.journal.lead(self.term, plan, claimed, skipped);
-        *lock(&self.context.edit) = None;
     }
 
     /// Whether another definition has led in this term.
@@ -237,7 +232,6 @@ impl TermRunner<'_> {
             candidate_since: self.context.started_at,
             defined_at: self.plan.started_at,
             handover_time: FailureStreak::cooldown(self.shared.timing.renew()),
-            edited_at: history.plan.as_ref().and_then(|plan| self.context.edited_at(plan.token)),
             began_at: self.began_at,
             now: self.now(),
         }

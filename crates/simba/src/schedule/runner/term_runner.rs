@@ -59,7 +59,8 @@ impl TermRunner<'_> {
 
     /// The time up to which this definition's scheduled times have arrived. They end with an edit.
     pub(super) fn schedule_time(&self) -> PlannedInstant {
-        let edit = self.context.edited_at(self.term.token());
+        let plan = self.plan.replaced.is_cancelled().then(|| self.journal.history().plan).flatten();
+        let edit = plan.and_then(|plan| plan.edited);
         edit.map_or(self.now(), |edit| edit.min(self.now()))
     }
 

@@ -58,6 +58,8 @@ pub(crate) enum Change {
     HandsOver(FencingToken, Moved),
     /// A claim that lies ahead has held up this term's runs since this time, or does no more.
     HeldUp(FencingToken, Option<PlannedInstant>),
+    /// This term's node has had another expression than its plan since this time, or has it no more.
+    Edits(FencingToken, Option<PlannedInstant>),
     /// A hung run blocks the times between these two, and that has been reported.
     Blocks(PlannedInstant, PlannedInstant),
     /// The job is switched off on this node from this time on.
@@ -103,6 +105,11 @@ impl Change {
             Self::HeldUp(token, since) => {
                 if let Some(plan) = history.plan.as_mut().filter(|plan| plan.token == *token) {
                     plan.held_up_since = *since;
+                }
+            }
+            Self::Edits(token, since) => {
+                if let Some(plan) = history.plan.as_mut().filter(|plan| plan.token == *token) {
+                    plan.edited = *since;
                 }
             }
             Self::Blocks(first, until) => history.block(*first, *until),
@@ -203,6 +210,7 @@ impl State {
     fn is_decision(&self, change: &Change) -> bool {
         match change {
             Change::Run(run) => run.outcome == RunOutcome::Missed || run.pending_retry.is_some(),
+            Change::Edits(..) => true,
             Change::Leads(_, plan, _) => {
                 let former = history::parse(self.stored.as_ref()).plan;
                 plan.gave_up.is_some() || former.is_some_and(|former| former.pattern != plan.pattern)

@@ -118,7 +118,10 @@ impl<'a> Job<'a> {
                 None => self.world.end,
             };
             let mut until = until.max(self.clock_of(reign.term.node, reign.span.end));
-            if let Some(edit) = self.edit_during_run(reign) {
+            // A successor that still has the expression continues it.
+            let is_continued =
+                self.reigns.get(index + 1).is_none_or(|next| next.expression == reign.expression);
+            if let Some(edit) = self.edit_during_run(reign).filter(|_| !is_continued) {
                 until = until.min(self.clock_of(reign.term.node, edit));
             }
 

@@ -127,16 +127,18 @@ pub(super) fn replaced_expressions_have_ended(job: &Job<'_>) -> Verdict {
                 && !job.reigns.iter().any(has_it)
         };
 
-        // Only this node knows when it was reloaded.
-        let next = job.reigns.iter().find(|next| next.span.start >= reign.span.end);
-        if next.is_none_or(|next| next.term.token != reign.term.token)
-            || job.has_faulty_leader(edit, reign.span.end + LAG)
-        {
-            continue;
-        }
-
         let entry = job.entries.iter().find(|entry| is_own(entry.scheduled));
-        ensure!(entry.is_none(), "{entry:?} is of an expression that was replaced at {edit}");
+        let exemptions = [
+            (
+                Exemption::UNRECORDED,
+                job.health[reign.term.node].unrecorded.touches(reign.span.start, edit + LAG),
+            ),
+            (Exemption::STORE_FORGOT, job.has_lost_write(reign.span.start - LAG, edit + LAG)),
+        ];
+        ensure!(
+            entry.is_none() || job.is_excused(edit, &exemptions),
+            "{entry:?} is of an expression that was replaced at {edit}"
+        );
     }
     Ok(())
 }
