@@ -20,8 +20,9 @@ accounts = simba.FencedTable(Account)
 
 def is_conflict(error):
     """Whether the database has rolled a transaction back because of another one."""
-    text = f"{error} {error.__context__}"
-    return bool(re.search("could not serialize|[Dd]eadlock (detected|found)|has changed since", text))
+    # A deadlock on MySQL also removes the savepoints, so the error of their rollback hides it.
+    found = re.search("could not serialize|[Dd]eadlock (detected|found)|has changed since", str(error))
+    return bool(found) or (error.__context__ is not None and is_conflict(error.__context__))
 
 
 class Rival:
