@@ -23,6 +23,9 @@ macro_rules! on {
 }
 pub(crate) use on;
 
+/// Keeps the raised token ahead even of tokens that count the microseconds of a clock.
+const RAISE: u64 = 3_600_000_000;
+
 struct Node {
     simba: Simba,
     job: Election,
@@ -66,7 +69,7 @@ pub(crate) fn the_resource_accepts_the_next_owner<S: StoreUnderTest>(lose_everyt
     let mut store = S::start();
     let ledger = FencedCell::new("");
     let old = Node::start(&store.url(), "old");
-    let high = FencingToken::new(found("the first term", || old.token()).get() + 3_003).unwrap();
+    let high = FencingToken::new(found("the first term", || old.token()).get() + RAISE).unwrap();
     wait(old.simba.inspect().limit(LONG).raise_token("job", high)).unwrap();
     let last = found("a term above the raised token", || old.token().filter(|token| *token > high));
     ledger.write(last, |text| *text = "old").unwrap();
