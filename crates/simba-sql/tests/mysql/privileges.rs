@@ -135,8 +135,10 @@ pub(crate) fn the_doctor_says_what_weakens_the_promises<B: Brand>() {
     assert!(format!("{missing:?}").contains("simba schema apply"), "{missing:#?}");
     let node = node(&url);
     let text = format!("{:#?}", wait(node.store.examine(PLENTY)));
+    // Only MySQL generates a certificate for itself.
+    let encryption = if B::NAME == "MySQL" { "connection is encrypted" } else { "not encrypted" };
     for word in
-        ["reachable", "tables of schema version 3", "read committed", "clock is", "not encrypted", "polling"]
+        ["reachable", "tables of schema version 3", "read committed", "clock is", encryption, "polling"]
     {
         assert!(text.contains(word), "{word}: {text}");
     }
