@@ -381,6 +381,28 @@ fn thorough_no_run_is_lost_or_repeated_on_redis() {
     upgrade_and_return(&server.url());
 }
 
+/// 0.1.10 counts tokens by default, and this version takes them from the clock.
+#[test]
+fn thorough_tokens_rise_through_an_upgrade_on_redis() {
+    let mut server = Redis::start();
+    let [old, new] = [&old::command(), today()].map(|simba| Shell::on(simba, &server.default_url()));
+    let tokens = |shell: &Shell| {
+        ["nightly", "account --key ada", "export --slots 1"].map(|lock| {
+            let token = shell.succeed(&format!("simba run {lock} -c 'echo $SIMBA_TOKEN'"));
+            token.trim().parse::<u64>().expect("a token")
+        })
+    };
+
+    let mut rounds = Vec::from([&old, &old, &new, &old, &new, &old].map(tokens));
+    server.kill();
+    server.start_again();
+    rounds.push(tokens(&new));
+
+    for lock in 0..3 {
+        assert!(rounds.is_sorted_by(|one, next| one[lock] < next[lock]), "{rounds:?}");
+    }
+}
+
 #[test]
 fn thorough_a_mark_binds_the_other_version_on_sqlite() {
     let directory = tempfile::tempdir().expect("a temporary directory");
