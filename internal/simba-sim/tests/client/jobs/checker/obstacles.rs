@@ -4,7 +4,7 @@ use simba::schedule::RunOutcome;
 
 use super::{
     LAG,
-    evidence::{Attempt, Cause, Evidence, NodeEvidence, Span},
+    evidence::{Attempt, Cause, Evidence, NodeEvidence, Outcome, Span},
     spans::Spans,
     timeline::{Job, Reign},
 };
@@ -104,7 +104,17 @@ impl Job<'_> {
         let precision = self.world.precision;
         let working = Spans::of(reign.term.span.clone()).without(&self.health[reign.term.node].disturbed);
         let read_at = working.first_stretch(0, precision).map_or(reign.term.span.end, |at| at - precision);
-        let initial_delay = reign.term.span.start..read_at + reign.settings.initial_delay();
+        let mut initial_delay = reign.term.span.start..read_at + reign.settings.initial_delay();
+
+        // A node that has given a run up in an outage restarts it only after its next renewal.
+        let last = self.scheduled().rfind(|run| run.token < reign.term.token);
+        let has_given_up = last.is_some_and(|run| {
+            let is_in_outage = self.health[run.node].disturbed.touches(run.start, run.end + self.world.renew);
+            run.node == reign.term.node && run.outcome == Outcome::Stopped && is_in_outage
+        });
+        if has_given_up && reign.settings.restarts() {
+            initial_delay.end += self.world.renew;
+        }
 
         // A leader notices the end of a pause when it next reads its clock.
         let pauses =
