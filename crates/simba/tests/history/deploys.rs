@@ -215,6 +215,17 @@ async fn the_next_scheduled_time_discards_a_retry_that_was_handed_over() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn at_least_once_restarts_a_run_whose_retry_a_long_deploy_has_cost() {
+    let service = Service { restarts: true, ..Service::new("every 200s at 10s", 1) };
+    service.serve("a", 30).await;
+    until(&service.lab, 220).await;
+    service.serve("b", 400).await;
+
+    assert_eq!(service.reports.seen(), [(10, "succeeded", 2), (210, "succeeded", 1)]);
+    assert!(service.owed().await.is_empty());
+}
+
+#[tokio::test(start_paused = true)]
 async fn frequent_deploys_do_not_postpone_a_fixed_delay() {
     let service = Service::new("100s after each run", 0);
     for deploy in 1..=9 {
@@ -261,6 +272,24 @@ async fn after_a_reload_no_later_time_of_the_old_schedule_runs_or_is_owed() {
             assert_eq!(log.seen(), [Some(10), Some(80)], "{missed:?} {is_deployed}");
             assert_eq!(record(&b, "job").await.owed(now(&lab)), [], "{missed:?} {is_deployed}");
         }
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_reload_during_a_run_makes_no_missed_time_younger() {
+    for (takes, expected) in [(14, &[10, 20][..]), (45, &[10])] {
+        let lab = Lab::new();
+        let a = lab.node("a");
+        let log = Log::default();
+        let young = Missed::YoungerThan(secs(5));
+        let election = log.start(job(&a, "every 10s").missed(young), secs(takes));
+        until(&lab, 22).await;
+
+        let work =
+            async |tick: Tick, log: Log| log.0.lock().unwrap().push(Some(second_of(tick.planned_instant())));
+        job(&a, RARE).missed(young).replace(&election, log.clone(), work).unwrap();
+        until(&lab, 100).await;
+        assert_eq!(log.seen().into_iter().flatten().collect::<Vec<_>>(), expected);
     }
 }
 

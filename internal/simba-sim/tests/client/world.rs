@@ -152,6 +152,8 @@ impl World<'_> {
     fn boot(&self) -> Process {
         let (node, builder) = self.site.add_node();
         let simba = builder.build().unwrap();
+        // The account has no caller for a node that closes.
+        simba.set_grace(std::time::Duration::ZERO);
         let schedule = self.repeats.map(|repeats| {
             let schedule = simba.schedule("job", When::every(ms(PERIOD)).unwrap()).unwrap();
             let schedule = if repeats { schedule.at_least_once().missed(up_to(u32::MAX)) } else { schedule };

@@ -89,7 +89,7 @@ impl TermRunner<'_> {
         let claimed = last
             .and_then(|last| Some(Run::of_claim(LastRun::read(last, Some(&self.plan.when))?, last.token)));
         history.settle(claimed.clone(), |term| term == self.term.token());
-        if history.unclaimed_retry(last).is_none() {
+        if history.unclaimed_retry(last).is_none_or(|failed| self.restarts_instead_of_retry(failed)) {
             self.interrupt_retry(&mut history);
             if let Some(last) = last.as_mut().filter(|last| !last.finished && self.options.at_least_once) {
                 self.finish_if_cancelled(last, &mut history).await?;

@@ -217,23 +217,38 @@ impl TermRunner<'_> {
         self.discard_retry(failed, NoRetry::Skip(if is_paused { PAUSED } else { TAKEN_BY_OPERATOR })).await
     }
 
-    async fn wait_for_inherited_retry(
-        &self,
-        failed: &Run,
-        pending: PendingRetry,
-    ) -> Result<Result<Turn<'_>, NoRetry>, RunnerExit> {
+    /// Whether `at_least_once` restarts the run instead, because its retry can no longer start. The stop has
+    /// cost the run that retry, and may even have caused its failure.
+    pub(super) fn restarts_instead_of_retry(&self, failed: &Run) -> bool {
+        let is_lost = |pending| self.delay_of_inherited_retry(failed, pending).is_err();
+        self.options.at_least_once && failed.pending_retry.is_some_and(is_lost)
+    }
+
+    fn delay_of_inherited_retry(&self, failed: &Run, pending: PendingRetry) -> Result<Duration, NoRetry> {
         let retries = self.plan.retries();
-        let window = self.window(failed, failed, pending.done);
         // The last leader's clock may have been ahead.
         let rest = between(self.now(), pending.due).min(retries.delay);
         let delay = rest.max(self.options.initial_delay.unwrap_or_default());
 
         if pending.done >= retries.limit {
-            return Ok(Err(NoRetry::Skip("this node allows the job no further retry")));
+            Err(NoRetry::Skip("this node allows the job no further retry"))
+        } else if self.allows_retry(self.window(failed, failed, pending.done), delay) {
+            Ok(delay)
+        } else {
+            Err(NoRetry::Skip(NEXT_RUN_FIRST))
         }
-        if !self.allows_retry(window, delay) {
-            return Ok(Err(NoRetry::Skip(NEXT_RUN_FIRST)));
-        }
+    }
+
+    async fn wait_for_inherited_retry(
+        &self,
+        failed: &Run,
+        pending: PendingRetry,
+    ) -> Result<Result<Turn<'_>, NoRetry>, RunnerExit> {
+        let window = self.window(failed, failed, pending.done);
+        let delay = match self.delay_of_inherited_retry(failed, pending) {
+            Ok(delay) => delay,
+            Err(why) => return Ok(Err(why)),
+        };
         self.announce_retry(failed, window, delay);
 
         // A request to cancel names the attempt of the earlier term, as it does for a restart.

@@ -136,7 +136,7 @@ fn the_next_leader_continues_a_catch_up_with_its_retries() {
     let starts = Outage { deploy: Some(205), ..outage(up_to(4)) }.starts(fails_until(215));
     assert_eq!(
         starts,
-        [(10, vec![200, 205, 216]), (70, vec![217]), (130, vec![218]), (190, vec![219])].into()
+        [(10, vec![200, 211, 222]), (70, vec![223]), (130, vec![224]), (190, vec![225])].into()
     );
 }
 

@@ -18,7 +18,7 @@ use crate::{
 };
 
 const EVENTS: &str = "one step, two steps, stop of the set, error in a stop, hang in a stop, \
-                      retry in a stop, success in a stop, error before a stop";
+                      retry, success in a stop, error before a stop";
 
 const TENANTS: u64 = 6;
 const PERIOD: u64 = 600_000;
@@ -149,8 +149,11 @@ impl Service {
 
     async fn bill(self, tick: Tick, tenant: u64, closes_at: ClosesAt) -> Result<(), &'static str> {
         self.site.state().log(format_args!("* bill: {tenant}, retry {}", tick.retry()));
-        if tick.retry() > 0 && closes_at.get().is_some() {
-            self.site.state().count("retry in a stop");
+        if tick.retry() > 0 {
+            self.site.state().count("retry");
+            if closes_at.get().is_some() {
+                self.site.state().violate("a node that stops has started a retry".into());
+            }
         }
 
         let duration = self.site.state().rng.below(MAX_RUN);
