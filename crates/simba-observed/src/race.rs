@@ -5,8 +5,8 @@
 //! together. Both writers then own the lease, with the same token.
 //!
 //! The doctor always runs the whole test. Nodes run it once for each store, and keep its result there. A
-//! correct server may take seconds to refuse the losers of one race, so a node runs only as many rounds as its
-//! start can afford, and the next one continues.
+//! correct server may take seconds to refuse the losers of one race, so a node runs only as many rounds as
+//! its start can afford, and the next one continues.
 //!
 //! The test writes the tombstones of sessions that never existed. Nodes ignore them, and sweep them if the
 //! tester is killed. It can expose a race, but cannot prove that there is none.

@@ -1,5 +1,5 @@
-//! The races of the doctor and of the first nodes, on objects in memory whose writes have a flaw. `simba-bucket` runs them on real
-//! servers.
+//! The races of the doctor and of the first nodes, on objects in memory whose writes have a flaw.
+//! `simba-bucket` runs them on real servers.
 
 mod support;
 

@@ -27,7 +27,8 @@ pub enum CertificateKind {
     ClientOnly,
     /// The same, with a critical extension that nobody knows.
     UnknownExtension,
-    /// With alternative names, marked as a CA, and itself the CA file, as `openssl req -x509 -addext` makes it.
+    /// With alternative names, marked as a CA, and itself the CA file, as `openssl req -x509 -addext` makes
+    /// it.
     SelfSigned,
     /// The same, past its validity period.
     SelfSignedExpired,

@@ -128,7 +128,8 @@ fn list(jobs: &[ScheduleRecord], drained: &BTreeMap<&str, String>, now: PlannedI
     }
 }
 
-/// A check reports unknown and cut lists itself. It is silent if nothing is owed, because cron mails any output.
+/// A check reports unknown and cut lists itself. It is silent if nothing is owed, because cron mails any
+/// output.
 fn list_owed(jobs: &[ScheduleRecord], now: PlannedInstant, format: Format, is_check: bool) {
     if !is_check {
         jobs.iter().filter_map(owed::why_unknown).for_each(log::warn);

@@ -1,6 +1,6 @@
--- A restart or a flush makes the server forget owners, who work on until their deadlines. So the server grants
--- nothing for one lease duration after either. It cannot know whether a restart lost anything: a snapshot or
--- an append-only file looks complete without its last grants.
+-- A restart or a flush makes the server forget owners, who work on until their deadlines. So the server
+-- grants nothing for one lease duration after either. It cannot know whether a restart lost anything: a
+-- snapshot or an append-only file looks complete without its last grants.
 
 -- Returns the least number of microseconds since the server started, which is negative in its first second.
 -- A user who may not run INFO sees no restart.
@@ -10,8 +10,8 @@ local function since_start()
   return uptime and (uptime - 1) * 1000000 + time[2] or now
 end
 
--- Returns the age of the store if that is below `enough` and a flush may have preceded it, and otherwise more.
--- The stamp is the time of its first session.
+-- Returns the age of the store if that is below `enough` and a flush may have preceded it, and otherwise
+-- more. The stamp is the time of its first session.
 local function since_flush(enough)
   local age = math.abs(now - (redis.call('HGET', P .. 'terms', '') or now))
   local stats = age < enough and redis.pcall('INFO', 'commandstats')

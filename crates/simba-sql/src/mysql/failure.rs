@@ -60,8 +60,8 @@ pub(crate) fn is_blocked(error: &Error) -> bool {
 }
 
 /// Whether the server has rolled the transaction back in favour of another one, usually on another server of
-/// its cluster. Galera reports a deadlock, also as the engine's error 149 inside a failed commit (1180). Group
-/// Replication has the code 3101, and MariaDB's snapshot isolation 1020.
+/// its cluster. Galera reports a deadlock, also as the engine's error 149 inside a failed commit (1180).
+/// Group Replication has the code 3101, and MariaDB's snapshot isolation 1020.
 fn is_conflict(error: &ServerError) -> bool {
     let mut numbers = error.message.split(|char: char| !char.is_ascii_digit());
     matches!(error.code, 1213 | 3101 | 1020) || error.code == 1180 && numbers.any(|number| number == "149")

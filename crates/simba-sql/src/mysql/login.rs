@@ -127,8 +127,8 @@ async fn log_in_at(host: &MysqlConfig, ip: Option<IpAddr>) -> Result<(Conn, Serv
 
 /// Whether the server is a member of a replication group in which several members may accept writes.
 ///
-/// The group's name is only a setting. A member that restarts without rejoining keeps it, and is writable. The
-/// function fails on such a server, and needs no privilege.
+/// The group's name is only a setting. A member that restarts without rejoining keeps it, and is writable.
+/// The function fails on such a server, and needs no privilege.
 async fn has_several_primaries(conn: &mut Conn, facts: &Facts) -> Result<bool, Error> {
     if !facts.is("group_replication_single_primary_mode", "OFF") {
         return Ok(false);

@@ -181,8 +181,8 @@ fn weight(failure: &Failure) -> u8 {
     if is_final(failure) { 2 } else { u8::from(failure.kind == FailureKind::Busy) }
 }
 
-/// Describes the hosts that may be the primary, and then the standbys. Returns `None` without a standby, for a
-/// single host, or if a host has refused the login for good. A host without a failure is silent.
+/// Describes the hosts that may be the primary, and then the standbys. Returns `None` without a standby, for
+/// a single host, or if a host has refused the login for good. A host without a failure is silent.
 fn missing_primary(names: &[String], failures: &[Option<Failure>]) -> Option<String> {
     let mut suspects = Vec::new();
     let mut standbys = Vec::new();

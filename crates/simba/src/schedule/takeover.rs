@@ -365,7 +365,7 @@ impl Takeover<'_> {
             return;
         };
 
-        for skipped in self.times_while_off(&start.agenda) {
+        for skipped in self.times_while_off(&start.agenda, Some(until)) {
             let what = skipped.note.as_deref().unwrap_or("not caught up, because the job was switched off");
             start.notices.push((skipped.scheduled, what.into()));
             start.skipped.push(skipped);
@@ -373,8 +373,8 @@ impl Takeover<'_> {
         start.set_installed(Some(until));
     }
 
-    fn times_while_off(&self, agenda: &Agenda<When>) -> Vec<Run> {
-        let Some(times) = self.switched_off_until().and_then(|until| open_until(agenda, until)) else {
+    fn times_while_off(&self, agenda: &Agenda<When>, until: Option<PlannedInstant>) -> Vec<Run> {
+        let Some(times) = until.and_then(|until| open_until(agenda, until)) else {
             return Vec::new();
         };
         if self.is_switch_disputed(times) {
@@ -430,7 +430,8 @@ impl Takeover<'_> {
         let mut agenda = self.agenda(&plan.pattern.parse().ok()?, last);
 
         agenda.set_installed(plan.installed);
-        entries.extend(self.times_while_off(&agenda));
+        entries
+            .extend(self.times_while_off(&agenda, self.switched_off_until().min(Some(self.former_until()))));
         agenda.set_installed(plan.installed.max(self.switched_off_until()));
 
         agenda.read_pause(read.version, read.pause.as_ref(), read.asked_at, self.former_until());

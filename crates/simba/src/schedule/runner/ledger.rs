@@ -70,7 +70,7 @@ impl TermRunner<'_> {
     ) {
         let next = agenda.first_unclaimed();
         let waiting = agenda.first_owed();
-        agenda.read_pause(version, pause.as_ref(), asked_at, self.now());
+        agenda.read_pause(version, pause.as_ref(), asked_at, self.schedule_time());
 
         // A run may have waited since an earlier expression, whose times the agenda does not count.
         let reason = pause.and_then(|pause| pause.reason);

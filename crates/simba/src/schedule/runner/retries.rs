@@ -209,6 +209,8 @@ impl TermRunner<'_> {
 
         let is_granted = self.claim_unless_paused(agenda, planned, Repeat::Unfinished).await?;
         if is_granted {
+            // The times that pass during the retry are missed, and do not wait for a later leader.
+            self.next_run.set(agenda.first_owed());
             return self.run_claimed(agenda, planned, admission).await;
         }
 

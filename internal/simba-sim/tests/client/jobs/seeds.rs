@@ -60,15 +60,27 @@ pub(super) const KNOWN_RED: &[KnownRed] = &[
         }),
     },
     KnownRed {
-        seed: 508_352_052,
+        seed: 2_000_912_000_482,
         rule: "no_backlog_runs",
-        reason: "after a slow first run, a move still divides the backlog, so `last=N` runs an older time too",
+        reason: "a run that `younger` catches up waits for its turn, and later times do not coalesce into it",
         script: None,
     },
     KnownRed {
-        seed: 2_383_127_315_884,
+        seed: 700_395,
+        rule: "missed_times_are_delivered",
+        reason: "after a power cut during an alert, a success hides two missed runs before alerts resume",
+        script: None,
+    },
+    KnownRed {
+        seed: 810_684,
+        rule: "every_time_is_accounted_for",
+        reason: "a new leader records an edit that an outage has delayed, and a late run briefly looks ok",
+        script: None,
+    },
+    KnownRed {
+        seed: 820_825,
         rule: "owed_times_run",
-        reason: "after a manual run, the job waits for a lease that a disconnected requester holds",
+        reason: "the checker ends the wait for a retry by the true time, and its leader's clock is 20 s behind",
         script: None,
     },
 ];
@@ -95,24 +107,6 @@ pub(super) const EXCUSED: &[Excused] = &[
             events: &[(72, Crash(145))],
         }),
     },
-    // A node crashes while it sends an alert, and a hung run ends before alerts resume.
-    Excused {
-        seed: 912_000_001_965,
-        cause: "excused: the nodes waited for a sender that had crashed",
-        script: None,
-    },
-    // A node crashes while it sends `recovered`, and a success hides the next missed runs.
-    Excused {
-        seed: 2_000_912_000_482,
-        cause: "excused: the nodes waited for a sender that had crashed",
-        script: None,
-    },
-    // A node crashes before it can record a delivery, and a success hides the next missed runs.
-    Excused {
-        seed: 508_343_587,
-        cause: "excused: the nodes waited for a sender that had crashed",
-        script: None,
-    },
     // After a rollback, a waiting run is withheld as repaired, yet reported as missed.
     Excused {
         seed: 1_100_000_000_003,
@@ -133,11 +127,7 @@ pub(super) const EXCUSED: &[Excused] = &[
         }),
     },
     // After an edit, a waiting run is withheld as repaired, yet reported as missed.
-    Excused {
-        seed: 912_000_000_745,
-        cause: "exempt time: after an edit, a repair counts for it",
-        script: None,
-    },
+    Excused { seed: 820_927, cause: "exempt time: after an edit, a repair counts for it", script: None },
     // A leader abandons a run, and crashes before it can record that. The run stays `interrupted`.
     Excused {
         seed: 346_140_252_876,
@@ -154,12 +144,14 @@ pub(super) const EXCUSED: &[Excused] = &[
     Excused { seed: 383_127_316_289, cause: "excused: the store lost a write about it", script: None },
     // An `after` job looks idle during a long run, which its leader records minutes later.
     Excused {
-        seed: 2_346_140_253_098,
+        seed: 1_100_000_000_006,
         cause: "excused: the run of a fixed delay had not reached the history yet",
-        script: None,
+        script: Some(Script {
+            hosts: 2,
+            jobs: &[ScriptedJob { when: "20s after each run", options: |_| {}, attempts: &[Succeeds(200)] }],
+            events: &[(15, BreakWrites(200))],
+        }),
     },
-    // The store loses the end of a repair. The next repair waits until an operator ends the term.
-    Excused { seed: 2_813_433_019_460, cause: super::world::STUCK_REPAIR, script: None },
 ];
 
 /// Worlds that a fault of the product once made red. The rare races in `mod.rs` name them.

@@ -151,7 +151,12 @@ pub(super) fn restarts_happen(job: &Job<'_>) -> Verdict {
         };
         // The node of an earlier attempt may record its end late.
         let has_finished_it = |earlier: &Attempt| {
-            let is_final = earlier.outcome != Outcome::Stopped && job.retry_deadline(earlier).is_none();
+            // A reload ends its retries.
+            let is_reloaded = job.loads[earlier.load + 1..]
+                .iter()
+                .any(|load| load.node == earlier.node && load.at <= earlier.end);
+            let is_final =
+                earlier.outcome != Outcome::Stopped && (is_reloaded || job.retry_deadline(earlier).is_none());
             earlier.scheduled == run.scheduled && earlier.start < run.start && is_final
         };
         let is_settled = job.is_cancelled(run.scheduled)
