@@ -126,7 +126,8 @@ fn a_login_may_be_a_certificate_or_a_line_of_the_password_file() {
     let mut server = server;
     server.kill();
     server.start_again();
-    let roles = "create role joe login superuser; create role ada login superuser; create role eve login superuser; create role bob login superuser password 'p:w'";
+    let roles = "create role joe login superuser; create role ada login superuser; create role eve login superuser; \
+                 create role bob login superuser password 'p:w'";
     assert_eq!(server.sql("postgres", roles), "");
     let url = |user: &str, parameters: &str| {
         server.url("postgres").replace("postgres@", &format!("{user}@")) + parameters

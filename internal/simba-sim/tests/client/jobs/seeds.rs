@@ -142,16 +142,6 @@ pub(super) const EXCUSED: &[Excused] = &[
     },
     // The store loses a failure, and the next leader alerts about it under its own token.
     Excused { seed: 383_127_316_289, cause: "excused: the store lost a write about it", script: None },
-    // An `after` job looks idle during a long run, which its leader records minutes later.
-    Excused {
-        seed: 1_100_000_000_006,
-        cause: "excused: the run of a fixed delay had not reached the history yet",
-        script: Some(Script {
-            hosts: 2,
-            jobs: &[ScriptedJob { when: "20s after each run", options: |_| {}, attempts: &[Succeeds(200)] }],
-            events: &[(15, BreakWrites(200))],
-        }),
-    },
 ];
 
 /// Worlds that a fault of the product once made red. The rare races in `mod.rs` name them.
