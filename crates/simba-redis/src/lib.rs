@@ -13,8 +13,8 @@
 //!   so a clock that steps back cannot revive it.
 //! * **Tokens** are in one hash for all leases, which never expires. A token is the server's time in
 //!   microseconds, or the last token plus one if that is higher, so tokens rise even after the server has
-//! lost   writes. `tokens=counter` always adds one. Tokens are strings in the scripts, because Lua rounds
-//! large   numbers.
+//!   lost writes. `tokens=counter` always adds one. Tokens are strings in the scripts, because Lua rounds
+//!   large numbers.
 //! * **Lost data.** After a restart or a flush, the server grants nothing for one lease duration. No key that
 //!   records an owner has a time to live, and a server that may evict other keys opens no session.
 //! * **A session's leases** are fields of its own hash, and the fields give its version. So the next

@@ -76,7 +76,7 @@ fn an_interrupted_run_restarts_after_the_pause() {
     assert_eq!((agenda.step(at(600)), agenda.by_hand(at(600))), (Step::Wait(at(660)), None));
     agenda.read_pause(RecordVersion(2), Some(&pause(70, Some(605))), at(610), at(610));
     assert_eq!(agenda.step(at(610)), Step::Claim { planned: at(60), missed: 0 });
-    assert!(agenda.is_still_due(at(60)) && !agenda.is_still_due(at(600)));
+    assert!(agenda.is_still_due(at(60), at(60)) && !agenda.is_still_due(at(600), at(600)));
     agenda.claimed(at(60), Claimed::Granted, true);
     assert_eq!(agenda.step(at(611)), Step::Wait(at(660)));
 }

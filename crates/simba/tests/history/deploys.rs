@@ -203,6 +203,19 @@ async fn an_operator_discards_a_retry_that_was_handed_over() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_pause_that_is_over_discards_only_a_retry_that_became_due_during_it() {
+    for (lasts, attempts) in [(20, 2), (100, 1)] {
+        let service = Service::new(RARE, 1);
+        service.serve("a", 30).await;
+        pause(&service.lab.node("operator"), PauseOptions::default().duration(secs(lasts))).await;
+        until(&service.lab, 200).await;
+
+        service.serve("b", 300).await;
+        assert_eq!(service.starts().len(), attempts, "{lasts}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
 async fn the_next_scheduled_time_discards_a_retry_that_was_handed_over() {
     let service = Service::new("every 200s at 10s", 1);
     service.serve("a", 30).await;

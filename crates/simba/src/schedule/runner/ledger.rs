@@ -194,14 +194,15 @@ impl TermRunner<'_> {
         self.judge(agenda, planned, claimed).await
     }
 
-    /// The same for a scheduled run, which a pause or a repair prevents.
+    /// The same for a scheduled run, or a retry that was handed over. A pause or a repair prevents either.
     pub(super) async fn claim_unless_paused(
         &self,
         agenda: &mut Agenda<When>,
         planned: PlannedInstant,
-        repeat: Repeat,
+        retry_due: Option<PlannedInstant>,
     ) -> Result<bool, RunnerExit> {
-        while agenda.is_still_due(planned) {
+        let repeat = if retry_due.is_some() { Repeat::Unfinished } else { agenda.repeat() };
+        while agenda.is_still_due(planned, retry_due.unwrap_or(planned)) {
             let claim = GuardedClaim::new(self.grant(), planned, repeat, agenda.pause_version());
             let reply = self.send_claim(&claim).await?;
             if let Some(claimed) = reply {

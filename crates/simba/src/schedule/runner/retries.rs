@@ -3,7 +3,7 @@
 
 use std::time::Duration;
 
-use simba_backend::{Claim, PlannedInstant, Repeat, Roughly};
+use simba_backend::{Claim, PlannedInstant, Roughly};
 use simba_core::schedule::{Agenda, Calendar, PendingRetry, Run, RunOutcome};
 use simba_schedule::When;
 
@@ -207,7 +207,7 @@ impl TermRunner<'_> {
             return self.step_down_after(&run);
         };
 
-        let is_granted = self.claim_unless_paused(agenda, planned, Repeat::Unfinished).await?;
+        let is_granted = self.claim_unless_paused(agenda, planned, Some(pending.due)).await?;
         if is_granted {
             // The times that pass during the retry are missed, and do not wait for a later leader.
             self.next_run.set(agenda.first_owed());
@@ -215,7 +215,7 @@ impl TermRunner<'_> {
         }
 
         drop(admission);
-        let is_paused = agenda.is_paused() || agenda.account().is_paused_at(planned);
+        let is_paused = agenda.is_paused() || agenda.account().is_paused_at(pending.due);
         self.discard_retry(failed, NoRetry::Skip(if is_paused { PAUSED } else { TAKEN_BY_OPERATOR })).await
     }
 

@@ -109,6 +109,7 @@ fn more_worlds_with_rare_races_lose_no_run() {
         (810_252, "a run outlasts a reload, and a time from before it becomes too old"),
         (811_796, "a run outlasts a reload, and the job is switched off meanwhile"),
         (820_334, "a time passes during a retry that was handed over, and its leader steps down"),
+        (902_030, "a pause is over before a retry is handed over"),
         (1_050_336_767, "a clock is set back into the times that were missed"),
         (1_050_336_895, "the history lacks the end of a run, and the ledger has a later one"),
         (1_050_336_924, "a time is given up between two manual runs that fail"),

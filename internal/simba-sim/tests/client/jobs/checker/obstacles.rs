@@ -110,7 +110,7 @@ impl Job<'_> {
         let last = self.scheduled().rfind(|run| run.token < reign.term.token);
         let has_given_up = last.is_some_and(|run| {
             let is_in_outage = self.health[run.node].disturbed.touches(run.start, run.end + self.world.renew);
-            run.node == reign.term.node && run.outcome == Outcome::Stopped && is_in_outage
+            run.node == reign.term.node && run.outcome != Outcome::Succeeded && is_in_outage
         });
         if has_given_up && reign.settings.restarts() {
             initial_delay.end += self.world.renew;
