@@ -261,7 +261,8 @@ def test_any_other_exit_waits_for_a_call_and_says_so_once(script, work, end):
         begun.wait()
         {EXITS[end]}
     """
-    process = script(code, first=HEAD, stderr=subprocess.PIPE)
+    # Without a grace period, the close that follows the call could end the term before the job returns.
+    process = script(code, first=HEAD.replace(", grace=0", ""), stderr=subprocess.PIPE)
     warning = process.stderr.readline()
     assert "the exit waits for a call" in warning and ADVICE in warning
     assert process.communicate("\n", timeout=TIMEOUT) == ("False\n", "")
