@@ -77,7 +77,7 @@ fn hand_over_a_retry(hosts: &Hosts, flags: &str) -> String {
 }
 
 #[test]
-fn a_retry_that_was_handed_over_stays_owed() {
+fn thorough_a_retry_that_was_handed_over_stays_owed() {
     let hosts = Hosts::new();
     let flags = hand_over_a_retry(&hosts, "");
     let failed = hosts.runs();
@@ -91,7 +91,7 @@ fn a_retry_that_was_handed_over_stays_owed() {
 }
 
 #[test]
-fn a_retry_that_was_handed_over_is_restarted_once_under_at_least_once() {
+fn thorough_a_retry_that_was_handed_over_is_restarted_once_under_at_least_once() {
     let hosts = Hosts::new();
     let flags = hand_over_a_retry(&hosts, "--at-least-once");
     let failed = hosts.runs();
@@ -107,7 +107,7 @@ fn a_retry_that_was_handed_over_is_restarted_once_under_at_least_once() {
 const FREQUENT: &str = "--every 200ms --missed last=1000 --at-least-once";
 
 #[test]
-fn a_span_of_failures_stays_owed_and_can_be_repaired() {
+fn thorough_a_span_of_failures_stays_owed_and_can_be_repaired() {
     let hosts = Hosts::new();
     lead(&hosts.new, FREQUENT, 1, "await awk 'END { exit NR < 30 }' runs");
     let failed = hosts.runs();
@@ -131,7 +131,7 @@ fn a_span_of_failures_stays_owed_and_can_be_repaired() {
 }
 
 #[test]
-fn a_replaced_history_stays_cut_and_keeps_its_copy() {
+fn thorough_a_replaced_history_stays_cut_and_keeps_its_copy() {
     let hosts = Hosts::new();
     lead(&hosts.new, FREQUENT, 1, "await test -s runs");
     let damage = "update simba_record set content = content || '~' where kind = 'history'";
