@@ -20,7 +20,7 @@ options() {
         /^\[/ { table = $0 }
         table == "[package]" && $1 == "name" { package = $3; print "--package=" package }
         table == "[features]" && $2 == "=" && $1 != "planted" { print "--features=" package "/" $1 }
-    ' "$1"/crates/*/Cargo.toml | sort
+    ' $(find "$1"/crates -maxdepth 3 -name Cargo.toml) | sort
 }
 
 # describe TREE TO OPTION..: writes rustdoc's JSON of every library.

@@ -141,7 +141,7 @@ def main() -> None:
         second = publish(home)
         assert second.returncode == 0, second.stderr
 
-    assert len(index) == len(list(ROOT.glob("crates/*/Cargo.toml"))), list(index)
+    assert len(index) == len(list(ROOT.glob("crates/**/simba*/Cargo.toml"))), list(index)
     assert not faults, faults
     print(f"ok: {len(index)} crates, after {len(admitted_at)} waits and one failure")
 

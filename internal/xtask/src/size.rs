@@ -46,7 +46,8 @@ fn count(commit: Option<&str>) -> Result<BTreeMap<String, Lines>, String> {
     };
     let mut crates = BTreeMap::<String, Lines>::new();
     for path in &paths {
-        let in_crate = path.strip_prefix("crates/").and_then(|rest| rest.split_once("/src/"));
+        let in_crates = path.strip_prefix("crates/stores/").or(path.strip_prefix("crates/"));
+        let in_crate = in_crates.and_then(|rest| rest.split_once("/src/"));
         let in_python = path.strip_prefix("python/src/").or(path.strip_prefix("python/simba_lease/"));
         let Some((name, file)) = in_crate.or(in_python.map(|file| ("python", file))) else { continue };
         let text = match commit {

@@ -1,6 +1,6 @@
 //! Single tries, resizes and slow writes on a store without a clock.
 
-#[path = "../../../simba-observed/tests/support/mod.rs"]
+#[path = "../../../stores/simba-observed/tests/support/mod.rs"]
 mod objects;
 
 use crate::support::{name, secs};

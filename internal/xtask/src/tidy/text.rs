@@ -35,7 +35,7 @@ const SWEEPS: &str = "internal/simba-sim/tests/client/";
 const CLOCKS: &[&str] = &[
     "crates/simba/src/runtime/clock.rs",
     "crates/simba-store/src/platform.rs",
-    "crates/simba-sql/src/sqlite/worker.rs",
+    "crates/stores/simba-sql/src/sqlite/worker.rs",
     // The limits of calls to a server, on the runtime's clock; and the server's own beside this host's, for a
     // person.
     "crates/simba-store/src/server/call.rs",
@@ -46,11 +46,11 @@ const CLOCKS: &[&str] = &[
     // Its tests read the paused clock of their runtime.
     "crates/simba-store/src/server/hosts.rs",
     // Since when a lease is held, for people: etcd keeps no time of a key.
-    "crates/simba-etcd/src/clock.rs",
+    "crates/stores/simba-etcd/src/clock.rs",
     // How long another node's session has not changed.
-    "crates/simba-observed/src/host.rs",
+    "crates/stores/simba-observed/src/host.rs",
     // When a keep-alive was sent.
-    "crates/simba-zookeeper/src/clock.rs",
+    "crates/stores/simba-zookeeper/src/clock.rs",
     // Bounds on how long a call to a real server takes.
     "crates/simba-tck/src/rig.rs",
     "internal/simba-bench/src/clock.rs",
