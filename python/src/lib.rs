@@ -46,7 +46,7 @@ mod _native {
 
     #[pymodule_init]
     fn init(_module: &pyo3::Bound<'_, pyo3::types::PyModule>) -> pyo3::PyResult<()> {
-        simba_store::platform::expect_forks();
+        simba_connect::platform::expect_forks();
         Ok(())
     }
 }

@@ -2,7 +2,7 @@
 
 use proc_macro2::{Span, TokenStream};
 use simba_backend::LeaseName;
-use simba_schedule::settings::{Fault, Said};
+use simba_parse::settings::{Fault, Said};
 use syn::{Error, Lit, Meta, Result, Token, parse::Parser, punctuated::Punctuated, spanned::Spanned};
 
 /// One `key = value`.

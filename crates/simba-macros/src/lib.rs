@@ -11,7 +11,7 @@ mod function;
 
 use proc_macro::TokenStream;
 use quote::quote;
-use simba_schedule::settings::{PARTITIONED, Partitioned, SCHEDULED, Scheduled};
+use simba_parse::settings::{PARTITIONED, Partitioned, SCHEDULED, Scheduled};
 
 use attribute::Attribute;
 use function::Function;

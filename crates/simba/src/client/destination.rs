@@ -1,7 +1,7 @@
 //! Where a URL leads, on any built-in store. Whatever compares stores does so here.
 
 use simba_backend::Namespace;
-use simba_store::Destination;
+use simba_connect::Destination;
 
 use super::{store_options::StoreOptions, store_url::KINDS, usual_url::usual_url};
 use crate::error::Error;

@@ -1,7 +1,7 @@
 //! The options of a store that are not part of its URL.
 
 use simba_backend::Namespace;
-use simba_store::{
+use simba_connect::{
     credentials::{PasswordSource, run},
     platform::shell,
 };

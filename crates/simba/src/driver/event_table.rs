@@ -7,7 +7,7 @@
 use jiff::Timestamp;
 use simba_backend::{Exactly, FailureKind, PlannedInstant, Roughly};
 use simba_core::{RevokeReason, SessionEnd};
-use simba_schedule::When;
+use simba_parse::When;
 
 use super::{
     event_description::{

@@ -1,4 +1,4 @@
-//! What the client needs from Windows. The clock is in [`simba_store::platform`].
+//! What the client needs from Windows. The clock is in [`simba_connect::platform`].
 
 use std::{env, io};
 

@@ -84,7 +84,7 @@ pub struct BootClock;
 impl Clock for BootClock {
     #[inline]
     fn now(&self) -> Instant {
-        Instant::from_nanos(simba_store::platform::boot_nanos())
+        Instant::from_nanos(simba_connect::platform::boot_nanos())
     }
 }
 

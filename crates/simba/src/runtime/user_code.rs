@@ -5,7 +5,7 @@
 //! Code that the library has started knows its client by a task-local, so that it does not wait for itself.
 
 use simba_backend::Failure;
-pub(crate) use simba_store::{Panic, driver_panicked, panic_text};
+pub(crate) use simba_connect::{Panic, driver_panicked, panic_text};
 use std::{future::Future, panic::AssertUnwindSafe, pin::pin, sync::Arc, task::Poll};
 
 tokio::task_local! {

@@ -6,7 +6,7 @@
 
 use simba_backend::{Claim, PlannedInstant};
 use simba_core::schedule::{History, Run, RunOutcome, TOLERATED_SKEW, has_time};
-use simba_schedule::When;
+use simba_parse::When;
 use std::cell::LazyCell;
 
 /// The claim in the `ledger`, or that of the latest run in the history if that is newer.

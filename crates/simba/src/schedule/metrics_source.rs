@@ -13,7 +13,7 @@ use std::{
 
 use simba_backend::{FencingToken, LeaseName, PlannedInstant, RecordKind, RecordVersion};
 use simba_core::schedule::{Pause, RunOutcome};
-use simba_schedule::When;
+use simba_parse::When;
 
 use super::stored::{history, journal::Journal};
 use crate::{

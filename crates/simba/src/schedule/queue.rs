@@ -32,7 +32,7 @@ use simba_core::{
     Instant,
     schedule::{Calendar, Missed, has_time},
 };
-use simba_schedule::{ScheduleError, ScheduleOptions, When};
+use simba_parse::{ScheduleError, ScheduleOptions, When};
 use tokio::sync::Notify;
 use tokio_util::sync::CancellationToken;
 

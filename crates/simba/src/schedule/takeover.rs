@@ -7,7 +7,7 @@ use simba_core::schedule::{
     Account, Agenda, Calendar, History, Moved, Pause, Policy, RecordedPlan, Run, RunOutcome, Span,
     SwitchedOffBy, has_time,
 };
-use simba_schedule::When;
+use simba_parse::When;
 
 use crate::schedule::job_status::{between, earlier, end, later, settle_counterparts};
 

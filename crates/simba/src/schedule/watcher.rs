@@ -12,7 +12,7 @@ use std::{future::poll_fn, sync::Arc, task::Poll, time::Duration};
 use futures_util::{FutureExt, future::Either};
 use simba_backend::{FencingToken, Held, LeaseName, PlannedInstant, RecordKind, RecordVersion};
 use simba_core::schedule::Calendar;
-use simba_schedule::When;
+use simba_parse::When;
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 

@@ -10,8 +10,8 @@ use parking_lot::{Mutex, MutexGuard};
 use simba_backend::{
     Effect, Examination, Failure, FailureKind, Finding, Level, Schema, Survives, TokenPromise,
 };
+use simba_connect::foreign_response;
 use simba_observed::{Content, Listed, Object, ObjectStore, Revision};
-use simba_store::foreign_response;
 
 use crate::{
     BucketConfig,

@@ -5,7 +5,7 @@ use std::{fmt::Debug, sync::Arc, time::Duration};
 
 use object_store::{CredentialProvider, ObjectStore, list::PaginatedListStore};
 use parking_lot::Mutex;
-use simba_store::credentials::{Credentials, Fetched, on_thread, unavailable};
+use simba_connect::credentials::{Credentials, Fetched, on_thread, unavailable};
 
 use crate::http::Http;
 

@@ -6,7 +6,7 @@ use std::{fmt, path::PathBuf};
 use object_store::path::Path;
 use reqwest::Url;
 use simba_backend::Namespace;
-use simba_store::{Password, StoreKind, StoreUrl, UrlError};
+use simba_connect::{Password, StoreKind, StoreUrl, UrlError};
 
 const KIND: StoreKind =
     StoreKind { name: "bucket", example: "s3://BUCKET/PREFIX, gs://BUCKET/PREFIX or az://CONTAINER/PREFIX" };
@@ -104,7 +104,7 @@ impl BucketConfig {
         }
     }
 
-    simba_store::config_setters!(namespace);
+    simba_connect::config_setters!(namespace);
 
     /// The prefix of all keys.
     pub(crate) fn root(&self) -> String {

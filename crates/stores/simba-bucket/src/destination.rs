@@ -1,6 +1,6 @@
 //! Tells whether two configurations lead to the same leases.
 
-use simba_store::Destination;
+use simba_connect::Destination;
 
 use crate::{
     clouds,

@@ -26,8 +26,8 @@ use std::time::Duration;
 use object_store::GetOptions;
 pub use simba_backend::Written;
 use simba_backend::{Effect, Failure, FailureKind, FencingToken};
+use simba_connect::no_answer;
 use simba_observed::ObjectStore;
-use simba_store::no_answer;
 use tokio::time::timeout;
 
 use crate::Bucket;

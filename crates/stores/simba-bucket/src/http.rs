@@ -23,7 +23,9 @@ use parking_lot::{Mutex, MutexGuard};
 use reqwest::{Client, StatusCode, Url, header::DATE, redirect};
 use rustls::{ClientConfig, RootCertStore};
 use simba_backend::{Effect, Failure, FailureKind};
-use simba_store::{CertificateCheck, Tls, TlsFiles, TlsParameters, cryptography, http_failure, with_sources};
+use simba_connect::{
+    CertificateCheck, Tls, TlsFiles, TlsParameters, cryptography, http_failure, with_sources,
+};
 
 use crate::{
     BucketConfig,

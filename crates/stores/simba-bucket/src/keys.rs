@@ -14,12 +14,12 @@ use reqwest::{
 };
 use serde_json::Value;
 use simba_backend::Failure;
-use simba_observed::{Host, SystemHost};
-use simba_store::{
+use simba_connect::{
     Deadline,
     credentials::{on_thread, refresh_before, run, unavailable},
     platform::shell,
 };
+use simba_observed::{Host, SystemHost};
 use tokio::sync::Mutex;
 
 use crate::{

@@ -22,7 +22,7 @@ mod response;
 
 pub use bucket::Bucket;
 pub use config::BucketConfig;
-pub use simba_store::UrlError;
+pub use simba_connect::UrlError;
 
 /// The backend for a bucket.
 pub type BucketBackend = simba_observed::Observed<Bucket>;

@@ -6,7 +6,7 @@ use std::{
     path::PathBuf,
 };
 
-use simba_store::read_file;
+use simba_connect::read_file;
 
 /// Environment variables, or the lines of a profile.
 pub(crate) type Settings = BTreeMap<String, String>;
@@ -45,7 +45,7 @@ pub(crate) fn credential_command(profile: &Settings) -> Option<&str> {
 
 /// A missing file is empty. So is one in a home directory that a service may not enter.
 fn file(env: &Settings, variable: &str, name: &str) -> Result<String, String> {
-    let usual = || Some(PathBuf::from(env.get(simba_store::platform::HOME)?).join(".aws").join(name));
+    let usual = || Some(PathBuf::from(env.get(simba_connect::platform::HOME)?).join(".aws").join(name));
     let Some(path) = env.get(variable).map(PathBuf::from).or_else(usual) else { return Ok(String::new()) };
     match read_file(&path) {
         Ok(bytes) => Ok(String::from_utf8_lossy(&bytes).into_owned()),

@@ -3,7 +3,7 @@
 
 use reqwest::{Method, StatusCode, header::HeaderMap};
 use simba_backend::Failure;
-use simba_store::{foreign_response, http_failure};
+use simba_connect::{foreign_response, http_failure};
 
 /// The kind of a request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

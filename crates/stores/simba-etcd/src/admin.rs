@@ -4,7 +4,7 @@
 use std::time::Duration;
 
 use simba_backend::{FencingToken, Forced, HeldRecord, InspectQuery, Inspection, LeaseName, LeaseRecord};
-use simba_store::Era;
+use simba_connect::Era;
 
 use crate::{
     clock::wall_millis,

@@ -18,7 +18,7 @@ use simba_backend::{
     RecordQuery, RecordVersion, RecordWrite, ReleaseReport, Released, Repeat, Schema, SessionId, StoreId,
     Version,
 };
-use simba_store::{
+use simba_connect::{
     Connector, Deadline, NameGuard, NameOrder, Pool, Retries, Retry, Stays, after_password, again_if_cut,
     queue::Places, release_again_if_cut,
 };

@@ -1,7 +1,7 @@
 //! The URL: the members, and how to use them.
 
 use simba_backend::Namespace;
-use simba_store::{
+use simba_connect::{
     Address, CertificateCheck, Destination, Kind, Password, StoreUrl, Tls, TlsParameters, UrlError,
     credentials::PasswordSource,
 };
@@ -119,7 +119,7 @@ impl EtcdConfig {
         Destination::new("etcd", addresses).within(Some(prefix)).within(namespace.as_ref())
     }
 
-    simba_store::config_setters!(password_source, namespace);
+    simba_connect::config_setters!(password_source, namespace);
 
     /// The namespace, if there is one.
     #[must_use]
@@ -181,7 +181,7 @@ mod tests {
         assert_eq!(config.prefix(), "simba/staging/");
         let config = EtcdConfig::from_url("etcds://one/?ca=/a&cert=/b&key=/c&prefix=x/").unwrap();
         let identity = Some(("/b".into(), "/c".into()));
-        assert_eq!(config.tls.unwrap().files, simba_store::TlsFiles { ca: Some("/a".into()), identity });
+        assert_eq!(config.tls.unwrap().files, simba_connect::TlsFiles { ca: Some("/a".into()), identity });
         assert!(config.namespace.is_none());
         assert_eq!(EtcdConfig::from_url("etcd://one").unwrap().prefix(), "simba//");
     }

@@ -11,7 +11,7 @@ use std::{
 
 use parking_lot::Mutex;
 use simba_backend::{Effect, Failure, FailureKind};
-use simba_store::{
+use simba_connect::{
     Address, Connector, Counted, Deadline, Demand, Link, Pool, SIGNS_OF_LIFE, TCP_CONNECT, Tls, unreadable,
     with_sources,
 };
@@ -69,7 +69,7 @@ impl EtcdConnector {
         T: Send + 'static,
         F: Future<Output = Result<T, Failure>> + Send + 'static,
     {
-        let endpoint = simba_store::Endpoint::Tcp(at.clone());
+        let endpoint = simba_connect::Endpoint::Tcp(at.clone());
         let login = || login(Arc::clone(&self.config), at.clone());
         self.link().dialer().log_in_by_name(&endpoint, demand, login).await
     }

@@ -10,7 +10,7 @@ use std::{
 
 use parking_lot::Mutex;
 use simba_backend::{FencingToken, Grant, LeaseName, Owner, Version};
-use simba_store::{Sampler, queue::Places};
+use simba_connect::{Sampler, queue::Places};
 
 use crate::{
     carrier_renewals::CarrierRenewals, config::EtcdConfig, family::Families, layout::Layout, rpc::KeyValue,

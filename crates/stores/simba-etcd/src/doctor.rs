@@ -3,7 +3,7 @@
 use std::{collections::BTreeSet, future::ready, time::Duration};
 
 use simba_backend::{Examination, Failure, Finding, Level, Survives, TokenPromise};
-use simba_store::{Address, Deadline, Need, with_host_roles};
+use simba_connect::{Address, Deadline, Need, with_host_roles};
 use tonic::Status;
 
 use crate::{

@@ -4,7 +4,7 @@
 use std::error::Error;
 
 use simba_backend::{Effect, Failure, FailureKind};
-use simba_store::{Address, with_sources};
+use simba_connect::{Address, with_sources};
 use tonic::{Code, Status};
 
 use crate::config::EtcdConfig;

@@ -2,7 +2,7 @@
 
 use std::collections::HashMap;
 
-use simba_store::Era;
+use simba_connect::Era;
 
 /// The record of a family.
 #[derive(Clone, Copy, Debug)]

@@ -1,4 +1,4 @@
-//! The requests with which a waiter follows a queue. [`simba_store::queue`] decides when to make them.
+//! The requests with which a waiter follows a queue. [`simba_connect::queue`] decides when to make them.
 //!
 //! Finding the two nearest places means reading the whole queue. If a thousand sessions did that as they
 //! join, etcd would answer nothing else for seconds. But any two earlier places show that a session is not at
@@ -7,7 +7,7 @@
 use std::{collections::HashMap, convert::Infallible, sync::Arc};
 
 use simba_backend::{Hint, HintSink};
-use simba_store::queue::{Event, Place, Places, Queues, View, Waiter};
+use simba_connect::queue::{Event, Place, Places, Queues, View, Waiter};
 use tonic::Status;
 
 use crate::{

@@ -6,7 +6,7 @@
 use std::{sync::Arc, time::Duration};
 
 use simba_backend::{Failure, Finding, Identity, IdentityState, StoreId};
-use simba_store::{Address, Counted, Deadline, Demand, Need, Purpose, identity, other_store};
+use simba_connect::{Address, Counted, Deadline, Demand, Need, Purpose, identity, other_store};
 
 use crate::{
     config::EtcdConfig,

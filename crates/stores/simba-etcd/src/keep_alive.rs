@@ -4,7 +4,7 @@
 use std::time::Duration;
 
 use simba_backend::{FencingToken, Grant, KeepAlive, LeaseName, Owned, Version, renewal::Proof};
-use simba_store::{Deadline, Era, Sampler};
+use simba_connect::{Deadline, Era, Sampler};
 use tonic::Status;
 
 use crate::{

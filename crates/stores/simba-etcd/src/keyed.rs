@@ -10,7 +10,7 @@
 use std::collections::BTreeSet;
 
 use simba_backend::{FencingToken, LeaseName};
-use simba_store::Era;
+use simba_connect::Era;
 
 use crate::{
     context::Context,

@@ -34,7 +34,7 @@
 //! # Eras
 //! An emptied cluster counts its revisions from the beginning, and nobody can set them. So a raised token
 //! begins a new era of its name, in which a token is the revision plus a multiple of 2^50
-//! ([`Era`](simba_store::Era)). `h/NAME` and `o/SESSION/NAME` hold the number of the era. `l/NAME` adds a
+//! ([`Era`](simba_connect::Era)). `h/NAME` and `o/SESSION/NAME` hold the number of the era. `l/NAME` adds a
 //! multiple of 10^14 to the time at which the owner won, and writes a zero before the token of a release. So
 //! the usual acquire takes only names of the first era, and reads the others first. Versions without eras can
 //! read all of that, and begin the first era again.
@@ -59,7 +59,7 @@
 //! its writes. So comparisons and reads begin with a sample of the queue ([`Layout::queue_samples`]), which
 //! in a long queue already contains an earlier place.
 //!
-//! [`simba_store::queue`] tells how a session learns that it is its turn. Versions without queues compare
+//! [`simba_connect::queue`] tells how a session learns that it is its turn. Versions without queues compare
 //! nothing of this, and get a free lease whenever they ask.
 //!
 //! # Keep-alive
@@ -97,7 +97,7 @@
 //! * Identity: not done, or written. A retry with the same identity finds its own.
 
 use simba_backend::{Failure, LeaseName, RecordKind, SessionId};
-use simba_store::random;
+use simba_connect::random;
 
 /// The leases that one transaction acquires or releases. etcd allows 128 operations, and adds those of a
 /// transaction, of the longest one inside it, and so on. Here these are 65, and at most 16.

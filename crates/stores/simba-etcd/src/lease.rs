@@ -9,7 +9,7 @@ use std::{
 use simba_backend::{
     Acquired, FencingToken, Grant, Held, LeaseName, Outcome, ReleaseReport, Released, Version,
 };
-use simba_store::{
+use simba_connect::{
     Era, Steps,
     queue::{Place, Waiter},
 };

@@ -3,7 +3,7 @@
 use simba_backend::{
     Claim, Claimed, Claims, Grant, LeaseName, PlannedInstant, RecordKind, RecordVersion, Repeat,
 };
-use simba_store::{Era, read_claim, write_claim};
+use simba_connect::{Era, read_claim, write_claim};
 
 use crate::{
     context::Context,

@@ -70,7 +70,7 @@ mod watches;
 
 pub use backend::EtcdBackend;
 pub use config::EtcdConfig;
-pub use simba_store::UrlError;
+pub use simba_connect::UrlError;
 
 /// Erases the store's type. Unlike `Arc::new` in your crate, it compiles the store's futures in this one.
 #[must_use]

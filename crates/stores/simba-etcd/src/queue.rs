@@ -4,7 +4,7 @@
 use std::collections::{BTreeSet, HashMap};
 
 use simba_backend::LeaseName;
-use simba_store::{
+use simba_connect::{
     STALLED,
     queue::{Place, Places, Position, Reservation},
 };

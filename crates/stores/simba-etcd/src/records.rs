@@ -4,7 +4,7 @@ use std::{sync::Arc, time::Duration};
 
 use simba_backend::{FencingToken, Grant, LeaseName, NodeLabel, Owner};
 
-use simba_store::Era;
+use simba_connect::Era;
 
 use crate::rpc::KeyValue;
 

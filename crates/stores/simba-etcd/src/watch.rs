@@ -7,7 +7,7 @@
 use std::{sync::Arc, time::Duration};
 
 use simba_backend::{Effect, Failure, FailureKind, HintSink};
-use simba_store::{Address, Deadline, Demand, Hosts, Purpose, queue::watch_queues};
+use simba_connect::{Address, Deadline, Demand, Hosts, Purpose, queue::watch_queues};
 use tokio::sync::mpsc;
 use tonic::Status;
 

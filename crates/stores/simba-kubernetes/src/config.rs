@@ -4,7 +4,7 @@ use std::path::PathBuf;
 
 use http::Uri;
 use simba_backend::{Namespace, trim_url};
-use simba_store::{Destination, StoreKind, StoreUrl, UrlError};
+use simba_connect::{Destination, StoreKind, StoreUrl, UrlError};
 
 use crate::login;
 
@@ -121,7 +121,7 @@ impl KubernetesConfig {
             .resolved(found.as_ref().map(resolved))
     }
 
-    simba_store::config_setters!(namespace);
+    simba_connect::config_setters!(namespace);
 }
 
 /// `HOST:PORT`, and the path under which that host serves the cluster.

@@ -19,12 +19,12 @@ use parking_lot::Mutex;
 use rustls::ClientConfig;
 use serde_json::Value;
 use simba_backend::{Effect, Failure, FailureKind};
-use simba_observed::RequestKind;
-use simba_store::{
+use simba_connect::{
     Deadline,
     credentials::{Credentials, Fetched, on_thread},
     foreign_response, http_failure, with_sources,
 };
+use simba_observed::RequestKind;
 
 use crate::{
     KubernetesConfig,

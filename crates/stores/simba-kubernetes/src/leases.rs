@@ -6,8 +6,8 @@ use http::{Method, StatusCode};
 use parking_lot::Mutex;
 use serde_json::{Value, json};
 use simba_backend::{Effect, Examination, Failure, FailureKind, Schema};
+use simba_connect::{Deadline, no_answer, unreadable};
 use simba_observed::{Change, Content, Features, Listed, Object, ObjectStore, RequestKind, Revision};
-use simba_store::{Deadline, no_answer, unreadable};
 use tokio::sync::Notify;
 
 use crate::{

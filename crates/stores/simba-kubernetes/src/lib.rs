@@ -24,7 +24,7 @@ mod watch;
 
 pub use config::KubernetesConfig;
 pub use leases::Leases;
-pub use simba_store::UrlError;
+pub use simba_connect::UrlError;
 
 /// The backend for a Kubernetes namespace.
 pub type KubernetesBackend = simba_observed::Observed<Leases>;

@@ -12,7 +12,7 @@ use kube::{
 use rustls::ClientConfig;
 use serde_json::Value;
 use simba_backend::{Effect, Failure, FailureKind};
-use simba_store::{CertificateCheck, LoadedTls, credentials::Fetched, is_missing, read_file};
+use simba_connect::{CertificateCheck, LoadedTls, credentials::Fetched, is_missing, read_file};
 
 use crate::{
     KubernetesConfig,

@@ -11,8 +11,8 @@ use jiff::Timestamp;
 use kube::config::{ExecConfig, ExecInteractiveMode, Kubeconfig};
 use serde_json::{Value, json};
 use simba_backend::Failure;
+use simba_connect::credentials::{Fetched, refresh_before, run, unavailable};
 use simba_observed::{Host, SystemHost};
-use simba_store::credentials::{Fetched, refresh_before, run, unavailable};
 
 /// A token, or a client certificate with its key, or both.
 pub(crate) struct Secrets {

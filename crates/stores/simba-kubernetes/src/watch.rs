@@ -6,8 +6,8 @@ use http::Method;
 use http_body_util::BodyExt;
 use serde_json::Value;
 use simba_backend::{Effect, Failure, FailureKind};
+use simba_connect::{foreign_response, no_answer};
 use simba_observed::Change;
-use simba_store::{foreign_response, no_answer};
 use tokio::time::timeout;
 
 use crate::{connection::Connector, layout::Layout};

@@ -18,7 +18,7 @@ use simba_backend::{
     Opened, Owner, PlannedInstant, Profile, RecordPage, RecordQuery, RecordVersion, RecordWrite,
     ReleaseReport, Released, Repeat, SessionId, Survives, TokenPromise, Version,
 };
-use simba_store::{new_session_id, next_token};
+use simba_connect::{new_session_id, next_token};
 
 use crate::Store;
 

@@ -6,7 +6,7 @@ use simba_backend::{
     Blockers, Examination, Failure, FencingToken, Finding, Forced, Identity, IdentityState, InspectQuery,
     LeaseName, Level, NodeLabel, Owner, Roughly, SessionId, StoreId,
 };
-use simba_store::next_token;
+use simba_connect::next_token;
 
 use crate::{
     ObjectStore,

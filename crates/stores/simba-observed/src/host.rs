@@ -22,7 +22,7 @@ pub trait Host: fmt::Debug + Send + Sync + 'static {
     /// # Errors
     /// If the system has no random numbers.
     fn random(&self) -> Result<u128, Failure> {
-        simba_store::random().map(u128::from_le_bytes)
+        simba_connect::random().map(u128::from_le_bytes)
     }
 }
 

@@ -17,7 +17,7 @@ use simba_backend::{
     PlannedInstant, Profile, RecordKind, RecordPage, RecordQuery, RecordVersion, RecordWrite, ReleaseReport,
     Released, Repeat, RestartWait, Schema, SessionId, StoreId, Version,
 };
-use simba_store::{
+use simba_connect::{
     Deadline, Link, Need, Pool, Stays, after_password, again_if_cut, lease_micros, new_session_id,
     next_token, release_again_if_cut, unreadable,
 };
@@ -570,7 +570,7 @@ impl Backend for RedisBackend {
         )
         .await;
 
-        let mut identity = simba_store::identity(identity::place(&self.0.config), state, split);
+        let mut identity = simba_connect::identity(identity::place(&self.0.config), state, split);
         identity.restart_wait = since_restart.map(|micros| RestartWait::new(micros, self.restart_wait()));
         Ok(identity)
     }

@@ -10,7 +10,7 @@ use std::{
 };
 
 use redis::Value;
-use simba_store::{Address, Endpoint};
+use simba_connect::{Address, Endpoint};
 
 /// A server that is or may become the master.
 #[derive(Clone)]

@@ -1,7 +1,7 @@
 //! The configuration of a store.
 
 use simba_backend::Namespace;
-use simba_store::{Destination, Endpoint, Password, Tls, credentials::PasswordSource};
+use simba_connect::{Destination, Endpoint, Password, Tls, credentials::PasswordSource};
 
 /// How the store chooses a new token.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -76,7 +76,7 @@ impl RedisConfig {
         Destination::new(kind, servers).within(Some(db)).within(Some(prefix)).within(namespace.as_ref())
     }
 
-    simba_store::config_setters!(password_source, namespace, broadcast);
+    simba_connect::config_setters!(password_source, namespace, broadcast);
 
     /// Sets how the store chooses tokens.
     pub const fn tokens(mut self, tokens: Tokens) -> Self {

@@ -4,7 +4,7 @@ use std::{future::Future, sync::Arc, time::Duration};
 
 use redis::RedisError;
 use simba_backend::{Effect, Failure, FailureKind};
-use simba_store::{Connector, Counted, Deadline, Demand, Endpoint, Link, Pool};
+use simba_connect::{Connector, Counted, Deadline, Demand, Endpoint, Link, Pool};
 use tokio::{sync::watch, time::timeout_at};
 
 use crate::{

@@ -8,7 +8,7 @@ use redis::{
     io::tcp::socket2::{SockRef, TcpKeepalive},
 };
 use simba_backend::{Effect, Failure, FailureKind};
-use simba_store::{Address, Endpoint, SIGNS_OF_LIFE, Tls, platform::connect_unix};
+use simba_connect::{Address, Endpoint, SIGNS_OF_LIFE, Tls, platform::connect_unix};
 use tokio::{net::TcpStream, task::JoinSet};
 
 use crate::{

@@ -4,7 +4,7 @@ use std::{collections::BTreeMap, future::ready, sync::Arc, time::Duration};
 
 use redis::RedisError;
 use simba_backend::{Examination, Failure, Finding, Level, Survives, TokenPromise};
-use simba_store::{Deadline, Demand, Endpoint, Need, Purpose, clock_findings, round_trip, with_host_roles};
+use simba_connect::{Deadline, Demand, Endpoint, Need, Purpose, clock_findings, round_trip, with_host_roles};
 
 use crate::{
     cache,

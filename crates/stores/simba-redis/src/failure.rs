@@ -2,7 +2,7 @@
 
 use redis::{ErrorKind, RedisError, ServerError, ServerErrorKind, Value};
 use simba_backend::{Effect, Failure, FailureKind};
-use simba_store::no_answer;
+use simba_connect::no_answer;
 
 use crate::config::{RedisConfig, Topology};
 

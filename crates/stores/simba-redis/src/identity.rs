@@ -4,7 +4,7 @@ use std::{sync::Arc, time::Duration};
 
 use redis::InfoDict;
 use simba_backend::{Failure, Finding, StoreId};
-use simba_store::{Counted, Demand, Endpoint, Link, Need, Purpose, ServerIdentity, survey};
+use simba_connect::{Counted, Demand, Endpoint, Link, Need, Purpose, ServerIdentity, survey};
 
 use crate::{
     config::{RedisConfig, Topology},

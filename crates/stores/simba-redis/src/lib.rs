@@ -54,7 +54,7 @@ mod watch;
 pub use backend::RedisBackend;
 pub use config::{RedisConfig, Tokens};
 pub use redis;
-pub use simba_store::UrlError;
+pub use simba_connect::UrlError;
 
 /// Erases the store's type. Unlike `Arc::new` in your crate, it compiles the store's futures in this one.
 #[must_use]

@@ -8,7 +8,7 @@ use std::sync::Arc;
 
 use redis::{Cmd, RedisConnectionInfo, RedisError, RedisResult, Value, aio::PubSub};
 use simba_backend::{Effect, Failure, FailureKind};
-use simba_store::{Address, Counted, Demand, Endpoint, Link};
+use simba_connect::{Address, Counted, Demand, Endpoint, Link};
 
 use crate::{
     cluster::{Answer, KnownNodes, Node},

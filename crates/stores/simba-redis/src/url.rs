@@ -5,7 +5,9 @@
 use std::path::PathBuf;
 
 use simba_backend::trim_url;
-use simba_store::{CertificateCheck, Endpoint, Password, StoreKind, StoreUrl, Tls, TlsParameters, UrlError};
+use simba_connect::{
+    CertificateCheck, Endpoint, Password, StoreKind, StoreUrl, Tls, TlsParameters, UrlError,
+};
 
 use crate::config::{RedisConfig, Tokens, Topology};
 
@@ -323,7 +325,7 @@ impl RedisConfig {
 
 #[cfg(test)]
 mod tests {
-    use simba_store::Address;
+    use simba_connect::Address;
 
     use super::*;
 

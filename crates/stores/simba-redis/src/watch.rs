@@ -8,7 +8,7 @@ use std::{future::poll_fn, pin::Pin, sync::Arc, time::Duration};
 use futures_core::Stream;
 use redis::aio::{PubSubSink, PubSubStream};
 use simba_backend::{Effect, Failure, FailureKind, Hint, HintSink, LeaseName};
-use simba_store::{CallAddress, Demand, Endpoint, Link, Purpose, new_session_id, no_answer, read_turn};
+use simba_connect::{CallAddress, Demand, Endpoint, Link, Purpose, new_session_id, no_answer, read_turn};
 
 use crate::{
     cluster::KnownNodes,

@@ -11,7 +11,7 @@ use std::{
 };
 
 use simba_backend::{Failure, FailureKind, Finding, IfRecords, Level, MissingAdditions, NoRecords};
-use simba_store::{Deadline, Pool};
+use simba_connect::{Deadline, Pool};
 
 use crate::{
     blockers::Dialect,

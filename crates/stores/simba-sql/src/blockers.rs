@@ -18,7 +18,7 @@ use parking_lot::{Mutex, MutexGuard};
 use simba_backend::{
     Acquired, Effect, Failure, FailureKind, Finding, Grant, LeaseName, Level, Outcome, ReleaseReport,
 };
-use simba_store::{Connector, Deadline, Pool};
+use simba_connect::{Connector, Deadline, Pool};
 use tokio::time::sleep;
 
 use crate::{names::StoredNames, parts};

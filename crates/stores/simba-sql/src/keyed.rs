@@ -15,7 +15,7 @@ use std::{
 };
 
 use simba_backend::{Acquired, Effect, Failure, FailureKind, Finding, Held, LeaseName, Outcome};
-use simba_store::{Deadline, Pool, Steps};
+use simba_connect::{Deadline, Pool, Steps};
 
 use crate::additions::{Addition, Installer, LazyAddition};
 

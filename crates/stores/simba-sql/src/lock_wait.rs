@@ -7,7 +7,7 @@ use std::{
 };
 
 use simba_backend::{Effect, Failure, FailureKind};
-use simba_store::Deadline;
+use simba_connect::Deadline;
 use tokio::time::{sleep, sleep_until, timeout};
 
 /// Makes a renewal. If it is slow, `holders` asks the server whether it waits for a lock, and says who holds

@@ -8,7 +8,7 @@
 use std::{fmt::Display, future::Future, time::Duration};
 
 use simba_backend::{Acquired, Effect, Failure, FailureKind, Grant, LeaseName, ReleaseReport, Released};
-use simba_store::{Deadline, Steps, release_again_if_cut};
+use simba_connect::{Deadline, Steps, release_again_if_cut};
 
 /// The most leases in one transaction. It takes some milliseconds, and about as long as a round trip to a
 /// distant server.

@@ -8,7 +8,7 @@ use std::{
 use simba_backend::{
     Effect, FencingToken, Forced, HeldRecord, InspectQuery, Inspection, LeaseName, LeaseRecord,
 };
-use simba_store::Era;
+use simba_connect::Era;
 use zookeeper_client::Stat;
 
 use crate::{

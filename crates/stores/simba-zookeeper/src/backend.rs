@@ -14,7 +14,7 @@ use simba_backend::{
     KeepAlive, LeaseName, Opened, Owner, PlannedInstant, Profile, RecordKind, RecordPage, RecordQuery,
     RecordVersion, RecordWrite, ReleaseReport, Released, Repeat, Schema, SessionId, StoreId, Version,
 };
-use simba_store::{Deadline, Era, after_password, again_if_cut, queue::Places};
+use simba_connect::{Deadline, Era, after_password, again_if_cut, queue::Places};
 
 use crate::{
     admin, config::ZooKeeperConfig, doctor, free_leases::FreeLeases, identity, layout::server_id, ledger,

@@ -8,7 +8,7 @@ use zookeeper_client::Stat;
 /// Time since the host was started, including suspension. It measures what a keep-alive promises: a clock
 /// that stops while the host sleeps would promise too much.
 pub(crate) fn since_boot() -> Duration {
-    Duration::from_nanos(simba_store::platform::boot_nanos())
+    Duration::from_nanos(simba_connect::platform::boot_nanos())
 }
 
 /// The runtime's clock, for timers and limits.

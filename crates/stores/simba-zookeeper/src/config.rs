@@ -4,7 +4,7 @@ use std::{sync::Arc, time::Duration};
 
 use parking_lot::Mutex;
 use simba_backend::Namespace;
-use simba_store::{
+use simba_connect::{
     Address, CertificateCheck, Deadline, Destination, Kind, Password, StoreUrl, Tls, TlsParameters, UrlError,
     credentials::PasswordSource,
 };
@@ -151,7 +151,7 @@ impl ZooKeeperConfig {
         Destination::new("zookeeper", servers).within(Some(chroot)).within(namespace.as_ref())
     }
 
-    simba_store::config_setters!(password_source, namespace, create);
+    simba_connect::config_setters!(password_source, namespace, create);
 
     /// Whether waiting nodes are notified of releases. Otherwise they poll.
     pub const fn broadcast(mut self, broadcast: bool) -> Self {
@@ -237,7 +237,7 @@ mod tests {
         let identity = Some(("/b".into(), "/c".into()));
         assert_eq!(
             config.tls.clone().unwrap().files,
-            simba_store::TlsFiles { ca: Some("/a".into()), identity }
+            simba_connect::TlsFiles { ca: Some("/a".into()), identity }
         );
         assert_eq!(config.hosts(), "a:2281,b:1");
 

@@ -15,7 +15,7 @@ use std::{
 
 use parking_lot::Mutex;
 use simba_backend::{Effect, FailureKind};
-use simba_store::Deadline;
+use simba_connect::Deadline;
 use tokio::sync::watch;
 use zookeeper_client::{
     Acls, Client, CreateMode, Error, MultiWriteError, MultiWriteResult, MultiWriter, OneshotWatcher,

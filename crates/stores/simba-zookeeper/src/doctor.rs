@@ -7,7 +7,7 @@ use std::{cmp::Ordering, collections::BTreeMap, future::ready, time::Duration};
 use simba_backend::{
     Effect, Examination, Failure, FailureKind, Finding, Level, Survives, TokenPromise, renewal::Relay,
 };
-use simba_store::{Address, Deadline, Need, with_host_roles};
+use simba_connect::{Address, Deadline, Need, with_host_roles};
 
 use crate::{
     config::ZooKeeperConfig,

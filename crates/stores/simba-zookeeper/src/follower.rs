@@ -1,4 +1,4 @@
-//! The requests with which a waiter follows a queue. [`simba_store::queue`] decides when to make them.
+//! The requests with which a waiter follows a queue. [`simba_connect::queue`] decides when to make them.
 //!
 //! A watch of a place or of a lease reports one event. So after each event the follower reads again, which
 //! opens new watches.
@@ -6,7 +6,7 @@
 use std::{convert::Infallible, future::poll_fn, pin::Pin, sync::Arc, task::Poll, time::Duration};
 
 use simba_backend::{Hint, HintSink};
-use simba_store::{
+use simba_connect::{
     Deadline,
     queue::{Event, Place, Places, Queues, View, Waiter},
 };

@@ -4,7 +4,7 @@
 
 use std::{collections::BTreeMap, time::Duration};
 
-use simba_store::{Address, Deadline};
+use simba_connect::{Address, Deadline};
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 
 use crate::{config::ZooKeeperConfig, tls::dial};

@@ -75,7 +75,7 @@ impl FreeLeases {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use simba_store::Era;
+    use simba_connect::Era;
 
     #[test]
     fn a_free_lease_is_returned_once_and_only_after_a_refusal_or_a_release() {

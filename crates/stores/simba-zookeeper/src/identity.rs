@@ -4,7 +4,7 @@
 use std::{sync::Arc, time::Duration};
 
 use simba_backend::{Effect, Failure, FailureKind, Finding, Identity, IdentityState, StoreId};
-use simba_store::{Deadline, Need, identity, other_store};
+use simba_connect::{Deadline, Need, identity, other_store};
 
 use crate::{
     config::ZooKeeperConfig,

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use simba_backend::{Effect, Failure, FencingToken, Grant, KeepAlive, LeaseName, Owned, Version};
-use simba_store::Deadline;
+use simba_connect::Deadline;
 use zookeeper_client::Stat;
 
 use crate::{

@@ -18,7 +18,7 @@
 use std::{collections::BTreeSet, sync::atomic::Ordering::Relaxed};
 
 use simba_backend::{Effect, Grant, LeaseName};
-use simba_store::{Deadline, Era, Steps};
+use simba_connect::{Deadline, Era, Steps};
 use zookeeper_client::Stat;
 
 use crate::{

@@ -21,7 +21,7 @@
 //! # Eras
 //! An emptied ensemble counts its transactions from the beginning, and nobody can set them. So a raised token
 //! begins a new era of its name, in which a token is the number of the transaction plus a multiple of 2^50
-//! ([`Era`](simba_store::Era)). The nodes hold one byte for each era before, so their state tells the era.
+//! ([`Era`](simba_connect::Era)). The nodes hold one byte for each era before, so their state tells the era.
 //! Versions without eras write no data, and so begin the first era again.
 //!
 //! # Queue
@@ -31,7 +31,7 @@
 //! read the terms.
 //!
 //! If a lease is free and others wait for it, a session takes it only in these cases:
-//! * The session was notified. [`simba_store::queue`] tells how that happens.
+//! * The session was notified. [`simba_connect::queue`] tells how that happens.
 //! * It has seen the lease free for `Turn::LASTS`, by its own clock, and no term has begun since: each term
 //!   raises the version. Then it removes the first place of the queue, whose session has let its turn pass.
 //!

@@ -9,7 +9,7 @@ use simba_backend::{
     Acquired, Effect, Failure, FailureKind, Grant, Held, LeaseName, Outcome, ReleaseReport, Released,
     Version, VersionStep,
 };
-use simba_store::{Deadline, Era, NameGuard, Retries, Retry, Steps, queue::Reservation};
+use simba_connect::{Deadline, Era, NameGuard, Retries, Retry, Steps, queue::Reservation};
 use tokio::sync::SemaphorePermit;
 
 use crate::{

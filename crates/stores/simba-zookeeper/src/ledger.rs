@@ -4,7 +4,7 @@ use simba_backend::{
     Claim, Claimed, Claims, Effect, Failure, Grant, LeaseName, PlannedInstant, RecordKind, RecordVersion,
     Repeat,
 };
-use simba_store::{Deadline, read_claim, write_claim};
+use simba_connect::{Deadline, read_claim, write_claim};
 
 use crate::{
     connection::{ANY, Connection, Op, Read},

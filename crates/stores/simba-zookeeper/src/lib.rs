@@ -84,7 +84,7 @@ mod watch;
 
 pub use backend::ZooKeeperBackend;
 pub use config::ZooKeeperConfig;
-pub use simba_store::UrlError;
+pub use simba_connect::UrlError;
 pub use zookeeper_client;
 
 /// Erases the store's type. Unlike `Arc::new` in your crate, it compiles the store's futures in this one.

@@ -7,7 +7,7 @@ use std::{sync::Arc, time::Duration};
 
 use parking_lot::Mutex;
 use simba_backend::{InspectQuery, LeaseName};
-use simba_store::Deadline;
+use simba_connect::Deadline;
 use zookeeper_client::Stat;
 
 /// How long a listing may pause between two pages, and still continue with the names of its first page.

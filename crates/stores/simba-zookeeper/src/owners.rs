@@ -7,7 +7,7 @@ use std::{
 };
 
 use simba_backend::{Effect, FencingToken, Grant, LeaseName, Version};
-use simba_store::{Deadline, Era};
+use simba_connect::{Deadline, Era};
 use zookeeper_client::Stat;
 
 use crate::{

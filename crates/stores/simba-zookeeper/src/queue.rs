@@ -1,7 +1,7 @@
 //! The queue of a lease: the nodes below `lease/<name>`.
 
 use simba_backend::{Effect, LeaseName};
-use simba_store::{
+use simba_connect::{
     Deadline, STALLED,
     queue::{Place, Waiter},
 };

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use simba_backend::{FencingToken, NodeLabel, Owner};
-use simba_store::Era;
+use simba_connect::Era;
 use zookeeper_client::Stat;
 
 /// The version and era of `lease/<name>`.

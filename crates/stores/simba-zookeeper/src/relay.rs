@@ -18,7 +18,7 @@ use std::{io, net::Ipv4Addr, sync::Arc, time::Duration};
 
 use parking_lot::Mutex;
 use simba_backend::{Effect, Failure, FailureKind};
-use simba_store::{Address, Tls, random};
+use simba_connect::{Address, Tls, random};
 use tokio::{
     io::{AsyncReadExt, AsyncWriteExt, copy, split},
     net::{TcpListener, TcpStream},

@@ -6,7 +6,7 @@
 
 use std::time::Duration;
 
-use simba_store::{Address, Deadline, GRACE, gather};
+use simba_connect::{Address, Deadline, GRACE, gather};
 
 use crate::{config::ZooKeeperConfig, four_letter_words::ask};
 

@@ -20,7 +20,7 @@ use simba_backend::{
     Effect, Failure, FailureKind, FencingToken, LeaseName, Opened, Owner, Version,
     renewal::{Relay, Renewals},
 };
-use simba_store::{Deadline, NameOrder, Sampler, queue::Places};
+use simba_connect::{Deadline, NameOrder, Sampler, queue::Places};
 use tokio::{sync::Semaphore, time::Instant};
 use zookeeper_client::{Stat, StateWatcher};
 

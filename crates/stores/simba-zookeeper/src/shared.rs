@@ -3,7 +3,7 @@
 use std::{sync::Arc, time::Duration};
 
 use simba_backend::{Effect, Failure, FailureKind};
-use simba_store::Deadline;
+use simba_connect::Deadline;
 use tokio::sync::Mutex;
 
 use crate::{

@@ -13,7 +13,7 @@ use std::{sync::Arc, time::Duration};
 
 use parking_lot::Mutex;
 use simba_backend::{Failure, renewal::Relay};
-use simba_store::Deadline;
+use simba_connect::Deadline;
 use tokio::{task::JoinSet, time::Instant};
 
 use crate::{

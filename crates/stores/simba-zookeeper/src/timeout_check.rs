@@ -33,7 +33,7 @@
 
 use std::{io::ErrorKind, sync::Arc, time::Duration};
 
-use simba_store::{Address, Deadline};
+use simba_connect::{Address, Deadline};
 use tokio::{
     net::{TcpStream, lookup_host},
     task::JoinSet,

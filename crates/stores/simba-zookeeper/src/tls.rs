@@ -1,6 +1,6 @@
 //! Connections with TLS.
 
-use simba_store::{Address, Tls};
+use simba_connect::{Address, Tls};
 use tokio::io::{AsyncRead, AsyncWrite};
 
 /// Connects to one server, or says why not and what to do.

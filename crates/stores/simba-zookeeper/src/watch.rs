@@ -4,7 +4,7 @@
 use std::sync::Arc;
 
 use simba_backend::{Effect, Failure, FailureKind, HintSink};
-use simba_store::{
+use simba_connect::{
     Deadline,
     queue::{Places, watch_queues},
 };

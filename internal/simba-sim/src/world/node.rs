@@ -3,8 +3,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use simba_backend::{Failure, Hint, Turn};
+use simba_connect::Pace;
 use simba_core::{CallId, ElectionId, Engine, Reply, Term, TermId, Visit, batch::Batches};
-use simba_store::Pace;
 
 use super::{Event, Member, Runner};
 

@@ -13,20 +13,20 @@ const STORES: &[&str] = &["memory", "sql", "redis", "etcd", "zookeeper", "kubern
 /// Whether one of our crates may use another, both without `simba-`. Tests may use more.
 fn may_use(user: &str, used: &str) -> bool {
     let allowed: &[&str] = match user {
-        "core" | "store" | "tck" => &["backend"],
-        "schedule" => &["backend", "core"],
-        "macros" => &["backend", "schedule"],
-        "memory" | "sql" | "redis" | "etcd" | "zookeeper" | "observed" => &["backend", "store"],
-        "kubernetes" | "bucket" => &["backend", "store", "observed"],
-        "lease" => &[&["backend", "core", "macros", "schedule", "store"], STORES].concat(),
+        "core" | "connect" | "tck" => &["backend"],
+        "parse" => &["backend", "core"],
+        "macros" => &["backend", "parse"],
+        "memory" | "sql" | "redis" | "etcd" | "zookeeper" | "observed" => &["backend", "connect"],
+        "kubernetes" | "bucket" => &["backend", "connect", "observed"],
+        "lease" => &[&["backend", "core", "macros", "parse", "connect"], STORES].concat(),
 
         // These have no rules of ownership, so they reach the engine only through the library.
         "axum" => &["lease"],
         "cli" => &["lease", "axum", "commit", "tck"],
-        "python" => &["lease", "schedule", "sql", "store"],
+        "python" => &["lease", "parse", "sql", "connect"],
         "sqlx" => &["lease", "backend", "sql"],
 
-        "sim" => &["backend", "core", "memory", "store"],
+        "sim" => &["backend", "core", "memory", "connect"],
         "bench" => &["lease", "backend", "core", "sql", "proxy", "services"],
         "chaos" => &["lease", "proxy", "services"],
         "promises" => &["cli"],
@@ -116,7 +116,7 @@ fn inexact_versions(package: &Value) -> Vec<String> {
 
 /// A program compiles the dependencies of a store only if it enables the store's feature.
 fn unwanted_stores(library: &Value) -> Vec<String> {
-    const ALWAYS: [&str; 4] = ["simba-backend", "simba-core", "simba-schedule", "simba-store"];
+    const ALWAYS: [&str; 4] = ["simba-backend", "simba-core", "simba-parse", "simba-connect"];
     let dependencies = library["dependencies"].as_array().into_iter().flatten();
     let required = dependencies.filter(|on| on["kind"].is_null() && on["optional"] != true);
     let mut faults: Vec<String> = required

@@ -8,16 +8,16 @@ const CLIENT: &str = "crates/simba/src/";
 const ABOVE: &[&str] = &["schedule/", "operations/metrics/", "testing/", "topics/", "lib.rs", "rules.rs"];
 
 /// The modules of the scheduler. Its own types can only be named through one of them.
-const MODULES: &[&str] = &["schedule::", "simba_schedule::", "jobs::", "job_status::"];
+const MODULES: &[&str] = &["schedule::", "simba_parse::", "jobs::", "job_status::"];
 
 /// A name that has one of these parts is about a scheduled run, wherever it is defined.
 const NAMES: &[&str] = &["Runs", "RunCounters", "RunGuard", "AttemptLink", "retries"];
 
 /// A file, the word that it may use, and the reason.
 const EXCEPTIONS: &[(&str, &str, &str)] = &[
-    ("error.rs", "simba_schedule::", "the public `Error` has a variant for a bad expression"),
-    ("driver/event_table.rs", "simba_schedule::", "the public `Event` has variants with scheduled times"),
-    ("client/settings/", "simba_schedule::", "settings share its parsers of durations and TOML positions"),
+    ("error.rs", "simba_parse::", "the public `Error` has a variant for a bad expression"),
+    ("driver/event_table.rs", "simba_parse::", "the public `Event` has variants with scheduled times"),
+    ("client/settings/", "simba_parse::", "settings share its parsers of durations and TOML positions"),
     ("election/scope.rs", "AttemptLink", "a subtask inherits its attempt before it is spawned"),
     ("election/subtask.rs", "AttemptLink", "the same"),
     ("election/mod.rs", "AttemptLink", "the same"),

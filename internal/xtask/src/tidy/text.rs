@@ -34,17 +34,17 @@ const SWEEPS: &str = "internal/simba-sim/tests/client/";
 /// The only files that read a clock of the operating system.
 const CLOCKS: &[&str] = &[
     "crates/simba/src/runtime/clock.rs",
-    "crates/simba-store/src/platform.rs",
+    "crates/simba-connect/src/platform.rs",
     "crates/stores/simba-sql/src/sqlite/worker.rs",
     // The limits of calls to a server, on the runtime's clock; and the server's own beside this host's, for a
     // person.
-    "crates/simba-store/src/server/call.rs",
-    "crates/simba-store/src/server/line.rs",
-    "crates/simba-store/src/server/clock.rs",
+    "crates/simba-connect/src/server/call.rs",
+    "crates/simba-connect/src/server/line.rs",
+    "crates/simba-connect/src/server/clock.rs",
     // When credentials are fetched again.
-    "crates/simba-store/src/credentials/cache.rs",
+    "crates/simba-connect/src/credentials/cache.rs",
     // Its tests read the paused clock of their runtime.
-    "crates/simba-store/src/server/hosts.rs",
+    "crates/simba-connect/src/server/hosts.rs",
     // Since when a lease is held, for people: etcd keeps no time of a key.
     "crates/stores/simba-etcd/src/clock.rs",
     // How long another node's session has not changed.

@@ -3,7 +3,7 @@
 //! A running node must not go over to another store by itself: the others may still lead on the old one. So a
 //! new URL may differ from the old one only in what no lease depends on.
 
-use simba_store::Destination;
+use simba_connect::Destination;
 
 use crate::client::{
     destination,

@@ -2,7 +2,7 @@
 //! entries.
 
 use simba_backend::hidden_in;
-use simba_schedule::text::line_numbers;
+use simba_parse::text::line_numbers;
 use toml::de::{DeTable, DeValue};
 
 /// A key of a TOML document, with its value and its line. For programs that keep their own settings beside

@@ -4,7 +4,7 @@ use std::{fmt, time::Duration};
 
 use simba_backend::{Namespace, NodeLabel, StoreId};
 use simba_core::{Timing, TimingBuilder};
-use simba_schedule::text::duration;
+use simba_parse::text::duration;
 
 use crate::{
     client::{Builder, StoreOptions},

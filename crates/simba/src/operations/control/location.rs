@@ -4,8 +4,8 @@ use std::sync::OnceLock;
 
 use serde::{Deserialize, Serialize};
 use simba_backend::Namespace;
+use simba_connect::Destination;
 use simba_core::group::key_hash;
-use simba_store::Destination;
 
 use super::legacy_location::location;
 use crate::client::destination;

@@ -9,7 +9,7 @@ use std::{
 use futures_util::FutureExt;
 use simba_backend::{BoxFuture, LeaseName};
 use simba_core::schedule::Run;
-use simba_schedule::When;
+use simba_parse::When;
 use tokio::sync::{Semaphore, mpsc, oneshot};
 use tokio_util::sync::{CancellationToken, DropGuard};
 

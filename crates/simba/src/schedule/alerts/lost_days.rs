@@ -17,7 +17,7 @@ use std::{iter::successors, time::Duration};
 
 use simba_backend::PlannedInstant;
 use simba_core::schedule::{Calendar, Run, RunOutcome};
-use simba_schedule::{ScheduleOptions, When};
+use simba_parse::{ScheduleOptions, When};
 
 use super::{
     change::{Change, Condition, Position},

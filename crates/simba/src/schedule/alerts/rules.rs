@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use simba_schedule::{ScheduleOptions, When};
+use simba_parse::{ScheduleOptions, When};
 
 use crate::schedule::plan::restarts;
 

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use simba_backend::{LeaseName, PlannedInstant};
 use simba_core::schedule::{Calendar, History, RecordedPlan, Restart, Run, RunOutcome};
-use simba_schedule::When;
+use simba_parse::When;
 
 use super::{change::Position, rules::Rules};
 use crate::{

@@ -12,7 +12,7 @@ use std::{fmt, time::Duration};
 
 use simba_backend::{Claim, PlannedInstant};
 use simba_core::schedule::{Account, Calendar, History, OwedList, Pause, Run, RunOutcome};
-use simba_schedule::When;
+use simba_parse::When;
 
 use crate::{clock::millis, schedule::last_claim::last_claim};
 

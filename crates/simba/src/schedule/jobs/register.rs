@@ -1,6 +1,6 @@
 //! Starting jobs.
 
-use simba_schedule::settings::{Partitioned, Scheduled};
+use simba_parse::settings::{Partitioned, Scheduled};
 use std::collections::BTreeMap;
 
 use super::{

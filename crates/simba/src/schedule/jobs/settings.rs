@@ -1,6 +1,6 @@
 //! Settings of jobs from a file, from variables and from the program, beside their attributes.
 
-use simba_schedule::{
+use simba_parse::{
     Field, ScheduleOptions,
     settings::{Fault, PARTITIONED, SCHEDULED, fault_of, is_said_anew},
     text::{did_you_mean, is_slip, nearest},

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use simba_backend::Exactly;
 use simba_core::schedule::RecordedPlan;
-use simba_schedule::{ScheduleOptions, When};
+use simba_parse::{ScheduleOptions, When};
 
 use crate::schedule::plan::{missed_text, restarts};
 

@@ -5,7 +5,7 @@ use std::{iter::successors, time::Duration};
 
 use simba_backend::{Claim, Claimed, FencingToken, PlannedInstant, RecordVersion};
 use simba_core::schedule::{Account, Agenda, Calendar, Pause, Run, RunOutcome, Span, Step};
-use simba_schedule::{ScheduleOptions, When, text};
+use simba_parse::{ScheduleOptions, When, text};
 
 use super::{difference::Difference, listing::ScheduleRecord};
 use crate::schedule::{

@@ -7,7 +7,7 @@ use std::{pin::pin, sync::Arc, time::Duration};
 
 use simba_backend::{LeaseName, PlannedInstant, Roughly};
 use simba_core::{FailureStreak, schedule::Waiting};
-use simba_schedule::ScheduleError;
+use simba_parse::ScheduleError;
 
 use super::{
     queue_progress::{LOOK_INTERVAL, QueueProgress},

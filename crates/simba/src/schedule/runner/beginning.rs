@@ -7,7 +7,7 @@ use simba_core::{
     FailureStreak,
     schedule::{Agenda, Calendar, History, LastRun, RecordedPlan, Run, RunOutcome, Step},
 };
-use simba_schedule::When;
+use simba_parse::When;
 
 use super::term_runner::{RunnerExit, TermRunner};
 use crate::{

@@ -14,7 +14,7 @@ use simba_core::{
     FailureStreak,
     schedule::{Agenda, LastRun, Pause, Run, RunEnd, Span, TOLERATED_SKEW, Verdict},
 };
-use simba_schedule::When;
+use simba_parse::When;
 
 use super::term_runner::{RunnerExit, TermRunner};
 use crate::{

@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use simba_backend::PlannedInstant;
 use simba_core::schedule::{Agenda, Run};
-use simba_schedule::When;
+use simba_parse::When;
 
 use super::{
     admission::{Admission, Purpose},

@@ -1,7 +1,7 @@
 //! Records the scheduled times that do not run, and reports final outcomes to callbacks and alerts.
 
 use simba_core::schedule::{Calendar, Run, RunOutcome, Span, has_time};
-use simba_schedule::When;
+use simba_parse::When;
 
 use super::term_runner::TermRunner;
 use crate::{

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use simba_backend::{Claim, PlannedInstant, Roughly};
 use simba_core::schedule::{Agenda, Calendar, PendingRetry, Run, RunOutcome};
-use simba_schedule::When;
+use simba_parse::When;
 
 use super::{
     admission::{Purpose, Turn},

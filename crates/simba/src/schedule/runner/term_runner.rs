@@ -3,7 +3,7 @@
 use std::{sync::Arc, time::Duration};
 
 use simba_backend::PlannedInstant;
-use simba_schedule::ScheduleOptions;
+use simba_parse::ScheduleOptions;
 
 use crate::{
     driver::{Event, Shared},

@@ -4,7 +4,7 @@ use std::{collections::BTreeMap, fmt};
 
 use simba_backend::LeaseName;
 use simba_core::semaphore::slot_of;
-use simba_schedule::{ScheduleOptions, When};
+use simba_parse::{ScheduleOptions, When};
 
 use crate::schedule::stored::{history, patterns::is_note};
 

@@ -21,7 +21,7 @@ use std::{fmt, sync::Arc, time::Duration};
 
 use futures_util::FutureExt;
 use simba_backend::LeaseName;
-use simba_schedule::ScheduleError;
+use simba_parse::ScheduleError;
 use tokio_util::sync::CancellationToken;
 
 pub use entries::SetEntry;

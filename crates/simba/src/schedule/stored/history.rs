@@ -2,7 +2,7 @@
 
 use simba_backend::{PlannedInstant, Record, RecordKind};
 use simba_core::schedule::{History, Pause, Run};
-use simba_schedule::When;
+use simba_parse::When;
 
 pub(crate) const HISTORY: RecordKind = RecordKind::new("history");
 

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use simba_backend::{Effect, Failure, FailureKind};
-use simba_store::{Deadline, Stays};
+use simba_connect::{Deadline, Stays};
 
 use super::{
     connection::{Access, ConnectionPool, MysqlConnector, run},

@@ -9,7 +9,7 @@ use simba_backend::{
     RecordQuery, RecordVersion, RecordWrite, ReleaseReport, Released, Repeat, Schema, SchemaState, SessionId,
     StoreId, Turnstile, Version,
 };
-use simba_store::{
+use simba_connect::{
     Connector, Deadline, Stays, Tls, after_password, again_if_cut, lease_micros, new_session_id, next_token,
     unreadable,
 };

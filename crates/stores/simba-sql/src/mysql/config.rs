@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use parking_lot::Mutex;
 use simba_backend::Namespace;
-use simba_store::{Destination, Endpoint, Password, Tls, credentials::PasswordSource};
+use simba_connect::{Destination, Endpoint, Password, Tls, credentials::PasswordSource};
 
 use super::open::TlsOffer;
 
@@ -67,7 +67,7 @@ impl MysqlConfig {
             .within(namespace.as_ref())
     }
 
-    simba_store::config_setters!(password_source, namespace, create, terminate);
+    simba_connect::config_setters!(password_source, namespace, create, terminate);
 
     /// This configuration with a password from its source.
     pub(crate) fn with_password(&self, fetched: Option<String>) -> Self {

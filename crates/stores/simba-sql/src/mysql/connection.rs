@@ -13,7 +13,7 @@ use std::{iter::once, sync::Arc, time::Duration};
 
 use mysql_async::{Conn, Error, prelude::Queryable};
 use simba_backend::{Effect, Failure, FailureKind};
-use simba_store::{Connector, Counted, Deadline, Demand, Link, Pool};
+use simba_connect::{Connector, Counted, Deadline, Demand, Link, Pool};
 use tokio::{runtime::Handle, time::timeout_at};
 
 use super::{

@@ -3,7 +3,7 @@
 use std::{sync::Arc, time::Duration};
 
 use simba_backend::{Examination, Failure, Finding, Level, SchemaState, Survives, TokenPromise};
-use simba_store::{
+use simba_connect::{
     CertificateCheck, Connector, Deadline, Demand, Endpoint, Link, Need, Purpose, clock_findings, round_trip,
     with_host_roles,
 };

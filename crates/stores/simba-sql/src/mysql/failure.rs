@@ -2,7 +2,7 @@
 
 use mysql_async::{DriverError, Error, ServerError};
 use simba_backend::{Effect, Failure, FailureKind};
-use simba_store::{CertificateCheck, Endpoint, tls_error};
+use simba_connect::{CertificateCheck, Endpoint, tls_error};
 
 use super::{config::MysqlConfig, throttle};
 use crate::server::OWNER_IS_WORKING;

@@ -4,7 +4,7 @@ use std::{sync::Arc, time::Duration};
 
 use mysql_async::prelude::Queryable;
 use simba_backend::{Failure, FailureKind, Finding, Identity, IdentityState, SchemaState, StoreId};
-use simba_store::{
+use simba_connect::{
     Connector, Deadline, Demand, Endpoint, Link, Need, Purpose, ServerIdentity, survey, unreadable,
 };
 
@@ -36,7 +36,7 @@ pub(crate) async fn identify(
 
     // Tables must not be made on the wrong one of two.
     if let Some(found) = compare_hosts(pool.connector(), Need::Most { own: None }, limit).await {
-        return Ok(simba_store::identity(place, IdentityState::Unnamed, Some(found)));
+        return Ok(simba_connect::identity(place, IdentityState::Unnamed, Some(found)));
     }
     if new.is_none() && find_schema(pool, deadline.left()).await? == SchemaState::Missing {
         return Ok(Identity::new(place, IdentityState::Absent));

@@ -7,7 +7,7 @@
 use std::time::Duration;
 
 use simba_backend::{Failure, Finding, Level};
-use simba_store::Deadline;
+use simba_connect::Deadline;
 
 use super::{
     connection::{Access, ConnectionPool, MysqlConnector, run},

@@ -4,7 +4,7 @@ use std::{collections::BTreeMap, net::IpAddr, sync::Arc};
 
 use mysql_async::{Conn, Error, Row, prelude::Queryable};
 use simba_backend::{Effect, Failure, FailureKind};
-use simba_store::{Counted, Demand, LIST_THE_PRIMARY, Link};
+use simba_connect::{Counted, Demand, LIST_THE_PRIMARY, Link};
 
 use super::{config::MysqlConfig, failure::before, open::open, throttle};
 use crate::server::Facts;

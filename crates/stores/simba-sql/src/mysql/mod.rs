@@ -66,7 +66,7 @@ mod watch;
 pub use backend::MysqlBackend;
 pub use config::MysqlConfig;
 pub use mysql_async;
-pub use simba_store::UrlError;
+pub use simba_connect::UrlError;
 
 /// Erases the store's type. Unlike `Arc::new` in your crate, it compiles the store's futures in this one.
 #[must_use]

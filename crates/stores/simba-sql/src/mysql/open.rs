@@ -9,7 +9,7 @@ use std::{
 
 use mysql_async::{ClientIdentity, Conn, DriverError, Error, OptsBuilder, SslOpts};
 use rustls::{CertificateError::NotValidForNameContext, Error::InvalidCertificate};
-use simba_store::{
+use simba_connect::{
     Address, CertificateCheck, Endpoint, SIGNS_OF_LIFE, TCP_CONNECT, Tls, cryptography, tls_error,
 };
 use tokio::{sync::Notify, time::timeout};

@@ -9,7 +9,7 @@ use std::time::Duration;
 use mysql_async::Row;
 use parking_lot::Mutex;
 use simba_backend::{Claim, Effect, Failure, LeaseName};
-use simba_store::Deadline;
+use simba_connect::Deadline;
 
 use super::{
     connection::{Access, Attempt, ConnectionPool, LockWait, attempt, repeat},

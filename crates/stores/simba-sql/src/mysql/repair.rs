@@ -1,7 +1,7 @@
 //! `simba schema check` and `apply`: compares each object of the schema, which a node's login does not.
 
 use simba_backend::{Failure, Finding};
-use simba_store::Deadline;
+use simba_connect::Deadline;
 
 use super::{
     additions::{self, is_usable, lock_schema, may_create},

@@ -4,7 +4,7 @@ use std::{sync::Arc, time::Duration};
 
 use mysql_async::{Conn, Error, prelude::Queryable};
 use simba_backend::{Failure, FailureKind};
-use simba_store::{Counted, Deadline, Demand, Link, Purpose};
+use simba_connect::{Counted, Deadline, Demand, Link, Purpose};
 
 use super::{
     catalog,

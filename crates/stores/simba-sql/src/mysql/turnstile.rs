@@ -11,7 +11,7 @@ use std::{collections::HashMap, fmt, sync::Arc, time::Duration};
 
 use parking_lot::Mutex;
 use simba_backend::{Admission, BoxFuture, Failure, LeaseName, Turnstile};
-use simba_store::{Purpose, Stays, unreadable};
+use simba_connect::{Purpose, Stays, unreadable};
 
 use super::{
     connection::{Access, ConnectionPool, LockWait, repeat},

@@ -4,7 +4,9 @@
 
 use std::path::PathBuf;
 
-use simba_store::{CertificateCheck, Endpoint, Password, StoreKind, StoreUrl, Tls, TlsParameters, UrlError};
+use simba_connect::{
+    CertificateCheck, Endpoint, Password, StoreKind, StoreUrl, Tls, TlsParameters, UrlError,
+};
 
 use super::config::MysqlConfig;
 

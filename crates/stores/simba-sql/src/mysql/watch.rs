@@ -21,7 +21,7 @@ use std::{
 
 use parking_lot::Mutex;
 use simba_backend::{Acquired, Failure, FencingToken, Hint, HintSink, Latency, LeaseName, Outcome};
-use simba_store::{Deadline, again_if_cut};
+use simba_connect::{Deadline, again_if_cut};
 use tokio::{sync::mpsc, time::sleep};
 
 use super::connection::{ConnectionPool, MysqlConnector};

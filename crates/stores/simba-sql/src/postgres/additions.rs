@@ -3,7 +3,7 @@
 use std::{sync::Arc, time::Duration};
 
 use simba_backend::{Failure, Finding};
-use simba_store::Deadline;
+use simba_connect::Deadline;
 
 use super::{
     calls::MarkedClient,

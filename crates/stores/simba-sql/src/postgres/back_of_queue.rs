@@ -11,7 +11,7 @@
 use std::{collections::HashSet, time::Duration};
 
 use simba_backend::{Acquired, Failure, LeaseName, Outcome};
-use simba_store::Deadline;
+use simba_connect::Deadline;
 use tokio::{sync::watch, time::timeout};
 use tokio_postgres::types::Type;
 

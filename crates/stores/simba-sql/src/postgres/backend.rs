@@ -13,7 +13,7 @@ use simba_backend::{
     RecordQuery, RecordVersion, RecordWrite, ReleaseReport, Released, Repeat, Schema, SchemaState, SessionId,
     StoreId, Version,
 };
-use simba_store::{
+use simba_connect::{
     Deadline, LastUse, Stays, after_password, again_if_cut, lease_micros, new_session_id, next_token,
     unreadable,
 };

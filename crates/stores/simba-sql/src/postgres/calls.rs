@@ -21,7 +21,7 @@ use std::{
 };
 
 use simba_backend::{Failure, SessionId};
-use simba_store::new_session_id;
+use simba_connect::new_session_id;
 use tokio_postgres::{Client, Row, SimpleQueryRow};
 
 use super::{

@@ -3,7 +3,7 @@
 use std::path::PathBuf;
 
 use simba_backend::{Failure, Namespace};
-use simba_store::{Address, Destination, Tls, credentials::PasswordSource};
+use simba_connect::{Address, Destination, Tls, credentials::PasswordSource};
 use tokio_postgres::config::Config;
 use tokio_postgres_rustls::MakeRustlsConnect;
 
@@ -44,7 +44,7 @@ pub struct PostgresConfig {
 }
 
 impl PostgresConfig {
-    simba_store::config_setters!(password_source, namespace, create, terminate, broadcast);
+    simba_connect::config_setters!(password_source, namespace, create, terminate, broadcast);
 
     /// The schema that the URL names. Without one, the `search_path` finds Simba's tables.
     #[must_use]

@@ -10,7 +10,7 @@ use std::{
 };
 
 use simba_backend::{Effect, Failure, SessionId};
-use simba_store::{Checkout, Connector, Counted, Deadline, Demand, Link, Pool, no_answer};
+use simba_connect::{Checkout, Connector, Counted, Deadline, Demand, Link, Pool, no_answer};
 use tokio::{
     runtime::Handle,
     time::{sleep, timeout, timeout_at},

@@ -10,7 +10,7 @@
 //! written would run with other privileges, and an administrator should decide that.
 
 use simba_backend::{Failure, FailureKind, Finding, Level};
-use simba_store::Deadline;
+use simba_connect::Deadline;
 
 use super::{
     connection::{ConnectionPool, PostgresConnector, call},

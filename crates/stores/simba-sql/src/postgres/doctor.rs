@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use simba_backend::{Effect, Examination, Failure, Finding, Level, SchemaState, Survives, TokenPromise};
-use simba_store::{
+use simba_connect::{
     CertificateCheck, Deadline, Demand, Need, Purpose, clock_findings, no_answer, round_trip, with_host_roles,
 };
 use tokio_postgres::config::SslMode;

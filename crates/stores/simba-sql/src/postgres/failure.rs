@@ -1,7 +1,7 @@
 //! Translates errors of the server and the connection: what they prove, and what to do.
 
 use simba_backend::{Effect, Failure, FailureKind};
-use simba_store::{CertificateCheck, with_sources};
+use simba_connect::{CertificateCheck, with_sources};
 use tokio_postgres::error::{DbError, SqlState};
 
 use super::{config::PostgresConfig, error::Error};

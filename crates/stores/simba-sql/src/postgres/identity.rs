@@ -6,7 +6,7 @@
 use std::{sync::Arc, time::Duration};
 
 use simba_backend::{Failure, FailureKind, Finding, Identity, IdentityState, StoreId};
-use simba_store::{Deadline, Demand, Need, Purpose, ServerIdentity, identity, survey, unreadable};
+use simba_connect::{Deadline, Demand, Need, Purpose, ServerIdentity, identity, survey, unreadable};
 use tokio_postgres::{Row, types::Type};
 
 use super::{

@@ -2,7 +2,7 @@
 //! and results, so nodes use whichever they find.
 
 use simba_backend::{Failure, FailureKind};
-use simba_store::Deadline;
+use simba_connect::Deadline;
 
 use super::{
     additions::KEY_COUNTS,

@@ -11,7 +11,7 @@
 use std::time::Duration;
 
 use simba_backend::{Failure, Finding};
-use simba_store::Deadline;
+use simba_connect::Deadline;
 use tokio_postgres::SimpleQueryRow;
 
 use super::connection::{ConnectionPool, PostgresConnector, call, call_server};

@@ -20,7 +20,7 @@ use std::{
 
 use parking_lot::Mutex;
 use simba_backend::{Effect, Failure, FailureKind};
-use simba_store::{Counted, Deadline, Demand, Endpoint, Link, Purpose, TCP_CONNECT, no_answer};
+use simba_connect::{Counted, Deadline, Demand, Endpoint, Link, Purpose, TCP_CONNECT, no_answer};
 use tokio::{
     sync::mpsc::{self, UnboundedReceiver, UnboundedSender},
     task::JoinSet,
@@ -284,7 +284,7 @@ fn driver_config(config: &PostgresConfig, index: usize, address: Option<IpAddr>)
 #[cfg(test)]
 mod tests {
     use super::*;
-    use simba_store::SIGNS_OF_LIFE;
+    use simba_connect::SIGNS_OF_LIFE;
 
     #[test]
     fn a_quiet_connection_to_one_of_several_hosts_sends_signs_of_life() {

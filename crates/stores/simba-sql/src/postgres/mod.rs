@@ -75,7 +75,7 @@ mod watch;
 pub use crate::postgres_schema::{SchemaName, SchemaNameError};
 pub use backend::PostgresBackend;
 pub use config::PostgresConfig;
-pub use simba_store::UrlError;
+pub use simba_connect::UrlError;
 pub use tokio_postgres;
 
 /// Erases the store's type. Unlike `Arc::new` in your crate, it compiles the store's futures in this one.

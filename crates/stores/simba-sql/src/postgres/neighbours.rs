@@ -1,7 +1,7 @@
 //! `simba doctor`: what the other users of a database can do to Simba's tables.
 
 use simba_backend::{Finding, Level};
-use simba_store::Deadline;
+use simba_connect::Deadline;
 
 use super::{
     connection::{ConnectionPool, PostgresConnector},

@@ -12,7 +12,7 @@ use std::{
 };
 
 use form_urlencoded::{Serializer, byte_serialize};
-use simba_store::{
+use simba_connect::{
     Address, CertificateCheck, SIGNS_OF_LIFE, StoreKind, StoreUrl, Tls, TlsFiles, TlsParameters, UrlError,
     is_missing, platform::HOME,
 };

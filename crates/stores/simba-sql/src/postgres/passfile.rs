@@ -3,7 +3,7 @@
 
 use std::{fs, path::Path};
 
-use simba_store::platform::is_open_to_others;
+use simba_connect::platform::is_open_to_others;
 
 /// A login to which a line may fit.
 pub(crate) struct Login<'a> {

@@ -8,7 +8,7 @@
 use std::{collections::BTreeSet, sync::atomic::Ordering, time::Duration};
 
 use simba_backend::{Effect, Failure};
-use simba_store::{new_session_id, no_answer};
+use simba_connect::{new_session_id, no_answer};
 use tokio::sync::mpsc::UnboundedReceiver;
 use tokio_postgres::types::Type;
 

@@ -2,7 +2,7 @@
 //! choice of tables has reached it.
 
 use simba_backend::{Effect, Failure, FailureKind};
-use simba_store::LIST_THE_PRIMARY;
+use simba_connect::LIST_THE_PRIMARY;
 
 use super::{
     calls::MarkedClient, config::PostgresConfig, error::Error, failure::before, login_options::setting,

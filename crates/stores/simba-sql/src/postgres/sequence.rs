@@ -8,7 +8,7 @@
 //! the recorded value is at least half of the real one. A role that may update keeps it exact.
 
 use simba_backend::{Finding, Level};
-use simba_store::Deadline;
+use simba_connect::Deadline;
 
 use super::connection::{ConnectionPool, call};
 

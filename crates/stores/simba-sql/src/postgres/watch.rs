@@ -9,7 +9,7 @@
 use std::time::Duration;
 
 use simba_backend::{Effect, Failure, FailureKind, Hint, HintSink};
-use simba_store::{CallAddress, Deadline, Listener, Stays, new_session_id, no_answer, read_turn};
+use simba_connect::{CallAddress, Deadline, Listener, Stays, new_session_id, no_answer, read_turn};
 
 use super::{
     back_of_queue::{Awaited, LONG_QUEUE},

@@ -10,7 +10,7 @@ use simba_backend::{
     RecordVersion, RecordWrite, ReleaseReport, Released, Repeat, Schema, SchemaState, SessionId, StoreId,
     Version,
 };
-use simba_store::{new_session_id, next_token};
+use simba_connect::{new_session_id, next_token};
 
 use super::{
     clock::{Limit, StoreClock},

@@ -4,7 +4,7 @@
 use std::{fmt, sync::Arc, time::Duration};
 
 use simba_backend::{Effect, Failure, FailureKind};
-use simba_store::platform::boot_nanos;
+use simba_connect::platform::boot_nanos;
 
 use super::platform::{boot_id, clock_offset};
 

@@ -103,7 +103,7 @@ impl SqliteConfig {
         url
     }
 
-    simba_store::config_setters!(namespace, create);
+    simba_connect::config_setters!(namespace, create);
 
     /// Sets when the store shares its file with an application. By default it always does.
     pub const fn sharing(mut self, sharing: Sharing) -> Self {

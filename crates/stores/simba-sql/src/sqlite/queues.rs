@@ -182,7 +182,7 @@ impl Statements {
     }
 
     /// Reserves a free lease for the first live session of its queue. Returns the notifications for it and
-    /// the next one, in the form of [`read_turn`](simba_store::read_turn).
+    /// the next one, in the form of [`read_turn`](simba_connect::read_turn).
     fn notify(&self, tx: &Transaction<'_>, key: &str) -> Sql<Vec<String>> {
         let is_free: Option<bool> = tx
             .prepare_cached(

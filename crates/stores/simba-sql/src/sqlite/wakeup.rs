@@ -20,7 +20,7 @@ use std::{
 
 use parking_lot::{Mutex, MutexGuard};
 use simba_backend::{HintSink, SessionId, Turn};
-use simba_store::read_turn;
+use simba_connect::read_turn;
 
 use super::platform::abstract_address;
 use crate::names::StoredNames;

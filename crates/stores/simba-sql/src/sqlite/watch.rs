@@ -13,7 +13,7 @@ use std::{
 
 use rusqlite::{Connection, OpenFlags};
 use simba_backend::{Effect, Failure, FailureKind, Hint, HintSink};
-use simba_store::read_turn;
+use simba_connect::read_turn;
 use tokio::sync::oneshot;
 
 use super::{

@@ -1,6 +1,6 @@
 use simba_backend::{LeaseName, RecordKind, RecordVersion, RecordWrite};
 use simba_core::schedule::{History, RecordedPlan, RunOutcome};
-use simba_schedule::When;
+use simba_parse::When;
 
 use super::*;
 

@@ -4,7 +4,7 @@
 use std::{sync::Arc, time::Duration};
 
 use simba_backend::{Acquired, Failure, Grant, LeaseName, SessionId};
-use simba_store::Deadline;
+use simba_connect::Deadline;
 use tokio_postgres::{Row, types::Type};
 
 use super::{PostgresBackend, lock_wait};

@@ -8,7 +8,7 @@
 use std::{collections::HashSet, sync::Arc, time::Duration};
 
 use simba_backend::{AcquireReport, Acquired, Claim, Failure, LeaseName, Outcome, SessionId};
-use simba_store::Deadline;
+use simba_connect::Deadline;
 use tokio::time::timeout;
 use tokio_postgres::{Row, types::Type};
 

@@ -27,7 +27,7 @@ pub(crate) fn create_unopened(path: &Path) -> Result<(), Errno> {
     if path.exists() {
         return Err(Errno::EXIST);
     }
-    let unique = u64::from_ne_bytes(simba_store::random().map_err(|_| Errno::IO)?);
+    let unique = u64::from_ne_bytes(simba_connect::random().map_err(|_| Errno::IO)?);
     let draft = path.with_file_name(format!(".simba-{unique:x}"));
     drop(open(&draft, OFlags::CREATE | OFlags::EXCL | OFlags::CLOEXEC, Mode::from_raw_mode(0o644))?);
     renameat_with(CWD, &draft, CWD, path, RenameFlags::NOREPLACE)

@@ -18,7 +18,7 @@ pub(crate) fn boot_id() -> Result<(String, bool), String> {
     ))
 }
 
-/// All processes read the host's clock: see the sources in [`simba_store::platform`].
+/// All processes read the host's clock: see the sources in [`simba_connect::platform`].
 pub(crate) const fn clock_offset() -> i128 {
     0
 }

@@ -10,11 +10,11 @@ use rustls::{
     sign::{CertifiedKey, SingleCertAndKey},
     version::{TLS12, TLS13},
 };
-use simba_services::{CertificateKind as Kind, Certificates};
-use simba_store::{
+use simba_connect::{
     CertificateCheck::{self, Authority, Identity, Nothing},
     Tls, TlsFiles, TlsParameters, cryptography,
 };
+use simba_services::{CertificateKind as Kind, Certificates};
 
 const HOST: &str = "db.example";
 

@@ -8,7 +8,7 @@ use simba_backend::{Effect, Failure, FailureKind, SessionId};
 /// [`FailureKind::Unsuitable`] if it provides none.
 ///
 /// ```
-/// assert_ne!(simba_store::random::<16>()?, simba_store::random::<16>()?);
+/// assert_ne!(simba_connect::random::<16>()?, simba_connect::random::<16>()?);
 /// # Ok::<(), simba_backend::Failure>(())
 /// ```
 pub fn random<const N: usize>() -> Result<[u8; N], Failure> {
@@ -26,7 +26,7 @@ pub fn random<const N: usize>() -> Result<[u8; N], Failure> {
 /// As [`random`].
 ///
 /// ```
-/// assert_ne!(simba_store::new_session_id()?, simba_store::new_session_id()?);
+/// assert_ne!(simba_connect::new_session_id()?, simba_connect::new_session_id()?);
 /// # Ok::<(), simba_backend::Failure>(())
 /// ```
 pub fn new_session_id() -> Result<SessionId, Failure> {

@@ -13,7 +13,7 @@ const MAX_FILE_BYTES: u64 = 8 * 1_024 * 1_024;
 /// fill the memory.
 ///
 /// ```
-/// let refused = simba_store::read_file("/dev/zero".as_ref()).unwrap_err();
+/// let refused = simba_connect::read_file("/dev/zero".as_ref()).unwrap_err();
 /// assert_eq!(refused.to_string(), "it is larger than 8 MiB; is it the right file?");
 /// ```
 pub fn read_file(path: &Path) -> io::Result<Vec<u8>> {

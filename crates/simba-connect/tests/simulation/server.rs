@@ -4,7 +4,7 @@ use std::{collections::BTreeMap, future::pending, sync::Arc, time::Duration};
 
 use parking_lot::Mutex;
 use simba_backend::{Effect, Failure, FailureKind};
-use simba_store::TCP_CONNECT;
+use simba_connect::TCP_CONNECT;
 use tokio::{
     sync::{oneshot, watch},
     time::{Instant, sleep},

@@ -16,8 +16,8 @@ const MAX_LEASE: Duration = Duration::from_secs(365 * 24 * 3_600);
 /// ```
 /// use std::time::Duration;
 ///
-/// assert_eq!(simba_store::lease_micros(Duration::from_secs(10)), Ok(10_000_000));
-/// assert!(simba_store::lease_micros(Duration::MAX).is_err());
+/// assert_eq!(simba_connect::lease_micros(Duration::from_secs(10)), Ok(10_000_000));
+/// assert!(simba_connect::lease_micros(Duration::MAX).is_err());
 /// ```
 pub fn lease_micros(lease: Duration) -> Result<u64, Failure> {
     match u64::try_from(lease.as_micros()) {
@@ -40,8 +40,8 @@ impl Deadline {
     /// ```
     /// use std::time::Duration;
     ///
-    /// assert!(simba_store::Deadline::after(Duration::MAX).left() > Duration::from_secs(3600));
-    /// assert!(simba_store::Deadline::after(Duration::ZERO).left().is_zero());
+    /// assert!(simba_connect::Deadline::after(Duration::MAX).left() > Duration::from_secs(3600));
+    /// assert!(simba_connect::Deadline::after(Duration::ZERO).left().is_zero());
     /// ```
     #[must_use]
     pub fn after(limit: Duration) -> Self {
@@ -85,7 +85,7 @@ pub(crate) async fn wait_until(until: Option<Instant>, event: impl Future<Output
 /// # #[tokio::main(flavor = "current_thread")]
 /// # async fn main() {
 /// let sent = Cell::new(0);
-/// let answer: Result<(), _> = simba_store::again_if_cut(Duration::from_secs(1), |_left| async {
+/// let answer: Result<(), _> = simba_connect::again_if_cut(Duration::from_secs(1), |_left| async {
 ///     sent.set(sent.get() + 1);
 ///     Err(Failure::new(FailureKind::Unreachable, Effect::Unknown, "closed"))
 /// })

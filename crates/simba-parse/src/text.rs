@@ -12,7 +12,7 @@ pub use crate::duration::duration;
 ///
 /// ```
 /// use simba_core::schedule::Missed;
-/// use simba_schedule::text::missed;
+/// use simba_parse::text::missed;
 ///
 /// assert_eq!(missed("skip")?, Missed::Skip);
 /// assert!(missed("last=0").unwrap_err().contains("last=3"));
@@ -36,7 +36,7 @@ pub fn missed(text: &str) -> Result<Missed, String> {
 /// Finds the most similar name, if at most `max` letters differ and at least one is the same.
 ///
 /// ```
-/// use simba_schedule::text::nearest;
+/// use simba_parse::text::nearest;
 ///
 /// assert_eq!(nearest("evry", 2, ["every", "cron"]), Some("every"));
 /// assert_eq!(nearest("x", 2, ["every"]), None);
@@ -70,7 +70,7 @@ const OTHER_WORDS: [(&str, &str, &str); 6] = [
 /// A key that is merely similar could change the schedule, as `every` would in the place of `retry`.
 ///
 /// ```
-/// use simba_schedule::text::did_you_mean;
+/// use simba_parse::text::did_you_mean;
 ///
 /// assert_eq!(did_you_mean("evry", ["every", "cron"]).as_deref(), Some("did you mean \"every\"?"));
 /// assert_eq!(did_you_mean("retry", ["every", "cron"]), None);
@@ -99,7 +99,7 @@ pub fn distance(one: &str, other: &str) -> usize {
 /// with the next one.
 ///
 /// ```
-/// use simba_schedule::text::is_slip;
+/// use simba_parse::text::is_slip;
 ///
 /// assert!(is_slip("ulr", "url") && is_slip("evry", "every") && is_slip("mode", "node"));
 /// assert!(!is_slip("name", "node") && !is_slip("url", "url"));
@@ -112,7 +112,7 @@ pub fn is_slip(given: &str, meant: &str) -> bool {
 /// Returns the line number of an offset in a string, starting at 1, by binary search.
 ///
 /// ```
-/// let line = simba_schedule::text::line_numbers("one\ntwo\n");
+/// let line = simba_parse::text::line_numbers("one\ntwo\n");
 /// assert_eq!((line(0), line(3), line(4)), (1, 1, 2));
 /// ```
 pub fn line_numbers(text: &str) -> impl Fn(usize) -> usize + use<> {
@@ -123,7 +123,7 @@ pub fn line_numbers(text: &str) -> impl Fn(usize) -> usize + use<> {
 /// Reads a time with its offset from UTC, as `simba history` prints it.
 ///
 /// ```
-/// use simba_schedule::text::time;
+/// use simba_parse::text::time;
 ///
 /// assert_eq!(time("2026-12-23T03:00:00+01:00")?, time("2026-12-23 02:00Z")?);
 /// assert!(time("2026-12-23T03:00").is_err());

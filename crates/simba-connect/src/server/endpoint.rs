@@ -17,7 +17,7 @@ pub const TCP_CONNECT: Duration = Duration::from_secs(4);
 /// A port of a host, or a socket file of this host.
 ///
 /// ```
-/// use simba_store::{Address, Endpoint};
+/// use simba_connect::{Address, Endpoint};
 ///
 /// let port = Endpoint::Tcp(Address { host: "::1".into(), port: 6379 });
 /// assert_eq!(port.to_string(), "[::1]:6379");

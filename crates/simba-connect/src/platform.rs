@@ -27,7 +27,7 @@ pub fn is_forked() -> bool {
 /// same clock.
 ///
 /// ```
-/// use simba_store::platform::boot_nanos;
+/// use simba_connect::platform::boot_nanos;
 ///
 /// let before = boot_nanos();
 /// assert!(before > 0 && boot_nanos() >= before);

@@ -7,8 +7,8 @@ use simba_backend::{
     Acquired, Effect, Failure, FencingToken, KeepAlive, Opened, Outcome, Owned, Profile, Released, SessionId,
     VersionStep,
 };
+use simba_connect::{Connector, Counted, Deadline, Demand, Link, Pool, Purpose, Stays};
 use simba_core::{Engine, Notice, Output, Reply, Request, StartOptions, Timing, WaitAction};
-use simba_store::{Connector, Counted, Deadline, Demand, Link, Pool, Purpose, Stays};
 use tokio::{
     task::JoinSet,
     time::{Instant, sleep, sleep_until, timeout, timeout_at},

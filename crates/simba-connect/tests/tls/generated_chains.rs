@@ -9,12 +9,12 @@ use rustls::{
     pki_types::{CertificateDer, ServerName, UnixTime, pem::PemObject},
     server::ParsedCertificate,
 };
+use simba_connect::{CertificateCheck, Tls, TlsFiles, TlsParameters, cryptography};
 use simba_services::{
     Directory,
     Variation::{self, *},
     issue_chain,
 };
-use simba_store::{CertificateCheck, Tls, TlsFiles, TlsParameters, cryptography};
 
 /// A time in 2030, in seconds since 1970.
 const NOW: u64 = 1_900_000_000;

@@ -161,13 +161,13 @@ impl Scheduled {
     /// Reads the settings of a schedule.
     ///
     /// ```
-    /// use simba_schedule::settings::Scheduled;
+    /// use simba_parse::settings::Scheduled;
     ///
     /// let read = Scheduled::read(&[("every", "5m"), ("missed", "skip")])?;
     /// assert_eq!(read.when.to_string(), "every 300s");
     /// let faults = Scheduled::read(&[("evry", "5m"), ("jitter", "1")]).unwrap_err();
     /// assert_eq!(faults.len(), 3, "an unknown key, a number without a unit, and no time to run");
-    /// # Ok::<(), Vec<simba_schedule::settings::Fault>>(())
+    /// # Ok::<(), Vec<simba_parse::settings::Fault>>(())
     /// ```
     ///
     /// # Errors
@@ -291,12 +291,12 @@ impl Partitioned {
     /// Reads the settings of a partition group.
     ///
     /// ```
-    /// use simba_schedule::settings::Partitioned;
+    /// use simba_parse::settings::Partitioned;
     ///
     /// assert_eq!(Partitioned::read("billing", &[("partitions", "64")])?.partitions, 64);
     /// assert!(Partitioned::read("billing", &[("partitions", "0")]).is_err());
     /// assert!(Partitioned::read(&"x".repeat(121), &[("partitions", "64")]).is_err());
-    /// # Ok::<(), Vec<simba_schedule::settings::Fault>>(())
+    /// # Ok::<(), Vec<simba_parse::settings::Fault>>(())
     /// ```
     ///
     /// # Errors
@@ -326,7 +326,7 @@ impl Partitioned {
 /// key.
 ///
 /// ```
-/// use simba_schedule::settings::fault_of;
+/// use simba_parse::settings::fault_of;
 ///
 /// assert!(fault_of("jitter", "5").expect("a fault").contains("the unit is missing"));
 /// assert_eq!(fault_of("at", "10m"), None);
@@ -361,7 +361,7 @@ pub fn fault_of(key: &str, value: &str) -> Option<String> {
 /// Whether an earlier value of `key` is replaced when these keys are set again.
 ///
 /// ```
-/// use simba_schedule::settings::is_said_anew;
+/// use simba_parse::settings::is_said_anew;
 ///
 /// assert!(is_said_anew("every", &["every"]));
 /// assert!(is_said_anew("tz", &["delay"]), "a delay replaces the cron pattern and its time zone");

@@ -19,7 +19,7 @@ pub struct StoreKind {
 /// Why a string is not the URL of a store. It never shows the string, which may hold a password.
 ///
 /// ```
-/// use simba_store::{StoreKind, StoreUrl};
+/// use simba_connect::{StoreKind, StoreUrl};
 ///
 /// let cache = StoreKind { name: "Redis", example: "redis://host:6379" };
 /// let error = StoreUrl::read(cache, "redis:secret").unwrap_err();
@@ -155,7 +155,7 @@ impl PartialOrd for CertificateCheck {
 /// The parts of a URL, with `%XX` decoded.
 ///
 /// ```
-/// use simba_store::{StoreKind, StoreUrl};
+/// use simba_connect::{StoreKind, StoreUrl};
 ///
 /// let kind = StoreKind { name: "etcd", example: "etcd://host:2379" };
 /// let url = StoreUrl::read(kind, "etcd://app:p%40ss@one,two:7000/staging?broadcast=off")?;
@@ -164,7 +164,7 @@ impl PartialOrd for CertificateCheck {
 /// let hosts: Vec<_> = url.addresses(2379)?.iter().map(ToString::to_string).collect();
 /// assert_eq!(hosts, ["one:2379", "two:7000"]);
 /// assert_eq!(url.parameters, [("broadcast".into(), "off".into())]);
-/// # Ok::<(), simba_store::UrlError>(())
+/// # Ok::<(), simba_connect::UrlError>(())
 /// ```
 #[derive(Clone)]
 pub struct StoreUrl<'a> {

@@ -20,7 +20,7 @@ const MONTHS: &str =
 /// What is wrong, and what to do.
 ///
 /// ```
-/// use simba_schedule::text::duration;
+/// use simba_parse::text::duration;
 ///
 /// assert_eq!(duration("1m 30s")?.as_secs(), 90);
 /// assert_eq!(duration("1d 2h")?.as_secs(), 26 * 3_600);

@@ -9,7 +9,7 @@ use simba_backend::{Effect, Failure, FailureKind};
 /// ```
 /// use simba_backend::{Effect, FailureKind};
 ///
-/// let failure = simba_store::http_failure(503, "try later");
+/// let failure = simba_connect::http_failure(503, "try later");
 /// assert_eq!((failure.kind, failure.effect), (FailureKind::Busy, Effect::Unknown));
 /// ```
 pub fn http_failure(status: u16, text: impl Into<String>) -> Failure {

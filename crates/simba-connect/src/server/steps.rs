@@ -10,7 +10,7 @@ use simba_backend::{Version, VersionStep};
 ///
 /// ```
 /// use simba_backend::Version;
-/// use simba_store::Steps;
+/// use simba_connect::Steps;
 ///
 /// let mut steps = Steps::default();
 /// steps.add(400, Version(400));

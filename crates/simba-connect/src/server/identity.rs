@@ -35,7 +35,7 @@ pub enum Need {
 /// use std::time::Duration;
 ///
 /// use simba_backend::{Failure, StoreId};
-/// use simba_store::{Need, other_store};
+/// use simba_connect::{Need, other_store};
 ///
 /// # #[tokio::main(flavor = "current_thread")]
 /// # async fn main() {

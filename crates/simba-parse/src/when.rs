@@ -16,7 +16,7 @@ const MAX_INTERVAL: Duration = Duration::from_secs(366 * 24 * 3_600);
 /// When a schedule runs. The constructors check it, so every value can run.
 ///
 /// ```
-/// # use simba_schedule::When;
+/// # use simba_parse::When;
 /// use std::time::Duration;
 ///
 /// let grid = When::every(Duration::from_secs(300))?;
@@ -24,7 +24,7 @@ const MAX_INTERVAL: Duration = Duration::from_secs(366 * 24 * 3_600);
 /// assert_eq!(format!("{grid:#}"), "every 5m");
 /// let error = When::every(Duration::ZERO).unwrap_err();
 /// assert!(error.to_string().contains("at least 1ms"));
-/// # Ok::<(), simba_schedule::ScheduleError>(())
+/// # Ok::<(), simba_parse::ScheduleError>(())
 /// ```
 #[derive(Clone, Debug)]
 pub struct When(Rule);
@@ -85,12 +85,12 @@ impl When {
     /// the program. Then make sure that no node with the old rules leads on the night in question.
     ///
     /// ```
-    /// # use simba_schedule::When;
+    /// # use simba_parse::When;
     ///
     /// assert_eq!(When::cron("0 3 * * *", "Europe/Berlin")?.to_string(), "0 3 * * * in Europe/Berlin");
     /// assert!(When::cron("0 3 31 2 *", "UTC").unwrap_err().to_string().contains("never runs"));
     /// assert!(When::cron("0 3 * * *", "Europe/Berln").unwrap_err().to_string().contains("Europe/Berlin"));
-    /// # Ok::<(), simba_schedule::ScheduleError>(())
+    /// # Ok::<(), simba_parse::ScheduleError>(())
     /// ```
     ///
     /// # Errors
@@ -103,11 +103,11 @@ impl When {
     /// Returns a warning if the cron expression may not mean what a reader expects.
     ///
     /// ```
-    /// # use simba_schedule::When;
+    /// # use simba_parse::When;
     ///
     /// assert!(When::cron("0 9 */2 * 1", "UTC")?.caution().is_some_and(|text| text.contains("both")));
     /// assert_eq!(When::cron("0 9 1 * 1", "UTC")?.caution(), None);
-    /// # Ok::<(), simba_schedule::ScheduleError>(())
+    /// # Ok::<(), simba_parse::ScheduleError>(())
     /// ```
     #[must_use]
     pub fn caution(&self) -> Option<String> {
@@ -182,7 +182,7 @@ impl fmt::Display for When {
 /// Reads what [`Display`](fmt::Display) writes.
 ///
 /// ```
-/// # use simba_schedule::When;
+/// # use simba_parse::When;
 /// use std::time::Duration;
 ///
 /// let interval = When::every_at(Duration::from_secs(90), Duration::from_millis(500))?;
@@ -191,7 +191,7 @@ impl fmt::Display for When {
 ///     assert_eq!(text.parse::<When>()?.to_string(), text);
 /// }
 /// assert!("now and then".parse::<When>().is_err());
-/// # Ok::<(), simba_schedule::ScheduleError>(())
+/// # Ok::<(), simba_parse::ScheduleError>(())
 /// ```
 impl FromStr for When {
     type Err = ScheduleError;

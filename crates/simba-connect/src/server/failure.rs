@@ -16,7 +16,7 @@ pub const LIST_THE_PRIMARY: &str = "put the primary in the URL, or list all host
 /// ```
 /// use simba_backend::Effect;
 ///
-/// let failure = simba_store::no_answer("Redis at cache:6379", Effect::Unknown);
+/// let failure = simba_connect::no_answer("Redis at cache:6379", Effect::Unknown);
 /// assert!(failure.message.starts_with("Redis at cache:6379: no answer in time"));
 /// ```
 #[must_use]
