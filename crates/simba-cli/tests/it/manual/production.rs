@@ -124,8 +124,8 @@ fn begin_to_stop(node: &Running) {
 
 #[test]
 fn on_postgres_its_settings_work_together() {
-    // The formulas of "Deploys and shutdown" and of "Concepts".
-    assert!(seconds("TimeoutStopSec") > seconds("--grace") + seconds("lease_duration") + 60);
+    // The formulas of "Deploys and shutdown" and "Concepts", with the default grace period and hook timeout.
+    assert!(seconds("TimeoutStopSec") > 60 + seconds("lease_duration") + 60);
     let outage = seconds("lease_duration") - 10 - 2 * seconds("renew_interval");
     assert!(read(PAGE).contains(&format!("survives an outage of {outage} s")));
 
