@@ -17,7 +17,7 @@ const NAMES: &[&str] = &["Runs", "RunCounters", "RunGuard", "AttemptLink", "retr
 const EXCEPTIONS: &[(&str, &str, &str)] = &[
     ("error.rs", "simba_parse::", "the public `Error` has a variant for a bad expression"),
     ("driver/event_table.rs", "simba_parse::", "the public `Event` has variants with scheduled times"),
-    ("client/settings/", "simba_parse::", "settings share its parsers of durations and TOML positions"),
+    ("settings/", "simba_parse::", "settings share its parsers of durations and TOML positions"),
     ("election/scope.rs", "AttemptLink", "a subtask inherits its attempt before it is spawned"),
     ("election/subtask.rs", "AttemptLink", "the same"),
     ("election/mod.rs", "AttemptLink", "the same"),

@@ -7,7 +7,7 @@
 /// [`destination`](crate::destination).
 #[must_use]
 pub fn location(url: &str) -> String {
-    let url = crate::client::canonical_url(url);
+    let url = crate::store::canonical_url(url);
     #[cfg(feature = "sqlite")]
     if let Ok(config) = simba_sql::sqlite::SqliteConfig::from_url(&url) {
         let path = std::fs::canonicalize(config.path()).or_else(|_| std::path::absolute(config.path()));

@@ -8,7 +8,7 @@ use simba_connect::Destination;
 use simba_core::group::key_hash;
 
 use super::legacy_location::location;
-use crate::client::destination;
+use crate::store::destination;
 
 /// The URL and the namespace of a store.
 #[derive(Clone)]

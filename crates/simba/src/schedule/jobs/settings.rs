@@ -8,7 +8,7 @@ use simba_parse::{
 use std::collections::BTreeSet;
 
 use super::job::Attribute;
-use crate::client::settings::{
+use crate::settings::{
     environment,
     toml_entry::{TomlEntry, Value},
 };

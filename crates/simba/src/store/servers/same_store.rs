@@ -5,9 +5,9 @@
 
 use simba_connect::Destination;
 
-use crate::client::{
+use crate::store::{
     destination,
-    store_url::{FREE, canonical_url},
+    url::{FREE, canonical_url},
 };
 
 /// Whether two URLs lead to the same store, and their parameters differ only in the login and in TLS.

@@ -17,7 +17,7 @@ use std::{fmt, io, panic::AssertUnwindSafe, sync::Arc};
 #[derive(Clone)]
 #[must_use = "options do nothing by themselves"]
 pub struct StoreOptions {
-    pub(super) namespace: Option<Namespace>,
+    pub(crate) namespace: Option<Namespace>,
     pub(super) create: bool,
     pub(super) renewed_url: Option<UrlReader>,
     pub(super) password_source: PasswordSource,

@@ -6,7 +6,7 @@ use super::{
     reader::{SESSION_PREFIX, SettingsError, SettingsReader, environment},
     values::{SESSION_KEYS, set_timing},
 };
-use crate::client::settings::toml_entry::TomlEntry;
+use crate::settings::toml_entry::TomlEntry;
 
 /// Reads a [`Timing`] from the same settings that the `simba` command uses, so that services and commands can
 /// share a file. If a key is set twice, the last setting wins.

@@ -4,9 +4,9 @@ use simba_backend::{DynBackend, Schema};
 use std::sync::Arc;
 
 use super::{
+    options::StoreOptions,
     servers,
-    store_options::StoreOptions,
-    store_url::{KINDS, StoreKind},
+    url::{KINDS, StoreKind},
     usual_url::usual_url,
 };
 use crate::error::Error;

@@ -20,10 +20,10 @@ use tokio::sync::watch;
 
 use super::same_store::is_interchangeable;
 use crate::{
-    client::{store_options::StoreOptions, usual_url::usual_url},
     clock::{BootClock, Clock},
     error::Error,
     runtime::user_code::{caught, caught_call, driver_panicked},
+    store::{options::StoreOptions, usual_url::usual_url},
 };
 
 /// The least time between two reads of the URL. A burst of denied calls then causes one read.

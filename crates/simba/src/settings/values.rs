@@ -6,10 +6,7 @@ use simba_backend::{Namespace, NodeLabel, StoreId};
 use simba_core::{Timing, TimingBuilder};
 use simba_parse::text::duration;
 
-use crate::{
-    client::{Builder, StoreOptions},
-    operations::metrics::MetricSet,
-};
+use crate::{client::Builder, operations::metrics::MetricSet, store::StoreOptions};
 
 /// The keys of the table `[session]`.
 pub(super) const SESSION_KEYS: [&str; 6] =
