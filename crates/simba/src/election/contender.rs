@@ -3,6 +3,7 @@
 use simba_backend::{BoxFuture, FencingToken, Held, LeaseName};
 use simba_core::{ElectionId, Engine, Instant, RevokeReason};
 use std::{
+    any::Any,
     fmt,
     sync::{Arc, Mutex, OnceLock, Weak},
     time::Duration,
@@ -11,7 +12,7 @@ use tokio::sync::{Notify, futures::Notified, mpsc, watch};
 use tokio_util::sync::{CancellationToken, DropGuard};
 
 use super::{
-    finish::{Finisher, HandoverWait},
+    leadership::{Leadership, TermEvent},
     term::Term,
 };
 use crate::{
@@ -20,49 +21,52 @@ use crate::{
     runtime::wait::{Completion, lock},
 };
 
-/// Whether this node leads, as the client knows it.
-#[derive(Clone, Debug)]
-#[non_exhaustive]
-pub enum Leadership {
-    /// This node has no term and tries to acquire the lease.
-    Candidate,
-    /// This node has a term. [`Term::is_valid`] says whether the term is still valid.
-    Leader(Term),
-    /// The election has stopped.
-    Over,
+/// What a handover waits for.
+///
+/// Most leader work is endless, so a handover ends its term immediately. Other work ends by itself, and a
+/// stop, a step-down or a drain waits for it. An election does not know what that work consists of: it passes
+/// the whole operation to a [`Finisher`], which ends the term when the time has come.
+#[derive(Clone, Debug, Default)]
+pub(crate) enum HandoverWait {
+    /// Nothing: it ends the term at once.
+    #[default]
+    Nothing,
+    /// The end of the term, of an election whose work ends by itself.
+    Work,
+    /// The end of the current step of the work.
+    Step(Arc<dyn Finisher>),
 }
 
-impl Leadership {
-    /// Returns the term, if there is one and it is valid now.
-    #[must_use]
-    pub fn term(&self) -> Option<&Term> {
-        match self {
-            Self::Leader(term) if term.is_valid() => Some(term),
-            Self::Leader(_) | Self::Candidate | Self::Over => None,
-        }
-    }
+/// Work that consists of steps which should not be interrupted. The scheduler implements it for its runs.
+pub(crate) trait Finisher: Any + fmt::Debug + Send + Sync {
+    /// Stops the election, after the step in progress has had its grace period.
+    fn stop(self: Arc<Self>, election: Arc<Contender>);
 
-    /// Whether there is a term that is valid now. To decide about a step, use [`Term::ensure_valid`].
-    #[must_use]
-    pub fn is_leader(&self) -> bool {
-        self.term().is_some()
-    }
-}
+    /// Steps down, after a step that is about to begin has had its time.
+    fn step_down(self: Arc<Self>, election: &Arc<Contender>, cooldown: Duration) -> Completion;
 
-/// The beginning or the end of a term.
-#[derive(Clone, Debug)]
-#[non_exhaustive]
-pub enum TermEvent {
-    /// A term has begun.
-    Elected(Term),
-    /// The term of the last [`Elected`](Self::Elected) has ended. Each `Elected` is followed by exactly one
-    /// `Revoked`.
-    Revoked {
-        /// The term.
-        term: Term,
-        /// Why it ended.
-        reason: RevokeReason,
-    },
+    /// Steps down for a drain or an operator. If it `waits`, the step in progress finishes first.
+    fn hand_over(
+        self: Arc<Self>,
+        election: Arc<Contender>,
+        pause: Pause,
+        waits: bool,
+    ) -> BoxFuture<'static, ()>;
+
+    /// Cancels the handovers that have not begun.
+    fn resume(&self);
+
+    /// Asks for a move to a preferred node, between two steps.
+    fn request_move(&self);
+
+    /// Begins no further step.
+    fn stop_starting(&self);
+
+    /// Whether a step is in progress.
+    fn is_busy(&self) -> bool;
+
+    /// Whether a shutdown would let a step continue in its term.
+    fn delays_stop(&self, client: &Shared) -> bool;
 }
 
 pub(crate) struct Contender {
@@ -171,7 +175,7 @@ impl Contender {
         self.changed.notified()
     }
 
-    /// Stops the election, after its work has had the [time that it may have](super::finish).
+    /// Stops the election, after its work has had the [time that it may have](HandoverWait).
     pub(crate) fn stop(&self) {
         // In a forked child, any mutex may be locked for ever.
         let (Some(finisher), Ok(())) = (self.finisher(), self.shared.check()) else { return self.stop_now() };

@@ -15,8 +15,9 @@ use std::{
 use tokio::sync::mpsc;
 
 use super::{
-    contender::{Contender, Leadership, TermEvent},
+    contender::Contender,
     leader::{LastReply, Leader},
+    leadership::{Leadership, TermEvent},
     scope::end_of_grace,
     term::Term,
 };

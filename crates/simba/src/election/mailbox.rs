@@ -8,8 +8,7 @@ use simba_backend::LeaseName;
 use std::sync::Arc;
 
 use super::{
-    contender::Contender,
-    finish::HandoverWait,
+    contender::{Contender, HandoverWait},
     reporter::{Message, Reader, Reporter},
 };
 use crate::{client::Simba, driver::Input, error::Error};

@@ -8,8 +8,7 @@ use std::sync::Arc;
 use tokio_util::sync::DropGuard;
 
 use super::{
-    contender::{Contender, EndGuard},
-    finish::HandoverWait,
+    contender::{Contender, EndGuard, HandoverWait},
     overrun,
     term::Term,
 };

@@ -13,8 +13,8 @@ use std::{
 use tokio::sync::mpsc;
 
 use super::{
-    contender::{Contender, TermEvent},
-    finish::HandoverWait,
+    contender::{Contender, HandoverWait},
+    leadership::TermEvent,
     reporter::{Message, Reader, Reporter},
 };
 use crate::{
