@@ -4,71 +4,57 @@
 //!
 //! | module | content |
 //! |---|---|
-//! | `args`, `parse` | the command line and its help |
+//! | `args`, `duration` | the command line, its help, and durations as text |
 //! | `settings` | the settings, from flags, environment variables and files |
 //! | `command` | the subcommands |
-//! | `job`, `crontab` | a scheduled command and its hooks, the jobs file, and the import of a crontab |
-//! | `mail`, `shell` | messages for `sendmail`, and the parts of a shell command line |
+//! | `store` | the connection to the store, and the messages about its events and its ID |
 //! | `keeper` | holds a lease while a command runs |
 //! | `guard` | the process that terminates the command before the deadline |
-//! | `platform` | what differs between Linux and macOS |
-//! | `identity` | the store ID, and the message about a new store |
-//! | `client`, `events` | the connection to the store, and the messages about its events |
+//! | `once` | the protocol of `simba run --once` |
+//! | `job`, `crontab` | a scheduled command with its hooks and mail, the jobs file, and crontab import |
+//! | `output`, `exit` | data on standard output, messages on standard error, and exit codes |
+//! | `process`, `platform` | clock, runtime, signals and shell, and what differs between Linux and macOS |
+//! | `systemd` | readiness, the watchdog and `HOME` of a service |
 //! | `screen` | the screen of `simba top` |
 //! | `http` | the HTTP server and authentication for the web UI, health checks and metrics |
 //! | `demo` | `simba demo`, its nodes, and the checker that the tests share |
-//! | `log`, `library_log`, `output`, `panics` | messages on standard error, data on standard output |
 
-mod address;
 mod args;
-mod client;
-mod clock;
 mod command;
 mod crontab;
 #[cfg(feature = "sqlite")]
 mod demo;
 mod duration;
-mod events;
 mod exit;
 #[cfg(test)]
 mod fuzz;
 mod guard;
 mod http;
-mod identity;
 mod job;
 mod keeper;
-mod key;
-mod library_log;
-mod log;
-mod mail;
 mod once;
 mod output;
-mod panics;
-mod parse;
 mod platform;
-mod runtime;
+mod process;
 mod screen;
-mod sd_notify;
-mod secret;
-mod service_home;
 mod settings;
-mod shell;
-mod shorten;
-mod signals;
 mod store;
-mod term_socket;
-mod watchdog;
+mod systemd;
 
 #[cfg(feature = "sqlite")]
 pub use demo::history;
 
 use std::{env::args_os, process::ExitCode};
 
-use args::{Cli, Command, ConfigCommand, TriggerArgs};
+use args::{Cli, Command, ConfigCommand, TriggerArgs, parse};
 use command::result_file;
 use exit::{Exit, USAGE};
-use log::Style;
-use output::Format;
+use output::{
+    Format, library_log,
+    log::{self, Style},
+    panics, secret, shorten,
+};
+use process::signals;
 use settings::Settings;
 
 /// Runs the command line of this process.

@@ -12,7 +12,8 @@ use crate::{
     args::CheckArgs,
     duration::{Exactly, show},
     exit::{Exit, LOST, USAGE},
-    log, term_socket,
+    keeper::term_socket,
+    output::log,
 };
 
 pub(crate) fn check(args: &CheckArgs) -> Result<ExitCode, Exit> {

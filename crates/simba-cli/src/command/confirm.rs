@@ -4,7 +4,7 @@ use std::io::{self, IsTerminal, Write};
 
 use crate::{
     exit::{Exit, NO, USAGE},
-    log,
+    output::log,
 };
 
 const CANNOT_ASK: &str =

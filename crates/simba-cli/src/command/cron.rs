@@ -22,13 +22,13 @@ use crate::{
         report::{self, Outages},
     },
     keeper::{Node, Start},
-    log,
-    output::{self, Format},
-    runtime::block_on,
-    sd_notify,
+    output::{
+        self, Format, log,
+        shorten::{list, shorten},
+    },
+    process::{runtime::block_on, signals::Signals},
     settings::Settings,
-    shorten::{list, shorten},
-    signals::Signals,
+    systemd::sd_notify,
 };
 
 /// How often the status for the log and the service manager is updated. Only people read it.

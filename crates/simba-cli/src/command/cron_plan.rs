@@ -13,10 +13,8 @@ use crate::{
     args::CronArgs,
     exit::Exit,
     job::{Job, file, now},
-    log,
-    output::{self, Format},
+    output::{self, Format, log, shorten::list},
     settings::Settings,
-    shorten::list,
 };
 
 pub(crate) fn plan(settings: &Settings, args: &CronArgs, format: Format) -> Result<ExitCode, Exit> {

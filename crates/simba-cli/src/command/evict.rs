@@ -6,9 +6,8 @@ use super::confirm::Confirm;
 use crate::{
     args::EvictArgs,
     exit::{Exit, NO},
-    log,
-    output::{self, Format},
-    runtime::block_on,
+    output::{self, Format, log},
+    process::runtime::block_on,
     settings::Settings,
     store,
 };

@@ -10,8 +10,7 @@ use crate::{
     args::GroupsArgs,
     duration::show,
     exit::Exit,
-    log,
-    output::{self, Format},
+    output::{self, Format, log},
     settings::Settings,
 };
 

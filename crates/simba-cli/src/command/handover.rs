@@ -17,9 +17,8 @@ use crate::{
     args::{DrainArgs, StepDownArgs},
     duration::show,
     exit::{BUSY, DENIED, Exit, NO},
-    log,
-    output::{self, Format},
-    runtime::block_on,
+    output::{self, Format, log},
+    process::runtime::block_on,
     settings::Settings,
     store,
 };

@@ -9,9 +9,8 @@ use crate::{
     args::HealthArgs,
     duration::show,
     exit::{Exit, NO},
-    log,
-    output::{self, Format},
-    runtime::block_on,
+    output::{self, Format, log},
+    process::runtime::block_on,
     settings::Settings,
 };
 

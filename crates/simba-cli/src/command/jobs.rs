@@ -20,8 +20,7 @@ use super::{
 use crate::{
     args::JobsArgs,
     exit::{Exit, NO},
-    log,
-    output::{self, Format},
+    output::{self, Format, log},
     screen::printable,
     settings::Settings,
 };

@@ -19,14 +19,16 @@ use tokio::{
 use super::absence::RejoinBackoff;
 use crate::{
     args::JoinArgs,
-    clock::boot_nanos,
     duration::show,
     exit::{Exit, INTERNAL},
     keeper::{self, Handoff, Keeper, Outcome},
-    log,
-    sd_notify::ready,
+    output::log,
+    process::{
+        clock::boot_nanos,
+        signals::{Caught, Signals},
+    },
     settings::Settings,
-    signals::{Caught, Signals},
+    systemd::sd_notify::ready,
 };
 
 /// How often a host without the program of the command looks for it. A deploy that installs it hardly notices

@@ -7,14 +7,13 @@ use simba::{Election, Error, Interrupt, LockError, RevokeReason, Term};
 
 use crate::{
     args::{LeadArgs, OnExit},
-    clock::boot_nanos,
     duration::show,
     exit::Exit,
     keeper::{self, CommandFailures, Handoff, Keeper, Outcome, Program},
-    log,
-    sd_notify::{ready, status},
+    output::log,
+    process::{clock::boot_nanos, signals::Signals},
     settings::Settings,
-    signals::Signals,
+    systemd::sd_notify::{ready, status},
 };
 
 /// The time between two runs under one term, so that a command that exits at once does not spin.

@@ -16,8 +16,7 @@ use crate::{
     args::HistoryArgs,
     exit::{Exit, UNAVAILABLE},
     job::now,
-    log,
-    output::{self, Format},
+    output::{self, Format, log},
     settings::Settings,
 };
 

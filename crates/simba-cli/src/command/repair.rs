@@ -12,8 +12,7 @@ use super::{
 use crate::{
     exit::{Exit, UNAVAILABLE},
     job::now,
-    log,
-    output::{self, Format},
+    output::{self, Format, log},
 };
 
 /// Lists the owed times, and returns those that the user agrees to run, oldest first.

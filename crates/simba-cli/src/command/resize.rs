@@ -6,12 +6,11 @@ use simba::{LockError, group::NameTooLong};
 
 use crate::{
     args::ResizeArgs,
-    client,
     exit::{BUSY, Exit},
-    log,
-    output::{self, Format},
-    runtime::block_on,
+    output::{self, Format, log},
+    process::runtime::block_on,
     settings::Settings,
+    store::client,
 };
 
 pub(crate) fn resize(settings: &Settings, args: &ResizeArgs, format: Format) -> Result<ExitCode, Exit> {

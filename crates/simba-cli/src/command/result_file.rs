@@ -18,8 +18,8 @@ use crate::{
     duration::millis,
     exit::{BUSY, DENIED, Exit, INTERNAL, MISSING, NOT_EXECUTABLE, OUTPUT, USAGE},
     keeper::Outcome,
-    log,
     once::Done,
+    output::log,
 };
 
 /// What `simba run` has done.

@@ -1,7 +1,7 @@
 //! Cron ignores exit codes, so many healthy lines exit with 1. This keeps them from counting as failures.
 
 use super::command::{file_name, is_in};
-use crate::shell::{self, Part};
+use crate::process::shell::{self, Part};
 
 /// They exit with 1 if no line matches, and with 2 after an error.
 pub(super) const FILTERS: &str = "grep egrep fgrep zgrep rg";

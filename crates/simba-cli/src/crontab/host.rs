@@ -5,7 +5,7 @@ use std::{env, fs, path::Path};
 use nix::unistd::{Uid, User};
 use simba::schedule::When;
 
-use crate::mail;
+use crate::job::mail;
 
 pub(super) struct Host {
     pub(super) zone: Option<String>,

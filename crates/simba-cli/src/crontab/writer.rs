@@ -17,7 +17,7 @@ use super::{
     line::{Line, first_word, split_input, with_input},
     possible_user, times,
 };
-use crate::mail::{Address, Recipients};
+use crate::job::mail::{Address, Recipients};
 
 /// The beginning of every file. A job survives an outage for the lease duration, less the drift, `kill_after`
 /// and a renew interval at either end: 98 s.

@@ -25,14 +25,10 @@ use tokio::{
 
 use crate::{
     args::DemoArgs,
-    clock::boot_nanos,
     exit::{Exit, INTERNAL, USAGE},
-    log,
-    output::{self, Format},
-    runtime::block_on,
+    output::{self, Format, log},
+    process::{clock::boot_nanos, runtime::block_on, shell::quote, signals::stop_signal},
     settings::suggested_file,
-    shell::quote,
-    signals::stop_signal,
 };
 use history::{Record, Verdict, What, judge};
 use ledger::Ledger;

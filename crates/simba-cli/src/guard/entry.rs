@@ -6,9 +6,9 @@ use std::{env::args_os, process::ExitCode};
 use clap::{Args, Parser};
 
 use super::{exec::exec, process::guard};
-use crate::{
+use crate::output::{
+    Format,
     log::{self, Style},
-    output::Format,
 };
 
 #[derive(Parser)]

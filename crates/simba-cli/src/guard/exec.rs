@@ -15,7 +15,7 @@ use std::{
 use super::{Launch, Shortage, stdin::receive_descriptor};
 use crate::{
     exit::{MISSING, NOT_EXECUTABLE, unstarted},
-    log,
+    output::log,
     platform::die_with,
 };
 
@@ -39,7 +39,7 @@ pub(crate) fn exec(args: &ExecArgs) -> ExitCode {
     // Changing the user clears the parent-death signal, so it comes first.
     let error = match Launch::apply(&mut command, &stdin).and_then(|()| die_with(args.guard)) {
         Ok(true) => {
-            crate::service_home::supply(&mut command);
+            crate::systemd::service_home::supply(&mut command);
             command.args(rest).stdin(stdin).exec()
         }
         Ok(false) => return guard_has_exited(),

@@ -32,7 +32,7 @@ use super::{
 };
 use crate::{
     duration::millis,
-    log,
+    output::log,
     platform::{SHARES_JOB, adopt_orphans, kill_abandoned, needs_waking, take_statuses},
 };
 

@@ -6,7 +6,7 @@ use std::{env, ffi::OsStr, path::Path, time::Duration};
 use super::Launch;
 use crate::{
     duration::show,
-    shorten::{list, shorten},
+    output::shorten::{list, shorten},
 };
 
 /// Why the guard kills what is left of a command.

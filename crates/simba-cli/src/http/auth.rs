@@ -11,9 +11,9 @@ use axum::{
 use simba_axum::Access;
 
 use crate::{
-    address::Address,
     args::LoginArgs,
     exit::{DENIED, Exit, USAGE},
+    http::address::Address,
     settings::{PAGE_PASSWORD, Settings, read_text},
 };
 

@@ -3,6 +3,7 @@
 //! A process that runs a command may lose neither a renewal nor its command to a reader of the page. So the
 //! server has a thread of its own, and takes a limited number of connections.
 
+pub(crate) mod address;
 mod auth;
 mod server;
 
@@ -24,7 +25,7 @@ pub(crate) use server::Server;
 use crate::{
     args::ListenArgs,
     exit::{Exit, USAGE},
-    log,
+    output::log,
     settings::Settings,
 };
 

@@ -27,9 +27,9 @@ use tokio::{runtime::Builder, sync::Semaphore, time::sleep};
 
 use super::auth::access;
 use crate::{
-    address::Address,
     args::LoginArgs,
     exit::{DENIED, Exit, INTERNAL, USAGE},
+    http::address::Address,
     settings::Settings,
 };
 

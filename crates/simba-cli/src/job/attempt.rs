@@ -7,11 +7,10 @@ use tokio::time::{sleep, timeout};
 
 use super::Job;
 use crate::{
-    clock::boot_nanos,
     duration::show,
     exit::Exit,
     keeper::{Capture, Finished, Keeper, Outcome, Postponement, Refused, Stop, Variables, next_turn},
-    signals::Signals,
+    process::{clock::boot_nanos, signals::Signals},
 };
 
 /// A start that was not refused within this time has succeeded, as far as the status is concerned.

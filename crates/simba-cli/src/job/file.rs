@@ -24,7 +24,7 @@ use crate::{
     exit::{Exit, USAGE},
     guard::{Children, Launch, signal_from_name},
     keeper::{Plan, check_timing},
-    log,
+    output::log,
     settings::{Settings, read_jobs_file},
 };
 

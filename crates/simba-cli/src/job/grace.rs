@@ -9,8 +9,9 @@ use super::{Job, Runner};
 use crate::{
     duration::show,
     exit::Exit,
-    log, sd_notify,
-    signals::{Caught, Signals},
+    output::log,
+    process::signals::{Caught, Signals},
+    systemd::sd_notify,
 };
 
 impl Runner {

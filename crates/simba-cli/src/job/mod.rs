@@ -3,6 +3,7 @@
 mod attempt;
 pub(crate) mod file;
 mod grace;
+pub(crate) mod mail;
 mod outlook;
 mod ownership;
 pub(crate) mod report;
@@ -22,8 +23,8 @@ use simba::{
 
 use crate::{
     guard::Launch,
+    job::mail::{Address, Recipients},
     keeper::{Plan, Variables},
-    mail::{Address, Recipients},
     output,
 };
 

@@ -5,7 +5,10 @@ use std::{sync::Arc, time::Duration};
 use simba::Election;
 
 use super::Job;
-use crate::{log, output, sd_notify};
+use crate::{
+    output::{self, log},
+    systemd::sd_notify,
+};
 
 /// A node calls itself a standby only after this time, in which it acquires a free lease.
 const SETTLING: Duration = Duration::from_secs(1);

@@ -25,8 +25,8 @@ use super::{
 use crate::{
     exit::{CONFIG, Exit},
     keeper::Node,
-    log,
-    signals::{Caught, Signals},
+    output::log,
+    process::signals::{Caught, Signals},
 };
 
 /// Must be used within a `LocalSet`.

@@ -20,7 +20,7 @@ use rustix::{
 use serde::Serialize;
 use tokio::sync::oneshot;
 
-use crate::{guard::Pipes, log};
+use crate::{guard::Pipes, output::log};
 
 /// How much of the end is kept. It is more than the history keeps, so that the history can cut at a line.
 const TAIL_BYTES: usize = 16 * 1_024;

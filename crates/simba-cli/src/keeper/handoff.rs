@@ -10,7 +10,7 @@ use futures_channel::mpsc;
 use simba::Election;
 use tokio::sync::oneshot;
 
-use crate::{exit::Exit, signals::Signals};
+use crate::{exit::Exit, process::signals::Signals};
 
 /// A term, a scheduled run or a partition, and the channel for its result.
 pub(crate) type Handoff<T> = (T, oneshot::Sender<Result<(), String>>);

@@ -23,7 +23,7 @@ use tokio::sync::{Mutex, Notify};
 use crate::{
     duration::show,
     guard::{Shortage, has_guards},
-    log,
+    output::log,
 };
 
 /// The time between two attempts of this process, unless a command exits.

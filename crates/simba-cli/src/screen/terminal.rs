@@ -26,7 +26,7 @@ use super::{
     Line, Move,
     text::{Piece, TextStyle},
 };
-use crate::log;
+use crate::output::log;
 
 /// The exit code of a program that panics.
 const PANICKED: i32 = 101;

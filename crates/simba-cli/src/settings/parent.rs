@@ -11,7 +11,7 @@ use super::{
     keys::PARENT_MARKS,
     sources::{Kind, Sources},
 };
-use crate::log;
+use crate::output::log;
 
 /// The fact that the store is on a server.
 const SHARED: &str = "shared";

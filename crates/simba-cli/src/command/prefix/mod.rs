@@ -21,10 +21,9 @@ use crate::{
     args::TargetArgs,
     exit::{Exit, NO, USAGE},
     job::now,
-    log, output,
+    output::{self, log, shorten::list},
     screen::printable,
     settings::Settings,
-    shorten::list,
     store,
 };
 

@@ -13,7 +13,6 @@ use tokio::sync::broadcast;
 use super::{Failures, count_jobs, find_jobs, skip_if_paused};
 use crate::{
     args::TriggerArgs,
-    client,
     command::{
         confirm::Confirm,
         repair::{row, times_to_repair},
@@ -21,11 +20,13 @@ use crate::{
     },
     exit::Exit,
     job::now,
-    log,
-    output::{self, Format},
-    runtime::block_on,
+    output::{self, Format, log},
+    process::{
+        runtime::block_on,
+        signals::{Caught, Signals},
+    },
     settings::Settings,
-    signals::{Caught, Signals},
+    store::client,
 };
 
 /// A job as the user has seen it, and the runs that it owes.

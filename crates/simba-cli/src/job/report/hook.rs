@@ -7,18 +7,19 @@ use tempfile::TempDir;
 use tokio::sync::RwLock;
 
 use crate::{
-    clock::boot_nanos,
     duration::{millis, show},
     guard::{Children, Launch, Shortage, Stdin},
-    job::{self, Job},
+    job::{
+        self, Job,
+        mail::{Mail, find_sendmail},
+    },
     keeper::{
         Capture, Leftovers, Outcome, Postponement, Program, Streams, Variables, next_turn,
-        supervise_without_lease,
+        supervise_without_lease, term_socket,
     },
-    log,
-    mail::{Mail, find_sendmail},
+    output::log,
+    process::{clock::boot_nanos, shell},
     settings::Settings,
-    shell, term_socket,
 };
 
 /// The default `hook_timeout`. It allows for a mail delivery, or a few attempts at a webhook.

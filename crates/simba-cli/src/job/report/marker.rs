@@ -16,7 +16,11 @@ use simba::{
     schedule::alerts::{Route, resend_delay},
 };
 
-use crate::{job::now, log, secret::hide_in_url, settings::Settings};
+use crate::{
+    job::now,
+    output::{log, secret::hide_in_url},
+    settings::Settings,
+};
 
 const HOUR: Duration = Duration::from_secs(3_600);
 

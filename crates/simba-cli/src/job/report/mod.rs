@@ -27,8 +27,8 @@ use super::Job;
 use crate::{
     duration::show,
     exit::{Exit, NO, USAGE},
-    log,
-    runtime::block_on,
+    output::log,
+    process::runtime::block_on,
     settings::Settings,
 };
 use hook::{DEFAULT_TIMEOUT, Hook};

@@ -26,10 +26,10 @@ use crate::{
     exit::{DENIED, Exit, UNAVAILABLE},
     job::{Job, now},
     keeper::{Node, Start},
-    sd_notify,
-    secret::hide_in_text,
+    output::secret::hide_in_text,
+    process::signals::Signals,
     settings::Settings,
-    signals::Signals,
+    systemd::sd_notify,
 };
 
 /// How often the session's status is read. That needs no call, and a shorter outage harms no run.

@@ -11,7 +11,7 @@ use simba::{
 };
 
 use super::hook::{Call, Hook, run_variables};
-use crate::{job::Job, keeper::Output, log};
+use crate::{job::Job, keeper::Output, output::log};
 
 /// How many calls may wait behind a slow hook.
 const BACKLOG: usize = 100;

@@ -8,8 +8,8 @@ use tokio::{sync::Mutex, task::spawn_blocking};
 
 use super::hook::{Hook, programs};
 use crate::{
-    clock::boot_nanos,
     job::{Job, now},
+    process::clock::boot_nanos,
 };
 
 /// All that the result of a check depends on, beside the host.

@@ -5,7 +5,7 @@ use std::{collections::BTreeMap, sync::Arc};
 use simba::schedule::alerts::{Route, node_routes};
 
 use super::hook::Hook;
-use crate::{job::Job, shorten::list};
+use crate::{job::Job, output::shorten::list};
 
 /// From so many routes with one command on, `--check` suspects that they reach the same people.
 const MANY_ROUTES: usize = 4;

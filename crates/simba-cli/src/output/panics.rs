@@ -10,7 +10,7 @@ use std::{
 
 use parking_lot::Mutex;
 
-use crate::log;
+use crate::output::log;
 
 /// Reports the panics of libraries in one line each. Those of this program keep their usual form.
 pub(crate) fn report_in_one_line() {

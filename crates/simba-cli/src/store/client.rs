@@ -9,12 +9,16 @@ use simba::{
 
 use crate::{
     duration::show,
-    events::{Reporter, is_lasting, report_cause},
     exit::{Exit, UNAVAILABLE},
-    http, identity, library_log, log, sd_notify,
-    secret::hide_in_url,
+    http,
+    output::{library_log, log, secret::hide_in_url},
     settings::Settings,
-    store, watchdog,
+    store::{
+        self,
+        events::{Reporter, is_lasting, report_cause},
+        identity,
+    },
+    systemd::{sd_notify, watchdog},
 };
 
 /// How long a process that got no session waits for its client to close.

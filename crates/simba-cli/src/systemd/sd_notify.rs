@@ -12,7 +12,7 @@ use std::{
 
 use parking_lot::Mutex;
 
-use crate::log;
+use crate::output::log;
 
 /// The variable that names the socket. Commands do not see it.
 pub(crate) const SOCKET: &str = "NOTIFY_SOCKET";

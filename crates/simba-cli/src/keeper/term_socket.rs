@@ -34,7 +34,7 @@ use simba::Term;
 use tempfile::TempDir;
 use tokio::net::UnixListener;
 
-use crate::clock::boot_nanos;
+use crate::process::clock::boot_nanos;
 
 /// The variable that names the socket.
 pub(crate) const VARIABLE: &str = "SIMBA_TERM_SOCK";

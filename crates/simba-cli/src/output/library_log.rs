@@ -17,7 +17,7 @@ use tracing::{
     span, subscriber,
 };
 
-use crate::{events::REPORTED, log};
+use crate::{output::log, store::events::REPORTED};
 
 /// How long the exit waits for the last events of a client. One that was not closed has no last event.
 const EXIT_WAIT: Duration = Duration::from_millis(200);

@@ -11,7 +11,7 @@ use simba::{
     backend::{Failure, FailureKind},
 };
 
-use crate::{duration::show, log, sd_notify};
+use crate::{duration::show, output::log, systemd::sd_notify};
 
 /// The events that the CLI reports itself: here, in `keeper`, or as the result of a command. The
 /// library's warnings about them would be duplicates.

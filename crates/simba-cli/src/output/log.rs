@@ -24,7 +24,10 @@ use serde::Serialize;
 use simba::clock::{BootClock, wall_time};
 use simba_axum::overview::is_hidden;
 
-use crate::{duration::millis, output::instant, secret::hide_in_text, shorten::shorten};
+use crate::{
+    duration::millis,
+    output::{instant, secret::hide_in_text, shorten::shorten},
+};
 
 /// Messages that wait for the reader.
 const QUEUE: usize = 1_024;

@@ -1,4 +1,11 @@
-//! Data on standard output. A closed pipe is no error.
+//! What the process prints. This file writes data to standard output, where a closed pipe is no error. `log`
+//! writes messages to standard error.
+
+pub(crate) mod library_log;
+pub(crate) mod log;
+pub(crate) mod panics;
+pub(crate) mod secret;
+pub(crate) mod shorten;
 
 use std::{
     fmt::Display,

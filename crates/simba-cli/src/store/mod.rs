@@ -1,5 +1,9 @@
 //! The store that the settings name.
 
+pub(crate) mod client;
+pub(crate) mod events;
+pub(crate) mod identity;
+
 use std::{fs, net::ToSocketAddrs, path::PathBuf, sync::Arc, thread};
 
 use simba::{
@@ -11,8 +15,8 @@ use tokio::sync::oneshot;
 
 use crate::{
     exit::{DENIED, Exit, UNAVAILABLE, USAGE},
-    log,
-    runtime::block_on,
+    output::log,
+    process::runtime::block_on,
     settings::{Settings, suggested_file},
 };
 

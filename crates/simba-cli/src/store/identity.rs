@@ -5,7 +5,7 @@ use simba::{
     backend::{Finding, Level},
 };
 
-use crate::log;
+use crate::output::log;
 
 /// The message about a store that no other process uses. It is not for `--quiet`: two hosts that each read it
 /// use two stores.

@@ -8,7 +8,7 @@ use std::{env, sync::OnceLock, time::Duration};
 
 use simba::Simba;
 
-use crate::sd_notify;
+use crate::systemd::sd_notify;
 
 /// The variables for this process. Commands do not see them.
 pub(crate) const VARIABLES: [&str; 2] = [PERIOD, PROCESS];
