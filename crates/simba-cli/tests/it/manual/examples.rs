@@ -1,4 +1,4 @@
-//! The scripts in `examples/shell`, run as they stand. `verbs.rs` runs `lock.sh`.
+//! The scripts in `examples/shell`, run as they stand. `verbs/run.rs` runs `lock.sh`.
 
 use super::{pages::ROOT, shell};
 use crate::sandbox::{CliSandbox, Running, side_by_side, until};
