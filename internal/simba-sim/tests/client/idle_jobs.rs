@@ -100,6 +100,24 @@ fn the_reads_at_rest_do_not_grow_with_the_jobs() {
 }
 
 #[test]
+fn a_listing_reads_the_patterns_of_all_standbys_together() {
+    run(100, async |site| {
+        let leader = node(site, 25).await;
+        let standby = node(site, 0).await;
+        for name in (0..25).map(|number| format!("job-{number}")) {
+            let edited = standby.schedule(&name, "every 86400s at 50000s".parse().unwrap()).unwrap();
+            edited.run_fn(|_| async {}).unwrap().detach();
+        }
+        sleep(ms(6 * RENEW + RENEW / 2)).await;
+
+        take_reads(site);
+        let jobs = leader.inspect().schedules("").await.unwrap();
+        assert_eq!(take_reads(site), [2, 3, 1]);
+        assert_eq!(jobs.iter().filter(|job| job.others.len() == 1).count(), 25);
+    });
+}
+
+#[test]
 fn a_trigger_is_served_within_a_renew_interval_also_after_failed_polls() {
     for read_batch in [0, 3] {
         run(read_batch, async |site| {
