@@ -6,7 +6,7 @@
 //! | `lead`, `every`, `cron`, `join`, `check` | a file each, `absence.rs` for `join`, and `cron_plan.rs` for `cron --plan` |
 //! | `jobs`, `history`, `trigger`, `mark-done`, `health` | a file each |
 //! | `cancel`, `pause`, `resume`, `retire` | `manage.rs` |
-//! | `pause`, `resume` and `trigger` with `--prefix` | `prefix` |
+//! | `pause`, `resume` and `trigger` with `--prefix` | `prefix`, and `rounds.rs` for concurrent calls |
 //! | `step-down`, `drain` | `handover.rs`, and `holders.rs` for the processes that could not be asked |
 //! | `status`, `who`, `wait`, `watch`, `nodes` | a file each, and `leases.rs` for what they share |
 //! | `groups`, `resize` | `groups.rs`, and `slots.rs` for semaphores |
@@ -47,6 +47,7 @@ mod raise_parts;
 mod repair;
 pub(crate) mod resize;
 pub(crate) mod result_file;
+mod rounds;
 pub(crate) mod run;
 pub(crate) mod schema;
 pub(crate) mod serve;

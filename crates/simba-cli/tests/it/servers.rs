@@ -4,6 +4,7 @@ mod blocked;
 mod five_views;
 mod hidden_procedures;
 mod hosts;
+mod many_names;
 mod outages;
 mod raises;
 mod redis_claims;
