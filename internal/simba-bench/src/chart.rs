@@ -43,8 +43,8 @@ pub(crate) fn all(page: &Page) -> Result<Vec<(&'static str, String)>> {
 }
 
 impl Chart {
-    /// The name and the two values of each row, without the memory store and dropped guards. A value is the
-    /// first number in its cell.
+    /// The name and the two values of each row, without the memory store, dropped guards and delayed flushes.
+    /// A value is the first number in its cell.
     fn rows(&self, page: &Page) -> Result<Vec<(String, [f64; 2])>> {
         let table = page.table(self.table)?.replace(['*', '`'], "");
         let lines: Vec<Vec<&str>> =
@@ -56,7 +56,7 @@ impl Chart {
             Ok(number
                 .ok_or(format!("{:?} has no number for {:?} under {heading:?}", self.table, cells[1]))?)
         };
-        let is_left_out = |name: &str| ["Memory", "dropped"].iter().any(|word| name.contains(word));
+        let is_left_out = |name: &str| ["Memory", "dropped", "flush"].iter().any(|word| name.contains(word));
         let rows = lines[2..].iter().filter(|cells| !is_left_out(cells[1]));
         rows.map(|cells| Ok((cells[1].to_owned(), [value(cells, 0)?, value(cells, 1)?]))).collect()
     }
