@@ -140,24 +140,6 @@ fn any_count(text: &str) -> Result<u32, String> {
 }
 
 impl Scheduled {
-    /// Returns the setting `max_restarts`, which [`read`](Self::read) checks.
-    #[must_use]
-    pub fn max_restarts(said: &[Said<'_>]) -> Option<u32> {
-        Reader::new(said, SCHEDULED).read("max_restarts", any_count)
-    }
-
-    /// Returns the setting `retries`, which [`read`](Self::read) checks.
-    #[must_use]
-    pub fn retries(said: &[Said<'_>]) -> Option<u32> {
-        Reader::new(said, SCHEDULED).read("retries", any_count)
-    }
-
-    /// Returns the setting `retry_delay`, which [`read`](Self::read) checks.
-    #[must_use]
-    pub fn retry_delay(said: &[Said<'_>]) -> Option<Duration> {
-        Reader::new(said, SCHEDULED).read("retry_delay", duration)
-    }
-
     /// Reads the settings of a schedule.
     ///
     /// ```

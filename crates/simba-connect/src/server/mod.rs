@@ -3,7 +3,6 @@
 mod call;
 mod claim;
 mod clock;
-mod deprecated;
 mod dial;
 mod endpoint;
 mod failure;
@@ -26,8 +25,6 @@ mod tls;
 pub use call::{Deadline, again_if_cut, lease_micros, round_trip};
 pub use claim::{read_claim, write_claim};
 pub use clock::clock_findings;
-#[expect(deprecated, reason = "earlier versions export them")]
-pub use deprecated::{Kept, KeptGuard, PAUSES, Sighting, Slot, Turn, end_stalls};
 pub use dial::{Counted, Demand, Dialer, Purpose};
 pub use endpoint::{Endpoint, TCP_CONNECT};
 pub use failure::{LIST_THE_PRIMARY, no_answer, unreadable, with_sources};
@@ -46,7 +43,5 @@ pub use release::release_again_if_cut;
 pub use roles::{after_password, with_host_roles};
 pub use sampler::Sampler;
 pub use steps::Steps;
-pub use store_url::{
-    Address, CertificateCheck, Password, StoreKind, StoreKind as Kind, StoreUrl, TlsFiles, UrlError,
-};
+pub use store_url::{Address, CertificateCheck, Password, StoreKind, StoreUrl, TlsFiles, UrlError};
 pub use tls::{LoadedTls, Tls, TlsParameters, cryptography, is_missing, tls_error};

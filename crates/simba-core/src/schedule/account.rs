@@ -295,7 +295,7 @@ impl<C: Calendar> Account<C> {
     }
 
     /// The latest time that is pending. Earlier ones collapse into its run. For all times that lack a
-    /// success, see [`without_success`](Self::without_success).
+    /// success, see [`owed_list`](Self::owed_list).
     #[must_use]
     pub fn owed(&self) -> Option<PlannedInstant> {
         let (first, last) = self.pending?;

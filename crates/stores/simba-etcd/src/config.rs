@@ -2,12 +2,12 @@
 
 use simba_backend::Namespace;
 use simba_connect::{
-    Address, CertificateCheck, Destination, Kind, Password, StoreUrl, Tls, TlsParameters, UrlError,
+    Address, CertificateCheck, Destination, Password, StoreKind, StoreUrl, Tls, TlsParameters, UrlError,
     credentials::PasswordSource,
 };
 
-const KIND: Kind =
-    Kind { name: "etcd", example: "etcd://host:2379,host:2379/namespace, or etcds:// for TLS" };
+const KIND: StoreKind =
+    StoreKind { name: "etcd", example: "etcd://host:2379,host:2379/namespace, or etcds:// for TLS" };
 
 /// The configuration of an etcd store. Its `Debug` output shows no password.
 ///

@@ -125,7 +125,7 @@ pub(crate) fn log_in(
     user.token_file = None;
     let check =
         if config.accept_invalid_certs { CertificateCheck::Nothing } else { CertificateCheck::Identity };
-    let tls = LoadedTls::from_contents_with(check, legacy_certificates, config.root_cert.clone(), identity)
+    let tls = LoadedTls::from_contents(check, legacy_certificates, config.root_cert.clone(), identity)
         .map_err(unusable)?;
     Ok(Fetched { value: tls.client, refresh_in })
 }

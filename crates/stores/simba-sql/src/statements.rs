@@ -316,33 +316,10 @@ pub mod mysql {
         names: &Names,
         columns: impl IntoIterator<Item = &'a str>,
     ) -> Result<String, FenceError<E>> {
-        set(names, "?", columns)
-    }
-
-    /// Like [`write()`]. If the write is accepted, and the table has no trigger, the last inserted ID is the
-    /// token.
-    ///
-    /// # Errors
-    /// [`FenceError::Reserved`].
-    #[deprecated(
-        note = "use `write` and `unchanged`, which work with triggers, and keep the connection's last_insert_id()"
-    )]
-    pub fn update<'a, E>(
-        names: &Names,
-        columns: impl IntoIterator<Item = &'a str>,
-    ) -> Result<String, FenceError<E>> {
-        set(names, "last_insert_id(?)", columns)
-    }
-
-    fn set<'a, E>(
-        names: &Names,
-        value: &str,
-        columns: impl IntoIterator<Item = &'a str>,
-    ) -> Result<String, FenceError<E>> {
         let table = names.qualified(quoted);
         let key = quoted(&names.key);
         let token = quoted(&names.token);
-        let mut sql = format!("update {table} set {token} = {value}");
+        let mut sql = format!("update {table} set {token} = ?");
         for column in columns {
             names.check(column, str::eq_ignore_ascii_case)?;
             write!(sql, ", {} = ?", quoted(column)).unwrap_or_default();

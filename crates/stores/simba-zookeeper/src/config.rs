@@ -5,13 +5,13 @@ use std::{sync::Arc, time::Duration};
 use parking_lot::Mutex;
 use simba_backend::Namespace;
 use simba_connect::{
-    Address, CertificateCheck, Deadline, Destination, Kind, Password, StoreUrl, Tls, TlsParameters, UrlError,
-    credentials::PasswordSource,
+    Address, CertificateCheck, Deadline, Destination, Password, StoreKind, StoreUrl, Tls, TlsParameters,
+    UrlError, credentials::PasswordSource,
 };
 
 use crate::layout::Layout;
 
-const KIND: Kind = Kind {
+const KIND: StoreKind = StoreKind {
     name: "ZooKeeper",
     example: "zk://host:2181,host:2181/path or zk://user:password@host/path, or zks:// for TLS",
 };

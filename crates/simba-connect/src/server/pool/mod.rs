@@ -103,12 +103,6 @@ impl<C: Connector> Pool<C> {
 
 /// Calls.
 impl<C: Connector> Pool<C> {
-    /// Whether no call has the connection to itself.
-    #[must_use]
-    pub fn is_free(&self) -> bool {
-        self.connections.routing.lock().is_free()
-    }
-
     /// Waits for the connection, or opens one.
     ///
     /// # Errors
@@ -170,26 +164,6 @@ impl<C: Connector> Pool<C> {
             call(self.with_role(Role::Hedge(renewal)), limit)
         };
         self.connector().link().line.renew(limit, first, again).await
-    }
-
-    /// Uses the connection of another pool from now on, if it has one. Waits for running calls.
-    pub async fn adopt(&self, from: &Self) {
-        from.until_free().await;
-        let Some((open, epoch)) = from.connections.change(Routing::retire_all) else { return };
-
-        self.until_free().await;
-        self.connections.routing.lock().retire_all();
-        self.connections.add(open, epoch, now());
-    }
-
-    async fn until_free(&self) {
-        loop {
-            let changed = self.connections.changed.notified();
-            if self.is_free() {
-                return;
-            }
-            changed.await;
-        }
     }
 
     /// Looks at the connection if it is open and idle, and keeps it open for a call that comes within

@@ -335,10 +335,6 @@ impl<T> Routing<T> {
         self.slots.is_empty()
     }
 
-    pub(super) fn is_free(&self) -> bool {
-        self.slots.first().is_none_or(|slot| slot.connection.is_some())
-    }
-
     /// Retires those to an earlier primary, and those that a firewall may have forgotten.
     pub(super) fn retire_outdated(&mut self, epoch: u64, now: Instant) {
         self.slots.retain(|slot| slot.epoch >= epoch && (slot.calls > 0 || now - slot.heard_at < MAX_IDLE));
@@ -347,12 +343,6 @@ impl<T> Routing<T> {
     /// Retires the idle ones whose last reply came before this time.
     pub(super) fn retire_unheard(&mut self, since: Instant) {
         self.slots.retain(|slot| slot.calls > 0 || slot.heard_at >= since);
-    }
-
-    /// Retires all, and returns the oldest with its epoch.
-    pub(super) fn retire_all(&mut self) -> Option<(T, u64)> {
-        let first = self.slots.drain(..).next()?;
-        Some((first.connection?, first.epoch))
     }
 
     /// Closes a connection that has been idle for its time. Otherwise returns when to ask again.

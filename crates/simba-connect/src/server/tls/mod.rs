@@ -179,16 +179,6 @@ impl LoadedTls {
     /// The client certificate or its key is unusable.
     pub fn from_contents(
         check: CertificateCheck,
-        cas: Option<Vec<Vec<u8>>>,
-        identity: Option<(Vec<u8>, Vec<u8>)>,
-    ) -> Result<Self, String> {
-        Self::from_contents_with(check, true, cas, identity)
-    }
-
-    /// Like [`from_contents`](Self::from_contents), with the URL's `legacy_certificates`.
-    #[doc(hidden)]
-    pub fn from_contents_with(
-        check: CertificateCheck,
         legacy_certificates: bool,
         cas: Option<Vec<Vec<u8>>>,
         identity: Option<(Vec<u8>, Vec<u8>)>,
