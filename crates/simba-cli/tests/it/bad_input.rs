@@ -125,7 +125,6 @@ fn urls() {
 }
 
 // Guarantee: A URL names one store, whatever copy and paste has added to it and wherever `simba` starts.
-// Where an earlier version used another file that still exists, Simba refuses the URL.
 /// Secrets, editors and Windows add characters that nobody sees. With them a URL would name a second store.
 #[test]
 fn a_pasted_url_names_the_same_store_from_every_source() {

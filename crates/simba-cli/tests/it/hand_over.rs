@@ -34,7 +34,7 @@ fn a_drain_reaches_a_service_that_is_just_starting() {
     let starting = [
         &["lead", "a", "--startup-jitter", "3s", "-c", "touch ran"][..],
         &["every", "b", "--every", "1s", "--startup-jitter", "3s", "-c", "touch ran"],
-        &["join", "c", "--partitions", "1", "--jitter", "3s", "-c", "touch ran"],
+        &["join", "c", "--partitions", "1", "--startup-jitter", "3s", "-c", "touch ran"],
     ]
     .map(|args| {
         until("a service that is paused during its jitter", || {

@@ -155,7 +155,7 @@ fn the_help_shows_one_way_to_repair_and_one_name_of_the_startup_jitter() {
     for command in ["run", "lead", "every", "cron", "join"] {
         let help = sandbox.run(&[command, "--help"]).out;
         assert!(help.contains("--startup-jitter") && !help.contains("--jitter"), "{help}");
-        says(&sandbox.run(&[command, "--jitter=x"]), 64, "for '--startup-jitter <DURATION>'");
+        says(&sandbox.run(&[command, "--jitter=1s"]), 64, "unexpected argument '--jitter'");
     }
 }
 

@@ -60,21 +60,13 @@ impl SqliteConfig {
     /// characters around the URL are ignored.
     ///
     /// # Errors
-    /// [`UrlError`] quotes the URL and says what is wrong with it. Earlier versions took such characters and
-    /// `%XX` as parts of the path. If the URL names a different file than it did then, and the earlier one
-    /// exists, that is an error too.
+    /// [`UrlError`] quotes the URL and says what is wrong with it.
     pub fn from_url(url: &str) -> Result<Self, UrlError> {
         let refuse = |fault| UrlError::new(url, fault);
         let path = read_path(trim_url(url)).map_err(|fault| {
             refuse(format!("{fault}; write sqlite:/absolute/path.db or sqlite:relative.db"))
         })?;
-        match earlier_path(url).filter(|earlier| is_another_store(earlier, &path)) {
-            Some(earlier) => Err(refuse(format!(
-                "it names {path:?}, but earlier versions used {earlier:?}, which exists; stop every process that uses it, rename it and the \
-                 files beside it, then retry"
-            ))),
-            None => Ok(Self::new(path)),
-        }
+        Ok(Self::new(path))
     }
 
     /// The URL that [`from_url`](Self::from_url) reads as this path.
@@ -209,18 +201,6 @@ fn escape(bytes: &[u8], url: &mut String) {
     url.extend(bytes.iter().copied().map(percent_encoding::percent_encode_byte));
 }
 
-/// The file that earlier versions took for the store: all behind the scheme, as it is written.
-fn earlier_path(url: &str) -> Option<&Path> {
-    let rest = url.strip_prefix("sqlite:")?;
-    let path = rest.strip_prefix("//").unwrap_or(rest);
-    (!path.contains(['?', '#', '\0'])).then(|| Path::new(path))
-}
-
-/// Whether a path leads to a file that exists, and that the other path does not lead to.
-fn is_another_store(earlier: &Path, path: &Path) -> bool {
-    earlier != path && earlier.canonicalize().is_ok_and(|earlier| path.canonicalize().ok() != Some(earlier))
-}
-
 /// Why a string is not the URL of an `SQLite` file.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("cannot use {given:?} as the URL of an SQLite file: {fault}")]
@@ -275,23 +255,6 @@ mod tests {
         ] {
             let error = SqliteConfig::from_url(url).unwrap_err().to_string();
             assert!(error.contains("write sqlite:/absolute/path.db"), "{error}");
-        }
-    }
-
-    /// An upgrade must not make a second store beside the one in use.
-    #[test]
-    fn a_url_that_names_another_file_than_before_is_refused_while_that_one_exists() {
-        let directory = tempfile::tempdir().unwrap();
-        let at = |name: &str| directory.path().join(name).display().to_string();
-        for (url, earlier, now) in [("my%20app.db", "my%20app.db", "my app.db"), ("x.db\r", "x.db\r", "x.db")]
-        {
-            let url = format!("sqlite:{}", at(url));
-            assert_eq!(SqliteConfig::from_url(&url).unwrap().path(), Path::new(&at(now)));
-            std::fs::write(at(earlier), "").unwrap();
-            let error = SqliteConfig::from_url(&url).unwrap_err().to_string();
-            assert!(error.contains(&at(now)) && error.contains(&format!("{:?}", at(earlier))), "{error}");
-            std::os::unix::fs::symlink(at(earlier), at(now)).unwrap();
-            assert!(SqliteConfig::from_url(&url).is_ok(), "both are one file");
         }
     }
 
