@@ -11,8 +11,9 @@ use std::{
 
 use libtest_mimic::{Arguments, Trial};
 use simba::{
-    ServerStore, StoreOptions,
+    StoreOptions,
     backend::{Backend, Effect, Examination, Failure, FailureKind, HintSink},
+    connecting::ServerStore,
 };
 use simba_observed::{Content, Listed, Object, ObjectStore, Observed, Revision};
 use simba_services::wait_until;
@@ -224,7 +225,7 @@ fn a_lease_that_only_looks_free_is_marked() {
 
 fn main() -> ExitCode {
     if env::current_exe().is_ok_and(|program| program.ends_with("simba")) {
-        simba::register_store::<Registered>("dir").unwrap();
+        simba::connecting::register_store::<Registered>("dir").unwrap();
         return simba_cli::main();
     }
     let tests: [(&str, fn()); 5] = [

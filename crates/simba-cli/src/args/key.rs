@@ -3,7 +3,7 @@
 use std::{ffi::OsString, os::unix::ffi::OsStrExt};
 
 use clap::Args;
-use simba::{ElectionBuilder, Error, Inspector, LeaseName, LeaseRecord, Simba};
+use simba::{ElectionBuilder, Error, Inspector, LeaseName, Simba, inspecting::LeaseRecord};
 
 use crate::exit::Exit;
 

@@ -1,8 +1,10 @@
 //! Which store this is: the message about a new store, and the lines of `status`, `doctor` and `config show`.
 
 use simba::{
-    Identity, IdentityState, Simba, StoreId,
+    Simba,
     backend::{Finding, Level},
+    connecting::StoreId,
+    inspecting::{Identity, IdentityState},
 };
 
 use crate::output::log;

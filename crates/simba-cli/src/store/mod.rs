@@ -7,9 +7,10 @@ pub(crate) mod identity;
 use std::{fs, net::ToSocketAddrs, path::PathBuf, sync::Arc, thread};
 
 use simba::{
-    Builder, Identity, IdentityState, Inspector, Simba, StoreOptions,
+    Builder, Inspector, Simba, StoreOptions,
     backend::{DynBackend, Owner},
     control::location,
+    inspecting::{Identity, IdentityState},
 };
 use tokio::sync::oneshot;
 
@@ -45,7 +46,7 @@ pub(crate) fn check_id(settings: &Settings, must_answer: bool) -> Result<(), Exi
 /// Opens the store that the settings name, for direct calls. The caller compares `store_id`.
 pub(crate) fn open_unchecked(settings: &Settings, how: Open) -> Result<Arc<dyn DynBackend>, Exit> {
     let options = options(settings, how)?;
-    simba::open_store(&settings.url, &options).map_err(Exit::from)
+    simba::connecting::open_store(&settings.url, &options).map_err(Exit::from)
 }
 
 /// This process, as the owner of a session that it opens without a client.

@@ -84,7 +84,7 @@ mod tests {
     struct Stuck(AtomicBool);
 
     impl Clock for Stuck {
-        fn now(&self) -> simba::Instant {
+        fn now(&self) -> simba::clock::Instant {
             while self.0.load(Ordering::SeqCst) {
                 std::thread::sleep(Duration::from_millis(1));
             }

@@ -48,7 +48,7 @@ impl SettingsReader {
     }
 
     /// Forgets the value of a key, for a program that sets it in another way.
-    #[cfg_attr(not(simba_interface), doc(hidden))]
+    #[doc(hidden)]
     pub fn without(mut self, key: &str) -> Self {
         self.found.remove(key);
         self

@@ -74,7 +74,7 @@ pub fn open_store(url: &str, options: &StoreOptions) -> Result<Arc<dyn DynBacken
 ///
 /// ```
 /// # #[cfg(feature = "sqlite")] {
-/// let schema = simba::store_schema("sqlite:/nowhere/simba.db")?.expect("tables");
+/// let schema = simba::connecting::store_schema("sqlite:/nowhere/simba.db")?.expect("tables");
 /// assert!(schema.sql.contains("create table simba_lease"));
 /// # }
 /// # Ok::<(), simba::Error>(())

@@ -71,19 +71,19 @@ impl StoreOptions {
         self
     }
 
-    /// The [namespace](Self::namespace), for a [`ServerStore`](crate::ServerStore).
+    /// The [namespace](Self::namespace), for a [`ServerStore`](super::ServerStore).
     #[must_use]
     pub const fn namespace_set(&self) -> Option<&Namespace> {
         self.namespace.as_ref()
     }
 
-    /// Whether to [create](Self::create) a missing store, for a [`ServerStore`](crate::ServerStore).
+    /// Whether to [create](Self::create) a missing store, for a [`ServerStore`](super::ServerStore).
     #[must_use]
     pub const fn creates(&self) -> bool {
         self.create
     }
 
-    /// The source of the [passwords](Self::password), for a [`ServerStore`](crate::ServerStore).
+    /// The source of the [passwords](Self::password), for a [`ServerStore`](super::ServerStore).
     #[must_use]
     pub const fn password_source(&self) -> &PasswordSource {
         &self.password_source

@@ -1,6 +1,6 @@
 //! Texts that people have written down: the URLs of stores, and the settings of jobs.
 
-use simba::{Error, StoreOptions, jobs::JobSettings, open_store};
+use simba::{Error, StoreOptions, connecting::open_store, jobs::JobSettings};
 use simba_services::Certificates;
 
 #[tokio::test]

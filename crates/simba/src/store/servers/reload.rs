@@ -32,8 +32,8 @@ const MIN_RELOAD_INTERVAL: Duration = Duration::from_secs(1);
 /// The limit of each call that tests a new URL. A login may take longer than the calls of a short lease.
 const TEST_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// A server-based store to which [`register_store`](crate::register_store) can assign a URL scheme. Clones
-/// share its connections.
+/// A server-based store to which [`register_store`](crate::connecting::register_store) can assign a URL
+/// scheme. Clones share its connections.
 pub trait ServerStore: Backend + Clone {
     /// Returns the store at a URL, without connecting to it. After a reload of the credentials, `before` is
     /// the store that this one replaces; it takes over whatever the running sessions need.

@@ -18,9 +18,10 @@ use std::{
 
 use serde_json::{Value, json};
 use simba::{
-    FencingToken, Forced, Inspector, LeaseName, PlannedInstant, Simba, StoreOptions,
+    FencingToken, Inspector, LeaseName, PlannedInstant, Simba, StoreOptions,
     clock::{BootClock, Clock},
-    open_store,
+    connecting::open_store,
+    inspecting::Forced,
     schedule::{RunEnd, ScheduleRecord},
 };
 

@@ -11,7 +11,7 @@ use serde_json::{Value, json};
 use simba::{
     LeaseName, StoreOptions,
     backend::{Acquired, NodeLabel, Owner},
-    open_store,
+    connecting::open_store,
 };
 use simba_services::{Etcd, MariaDb, Postgres, Redis, ZooKeeper};
 use zookeeper_client::{Acls, Client, CreateMode};
