@@ -28,6 +28,18 @@ pub enum FailureKind {
     Unsuitable,
 }
 
+/// What is behind a failure, in the cases that Simba treats differently from others of the same kind.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+#[non_exhaustive]
+pub enum Cause {
+    /// The store is not the one that `store_id` names.
+    OtherStore,
+    /// This client has rejected the server's certificate, so another attempt would end the same way.
+    Certificate,
+    /// The server answers, but it is a standby or read-only.
+    Standby,
+}
+
 /// A failed call.
 ///
 /// `message` is human-readable. It says what failed, why, and what to do. It never contains a secret.
@@ -44,6 +56,8 @@ pub struct Failure {
     pub kind: FailureKind,
     /// Its effect on the store.
     pub effect: Effect,
+    /// What is behind it, if Simba acts on that.
+    pub cause: Option<Cause>,
     /// The human-readable message.
     pub message: String,
 }
@@ -52,7 +66,13 @@ impl Failure {
     /// Creates a failure.
     #[must_use]
     pub fn new(kind: FailureKind, effect: Effect, message: impl Into<String>) -> Self {
-        Self { kind, effect, message: message.into() }
+        Self { kind, effect, cause: None, message: message.into() }
+    }
+
+    /// Sets the cause.
+    #[must_use]
+    pub fn caused_by(self, cause: impl Into<Option<Cause>>) -> Self {
+        Self { cause: cause.into(), ..self }
     }
 }
 

@@ -10,7 +10,7 @@
 use alloc::{format, string::String};
 use core::{fmt, str::FromStr};
 
-use crate::{Effect, Failure, FailureKind, RestartWait};
+use crate::{Cause, Effect, Failure, FailureKind, RestartWait};
 
 /// The identity of a store: a random number of 128 bits.
 ///
@@ -102,7 +102,9 @@ impl Identity {
     pub fn check(&self, wanted: Option<StoreId>) -> Result<(), Failure> {
         let place = if self.place.is_empty() { "this kind of store" } else { &self.place };
         let text = match (&self.state, wanted) {
-            (IdentityState::Split(text), _) => text.clone(),
+            (IdentityState::Split(text), _) => {
+                return Err(Failure::new(FailureKind::Unsuitable, Effect::None, text));
+            }
             (_, None) => return Ok(()),
             (state, Some(wanted)) => match state.id() {
                 Some(id) if id == wanted => return Ok(()),
@@ -125,7 +127,7 @@ impl Identity {
             },
         };
 
-        Err(Failure::new(FailureKind::Unsuitable, Effect::None, text))
+        Err(Failure::new(FailureKind::Unsuitable, Effect::None, text).caused_by(Cause::OtherStore))
     }
 }
 
@@ -133,7 +135,7 @@ impl Failure {
     /// Whether [`Identity::check`] has refused the store because it is not the wanted one.
     #[must_use]
     pub fn is_other_store(&self) -> bool {
-        self.kind == FailureKind::Unsuitable && self.message.contains(", and store_id is ")
+        self.cause == Some(Cause::OtherStore)
     }
 }
 

@@ -118,7 +118,7 @@ pub use doctor::{Examination, Finding, Level, Survives, TokenPromise};
 pub use duration::{Exactly, Roughly};
 pub use dynamic::{BoxFuture, DynBackend};
 pub use expiry::Expiry;
-pub use failure::{Effect, Failure, FailureKind};
+pub use failure::{Cause, Effect, Failure, FailureKind};
 pub use fence::{StaleWrite, Written};
 pub use forget::{ForgetQuery, Forgotten};
 pub use hint::{Hint, HintSink, Turn};

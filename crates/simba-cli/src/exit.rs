@@ -104,6 +104,7 @@ impl From<simba::Error> for Exit {
             }
             simba::Error::Name(_)
             | simba::Error::Url(_)
+            | simba::Error::StoreNotCompiled(_)
             | simba::Error::Address(_)
             | simba::Error::Partitions { .. }
             | simba::Error::Slots { .. }

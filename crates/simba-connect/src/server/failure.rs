@@ -2,14 +2,14 @@
 
 use std::{error::Error, fmt::Display, iter::successors};
 
-use simba_backend::{Effect, Failure, FailureKind};
+use simba_backend::{Cause, Effect, Failure, FailureKind};
 
-/// Marks the failure for a rejected certificate. Programs construct a [`Failure`] and match on its kind, so
-/// it can gain neither a field nor a kind.
-pub(super) const SERVER_CERTIFICATE: &str = "the server's certificate";
-
-/// Ends the message of a login to a standby. It is good advice only if every host of the URL gives it.
-pub const LIST_THE_PRIMARY: &str = "put the primary in the URL, or list all hosts";
+/// The server `at` is healthy, but `what` keeps it from being the primary.
+#[must_use]
+pub fn not_primary(at: impl Display, what: &str) -> Failure {
+    let text = format!("{at}: {what}; put the primary in the URL, or list all hosts");
+    Failure::new(FailureKind::Busy, Effect::None, text).caused_by(Cause::Standby)
+}
 
 /// The server `at` did not answer within the call's limit.
 ///

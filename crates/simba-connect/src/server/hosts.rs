@@ -19,16 +19,13 @@ use std::{
 };
 
 use futures_util::{StreamExt, stream::FuturesUnordered};
-use simba_backend::{Effect, Failure, FailureKind};
+use simba_backend::{Cause, Effect, Failure, FailureKind};
 use tokio::{
     sync::watch,
     time::{sleep, timeout},
 };
 
-use super::{
-    call::now,
-    failure::{LIST_THE_PRIMARY, SERVER_CERTIFICATE, no_answer},
-};
+use super::{call::now, failure::no_answer};
 
 /// How long an attempt runs before the next one starts beside it.
 const STAGGER: Duration = Duration::from_millis(200);
@@ -173,7 +170,7 @@ impl Hosts {
 /// as unreachable.
 pub(crate) fn is_final(failure: &Failure) -> bool {
     matches!(failure.kind, FailureKind::Denied | FailureKind::Unsuitable)
-        || failure.message.contains(SERVER_CERTIFICATE)
+        || failure.cause == Some(Cause::Certificate)
 }
 
 /// A refused login says more than a standby, and a standby more than no server.
@@ -189,7 +186,7 @@ fn missing_primary(names: &[String], failures: &[Option<Failure>]) -> Option<Str
     for (name, failure) in names.iter().zip(failures) {
         match failure {
             Some(failure) if is_final(failure) => return None,
-            Some(failure) if failure.message.ends_with(LIST_THE_PRIMARY) => {
+            Some(failure) if failure.cause == Some(Cause::Standby) => {
                 standbys.push(format!("{name} answers, but does not allow writes"));
             }
             Some(failure) => suspects.push(format!("cannot use {name}: {failure}")),

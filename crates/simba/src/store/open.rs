@@ -15,8 +15,8 @@ use crate::error::Error;
 /// the URLs.
 ///
 /// # Errors
-/// [`Error::Url`], whose text never shows a password. [`Error::Store`] if the store is known to be unusable
-/// without connecting.
+/// [`Error::Url`] or [`Error::StoreNotCompiled`], whose texts never show a password. [`Error::Store`] if the
+/// store is known to be unusable without connecting.
 ///
 /// ```
 /// # #[cfg(feature = "memory")] {
@@ -29,9 +29,7 @@ pub fn open_store(url: &str, options: &StoreOptions) -> Result<Arc<dyn DynBacken
     let url = &*usual_url(url)?;
     // An unknown scheme is shown. In a list such as `host=db password=a:b` it would include the password.
     let Some((scheme, _rest)) = url.split_once(':').filter(|(scheme, _)| !scheme.contains(['=', '@'])) else {
-        return Err(refuse(
-            "a store URL must begin with a scheme and a colon, such as sqlite: or postgres:".into(),
-        ));
+        return Err(refuse("a store URL must begin with a scheme and a colon, such as sqlite: or postgres:"));
     };
 
     if let Some(open) = servers::registered(scheme) {
@@ -60,8 +58,12 @@ pub fn open_store(url: &str, options: &StoreOptions) -> Result<Arc<dyn DynBacken
         Some("bucket") => servers::open(url, options, simba_bucket::into_dyn),
         _ => {
             let shown: String = scheme.chars().take(40).collect();
-            let why = if kind.is_some() { crate::error::NOT_COMPILED } else { "is not a known store type" };
-            Err(refuse(format!("{shown:?} {why}")))
+            Err(match kind {
+                Some(_) => {
+                    Error::StoreNotCompiled(refusal(&format!("{shown:?} is not compiled into this program")))
+                }
+                None => refuse(&format!("{shown:?} is not a known store type")),
+            })
         }
     }
 }
@@ -93,15 +95,19 @@ pub(crate) fn open(url: &str) -> Result<Arc<dyn DynBackend>, Error> {
     open_store(url, &StoreOptions::default())
 }
 
+fn refuse(what: &str) -> Error {
+    Error::Url(refusal(what))
+}
+
 /// Never shows the URL itself, which may hold a password.
-fn refuse(what: String) -> Error {
+fn refusal(what: &str) -> Box<str> {
     let list = |wanted: bool, show: fn(&StoreKind) -> String| {
         let found: Vec<_> = KINDS.iter().filter(|kind| kind.is_enabled == wanted).map(show).collect();
         if found.is_empty() { "none".to_owned() } else { found.join(", ") }
     };
     let enabled = list(true, |kind| format!("{:?}", kind.example).replace(' ', "\", \""));
     let absent = list(false, |kind| format!("{0} (feature \"{0}\" of simba-lease)", kind.feature));
-    Error::Url(format!("{what}; this program supports: {enabled}; not compiled in: {absent}").into())
+    format!("{what}; this program supports: {enabled}; not compiled in: {absent}").into()
 }
 
 #[cfg(feature = "memory")]
@@ -109,7 +115,7 @@ fn memory(rest: &str) -> Result<Arc<dyn DynBackend>, Error> {
     use crate::clock::{BootClock, Clock};
 
     if !rest.is_empty() {
-        return Err(refuse("a memory store takes no name, because each one is new; write memory:".into()));
+        return Err(refuse("a memory store takes no name, because each one is new; write memory:"));
     }
     Ok(simba_memory::into_dyn(simba_memory::MemoryBackend::new(|| BootClock.now().as_nanos())))
 }
@@ -118,7 +124,7 @@ fn memory(rest: &str) -> Result<Arc<dyn DynBackend>, Error> {
 fn sqlite(url: &str, options: &StoreOptions) -> Result<Arc<dyn DynBackend>, Error> {
     // This may be the URL of a server, with a password that must not be shown.
     if simba_backend::trim_url(url).starts_with("sqlite://") && url.contains('@') {
-        return Err(refuse("a SQLite URL takes no user or host; write sqlite:/absolute/path.db".into()));
+        return Err(refuse("a SQLite URL takes no user or host; write sqlite:/absolute/path.db"));
     }
     let config = configured!(simba_sql::sqlite::SqliteConfig, url, options, create);
     let store = simba_sql::sqlite::SqliteBackend::new(config.sharing(options.sqlite_sharing))?;
@@ -160,7 +166,10 @@ mod tests {
     #[cfg(not(feature = "sqlite"))]
     #[test]
     fn a_kind_that_is_left_out_is_named_with_its_feature() {
-        let error = open("sqlite:/tmp/x").unwrap_err().to_string();
+        let error = open("sqlite:/tmp/x").unwrap_err();
+        assert_eq!(error.kind(), crate::ErrorKind::StoreNotCompiled);
+
+        let error = error.to_string();
         assert!(error.contains("\"sqlite\" is not compiled into this program"), "{error}");
         assert!(error.contains("sqlite (feature \"sqlite\" of simba-lease)"), "{error}");
     }

@@ -4,7 +4,7 @@
 use std::error::Error;
 
 use simba_backend::{Effect, Failure, FailureKind};
-use simba_connect::{Address, with_sources};
+use simba_connect::{Address, tls_cause, with_sources};
 use tonic::{Code, Status};
 
 use crate::config::EtcdConfig;
@@ -48,7 +48,7 @@ pub(crate) fn during(config: &EtcdConfig, error: &Status) -> Failure {
     let (kind, effect, advice) = judge(error.code(), error.message());
     // Only the error's sources say why the connection failed.
     let text = with_sources(format!("{}: {}", config.display_name(), error.message()), error);
-    Failure::new(kind, effect, format!("{text}; {advice}"))
+    Failure::new(kind, effect, format!("{text}; {advice}")).caused_by(tls_cause(error))
 }
 
 /// Converts a failure to connect to a member.
@@ -56,6 +56,7 @@ pub(crate) fn unreached(config: &EtcdConfig, at: &Address, error: &(dyn Error + 
     let why = config.tls.as_ref().and_then(|tls| tls.explain(error));
     let why = why.unwrap_or_else(|| format!("{}; {REACH}", with_sources(error.to_string(), error)));
     Failure::new(FailureKind::Unreachable, Effect::None, format!("{}: {at}: {why}", config.display_name()))
+        .caused_by(tls_cause(error))
 }
 
 /// Whether the error is the member's own reply, which proves that the connection works.

@@ -8,7 +8,7 @@ use redis::{
     io::tcp::socket2::{SockRef, TcpKeepalive},
 };
 use simba_backend::{Effect, Failure, FailureKind};
-use simba_connect::{Address, Endpoint, SIGNS_OF_LIFE, Tls, platform::connect_unix};
+use simba_connect::{Address, Endpoint, SIGNS_OF_LIFE, Tls, platform::connect_unix, tls_cause};
 use tokio::{net::TcpStream, task::JoinSet};
 
 use crate::{
@@ -49,6 +49,7 @@ pub(crate) async fn dial(
                 Effect::None,
                 format!("{}: {why}{advice}", config.display_name()),
             )
+            .caused_by(tls_cause(&error))
         }
         None => before(config, &error.into()),
     };

@@ -135,8 +135,8 @@ pub(crate) fn disconnected(config: &ZooKeeperConfig) -> Failure {
 }
 
 /// No connection with TLS succeeded.
-pub(crate) fn tls_failed(config: &ZooKeeperConfig, why: &str) -> Failure {
-    Failure::new(FailureKind::Unreachable, Effect::None, format!("{}: {why}", config.display_name()))
+pub(crate) fn tls_failed(config: &ZooKeeperConfig, why: &Failure) -> Failure {
+    Failure { message: format!("{}: {why}", config.display_name()), ..*why }
 }
 
 /// The directories of the nodes do not exist.

@@ -29,7 +29,7 @@ pub(crate) async fn ask(
 /// The server's reply to a command, or why there is none. It never times out.
 pub(crate) async fn send(config: &ZooKeeperConfig, at: &Address, word: &str) -> Result<String, String> {
     let reply = match &config.tls {
-        Some(tls) => answer(dial(tls, at).await?, word).await,
+        Some(tls) => answer(dial(tls, at).await.map_err(|failure| failure.message)?, word).await,
         None => answer(at.connect().await.map_err(|error| error.to_string())?, word).await,
     };
     reply.ok_or_else(|| "it closed the connection without a reply".to_owned())

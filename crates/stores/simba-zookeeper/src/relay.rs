@@ -26,7 +26,7 @@ use tokio::{
 };
 use zookeeper_client::StateWatcher;
 
-use crate::tls::dial;
+use crate::tls::{dial, refused};
 
 /// The longest time for the beginning of a connection, on either side.
 const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(4);
@@ -35,14 +35,14 @@ const MAX_HANDSHAKE_BYTES: u32 = 1_024;
 
 /// Why the last TLS connection failed; nothing if it succeeded.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct LastRefusal(Arc<Mutex<Option<String>>>);
+pub(crate) struct LastRefusal(Arc<Mutex<Option<Failure>>>);
 
 impl LastRefusal {
-    pub(crate) fn why(&self) -> Option<String> {
+    pub(crate) fn why(&self) -> Option<Failure> {
         self.0.lock().clone()
     }
 
-    fn set(&self, why: Option<String>) {
+    fn set(&self, why: Option<Failure>) {
         *self.0.lock() = why;
     }
 }
@@ -138,7 +138,10 @@ impl Route {
         let silent = |_| {
             let advice =
                 "the server may be overloaded or unreachable, or this may not be its secureClientPort";
-            Err(format!("{}: the TLS connection timed out after {HANDSHAKE_TIMEOUT:?}; {advice}", self.to))
+            Err(refused(format!(
+                "{}: the TLS connection timed out after {HANDSHAKE_TIMEOUT:?}; {advice}",
+                self.to
+            )))
         };
         let server = match dialled.unwrap_or_else(silent) {
             Ok(server) => server,
@@ -159,7 +162,7 @@ impl Route {
 
         // A server may refuse our certificate only after the first request.
         if let Some(why) = ended.err().and_then(|error| self.tls.explain(&error)) {
-            self.refusal.set(Some(format!("{}: {why}", self.to)));
+            self.refusal.set(Some(refused(format!("{}: {why}", self.to))));
         }
     }
 

@@ -3,9 +3,9 @@
 use std::{error::Error, fmt, io, iter::successors, sync::Arc};
 
 use rustls::{CertificateError as Fault, OtherError};
+use simba_backend::Cause;
 
 use super::Tls;
-use crate::server::failure::SERVER_CERTIFICATE;
 
 const REISSUE: &str = "reissue it with subjectAltName=DNS:HOST (or IP:ADDRESS) and basicConstraints=CA:FALSE, \
     for example with openssl x509 -req -extfile FILE";
@@ -23,14 +23,17 @@ impl fmt::Display for OldForm {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::NoAlternativeName => {
-                write!(f, "{SERVER_CERTIFICATE} has no subject alternative name; {REISSUE}")
+                write!(f, "the server's certificate has no subject alternative name; {REISSUE}")
             }
             Self::Version1 => {
-                write!(f, "{SERVER_CERTIFICATE} or that of an intermediate CA is X.509 version 1; {REISSUE}")
+                write!(
+                    f,
+                    "the server's certificate or that of an intermediate CA is X.509 version 1; {REISSUE}"
+                )
             }
             Self::MarkedAsCa => write!(
                 f,
-                "{SERVER_CERTIFICATE} is marked as a CA; {REISSUE}; or trust it: put the certificate itself into the CA file, \
+                "the server's certificate is marked as a CA; {REISSUE}; or trust it: put the certificate itself into the CA file, \
                  without legacy_certificates=off in the URL"
             ),
         }
@@ -117,7 +120,17 @@ impl Tls {
             other => &format!("is invalid ({other}); reissue it"),
         };
 
-        Some(format!("{SERVER_CERTIFICATE} {why}"))
+        Some(format!("the server's certificate {why}"))
+    }
+}
+
+/// [`Cause::Certificate`], if this client's rejection of a certificate is among the causes of an error.
+#[must_use]
+pub fn tls_cause(error: &(dyn Error + 'static)) -> Option<Cause> {
+    match tls_error(error)? {
+        rustls::Error::InvalidCertificate(_) => Some(Cause::Certificate),
+        rustls::Error::Other(other) if other.0.is::<OldForm>() => Some(Cause::Certificate),
+        _ => None,
     }
 }
 

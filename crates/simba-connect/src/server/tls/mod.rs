@@ -24,7 +24,10 @@ use tokio::net::TcpStream;
 use tokio_rustls::{TlsConnector, client::TlsStream};
 
 use self::verifier::{Verifier, public_key};
-pub use self::{advice::tls_error, cryptography::cryptography};
+pub use self::{
+    advice::{tls_cause, tls_error},
+    cryptography::cryptography,
+};
 use crate::{CertificateCheck, TlsFiles, read_file};
 
 /// The names of a store's URL parameters, for error messages.

@@ -2,7 +2,7 @@
 
 use mysql_async::{DriverError, Error, ServerError};
 use simba_backend::{Effect, Failure, FailureKind};
-use simba_connect::{CertificateCheck, Endpoint, tls_error};
+use simba_connect::{CertificateCheck, Endpoint, tls_cause, tls_error};
 
 use super::{config::MysqlConfig, throttle};
 use crate::server::OWNER_IS_WORKING;
@@ -40,6 +40,7 @@ pub(crate) fn during(config: &MysqlConfig, error: &Error) -> Failure {
         explained.unwrap_or_else(|| format!("{text}; {}", advice(config, error)))
     };
     Failure::new(FailureKind::Unreachable, Effect::Unknown, format!("{at}: {why}"))
+        .caused_by(tls_cause(error))
 }
 
 /// Whether the server has rejected only this call, and is still the right one to talk to.

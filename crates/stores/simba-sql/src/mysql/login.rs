@@ -4,7 +4,7 @@ use std::{collections::BTreeMap, net::IpAddr, sync::Arc};
 
 use mysql_async::{Conn, Error, Row, prelude::Queryable};
 use simba_backend::{Effect, Failure, FailureKind};
-use simba_connect::{Counted, Demand, LIST_THE_PRIMARY, Link};
+use simba_connect::{Counted, Demand, Link, not_primary};
 
 use super::{config::MysqlConfig, failure::before, open::open, throttle};
 use crate::server::Facts;
@@ -141,8 +141,7 @@ async fn has_several_primaries(conn: &mut Conn, facts: &Facts) -> Result<bool, E
 }
 
 pub(crate) fn read_only(host: &MysqlConfig) -> Failure {
-    let text = format!("{}: the server is a replica or read-only; {LIST_THE_PRIMARY}", host.display_name());
-    Failure::new(FailureKind::Busy, Effect::None, text)
+    not_primary(host.display_name(), "the server is a replica or read-only")
 }
 
 pub(crate) fn unsuitable(config: &MysqlConfig, what: &str) -> Failure {

@@ -1,7 +1,7 @@
 //! Translates errors of the server and the connection: what they prove, and what to do.
 
 use simba_backend::{Effect, Failure, FailureKind};
-use simba_connect::{CertificateCheck, with_sources};
+use simba_connect::{CertificateCheck, tls_cause, with_sources};
 use tokio_postgres::error::{DbError, SqlState};
 
 use super::{config::PostgresConfig, error::Error};
@@ -21,7 +21,8 @@ pub(crate) fn during(config: &PostgresConfig, error: &Error) -> Failure {
         return Failure::new(FailureKind::Unreachable, Effect::Unknown, text);
     }
     if let Some(why) = of_handshake(config, error) {
-        return Failure::new(FailureKind::Unreachable, Effect::Unknown, format!("{at}: {why}"));
+        return Failure::new(FailureKind::Unreachable, Effect::Unknown, format!("{at}: {why}"))
+            .caused_by(tls_cause(error));
     }
     let Some(server) = error.as_db_error() else {
         let causes = with_sources(error.to_string(), error);

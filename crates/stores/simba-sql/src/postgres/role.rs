@@ -2,7 +2,7 @@
 //! choice of tables has reached it.
 
 use simba_backend::{Effect, Failure, FailureKind};
-use simba_connect::LIST_THE_PRIMARY;
+use simba_connect::not_primary;
 
 use super::{
     calls::MarkedClient, config::PostgresConfig, error::Error, failure::before, login_options::setting,
@@ -40,7 +40,7 @@ pub(crate) async fn of_primary(config: &PostgresConfig, client: &MarkedClient) -
     }
     if is_read_only == "on" && !client.query_typed(IS_VIEWER, &[]).await.is_ok_and(|rows| !rows.is_empty()) {
         let what = "the server does not allow writes, because default_transaction_read_only is on";
-        return refuse(FailureKind::Busy, &format!("{what}; {LIST_THE_PRIMARY}"));
+        return Err(not_primary(config.display_name(), what));
     }
     for (name, found) in CHOOSE_TABLES.iter().zip(&settings) {
         let plain = |text: &str| text.replace([' ', '"'], "");
@@ -58,8 +58,7 @@ pub(crate) async fn of_primary(config: &PostgresConfig, client: &MarkedClient) -
 
 /// The failure of a login to a healthy standby.
 pub(crate) fn standby(config: &PostgresConfig) -> Failure {
-    let what = format!("the server is a standby, which does not allow writes; {LIST_THE_PRIMARY}");
-    Failure::new(FailureKind::Busy, Effect::None, format!("{}: {what}", config.display_name()))
+    not_primary(config.display_name(), "the server is a standby, which does not allow writes")
 }
 
 async fn ask(client: &MarkedClient) -> Result<[String; 6], Error> {
