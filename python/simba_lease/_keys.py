@@ -13,18 +13,14 @@ Key: TypeAlias = str | bytes | int | UUID
 A number or a UUID is the same key as its text, because an ID may come from a URL or from a row: `7` and `"7"`
 are one lock. So are keys that are equal in Python, such as `"eu"` and `Region.EU` of a `(str, Enum)`.
 
-Other types, and subclasses that define `__eq__`, raise `TypeError`. Convert them to a string. A partition
-also refuses a key whose text differs from its value, so pass `Region.EU.value` there.
+Other types, and subclasses that define `__eq__`, raise `TypeError`. Convert them to a string.
 """
 
 
-def spellings(key: Key) -> list[bytes]:
-    """Returns the bytes of the key's value, and those of `str(key)` if they differ.
-
-    Earlier versions lock only `str(key)`, such as `Region.EU` for "eu". A lock takes both to exclude them.
-    """
+def key_bytes(key: Key) -> bytes:
+    """Returns the bytes of the key's value, which for a subclass may differ from `str(key)`."""
     if type(key) in (str, int, UUID):
-        return [str(key).encode()]
+        return str(key).encode()
     if not isinstance(key, str | bytes | int | UUID):
         advice = "give its .value" if isinstance(key, Enum) else "give a str, bytes, an int or a UUID"
         raise TypeError(f"{key!r} is not a key; {advice}")
@@ -35,23 +31,10 @@ def spellings(key: Key) -> list[bytes]:
             "locks; give a plain str, bytes, int or UUID"
         )
     if isinstance(key, bytes):
-        return [key]
+        return key
     if isinstance(key, str):
-        value = str.encode(key)
-    else:
-        value = (int.__repr__(key) if isinstance(key, int) else UUID.__str__(key)).encode()
-    return list(dict.fromkeys([value, str(key).encode()]))
-
-
-def partition_key(key: Key) -> bytes:
-    """A key cannot be in two partitions, so one with two spellings is refused."""
-    value, *others = spellings(key)
-    if others:
-        raise TypeError(
-            f"{key!r} has no single partition: its value is {value.decode()!r}, but its text is "
-            f"{str(key)!r}; give the .value of an enum, or a plain str, int or UUID"
-        )
-    return value
+        return str.encode(key)
+    return (int.__repr__(key) if isinstance(key, int) else UUID.__str__(key)).encode()
 
 
 SET_KEY_TYPES = (str, int, UUID)
