@@ -59,12 +59,7 @@ use settings::Settings;
 
 /// Runs the command line of this process.
 pub fn main() -> ExitCode {
-    main_with_version(env!("CARGO_PKG_VERSION"))
-}
-
-/// Like [`main`], with the text that `--version` prints after the name. `-V` prints the version number alone.
-pub fn main_with_version(version: &'static str) -> ExitCode {
-    let code = run(version);
+    let code = run(concat!(env!("CARGO_PKG_VERSION"), env!("SIMBA_COMMIT")));
     log::flush();
     signals::die_if_interrupted(code);
     code

@@ -1,5 +1,5 @@
 //! The command `simba`.
 
 fn main() -> std::process::ExitCode {
-    simba_cli::main_with_version(simba_commit::version!())
+    simba_cli::main()
 }

@@ -78,3 +78,4 @@ mod supervisors;
 mod terminal;
 mod units;
 mod verbs;
+mod version;

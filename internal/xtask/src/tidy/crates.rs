@@ -22,7 +22,7 @@ fn may_use(user: &str, used: &str) -> bool {
 
         // These have no rules of ownership, so they reach the engine only through the library.
         "axum" => &["lease"],
-        "cli" => &["lease", "axum", "commit", "tck"],
+        "cli" => &["lease", "axum", "tck"],
         "python" => &["lease", "parse", "sql", "connect"],
         "sqlx" => &["lease", "backend", "sql"],
 
