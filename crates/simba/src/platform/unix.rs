@@ -1,4 +1,5 @@
-//! What the client needs from Linux, macOS and other Unix systems. The clock is in [`simba_connect::platform`].
+//! What the client needs from Linux, macOS and other Unix systems. The clock is in
+//! [`simba_connect::platform`].
 
 use std::io;
 
