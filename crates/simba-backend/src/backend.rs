@@ -1,12 +1,11 @@
 //! The calls that a backend implements.
 
 use crate::{
-    AcquireReport, Acquired, Capabilities, Claim, Claimed, Claims, Effect, Examination, Failure, FailureKind,
-    FencingToken, Forced, ForgetQuery, Forgotten, Grant, GuardedClaim, HintSink, Identity, IfRecords,
-    InspectQuery, Inspection, KeepAlive, LeaseName, LeaseQuery, Listing, MissingAdditions, MissingObjects,
-    Opened, Owner, PlannedInstant, Profile, RecordKind, RecordPage, RecordQuery, RecordVersion, RecordWrite,
-    ReleaseReport, Released, Repeat, Schema, SchemaState, SessionId, StoreId, Turnstile, Version, batch,
-    record::unsupported,
+    AcquireReport, ClaimRequest, Claimed, Claims, Effect, Examination, Failure, FailureKind, FencingToken,
+    Forced, ForgetQuery, Forgotten, Grant, HintSink, Identity, KeepAlive, LeaseName, LeaseQuery, Listing,
+    MissingAdditions, MissingObjects, Opened, Owner, PlannedInstant, Profile, RecordKind, RecordPage,
+    RecordQuery, RecordVersion, RecordWrite, ReleaseReport, Schema, SchemaState, SessionId, StoreId,
+    Turnstile, Version, batch,
 };
 use alloc::sync::Arc;
 use core::{fmt, future::Future, time::Duration};
@@ -24,20 +23,8 @@ pub type Blockers = alloc::vec::Vec<crate::Finding>;
 /// The caller may drop each future at any await point. The call then counts as failed with
 /// [`Effect::Unknown`](crate::Effect::Unknown), and the next call needs a clean connection.
 pub trait Backend: fmt::Debug + Send + Sync + 'static {
-    /// What this store can do. The value never changes.
-    fn capabilities(&self) -> Capabilities;
-
-    /// All that this store can do, and its limits. Simba reads only this. The default collects
-    /// [`capabilities`](Self::capabilities), [`keeps_queues`](Self::keeps_queues),
-    /// [`overlaps_from`](Self::overlaps_from) and [`raises_tokens`](Self::raises_tokens).
-    fn profile(&self) -> Profile {
-        Profile::collected(
-            self.capabilities(),
-            self.keeps_queues(),
-            self.overlaps_from(),
-            self.raises_tokens(),
-        )
-    }
+    /// What this store can do, and its limits.
+    fn profile(&self) -> Profile;
 
     /// Opens a new session that expires `lease` after its last keep-alive.
     ///
@@ -75,64 +62,26 @@ pub trait Backend: fmt::Debug + Send + Sync + 'static {
         core::future::ready(Ok(()))
     }
 
-    /// Tries to acquire each of `names`.
+    /// Tries to acquire each of `names`. If the store keeps queues (C17), the session joins the queue of each
+    /// lease that it is refused, except those in `once`, for which it does not wait.
+    ///
+    /// The store may read the [last claim](Self::claims_of) of each of `claims` in the same round trip,
+    /// because semaphores keep their counts there. Report a claim only if the store has certainly read it
+    /// **after** all grants in the reply, except those of keyed locks, were visible to other sessions. The
+    /// order in which two requests were sent does not prove that. The client reads a missing claim with
+    /// another call.
     ///
     /// # Errors
-    /// A [`Failure`] of the whole call. A lease that another session owns is a reply, not a failure.
+    /// A [`Failure`] of the whole call. A lease that another session owns is a reply, not a failure. A read
+    /// that fails or blocks should not fail the acquire.
     fn acquire(
-        &self,
-        session: SessionId,
-        names: &[LeaseName],
-        limit: Duration,
-    ) -> impl Future<Output = Result<Acquired, Failure>> + Send;
-
-    /// The size from which a batch does not wait for the call before it. With `None`, the default, every
-    /// batch waits and grows meanwhile. That suits a store that commits each call to a disk.
-    fn overlaps_from(&self) -> Option<usize> {
-        None
-    }
-
-    /// Whether this store keeps queues (C17).
-    fn keeps_queues(&self) -> bool {
-        false
-    }
-
-    /// Like [`acquire`](Self::acquire). The session also joins the queue of each lease that it is refused
-    /// (C17), except those in `once`, for which it does not wait. A store without queues keeps this default.
-    ///
-    /// # Errors
-    /// As for [`acquire`](Self::acquire).
-    fn acquire_or_queue(
-        &self,
-        session: SessionId,
-        names: &[LeaseName],
-        once: &[LeaseName],
-        limit: Duration,
-    ) -> impl Future<Output = Result<Acquired, Failure>> + Send {
-        let _unused = once;
-        self.acquire(session, names, limit)
-    }
-
-    /// Like [`acquire_or_queue`](Self::acquire_or_queue), and reads the [last claim](Self::last_claim) of
-    /// each of `claims` in the same round trip. Semaphores keep their counts there.
-    ///
-    /// Report a claim only if the store has certainly read it **after** all grants in the reply, except those
-    /// of keyed locks, were visible to other sessions. The order in which two requests were sent does not
-    /// prove that. The default reports none, and the client reads a missing one with another call.
-    ///
-    /// # Errors
-    /// As for [`acquire`](Self::acquire). A read that fails or blocks should not fail the acquire.
-    fn acquire_and_read(
         &self,
         session: SessionId,
         names: &[LeaseName],
         once: &[LeaseName],
         claims: &[LeaseName],
         limit: Duration,
-    ) -> impl Future<Output = Result<AcquireReport, Failure>> + Send {
-        let _unused = claims;
-        async move { self.acquire_or_queue(session, names, once, limit).await.map(AcquireReport::from) }
-    }
+    ) -> impl Future<Output = Result<AcquireReport, Failure>> + Send;
 
     /// Takes a session out of the queues of `names`. If it was its turn, the store notifies the next waiter.
     ///
@@ -156,6 +105,10 @@ pub trait Backend: fmt::Debug + Send + Sync + 'static {
 
     /// Frees each of `grants` that `session` still owns with that token.
     ///
+    /// The store may report the grants that the session had lost before, so that the client can tell the
+    /// holder of a lock. A backend that sends the request a second time must report none, because the first
+    /// may have freed them.
+    ///
     /// # Errors
     /// A [`Failure`] of the whole call.
     fn release(
@@ -163,23 +116,7 @@ pub trait Backend: fmt::Debug + Send + Sync + 'static {
         session: SessionId,
         grants: &[Grant],
         limit: Duration,
-    ) -> impl Future<Output = Result<Released, Failure>> + Send;
-
-    /// Like [`release`](Self::release), and reports which grants the session had lost before. The client
-    /// calls this one, to tell the holder of a lock. The default reports none.
-    ///
-    /// A backend that sends the request a second time must report none: the first may have freed them.
-    ///
-    /// # Errors
-    /// A [`Failure`] of the whole call.
-    fn release_and_report(
-        &self,
-        session: SessionId,
-        grants: &[Grant],
-        limit: Duration,
-    ) -> impl Future<Output = Result<ReleaseReport, Failure>> + Send {
-        async move { self.release(session, grants, limit).await.map(ReleaseReport::from) }
-    }
+    ) -> impl Future<Output = Result<ReleaseReport, Failure>> + Send;
 
     /// Ends a session and frees all its leases at once. Closing a session that is over changes nothing.
     ///
@@ -187,15 +124,16 @@ pub trait Backend: fmt::Debug + Send + Sync + 'static {
     /// A [`Failure`].
     fn close(&self, session: SessionId, limit: Duration) -> impl Future<Output = Result<(), Failure>> + Send;
 
-    /// Lists leases for operators. Needs no session and changes nothing.
+    /// Lists leases. Needs no session. A store with [observed expiry](crate::Expiry::Observed) must report
+    /// the [expiring](Listing::expiring) ones, because semaphores and groups rely on them after a resize.
     ///
     /// # Errors
     /// A [`Failure`].
-    fn inspect(
+    fn list_leases(
         &self,
-        query: &InspectQuery,
+        query: &LeaseQuery,
         limit: Duration,
-    ) -> impl Future<Output = Result<Inspection, Failure>> + Send;
+    ) -> impl Future<Output = Result<Listing, Failure>> + Send;
 
     /// Frees a lease of any owner, for an operator. Needs no session.
     ///
@@ -223,11 +161,6 @@ pub trait Backend: fmt::Debug + Send + Sync + 'static {
         limit: Duration,
     ) -> impl Future<Output = Result<bool, Failure>> + Send;
 
-    /// Whether this store can [raise tokens](Self::raise_token).
-    fn raises_tokens(&self) -> bool {
-        false
-    }
-
     /// Raises the token of a lease, after the store has lost data. Each later term gets a token above
     /// `above`. Returns the record's token after that. Needs no session.
     ///
@@ -244,21 +177,6 @@ pub trait Backend: fmt::Debug + Send + Sync + 'static {
     ) -> impl Future<Output = Result<FencingToken, Failure>> + Send {
         let _unused = (name, above, limit);
         core::future::ready(Err(cannot_raise()))
-    }
-
-    /// As [`inspect`](Self::inspect), with the leases that are [expiring](Listing::expiring). A store with
-    /// [observed expiry](crate::Expiry::Observed) must implement it: semaphores and groups rely on it after a
-    /// resize.
-    ///
-    /// # Errors
-    /// A [`Failure`]. The default implementation calls `inspect`.
-    fn list_leases(
-        &self,
-        query: &LeaseQuery,
-        limit: Duration,
-    ) -> impl Future<Output = Result<Listing, Failure>> + Send {
-        let page = self.inspect(&query.names, limit);
-        async { page.await.map(Listing::from) }
     }
 
     /// Describes the transactions of former owners that keep anybody from acquiring `lease`. Without a lease,
@@ -293,9 +211,9 @@ pub trait Backend: fmt::Debug + Send + Sync + 'static {
         core::future::ready(Err(cannot_forget()))
     }
 
-    /// Claims a scheduled time of a schedule before its run, so that no other term runs it too. The schedule
-    /// has the name of the lease in `grant`. The store checks the ownership of the lease and the last claim
-    /// in one atomic step (C14).
+    /// Claims a scheduled time of a schedule before its run, so that no other term runs it too. The store
+    /// checks the ownership of the lease, the last claim (C14) and the pause (C19) in one atomic step. If the
+    /// pause has another version than the request names, it returns `None` and claims nothing.
     ///
     /// # Errors
     /// A [`Failure`]. If its effect is unknown, the caller may repeat the claim. The store grants it again if
@@ -303,11 +221,9 @@ pub trait Backend: fmt::Debug + Send + Sync + 'static {
     fn claim(
         &self,
         session: SessionId,
-        grant: &Grant,
-        planned: PlannedInstant,
-        repeat: Repeat,
+        claim: &ClaimRequest,
         limit: Duration,
-    ) -> impl Future<Output = Result<Claimed, Failure>> + Send;
+    ) -> impl Future<Output = Result<Option<Claimed>, Failure>> + Send;
 
     /// Records the end of a run, if its scheduled time is still the last one claimed, and by this token.
     /// Returns whether the record now says so. Needs no session, because a run stays finished after its term.
@@ -321,33 +237,8 @@ pub trait Backend: fmt::Debug + Send + Sync + 'static {
         limit: Duration,
     ) -> impl Future<Output = Result<bool, Failure>> + Send;
 
-    /// Returns the last claim of a schedule, if there is one. Changes nothing.
-    ///
-    /// # Errors
-    /// A [`Failure`].
-    fn last_claim(
-        &self,
-        name: &LeaseName,
-        limit: Duration,
-    ) -> impl Future<Output = Result<Option<Claim>, Failure>> + Send;
-
-    /// Returns a page of records in the order of their names (C19). Only the last page is shorter than the
-    /// query's limit. Needs no session. A store without records keeps this default, and those of the next two
-    /// calls.
-    ///
-    /// # Errors
-    /// A [`Failure`].
-    fn read_records(
-        &self,
-        query: &RecordQuery,
-        limit: Duration,
-    ) -> impl Future<Output = Result<IfRecords<RecordPage>, Failure>> + Send {
-        let _unused = (query, limit);
-        core::future::ready(Ok(unsupported()))
-    }
-
     /// Returns the last claims of those `names` that have one (C20). Simba passes one name, or up to the
-    /// store's [`read_batch`](Profile::read_batch). The default reads one after another.
+    /// store's [`read_batch`](Profile::read_batch). Changes nothing.
     ///
     /// # Errors
     /// A [`Failure`], also if only one of the claims is unreadable.
@@ -355,11 +246,21 @@ pub trait Backend: fmt::Debug + Send + Sync + 'static {
         &self,
         names: &[LeaseName],
         limit: Duration,
-    ) -> impl Future<Output = Result<Claims, Failure>> + Send {
-        batch::claims_one_by_one(names, move |name| self.last_claim(name, limit))
-    }
+    ) -> impl Future<Output = Result<Claims, Failure>> + Send;
+
+    /// Returns a page of records in the order of their names (C19). Only the last page is shorter than the
+    /// query's limit. Needs no session.
+    ///
+    /// # Errors
+    /// A [`Failure`].
+    fn read_records(
+        &self,
+        query: &RecordQuery,
+        limit: Duration,
+    ) -> impl Future<Output = Result<RecordPage, Failure>> + Send;
 
     /// Like [`claims_of`](Self::claims_of), for the records of one kind. They may come in any order.
+    /// The default reads one after another.
     ///
     /// # Errors
     /// A [`Failure`], also if only one of the records is unreadable.
@@ -368,7 +269,7 @@ pub trait Backend: fmt::Debug + Send + Sync + 'static {
         kind: RecordKind,
         names: &[LeaseName],
         limit: Duration,
-    ) -> impl Future<Output = Result<IfRecords<RecordPage>, Failure>> + Send {
+    ) -> impl Future<Output = Result<RecordPage, Failure>> + Send {
         batch::records_one_by_one(
             kind,
             names,
@@ -385,25 +286,7 @@ pub trait Backend: fmt::Debug + Send + Sync + 'static {
         &self,
         write: &RecordWrite,
         limit: Duration,
-    ) -> impl Future<Output = Result<IfRecords<Option<RecordVersion>>, Failure>> + Send {
-        let _unused = (write, limit);
-        core::future::ready(Ok(unsupported()))
-    }
-
-    /// Like [`claim`](Self::claim), unless the record has another version than the claim names. Then it
-    /// returns `None`, and claims nothing.
-    ///
-    /// # Errors
-    /// As for [`claim`](Self::claim).
-    fn claim_unless(
-        &self,
-        session: SessionId,
-        claim: &GuardedClaim,
-        limit: Duration,
-    ) -> impl Future<Output = Result<IfRecords<Option<Claimed>>, Failure>> + Send {
-        let _unused = (session, claim, limit);
-        core::future::ready(Ok(unsupported()))
-    }
+    ) -> impl Future<Output = Result<Option<RecordVersion>, Failure>> + Send;
 
     /// Measures the store, and looks for settings that weaken its promises. If it cannot find something out,
     /// it reports that too. It leaves no trace on the store.
@@ -490,21 +373,21 @@ pub trait Backend: fmt::Debug + Send + Sync + 'static {
 
     /// Reports releases until the caller drops the future. It returns only if it cannot continue. Then the
     /// caller starts it again, and may have missed releases. Called only if the backend claims
-    /// [`Capabilities::broadcast`] or [`Profile::polls_awaited`].
+    /// [`Profile::broadcast`] or [`Profile::polls_awaited`].
     fn watch(&self, sink: HintSink) -> impl Future<Output = Failure> + Send;
 }
 
-pub(crate) fn cannot_raise() -> Failure {
+fn cannot_raise() -> Failure {
     let text = "this store's backend cannot raise tokens; its author can implement Backend::raise_token";
     Failure::new(FailureKind::Unsuitable, Effect::None, text)
 }
 
-pub(crate) fn cannot_forget() -> Failure {
+fn cannot_forget() -> Failure {
     let text = "this store keeps the last token of each name, and cannot forget any; reuse a bounded set of names, such as order % 1000";
     Failure::new(FailureKind::Unsuitable, Effect::None, text)
 }
 
-pub(crate) fn cannot_replace_identity() -> Failure {
+fn cannot_replace_identity() -> Failure {
     let text =
         "this store's backend cannot change its identity; its author can implement Backend::replace_identity";
     Failure::new(FailureKind::Unsuitable, Effect::None, text)

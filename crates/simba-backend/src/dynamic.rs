@@ -3,25 +3,16 @@
 use alloc::{boxed::Box, sync::Arc};
 use core::{fmt, future::Future, pin::Pin, time::Duration};
 
-use crate::{Backend, Capabilities, Examination, Failure, HintSink, Profile, Schema, Turnstile};
+use crate::{Backend, Examination, Failure, HintSink, Profile, Schema, Turnstile};
 
 macro_rules! declare {
-    ($self:ident, $limit:ident; $($name:ident($($arg:ident: $type:ty),*) -> $reply:ty $(= $default:expr)?;)*) => {$(
-        declare!(@one $self, $limit, $name($($arg: $type),*) -> $reply $(= $default)?);
-    )*};
-    (@one $self:ident, $limit:ident, $name:ident($($arg:ident: $type:ty),*) -> $reply:ty) => {
+    ($self:ident, $limit:ident; $($name:ident($($arg:ident: $type:ty),*) -> $reply:ty;)*) => {$(
         fn $name<'a>(&'a $self, $($arg: $type,)* $limit: Duration) -> BoxFuture<'a, Result<$reply, Failure>>;
-    };
-    (@one $self:ident, $limit:ident, $name:ident($($arg:ident: $type:ty),*) -> $reply:ty = $default:expr) => {
-        fn $name<'a>(&'a $self, $($arg: $type,)* $limit: Duration) -> BoxFuture<'a, Result<$reply, Failure>> {
-            let _unused = ($($arg,)* $limit,);
-            Box::pin(async move { $default })
-        }
-    };
+    )*};
 }
 
 macro_rules! boxed {
-    ($self:ident, $limit:ident; $($name:ident($($arg:ident: $type:ty),*) -> $reply:ty $(= $default:expr)?;)*) => {$(
+    ($self:ident, $limit:ident; $($name:ident($($arg:ident: $type:ty),*) -> $reply:ty;)*) => {$(
         fn $name<'a>(&'a $self, $($arg: $type,)* $limit: Duration) -> BoxFuture<'a, Result<$reply, Failure>> {
             Box::pin(Backend::$name($self, $($arg,)* $limit))
         }
@@ -45,27 +36,8 @@ pub type BoxFuture<'a, T> = Pin<Box<dyn Future<Output = T> + Send + 'a>>;
 pub trait DynBackend: fmt::Debug + Send + Sync + 'static {
     crate::with_calls!([declare] 'a);
 
-    fn capabilities(&self) -> Capabilities;
-    fn profile(&self) -> Profile {
-        Profile::collected(
-            self.capabilities(),
-            self.keeps_queues(),
-            self.overlaps_from(),
-            self.raises_tokens(),
-        )
-    }
-    fn overlaps_from(&self) -> Option<usize> {
-        None
-    }
-    fn keeps_queues(&self) -> bool {
-        false
-    }
-    fn raises_tokens(&self) -> bool {
-        false
-    }
-    fn turnstile(&self) -> Option<Arc<dyn Turnstile>> {
-        None
-    }
+    fn profile(&self) -> Profile;
+    fn turnstile(&self) -> Option<Arc<dyn Turnstile>>;
     fn schema(&self) -> Option<Schema>;
     fn examine(&self, limit: Duration) -> BoxFuture<'_, Examination>;
     fn watch(&self, sink: HintSink) -> BoxFuture<'_, Failure>;

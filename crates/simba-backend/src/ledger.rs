@@ -1,6 +1,6 @@
 //! Claims: which planned instant of a schedule ran last.
 
-use crate::FencingToken;
+use crate::{FencingToken, Grant, RecordVersion};
 use core::{fmt, time::Duration};
 
 /// A scheduled time of a schedule, in milliseconds since the Unix epoch, up to the end of the year 9999.
@@ -113,4 +113,32 @@ pub enum Claimed {
     Refused(Claim),
     /// The session is over, or does not own the lease with that token. Nothing has changed.
     NotOwner,
+}
+
+/// A term's request to run a scheduled time.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct ClaimRequest {
+    /// The lease, whose name the schedule has, and the token of the term.
+    pub grant: Grant,
+    /// The scheduled time.
+    pub planned: PlannedInstant,
+    /// Whether an unfinished run may be claimed again.
+    pub repeat: Repeat,
+    /// The version that the schedule's [pause](crate::RecordKind::PAUSE) must have. With `None`, a pause does
+    /// not matter.
+    pub pause: Option<RecordVersion>,
+}
+
+impl ClaimRequest {
+    /// Creates a request.
+    #[must_use]
+    pub const fn new(
+        grant: Grant,
+        planned: PlannedInstant,
+        repeat: Repeat,
+        pause: Option<RecordVersion>,
+    ) -> Self {
+        Self { grant, planned, repeat, pause }
+    }
 }

@@ -64,9 +64,10 @@
 //!   keep-alives of other sessions that use keyed locks do. Only the [family's
 //!   record](LeaseName::family_record) stays. A raise of that record applies to all later grants of the
 //!   family. An inspection lists these names only if its prefix begins with [`LeaseName::KEYED`].
-//! * **C19 records.** A store may keep [records](Record), which survive as tokens do. A write replaces
+//! * **C19 records.** A store keeps [records](Record), which survive as tokens do. A write replaces
 //!   exactly the version that it names, in one atomic step, and a read sees every write that has returned.
-//!   The store decides a [guarded claim](GuardedClaim) and compares the record's version in one atomic step.
+//!   The store decides a claim and compares the version of its [pause](ClaimRequest::pause) in one atomic
+//!   step.
 //! * **C20 batched reads.** A read of many claims or records returns for each name what a single read would
 //!   have returned at some instant during the call. The instants may differ.
 //!
@@ -84,7 +85,6 @@ extern crate std;
 mod backend;
 mod batch;
 mod calls;
-mod capability;
 #[cfg(feature = "serde")]
 mod data;
 mod doctor;
@@ -101,6 +101,7 @@ mod latency;
 mod ledger;
 mod listing;
 mod name;
+mod profile;
 mod record;
 pub mod renewal;
 mod reply;
@@ -113,7 +114,6 @@ mod url;
 
 pub use backend::{Backend, Blockers};
 pub use batch::Claims;
-pub use capability::{Capabilities, Profile};
 pub use doctor::{Examination, Finding, Level, Survives, TokenPromise};
 pub use duration::{Exactly, Roughly};
 pub use dynamic::{BoxFuture, DynBackend};
@@ -124,13 +124,11 @@ pub use forget::{ForgetQuery, Forgotten};
 pub use hint::{Hint, HintSink, Turn};
 pub use identity::{Identity, IdentityState, StoreId, StoreIdError};
 pub use latency::Latency;
-pub use ledger::{Claim, Claimed, PlannedInstant, Repeat};
+pub use ledger::{Claim, ClaimRequest, Claimed, PlannedInstant, Repeat};
 pub use listing::{LeaseQuery, Listing};
 pub use name::{LeaseName, MAX_NAME, NameError, Namespace, NodeLabel};
-pub use record::{
-    GuardedClaim, IfRecords, NoRecords, Record, RecordError, RecordKind, RecordPage, RecordQuery,
-    RecordVersion, RecordWrite,
-};
+pub use profile::Profile;
+pub use record::{Record, RecordError, RecordKind, RecordPage, RecordQuery, RecordVersion, RecordWrite};
 pub use reply::{
     AcquireReport, Acquired, Forced, Grant, Held, HeldRecord, InspectQuery, Inspection, KeepAlive,
     LeaseRecord, Opened, Outcome, Owned, ReleaseReport, Released, Version, VersionStep,

@@ -51,3 +51,9 @@ impl From<Inspection> for Listing {
         Self { leases, expiring: Vec::new(), more }
     }
 }
+
+impl From<Listing> for Inspection {
+    fn from(Listing { leases, more, .. }: Listing) -> Self {
+        Self { leases, more }
+    }
+}

@@ -7,14 +7,15 @@
 use alloc::{format, string::String};
 use core::fmt;
 
-use crate::{FencingToken, Grant, InspectQuery, LeaseName, PlannedInstant, Repeat};
+use crate::{FencingToken, InspectQuery, LeaseName};
 
 /// What a record is about. A lease has at most one record of each kind.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct RecordKind(&'static str);
 
 impl RecordKind {
-    /// The pause of a schedule: the only kind on which Simba makes [claims depend](GuardedClaim).
+    /// The pause of a schedule: the only kind on which Simba makes [claims
+    /// depend](crate::ClaimRequest::pause).
     pub const PAUSE: Self = Self::new("pause");
 
     /// Creates a kind.
@@ -246,45 +247,3 @@ impl fmt::Display for RecordError {
 }
 
 impl core::error::Error for RecordError {}
-
-/// A claim that the store decides only if a record of its lease has the version that the caller has read.
-#[derive(Clone, Debug, PartialEq, Eq)]
-#[non_exhaustive]
-pub struct GuardedClaim {
-    /// The lease and the token of the term.
-    pub grant: Grant,
-    /// The scheduled time.
-    pub planned: PlannedInstant,
-    /// Whether an unfinished run may be claimed again.
-    pub repeat: Repeat,
-    /// The record's kind.
-    pub kind: RecordKind,
-    /// The version that the record must have.
-    pub version: RecordVersion,
-}
-
-impl GuardedClaim {
-    /// A claim that depends on this version of the schedule's [pause](RecordKind::PAUSE).
-    #[must_use]
-    pub const fn new(grant: Grant, planned: PlannedInstant, repeat: Repeat, version: RecordVersion) -> Self {
-        Self { grant, planned, repeat, kind: RecordKind::PAUSE, version }
-    }
-}
-
-/// The store keeps no records, or this user may not use them. Nothing has changed.
-///
-/// This is a reply, not a [`Failure`](crate::Failure): a schedule runs without records, but must not ignore a
-/// pause because a call failed.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct NoRecords {
-    /// What is missing, and what to do.
-    pub advice: String,
-}
-
-/// The reply of a store that may lack records.
-pub type IfRecords<T> = Result<T, NoRecords>;
-
-pub(crate) fn unsupported<T>() -> IfRecords<T> {
-    let advice = "this store's backend does not support records; its author can implement Backend::read_records, write_record and claim_unless";
-    Err(NoRecords { advice: advice.into() })
-}

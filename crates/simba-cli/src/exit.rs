@@ -116,7 +116,7 @@ impl From<simba::Error> for Exit {
                 USAGE,
                 "this store does not support keyed locks; remove --key and use a bounded set of names, or use another store",
             ),
-            simba::Error::NoRecords(_) | simba::Error::Record(_) => Self::new(UNAVAILABLE, error.to_string()),
+            simba::Error::Record(_) => Self::new(UNAVAILABLE, error.to_string()),
             simba::Error::StillLed { .. } => Self::new(BUSY, error.to_string()),
             simba::Error::SlotsDiffer { .. } => Self::new(CONFIG, error.to_string()),
             simba::Error::System { .. } => Self::new(INTERNAL, error.to_string()),

@@ -42,7 +42,10 @@ use parking_lot::Mutex;
 pub mod backend;
 pub mod fencing;
 pub mod rig;
+mod shortcuts;
 pub mod trouble;
+
+pub use shortcuts::Shortcuts;
 
 /// The result of a case: `Ok`, or what is wrong.
 pub type Verdict = Result<(), String>;

@@ -10,6 +10,7 @@ use std::{
     time::{Duration, Instant},
 };
 
+use crate::Shortcuts;
 use parking_lot::{Mutex, MutexGuard};
 use simba_backend::{
     Acquired, DynBackend, Failure, FailureKind, FencingToken, Grant, Hint, HintSink, KeepAlive, LeaseName,
@@ -91,7 +92,7 @@ impl Node {
     /// # Errors
     /// The failure of the call.
     pub fn take(&self, lease: &str, limit: Duration) -> Result<u64, Failure> {
-        match wait(self.store.acquire(self.session, &[name(lease)], limit))? {
+        match wait(self.store.try_acquire(self.session, &[name(lease)], limit))? {
             Acquired::Judged { outcomes, .. } => match outcomes.as_slice() {
                 [Outcome::Won { token }] => Ok(token.get()),
                 _ => Ok(0),
@@ -105,7 +106,7 @@ impl Node {
     /// # Errors
     /// The failure of the call.
     pub fn release(&self, lease: &str, token: u64, limit: Duration) -> Result<Released, Failure> {
-        wait(self.store.release(self.session, &[grant(lease, token)], limit))
+        wait(self.store.free(self.session, &[grant(lease, token)], limit))
     }
 }
 
@@ -183,7 +184,7 @@ pub fn give_up_acquires(node: &Node, times: u64) {
     wait(async {
         for n in 0..times {
             let after = Duration::from_micros(n * 137 % 4_000);
-            let acquire = node.store.acquire(node.session, &names, PLENTY);
+            let acquire = node.store.try_acquire(node.session, &names, PLENTY);
             // Some complete before that, which is fine.
             drop(tokio::time::timeout(after, acquire).await);
         }
@@ -209,7 +210,7 @@ pub fn rush(open: impl Fn() -> Arc<dyn DynBackend> + Sync, nodes: u64, rounds: u
             let begin = number * 17 + round * 29;
             let names: Vec<_> = (0..10).map(|n| name(&format!("rush-{}", (begin + n * step) % 50))).collect();
 
-            match wait(node.store.acquire(node.session, &names, PLENTY)) {
+            match wait(node.store.try_acquire(node.session, &names, PLENTY)) {
                 Ok(Acquired::Judged { outcomes, .. }) => {
                     let won = names.into_iter().zip(outcomes).filter_map(|(name, outcome)| match outcome {
                         Outcome::Won { token } => Some(Grant { name, token }),
@@ -217,7 +218,7 @@ pub fn rush(open: impl Fn() -> Arc<dyn DynBackend> + Sync, nodes: u64, rounds: u
                     });
                     let won: Vec<_> = won.collect();
                     // On a busy machine a reader may lock a row for longer than a release waits.
-                    let released = wait(node.store.release(node.session, &won, PLENTY)).err();
+                    let released = wait(node.store.free(node.session, &won, PLENTY)).err();
                     failures.extend(released.filter(|failure| !failure.message.contains("works under")));
                 }
                 Ok(Acquired::Expired) => panic!("expected a live session for node {number}, got Expired"),
@@ -228,7 +229,7 @@ pub fn rush(open: impl Fn() -> Arc<dyn DynBackend> + Sync, nodes: u64, rounds: u
                 let short = Duration::from_millis(30);
                 let left = wait(node.store.open(short, &owner(), PLENTY)).and_then(|left| {
                     let one = [name(&format!("rush-{}", begin % 50))];
-                    wait(node.store.acquire(left.session, &one, PLENTY))
+                    wait(node.store.try_acquire(left.session, &one, PLENTY))
                 });
                 // A short session may expire during its only call.
                 failures.extend(left.err().filter(|failure| !failure.message.contains("ran out")));

@@ -418,7 +418,7 @@ impl Options {
         let mut profile = simba_backend::Profile::default();
         profile.blocks_releases = self.kind() == Kind::Alone;
         profile.keeps_queues = self.queues > 0 && self.kind() == Kind::Alone;
-        profile.capabilities.broadcast = profile.keeps_queues || self.hints_lost < 1_000;
+        profile.broadcast = profile.keeps_queues || self.hints_lost < 1_000;
         profile
     }
 

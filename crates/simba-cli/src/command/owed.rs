@@ -22,11 +22,7 @@ use crate::{
 
 pub(super) fn list(settings: &Settings, args: &HistoryArgs, format: Format) -> Result<ExitCode, Exit> {
     let name = args.name.as_str();
-    let job = with_schedule(settings, &args.name, async |store| {
-        // Fails if the store keeps no history, where an empty list would mislead.
-        store.history(name).await?;
-        store.existing(name).await
-    })?;
+    let job = with_schedule(settings, &args.name, async |store| store.existing(name).await)?;
     if let Some(why) = why_unknown(&job) {
         return Err(Exit::new(UNAVAILABLE, why));
     }

@@ -86,7 +86,7 @@ impl Engine {
     pub(crate) const fn is_notified(&self) -> bool {
         let watch = &self.waiting.watch;
 
-        self.profile.capabilities.broadcast && !watch.is_unreliable && !watch.is_refused
+        self.profile.broadcast && !watch.is_unreliable && !watch.is_refused
     }
 
     /// Returns the pause. The first refusal may be that of a password which is just being replaced.

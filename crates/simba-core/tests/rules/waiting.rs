@@ -6,13 +6,13 @@ use simba_core::{ElectionId, Instant, Reply, Request, StartOptions, Visit, Wait,
 
 fn notifying() -> EngineRig {
     let mut profile = Profile::default();
-    profile.capabilities.broadcast = true;
+    profile.broadcast = true;
     EngineRig::on(&profile, false)
 }
 
 fn queueing() -> EngineRig {
     let mut profile = Profile::default();
-    profile.capabilities.broadcast = true;
+    profile.broadcast = true;
     profile.keeps_queues = true;
     EngineRig::on(&profile, false)
 }

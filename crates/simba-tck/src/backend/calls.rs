@@ -5,7 +5,7 @@ use std::{future::poll_fn, task::Poll, time::Duration};
 use simba_backend::{BoxFuture, Effect, Grant, Outcome};
 
 use super::{Case, LEASE, LIMIT, Node, Shared, case, name};
-use crate::{Verdict, ensure};
+use crate::{Shortcuts, Verdict, ensure};
 
 pub(crate) fn cases() -> Vec<Case> {
     vec![
@@ -45,7 +45,7 @@ async fn a_call_may_be_dropped_at_any_poll(store: Shared) -> Verdict {
     let a = Node::lasting(&store, "a").await?;
     for polls in [0, 1, 2, 3, 5, 10, 30, 100, 1_000, 3_000] {
         let names: Vec<_> = (0..20).map(|n| name(&format!("p{polls}-{n}"))).collect();
-        poll_and_drop(a.store.acquire(a.session, &names, LIMIT), polls).await;
+        poll_and_drop(a.store.try_acquire(a.session, &names, LIMIT), polls).await;
         is_clean(&a, &format!("an acquire dropped at poll {polls}")).await?;
 
         poll_and_drop(a.store.keep_alive(a.session, None, LIMIT), polls).await;
@@ -59,7 +59,7 @@ async fn a_call_may_be_dropped_at_any_poll(store: Shared) -> Verdict {
         let job = format!("job-{polls}");
         let token = b.win(&job).await?;
         let grants = [Grant { name: name(&job), token }];
-        poll_and_drop(b.store.release(b.session, &grants, LIMIT), polls).await;
+        poll_and_drop(b.store.free(b.session, &grants, LIMIT), polls).await;
 
         // The dropped release may or may not have had an effect. Repeating it frees the lease either way.
         let after = format!("after a release dropped at poll {polls}");
@@ -84,7 +84,7 @@ async fn a_call_without_time_left_ends_at_once(store: Shared) -> Verdict {
     for limit in [Duration::ZERO, Duration::from_nanos(1)] {
         let calls = tokio::time::timeout(DELAY, async {
             // This case does not check whether the calls have an effect.
-            drop(a.store.acquire(a.session, &names, limit).await);
+            drop(a.store.try_acquire(a.session, &names, limit).await);
             drop(a.store.keep_alive(a.session, None, limit).await);
         });
         ensure!(
@@ -107,7 +107,7 @@ async fn a_held_up_call_ends_at_its_limit(store: Shared) -> Verdict {
     let names = [name("second")];
     let late = |_| format!("a call with a limit of {limit:?} is not over {DELAY:?} later");
 
-    let acquired = tokio::time::timeout(limit + DELAY, a.store.acquire(a.session, &names, limit));
+    let acquired = tokio::time::timeout(limit + DELAY, a.store.try_acquire(a.session, &names, limit));
     let Err(failure) = acquired.await.map_err(late)? else {
         return Err("expected a failure from a stalled store, got an answer".into());
     };

@@ -3,7 +3,7 @@
 use simba_backend::{Examination, FencingToken, Forced, InspectQuery, KeepAlive, Level, Outcome, SessionId};
 
 use super::{Case, LEASE, LIMIT, Node, Shared, case, name};
-use crate::{Verdict, ensure, ensure_eq};
+use crate::{Shortcuts, Verdict, ensure, ensure_eq};
 
 pub(crate) fn cases() -> Vec<Case> {
     vec![

@@ -11,7 +11,7 @@ use std::{
 use simba_backend::{Acquired, Expiry, Grant, KeepAlive, Outcome, Owned, Released};
 
 use super::{Case, LEASE, LIMIT, Node, Shared, Store, case, name, owner};
-use crate::{Verdict, ensure};
+use crate::{Shortcuts, Verdict, ensure};
 
 pub(crate) fn cases() -> Vec<Case> {
     vec![

@@ -13,7 +13,7 @@ use simba_backend::{
 };
 
 use super::{Case, LEASE, LIMIT, Node, Shared, Store, case, eventually, name};
-use crate::{Verdict, ensure, ensure_eq};
+use crate::{Shortcuts, Verdict, ensure, ensure_eq};
 
 pub(crate) fn cases() -> Vec<Case> {
     let keyed = |store: &dyn Store| store.handle().profile().keyed_locks;

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use simba_backend::{Claim, Claimed, Claims, FencingToken, Forced, Grant, PlannedInstant, Repeat};
 
 use super::{Case, LEASE, LIMIT, Node, Shared, case, full_batches, name, reopens};
-use crate::{Verdict, ensure, ensure_eq};
+use crate::{Shortcuts, Verdict, ensure, ensure_eq};
 
 pub(crate) fn cases() -> Vec<Case> {
     vec![
@@ -43,7 +43,7 @@ impl Node {
         planned: PlannedInstant,
         repeat: Repeat,
     ) -> Result<Claimed, String> {
-        let claimed = self.store.claim(self.session, &grant(text, token), planned, repeat, LIMIT).await;
+        let claimed = self.store.claim_time(self.session, &grant(text, token), planned, repeat, LIMIT).await;
         claimed.map_err(|e| format!("claim: {e}"))
     }
 

@@ -25,7 +25,7 @@ use simba_backend::{
     Released, SessionId, Version, VersionStep,
 };
 
-use crate::{Judged, Ready, Verdict, conclude, ensure, runtime};
+use crate::{Judged, Ready, Shortcuts, Verdict, conclude, ensure, runtime};
 
 /// A fresh, empty store for one case of the suite.
 pub trait Store: Send + Sync {
@@ -92,7 +92,7 @@ macro_rules! case {
     };
     ($clause:literal, $name:ident, if $capability:ident) => {
         $crate::backend::Case {
-            concerns: |store| store.handle().profile().capabilities.$capability,
+            concerns: |store| store.handle().profile().$capability,
             ..case!($clause, $name)
         }
     };
@@ -319,7 +319,7 @@ impl Node {
 
     /// Releases all `grants`, and returns by how much the version rose. The session must be alive.
     pub(crate) async fn release_all(&self, grants: &[Grant]) -> Result<u64, String> {
-        let released = self.store.release(self.session, grants, LIMIT).await;
+        let released = self.store.free(self.session, grants, LIMIT).await;
         let step = released
             .map_err(|e| format!("release: {e}"))?
             .step
@@ -340,7 +340,7 @@ impl Node {
     }
 
     pub(crate) async fn acquire_all(&self, names: &[LeaseName]) -> Result<Acquired, String> {
-        self.store.acquire(self.session, names, LIMIT).await.map_err(|e| format!("acquire: {e}"))
+        self.store.try_acquire(self.session, names, LIMIT).await.map_err(|e| format!("acquire: {e}"))
     }
 
     /// The outcome for one name.
@@ -367,7 +367,7 @@ impl Node {
 
     pub(crate) async fn release(&self, text: &str, token: FencingToken) -> Result<Released, String> {
         let grants = [Grant { name: name(text), token }];
-        self.store.release(self.session, &grants, LIMIT).await.map_err(|e| format!("release: {e}"))
+        self.store.free(self.session, &grants, LIMIT).await.map_err(|e| format!("release: {e}"))
     }
 
     pub(crate) async fn keep_alive(&self, known: Option<Version>) -> Result<KeepAlive, String> {

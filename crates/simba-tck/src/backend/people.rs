@@ -8,7 +8,7 @@ use super::{
     Case, LEASE, LIMIT, Node, Shared, case, eventually, name, owner,
     text::{Heard, is_on, sink, taken},
 };
-use crate::{Verdict, ensure};
+use crate::{Shortcuts, Verdict, ensure};
 
 pub(crate) fn cases() -> Vec<Case> {
     vec![

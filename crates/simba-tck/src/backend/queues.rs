@@ -7,7 +7,7 @@ use simba_backend::{Acquired, FencingToken, Grant, Hint, HintSink, LeaseName, Ou
 use tokio::task::JoinHandle;
 
 use super::{Case, LIMIT, Node, Shared, Store, case, eventually, name};
-use crate::{Verdict, ensure, rig::now};
+use crate::{Shortcuts, Verdict, ensure, rig::now};
 
 pub(crate) fn cases() -> Vec<Case> {
     let queues = |store: &dyn Store| store.handle().profile().keeps_queues;
@@ -310,7 +310,7 @@ async fn a_late_release_calls_nobody(store: Shared) -> Verdict {
     first.is_called(Duration::ZERO).await?;
     let current: FencingToken = first.wins().await?;
     let grants: [Grant; 2] = [Grant { name: name("job"), token }, other];
-    owner.store.release(owner.session, &grants, LIMIT).await.map_err(|e| format!("release: {e}"))?;
+    owner.store.free(owner.session, &grants, LIMIT).await.map_err(|e| format!("release: {e}"))?;
     let_a_turn_pass(&store).await;
     next.turns.lock().clear();
     first.node.release("job", current).await?;

@@ -3,37 +3,27 @@
 use std::sync::Arc;
 
 use simba_backend::{
-    Claimed, DynBackend, Failure, FencingToken, Grant, GuardedClaim, IfRecords, InspectQuery, PlannedInstant,
-    Record, RecordKind, RecordQuery, RecordVersion, RecordWrite, Repeat,
+    ClaimRequest, Claimed, DynBackend, Failure, FencingToken, Grant, InspectQuery, PlannedInstant, Record,
+    RecordKind, RecordQuery, RecordVersion, RecordWrite, Repeat,
 };
 
-use super::{Case, LIMIT, Node, Shared, Store, case, full_batches, name, reopens};
-use crate::{Verdict, ensure, ensure_eq, runtime};
+use super::{Case, LIMIT, Node, Shared, case, full_batches, name, reopens};
+use crate::{Shortcuts, Verdict, ensure, ensure_eq};
 
 pub(crate) fn cases() -> Vec<Case> {
     vec![
-        case!("C19", a_write_replaces_only_its_version, where keeps_records),
-        case!("C19", a_record_comes_back_as_it_was_written, where keeps_records),
-        case!("C19", records_are_listed_by_kind_and_name, where keeps_records),
-        case!("C19", of_writers_that_race_one_wins, where keeps_records),
-        case!("C19", a_guarded_claim_needs_the_version_and_the_lease, where keeps_records),
-        case!("C19", no_claim_follows_a_write_that_has_returned, where keeps_records),
-        case!("C19", a_record_survives_a_restart, where |store| keeps_records(store) && reopens(store)),
-        case!("C20", a_batch_has_the_records_of_its_kind_and_names, where keeps_records),
+        case!("C19", a_write_replaces_only_its_version),
+        case!("C19", a_record_comes_back_as_it_was_written),
+        case!("C19", records_are_listed_by_kind_and_name),
+        case!("C19", of_writers_that_race_one_wins),
+        case!("C19", a_guarded_claim_needs_the_version_and_the_lease),
+        case!("C19", no_claim_follows_a_write_that_has_returned),
+        case!("C19", a_record_survives_a_restart, where reopens),
+        case!("C20", a_batch_has_the_records_of_its_kind_and_names),
     ]
 }
 
 const NOTE: RecordKind = RecordKind::new("note");
-
-/// Only a store that says so has no records. Any failure is for the cases to report.
-fn keeps_records(store: &dyn Store) -> bool {
-    let handle = store.handle();
-    let ask = async move {
-        drop(handle.apply_schema(LIMIT).await);
-        handle.read_records(&RecordQuery::one(NOTE, &name("any")), LIMIT).await
-    };
-    !runtime().is_ok_and(|runtime| matches!(runtime.block_on(ask), Ok(Err(_))))
-}
 
 /// A session on a store that has its table for records.
 async fn node(store: &Shared, label: &str) -> Result<Node, String> {
@@ -43,8 +33,8 @@ async fn node(store: &Shared, label: &str) -> Result<Node, String> {
     Ok(node)
 }
 
-fn reply<T>(what: &str, reply: Result<IfRecords<T>, Failure>) -> Result<T, String> {
-    reply.map_err(|e| format!("{what}: {e}"))?.map_err(|missing| format!("{what}: {}", missing.advice))
+fn reply<T>(what: &str, reply: Result<T, Failure>) -> Result<T, String> {
+    reply.map_err(|e| format!("{what}: {e}"))
 }
 
 async fn read(store: &dyn DynBackend, kind: RecordKind, lease: &str) -> Result<Option<Record>, String> {
@@ -190,13 +180,13 @@ async fn claim(
     read: Option<&Record>,
 ) -> Result<Option<Claimed>, String> {
     let planned = PlannedInstant::from_millis(second * 1_000).unwrap_or(PlannedInstant::MAX);
-    let claim = GuardedClaim::new(
+    let claim = ClaimRequest::new(
         Grant { name: name("job"), token },
         planned,
         Repeat::Never,
-        RecordVersion::of(read),
+        Some(RecordVersion::of(read)),
     );
-    reply("claim_unless", node.store.claim_unless(node.session, &claim, LIMIT).await)
+    reply("claim", node.store.claim(node.session, &claim, LIMIT).await)
 }
 
 async fn claimed_second(store: &dyn DynBackend) -> Result<Option<u64>, String> {

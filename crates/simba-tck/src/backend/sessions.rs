@@ -5,7 +5,7 @@ use std::{collections::BTreeSet, time::Duration};
 use simba_backend::{Acquired, KeepAlive, Outcome, Released, SessionId};
 
 use super::{Case, LEASE, LIMIT, Node, Shared, case, name, owner, skip};
-use crate::{Verdict, ensure, ensure_eq, rig::now};
+use crate::{Shortcuts, Verdict, ensure, ensure_eq, rig::now};
 
 pub(crate) fn cases() -> Vec<Case> {
     vec![
@@ -194,7 +194,7 @@ async fn gets_nothing(node: &Node, other: &Node) -> Verdict {
     // The acquire wrote nothing: the names are free, and consecutive tokens start at the first one.
     let token = other.win("x").await?;
     ensure!(
-        !other.store.profile().capabilities.consecutive_tokens || token.get() == 1,
+        !other.store.profile().consecutive_tokens || token.get() == 1,
         "expected token 1, because a refused acquire uses none, got {token:?}"
     );
     Ok(())
@@ -274,7 +274,7 @@ async fn a_dropped_call_leaves_the_next_one_clean(store: Shared) -> Verdict {
     let a = Node::lasting(&store, "a").await?;
     let names = [name("job")];
     for _ in 0..50 {
-        let mut call = a.store.acquire(a.session, &names, LIMIT);
+        let mut call = a.store.try_acquire(a.session, &names, LIMIT);
         std::future::poll_fn(|cx| std::task::Poll::Ready(call.as_mut().poll(cx).is_ready())).await;
         drop(call);
         let mut call = a.store.keep_alive(a.session, None, LIMIT);

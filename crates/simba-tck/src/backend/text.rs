@@ -6,7 +6,7 @@ use parking_lot::Mutex;
 use simba_backend::{Hint, HintSink, InspectQuery, Inspection, LeaseName, NodeLabel, Owner};
 
 use super::{Case, LEASE, LIMIT, Node, Shared, case, eventually, name};
-use crate::{Verdict, ensure};
+use crate::{Shortcuts, Verdict, ensure};
 
 pub(crate) fn cases() -> Vec<Case> {
     vec![

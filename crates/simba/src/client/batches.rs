@@ -51,7 +51,7 @@ impl Inspector {
         let mut records = BTreeMap::new();
         for batch in names.chunks(self.record_batch()).map(<[_]>::to_vec) {
             let found =
-                self.call(async move |store, limit| store.records_of(kind, &batch, limit).await).await??;
+                self.call(async move |store, limit| store.records_of(kind, &batch, limit).await).await?;
             records.extend(found.into_iter().map(|record| (record.name.clone(), record)));
         }
         Ok(records)

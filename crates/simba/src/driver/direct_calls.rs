@@ -6,7 +6,7 @@
 //! first, and its time limit starts when it goes out.
 
 use simba_backend::{
-    Claimed, Claims, DynBackend, Effect, Failure, FailureKind, Grant, GuardedClaim, IfRecords, LeaseName,
+    ClaimRequest, Claimed, Claims, DynBackend, Effect, Failure, FailureKind, Grant, LeaseName,
     PlannedInstant, RecordKind, RecordPage, RecordVersion, RecordWrite, Repeat, SessionId,
 };
 use simba_core::call_queue::{End, Kind};
@@ -68,24 +68,17 @@ impl Shared {
         planned: PlannedInstant,
         repeat: Repeat,
     ) -> Result<Claimed, Failure> {
-        let limit = self.timing.renew();
-        let reply = self.call_as(Kind::Claim, limit, async move |store, session| match session {
-            Some(session) => store.claim(session, &grant, planned, repeat, limit).await,
-            // Without a session there is no lease either.
-            None => Ok(Claimed::NotOwner),
-        });
-        or_closed(reply.await)
+        let claimed = self.claim_unless_paused(ClaimRequest::new(grant, planned, repeat, None)).await?;
+        Ok(claimed.unwrap_or(Claimed::NotOwner))
     }
 
-    /// Returns `None` if the pause has another version. On a store without records, this is a plain claim.
-    pub(crate) async fn claim_unless_paused(&self, claim: GuardedClaim) -> Result<Option<Claimed>, Failure> {
+    /// Returns `None` if the pause has another version than the request names.
+    pub(crate) async fn claim_unless_paused(&self, claim: ClaimRequest) -> Result<Option<Claimed>, Failure> {
         let limit = self.timing.renew();
-        let reply = self.call_as(Kind::Claim, limit, async move |store, session| {
-            let Some(session) = session else { return Ok(Some(Claimed::NotOwner)) };
-            if let Ok(claimed) = store.claim_unless(session, &claim, limit).await? {
-                return Ok(claimed);
-            }
-            store.claim(session, &claim.grant, claim.planned, claim.repeat, limit).await.map(Some)
+        let reply = self.call_as(Kind::Claim, limit, async move |store, session| match session {
+            Some(session) => store.claim(session, &claim, limit).await,
+            // Without a session there is no lease either.
+            None => Ok(Some(Claimed::NotOwner)),
         });
         or_closed(reply.await)
     }
@@ -114,13 +107,10 @@ impl Shared {
         let reply = self.call_as(Kind::ReadRecords, limit, async move |store, _| {
             store.records_of(kind, &names, limit).await
         });
-        Ok(or_closed(reply.await)??)
+        Ok(or_closed(reply.await)?)
     }
 
-    pub(crate) async fn write_record(
-        &self,
-        write: RecordWrite,
-    ) -> Result<IfRecords<Option<RecordVersion>>, Error> {
+    pub(crate) async fn write_record(&self, write: RecordWrite) -> Result<Option<RecordVersion>, Error> {
         let limit = self.timing.renew();
         let reply = self
             .call_as(Kind::WriteRecord, limit, async move |store, _| store.write_record(&write, limit).await);

@@ -14,9 +14,7 @@
 //! If a batch fails, each of its callers reads alone. So an unreadable value affects no other name, and a
 //! link that is too slow for a batch still works.
 
-use simba_backend::{
-    Claim, Claims, DynBackend, Failure, IfRecords, LeaseName, Record, RecordKind, RecordPage, RecordQuery,
-};
+use simba_backend::{Claim, DynBackend, Failure, LeaseName, Record, RecordKind, RecordPage, RecordQuery};
 use simba_core::call_queue::{End, Kind};
 use std::{
     any::Any,
@@ -87,7 +85,7 @@ impl Shared {
         let limit = self.timing.renew();
         let max_names = self.store.read_batch.map_or(1, usize::from);
         let read = async move |store: Arc<dyn DynBackend>, names: Vec<LeaseName>| {
-            read_claims(&*store, &names, limit).await.map(Arc::new)
+            store.claims_of(&names, limit).await.map(Arc::new)
         };
 
         let claims = or_closed(self.read_named(Kind::ReadClaim, "claim", &name, max_names, read).await)?;
@@ -98,11 +96,11 @@ impl Shared {
         let limit = self.timing.renew();
         let max_names = record_batch(self.store.read_batch.map_or(1, usize::from));
         let read = async move |store: Arc<dyn DynBackend>, names: Vec<LeaseName>| {
-            Ok(read_records(&*store, kind, &names, limit).await?.map(Arc::new))
+            read_records(&*store, kind, &names, limit).await.map(Arc::new)
         };
 
         let reply = self.read_named(Kind::ReadRecords, kind.as_str(), name, max_names, read).await;
-        let records = reply.ok_or(Error::Closed)???;
+        let records = reply.ok_or(Error::Closed)??;
         Ok(records.iter().find(|record| record.name == *name).cloned())
     }
 
@@ -188,23 +186,12 @@ impl Shared {
     }
 }
 
-async fn read_claims(
-    store: &dyn DynBackend,
-    names: &[LeaseName],
-    limit: Duration,
-) -> Result<Claims, Failure> {
-    let [name] = names else { return store.claims_of(names, limit).await };
-
-    let claim = store.last_claim(name, limit).await?;
-    Ok(claim.map(|claim| (name.clone(), claim)).into_iter().collect())
-}
-
 async fn read_records(
     store: &dyn DynBackend,
     kind: RecordKind,
     names: &[LeaseName],
     limit: Duration,
-) -> Result<IfRecords<RecordPage>, Failure> {
+) -> Result<RecordPage, Failure> {
     match names {
         [name] => store.read_records(&RecordQuery::one(kind, name), limit).await,
         _ => store.records_of(kind, names, limit).await,

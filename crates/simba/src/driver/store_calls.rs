@@ -94,16 +94,14 @@ async fn call_store(
         }
         Request::Acquire { session, names } => {
             let counts = shared.wanted_counts(&names);
-            if counts.is_empty() {
-                return backend.acquire_or_queue(session, &names, once, limit).await.map(Reply::Acquired);
+            let report = backend.acquire(session, &names, once, &counts, limit).await?;
+            if !counts.is_empty() {
+                shared.deliver_counts(session, &names, &report);
             }
-
-            let report = backend.acquire_and_read(session, &names, once, &counts, limit).await?;
-            shared.deliver_counts(session, &names, &report);
             Reply::Acquired(report.acquired)
         }
         Request::Release(release) => {
-            let mut report = backend.release_and_report(release.session(), release.grants(), limit).await?;
+            let mut report = backend.release(release.session(), release.grants(), limit).await?;
             if !report.lost.is_empty() {
                 // Ahead of the reply, which completes the handovers.
                 shared.report(Input::LostGrants(take(&mut report.lost)));

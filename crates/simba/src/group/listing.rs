@@ -5,12 +5,7 @@ use simba_core::group::{record_name, slot_of};
 use std::collections::BTreeMap;
 
 use super::view::{GroupRecord, groups};
-use crate::{
-    client::{Inspector, or_none},
-    driver::StoredNumber,
-    error::Error,
-    metadata::count,
-};
+use crate::{client::Inspector, driver::StoredNumber, error::Error, metadata::count};
 
 /// Marks a retired group. It holds the group's [`generation`] at that time, so the next member ends the
 /// retirement without a write.
@@ -40,7 +35,7 @@ impl Inspector {
                 continue;
             }
             let lease = LeaseName::new(&record_name(name))?;
-            let retired = or_none(self.record(RETIRED, &lease).await)?;
+            let retired = self.record(RETIRED, &lease).await?;
             if retired.is_some_and(|record| record.text == generation.to_string()) {
                 continue;
             }
@@ -59,7 +54,7 @@ impl Inspector {
     /// and its number of partitions stay. Returns whether there is such a group.
     ///
     /// # Errors
-    /// [`Error::StillLed`] if it has a member, [`Error::NoRecords`], [`Error::Name`], and those of
+    /// [`Error::StillLed`] if it has a member, [`Error::Name`], and those of
     /// [`page`](Self::page).
     ///
     /// # Cancel safety

@@ -6,10 +6,7 @@ use simba_backend::{HeldRecord, LeaseName, LeaseRecord};
 use simba_core::placement::Offer;
 
 use super::board::{PAGE, PREFIX, page_of};
-use crate::{
-    client::{Inspector, or_none},
-    error::Error,
-};
+use crate::{client::Inspector, error::Error};
 
 /// A process that leads or stands by with a priority, or for a balanced schedule.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -43,7 +40,7 @@ impl Inspector {
 
         for marker in leases.iter().filter(|lease| lease.name.as_str().starts_with(PREFIX)) {
             let Some(held) = &marker.held else { continue };
-            let record = or_none(self.record(PAGE, &marker.name).await)?;
+            let record = self.record(PAGE, &marker.name).await?;
             let Some(page) = record.and_then(|record| page_of(marker, &record)) else { continue };
 
             for (Offer { priority, balance, is_ready, .. }, names) in page.offers {

@@ -17,7 +17,7 @@ use simba_parse::When;
 
 use super::stored::{history, journal::Journal};
 use crate::{
-    client::{Inspector, or_none},
+    client::Inspector,
     driver::counters::{Outcome, Times},
     error::Error,
     runtime::wait::lock,
@@ -143,7 +143,7 @@ impl MetricsSource {
             if holder > Some(own) || self.journal.reload().await?.plan.is_none_or(|plan| plan.token != own) {
                 return Ok(false);
             }
-            let pause = or_none(self.journal.read(RecordKind::PAUSE).await)?;
+            let pause = self.journal.read(RecordKind::PAUSE).await?;
             *lock(&self.pause) = history::pause(pause.as_ref());
 
             // A drained node makes no attempts, and a leader may record no plan. This read cannot share its

@@ -8,10 +8,7 @@ use super::{
     removals::note_removal,
     stored::history::{self, HISTORY},
 };
-use crate::{
-    client::{Inspector, or_none},
-    error::Error,
-};
+use crate::{client::Inspector, error::Error};
 
 impl Inspector {
     /// Removes a schedule that no node runs any more from [`schedules`](Self::schedules), and deletes its
@@ -25,7 +22,7 @@ impl Inspector {
     /// If you drop the future, the schedule may be retired. You can safely repeat the call.
     pub async fn retire_schedule(&self, name: &str) -> Result<(), Error> {
         let name = LeaseName::new(name)?;
-        let found = or_none(self.record(HISTORY, &name).await)?;
+        let found = self.record(HISTORY, &name).await?;
         let schedule = self.read_schedule(name.as_str(), ignore_unreadable).await?;
         let lease = self.who(name.as_str()).await?;
         if schedule.is_none() && history::parse(found.as_ref()).retired.is_none() {

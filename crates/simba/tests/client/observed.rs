@@ -9,7 +9,7 @@ use simba::Simba;
 use simba::backend::{Backend, Examination, Failure, SessionId};
 use simba::clock::{Clock, RuntimeClock};
 use simba_observed::{Content, Host, Listed, Object, ObjectStore, Observed, Revision};
-use simba_tck::rig::owner;
+use simba_tck::{Shortcuts, rig::owner};
 use std::{sync::Arc, time::Duration};
 use tokio::time::{Instant, sleep};
 
@@ -52,7 +52,7 @@ impl ObservedCluster {
     async fn crash_with(&self, lease: &str) -> SessionId {
         let crashed = self.backend();
         let session = crashed.open(secs(15), &owner(), secs(5)).await.unwrap().session;
-        crashed.acquire(session, &[name(lease)], secs(5)).await.unwrap();
+        crashed.try_acquire(session, &[name(lease)], secs(5)).await.unwrap();
         sleep(secs(20)).await;
         session
     }
@@ -116,7 +116,7 @@ async fn a_single_try_takes_over_from_a_crashed_owner_whatever_its_clock_says() 
         let cluster = ObservedCluster::new();
         let crashed = ObservedCluster { ahead, ..cluster.clone() }.backend();
         let session = crashed.open(secs(40), &owner(), secs(5)).await.unwrap().session;
-        crashed.acquire(session, &[name("job")], secs(5)).await.unwrap();
+        crashed.try_acquire(session, &[name("job")], secs(5)).await.unwrap();
         sleep(secs(3_600)).await;
         let (is_won, took) = cluster.try_once().await;
         assert!(is_won && (40..=41).contains(&took), "{is_won} after {took} s");
@@ -200,14 +200,16 @@ async fn an_unreadable_object_blocks_only_its_own_name() {
     let store = cluster.backend();
     let names = ["bad", "orphan", "good"].map(name);
     let session = store.open(secs(15), &owner(), secs(5)).await.unwrap().session;
-    let Acquired::Judged { outcomes, .. } = store.acquire(session, &names, secs(5)).await.unwrap() else {
+    let Acquired::Judged { outcomes, .. } = store.try_acquire(session, &names, secs(5)).await.unwrap() else {
         panic!("expired")
     };
     assert!(
         matches!(outcomes[..], [Outcome::Held(_), Outcome::Held(_), Outcome::Won { .. }]),
         "{outcomes:?}"
     );
-    assert!(store.acquire(session, &names[..1], secs(5)).await.unwrap_err().message.contains("lease/bad"));
+    assert!(
+        store.try_acquire(session, &names[..1], secs(5)).await.unwrap_err().message.contains("lease/bad")
+    );
     let inspector = cluster.client().inspect();
     assert_eq!(inspector.leases("").await.unwrap().len(), 2);
     assert!(inspector.who("bad").await.is_err(), "it is not free");

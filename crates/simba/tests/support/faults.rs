@@ -2,10 +2,9 @@
 
 use super::millis;
 use simba::backend::{
-    Acquired, Backend, Capabilities, Claim, Claimed, Claims, Effect, Failure, FailureKind, FencingToken,
-    Grant, GuardedClaim, HintSink, IfRecords, InspectQuery, Inspection, KeepAlive, LeaseName, Opened, Owner,
-    PlannedInstant, Profile, RecordKind, RecordPage, RecordQuery, RecordVersion, RecordWrite, Released,
-    Repeat, SessionId, Version,
+    AcquireReport, Backend, ClaimRequest, Claimed, Claims, Effect, Failure, FailureKind, FencingToken, Grant,
+    HintSink, KeepAlive, LeaseName, LeaseQuery, Listing, Opened, Owner, PlannedInstant, Profile, RecordKind,
+    RecordPage, RecordQuery, RecordVersion, RecordWrite, ReleaseReport, SessionId, Version,
 };
 use simba::memory::MemoryBackend;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
@@ -175,13 +174,11 @@ impl FaultStore {
 }
 
 impl Backend for FaultStore {
-    fn capabilities(&self) -> Capabilities {
-        self.inner.capabilities()
-    }
     fn profile(&self) -> Profile {
-        let mut profile = Profile::with_keyed_locks(self);
+        let mut profile = self.inner.profile();
+        profile.keeps_queues = false;
         profile.keyed_locks = false;
-        profile.read_batch = self.inner.profile().read_batch;
+        profile.raises_tokens = !self.cannot_raise.load(Ordering::SeqCst);
         profile
     }
     async fn open(&self, lease: Duration, owner: &Owner, limit: Duration) -> Result<Opened, Failure> {
@@ -203,26 +200,29 @@ impl Backend for FaultStore {
         &self,
         session: SessionId,
         names: &[LeaseName],
+        _once: &[LeaseName],
+        _claims: &[LeaseName],
         limit: Duration,
-    ) -> Result<Acquired, Failure> {
-        self.through(self.inner.acquire(session, names, limit)).await
+    ) -> Result<AcquireReport, Failure> {
+        self.through(self.inner.acquire(session, names, names, &[], limit)).await
     }
     async fn release(
         &self,
         session: SessionId,
         grants: &[Grant],
         limit: Duration,
-    ) -> Result<Released, Failure> {
-        self.through(self.inner.release(session, grants, limit)).await
+    ) -> Result<ReleaseReport, Failure> {
+        // Like a store that cannot tell which grants were lost.
+        Ok(self.through(self.inner.release(session, grants, limit)).await?.released.into())
     }
     async fn close(&self, session: SessionId, limit: Duration) -> Result<(), Failure> {
         self.through(self.inner.close(session, limit)).await
     }
-    async fn inspect(&self, query: &InspectQuery, limit: Duration) -> Result<Inspection, Failure> {
+    async fn list_leases(&self, query: &LeaseQuery, limit: Duration) -> Result<Listing, Failure> {
         if self.mode() == Mode::Blind {
             return Err(Failure::new(FailureKind::Busy, Effect::None, "no lists today"));
         }
-        let page = self.through(self.inner.inspect(query, limit)).await?;
+        let page = self.through(self.inner.list_leases(query, limit)).await?;
         self.listed.fetch_add(page.leases.len() as u64, Ordering::SeqCst);
         Ok(page)
     }
@@ -237,9 +237,6 @@ impl Backend for FaultStore {
     async fn evict(&self, session: SessionId, limit: Duration) -> Result<bool, Failure> {
         self.through(self.inner.evict(session, limit)).await
     }
-    fn raises_tokens(&self) -> bool {
-        self.inner.raises_tokens() && !self.cannot_raise.load(Ordering::SeqCst)
-    }
     async fn raise_token(
         &self,
         name: &LeaseName,
@@ -251,30 +248,23 @@ impl Backend for FaultStore {
     async fn claim(
         &self,
         session: SessionId,
-        grant: &Grant,
-        planned: PlannedInstant,
-        repeat: Repeat,
+        claim: &ClaimRequest,
         limit: Duration,
-    ) -> Result<Claimed, Failure> {
+    ) -> Result<Option<Claimed>, Failure> {
         if self.disowns.load(Ordering::SeqCst) {
-            return Ok(Claimed::NotOwner);
+            return Ok(Some(Claimed::NotOwner));
         }
-        let claimed = self.through(self.inner.claim(session, grant, planned, repeat, limit)).await;
+        if self.mode() == Mode::Unclaimed && claim.pause.is_some() {
+            return Err(Failure::new(FailureKind::Busy, Effect::None, "too many connections"));
+        }
+        let claimed = self.through(self.inner.claim(session, claim, limit)).await;
         self.after_claim.run();
         claimed
     }
     async fn finish(&self, grant: &Grant, planned: PlannedInstant, limit: Duration) -> Result<bool, Failure> {
         self.through(self.inner.finish(grant, planned, limit)).await
     }
-    async fn last_claim(&self, name: &LeaseName, limit: Duration) -> Result<Option<Claim>, Failure> {
-        self.check_ledger()?;
-        self.through(self.inner.last_claim(name, limit)).await
-    }
-    async fn read_records(
-        &self,
-        query: &RecordQuery,
-        limit: Duration,
-    ) -> Result<IfRecords<RecordPage>, Failure> {
+    async fn read_records(&self, query: &RecordQuery, limit: Duration) -> Result<RecordPage, Failure> {
         self.through(self.inner.read_records(query, limit)).await
     }
 
@@ -289,7 +279,7 @@ impl Backend for FaultStore {
         kind: RecordKind,
         names: &[LeaseName],
         limit: Duration,
-    ) -> Result<IfRecords<RecordPage>, Failure> {
+    ) -> Result<RecordPage, Failure> {
         self.check_batch(names)?;
         self.through(self.inner.records_of(kind, names, limit)).await
     }
@@ -298,7 +288,7 @@ impl Backend for FaultStore {
         &self,
         write: &RecordWrite,
         limit: Duration,
-    ) -> Result<IfRecords<Option<RecordVersion>>, Failure> {
+    ) -> Result<Option<RecordVersion>, Failure> {
         if self.mode() == Mode::RecordsDenied {
             self.denied_writes.fetch_add(1, Ordering::SeqCst);
             return Err(Failure::new(FailureKind::Denied, Effect::None, "the role may only read records"));
@@ -310,23 +300,6 @@ impl Backend for FaultStore {
             std::future::pending::<()>().await;
         }
         self.through(self.inner.write_record(write, limit)).await
-    }
-
-    async fn claim_unless(
-        &self,
-        session: SessionId,
-        claim: &GuardedClaim,
-        limit: Duration,
-    ) -> Result<IfRecords<Option<Claimed>>, Failure> {
-        if self.disowns.load(Ordering::SeqCst) {
-            return Ok(Ok(Some(Claimed::NotOwner)));
-        }
-        if self.mode() == Mode::Unclaimed {
-            return Err(Failure::new(FailureKind::Busy, Effect::None, "too many connections"));
-        }
-        let claimed = self.through(self.inner.claim_unless(session, claim, limit)).await;
-        self.after_claim.run();
-        claimed
     }
 
     async fn examine(&self, limit: Duration) -> simba_backend::Examination {

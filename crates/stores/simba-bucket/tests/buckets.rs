@@ -12,7 +12,7 @@ use simba_bucket::{Bucket, BucketBackend, BucketConfig, fence};
 use simba_observed::ObjectStore;
 use simba_services::{Azurite, Minio};
 use simba_tck::{
-    backend, failed,
+    Shortcuts, backend, failed,
     fencing::{self, FencedResource, Written},
     rig::{LEASE, PLENTY, now, owner, wait},
 };
@@ -128,7 +128,7 @@ fn thorough_on_minio_one_renewal_notices_the_loss_of_all_objects() {
     let win_all = |url: &str| {
         let backend = BucketBackend::new(bucket(url));
         let session = wait(backend.open(lease, &owner(), PLENTY)).unwrap().session;
-        wait(backend.acquire(session, &names, PLENTY)).unwrap();
+        wait(backend.try_acquire(session, &names, PLENTY)).unwrap();
         move || match wait(backend.keep_alive(session, None, PLENTY)).unwrap() {
             KeepAlive::Alive { owned: Owned::Listed { leases, .. }, .. } => leases.len(),
             other => panic!("{other:?}"),

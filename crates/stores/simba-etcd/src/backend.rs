@@ -12,11 +12,10 @@ use std::{
 };
 
 use simba_backend::{
-    Acquired, Backend, Capabilities, Claim, Claimed, Claims, Effect, Exactly, Examination, Failure,
-    FailureKind, FencingToken, Forced, Grant, GuardedClaim, HintSink, Identity, IfRecords, InspectQuery,
-    Inspection, KeepAlive, LeaseName, Opened, Owner, PlannedInstant, Profile, RecordKind, RecordPage,
-    RecordQuery, RecordVersion, RecordWrite, ReleaseReport, Released, Repeat, Schema, SessionId, StoreId,
-    Version,
+    AcquireReport, Acquired, Backend, ClaimRequest, Claimed, Claims, Effect, Exactly, Examination, Failure,
+    FailureKind, FencingToken, Forced, Grant, HintSink, Identity, KeepAlive, LeaseName, LeaseQuery, Listing,
+    Opened, Owner, PlannedInstant, Profile, RecordKind, RecordPage, RecordQuery, RecordVersion, RecordWrite,
+    ReleaseReport, Schema, SessionId, StoreId, Version,
 };
 use simba_connect::{
     Connector, Deadline, NameGuard, NameOrder, Pool, Retries, Retry, Stays, after_password, again_if_cut,
@@ -175,18 +174,16 @@ impl EtcdBackend {
 }
 
 impl Backend for EtcdBackend {
-    fn capabilities(&self) -> Capabilities {
-        Capabilities {
-            broadcast: self.config().broadcast,
-            // Tokens are revisions of the whole cluster.
-            consecutive_tokens: false,
-            // Each keep-alive looks at eight leases, so only an owner of few sees them at once.
-            sees_foreign_changes: true,
-        }
-    }
-
     fn profile(&self) -> Profile {
-        let mut profile = Profile::with_keyed_locks(self).batching_reads(READ_BATCH).pipelining(true);
+        // Tokens are not consecutive, because they are revisions of the whole cluster.
+        let mut profile = Profile::default().batching_reads(READ_BATCH);
+        profile.broadcast = self.config().broadcast;
+        profile.keeps_queues = self.config().broadcast;
+        // Each keep-alive looks at eight leases, so only an owner of few sees them at once.
+        profile.sees_foreign_changes = true;
+        profile.raises_tokens = true;
+        profile.keyed_locks = true;
+        profile.pipelines = true;
         // Other nodes may have `broadcast=off`, even if this one does not.
         profile.has_unqueued_waiters = true;
         profile
@@ -238,26 +235,16 @@ impl Backend for EtcdBackend {
         &self,
         session: SessionId,
         names: &[LeaseName],
-        limit: Duration,
-    ) -> Result<Acquired, Failure> {
-        self.acquire_as(session, names, AcquireMode::Tries(HashMap::new()), limit).await
-    }
-
-    fn keeps_queues(&self) -> bool {
-        self.config().broadcast
-    }
-
-    async fn acquire_or_queue(
-        &self,
-        session: SessionId,
-        names: &[LeaseName],
         once: &[LeaseName],
+        _claims: &[LeaseName],
         limit: Duration,
-    ) -> Result<Acquired, Failure> {
-        if !self.config().broadcast {
-            return self.acquire(session, names, limit).await;
-        }
-        self.acquire_as(session, names, AcquireMode::Waits(once.iter().collect()), limit).await
+    ) -> Result<AcquireReport, Failure> {
+        let mode = if self.config().broadcast {
+            AcquireMode::Waits(once.iter().collect())
+        } else {
+            AcquireMode::Tries(HashMap::new())
+        };
+        self.acquire_as(session, names, mode, limit).await.map(AcquireReport::from)
     }
 
     async fn leave_queues(
@@ -274,15 +261,6 @@ impl Backend for EtcdBackend {
     }
 
     async fn release(
-        &self,
-        session: SessionId,
-        grants: &[Grant],
-        limit: Duration,
-    ) -> Result<Released, Failure> {
-        Ok(Backend::release_and_report(self, session, grants, limit).await?.released)
-    }
-
-    async fn release_and_report(
         &self,
         session: SessionId,
         grants: &[Grant],
@@ -309,9 +287,11 @@ impl Backend for EtcdBackend {
         Ok(())
     }
 
-    async fn inspect(&self, query: &InspectQuery, limit: Duration) -> Result<Inspection, Failure> {
+    async fn list_leases(&self, query: &LeaseQuery, limit: Duration) -> Result<Listing, Failure> {
         let Inner { context, pool, .. } = &*self.0;
-        again_if_cut(limit, |limit| call(pool, limit, |client| admin::inspect(context, client, query))).await
+        again_if_cut(limit, |limit| call(pool, limit, |client| admin::inspect(context, client, &query.names)))
+            .await
+            .map(Listing::from)
     }
 
     async fn force_release(
@@ -333,10 +313,6 @@ impl Backend for EtcdBackend {
         Ok(lived)
     }
 
-    fn raises_tokens(&self) -> bool {
-        true
-    }
-
     async fn raise_token(
         &self,
         name: &LeaseName,
@@ -350,15 +326,12 @@ impl Backend for EtcdBackend {
     async fn claim(
         &self,
         session: SessionId,
-        grant: &Grant,
-        planned: PlannedInstant,
-        repeat: Repeat,
+        claim: &ClaimRequest,
         limit: Duration,
-    ) -> Result<Claimed, Failure> {
-        let Some(lease) = lease_of(session) else { return Ok(Claimed::NotOwner) };
+    ) -> Result<Option<Claimed>, Failure> {
+        let Some(lease) = lease_of(session) else { return Ok(Some(Claimed::NotOwner)) };
         let Inner { context, pool, .. } = &*self.0;
-        let claim = |client| ledger::claim(context, client, lease, grant, planned, repeat, None);
-        Ok(call(pool, limit, claim).await?.unwrap_or(Claimed::NotOwner))
+        call(pool, limit, |client| ledger::claim(context, client, lease, claim)).await
     }
 
     async fn finish(&self, grant: &Grant, planned: PlannedInstant, limit: Duration) -> Result<bool, Failure> {
@@ -367,21 +340,9 @@ impl Backend for EtcdBackend {
         again_if_cut(limit, call).await
     }
 
-    async fn last_claim(&self, name: &LeaseName, limit: Duration) -> Result<Option<Claim>, Failure> {
+    async fn read_records(&self, query: &RecordQuery, limit: Duration) -> Result<RecordPage, Failure> {
         let Inner { context, pool, .. } = &*self.0;
-        again_if_cut(limit, |limit| call(pool, limit, |client| ledger::last_claim(context, client, name)))
-            .await
-    }
-
-    async fn read_records(
-        &self,
-        query: &RecordQuery,
-        limit: Duration,
-    ) -> Result<IfRecords<RecordPage>, Failure> {
-        let Inner { context, pool, .. } = &*self.0;
-        again_if_cut(limit, |limit| call(pool, limit, |client| versioned::read(context, client, query)))
-            .await
-            .map(Ok)
+        again_if_cut(limit, |limit| call(pool, limit, |client| versioned::read(context, client, query))).await
     }
 
     async fn claims_of(&self, names: &[LeaseName], limit: Duration) -> Result<Claims, Failure> {
@@ -395,33 +356,19 @@ impl Backend for EtcdBackend {
         kind: RecordKind,
         names: &[LeaseName],
         limit: Duration,
-    ) -> Result<IfRecords<RecordPage>, Failure> {
+    ) -> Result<RecordPage, Failure> {
         let Inner { context, pool, .. } = &*self.0;
         let read = |limit| call(pool, limit, |client| versioned::read_named(context, client, kind, names));
-        again_if_cut(limit, read).await.map(Ok)
+        again_if_cut(limit, read).await
     }
 
     async fn write_record(
         &self,
         write: &RecordWrite,
         limit: Duration,
-    ) -> Result<IfRecords<Option<RecordVersion>>, Failure> {
+    ) -> Result<Option<RecordVersion>, Failure> {
         let Inner { context, pool, .. } = &*self.0;
-        call(pool, limit, |client| versioned::write(context, client, write)).await.map(Ok)
-    }
-
-    async fn claim_unless(
-        &self,
-        session: SessionId,
-        claim: &GuardedClaim,
-        limit: Duration,
-    ) -> Result<IfRecords<Option<Claimed>>, Failure> {
-        let Some(lease) = lease_of(session) else { return Ok(Ok(Some(Claimed::NotOwner))) };
-        let Inner { context, pool, .. } = &*self.0;
-        let guard = Some((claim.kind, claim.version));
-        let claim =
-            |client| ledger::claim(context, client, lease, &claim.grant, claim.planned, claim.repeat, guard);
-        call(pool, limit, claim).await.map(Ok)
+        call(pool, limit, |client| versioned::write(context, client, write)).await
     }
 
     async fn examine(&self, limit: Duration) -> Examination {

@@ -1,8 +1,6 @@
 //! The fire ledger: the transaction of a claim compares the last claim.
 
-use simba_backend::{
-    Claim, Claimed, Claims, Grant, LeaseName, PlannedInstant, RecordKind, RecordVersion, Repeat,
-};
+use simba_backend::{Claim, ClaimRequest, Claimed, Claims, Grant, LeaseName, PlannedInstant, RecordKind};
 use simba_connect::{Era, read_claim, write_claim};
 
 use crate::{
@@ -16,13 +14,11 @@ pub(crate) async fn claim(
     context: &Context,
     mut client: Client,
     lease: i64,
-    grant: &Grant,
-    planned: PlannedInstant,
-    repeat: Repeat,
-    guard: Option<(RecordKind, RecordVersion)>,
+    request: &ClaimRequest,
 ) -> Result<Option<Claimed>, Fault> {
-    let guard = guard.map(|(kind, version)| {
-        (context.layout.versioned(kind, grant.name.as_str()), version.0.cast_signed())
+    let ClaimRequest { ref grant, planned, repeat, pause, .. } = *request;
+    let guard = pause.map(|version| {
+        (context.layout.versioned(RecordKind::PAUSE, grant.name.as_str()), version.0.cast_signed())
     });
     let layout = &context.layout;
     let began = Era::transaction(grant.token);
@@ -103,14 +99,6 @@ pub(crate) async fn finish(
             return Ok(true);
         }
     }
-}
-
-pub(crate) async fn last_claim(
-    context: &Context,
-    mut client: Client,
-    name: &LeaseName,
-) -> Result<Option<Claim>, Fault> {
-    Ok(client.get(&context.layout.claim(name)).await?.map(|last| read_claim(&last.value)).transpose()?)
 }
 
 pub(crate) async fn claims_of(

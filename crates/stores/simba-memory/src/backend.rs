@@ -13,10 +13,10 @@ use std::{
 };
 
 use simba_backend::{
-    Acquired, Backend, Capabilities, Claim, Claimed, Examination, Failure, FencingToken, Finding, Forced,
-    Grant, GuardedClaim, Hint, HintSink, IfRecords, InspectQuery, Inspection, KeepAlive, LeaseName, Level,
-    Opened, Owner, PlannedInstant, Profile, RecordPage, RecordQuery, RecordVersion, RecordWrite,
-    ReleaseReport, Released, Repeat, SessionId, Survives, TokenPromise, Version,
+    AcquireReport, Backend, ClaimRequest, Claimed, Claims, Examination, Failure, FencingToken, Finding,
+    Forced, Grant, Hint, HintSink, KeepAlive, LeaseName, LeaseQuery, Level, Listing, Opened, Owner,
+    PlannedInstant, Profile, RecordPage, RecordQuery, RecordVersion, RecordWrite, ReleaseReport, SessionId,
+    Survives, TokenPromise, Version,
 };
 use simba_connect::{new_session_id, next_token};
 
@@ -95,13 +95,15 @@ fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
 }
 
 impl Backend for MemoryBackend {
-    fn capabilities(&self) -> Capabilities {
-        Capabilities { broadcast: true, consecutive_tokens: true, sees_foreign_changes: true }
-    }
-
     fn profile(&self) -> Profile {
-        // A read costs so little that the default batches will do.
-        Profile::with_keyed_locks(self).batching_reads(1_000)
+        let mut profile = Profile::default().batching_reads(1_000);
+        profile.broadcast = true;
+        profile.consecutive_tokens = true;
+        profile.sees_foreign_changes = true;
+        profile.keeps_queues = true;
+        profile.raises_tokens = true;
+        profile.keyed_locks = true;
+        profile
     }
 
     async fn open(&self, lease: Duration, owner: &Owner, _limit: Duration) -> Result<Opened, Failure> {
@@ -123,24 +125,12 @@ impl Backend for MemoryBackend {
         &self,
         session: SessionId,
         names: &[LeaseName],
-        _limit: Duration,
-    ) -> Result<Acquired, Failure> {
-        Ok(self.with_store(|store, now| store.acquire(now, session, names)))
-    }
-
-    fn keeps_queues(&self) -> bool {
-        true
-    }
-
-    async fn acquire_or_queue(
-        &self,
-        session: SessionId,
-        names: &[LeaseName],
         once: &[LeaseName],
+        _claims: &[LeaseName],
         _limit: Duration,
-    ) -> Result<Acquired, Failure> {
+    ) -> Result<AcquireReport, Failure> {
         let waits = |name: &LeaseName| !once.contains(name);
-        Ok(self.with_store(|store, now| store.acquire_or_queue(now, session, names, waits)))
+        Ok(self.with_store(|store, now| store.acquire_or_queue(now, session, names, waits)).into())
     }
 
     async fn leave_queues(
@@ -157,15 +147,6 @@ impl Backend for MemoryBackend {
         &self,
         session: SessionId,
         grants: &[Grant],
-        limit: Duration,
-    ) -> Result<Released, Failure> {
-        Ok(Backend::release_and_report(self, session, grants, limit).await?.released)
-    }
-
-    async fn release_and_report(
-        &self,
-        session: SessionId,
-        grants: &[Grant],
         _limit: Duration,
     ) -> Result<ReleaseReport, Failure> {
         Ok(self.with_store(|store, now| store.release_and_report(now, session, grants)))
@@ -176,8 +157,8 @@ impl Backend for MemoryBackend {
         Ok(())
     }
 
-    async fn inspect(&self, query: &InspectQuery, _limit: Duration) -> Result<Inspection, Failure> {
-        Ok(self.with_store(|store, now| store.inspect(now, query)))
+    async fn list_leases(&self, query: &LeaseQuery, _limit: Duration) -> Result<Listing, Failure> {
+        Ok(self.with_store(|store, now| store.inspect(now, &query.names)).into())
     }
 
     async fn force_release(
@@ -193,10 +174,6 @@ impl Backend for MemoryBackend {
         Ok(self.with_store(|store, now| store.evict(now, session)))
     }
 
-    fn raises_tokens(&self) -> bool {
-        true
-    }
-
     async fn raise_token(
         &self,
         name: &LeaseName,
@@ -210,12 +187,10 @@ impl Backend for MemoryBackend {
     async fn claim(
         &self,
         session: SessionId,
-        grant: &Grant,
-        planned: PlannedInstant,
-        repeat: Repeat,
+        claim: &ClaimRequest,
         _limit: Duration,
-    ) -> Result<Claimed, Failure> {
-        Ok(self.with_store(|store, now| store.claim(now, session, grant, planned, repeat)))
+    ) -> Result<Option<Claimed>, Failure> {
+        Ok(self.with_store(|store, now| store.claim_unless_paused(now, session, claim)))
     }
 
     async fn finish(
@@ -227,33 +202,22 @@ impl Backend for MemoryBackend {
         Ok(self.with_store(|store, _| store.finish(grant, planned)))
     }
 
-    async fn last_claim(&self, name: &LeaseName, _limit: Duration) -> Result<Option<Claim>, Failure> {
-        Ok(self.with_store(|store, _| store.last_claim(name)))
+    async fn claims_of(&self, names: &[LeaseName], _limit: Duration) -> Result<Claims, Failure> {
+        Ok(self.with_store(|store, _| {
+            names.iter().filter_map(|name| Some((name.clone(), store.last_claim(name)?))).collect()
+        }))
     }
 
-    async fn read_records(
-        &self,
-        query: &RecordQuery,
-        _limit: Duration,
-    ) -> Result<IfRecords<RecordPage>, Failure> {
-        Ok(Ok(self.with_store(|store, _| store.records().read(query))))
+    async fn read_records(&self, query: &RecordQuery, _limit: Duration) -> Result<RecordPage, Failure> {
+        Ok(self.with_store(|store, _| store.records().read(query)))
     }
 
     async fn write_record(
         &self,
         write: &RecordWrite,
         _limit: Duration,
-    ) -> Result<IfRecords<Option<RecordVersion>>, Failure> {
-        Ok(Ok(self.with_store(|store, _| store.records().write(write))))
-    }
-
-    async fn claim_unless(
-        &self,
-        session: SessionId,
-        claim: &GuardedClaim,
-        _limit: Duration,
-    ) -> Result<IfRecords<Option<Claimed>>, Failure> {
-        Ok(Ok(self.with_store(|store, now| store.claim_unless(now, session, claim))))
+    ) -> Result<Option<RecordVersion>, Failure> {
+        Ok(self.with_store(|store, _| store.records().write(write)))
     }
 
     async fn examine(&self, _limit: Duration) -> Examination {

@@ -11,8 +11,8 @@ use std::{
 };
 
 use simba_backend::{
-    Acquired, Claim, Claimed, FencingToken, Forced, Grant, GuardedClaim, Held, HeldRecord, InspectQuery,
-    Inspection, KeepAlive, LeaseName, LeaseRecord, Opened, Outcome, Owned, Owner, PlannedInstant,
+    Acquired, Claim, ClaimRequest, Claimed, FencingToken, Forced, Grant, Held, HeldRecord, InspectQuery,
+    Inspection, KeepAlive, LeaseName, LeaseRecord, Opened, Outcome, Owned, Owner, PlannedInstant, RecordKind,
     RecordVersion, ReleaseReport, Released, Repeat, SessionId, Turn, Version, VersionStep,
 };
 
@@ -337,10 +337,17 @@ impl Store {
         }
     }
 
-    /// Like [`claim`](Self::claim), unless the record has another version.
-    pub fn claim_unless(&mut self, now: u64, session: SessionId, claim: &GuardedClaim) -> Option<Claimed> {
-        let version = RecordVersion::of(self.records.get(claim.kind, &claim.grant.name));
-        (version == claim.version)
+    /// Like [`claim`](Self::claim), unless the pause has another version than the request names.
+    pub fn claim_unless_paused(
+        &mut self,
+        now: u64,
+        session: SessionId,
+        claim: &ClaimRequest,
+    ) -> Option<Claimed> {
+        let version = RecordVersion::of(self.records.get(RecordKind::PAUSE, &claim.grant.name));
+        claim
+            .pause
+            .is_none_or(|known| known == version)
             .then(|| self.claim(now, session, &claim.grant, claim.planned, claim.repeat))
     }
 

@@ -3,10 +3,10 @@
 use std::{sync::Arc, time::Duration};
 
 use simba_backend::{
-    Acquired, Backend, Blockers, Capabilities, Claim, Claimed, Examination, Expiry, Failure, FencingToken,
-    Forced, Grant, GuardedClaim, Hint, HintSink, Identity, IfRecords, InspectQuery, Inspection, KeepAlive,
-    LeaseName, LeaseQuery, Listing, Opened, Owner, PlannedInstant, Profile, Record, RecordQuery,
-    RecordVersion, RecordWrite, Released, Repeat, Schema, SessionId, StoreId, Version,
+    AcquireReport, Backend, Blockers, ClaimRequest, Claimed, Claims, Examination, Expiry, Failure,
+    FencingToken, Forced, Grant, Hint, HintSink, Identity, KeepAlive, LeaseName, LeaseQuery, Listing, Opened,
+    Owner, PlannedInstant, Profile, Record, RecordQuery, RecordVersion, RecordWrite, ReleaseReport, Schema,
+    SessionId, StoreId, Version,
 };
 
 use crate::{
@@ -55,25 +55,17 @@ impl<S: ObjectStore> Observed<S> {
 }
 
 impl<S: ObjectStore> Backend for Observed<S> {
-    fn capabilities(&self) -> Capabilities {
-        Capabilities { broadcast: self.0.store.features().watch, ..Capabilities::default() }
-    }
-
     fn profile(&self) -> Profile {
         let features: Features = self.0.store.features();
         let mut profile = Profile::default();
-        profile.capabilities = self.capabilities();
-        profile.raises_tokens = self.raises_tokens();
+        profile.broadcast = features.watch;
+        profile.raises_tokens = true;
         profile.expiry = Expiry::Observed;
         profile.keyed_locks = features.keyed_locks;
         profile.max_batch = Some(4 * AT_ONCE);
         profile.min_poll_interval = features.min_poll_interval;
         profile.has_unqueued_waiters = true;
         profile
-    }
-
-    fn raises_tokens(&self) -> bool {
-        true
     }
 
     async fn open(&self, lease: Duration, owner: &Owner, limit: Duration) -> Result<Opened, Failure> {
@@ -101,9 +93,11 @@ impl<S: ObjectStore> Backend for Observed<S> {
         &self,
         session: SessionId,
         names: &[LeaseName],
+        _once: &[LeaseName],
+        _claims: &[LeaseName],
         limit: Duration,
-    ) -> Result<Acquired, Failure> {
-        self.0.acquire(&self.0.call(limit), session, names).await
+    ) -> Result<AcquireReport, Failure> {
+        self.0.acquire(&self.0.call(limit), session, names).await.map(AcquireReport::from)
     }
 
     async fn release(
@@ -111,17 +105,12 @@ impl<S: ObjectStore> Backend for Observed<S> {
         session: SessionId,
         grants: &[Grant],
         limit: Duration,
-    ) -> Result<Released, Failure> {
-        self.0.release(&self.0.call(limit), session, grants).await
+    ) -> Result<ReleaseReport, Failure> {
+        self.0.release(&self.0.call(limit), session, grants).await.map(ReleaseReport::from)
     }
 
     async fn close(&self, session: SessionId, limit: Duration) -> Result<(), Failure> {
         self.0.close(&self.0.call(limit), session).await
-    }
-
-    async fn inspect(&self, query: &InspectQuery, limit: Duration) -> Result<Inspection, Failure> {
-        let Listing { leases, more, .. } = self.list_leases(&LeaseQuery::page(query.clone()), limit).await?;
-        Ok(Inspection { leases, more })
     }
 
     async fn list_leases(&self, query: &LeaseQuery, limit: Duration) -> Result<Listing, Failure> {
@@ -158,45 +147,35 @@ impl<S: ObjectStore> Backend for Observed<S> {
     async fn claim(
         &self,
         session: SessionId,
-        grant: &Grant,
-        planned: PlannedInstant,
-        repeat: Repeat,
+        claim: &ClaimRequest,
         limit: Duration,
-    ) -> Result<Claimed, Failure> {
-        self.0.claim(&self.0.call(limit), session, grant, planned, repeat).await
-    }
-
-    async fn claim_unless(
-        &self,
-        session: SessionId,
-        claim: &GuardedClaim,
-        limit: Duration,
-    ) -> Result<IfRecords<Option<Claimed>>, Failure> {
-        self.0.claim_unless(&self.0.call(limit), session, claim).await.map(Ok)
+    ) -> Result<Option<Claimed>, Failure> {
+        self.0.claim(&self.0.call(limit), session, claim).await
     }
 
     async fn finish(&self, grant: &Grant, planned: PlannedInstant, limit: Duration) -> Result<bool, Failure> {
         Protocol::finish(&self.0.call(limit), grant, planned).await
     }
 
-    async fn last_claim(&self, name: &LeaseName, limit: Duration) -> Result<Option<Claim>, Failure> {
-        Ok(self.0.call(limit).read::<Lease>(&lease_key(name)).await?.and_then(|lease| lease.body.claim()))
+    async fn claims_of(&self, names: &[LeaseName], limit: Duration) -> Result<Claims, Failure> {
+        let mut claims = Claims::new();
+        for name in names {
+            let lease = self.0.call(limit).read::<Lease>(&lease_key(name)).await?;
+            claims.extend(lease.and_then(|lease| Some((name.clone(), lease.body.claim()?))));
+        }
+        Ok(claims)
     }
 
-    async fn read_records(
-        &self,
-        query: &RecordQuery,
-        limit: Duration,
-    ) -> Result<IfRecords<Vec<Record>>, Failure> {
-        self.0.read_records(&self.0.call(limit), query).await.map(Ok)
+    async fn read_records(&self, query: &RecordQuery, limit: Duration) -> Result<Vec<Record>, Failure> {
+        self.0.read_records(&self.0.call(limit), query).await
     }
 
     async fn write_record(
         &self,
         write: &RecordWrite,
         limit: Duration,
-    ) -> Result<IfRecords<Option<RecordVersion>>, Failure> {
-        Protocol::write_record(&self.0.call(limit), write).await.map(Ok)
+    ) -> Result<Option<RecordVersion>, Failure> {
+        Protocol::write_record(&self.0.call(limit), write).await
     }
 
     async fn examine(&self, limit: Duration) -> Examination {

@@ -2,7 +2,7 @@
 //! on both.
 
 use simba_backend::{
-    Claim, Claimed, Effect, Failure, FailureKind, Grant, GuardedClaim, LeaseName, PlannedInstant, Record,
+    Claim, ClaimRequest, Claimed, Effect, Failure, FailureKind, Grant, LeaseName, PlannedInstant, Record,
     RecordKind, RecordQuery, RecordVersion, RecordWrite, Repeat, SessionId,
 };
 
@@ -50,38 +50,19 @@ impl<S: ObjectStore> Protocol<S> {
         &self,
         call: &Call<'_, S>,
         session: SessionId,
-        grant: &Grant,
-        planned: PlannedInstant,
-        repeat: Repeat,
-    ) -> Result<Claimed, Failure> {
-        let claim = Claim { planned, token: grant.token, finished: false };
-        call.update(&lease_key(&grant.name), |found| self.judge_claim(found, session, claim, repeat)).await
-    }
-
-    pub(crate) async fn claim_unless(
-        &self,
-        call: &Call<'_, S>,
-        session: SessionId,
-        guarded: &GuardedClaim,
+        request: &ClaimRequest,
     ) -> Result<Option<Claimed>, Failure> {
-        if guarded.kind != PAUSE {
-            let text = format!(
-                "on this store only a pause can guard a claim, not a {:?} record",
-                guarded.kind.as_str()
-            );
-            return Err(Failure::new(FailureKind::Unsuitable, Effect::None, text));
-        }
-
-        let claim = Claim { planned: guarded.planned, token: guarded.grant.token, finished: false };
+        let claim = Claim { planned: request.planned, token: request.grant.token, finished: false };
         let decide = |found: Option<&Lease>| {
-            if version(found.and_then(|lease| lease.pause.as_ref())) != guarded.version {
+            let pause = version(found.and_then(|lease| lease.pause.as_ref()));
+            if request.pause.is_some_and(|known| known != pause) {
                 return (None, None);
             }
-            let (next, claimed) = self.judge_claim(found, session, claim, guarded.repeat);
+            let (next, claimed) = self.judge_claim(found, session, claim, request.repeat);
             (next, Some(claimed))
         };
 
-        unchanged_if_none(call, call.update(&lease_key(&guarded.grant.name), decide).await?)
+        unchanged_if_none(call, call.update(&lease_key(&request.grant.name), decide).await?)
     }
 
     pub(crate) async fn finish(

@@ -11,11 +11,11 @@ use std::{
 
 use redis::{Cmd, FromRedisValue, RedisWrite, Value};
 use simba_backend::{
-    AcquireReport, Acquired, Backend, Capabilities, Claim, Claimed, Claims, Effect, Examination, Failure,
-    FailureKind, FencingToken, Finding, Forced, ForgetQuery, Forgotten, Grant, GuardedClaim, HintSink,
-    Identity, IdentityState, IfRecords, InspectQuery, Inspection, KeepAlive, LeaseName, Opened, Owner,
-    PlannedInstant, Profile, RecordKind, RecordPage, RecordQuery, RecordVersion, RecordWrite, ReleaseReport,
-    Released, Repeat, RestartWait, Schema, SessionId, StoreId, Version,
+    AcquireReport, Acquired, Backend, ClaimRequest, Claimed, Claims, Effect, Examination, Failure,
+    FailureKind, FencingToken, Finding, Forced, ForgetQuery, Forgotten, Grant, HintSink, Identity,
+    IdentityState, InspectQuery, KeepAlive, LeaseName, LeaseQuery, Listing, Opened, Owner, PlannedInstant,
+    Profile, RecordKind, RecordPage, RecordQuery, RecordVersion, RecordWrite, ReleaseReport, Repeat,
+    RestartWait, Schema, SessionId, StoreId, Version,
 };
 use simba_connect::{
     Deadline, Link, Need, Pool, Stays, after_password, again_if_cut, lease_micros, new_session_id,
@@ -184,17 +184,16 @@ impl RedisBackend {
 }
 
 impl Backend for RedisBackend {
-    fn capabilities(&self) -> Capabilities {
-        Capabilities {
-            broadcast: self.0.config.broadcast,
-            consecutive_tokens: self.0.config.tokens == Tokens::Counter,
-            sees_foreign_changes: true,
-        }
-    }
-
     fn profile(&self) -> Profile {
-        let mut profile = Profile::with_keyed_locks(self).batching_reads(READ_BATCH).pipelining(true);
+        let mut profile = Profile::default().batching_reads(READ_BATCH);
+        profile.broadcast = self.0.config.broadcast;
+        profile.keeps_queues = self.0.config.broadcast;
         profile.acquires_behind_releases = self.0.config.broadcast;
+        profile.consecutive_tokens = self.0.config.tokens == Tokens::Counter;
+        profile.sees_foreign_changes = true;
+        profile.raises_tokens = true;
+        profile.keyed_locks = true;
+        profile.pipelines = true;
         // An ACL may forbid subscriptions.
         profile.has_unqueued_waiters = true;
         // `VERIFIED` in keep_alive.lua.
@@ -259,35 +258,16 @@ impl Backend for RedisBackend {
         &self,
         session: SessionId,
         names: &[LeaseName],
-        limit: Duration,
-    ) -> Result<Acquired, Failure> {
-        self.acquire_or_queue(session, names, names, limit).await
-    }
-
-    fn keeps_queues(&self) -> bool {
-        self.0.config.broadcast
-    }
-
-    async fn acquire_or_queue(
-        &self,
-        session: SessionId,
-        names: &[LeaseName],
-        once: &[LeaseName],
-        limit: Duration,
-    ) -> Result<Acquired, Failure> {
-        let script = &self.0.scripts.acquire;
-        let call = self.acquire_call(script, session, names, once);
-        self.acquired(self.run(script, &call, limit).await?)
-    }
-
-    async fn acquire_and_read(
-        &self,
-        session: SessionId,
-        names: &[LeaseName],
         once: &[LeaseName],
         claims: &[LeaseName],
         limit: Duration,
     ) -> Result<AcquireReport, Failure> {
+        if claims.is_empty() {
+            let script = &self.0.scripts.acquire;
+            let call = self.acquire_call(script, session, names, once);
+            return self.acquired(self.run(script, &call, limit).await?).map(AcquireReport::from);
+        }
+
         let script = &self.0.scripts.acquire_and_read;
         let mut call = self.acquire_call(script, session, names, once);
         call.arg(claims.iter().map(LeaseName::as_str).collect::<Vec<_>>().join(" "));
@@ -321,15 +301,6 @@ impl Backend for RedisBackend {
         session: SessionId,
         grants: &[Grant],
         limit: Duration,
-    ) -> Result<Released, Failure> {
-        Ok(Backend::release_and_report(self, session, grants, limit).await?.released)
-    }
-
-    async fn release_and_report(
-        &self,
-        session: SessionId,
-        grants: &[Grant],
-        limit: Duration,
     ) -> Result<ReleaseReport, Failure> {
         let script = &self.0.scripts.release;
         let mut call = self.call(script);
@@ -357,7 +328,8 @@ impl Backend for RedisBackend {
         Ok(())
     }
 
-    async fn inspect(&self, query: &InspectQuery, limit: Duration) -> Result<Inspection, Failure> {
+    async fn list_leases(&self, query: &LeaseQuery, limit: Duration) -> Result<Listing, Failure> {
+        let query = &query.names;
         let after = query.after.as_ref().map_or_else(String::new, ToString::to_string);
         let wanted = query.limit.max(1);
         let script = &self.0.scripts.inspect;
@@ -368,7 +340,7 @@ impl Backend for RedisBackend {
             answer.retain(|lease| lease.first() > Some(&after));
             answer.sort_unstable();
         }
-        self.parsed(admin::inspection(&answer, wanted as usize))
+        self.parsed(admin::inspection(&answer, wanted as usize)).map(Listing::from)
     }
 
     async fn force_release(
@@ -389,10 +361,6 @@ impl Backend for RedisBackend {
         let mut call = self.call(script);
         call.arg(session.to_string());
         self.run(script, &call, limit).await
-    }
-
-    fn raises_tokens(&self) -> bool {
-        true
     }
 
     async fn raise_token(
@@ -423,17 +391,21 @@ impl Backend for RedisBackend {
     async fn claim(
         &self,
         session: SessionId,
-        grant: &Grant,
-        planned: PlannedInstant,
-        repeat: Repeat,
+        claim: &ClaimRequest,
         limit: Duration,
-    ) -> Result<Claimed, Failure> {
-        let script = &self.0.scripts.claim;
+    ) -> Result<Option<Claimed>, Failure> {
+        let ClaimRequest { grant, planned, repeat, pause, .. } = claim;
+        let script = if pause.is_some() { &self.0.scripts.claim_unless } else { &self.0.scripts.claim };
         let mut call = self.call(script);
         call.arg(session.to_string()).arg(grant.name.as_str()).arg(grant.token.get());
-        call.arg(planned.as_millis()).arg(i32::from(repeat == Repeat::Unfinished));
-        let answer = self.run(script, &call, limit).await?;
-        self.parsed(replies::claimed(answer))
+        call.arg(planned.as_millis()).arg(i32::from(*repeat == Repeat::Unfinished));
+        if let Some(version) = pause {
+            call.arg(RecordKind::PAUSE.as_str()).arg(version.0);
+        }
+
+        let answer: Option<Vec<String>> = self.run(script, &call, limit).await?;
+        let had_version = !matches!(answer.as_deref(), Some([word]) if word == "V");
+        self.parsed(had_version.then(|| replies::claimed(answer)).transpose())
     }
 
     async fn finish(&self, grant: &Grant, planned: PlannedInstant, limit: Duration) -> Result<bool, Failure> {
@@ -443,19 +415,7 @@ impl Backend for RedisBackend {
         self.repeatable(script, &call, limit).await
     }
 
-    async fn last_claim(&self, name: &LeaseName, limit: Duration) -> Result<Option<Claim>, Failure> {
-        let script = &self.0.scripts.last_claim;
-        let mut call = self.call(script);
-        call.arg(name.as_str());
-        let answer: Option<Vec<String>> = self.repeatable(script, &call, limit).await?;
-        self.parsed(answer.as_deref().map(replies::claim).transpose())
-    }
-
-    async fn read_records(
-        &self,
-        query: &RecordQuery,
-        limit: Duration,
-    ) -> Result<IfRecords<RecordPage>, Failure> {
+    async fn read_records(&self, query: &RecordQuery, limit: Duration) -> Result<RecordPage, Failure> {
         let script = &self.0.scripts.read_records;
         let InspectQuery { prefix, after, limit: wanted } = &query.names;
         let mut call = self.call(script);
@@ -464,7 +424,7 @@ impl Backend for RedisBackend {
             .arg(after.as_ref().map_or("", LeaseName::as_str))
             .arg(wanted.max(&1));
         let answer: Vec<Vec<String>> = self.repeatable(script, &call, limit).await?;
-        self.parsed(answer.iter().map(|record| replies::record(record)).collect()).map(Ok)
+        self.parsed(answer.iter().map(|record| replies::record(record)).collect())
     }
 
     async fn claims_of(&self, names: &[LeaseName], limit: Duration) -> Result<Claims, Failure> {
@@ -481,20 +441,20 @@ impl Backend for RedisBackend {
         kind: RecordKind,
         names: &[LeaseName],
         limit: Duration,
-    ) -> Result<IfRecords<RecordPage>, Failure> {
+    ) -> Result<RecordPage, Failure> {
         let script = &self.0.scripts.records_of;
         let mut call = self.call(script);
         call.arg(kind.as_str()).arg(names.iter().map(LeaseName::as_str).collect::<Vec<_>>());
 
         let answer: Vec<Vec<String>> = self.repeatable(script, &call, limit).await?;
-        self.parsed(answer.iter().map(|record| replies::record(record)).collect()).map(Ok)
+        self.parsed(answer.iter().map(|record| replies::record(record)).collect())
     }
 
     async fn write_record(
         &self,
         write: &RecordWrite,
         limit: Duration,
-    ) -> Result<IfRecords<Option<RecordVersion>>, Failure> {
+    ) -> Result<Option<RecordVersion>, Failure> {
         let script = &self.0.scripts.write_record;
         let version = write.replaces.0 + 1;
         let mut call = self.call(script);
@@ -503,26 +463,7 @@ impl Backend for RedisBackend {
             .arg(write.replaces.0)
             .arg(format!("{version} {}", write.packed()));
         let is_written: bool = self.run(script, &call, limit).await?;
-        Ok(Ok(is_written.then_some(RecordVersion(version))))
-    }
-
-    async fn claim_unless(
-        &self,
-        session: SessionId,
-        claim: &GuardedClaim,
-        limit: Duration,
-    ) -> Result<IfRecords<Option<Claimed>>, Failure> {
-        let script = &self.0.scripts.claim_unless;
-        let GuardedClaim { grant, planned, repeat, kind, version, .. } = claim;
-        let mut call = self.call(script);
-        call.arg(session.to_string()).arg(grant.name.as_str()).arg(grant.token.get());
-        call.arg(planned.as_millis())
-            .arg(i32::from(*repeat == Repeat::Unfinished))
-            .arg(kind.as_str())
-            .arg(version.0);
-        let answer: Option<Vec<String>> = self.run(script, &call, limit).await?;
-        let had_version = !matches!(answer.as_deref(), Some([word]) if word == "V");
-        self.parsed(had_version.then(|| replies::claimed(answer)).transpose()).map(Ok)
+        Ok(is_written.then_some(RecordVersion(version)))
     }
 
     async fn examine(&self, limit: Duration) -> Examination {

@@ -32,7 +32,6 @@ pub(crate) struct Scripts {
     pub(crate) read_records: Script,
     pub(crate) write_record: Script,
     pub(crate) finish: Script,
-    pub(crate) last_claim: Script,
     pub(crate) claims_of: Script,
     pub(crate) records_of: Script,
     pub(crate) inspect: Script,
@@ -71,7 +70,6 @@ impl Scripts {
             read_records: make(include_str!("scripts/read_records.lua")),
             write_record: make(&[record, include_str!("scripts/write_record.lua")].concat()),
             finish: make(include_str!("scripts/finish.lua")),
-            last_claim: make(include_str!("scripts/last_claim.lua")),
             claims_of: make(include_str!("scripts/claims_of.lua")),
             records_of: make(include_str!("scripts/records_of.lua")),
             inspect: keyed(include_str!("scripts/inspect.lua")),
@@ -183,6 +181,5 @@ mod tests {
         assert!(has(&scripts.claim, "with_queues"), "`live` calls it through `publish`");
         assert!(!has(&scripts.release, "write_terms"));
         assert!(!has(&scripts.release, "plan_sweep"), "only functions that were left out call it");
-        assert_eq!(scripts.last_claim.text.matches("local function ").count(), 1, "the body alone");
     }
 }

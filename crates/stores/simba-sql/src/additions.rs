@@ -10,7 +10,7 @@ use std::{
     time::Duration,
 };
 
-use simba_backend::{Failure, FailureKind, Finding, IfRecords, Level, MissingAdditions, NoRecords};
+use simba_backend::{Effect, Failure, FailureKind, Finding, Level, MissingAdditions};
 use simba_connect::{Deadline, Pool};
 
 use crate::{
@@ -118,15 +118,28 @@ impl LazyAddition {
         failure
     }
 
-    /// Makes a call of records, if this addition has them. Only writers may `create` it: a claim must not
-    /// wait for a change of the schema.
+    /// Reads records. There are none before the first write has added their table.
+    pub(crate) async fn read_records<D: Installer, T: Default, F: Future<Output = Result<T, Failure>>>(
+        &self,
+        pool: &Pool<D>,
+        limit: Duration,
+        read: impl FnOnce(Duration) -> F,
+    ) -> Result<T, Failure> {
+        let deadline = Deadline::after(limit);
+        if !self.require(pool, false, limit).await? {
+            return Ok(T::default());
+        }
+        read(deadline.left()).await.map_err(|failure| self.failed(failure))
+    }
+
+    /// Writes a record, if this addition is there or may be created.
     pub(crate) async fn with_records<D: Installer, T, F: Future<Output = Result<T, Failure>>>(
         &self,
         pool: &Pool<D>,
         create: bool,
         limit: Duration,
         call: impl FnOnce(Duration) -> F,
-    ) -> Result<IfRecords<T>, Failure> {
+    ) -> Result<T, Failure> {
         let deadline = Deadline::after(limit);
         if !self.require(pool, create, limit).await? {
             // Readers poll, and must not double their calls.
@@ -140,9 +153,9 @@ impl LazyAddition {
                 ),
                 None => self.advice(pool),
             };
-            return Ok(Err(NoRecords { advice }));
+            return Err(Failure::new(FailureKind::Denied, Effect::None, advice));
         }
-        call(deadline.left()).await.map(Ok).map_err(|failure| self.failed(failure))
+        call(deadline.left()).await.map_err(|failure| self.failed(failure))
     }
 
     /// The advice for a user who cannot use the addition.

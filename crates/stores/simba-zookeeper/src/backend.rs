@@ -9,10 +9,10 @@ use std::{
 
 use parking_lot::{Mutex, MutexGuard};
 use simba_backend::{
-    Acquired, Backend, Capabilities, Claim, Claimed, Claims, Effect, Examination, Failure, FailureKind,
-    FencingToken, Forced, Grant, GuardedClaim, HintSink, Identity, IfRecords, InspectQuery, Inspection,
-    KeepAlive, LeaseName, Opened, Owner, PlannedInstant, Profile, RecordKind, RecordPage, RecordQuery,
-    RecordVersion, RecordWrite, ReleaseReport, Released, Repeat, Schema, SessionId, StoreId, Version,
+    AcquireReport, Acquired, Backend, ClaimRequest, Claimed, Claims, Effect, Examination, Failure,
+    FailureKind, FencingToken, Forced, Grant, HintSink, Identity, KeepAlive, LeaseName, LeaseQuery, Listing,
+    Opened, Owner, PlannedInstant, Profile, RecordKind, RecordPage, RecordQuery, RecordVersion, RecordWrite,
+    ReleaseReport, Schema, SessionId, StoreId, Version,
 };
 use simba_connect::{Deadline, Era, after_password, again_if_cut, queue::Places};
 
@@ -100,18 +100,16 @@ impl ZooKeeperBackend {
 }
 
 impl Backend for ZooKeeperBackend {
-    fn capabilities(&self) -> Capabilities {
-        Capabilities {
-            broadcast: self.config().broadcast,
-            // Tokens are transaction ids (zxids).
-            consecutive_tokens: false,
-            // Each keep-alive looks at eight leases, so only an owner of few sees them at once.
-            sees_foreign_changes: true,
-        }
-    }
-
     fn profile(&self) -> Profile {
-        let mut profile = Profile::with_keyed_locks(self).batching_reads(READ_BATCH).pipelining(true);
+        // Tokens are not consecutive, because they are transaction ids (zxids).
+        let mut profile = Profile::default().batching_reads(READ_BATCH);
+        profile.broadcast = self.config().broadcast;
+        profile.keeps_queues = self.config().broadcast;
+        // Each keep-alive looks at eight leases, so only an owner of few sees them at once.
+        profile.sees_foreign_changes = true;
+        profile.raises_tokens = true;
+        profile.keyed_locks = true;
+        profile.pipelines = true;
         profile.batches_key_releases = true;
         // Other nodes may have `broadcast=off`, even if this one does not.
         profile.has_unqueued_waiters = true;
@@ -152,28 +150,13 @@ impl Backend for ZooKeeperBackend {
         &self,
         session: SessionId,
         names: &[LeaseName],
-        limit: Duration,
-    ) -> Result<Acquired, Failure> {
-        match self.session(session) {
-            Some(session) => session.acquire(names, None, Deadline::after(limit)).await,
-            None => Ok(Acquired::Expired),
-        }
-    }
-
-    fn keeps_queues(&self) -> bool {
-        self.config().broadcast
-    }
-
-    async fn acquire_or_queue(
-        &self,
-        session: SessionId,
-        names: &[LeaseName],
         once: &[LeaseName],
+        _claims: &[LeaseName],
         limit: Duration,
-    ) -> Result<Acquired, Failure> {
-        let Some(session) = self.session(session) else { return Ok(Acquired::Expired) };
+    ) -> Result<AcquireReport, Failure> {
+        let Some(session) = self.session(session) else { return Ok(Acquired::Expired.into()) };
         let once = self.config().broadcast.then(|| once.iter().collect::<BTreeSet<_>>());
-        session.acquire(names, once.as_ref(), Deadline::after(limit)).await
+        session.acquire(names, once.as_ref(), Deadline::after(limit)).await.map(AcquireReport::from)
     }
 
     async fn leave_queues(
@@ -194,15 +177,6 @@ impl Backend for ZooKeeperBackend {
         session: SessionId,
         grants: &[Grant],
         limit: Duration,
-    ) -> Result<Released, Failure> {
-        Ok(Backend::release_and_report(self, session, grants, limit).await?.released)
-    }
-
-    async fn release_and_report(
-        &self,
-        session: SessionId,
-        grants: &[Grant],
-        limit: Duration,
     ) -> Result<ReleaseReport, Failure> {
         match self.session(session) {
             Some(session) => session.release(grants, Deadline::after(limit)).await,
@@ -217,8 +191,12 @@ impl Backend for ZooKeeperBackend {
         Ok(())
     }
 
-    async fn inspect(&self, query: &InspectQuery, limit: Duration) -> Result<Inspection, Failure> {
-        self.0.shared.call_with_retry(limit, |call| admin::inspect(call, query)).await
+    async fn list_leases(&self, query: &LeaseQuery, limit: Duration) -> Result<Listing, Failure> {
+        self.0
+            .shared
+            .call_with_retry(limit, |call| admin::inspect(call, &query.names))
+            .await
+            .map(Listing::from)
     }
 
     async fn force_release(
@@ -235,10 +213,6 @@ impl Backend for ZooKeeperBackend {
         self.0.shared.call_after_test(limit, |call| admin::evict(call, id)).await
     }
 
-    fn raises_tokens(&self) -> bool {
-        true
-    }
-
     async fn raise_token(
         &self,
         name: &LeaseName,
@@ -252,32 +226,20 @@ impl Backend for ZooKeeperBackend {
     async fn claim(
         &self,
         session: SessionId,
-        grant: &Grant,
-        planned: PlannedInstant,
-        repeat: Repeat,
+        claim: &ClaimRequest,
         limit: Duration,
-    ) -> Result<Claimed, Failure> {
-        let Some(session) = self.session(session) else { return Ok(Claimed::NotOwner) };
-        Ok(session
-            .claim(grant, planned, repeat, None, Deadline::after(limit))
-            .await?
-            .unwrap_or(Claimed::NotOwner))
+    ) -> Result<Option<Claimed>, Failure> {
+        let Some(session) = self.session(session) else { return Ok(Some(Claimed::NotOwner)) };
+        let guard = claim.pause.map(|version| (RecordKind::PAUSE, version));
+        session.claim(&claim.grant, claim.planned, claim.repeat, guard, Deadline::after(limit)).await
     }
 
     async fn finish(&self, grant: &Grant, planned: PlannedInstant, limit: Duration) -> Result<bool, Failure> {
         self.0.shared.call_with_retry(limit, |call| ledger::finish(call, grant, planned)).await
     }
 
-    async fn last_claim(&self, name: &LeaseName, limit: Duration) -> Result<Option<Claim>, Failure> {
-        self.0.shared.call_with_retry(limit, |call| ledger::last_claim(call, name)).await
-    }
-
-    async fn read_records(
-        &self,
-        query: &RecordQuery,
-        limit: Duration,
-    ) -> Result<IfRecords<RecordPage>, Failure> {
-        self.0.shared.call_with_retry(limit, |call| versioned::read(call, query)).await.map(Ok)
+    async fn read_records(&self, query: &RecordQuery, limit: Duration) -> Result<RecordPage, Failure> {
+        self.0.shared.call_with_retry(limit, |call| versioned::read(call, query)).await
     }
 
     async fn claims_of(&self, names: &[LeaseName], limit: Duration) -> Result<Claims, Failure> {
@@ -289,27 +251,16 @@ impl Backend for ZooKeeperBackend {
         kind: RecordKind,
         names: &[LeaseName],
         limit: Duration,
-    ) -> Result<IfRecords<RecordPage>, Failure> {
-        self.0.shared.call_with_retry(limit, |call| versioned::read_named(call, kind, names)).await.map(Ok)
+    ) -> Result<RecordPage, Failure> {
+        self.0.shared.call_with_retry(limit, |call| versioned::read_named(call, kind, names)).await
     }
 
     async fn write_record(
         &self,
         write: &RecordWrite,
         limit: Duration,
-    ) -> Result<IfRecords<Option<RecordVersion>>, Failure> {
-        self.0.shared.call(limit, |call| versioned::write(call, write)).await.map(Ok)
-    }
-
-    async fn claim_unless(
-        &self,
-        session: SessionId,
-        claim: &GuardedClaim,
-        limit: Duration,
-    ) -> Result<IfRecords<Option<Claimed>>, Failure> {
-        let Some(session) = self.session(session) else { return Ok(Ok(Some(Claimed::NotOwner))) };
-        let guard = Some((claim.kind, claim.version));
-        session.claim(&claim.grant, claim.planned, claim.repeat, guard, Deadline::after(limit)).await.map(Ok)
+    ) -> Result<Option<RecordVersion>, Failure> {
+        self.0.shared.call(limit, |call| versioned::write(call, write)).await
     }
 
     async fn examine(&self, limit: Duration) -> Examination {

@@ -118,10 +118,6 @@ pub(crate) async fn finish(call: Call<'_>, grant: &Grant, planned: PlannedInstan
     Err(Fault::contended())
 }
 
-pub(crate) async fn last_claim(call: Call<'_>, name: &LeaseName) -> Result<Option<Claim>, Fault> {
-    Ok(last(&call.shared.layout, &call.connection, name, call.deadline).await?.map(|(claim, _)| claim))
-}
-
 pub(crate) async fn claims_of(call: Call<'_>, names: &[LeaseName]) -> Result<Claims, Fault> {
     let reads: Vec<_> = names.iter().map(|name| Read::Data(call.shared.layout.fire(name))).collect();
     let nodes = call.connection.read(&reads, Effect::None, call.deadline).await?;

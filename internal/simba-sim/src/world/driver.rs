@@ -237,7 +237,7 @@ impl World {
         let shown = self.clocks[node].read(self.at);
         let profile = self.options.profile();
         let engine = Engine::new(timing, self.rng.next(), Instant::from_nanos(shown))
-            .with_store(&profile, !profile.capabilities.broadcast);
+            .with_store(&profile, !profile.broadcast);
 
         let state = &mut self.nodes[node];
         state.die();

@@ -9,7 +9,7 @@
 use std::num::NonZeroU32;
 
 use simba_backend::{
-    Claim, Claimed, Failure, Grant, GuardedClaim, PlannedInstant, RecordVersion, Repeat, SessionId,
+    Claim, ClaimRequest, Claimed, Failure, Grant, PlannedInstant, RecordVersion, Repeat, SessionId,
 };
 use simba_core::{
     Term, TermId,
@@ -290,14 +290,8 @@ impl World {
                 Ok(()),
             ),
             LedgerCall::Claim { planned, pause } => {
-                let claimed = match pause {
-                    Some(version) => store.claim_unless(
-                        now,
-                        session,
-                        &GuardedClaim::new(grant.clone(), planned, repeat, version),
-                    ),
-                    None => Some(store.claim(now, session, grant, planned, repeat)),
-                };
+                let claim = ClaimRequest::new(grant.clone(), planned, repeat, pause);
+                let claimed = store.claim_unless_paused(now, session, &claim);
                 let Some(claimed) = claimed else { return LedgerReply::PauseChanged };
                 let mut judged = model.claimed(now, (session, grant), (planned, repeat), claimed);
                 if claimed == Claimed::Granted && pause.is_some() {

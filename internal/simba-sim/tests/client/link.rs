@@ -4,11 +4,10 @@ use std::{fmt, future::pending, sync::Arc, time::Duration};
 
 use simba::{Builder, Simba};
 use simba_backend::{
-    AcquireReport, Acquired, Admission, Backend, BoxFuture, Capabilities, Claim, Claimed, Claims, Effect,
-    Examination, Expiry, Failure, FailureKind, FencingToken, Forced, Grant, GuardedClaim, Hint, HintSink,
-    IfRecords, InspectQuery, Inspection, KeepAlive, LeaseName, Opened, Outcome, Owner, PlannedInstant,
-    Profile, RecordKind, RecordPage, RecordQuery, RecordVersion, RecordWrite, Released, Repeat, SessionId,
-    Turnstile, Version,
+    AcquireReport, Acquired, Admission, Backend, BoxFuture, ClaimRequest, Claimed, Claims, Effect,
+    Examination, Expiry, Failure, FailureKind, FencingToken, Forced, Grant, Hint, HintSink, KeepAlive,
+    LeaseName, LeaseQuery, Listing, Opened, Outcome, Owner, PlannedInstant, Profile, RecordKind, RecordPage,
+    RecordQuery, RecordVersion, RecordWrite, ReleaseReport, SessionId, Turnstile, Version,
 };
 use tokio::{
     sync::{Mutex, mpsc, oneshot},
@@ -309,13 +308,9 @@ impl fmt::Debug for Link {
 }
 
 impl Backend for Link {
-    fn capabilities(&self) -> Capabilities {
-        Capabilities { broadcast: !self.setup.polls(), ..Capabilities::default() }
-    }
-
     fn profile(&self) -> Profile {
         let mut profile = self.setup.profile;
-        profile.capabilities = self.capabilities();
+        profile.broadcast = !self.setup.polls();
         profile.keeps_queues = self.setup.keeps_queues();
         profile.keyed_locks = true;
         profile.raises_tokens = true;
@@ -341,21 +336,7 @@ impl Backend for Link {
         self.plain("keep-alive", move |store, now| store.keep_alive(now, session, known)).await
     }
 
-    async fn acquire(&self, session: SessionId, names: &[LeaseName], limit: Duration) -> Reply<Acquired> {
-        self.acquire_or_queue(session, names, names, limit).await
-    }
-
-    async fn acquire_or_queue(
-        &self,
-        session: SessionId,
-        names: &[LeaseName],
-        once: &[LeaseName],
-        limit: Duration,
-    ) -> Reply<Acquired> {
-        Ok(self.acquire_and_read(session, names, once, &[], limit).await?.acquired)
-    }
-
-    async fn acquire_and_read(
+    async fn acquire(
         &self,
         session: SessionId,
         names: &[LeaseName],
@@ -410,20 +391,20 @@ impl Backend for Link {
         self.call("leave", leases, leave).await.map(drop)
     }
 
-    async fn release(&self, session: SessionId, grants: &[Grant], _: Duration) -> Reply<Released> {
+    async fn release(&self, session: SessionId, grants: &[Grant], _: Duration) -> Reply<ReleaseReport> {
         let leases = grants.len();
         let grants = grants.to_vec();
         let release = move |state: &mut State| (state.store.release(state.nanos(), session, &grants), grants);
-        Ok(self.call("release", leases, release).await?.0)
+        Ok(self.call("release", leases, release).await?.0.into())
     }
 
     async fn close(&self, session: SessionId, _: Duration) -> Reply<()> {
         self.plain("close", move |store, _| store.close(session)).await
     }
 
-    async fn inspect(&self, query: &InspectQuery, _: Duration) -> Reply<Inspection> {
-        let query = query.clone();
-        self.plain("list", move |store, now| store.inspect(now, &query)).await
+    async fn list_leases(&self, query: &LeaseQuery, _: Duration) -> Reply<Listing> {
+        let query = query.names.clone();
+        self.plain("list", move |store, now| store.inspect(now, &query)).await.map(Listing::from)
     }
 
     async fn force_release(&self, name: &LeaseName, token: FencingToken, _: Duration) -> Reply<Forced> {
@@ -445,30 +426,11 @@ impl Backend for Link {
             .await
     }
 
-    async fn claim(
-        &self,
-        session: SessionId,
-        grant: &Grant,
-        planned: PlannedInstant,
-        repeat: Repeat,
-        _: Duration,
-    ) -> Reply<Claimed> {
-        self.begin_claim(grant, planned);
-
-        let grant = grant.clone();
-        self.plain("claim", move |store, now| store.claim(now, session, &grant, planned, repeat)).await
-    }
-
-    async fn claim_unless(
-        &self,
-        session: SessionId,
-        claim: &GuardedClaim,
-        _: Duration,
-    ) -> Reply<IfRecords<Option<Claimed>>> {
+    async fn claim(&self, session: SessionId, claim: &ClaimRequest, _: Duration) -> Reply<Option<Claimed>> {
         self.begin_claim(&claim.grant, claim.planned);
 
         let claim = claim.clone();
-        self.plain("claim", move |store, now| Ok(store.claim_unless(now, session, &claim))).await
+        self.plain("claim", move |store, now| store.claim_unless_paused(now, session, &claim)).await
     }
 
     async fn finish(&self, grant: &Grant, planned: PlannedInstant, _: Duration) -> Reply<bool> {
@@ -476,14 +438,9 @@ impl Backend for Link {
         self.plain("finish", move |store, _| store.finish(&grant, planned)).await
     }
 
-    async fn last_claim(&self, name: &LeaseName, _: Duration) -> Reply<Option<Claim>> {
-        let name = name.clone();
-        self.plain("last claim", move |store, _| store.last_claim(&name)).await
-    }
-
-    async fn read_records(&self, query: &RecordQuery, _: Duration) -> Reply<IfRecords<RecordPage>> {
+    async fn read_records(&self, query: &RecordQuery, _: Duration) -> Reply<RecordPage> {
         let query = query.clone();
-        self.plain("read", move |store, _| Ok(store.records().read(&query))).await
+        self.plain("read", move |store, _| store.records().read(&query)).await
     }
 
     async fn claims_of(&self, names: &[LeaseName], _: Duration) -> Reply<Claims> {
@@ -494,26 +451,17 @@ impl Backend for Link {
         .await
     }
 
-    async fn records_of(
-        &self,
-        kind: RecordKind,
-        names: &[LeaseName],
-        _: Duration,
-    ) -> Reply<IfRecords<RecordPage>> {
+    async fn records_of(&self, kind: RecordKind, names: &[LeaseName], _: Duration) -> Reply<RecordPage> {
         let names = names.to_vec();
         self.plain("read", move |store, _| {
-            Ok(names.iter().filter_map(|name| store.records().get(kind, name).cloned()).collect())
+            names.iter().filter_map(|name| store.records().get(kind, name).cloned()).collect()
         })
         .await
     }
 
-    async fn write_record(
-        &self,
-        write: &RecordWrite,
-        _: Duration,
-    ) -> Reply<IfRecords<Option<RecordVersion>>> {
+    async fn write_record(&self, write: &RecordWrite, _: Duration) -> Reply<Option<RecordVersion>> {
         let write = write.clone();
-        self.plain("write", move |store, _| Ok(store.records().write(&write))).await
+        self.plain("write", move |store, _| store.records().write(&write)).await
     }
 
     async fn examine(&self, _: Duration) -> Examination {

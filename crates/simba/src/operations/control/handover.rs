@@ -1,6 +1,6 @@
 //! Executes the requests of the control socket on a client: drain, resume, step-down and health.
 
-use simba_backend::{FencingToken, InspectQuery, LeaseName};
+use simba_backend::{FencingToken, InspectQuery, LeaseName, LeaseQuery};
 use simba_core::{Instant, Role, SessionStatus};
 use std::{
     sync::{Arc, Mutex},
@@ -382,8 +382,9 @@ impl RequestHandler {
         };
 
         let prefix = registrations.first().map_or_else(String::new, |(name, _)| name.to_string());
-        let query = InspectQuery { prefix, after: None, limit: 1 };
-        let answer = self.client.call_store(limit, async move |store, _| store.inspect(&query, limit).await);
+        let query = LeaseQuery::page(InspectQuery { prefix, after: None, limit: 1 });
+        let answer =
+            self.client.call_store(limit, async move |store, _| store.list_leases(&query, limit).await);
         let answer = timeout(limit, answer).await;
         let trouble = match (answer, self.client.session.borrow().status) {
             (Err(_), _) => Some(format!("its engine did not respond within {limit:?}")),

@@ -8,7 +8,7 @@ use std::{
 };
 
 use simba_backend::{
-    Claim, Claimed, Effect, Grant, GuardedClaim, PlannedInstant, RecordKind, RecordVersion, Repeat, Roughly,
+    Claim, ClaimRequest, Claimed, Effect, Grant, PlannedInstant, RecordKind, RecordVersion, Repeat, Roughly,
 };
 use simba_core::{
     FailureStreak,
@@ -18,7 +18,6 @@ use simba_parse::When;
 
 use super::term_runner::{RunnerExit, TermRunner};
 use crate::{
-    client::or_none,
     election::Flow,
     schedule::{
         job_status::between,
@@ -29,10 +28,10 @@ use crate::{
 };
 
 impl TermRunner<'_> {
-    /// Returns the pause and its version. A store without records has none.
+    /// Returns the pause and its version.
     pub(super) async fn read_pause(&self) -> Result<PauseRead, RunnerExit> {
         let asked_at = self.now();
-        let record = self.retried(|| async { or_none(self.journal.read(RecordKind::PAUSE).await) }).await?;
+        let record = self.retried(|| self.journal.read(RecordKind::PAUSE)).await?;
         Ok(PauseRead {
             version: RecordVersion::of(record.as_ref()),
             pause: history::pause(record.as_ref()),
@@ -203,7 +202,7 @@ impl TermRunner<'_> {
     ) -> Result<bool, RunnerExit> {
         let repeat = if retry_due.is_some() { Repeat::Unfinished } else { agenda.repeat() };
         while agenda.is_still_due(planned, retry_due.unwrap_or(planned)) {
-            let claim = GuardedClaim::new(self.grant(), planned, repeat, agenda.pause_version());
+            let claim = ClaimRequest::new(self.grant(), planned, repeat, Some(agenda.pause_version()));
             let reply = self.send_claim(&claim).await?;
             if let Some(claimed) = reply {
                 return self.judge(agenda, planned, claimed).await;
@@ -223,7 +222,7 @@ impl TermRunner<'_> {
             }
 
             // Only a store that contradicts itself returns the same version again.
-            if agenda.pause_version() == claim.version {
+            if Some(agenda.pause_version()) == claim.pause {
                 self.sleep(self.short_wait()).await?;
             }
         }
@@ -236,7 +235,7 @@ impl TermRunner<'_> {
     }
 
     /// Repeats a claim until the store replies. A stop waits for that only if a try may have been written.
-    async fn send_claim(&self, claim: &GuardedClaim) -> Result<Option<Claimed>, RunnerExit> {
+    async fn send_claim(&self, claim: &ClaimRequest) -> Result<Option<Claimed>, RunnerExit> {
         let runs = &self.context.runs;
         let may_be_written = AtomicBool::new(false);
 

@@ -13,7 +13,7 @@ use simba_core::schedule::RunEnd;
 
 use super::repair::{Refusal, RepairPrecondition};
 use crate::{
-    client::{Inspector, Simba, or_none},
+    client::{Inspector, Simba},
     error::Error,
 };
 
@@ -185,7 +185,7 @@ fn refuse_waiting(list: &mut List, time: PlannedInstant) {
 }
 
 async fn read(store: &Inspector, kind: RecordKind, schedule: &LeaseName) -> Result<List, Error> {
-    Ok(parse(or_none(store.record(kind, schedule).await)?.as_ref()))
+    Ok(parse(store.record(kind, schedule).await?.as_ref()))
 }
 
 fn is_open(stage: BackfillState, now: PlannedInstant) -> bool {

@@ -27,7 +27,6 @@ use super::{
     last_seen::LastSeen,
 };
 use crate::{
-    client::or_none,
     driver::{Event, Shared},
     election::Term,
     error::Error,
@@ -164,8 +163,6 @@ struct State {
     is_writing: bool,
     /// Whether somebody waits for the pending changes, or they are more than the plan of a new term.
     is_urgent: bool,
-    /// Whether a write was tried in this term. The first one may add the table for records.
-    has_tried: bool,
     /// Whether the unreadable record that the next write replaces has been reported.
     has_reported_damage: bool,
     /// Whether a task repeats the failed write.
@@ -227,7 +224,6 @@ impl State {
             }
 
             self.token = Some(term.token());
-            self.has_tried = false;
 
             // The leader has just read the history, so an operator may have restored the privileges.
             self.is_current = true;
@@ -352,7 +348,7 @@ impl Journal {
         // A write that completes during the read would be in neither the reply nor the pending changes.
         let pending = lock(&self.state).pending.clone();
         let known = lock(&self.state).stored.clone();
-        let stored = or_none(self.read(HISTORY).await)?;
+        let stored = self.read(HISTORY).await?;
 
         // Such a write is newer than the reply.
         let mut state = lock(&self.state);
@@ -506,7 +502,6 @@ impl Journal {
             if needs_retry {
                 self.retry_in_background();
             }
-            // A store without records is no news: `simba history` says what it lacks.
             if let (None, Some(failure @ (Error::Store(_) | Error::Record(_)))) = (before, failure) {
                 let why = failure.to_string().into();
                 self.shared.events.publish(Event::HistoryNotSaved { name: self.name.clone(), why });
@@ -537,14 +532,12 @@ impl Journal {
     async fn write(&self) -> Result<(), Error> {
         let was_current = std::mem::take(&mut lock(&self.state).is_current);
         if !was_current {
-            let read = self.read(HISTORY).await;
-            let mut state = lock(&self.state);
-            state.stored = if state.has_tried { read? } else { or_none(read)? };
+            let stored = self.read(HISTORY).await?;
+            lock(&self.state).stored = stored;
         }
 
         let (write, count, unreadable) = {
             let mut state = lock(&self.state);
-            state.has_tried = true;
             let mut history = state.history();
             let unreadable = state.stored.as_ref().filter(|record| damage::is_unreadable(record)).cloned();
             if unreadable.is_some() {
@@ -578,7 +571,7 @@ impl Journal {
             self.keep_copy(&record).await?;
         }
 
-        let written = self.shared.write_record(write.clone()).await??;
+        let written = self.shared.write_record(write.clone()).await?;
         if let Some(version) = written {
             self.last_seen.saw_version(HISTORY, version);
             let mut state = lock(&self.state);
@@ -603,7 +596,7 @@ impl Journal {
 
         for (name, text) in damage::copy_of(record)? {
             // A conflict means that the copy exists.
-            self.shared.write_record(RecordWrite::new(damage::COPY, name, None, None, text)?).await??;
+            self.shared.write_record(RecordWrite::new(damage::COPY, name, None, None, text)?).await?;
         }
         Ok(())
     }

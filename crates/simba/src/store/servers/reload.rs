@@ -12,7 +12,7 @@
 
 use simba_backend::{
     Backend, BoxFuture, DynBackend, Effect, Examination, Failure, FailureKind, HintSink, InspectQuery,
-    SchemaState,
+    LeaseQuery, SchemaState,
 };
 use simba_core::Instant;
 use std::{fmt, future::Future, sync::Arc, time::Duration};
@@ -147,10 +147,10 @@ impl Source {
 
 /// Whether the store accepts the login. A session may have to create the tables.
 async fn accepts(store: &dyn DynBackend) -> bool {
-    let one = InspectQuery { prefix: String::new(), after: None, limit: 1 };
+    let one = LeaseQuery::page(InspectQuery { prefix: String::new(), after: None, limit: 1 });
     match store.check_schema(TEST_TIMEOUT).await {
         Ok(SchemaState::Missing) => true,
-        Ok(_) => store.inspect(&one, TEST_TIMEOUT).await.is_ok(),
+        Ok(_) => store.list_leases(&one, TEST_TIMEOUT).await.is_ok(),
         Err(_) => false,
     }
 }
@@ -193,7 +193,7 @@ impl ReloadingStore {
 }
 
 macro_rules! reloading_calls {
-    ($self:ident, $limit:ident; $($name:ident($($arg:ident: $type:ty),*) -> $reply:ty $(= $default:expr)?;)*) => {$(
+    ($self:ident, $limit:ident; $($name:ident($($arg:ident: $type:ty),*) -> $reply:ty;)*) => {$(
         fn $name<'a>(&'a $self, $($arg: $type,)* $limit: Duration) -> BoxFuture<'a, Result<$reply, Failure>> {
             Box::pin($self.around($limit, move |store, limit| async move { store.$name($($arg,)* limit).await }))
         }

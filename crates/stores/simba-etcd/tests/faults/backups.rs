@@ -2,6 +2,7 @@
 
 use simba_backend::{FencingToken, KeepAlive, Owned, Version};
 use simba_services::Etcd;
+use simba_tck::Shortcuts;
 
 use crate::rig::{PLENTY, again, grant, name, open, wait, won};
 
@@ -22,7 +23,7 @@ fn a_restored_backup_is_seen_by_the_next_keep_alive() {
     again("a keep-alive", |limit| node.keep_alive(limit));
 
     let names: Vec<_> = (0..20).map(|n| name(&format!("later-{n}"))).collect();
-    wait(node.store.acquire(node.session, &names, PLENTY)).unwrap();
+    wait(node.store.try_acquire(node.session, &names, PLENTY)).unwrap();
     let known = Some(Version(21));
     let kept = wait(node.store.keep_alive(node.session, known, PLENTY)).unwrap();
     assert!(matches!(kept, KeepAlive::Alive { owned: Owned::Unchanged, .. }), "{kept:?}");

@@ -8,6 +8,7 @@ use std::{
 use simba_backend::{Acquired, FencingToken, KeepAlive, LeaseName, Outcome};
 use simba_proxy::{Direction, Proxy};
 use simba_services::{Etcd, wait_until};
+use simba_tck::Shortcuts;
 
 use crate::{
     privileges::{guarded, url_of},
@@ -30,7 +31,8 @@ fn owner_of_many(lease: Duration) -> (Etcd, Node) {
 }
 
 fn won(node: &Node, names: &[LeaseName]) -> usize {
-    let Acquired::Judged { outcomes, .. } = wait(node.store.acquire(node.session, names, PLENTY)).unwrap()
+    let Acquired::Judged { outcomes, .. } =
+        wait(node.store.try_acquire(node.session, names, PLENTY)).unwrap()
     else {
         panic!("the session lives")
     };

@@ -3,7 +3,7 @@
 use simba_backend::{Backend, Effect, FailureKind, InspectQuery, KeepAlive, Level, Survives};
 use simba_etcd::{EtcdBackend, EtcdConfig};
 use simba_services::{Etcd, EtcdCluster, beside, wait_until};
-use simba_tck::trouble;
+use simba_tck::{Shortcuts, trouble};
 use std::{thread, time::Duration};
 
 use crate::rig::{LEASE, PLENTY, SHORT, again, fails, grant, name, open, owner, owner_on, store, wait, won};

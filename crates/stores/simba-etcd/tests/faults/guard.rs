@@ -3,6 +3,7 @@
 use simba_backend::{Effect, Failure, FailureKind, Forced, HeldRecord, InspectQuery, KeepAlive};
 use simba_proxy::Direction;
 use simba_services::{Etcd, wait_until};
+use simba_tck::Shortcuts;
 
 use crate::{
     clusters::{leader, stable},

@@ -2,6 +2,7 @@
 
 use simba_backend::{FencingToken, Forced, KeepAlive, Owned, Version};
 use simba_services::Etcd;
+use simba_tck::Shortcuts;
 
 use crate::rig::{Node, PLENTY, grant, name, open, wait, won};
 
@@ -70,7 +71,7 @@ fn a_manual_change_is_found_among_many_leases() {
     let server = Etcd::start();
     let node = open(&server.url());
     let names: Vec<_> = (0..200).map(|n| name(&format!("many-{n:03}"))).collect();
-    wait(node.store.acquire(node.session, &names, PLENTY)).unwrap();
+    wait(node.store.try_acquire(node.session, &names, PLENTY)).unwrap();
     assert_eq!(node.owned(PLENTY).unwrap().unwrap().len(), 200);
 
     for (round, victim) in ["many-000", "many-123", "many-199"].iter().enumerate() {

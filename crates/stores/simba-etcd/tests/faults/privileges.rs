@@ -2,6 +2,7 @@
 
 use simba_backend::{Effect, FailureKind, Hint, InspectQuery};
 use simba_services::{Certificates, Etcd};
+use simba_tck::Shortcuts;
 
 use crate::rig::{LEASE, Node, PLENTY, Watcher, again, fails, name, open, owner, store, wait, won};
 

@@ -2,7 +2,7 @@
 
 use simba_backend::Hint;
 use simba_services::Etcd;
-use simba_tck::trouble;
+use simba_tck::{Shortcuts, trouble};
 
 use crate::rig::{PLENTY, Watcher, name, open, proxy, wait, won};
 

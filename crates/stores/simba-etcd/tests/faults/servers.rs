@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use simba_backend::{Effect, FailureKind, FencingToken, Forced, Hint, InspectQuery, KeepAlive, Level};
 use simba_services::{Etcd, wait_until};
-use simba_tck::trouble;
+use simba_tck::{Shortcuts, trouble};
 
 use crate::rig::{
     LEASE, PLENTY, Watcher, again, grant, name, now, open, owner, proxy, store, wait, with_expiring_owner,

@@ -4,6 +4,7 @@ use std::{thread, time::Duration};
 
 use simba_backend::{FailureKind, InspectQuery, KeepAlive};
 use simba_services::{Etcd, EtcdCluster};
+use simba_tck::Shortcuts;
 
 use crate::{
     clusters::leader,

@@ -11,12 +11,14 @@ use std::{
 };
 
 use simba_backend::{
-    Acquired, Backend, Capabilities, Claim, Claimed, DynBackend, Effect, Examination, Failure, FailureKind,
-    FencingToken, Forced, Grant, GuardedClaim, Held, Hint, HintSink, Identity, IdentityState, IfRecords,
-    InspectQuery, Inspection, KeepAlive, LeaseName, Opened, Outcome, Owned, Owner, PlannedInstant,
-    RecordPage, RecordQuery, RecordVersion, RecordWrite, Released, Repeat, SessionId, StoreId, Version,
+    AcquireReport, Acquired, Backend, Claim, ClaimRequest, Claimed, Claims, DynBackend, Effect, Examination,
+    Failure, FailureKind, FencingToken, Forced, Grant, Held, Hint, HintSink, Identity, IdentityState,
+    InspectQuery, Inspection, KeepAlive, LeaseName, LeaseQuery, Listing, Opened, Outcome, Owned, Owner,
+    PlannedInstant, Profile, RecordPage, RecordQuery, RecordVersion, RecordWrite, ReleaseReport, Released,
+    Repeat, SessionId, StoreId, Version,
 };
 use simba_memory::MemoryBackend;
+use simba_tck::Shortcuts;
 
 /// What the layer does wrong.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -159,7 +161,7 @@ impl Bent {
             version: String::new(),
         };
         let secret = Backend::open(&self.inner, Duration::from_secs(10), &owner, limit).await?.session;
-        Backend::acquire(&self.inner, secret, names, limit).await
+        self.inner.try_acquire(secret, names, limit).await
     }
 
     async fn take_by_force(
@@ -169,7 +171,7 @@ impl Bent {
         limit: Duration,
     ) -> Result<Outcome, Failure> {
         self.inner.with_store(|store, _| store.tamper_free(name));
-        match Backend::acquire(&self.inner, session, std::slice::from_ref(name), limit).await? {
+        match self.inner.try_acquire(session, std::slice::from_ref(name), limit).await? {
             Acquired::Judged { mut outcomes, .. } => outcomes.pop().ok_or_else(|| failure("no outcome")),
             Acquired::Expired => Ok(Outcome::Held(Held::default())),
         }
@@ -177,18 +179,164 @@ impl Bent {
 
     async fn is_held(&self, name: &LeaseName, limit: Duration) -> Result<bool, Failure> {
         let query = InspectQuery { prefix: name.to_string(), after: None, limit: 1 };
-        let page = Backend::inspect(&self.inner, &query, limit).await?;
+        let page = self.inner.inspect(&query, limit).await?;
         Ok(page.leases.first().is_some_and(|lease| lease.name == *name && lease.held.is_some()))
+    }
+
+    async fn acquire_once(
+        &self,
+        session: SessionId,
+        names: &[LeaseName],
+        limit: Duration,
+    ) -> Result<Acquired, Failure> {
+        self.enter(limit).await?;
+        if self.is(Fault::AcquireRenews) {
+            Backend::keep_alive(&self.inner, session, None, limit).await?;
+        }
+
+        if self.is(Fault::AcquiresInTwoSteps) {
+            let mut free = Vec::new();
+            for name in names {
+                free.push(!self.is_held(name, limit).await?);
+            }
+            tokio::time::sleep(Duration::from_millis(1)).await;
+            for (name, free) in names.iter().zip(free) {
+                if free {
+                    self.take_by_force(session, name, limit).await?;
+                }
+            }
+        }
+
+        let got = self.inner.try_acquire(session, names, limit).await?;
+        let Acquired::Judged { mut step, mut outcomes } = got else {
+            if names.is_empty() && self.is(Fault::EmptyBatchLives) {
+                return Ok(Acquired::Judged { step: Default::default(), outcomes: Vec::new() });
+            }
+            if self.is(Fault::GrantsToTheDead) || self.is(Fault::WritesForTheDead) {
+                let secret = self.acquire_in_secret(names, limit).await?;
+                return Ok(if self.is(Fault::GrantsToTheDead) { secret } else { Acquired::Expired });
+            }
+            return Ok(Acquired::Expired);
+        };
+
+        let won = step.before != step.after;
+        match self.fault {
+            Fault::AllOrNothing if outcomes.iter().any(|outcome| matches!(outcome, Outcome::Held(_))) => {
+                outcomes.fill(Outcome::Held(Held::default()));
+            }
+            Fault::EmptyBatchSteps if names.is_empty() => step.after.0 += 1,
+            Fault::StepsUntold => step.after = step.before,
+            Fault::SkipsTokens if won => {
+                for (name, outcome) in names.iter().zip(&mut outcomes) {
+                    *outcome = self.take_by_force(session, name, limit).await?;
+                }
+            }
+            Fault::StealsLeases => {
+                for (name, outcome) in names.iter().zip(&mut outcomes) {
+                    if matches!(outcome, Outcome::Held(_)) {
+                        *outcome = self.take_by_force(session, name, limit).await?;
+                    }
+                }
+            }
+            _ => {}
+        }
+        Ok(Acquired::Judged { step, outcomes })
+    }
+
+    async fn release_bent(
+        &self,
+        session: SessionId,
+        grants: &[Grant],
+        limit: Duration,
+    ) -> Result<Released, Failure> {
+        self.enter(limit).await?;
+        match self.fault {
+            Fault::ReleasesNothing => return self.inner.free(session, &[], limit).await,
+            Fault::ReleasesByName => {
+                self.inner
+                    .with_store(|store, _| grants.iter().for_each(|grant| store.tamper_free(&grant.name)));
+            }
+            _ => {}
+        }
+        let released = self.inner.free(session, grants, limit).await?;
+        let missed = released.step.is_none_or(|step| step.before == step.after);
+        if missed && !grants.is_empty() && self.is(Fault::MissedReleaseFails) {
+            return Err(failure("there is nothing to release"));
+        }
+        Ok(released)
+    }
+
+    async fn claim_regardless(
+        &self,
+        session: SessionId,
+        grant: &Grant,
+        planned: PlannedInstant,
+        repeat: Repeat,
+        limit: Duration,
+    ) -> Result<Claimed, Failure> {
+        self.enter(limit).await?;
+        if self.is(Fault::ClaimsOnceOnly)
+            && let Some(last) = self.inner.last_claim(&grant.name, limit).await?
+            && last.planned >= planned
+        {
+            return Ok(Claimed::Refused(last));
+        }
+        if self.is(Fault::OneLedgerForAll)
+            && let Some(last) = lock(&self.shared.claimed).replace(planned)
+            && last >= planned
+        {
+            return Ok(Claimed::Refused(Claim { planned: last, token: grant.token, finished: false }));
+        }
+        if self.is(Fault::ClaimsInTwoSteps) {
+            let owned = self.inner.with_store(|store, _| store.recorded(&grant.name));
+            tokio::time::sleep(Duration::from_millis(2)).await;
+            let claimed = self.inner.claim_time(session, grant, planned, repeat, limit).await?;
+            let judged = owned == Some((Some(session), grant.token)) && claimed == Claimed::NotOwner;
+            return Ok(if judged { Claimed::Granted } else { claimed });
+        }
+        self.inner.claim_time(session, grant, planned, repeat, limit).await
+    }
+
+    async fn claim_of(&self, name: &LeaseName, limit: Duration) -> Result<Option<Claim>, Failure> {
+        self.enter(limit).await?;
+        let last = self.inner.last_claim(name, limit).await?;
+        let forgotten = self.is(Fault::ForgetsClaims) && !self.is_held(name, limit).await?;
+        Ok(last.filter(|_| !forgotten))
+    }
+
+    async fn page(&self, query: &InspectQuery, limit: Duration) -> Result<Inspection, Failure> {
+        self.enter(limit).await?;
+        if self.is(Fault::LookingRenews) {
+            let sessions: Vec<_> = lock(&self.shared.sessions).keys().copied().collect();
+            for session in sessions {
+                Backend::keep_alive(&self.inner, session, None, limit).await?;
+            }
+        }
+        let mut query = query.clone();
+        let pattern = query.prefix.clone();
+        if self.is(Fault::PrefixIsAPattern) {
+            query.prefix.clear();
+        }
+        let mut page = self.inner.inspect(&query, limit).await?;
+        match self.fault {
+            Fault::PrefixIsAPattern => page.leases.retain(|lease| {
+                let name = lease.name.as_str();
+                name.len() >= pattern.len()
+                    && name.chars().zip(pattern.chars()).all(|(n, p)| p == '_' || n == p)
+            }),
+            Fault::HidesFreeLeases => page.leases.retain(|lease| lease.held.is_some()),
+            Fault::NeverMore => page.more = false,
+            _ => {}
+        }
+        Ok(page)
     }
 }
 
 impl Backend for Bent {
-    fn profile(&self) -> simba_backend::Profile {
-        simba_backend::Profile::with_keyed_locks(self)
-    }
-
-    fn capabilities(&self) -> Capabilities {
-        Backend::capabilities(&self.inner)
+    fn profile(&self) -> Profile {
+        let mut profile = Backend::profile(&self.inner);
+        profile.read_batch = None;
+        profile
     }
 
     async fn force_release(
@@ -206,10 +354,6 @@ impl Backend for Bent {
         Backend::evict(&self.inner, session, limit).await
     }
 
-    fn raises_tokens(&self) -> bool {
-        Backend::raises_tokens(&self.inner)
-    }
-
     async fn raise_token(
         &self,
         name: &LeaseName,
@@ -223,32 +367,17 @@ impl Backend for Bent {
     async fn claim(
         &self,
         session: SessionId,
-        grant: &Grant,
-        planned: PlannedInstant,
-        repeat: Repeat,
+        claim: &ClaimRequest,
         limit: Duration,
-    ) -> Result<Claimed, Failure> {
+    ) -> Result<Option<Claimed>, Failure> {
+        if claim.pause.is_none() || self.is(Fault::IgnoresTheGuard) {
+            return self
+                .claim_regardless(session, &claim.grant, claim.planned, claim.repeat, limit)
+                .await
+                .map(Some);
+        }
         self.enter(limit).await?;
-        if self.is(Fault::ClaimsOnceOnly)
-            && let Some(last) = Backend::last_claim(&self.inner, &grant.name, limit).await?
-            && last.planned >= planned
-        {
-            return Ok(Claimed::Refused(last));
-        }
-        if self.is(Fault::OneLedgerForAll)
-            && let Some(last) = lock(&self.shared.claimed).replace(planned)
-            && last >= planned
-        {
-            return Ok(Claimed::Refused(Claim { planned: last, token: grant.token, finished: false }));
-        }
-        if self.is(Fault::ClaimsInTwoSteps) {
-            let owned = self.inner.with_store(|store, _| store.recorded(&grant.name));
-            tokio::time::sleep(Duration::from_millis(2)).await;
-            let claimed = Backend::claim(&self.inner, session, grant, planned, repeat, limit).await?;
-            let judged = owned == Some((Some(session), grant.token)) && claimed == Claimed::NotOwner;
-            return Ok(if judged { Claimed::Granted } else { claimed });
-        }
-        Backend::claim(&self.inner, session, grant, planned, repeat, limit).await
+        Backend::claim(&self.inner, session, claim, limit).await
     }
 
     async fn finish(&self, grant: &Grant, planned: PlannedInstant, limit: Duration) -> Result<bool, Failure> {
@@ -256,17 +385,18 @@ impl Backend for Bent {
         Backend::finish(&self.inner, grant, planned, limit).await
     }
 
-    async fn last_claim(&self, name: &LeaseName, limit: Duration) -> Result<Option<Claim>, Failure> {
-        self.enter(limit).await?;
-        let last = Backend::last_claim(&self.inner, name, limit).await?;
-        let forgotten = self.is(Fault::ForgetsClaims) && !self.is_held(name, limit).await?;
-        Ok(last.filter(|_| !forgotten))
+    async fn claims_of(&self, names: &[LeaseName], limit: Duration) -> Result<Claims, Failure> {
+        let mut claims = Claims::new();
+        for name in names {
+            claims.extend(self.claim_of(name, limit).await?.map(|claim| (name.clone(), claim)));
+        }
+        Ok(claims)
     }
 
     /// The reference store has no identity.
     async fn identify(&self, new: Option<StoreId>, limit: Duration) -> Result<Identity, Failure> {
         let query = InspectQuery { prefix: String::new(), after: None, limit: 1 };
-        let leases = Backend::inspect(&self.inner, &query, limit).await?.leases;
+        let leases = self.inner.inspect(&query, limit).await?.leases;
         let is_empty = leases.is_empty() || self.is(Fault::CallsOldStoresNew);
         let mut identity = lock(&self.shared.identity);
         if identity.is_none() || self.is(Fault::GivesEachAnIdentity) {
@@ -275,24 +405,20 @@ impl Backend for Bent {
         Ok(Identity::new("memory", IdentityState::of(*identity, new, is_empty)))
     }
 
-    async fn read_records(
-        &self,
-        query: &RecordQuery,
-        limit: Duration,
-    ) -> Result<IfRecords<RecordPage>, Failure> {
+    async fn read_records(&self, query: &RecordQuery, limit: Duration) -> Result<RecordPage, Failure> {
         self.enter(limit).await?;
         let mut page = self.inner.with_store(|store, _| store.records().read(query));
         if self.is(Fault::CutsRecords) {
             page.iter_mut().for_each(|record| record.text.truncate(4));
         }
-        Ok(Ok(page))
+        Ok(page)
     }
 
     async fn write_record(
         &self,
         write: &RecordWrite,
         limit: Duration,
-    ) -> Result<IfRecords<Option<RecordVersion>>, Failure> {
+    ) -> Result<Option<RecordVersion>, Failure> {
         self.enter(limit).await?;
         let mut write = write.clone();
         if self.is(Fault::OverwritesRecords) {
@@ -301,21 +427,6 @@ impl Backend for Bent {
                 .with_store(|store, _| RecordVersion::of(store.records().get(write.kind, &write.name)));
         }
         Backend::write_record(&self.inner, &write, limit).await
-    }
-
-    async fn claim_unless(
-        &self,
-        session: SessionId,
-        claim: &GuardedClaim,
-        limit: Duration,
-    ) -> Result<IfRecords<Option<Claimed>>, Failure> {
-        self.enter(limit).await?;
-        if self.is(Fault::IgnoresTheGuard) {
-            return Ok(Ok(Some(
-                Backend::claim(self, session, &claim.grant, claim.planned, claim.repeat, limit).await?,
-            )));
-        }
-        Backend::claim_unless(&self.inner, session, claim, limit).await
     }
 
     async fn examine(&self, limit: Duration) -> Examination {
@@ -328,7 +439,7 @@ impl Backend for Bent {
             };
             let opened = Backend::open(&self.inner, limit, &owner, limit).await;
             if let (Ok(opened), Ok(name)) = (opened, LeaseName::new("doctor")) {
-                drop(Backend::acquire(&self.inner, opened.session, &[name], limit).await);
+                drop(self.inner.try_acquire(opened.session, &[name], limit).await);
             }
         }
         Backend::examine(&self.inner, limit).await
@@ -428,75 +539,15 @@ impl Backend for Bent {
         &self,
         session: SessionId,
         names: &[LeaseName],
-        limit: Duration,
-    ) -> Result<Acquired, Failure> {
-        self.enter(limit).await?;
-        if self.is(Fault::AcquireRenews) {
-            Backend::keep_alive(&self.inner, session, None, limit).await?;
-        }
-
-        if self.is(Fault::AcquiresInTwoSteps) {
-            let mut free = Vec::new();
-            for name in names {
-                free.push(!self.is_held(name, limit).await?);
-            }
-            tokio::time::sleep(Duration::from_millis(1)).await;
-            for (name, free) in names.iter().zip(free) {
-                if free {
-                    self.take_by_force(session, name, limit).await?;
-                }
-            }
-        }
-
-        let got = Backend::acquire(&self.inner, session, names, limit).await?;
-        let Acquired::Judged { mut step, mut outcomes } = got else {
-            if names.is_empty() && self.is(Fault::EmptyBatchLives) {
-                return Ok(Acquired::Judged { step: Default::default(), outcomes: Vec::new() });
-            }
-            if self.is(Fault::GrantsToTheDead) || self.is(Fault::WritesForTheDead) {
-                let secret = self.acquire_in_secret(names, limit).await?;
-                return Ok(if self.is(Fault::GrantsToTheDead) { secret } else { Acquired::Expired });
-            }
-            return Ok(Acquired::Expired);
-        };
-
-        let won = step.before != step.after;
-        match self.fault {
-            Fault::AllOrNothing if outcomes.iter().any(|outcome| matches!(outcome, Outcome::Held(_))) => {
-                outcomes.fill(Outcome::Held(Held::default()));
-            }
-            Fault::EmptyBatchSteps if names.is_empty() => step.after.0 += 1,
-            Fault::StepsUntold => step.after = step.before,
-            Fault::SkipsTokens if won => {
-                for (name, outcome) in names.iter().zip(&mut outcomes) {
-                    *outcome = self.take_by_force(session, name, limit).await?;
-                }
-            }
-            Fault::StealsLeases => {
-                for (name, outcome) in names.iter().zip(&mut outcomes) {
-                    if matches!(outcome, Outcome::Held(_)) {
-                        *outcome = self.take_by_force(session, name, limit).await?;
-                    }
-                }
-            }
-            _ => {}
-        }
-        Ok(Acquired::Judged { step, outcomes })
-    }
-
-    fn keeps_queues(&self) -> bool {
-        Backend::keeps_queues(&self.inner)
-    }
-
-    async fn acquire_or_queue(
-        &self,
-        session: SessionId,
-        names: &[LeaseName],
         once: &[LeaseName],
+        claims: &[LeaseName],
         limit: Duration,
-    ) -> Result<Acquired, Failure> {
+    ) -> Result<AcquireReport, Failure> {
+        if once == names {
+            return self.acquire_once(session, names, limit).await.map(AcquireReport::from);
+        }
         self.enter(limit).await?;
-        Backend::acquire_or_queue(&self.inner, session, names, once, limit).await
+        Backend::acquire(&self.inner, session, names, once, claims, limit).await
     }
 
     async fn leave_queues(
@@ -514,22 +565,8 @@ impl Backend for Bent {
         session: SessionId,
         grants: &[Grant],
         limit: Duration,
-    ) -> Result<Released, Failure> {
-        self.enter(limit).await?;
-        match self.fault {
-            Fault::ReleasesNothing => return Backend::release(&self.inner, session, &[], limit).await,
-            Fault::ReleasesByName => {
-                self.inner
-                    .with_store(|store, _| grants.iter().for_each(|grant| store.tamper_free(&grant.name)));
-            }
-            _ => {}
-        }
-        let released = Backend::release(&self.inner, session, grants, limit).await?;
-        let missed = released.step.is_none_or(|step| step.before == step.after);
-        if missed && !grants.is_empty() && self.is(Fault::MissedReleaseFails) {
-            return Err(failure("there is nothing to release"));
-        }
-        Ok(released)
+    ) -> Result<ReleaseReport, Failure> {
+        self.release_bent(session, grants, limit).await.map(ReleaseReport::from)
     }
 
     async fn close(&self, session: SessionId, limit: Duration) -> Result<(), Failure> {
@@ -549,31 +586,8 @@ impl Backend for Bent {
         Ok(())
     }
 
-    async fn inspect(&self, query: &InspectQuery, limit: Duration) -> Result<Inspection, Failure> {
-        self.enter(limit).await?;
-        if self.is(Fault::LookingRenews) {
-            let sessions: Vec<_> = lock(&self.shared.sessions).keys().copied().collect();
-            for session in sessions {
-                Backend::keep_alive(&self.inner, session, None, limit).await?;
-            }
-        }
-        let mut query = query.clone();
-        let pattern = query.prefix.clone();
-        if self.is(Fault::PrefixIsAPattern) {
-            query.prefix.clear();
-        }
-        let mut page = Backend::inspect(&self.inner, &query, limit).await?;
-        match self.fault {
-            Fault::PrefixIsAPattern => page.leases.retain(|lease| {
-                let name = lease.name.as_str();
-                name.len() >= pattern.len()
-                    && name.chars().zip(pattern.chars()).all(|(n, p)| p == '_' || n == p)
-            }),
-            Fault::HidesFreeLeases => page.leases.retain(|lease| lease.held.is_some()),
-            Fault::NeverMore => page.more = false,
-            _ => {}
-        }
-        Ok(page)
+    async fn list_leases(&self, query: &LeaseQuery, limit: Duration) -> Result<Listing, Failure> {
+        self.page(&query.names, limit).await.map(Listing::from)
     }
 
     fn watch(&self, sink: HintSink) -> impl Future<Output = Failure> + Send {

@@ -11,6 +11,7 @@ use simba_backend::{
 };
 use simba_core::{Engine, Instant, Output, Reply, Request, StartOptions, Term, Timing};
 use simba_observed::{Host, Observed};
+use simba_tck::Shortcuts;
 use tokio::{
     sync::mpsc,
     task::{JoinHandle, JoinSet},
@@ -151,10 +152,10 @@ async fn call(backend: &Observed<Link>, request: Request, limit: Duration) -> Re
             backend.keep_alive(session, known, limit).await.map(Reply::KeepAlive)
         }
         Request::Acquire { session, names } => {
-            backend.acquire(session, &names, limit).await.map(Reply::Acquired)
+            backend.try_acquire(session, &names, limit).await.map(Reply::Acquired)
         }
         Request::Release(release) => {
-            backend.release(release.session(), release.grants(), limit).await.map(Reply::Released)
+            backend.free(release.session(), release.grants(), limit).await.map(Reply::Released)
         }
         Request::Close { session } => backend.close(session, limit).await.map(|()| Reply::Closed),
     }
@@ -163,7 +164,7 @@ async fn call(backend: &Observed<Link>, request: Request, limit: Duration) -> Re
 /// Each term claims the current minute. No minute may be granted to two terms.
 async fn claim(backend: Observed<Link>, session: SessionId, grant: Grant, witness: Arc<Mutex<Witness>>) {
     let minute = PlannedInstant::from_millis(backend.store().now().as_secs() / 60).unwrap();
-    if backend.claim(session, &grant, minute, Repeat::Never, Duration::from_secs(5)).await
+    if backend.claim_time(session, &grant, minute, Repeat::Never, Duration::from_secs(5)).await
         == Ok(Claimed::Granted)
     {
         let mut witness = witness.lock().unwrap();

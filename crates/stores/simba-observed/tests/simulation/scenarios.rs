@@ -10,7 +10,10 @@ use simba_backend::{
     PlannedInstant, Repeat,
 };
 use simba_observed::RequestKind;
-use simba_tck::rig::{name, owner};
+use simba_tck::{
+    Shortcuts,
+    rig::{name, owner},
+};
 use tokio::time::{Instant, sleep, timeout};
 
 use crate::{
@@ -151,11 +154,11 @@ async fn a_grant_whose_reply_was_lost_is_freed_by_the_next_keep_alive() {
         let [a, b] = [0, 1].map(|_| world.host(0, 0).backend());
         let first = a.open(seconds(15), &owner(), limit).await.unwrap().session;
         let second = b.open(seconds(15), &owner(), limit).await.unwrap().session;
-        drop(timeout(Duration::from_millis(millis), a.acquire(first, &job, limit)).await);
+        drop(timeout(Duration::from_millis(millis), a.try_acquire(first, &job, limit)).await);
         let kept = a.keep_alive(first, None, limit).await.unwrap();
         let is_listed = matches!(kept, KeepAlive::Alive { owned: Owned::Listed { leases, .. }, .. } if !leases.is_empty());
         sleep(seconds(1)).await;
-        let acquired = b.acquire(second, &job, limit).await.unwrap();
+        let acquired = b.try_acquire(second, &job, limit).await.unwrap();
         let is_won = matches!(acquired, Acquired::Judged { outcomes, .. } if matches!(outcomes[..], [Outcome::Won { .. }]));
         assert_ne!(is_won, is_listed, "dropped after {millis} ms");
     }
@@ -174,7 +177,7 @@ async fn an_interrupted_forced_release_leaves_one_owner() {
 
         // The keep-alive verifies only the first one.
         let names = [name("another"), name("job")];
-        let Acquired::Judged { outcomes, .. } = a.acquire(first, &names, limit).await.unwrap() else {
+        let Acquired::Judged { outcomes, .. } = a.try_acquire(first, &names, limit).await.unwrap() else {
             panic!()
         };
         let Outcome::Won { token } = outcomes[1] else { panic!("{outcomes:?}") };
@@ -185,7 +188,7 @@ async fn an_interrupted_forced_release_leaves_one_owner() {
         let kept = a.keep_alive(first, None, limit).await.unwrap();
         let is_listed =
             matches!(kept, KeepAlive::Alive { owned: Owned::Listed { leases, .. }, .. } if leases.len() == 2);
-        let acquired = b.acquire(second, &names[1..], limit).await.unwrap();
+        let acquired = b.try_acquire(second, &names[1..], limit).await.unwrap();
         let is_won = matches!(acquired, Acquired::Judged { outcomes, .. } if matches!(outcomes[..], [Outcome::Won { .. }]));
         assert_ne!(is_won, is_listed, "interrupted after {millis} ms");
     }
@@ -200,9 +203,12 @@ async fn only_renewals_are_sent_before_a_retry_after_has_passed() {
     let retry_at = Instant::now() + seconds(8);
     world.faults.lock().unwrap().retry_at = Some((retry_at, RequestKind::Object));
     assert!(matches!(store.keep_alive(session, None, seconds(5)).await, Ok(KeepAlive::Alive { .. })));
-    assert_eq!(store.acquire(session, &[name("job")], seconds(5)).await.unwrap_err().kind, FailureKind::Busy);
+    assert_eq!(
+        store.try_acquire(session, &[name("job")], seconds(5)).await.unwrap_err().kind,
+        FailureKind::Busy
+    );
 
-    store.acquire(session, &[name("job")], seconds(10)).await.unwrap();
+    store.try_acquire(session, &[name("job")], seconds(10)).await.unwrap();
     assert!(Instant::now() > retry_at);
 }
 
@@ -218,17 +224,18 @@ async fn no_renewal_or_claim_waits_for_the_pause_of_another_kind_of_request() {
 
         throttle();
         let session = store.open(seconds(60), &owner(), limit).await.unwrap().session;
-        let acquired = store.acquire(session, &[name("job")], limit).await.unwrap();
+        let acquired = store.try_acquire(session, &[name("job")], limit).await.unwrap();
         let Acquired::Judged { outcomes, .. } = acquired else { panic!("{acquired:?}") };
         let [Outcome::Won { token }] = outcomes[..] else { panic!("{outcomes:?}") };
-        store.acquire(session, &[name("~account=7")], limit).await.unwrap();
+        store.try_acquire(session, &[name("~account=7")], limit).await.unwrap();
 
         throttle();
         assert!(matches!(store.keep_alive(session, None, limit).await, Ok(KeepAlive::Alive { .. })));
 
         throttle();
         let grant = Grant { name: name("job"), token };
-        let claimed = store.claim(session, &grant, PlannedInstant::default(), Repeat::Never, limit).await;
+        let claimed =
+            store.claim_time(session, &grant, PlannedInstant::default(), Repeat::Never, limit).await;
         assert_eq!(claimed, Ok(Claimed::Granted));
         begun.elapsed()
     };

@@ -41,11 +41,10 @@ fn a_record_that_was_edited_manually_can_be_read_and_replaced() {
     let server = Redis::start();
     let store = open(&server.url()).store;
     let kind = RecordKind::new("history");
-    let read =
-        || wait(store.read_records(&RecordQuery::one(kind, &name("job")), PLENTY)).unwrap().unwrap().pop();
+    let read = || wait(store.read_records(&RecordQuery::one(kind, &name("job")), PLENTY)).unwrap().pop();
     let replace = || {
         let write = RecordWrite::new(kind, name("job"), read().as_ref(), None, "new".into()).unwrap();
-        assert!(wait(store.write_record(&write, PLENTY)).unwrap().unwrap().is_some());
+        assert!(wait(store.write_record(&write, PLENTY)).unwrap().is_some());
     };
 
     replace();

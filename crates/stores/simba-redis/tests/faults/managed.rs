@@ -2,6 +2,7 @@
 
 use simba_backend::{FailureKind, Hint, Level, PlannedInstant, Repeat};
 use simba_services::{Certificates, Redis, free_port};
+use simba_tck::Shortcuts;
 
 use crate::rig::{LEASE, PLENTY, Watcher, eventually, grant, open, owner, store, wait};
 
@@ -13,7 +14,7 @@ fn a_full_server_lets_running_work_finish() {
         assert_eq!(node.take(name, PLENTY), Ok(1));
     }
     let planned = PlannedInstant::from_i64(1_000).unwrap();
-    wait(node.store.claim(node.session, &grant("a", 1), planned, Repeat::Unfinished, PLENTY)).unwrap();
+    wait(node.store.claim_time(node.session, &grant("a", 1), planned, Repeat::Unfinished, PLENTY)).unwrap();
 
     assert_eq!(server.cli(&["config", "set", "maxmemory", "1"]), "OK");
     assert_eq!(wait(node.store.finish(&grant("a", 1), planned, PLENTY)), Ok(true));

@@ -7,6 +7,7 @@ use simba_backend::{
 };
 use simba_redis::{RedisBackend, RedisConfig};
 use simba_services::{Certificates, Redis, free_port};
+use simba_tck::Shortcuts;
 
 use crate::rig::{LEASE, Node, PLENTY, SHORT, Watcher, name, open, owner, store, wait};
 
@@ -44,7 +45,7 @@ pub(crate) fn uses_everything(url: &str) {
     assert!(next > token);
 
     let many: Vec<_> = (0..1_001).map(|n| name(&format!("b-{n}"))).collect();
-    wait(node.store.acquire(node.session, &many, PLENTY)).unwrap();
+    wait(node.store.try_acquire(node.session, &many, PLENTY)).unwrap();
     assert!(node.owned(PLENTY).unwrap().is_some_and(|owned| owned.len() == many.len()));
     let query = InspectQuery { prefix: String::new(), after: None, limit: 10 };
     let page = wait(node.store.inspect(&query, PLENTY)).unwrap();

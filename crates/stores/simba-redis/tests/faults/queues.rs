@@ -2,6 +2,7 @@
 
 use simba_backend::Hint;
 use simba_services::Redis;
+use simba_tck::Shortcuts;
 
 use crate::rig::{Node, PLENTY, Watcher, name, open, wait};
 

@@ -12,7 +12,7 @@ use simba_backend::{
     Owned, Version,
 };
 use simba_services::Redis;
-use simba_tck::trouble;
+use simba_tck::{Shortcuts, trouble};
 
 use crate::rig::{
     LEASE, Node, PLENTY, SHORT, again, eventually, grant, name, open, owner, proxy, store, wait,
@@ -307,7 +307,7 @@ fn a_manual_change_is_found_at_once_among_many_leases() {
     let server = Redis::start();
     let node = open(&server.url());
     let names: Vec<_> = (0..2_000).map(|n| name(&format!("many-{n}"))).collect();
-    wait(node.store.acquire(node.session, &names, PLENTY)).unwrap();
+    wait(node.store.try_acquire(node.session, &names, PLENTY)).unwrap();
     let known = Some(Version(2_000));
     let unchanged = KeepAlive::Alive { remaining: LEASE, owned: Owned::Unchanged };
     assert_eq!(wait(node.store.keep_alive(node.session, known, PLENTY)), Ok(unchanged));
@@ -370,7 +370,7 @@ fn lost_records_hide_no_lease_behind_them() {
     let server = Redis::start();
     let node = open(&server.url());
     let names: Vec<_> = (0..10).map(|n| name(&format!("of-ten-{n}"))).collect();
-    wait(node.store.acquire(node.session, &names, PLENTY)).unwrap();
+    wait(node.store.try_acquire(node.session, &names, PLENTY)).unwrap();
     for lost in [0, 1, 2, 3, 5, 9] {
         assert_eq!(server.cli(&["hdel", "simba:terms", &format!("of-ten-{lost}")]), "1");
     }
@@ -408,7 +408,7 @@ fn a_renewal_runs_as_many_commands_for_a_thousand_leases_as_for_one() {
     for leases in [1, 1_000] {
         let node = open(&server.url());
         let names: Vec<_> = (0..leases).map(|n| name(&format!("of-{leases}-{n}"))).collect();
-        wait(node.store.acquire(node.session, &names, PLENTY)).unwrap();
+        wait(node.store.try_acquire(node.session, &names, PLENTY)).unwrap();
 
         let renew = || {
             let reply = wait(node.store.keep_alive(node.session, Some(Version(leases)), PLENTY));
@@ -434,7 +434,7 @@ fn a_batch_runs_as_many_commands_as_one_lease() {
     let node = open(&server.url());
     let names: Vec<_> = (0..500).map(|n| name(&format!("short-{n}"))).collect();
 
-    let acquire = || match wait(node.store.acquire(node.session, &names, PLENTY)) {
+    let acquire = || match wait(node.store.try_acquire(node.session, &names, PLENTY)) {
         Ok(Acquired::Judged { outcomes, .. }) => outcomes,
         other => panic!("{other:?}"),
     };
@@ -444,7 +444,7 @@ fn a_batch_runs_as_many_commands_as_one_lease() {
             Outcome::Held(held) => panic!("{held:?}"),
         };
         let grants: Vec<_> = names.iter().zip(outcomes).map(grant).collect();
-        assert!(wait(node.store.release(node.session, &grants, PLENTY)).unwrap().step.is_some());
+        assert!(wait(node.store.free(node.session, &grants, PLENTY)).unwrap().step.is_some());
     };
 
     release(&acquire());

@@ -2,6 +2,7 @@
 
 use simba_backend::{KeepAlive, Owned, Version};
 use simba_services::Redis;
+use simba_tck::Shortcuts;
 
 use crate::rig::{LEASE, Node, PLENTY, name, open, wait};
 
@@ -24,7 +25,7 @@ impl Holder {
         let server = Redis::start();
         let node = open(&server.url());
         let names: Vec<_> = (0..count).map(|number| name(&lease(number))).collect();
-        wait(node.store.acquire(node.session, &names, PLENTY)).unwrap();
+        wait(node.store.try_acquire(node.session, &names, PLENTY)).unwrap();
 
         let mut holder = Self { server, node, version: Version(0), leases: 0 };
         assert_eq!(holder.renew(), count);

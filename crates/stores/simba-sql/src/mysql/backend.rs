@@ -3,11 +3,10 @@
 use std::{fmt, sync::Arc, time::Duration};
 
 use simba_backend::{
-    AcquireReport, Acquired, Backend, Capabilities, Claim, Claimed, Claims, Examination, Failure,
-    FencingToken, Finding, Forced, Grant, GuardedClaim, HintSink, Identity, IfRecords, InspectQuery,
-    Inspection, KeepAlive, LeaseName, Opened, Owner, PlannedInstant, Profile, RecordKind, RecordPage,
-    RecordQuery, RecordVersion, RecordWrite, ReleaseReport, Released, Repeat, Schema, SchemaState, SessionId,
-    StoreId, Turnstile, Version,
+    AcquireReport, Acquired, Backend, ClaimRequest, Claimed, Claims, Examination, Failure, FencingToken,
+    Finding, Forced, Grant, HintSink, Identity, KeepAlive, LeaseName, LeaseQuery, Listing, Opened, Owner,
+    PlannedInstant, Profile, RecordKind, RecordPage, RecordQuery, RecordVersion, RecordWrite, ReleaseReport,
+    Repeat, Schema, SchemaState, SessionId, StoreId, Turnstile, Version,
 };
 use simba_connect::{
     Connector, Deadline, Stays, Tls, after_password, again_if_cut, lease_micros, new_session_id, next_token,
@@ -134,12 +133,11 @@ impl MysqlBackend {
 }
 
 impl Backend for MysqlBackend {
-    fn capabilities(&self) -> Capabilities {
-        Capabilities { broadcast: false, consecutive_tokens: true, sees_foreign_changes: false }
-    }
-
     fn profile(&self) -> Profile {
-        let mut profile = Profile::with_keyed_locks(self).batching_reads(READ_BATCH);
+        let mut profile = Profile::default().batching_reads(READ_BATCH);
+        profile.consecutive_tokens = true;
+        profile.raises_tokens = true;
+        profile.keyed_locks = true;
         profile.polls_awaited = self.config().broadcast;
         profile.blocks_releases = true;
         profile.has_unqueued_waiters = true;
@@ -195,27 +193,6 @@ impl Backend for MysqlBackend {
         &self,
         session: SessionId,
         names: &[LeaseName],
-        limit: Duration,
-    ) -> Result<Acquired, Failure> {
-        self.acquire_parts(session, names, &ReadBehind::new(&self.0.names, &[]), limit).await
-    }
-
-    async fn acquire_or_queue(
-        &self,
-        session: SessionId,
-        names: &[LeaseName],
-        once: &[LeaseName],
-        limit: Duration,
-    ) -> Result<Acquired, Failure> {
-        let acquired = self.acquire(session, names, limit).await?;
-        self.0.watches.judged(names, once, &acquired, limit);
-        Ok(acquired)
-    }
-
-    async fn acquire_and_read(
-        &self,
-        session: SessionId,
-        names: &[LeaseName],
         once: &[LeaseName],
         claims: &[LeaseName],
         limit: Duration,
@@ -236,15 +213,6 @@ impl Backend for MysqlBackend {
         session: SessionId,
         grants: &[Grant],
         limit: Duration,
-    ) -> Result<Released, Failure> {
-        Backend::release_and_report(self, session, grants, limit).await?.into_result()
-    }
-
-    async fn release_and_report(
-        &self,
-        session: SessionId,
-        grants: &[Grant],
-        limit: Duration,
     ) -> Result<ReleaseReport, Failure> {
         let at = &self.config().display_name();
         let call = |grants: Vec<Grant>, limit| async move {
@@ -261,10 +229,11 @@ impl Backend for MysqlBackend {
         Ok(())
     }
 
-    async fn inspect(&self, query: &InspectQuery, limit: Duration) -> Result<Inspection, Failure> {
+    async fn list_leases(&self, query: &LeaseQuery, limit: Duration) -> Result<Listing, Failure> {
+        let query = &query.names;
         let text = admin::inspect_text(query, &self.0.names);
         let results = run(&self.0.pool, text, Access::Read, limit).await?;
-        self.parsed(admin::inspection(&results, query, &self.0.names))
+        self.parsed(admin::inspection(&results, query, &self.0.names)).map(Listing::from)
     }
 
     async fn force_release(
@@ -294,10 +263,6 @@ impl Backend for MysqlBackend {
         self.parsed(replies::truth(&results))
     }
 
-    fn raises_tokens(&self) -> bool {
-        true
-    }
-
     async fn raise_token(
         &self,
         name: &LeaseName,
@@ -312,19 +277,27 @@ impl Backend for MysqlBackend {
     async fn claim(
         &self,
         session: SessionId,
-        grant: &Grant,
-        planned: PlannedInstant,
-        repeat: Repeat,
+        claim: &ClaimRequest,
         limit: Duration,
-    ) -> Result<Claimed, Failure> {
-        let key = self.key(&grant.name);
-        let token = grant.token;
-        let again = repeat == Repeat::Unfinished;
-        let planned = planned.as_millis();
+    ) -> Result<Option<Claimed>, Failure> {
+        let key = self.key(&claim.grant.name);
+        let token = claim.grant.token;
+        let planned = claim.planned.as_millis();
+        let again = claim.repeat == Repeat::Unfinished;
 
-        let text = format!("call simba_claim(x'{session}', '{key}', {token}, {planned}, {again})");
-        let results = self.write_ledger(limit, &grant.name, &text).await?;
-        self.parsed(replies::claimed(&results))
+        let text = match claim.pause {
+            Some(RecordVersion(version)) if self.0.records.require(&self.0.pool, false, limit).await? => {
+                let kind = RecordKind::PAUSE;
+                format!(
+                    "call simba_if_record('{kind}', '{key}', {version}, null, x'{session}', {token}, {planned}, {again})"
+                )
+            }
+            _ => format!("call simba_claim(x'{session}', '{key}', {token}, {planned}, {again})"),
+        };
+        let results = self.write_ledger(limit, &claim.grant.name, &text).await?;
+
+        let had_version = self.parsed(records::had_version(&results))?;
+        self.parsed(had_version.then(|| replies::claimed(&results)).transpose())
     }
 
     async fn finish(&self, grant: &Grant, planned: PlannedInstant, limit: Duration) -> Result<bool, Failure> {
@@ -336,24 +309,13 @@ impl Backend for MysqlBackend {
         self.parsed(replies::truth(&results))
     }
 
-    async fn last_claim(&self, name: &LeaseName, limit: Duration) -> Result<Option<Claim>, Failure> {
-        let key = self.key(name);
-        let text = format!("select planned_ms, token, finished from simba_fire where name = '{key}'");
-        let results = self.read(limit, &text).await?;
-        self.parsed(replies::last_claim(&results))
-    }
-
-    async fn read_records(
-        &self,
-        query: &RecordQuery,
-        limit: Duration,
-    ) -> Result<IfRecords<RecordPage>, Failure> {
+    async fn read_records(&self, query: &RecordQuery, limit: Duration) -> Result<RecordPage, Failure> {
         let read = |limit| async move {
             let Some(text) = records::read_text(query, &self.0.names) else { return Ok(RecordPage::new()) };
             let results = self.read(limit, &text).await?;
             self.parsed(records::page(&results, &self.0.names))
         };
-        self.0.records.with_records(&self.0.pool, false, limit, read).await
+        self.0.records.read_records(&self.0.pool, limit, read).await
     }
 
     async fn claims_of(&self, names: &[LeaseName], limit: Duration) -> Result<Claims, Failure> {
@@ -367,7 +329,7 @@ impl Backend for MysqlBackend {
         kind: RecordKind,
         names: &[LeaseName],
         limit: Duration,
-    ) -> Result<IfRecords<RecordPage>, Failure> {
+    ) -> Result<RecordPage, Failure> {
         let keys = self.key_list(names);
         let text = &format!(
             "select name, version, content from simba_record where kind = '{kind}' and name in ({keys})"
@@ -375,14 +337,14 @@ impl Backend for MysqlBackend {
 
         let read =
             |limit| async move { self.parsed(records::page(&self.read(limit, text).await?, &self.0.names)) };
-        self.0.records.with_records(&self.0.pool, false, limit, read).await
+        self.0.records.read_records(&self.0.pool, limit, read).await
     }
 
     async fn write_record(
         &self,
         write: &RecordWrite,
         limit: Duration,
-    ) -> Result<IfRecords<Option<RecordVersion>>, Failure> {
+    ) -> Result<Option<RecordVersion>, Failure> {
         let call = |limit| async move {
             let probe = no_wait::probe_record(write.kind.as_str(), &self.key(&write.name));
             let text = format!("{probe}; {}", records::write_text(write, &self.0.names));
@@ -391,22 +353,6 @@ impl Backend for MysqlBackend {
             Ok(self.parsed(records::had_version(&results))?.then_some(RecordVersion(write.replaces.0 + 1)))
         };
         self.0.records.with_records(&self.0.pool, self.config().create, limit, call).await
-    }
-
-    async fn claim_unless(
-        &self,
-        session: SessionId,
-        claim: &GuardedClaim,
-        limit: Duration,
-    ) -> Result<IfRecords<Option<Claimed>>, Failure> {
-        let call = |limit| async move {
-            let text = records::claim_text(session, claim, &self.0.names);
-            let results = self.write_ledger(limit, &claim.grant.name, &text).await?;
-
-            let had_version = self.parsed(records::had_version(&results))?;
-            self.parsed(had_version.then(|| replies::claimed(&results)).transpose())
-        };
-        self.0.records.with_records(&self.0.pool, false, limit, call).await
     }
 
     async fn examine(&self, limit: Duration) -> Examination {

@@ -1,8 +1,6 @@
 //! The statements of records (C19), and their replies.
 
-use simba_backend::{
-    GuardedClaim, LeaseName, Record, RecordPage, RecordQuery, RecordVersion, RecordWrite, Repeat, SessionId,
-};
+use simba_backend::{LeaseName, Record, RecordPage, RecordQuery, RecordVersion, RecordWrite};
 
 use super::{
     connection::literal,
@@ -35,18 +33,6 @@ pub(crate) fn write_text(write: &RecordWrite, names: &StoredNames) -> String {
     let version = write.replaces.0;
     let content = literal(&write.packed());
     format!("call simba_if_record('{kind}', '{key}', {version}, {content}, null, null, null, null)")
-}
-
-pub(crate) fn claim_text(session: SessionId, claim: &GuardedClaim, names: &StoredNames) -> String {
-    let kind = claim.kind;
-    let key = names.key(&claim.grant.name);
-    let version = claim.version.0;
-    let token = claim.grant.token;
-    let planned = claim.planned.as_millis();
-    let again = claim.repeat == Repeat::Unfinished;
-    format!(
-        "call simba_if_record('{kind}', '{key}', {version}, null, x'{session}', {token}, {planned}, {again})"
-    )
 }
 
 /// Whether the record had the version that the call named.

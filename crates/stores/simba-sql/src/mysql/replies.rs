@@ -142,10 +142,6 @@ pub(crate) fn claim(row: &Row, from: usize) -> Parsed<Claim> {
     })
 }
 
-pub(crate) fn last_claim(results: &ResultSets) -> Parsed<Option<Claim>> {
-    rows(results, 0)?.first().map(|row| claim(row, 0)).transpose()
-}
-
 /// Claims, each followed by its key.
 pub(crate) fn named_claims(results: &ResultSets, names: &StoredNames) -> Parsed<Claims> {
     let named = |row| {

@@ -7,11 +7,10 @@ use std::{fmt, sync::Arc, time::Duration};
 
 use parking_lot::Mutex;
 use simba_backend::{
-    AcquireReport, Acquired, Backend, Capabilities, Claim, Claimed, Claims, Examination, Failure,
-    FencingToken, Finding, Forced, Grant, GuardedClaim, HintSink, Identity, IfRecords, InspectQuery,
-    Inspection, KeepAlive, LeaseName, Opened, Owner, PlannedInstant, Profile, RecordKind, RecordPage,
-    RecordQuery, RecordVersion, RecordWrite, ReleaseReport, Released, Repeat, Schema, SchemaState, SessionId,
-    StoreId, Version,
+    AcquireReport, Acquired, Backend, ClaimRequest, Claimed, Claims, Examination, Failure, FencingToken,
+    Finding, Forced, Grant, HintSink, Identity, KeepAlive, LeaseName, LeaseQuery, Listing, Opened, Owner,
+    PlannedInstant, Profile, RecordKind, RecordPage, RecordQuery, RecordVersion, RecordWrite, ReleaseReport,
+    Repeat, Schema, SchemaState, SessionId, StoreId, Version,
 };
 use simba_connect::{
     Deadline, LastUse, Stays, after_password, again_if_cut, lease_micros, new_session_id, next_token,
@@ -156,6 +155,31 @@ impl PostgresBackend {
         self.parsed(replies::truth(&rows))
     }
 
+    async fn acquire_or_queue(
+        &self,
+        session: SessionId,
+        names: &[LeaseName],
+        once: &[LeaseName],
+        limit: Duration,
+    ) -> Result<Acquired, Failure> {
+        let waits: bool = once.len() < names.len();
+        let listener = self.0.channel.get().copied().filter(|_| waits);
+        // A session that joins no queue need not say which names it tries once.
+        let once_keys = if listener.is_some() { self.keys(once.iter()) } else { Vec::new() };
+        let queueing = &QueueRequest { listener, once: once_keys };
+
+        let call = move |limit| {
+            self.0.keyed.acquire(names, limit, move |names, limit| async move {
+                parts::acquire(&names, limit, |part, limit| self.acquire_part(session, part, queueing, limit))
+                    .await
+            })
+        };
+        let acquired = self.0.searches.acquire(&self.0.pool, (&self.0.names, names), limit, call).await?;
+
+        self.0.awaited.judged(names, &acquired, |name| listener.is_some() && !once.contains(name));
+        Ok(acquired)
+    }
+
     fn parsed<T>(&self, parsed: Parsed<T>) -> Result<T, Failure> {
         parsed.map_err(|what| unreadable(self.config().display_name(), what))
     }
@@ -177,22 +201,20 @@ fn millis(limit: Duration) -> i32 {
 }
 
 impl Backend for PostgresBackend {
-    fn capabilities(&self) -> Capabilities {
-        Capabilities {
-            broadcast: self.config().broadcast,
-            consecutive_tokens: true,
-            sees_foreign_changes: true,
-        }
-    }
-
     fn profile(&self) -> Profile {
-        let mut profile =
-            Profile::with_keyed_locks(self).batching_reads(READ_BATCH).pipelining(self.config().broadcast);
-        profile.blocks_releases = true;
+        let mut profile = Profile::default().batching_reads(READ_BATCH);
+        profile.broadcast = self.config().broadcast;
+        profile.keeps_queues = self.0.connector.keeps_queues();
+        profile.pipelines = self.config().broadcast;
         profile.acquires_behind_releases = self.config().broadcast;
+        profile.releases_silently = !self.config().broadcast;
+        profile.consecutive_tokens = true;
+        profile.sees_foreign_changes = true;
+        profile.raises_tokens = true;
+        profile.keyed_locks = true;
+        profile.blocks_releases = true;
         // Other nodes may be behind a pooler, even if this one is not.
         profile.has_unqueued_waiters = true;
-        profile.releases_silently = !self.config().broadcast;
         profile
     }
 
@@ -293,50 +315,12 @@ impl Backend for PostgresBackend {
         &self,
         session: SessionId,
         names: &[LeaseName],
-        limit: Duration,
-    ) -> Result<Acquired, Failure> {
-        self.acquire_or_queue(session, names, names, limit).await
-    }
-
-    fn keeps_queues(&self) -> bool {
-        self.0.connector.keeps_queues()
-    }
-
-    async fn acquire_or_queue(
-        &self,
-        session: SessionId,
-        names: &[LeaseName],
-        once: &[LeaseName],
-        limit: Duration,
-    ) -> Result<Acquired, Failure> {
-        let waits: bool = once.len() < names.len();
-        let listener = self.0.channel.get().copied().filter(|_| waits);
-        // A session that joins no queue need not say which names it tries once.
-        let once_keys = if listener.is_some() { self.keys(once.iter()) } else { Vec::new() };
-        let queueing = &QueueRequest { listener, once: once_keys };
-
-        let call = move |limit| {
-            self.0.keyed.acquire(names, limit, move |names, limit| async move {
-                parts::acquire(&names, limit, |part, limit| self.acquire_part(session, part, queueing, limit))
-                    .await
-            })
-        };
-        let acquired = self.0.searches.acquire(&self.0.pool, (&self.0.names, names), limit, call).await?;
-
-        self.0.awaited.judged(names, &acquired, |name| listener.is_some() && !once.contains(name));
-        Ok(acquired)
-    }
-
-    async fn acquire_and_read(
-        &self,
-        session: SessionId,
-        names: &[LeaseName],
         once: &[LeaseName],
         claims: &[LeaseName],
         limit: Duration,
     ) -> Result<AcquireReport, Failure> {
         let acquire = self.acquire_or_queue(session, names, once, limit);
-        if !self.config().broadcast {
+        if claims.is_empty() || !self.config().broadcast {
             return acquire.await.map(AcquireReport::from);
         }
 
@@ -370,15 +354,6 @@ impl Backend for PostgresBackend {
         session: SessionId,
         grants: &[Grant],
         limit: Duration,
-    ) -> Result<Released, Failure> {
-        Backend::release_and_report(self, session, grants, limit).await?.into_result()
-    }
-
-    async fn release_and_report(
-        &self,
-        session: SessionId,
-        grants: &[Grant],
-        limit: Duration,
     ) -> Result<ReleaseReport, Failure> {
         self.0.searches.forget(grants);
         let at = &self.config().display_name();
@@ -397,7 +372,8 @@ impl Backend for PostgresBackend {
         Ok(())
     }
 
-    async fn inspect(&self, query: &InspectQuery, limit: Duration) -> Result<Inspection, Failure> {
+    async fn list_leases(&self, query: &LeaseQuery, limit: Duration) -> Result<Listing, Failure> {
+        let query = &query.names;
         let names = &self.0.names;
         let prefix_length = i32::try_from(names.prefix().len()).unwrap_or(i32::MAX);
         let params: &[Param<'_>] = &[
@@ -408,7 +384,7 @@ impl Backend for PostgresBackend {
         ];
 
         let rows = self.query(limit, admin::INSPECT, params).await?;
-        self.parsed(admin::inspection(&rows, query, &self.0.names))
+        self.parsed(admin::inspection(&rows, query, &self.0.names)).map(Listing::from)
     }
 
     async fn force_release(
@@ -451,10 +427,6 @@ impl Backend for PostgresBackend {
         Ok(was_alive)
     }
 
-    fn raises_tokens(&self) -> bool {
-        true
-    }
-
     async fn raise_token(
         &self,
         name: &LeaseName,
@@ -476,24 +448,29 @@ impl Backend for PostgresBackend {
     async fn claim(
         &self,
         session: SessionId,
-        grant: &Grant,
-        planned: PlannedInstant,
-        repeat: Repeat,
+        claim: &ClaimRequest,
         limit: Duration,
-    ) -> Result<Claimed, Failure> {
+    ) -> Result<Option<Claimed>, Failure> {
+        let version = claim.pause.unwrap_or_default().0.cast_signed();
         let params: &[Param<'_>] = &[
             (&session.to_string(), Type::TEXT),
-            (&self.0.names.key(&grant.name), Type::TEXT),
-            (&grant.token.as_i64(), Type::INT8),
-            (&planned.as_i64(), Type::INT8),
-            (&(repeat == Repeat::Unfinished), Type::BOOL),
+            (&self.0.names.key(&claim.grant.name), Type::TEXT),
+            (&claim.grant.token.as_i64(), Type::INT8),
+            (&claim.planned.as_i64(), Type::INT8),
+            (&(claim.repeat == Repeat::Unfinished), Type::BOOL),
             (&self.config().broadcast, Type::BOOL),
             (&lock_wait(limit), Type::INT4),
+            (&RecordKind::PAUSE.as_str(), Type::TEXT),
+            (&version, Type::INT8),
         ];
 
+        if claim.pause.is_some() && self.0.records.require(&self.0.pool, false, limit).await? {
+            return self.parsed(records::claimed(&self.query(limit, records::CLAIM_UNLESS, params).await?));
+        }
+
         let sql = "select * from simba_claim($1::text::uuid, $2, $3, $4, $5, $6, $7)";
-        let rows = self.query(limit, sql, params).await?;
-        self.parsed(replies::claimed(&rows))
+        let rows = self.query(limit, sql, &params[..7]).await?;
+        self.parsed(replies::claimed(&rows)).map(Some)
     }
 
     async fn finish(&self, grant: &Grant, planned: PlannedInstant, limit: Duration) -> Result<bool, Failure> {
@@ -510,20 +487,7 @@ impl Backend for PostgresBackend {
         self.parsed(replies::truth(&rows))
     }
 
-    async fn last_claim(&self, name: &LeaseName, limit: Duration) -> Result<Option<Claim>, Failure> {
-        let params: &[Param<'_>] = &[(&self.0.names.key(name), Type::TEXT)];
-
-        let sql = "select planned_ms, token, finished from simba_fire where name = $1";
-        let call = |limit| self.query(limit, sql, params);
-        let rows = again_if_cut(limit, call).await?;
-        self.parsed(rows.first().map(replies::claim).transpose())
-    }
-
-    async fn read_records(
-        &self,
-        query: &RecordQuery,
-        limit: Duration,
-    ) -> Result<IfRecords<RecordPage>, Failure> {
+    async fn read_records(&self, query: &RecordQuery, limit: Duration) -> Result<RecordPage, Failure> {
         let names = &self.0.names;
         let wanted = &query.names;
         let params: &[Param<'_>] = &[
@@ -538,7 +502,7 @@ impl Backend for PostgresBackend {
             let rows = again_if_cut(limit, |limit| self.query(limit, records::READ, params)).await?;
             self.parsed(records::page(&rows, names))
         };
-        self.0.records.with_records(&self.0.pool, false, limit, read).await
+        self.0.records.read_records(&self.0.pool, limit, read).await
     }
 
     async fn claims_of(&self, names: &[LeaseName], limit: Duration) -> Result<Claims, Failure> {
@@ -556,7 +520,7 @@ impl Backend for PostgresBackend {
         kind: RecordKind,
         names: &[LeaseName],
         limit: Duration,
-    ) -> Result<IfRecords<RecordPage>, Failure> {
+    ) -> Result<RecordPage, Failure> {
         let keys: Vec<String> = names.iter().map(|name| self.0.names.key(name)).collect();
         let params: &[Param<'_>] = &[(&kind.as_str(), Type::TEXT), (&keys, Type::TEXT_ARRAY)];
 
@@ -564,14 +528,14 @@ impl Backend for PostgresBackend {
             let rows = again_if_cut(limit, |limit| self.query(limit, records::READ_NAMED, params)).await?;
             self.parsed(records::page(&rows, &self.0.names))
         };
-        self.0.records.with_records(&self.0.pool, false, limit, read).await
+        self.0.records.read_records(&self.0.pool, limit, read).await
     }
 
     async fn write_record(
         &self,
         write: &RecordWrite,
         limit: Duration,
-    ) -> Result<IfRecords<Option<RecordVersion>>, Failure> {
+    ) -> Result<Option<RecordVersion>, Failure> {
         let params: &[Param<'_>] = &[
             (&write.kind.as_str(), Type::TEXT),
             (&self.0.names.key(&write.name), Type::TEXT),
@@ -585,30 +549,6 @@ impl Backend for PostgresBackend {
             Ok(rows.first().map(|_| RecordVersion(write.replaces.0 + 1)))
         };
         self.0.records.with_records(&self.0.pool, self.config().create, limit, call).await
-    }
-
-    async fn claim_unless(
-        &self,
-        session: SessionId,
-        claim: &GuardedClaim,
-        limit: Duration,
-    ) -> Result<IfRecords<Option<Claimed>>, Failure> {
-        let params: &[Param<'_>] = &[
-            (&session.to_string(), Type::TEXT),
-            (&self.0.names.key(&claim.grant.name), Type::TEXT),
-            (&claim.grant.token.as_i64(), Type::INT8),
-            (&claim.planned.as_i64(), Type::INT8),
-            (&(claim.repeat == Repeat::Unfinished), Type::BOOL),
-            (&self.config().broadcast, Type::BOOL),
-            (&lock_wait(limit), Type::INT4),
-            (&claim.kind.as_str(), Type::TEXT),
-            (&claim.version.0.cast_signed(), Type::INT8),
-        ];
-
-        let call = |limit| async move {
-            self.parsed(records::claimed(&self.query(limit, records::CLAIM_UNLESS, params).await?))
-        };
-        self.0.records.with_records(&self.0.pool, false, limit, call).await
     }
 
     async fn examine(&self, limit: Duration) -> Examination {

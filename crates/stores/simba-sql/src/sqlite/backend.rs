@@ -4,11 +4,10 @@ use std::{fmt, sync::Arc, time::Duration};
 
 use rusqlite::{Connection, Transaction};
 use simba_backend::{
-    Acquired, Backend, Capabilities, Claim, Claimed, Claims, Exactly, Examination, Failure, FencingToken,
-    Forced, Grant, GuardedClaim, HintSink, Identity, IfRecords, InspectQuery, Inspection, KeepAlive,
-    LeaseName, Opened, Outcome, Owner, PlannedInstant, Profile, RecordKind, RecordPage, RecordQuery,
-    RecordVersion, RecordWrite, ReleaseReport, Released, Repeat, Schema, SchemaState, SessionId, StoreId,
-    Version,
+    AcquireReport, Acquired, Backend, ClaimRequest, Claimed, Claims, Exactly, Examination, Failure,
+    FencingToken, Forced, Grant, HintSink, Identity, KeepAlive, LeaseName, LeaseQuery, Listing, Opened,
+    Outcome, Owner, PlannedInstant, Profile, RecordKind, RecordPage, RecordQuery, RecordVersion, RecordWrite,
+    ReleaseReport, Schema, SchemaState, SessionId, StoreId, Version,
 };
 use simba_connect::{new_session_id, next_token};
 
@@ -135,12 +134,15 @@ impl SqliteBackend {
 }
 
 impl Backend for SqliteBackend {
-    fn capabilities(&self) -> Capabilities {
-        Capabilities { broadcast: true, consecutive_tokens: true, sees_foreign_changes: true }
-    }
-
     fn profile(&self) -> Profile {
-        Profile::with_keyed_locks(self).batching_reads(READ_BATCH)
+        let mut profile = Profile::default().batching_reads(READ_BATCH);
+        profile.broadcast = true;
+        profile.consecutive_tokens = true;
+        profile.sees_foreign_changes = true;
+        profile.keeps_queues = true;
+        profile.raises_tokens = true;
+        profile.keyed_locks = true;
+        profile
     }
 
     async fn open(&self, lease: Duration, owner: &Owner, limit: Duration) -> Result<Opened, Failure> {
@@ -180,25 +182,14 @@ impl Backend for SqliteBackend {
         &self,
         session: SessionId,
         names: &[LeaseName],
-        limit: Duration,
-    ) -> Result<Acquired, Failure> {
-        let names = names.to_vec();
-        self.write(Synced, limit, move |statements, tx| statements.acquire(tx, session, &names)).await
-    }
-
-    fn keeps_queues(&self) -> bool {
-        true
-    }
-
-    async fn acquire_or_queue(
-        &self,
-        session: SessionId,
-        names: &[LeaseName],
         once: &[LeaseName],
+        _claims: &[LeaseName],
         limit: Duration,
-    ) -> Result<Acquired, Failure> {
+    ) -> Result<AcquireReport, Failure> {
         let until = Limit::after(limit);
-        let acquired = self.acquire(session, names, limit).await?;
+        let wanted = names.to_vec();
+        let acquired =
+            self.write(Synced, limit, move |statements, tx| statements.acquire(tx, session, &wanted)).await?;
 
         if let Acquired::Judged { outcomes, .. } = &acquired {
             let refused =
@@ -218,7 +209,7 @@ impl Backend for SqliteBackend {
             self.0.wakeups.remove(session);
         }
 
-        Ok(acquired)
+        Ok(acquired.into())
     }
 
     async fn leave_queues(
@@ -236,15 +227,6 @@ impl Backend for SqliteBackend {
         session: SessionId,
         grants: &[Grant],
         limit: Duration,
-    ) -> Result<Released, Failure> {
-        Ok(Backend::release_and_report(self, session, grants, limit).await?.released)
-    }
-
-    async fn release_and_report(
-        &self,
-        session: SessionId,
-        grants: &[Grant],
-        limit: Duration,
     ) -> Result<ReleaseReport, Failure> {
         let grants = grants.to_vec();
         self.write(Relaxed, limit, move |statements, tx| statements.release(tx, session, &grants)).await
@@ -256,9 +238,9 @@ impl Backend for SqliteBackend {
         self.write_on(&self.0.sessions, how, limit, move |statements, tx| statements.close(tx, session)).await
     }
 
-    async fn inspect(&self, query: &InspectQuery, limit: Duration) -> Result<Inspection, Failure> {
-        let query = query.clone();
-        self.read(limit, move |statements, conn| statements.inspect(conn, &query)).await
+    async fn list_leases(&self, query: &LeaseQuery, limit: Duration) -> Result<Listing, Failure> {
+        let query = query.names.clone();
+        self.read(limit, move |statements, conn| statements.inspect(conn, &query)).await.map(Listing::from)
     }
 
     async fn force_release(
@@ -275,10 +257,6 @@ impl Backend for SqliteBackend {
         self.write(Relaxed, limit, move |statements, tx| statements.evict(tx, session)).await
     }
 
-    fn raises_tokens(&self) -> bool {
-        true
-    }
-
     async fn raise_token(
         &self,
         name: &LeaseName,
@@ -293,16 +271,12 @@ impl Backend for SqliteBackend {
     async fn claim(
         &self,
         session: SessionId,
-        grant: &Grant,
-        planned: PlannedInstant,
-        repeat: Repeat,
+        claim: &ClaimRequest,
         limit: Duration,
-    ) -> Result<Claimed, Failure> {
-        let grant = grant.clone();
-        self.write(Synced, limit, move |statements, tx| {
-            statements.claim(tx, session, &grant, planned, repeat)
-        })
-        .await
+    ) -> Result<Option<Claimed>, Failure> {
+        let claim = claim.clone();
+        self.write(Synced, limit, move |statements, tx| statements.claim_unless_paused(tx, session, &claim))
+            .await
     }
 
     async fn finish(&self, grant: &Grant, planned: PlannedInstant, limit: Duration) -> Result<bool, Failure> {
@@ -310,18 +284,9 @@ impl Backend for SqliteBackend {
         self.write(Synced, limit, move |statements, tx| statements.finish(tx, &grant, planned)).await
     }
 
-    async fn last_claim(&self, name: &LeaseName, limit: Duration) -> Result<Option<Claim>, Failure> {
-        let name = name.clone();
-        self.read(limit, move |statements, conn| statements.last_claim(conn, &name)).await
-    }
-
-    async fn read_records(
-        &self,
-        query: &RecordQuery,
-        limit: Duration,
-    ) -> Result<IfRecords<RecordPage>, Failure> {
+    async fn read_records(&self, query: &RecordQuery, limit: Duration) -> Result<RecordPage, Failure> {
         let query = query.clone();
-        self.read(limit, move |statements, conn| statements.read_records(conn, &query)).await.map(Ok)
+        self.read(limit, move |statements, conn| statements.read_records(conn, &query)).await
     }
 
     async fn claims_of(&self, names: &[LeaseName], limit: Duration) -> Result<Claims, Failure> {
@@ -334,30 +299,18 @@ impl Backend for SqliteBackend {
         kind: RecordKind,
         names: &[LeaseName],
         limit: Duration,
-    ) -> Result<IfRecords<RecordPage>, Failure> {
+    ) -> Result<RecordPage, Failure> {
         let names = names.to_vec();
-        self.read(limit, move |statements, conn| statements.records_of(conn, kind, &names)).await.map(Ok)
+        self.read(limit, move |statements, conn| statements.records_of(conn, kind, &names)).await
     }
 
     async fn write_record(
         &self,
         write: &RecordWrite,
         limit: Duration,
-    ) -> Result<IfRecords<Option<RecordVersion>>, Failure> {
+    ) -> Result<Option<RecordVersion>, Failure> {
         let write = write.clone();
-        self.write(Synced, limit, move |statements, tx| statements.write_record(tx, &write)).await.map(Ok)
-    }
-
-    async fn claim_unless(
-        &self,
-        session: SessionId,
-        claim: &GuardedClaim,
-        limit: Duration,
-    ) -> Result<IfRecords<Option<Claimed>>, Failure> {
-        let claim = claim.clone();
-        self.write(Synced, limit, move |statements, tx| statements.claim_unless(tx, session, &claim))
-            .await
-            .map(Ok)
+        self.write(Synced, limit, move |statements, tx| statements.write_record(tx, &write)).await
     }
 
     async fn examine(&self, limit: Duration) -> Examination {

@@ -2,7 +2,7 @@
 
 use rusqlite::{Connection, OptionalExtension, Transaction, params};
 use simba_backend::{
-    Claimed, GuardedClaim, LeaseName, Record, RecordKind, RecordPage, RecordQuery, RecordVersion,
+    ClaimRequest, Claimed, LeaseName, Record, RecordKind, RecordPage, RecordQuery, RecordVersion,
     RecordWrite, SessionId,
 };
 
@@ -93,13 +93,15 @@ impl Statements {
         Ok(Applied { value: Some(RecordVersion(version)), freed: false })
     }
 
-    pub(crate) fn claim_unless(
+    pub(crate) fn claim_unless_paused(
         &self,
         tx: &Transaction<'_>,
         id: SessionId,
-        claim: &GuardedClaim,
+        claim: &ClaimRequest,
     ) -> Sql<Applied<Option<Claimed>>> {
-        if self.record_version(tx, claim.kind, &claim.grant.name)? != claim.version {
+        if let Some(known) = claim.pause
+            && self.record_version(tx, RecordKind::PAUSE, &claim.grant.name)? != known
+        {
             return Ok(Applied { value: None, freed: false });
         }
         let Applied { value, freed } = self.claim(tx, id, &claim.grant, claim.planned, claim.repeat)?;

@@ -11,8 +11,9 @@ use std::{
     time::Duration,
 };
 
-use simba_backend::{Acquired, Backend, Effect, Failure, FailureKind};
+use simba_backend::{Acquired, Effect, Failure, FailureKind};
 use simba_sql::sqlite::{SqliteBackend, SqliteConfig};
+use simba_tck::Shortcuts;
 
 use crate::rig::{FOREVER, LEASE, Node, PLENTY, SqliteRig, eventually, holder, name, record, wait};
 
@@ -354,7 +355,7 @@ fn a_file_replaced_during_the_wait_for_the_lock_grants_nothing() {
     locker.execute_batch("begin immediate").unwrap();
     let answer = wait(async {
         let names = [name("y")];
-        let mut call = pin!(a.store.acquire(a.session, &names, PLENTY));
+        let mut call = pin!(a.store.try_acquire(a.session, &names, PLENTY));
         // The call has been handed over, and waits for the lock or is about to.
         assert!(tokio::time::timeout(Duration::from_millis(100), &mut call).await.is_err());
         put_in_place_of(&rig, &elsewhere);

@@ -4,6 +4,7 @@ use std::{fs, os::unix::fs::PermissionsExt};
 
 use simba_backend::{Backend, InspectQuery, Level, SchemaState, Survives};
 use simba_sql::sqlite::{SqliteBackend, SqliteConfig, rusqlite::Connection, schema};
+use simba_tck::Shortcuts;
 
 use crate::rig::{FOREVER, LEASE, PLENTY, SqliteRig, name, wait};
 

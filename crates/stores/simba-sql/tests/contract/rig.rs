@@ -17,6 +17,7 @@ use simba_backend::{
     NodeLabel, Outcome, Owned, Owner, Released, SessionId, Version,
 };
 use simba_sql::sqlite::{SqliteBackend, SqliteConfig, StoreClock, rusqlite::Connection};
+use simba_tck::Shortcuts;
 use tempfile::TempDir;
 
 /// Far more than any call here needs.
@@ -134,7 +135,7 @@ impl Node {
 
     pub(crate) fn acquire(&self, names: &[&str]) -> Result<Acquired, Failure> {
         let names: Vec<LeaseName> = names.iter().map(|text| name(text)).collect();
-        wait(self.store.acquire(self.session, &names, PLENTY))
+        wait(self.store.try_acquire(self.session, &names, PLENTY))
     }
 
     /// The token, if the lease was won.
@@ -155,7 +156,7 @@ impl Node {
 
     pub(crate) fn release(&self, lease: &str, token: u64) -> Released {
         let grant = Grant { name: name(lease), token: FencingToken::new(token).unwrap() };
-        wait(self.store.release(self.session, &[grant], PLENTY)).unwrap()
+        wait(self.store.free(self.session, &[grant], PLENTY)).unwrap()
     }
 
     pub(crate) fn close(&self) {

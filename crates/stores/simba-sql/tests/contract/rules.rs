@@ -2,7 +2,8 @@
 
 use std::{fs, sync::Barrier, thread, time::Duration};
 
-use simba_backend::{Acquired, Backend, InspectQuery, KeepAlive, Owned};
+use simba_backend::{Acquired, InspectQuery, KeepAlive, Owned};
+use simba_tck::Shortcuts;
 
 use crate::rig::{FOREVER, LEASE, Node, PLENTY, Rng, SqliteRig, holder, name, record, wait};
 

@@ -3,6 +3,7 @@
 use std::{fmt::Debug, pin::pin, time::Duration};
 
 use simba_backend::{Acquired, Backend, Effect, Failure, FailureKind, KeepAlive, LeaseName, Owned};
+use simba_tck::Shortcuts;
 
 use crate::rig::{FOREVER, PLENTY, SqliteRig, name, now, record, wait};
 
@@ -30,7 +31,7 @@ fn a_locked_database_answers_within_the_limit_and_recovers() {
         assert!(failure.message.contains("locked by another process"), "{failure}");
         assert!(took >= SHORT, "{lock}: answered after {took:?}");
 
-        let failure = failure_of(|| wait(a.store.acquire(a.session, &[name("y")], SHORT)));
+        let failure = failure_of(|| wait(a.store.try_acquire(a.session, &[name("y")], SHORT)));
         assert_eq!((failure.kind, failure.effect), (FailureKind::Busy, Effect::None), "{failure}");
         assert!(record(&a.store, "x").is_some(), "people can look while others write");
         other.execute_batch("commit").unwrap();
@@ -50,7 +51,7 @@ fn a_keep_alive_does_not_queue_behind_an_acquire() {
     other.execute_batch("begin immediate").unwrap();
     wait(async {
         let names = [name("x")];
-        let mut acquire = pin!(a.store.acquire(a.session, &names, PLENTY));
+        let mut acquire = pin!(a.store.try_acquire(a.session, &names, PLENTY));
         assert!(tokio::time::timeout(Duration::from_millis(1), &mut acquire).await.is_err());
         // It meets the same lock. Behind the acquire it would fail only after that has failed too.
         a.store.keep_alive(a.session, None, SHORT).await.unwrap_err();
@@ -70,9 +71,9 @@ fn a_call_that_is_dropped_before_its_turn_is_not_executed() {
         let moment = Duration::from_millis(1);
         let first = [name("first")];
         let second = [name("second")];
-        let mut first = pin!(a.store.acquire(a.session, &first, PLENTY));
+        let mut first = pin!(a.store.try_acquire(a.session, &first, PLENTY));
         assert!(tokio::time::timeout(moment, &mut first).await.is_err());
-        let second = a.store.acquire(a.session, &second, PLENTY);
+        let second = a.store.try_acquire(a.session, &second, PLENTY);
         assert!(tokio::time::timeout(moment, second).await.is_err(), "dropped in the queue behind the first");
         other.execute_batch("rollback").unwrap();
         first.await.unwrap();
@@ -92,7 +93,7 @@ fn two_thousand_dropped_calls_leave_the_connection_clean() {
     wait(async {
         for round in 0..2_000 {
             let names = [name("x"), LeaseName::new(&format!("n{}", round % 50)).unwrap()];
-            let call = x.store.acquire(x.session, &names, PLENTY);
+            let call = x.store.try_acquire(x.session, &names, PLENTY);
             let dropped = tokio::time::timeout(Duration::from_micros(rng.below(400)), call).await;
             drop(dropped);
         }
@@ -120,7 +121,7 @@ fn a_batch_beyond_its_limit_is_broken_off_whole() {
     let names: Vec<LeaseName> =
         (0..200_000).map(|i| LeaseName::new(&format!("batch.{i}")).unwrap()).collect();
 
-    let failure = wait(a.store.acquire(a.session, &names, Duration::from_millis(30))).unwrap_err();
+    let failure = wait(a.store.try_acquire(a.session, &names, Duration::from_millis(30))).unwrap_err();
     assert_eq!((failure.kind, failure.effect), (FailureKind::TimedOut, Effect::None), "{failure}");
 
     assert_eq!(a.listed().1.len(), 1);
@@ -131,7 +132,7 @@ fn a_batch_beyond_its_limit_is_broken_off_whole() {
 fn a_limit_of_nothing_does_nothing() {
     let rig = SqliteRig::new();
     let a = rig.node(FOREVER);
-    let failure = wait(a.store.acquire(a.session, &[name("x")], Duration::ZERO)).unwrap_err();
+    let failure = wait(a.store.try_acquire(a.session, &[name("x")], Duration::ZERO)).unwrap_err();
     assert_eq!((failure.kind, failure.effect), (FailureKind::TimedOut, Effect::None), "{failure}");
     assert!(record(&a.store, "x").is_none());
 }
@@ -167,7 +168,7 @@ fn costs_as_much_as_one(leases: u32) {
     let rig = SqliteRig::new();
     let a = rig.node(FOREVER);
     let names: Vec<LeaseName> = (0..leases).map(|i| name(&format!("flat.{i}"))).collect();
-    wait(a.store.acquire(a.session, &names, PLENTY * 10)).unwrap();
+    wait(a.store.try_acquire(a.session, &names, PLENTY * 10)).unwrap();
     let (version, listed) = a.listed();
     assert_eq!(listed.len(), names.len());
     rig.prompt().execute_batch("drop table simba_lease").unwrap();

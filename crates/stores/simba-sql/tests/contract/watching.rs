@@ -8,6 +8,7 @@ use std::{
 
 use simba_backend::{Backend, Failure, Hint, HintSink};
 use simba_sql::sqlite::SqliteBackend;
+use simba_tck::Shortcuts;
 use tokio::sync::oneshot;
 
 use crate::rig::{FOREVER, LEASE, Node, PLENTY, SqliteRig, name, now, record, wait};

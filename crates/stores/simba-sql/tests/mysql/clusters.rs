@@ -4,7 +4,10 @@ use std::thread;
 
 use simba_backend::{Acquired, Grant, LeaseName, Outcome};
 use simba_services::{MariaDb, brand, wait_until};
-use simba_tck::rig::{PLENTY, fails, wait};
+use simba_tck::{
+    Shortcuts,
+    rig::{PLENTY, fails, wait},
+};
 
 use crate::{Database, node};
 
@@ -15,7 +18,7 @@ fn on_galera_a_conflict_fails_no_free_lock() {
     servers[0].create_database("app");
     let first = node(&servers[0].url("app"));
     let key = |key: &str| LeaseName::stored(&format!("~account={key}")).expect("a key");
-    wait(first.store.acquire(first.session, &[key("first")], PLENTY)).expect("the procedures of keys");
+    wait(first.store.try_acquire(first.session, &[key("first")], PLENTY)).expect("the procedures of keys");
     assert_eq!(servers[1].sql("app", "set wsrep_sync_wait = 1; select count(*) from simba_session"), "1");
 
     let conflicts = || -> u64 {
@@ -26,10 +29,10 @@ fn on_galera_a_conflict_fails_no_free_lock() {
     let lock_often = |server: &MariaDb, name: LeaseName| {
         let node = node(&server.url("app"));
         let lock = |_| {
-            let acquired = wait(node.store.acquire(node.session, std::slice::from_ref(&name), PLENTY));
+            let acquired = wait(node.store.try_acquire(node.session, std::slice::from_ref(&name), PLENTY));
             let Ok(Acquired::Judged { outcomes, .. }) = &acquired else { panic!("{acquired:?}") };
             let [Outcome::Won { token }] = outcomes[..] else { panic!("{acquired:?}") };
-            wait(node.store.release(node.session, &[Grant { name: name.clone(), token }], PLENTY))
+            wait(node.store.free(node.session, &[Grant { name: name.clone(), token }], PLENTY))
                 .expect("a release");
             token
         };

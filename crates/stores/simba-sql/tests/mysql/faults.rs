@@ -11,6 +11,7 @@ use simba_proxy::Proxy;
 use simba_services::{Brand, Mysqld, beside, wait_until};
 use simba_sql::mysql::{mysql_async::prelude::Queryable, schema};
 use simba_tck::{
+    Shortcuts,
     rig::{LEASE, Node, PLENTY, SHORT, again, fails, give_up_acquires, grant, name, owner, rush, wait},
     trouble,
 };
@@ -273,7 +274,7 @@ pub(crate) fn disturbed_sessions_never_deadlock<B: Brand>() {
     // Clients that create the same names at once may meet a deadlock with a person who locks them all.
     let names: Vec<_> = (0..50).map(|number| name(&format!("rush-{number}"))).collect();
     let first = node(&url);
-    wait(first.store.acquire(first.session, &names, PLENTY)).expect("all names");
+    wait(first.store.try_acquire(first.session, &names, PLENTY)).expect("all names");
     wait(first.store.close(first.session, PLENTY)).expect("a close");
 
     let root = url.replace("simba:simba@", "root@");
@@ -368,7 +369,7 @@ pub(crate) fn a_locked_ledger_holds_up_only_its_schedule<B: Brand>() {
     let node = node(&format!("mysql://simba:simba@{}/{}", proxy.addr(), database.name));
     let claim = |millis, limit| {
         let planned = PlannedInstant::from_millis(millis).expect("a time");
-        wait(node.store.claim(node.session, &grant("job", 1), planned, Repeat::Never, limit))
+        wait(node.store.claim_time(node.session, &grant("job", 1), planned, Repeat::Never, limit))
     };
     assert_eq!(node.take("job", PLENTY), Ok(1));
     assert_eq!(claim(1, PLENTY), Ok(Claimed::Granted));

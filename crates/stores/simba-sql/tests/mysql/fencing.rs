@@ -10,7 +10,7 @@ use simba_sql::mysql::{
     schema,
 };
 use simba_tck::{
-    failed,
+    Shortcuts, failed,
     fencing::{FencedResource, Written, judge_admit, judge_each, names},
     rig::{PLENTY, again, grant, name, wait},
 };
@@ -177,10 +177,10 @@ fn works_under_a_lease(url: &str) {
 
         // Its release waits for the end of the work, and nothing else waits for that: neither the renewal of
         // the session nor the release of another lease; nor does a person, whose wait would hold them up.
-        let other = a.store.acquire(a.session, &[name("other")], PLENTY).await.expect("an answer");
+        let other = a.store.try_acquire(a.session, &[name("other")], PLENTY).await.expect("an answer");
         assert!(format!("{other:?}").contains("Won"), "{other:?}");
         let both = [grant("job", first), grant("other", 1)];
-        let failure = a.store.release(a.session, &both, PLENTY).await.expect_err("one is worked under");
+        let failure = a.store.free(a.session, &both, PLENTY).await.expect_err("one is worked under");
         assert_eq!((failure.kind, failure.effect), (FailureKind::Busy, Effect::Unknown), "{failure:?}");
         let failure = b.store.force_release(&name("job"), token(first), PLENTY).await.expect_err("the same");
         assert_eq!(failure.kind, FailureKind::Busy, "{failure:?}");

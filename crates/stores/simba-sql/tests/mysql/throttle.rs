@@ -5,7 +5,10 @@ use std::time::Duration;
 use simba_backend::{Acquired, Effect, FailureKind, Outcome};
 use simba_services::Brand;
 use simba_sql::mysql::mysql_async::{Conn, prelude::Queryable};
-use simba_tck::rig::{Node, name, wait};
+use simba_tck::{
+    Shortcuts,
+    rig::{Node, name, wait},
+};
 
 use crate::{Database, connect, node};
 
@@ -20,7 +23,7 @@ fn take_slots(url: &str) -> Conn {
 }
 
 fn wins(node: &Node, lease: &str) -> bool {
-    let acquired = wait(node.store.acquire(node.session, &[name(lease)], Duration::from_secs(30)));
+    let acquired = wait(node.store.try_acquire(node.session, &[name(lease)], Duration::from_secs(30)));
     let Acquired::Judged { outcomes, .. } = acquired.expect("a reply") else { panic!("expired") };
     matches!(outcomes[..], [Outcome::Won { .. }])
 }
@@ -33,7 +36,7 @@ pub(crate) fn an_attempt_without_a_slot_changes_nothing_and_keeps_its_connection
     let connection = database.sql("select max(id) from information_schema.processlist where user = 'simba'");
     let herd = take_slots(&database.url());
 
-    let attempt = wait(node.store.acquire(node.session, &[name("job")], Duration::from_secs(5)));
+    let attempt = wait(node.store.try_acquire(node.session, &[name("job")], Duration::from_secs(5)));
     let failure = attempt.expect_err("no slot");
     assert_eq!((failure.kind, failure.effect), (FailureKind::Busy, Effect::None), "{failure}");
     assert_eq!(database.sql("select count(*) from simba_lease").trim(), "0");

@@ -2,7 +2,10 @@
 
 use simba_backend::{FencingToken, Hint};
 use simba_services::{Brand, wait_until};
-use simba_tck::rig::{PLENTY, Watcher, name, wait};
+use simba_tck::{
+    Shortcuts,
+    rig::{PLENTY, Watcher, name, wait},
+};
 
 use crate::{Database, node};
 
@@ -15,7 +18,7 @@ pub(crate) fn many_awaited_leases_are_read_only_after_a_change<B: Brand>() {
 
     let names: Vec<_> = (0..150).map(|number| name(&number.to_string())).collect();
     let attempt = || wait(waiter.store.acquire_or_queue(waiter.session, &names, &[], PLENTY)).unwrap();
-    wait(owner.store.acquire(owner.session, &names, PLENTY)).unwrap();
+    wait(owner.store.try_acquire(owner.session, &names, PLENTY)).unwrap();
 
     let checksums_since_a_read = "select count(*) > 1 from mysql.general_log where argument like '%crc' '32(%' \
         and event_time > (select max(event_time) from mysql.general_log where argument like '%l straight' '_join%')";

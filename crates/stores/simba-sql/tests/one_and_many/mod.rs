@@ -2,7 +2,10 @@
 //! and leave the same behind.
 
 use simba_backend::{Acquired, Grant, Outcome, VersionStep};
-use simba_tck::rig::{Node, PLENTY, grant, name, wait};
+use simba_tck::{
+    Shortcuts,
+    rig::{Node, PLENTY, grant, name, wait},
+};
 
 /// What became of a lease, without the time that its holder has left.
 fn outcome(mut outcome: Outcome) -> Outcome {
@@ -20,14 +23,14 @@ fn steps(step: VersionStep) -> u64 {
 /// over.
 fn acquire(node: &Node, names: &[&str]) -> Option<(Outcome, u64)> {
     let names: Vec<_> = names.iter().map(|text| name(text)).collect();
-    match wait(node.store.acquire(node.session, &names, PLENTY)).expect("an answer") {
+    match wait(node.store.try_acquire(node.session, &names, PLENTY)).expect("an answer") {
         Acquired::Judged { step, mut outcomes } => Some((outcome(outcomes.swap_remove(0)), steps(step))),
         Acquired::Expired => None,
     }
 }
 
 fn release(node: &Node, grants: &[Grant]) -> Option<u64> {
-    wait(node.store.release(node.session, grants, PLENTY)).expect("an answer").step.map(steps)
+    wait(node.store.free(node.session, grants, PLENTY)).expect("an answer").step.map(steps)
 }
 
 /// `own` and `other` are alive, `dead` is closed here.

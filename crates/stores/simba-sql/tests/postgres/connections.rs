@@ -8,7 +8,10 @@ use std::{
 
 use simba_backend::{DynBackend, FailureKind, Hint, HintSink, InspectQuery, PlannedInstant, Repeat};
 use simba_services::{Postgres, wait_until};
-use simba_tck::rig::{PLENTY, Watcher, again, grant, name, owner, wait};
+use simba_tck::{
+    Shortcuts,
+    rig::{PLENTY, Watcher, again, grant, name, owner, wait},
+};
 
 use crate::{Database, as_user, connect, node, store};
 
@@ -138,8 +141,9 @@ fn a_blocked_call_costs_no_renewal_on_a_full_server() {
     let planned = PlannedInstant::from_millis(1).expect("a time");
     let limit = Duration::from_secs(8);
     thread::scope(|scope| {
-        let claim = scope
-            .spawn(|| wait(node.store.claim(node.session, &grant("a", 1), planned, Repeat::Never, limit)));
+        let claim = scope.spawn(|| {
+            wait(node.store.claim_time(node.session, &grant("a", 1), planned, Repeat::Never, limit))
+        });
         let blocked = "select count(*) from pg_stat_activity where datname = current_database() and wait_event_type = 'Lock'";
         wait_until("the claim waits", || database.sql(blocked) == "1" || claim.is_finished());
         node.keep_alive(limit).expect("a renewal");

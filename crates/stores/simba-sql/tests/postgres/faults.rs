@@ -6,6 +6,7 @@ use simba_backend::{Acquired, Effect, Failure, FailureKind, Hint, KeepAlive, Lea
 use simba_services::{Postgres, wait_until};
 use simba_sql::postgres::{schema, tokio_postgres::Client};
 use simba_tck::{
+    Shortcuts,
     rig::{Node, PLENTY, SHORT, Watcher, again, fails, give_up_acquires, grant, name, rush, wait},
     trouble,
 };
@@ -322,14 +323,14 @@ fn many_leases_are_acquired_and_released_in_several_transactions() {
         let rows = "select max(rows) from (select count(*) as rows from simba_lease group by xmin::text) t";
         database.sql(rows).parse::<u32>().expect("a number")
     };
-    let Ok(Acquired::Judged { step, outcomes }) = wait(node.store.acquire(node.session, &names, PLENTY))
+    let Ok(Acquired::Judged { step, outcomes }) = wait(node.store.try_acquire(node.session, &names, PLENTY))
     else {
         panic!("the session lives")
     };
     assert_eq!((step.after.0 - step.before.0, outcomes.len()), (1_200, 1_200));
     assert!(largest() <= 500, "{} leases in a transaction", largest());
     let grants: Vec<_> = names.iter().map(|name| grant(name.as_str(), 1)).collect();
-    wait(node.store.release(node.session, &grants, PLENTY)).expect("a release");
+    wait(node.store.free(node.session, &grants, PLENTY)).expect("a release");
     assert!(largest() <= 500, "{} leases in a transaction", largest());
     assert_eq!(node.owned(PLENTY), Ok(Some(Vec::new())));
 }
@@ -374,7 +375,7 @@ fn a_batch_that_waits_for_a_new_name_has_locked_no_released_lease() {
     let [first, second]: [Node; 2] = [(); 2].map(|()| node(&database.url()));
     let acquire = |node: &Node, names: &[&str]| -> Option<Failure> {
         let names: Vec<LeaseName> = names.iter().copied().map(name).collect();
-        wait(node.store.acquire(node.session, &names, PLENTY)).err()
+        wait(node.store.try_acquire(node.session, &names, PLENTY)).err()
     };
     let blocked: &str = "select count(*) from pg_stat_activity where datname = current_database() and wait_event = 'transactionid'";
     let person: Client = connect(&database.url());

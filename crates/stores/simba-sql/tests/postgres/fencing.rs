@@ -8,7 +8,7 @@ use simba_sql::postgres::{
     tokio_postgres::Client,
 };
 use simba_tck::{
-    failed,
+    Shortcuts, failed,
     fencing::{FencedResource, Written, judge_admit, judge_each, names},
     rig::{PLENTY, grant, name, wait},
 };
@@ -131,10 +131,10 @@ fn works_under_a_lease(url: &str) {
 
         // The release waits for the transaction, but must not block the session's renewal or the release of
         // another lease. A forced release does not wait either, because that would block them.
-        let other = a.store.acquire(a.session, &[name("other")], PLENTY).await.expect("an answer");
+        let other = a.store.try_acquire(a.session, &[name("other")], PLENTY).await.expect("an answer");
         assert!(format!("{other:?}").contains("Won"), "{other:?}");
         let both = [grant("job", first), grant("other", 1)];
-        let failure = a.store.release(a.session, &both, PLENTY).await.expect_err("one is worked under");
+        let failure = a.store.free(a.session, &both, PLENTY).await.expect_err("one is worked under");
         assert_eq!((failure.kind, failure.effect), (FailureKind::Busy, Effect::Unknown), "{failure:?}");
         let failure = b.store.force_release(&name("job"), token(first), PLENTY).await.expect_err("the same");
         assert_eq!(failure.kind, FailureKind::Busy, "{failure:?}");

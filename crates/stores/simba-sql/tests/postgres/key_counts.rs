@@ -5,7 +5,10 @@ use std::{ops::Range, sync::Arc};
 use simba_backend::{Acquired, Grant, KeepAlive, Outcome, Owned, Version};
 use simba_services::wait_until;
 use simba_sql::postgres::{PostgresBackend, schema};
-use simba_tck::rig::{Node, PLENTY, grant, name, wait};
+use simba_tck::{
+    Shortcuts,
+    rig::{Node, PLENTY, grant, name, wait},
+};
 
 use crate::{Database, config, connect, node};
 
@@ -21,7 +24,7 @@ impl Follower {
     }
 
     fn take(&mut self, lease: &str) -> Grant {
-        let acquired = wait(self.node.store.acquire(self.node.session, &[name(lease)], PLENTY));
+        let acquired = wait(self.node.store.try_acquire(self.node.session, &[name(lease)], PLENTY));
         let Acquired::Judged { step, outcomes } = acquired.unwrap() else { panic!("expired") };
         let [Outcome::Won { token }] = outcomes[..] else { panic!("{outcomes:?}") };
 
@@ -31,7 +34,7 @@ impl Follower {
     }
 
     fn release(&mut self, grants: &[Grant]) {
-        let step = wait(self.node.store.release(self.node.session, grants, PLENTY)).unwrap().step.unwrap();
+        let step = wait(self.node.store.free(self.node.session, grants, PLENTY)).unwrap().step.unwrap();
 
         assert_eq!((step.before, step.after.0), (self.known, self.known.0 + grants.len() as u64));
         self.known = step.after;

@@ -8,7 +8,10 @@ use simba_sql::postgres::{
     schema,
     tokio_postgres::{AsyncMessage, Client, Config, NoTls},
 };
-use simba_tck::rig::{PLENTY, name, wait};
+use simba_tck::{
+    Shortcuts,
+    rig::{PLENTY, name, wait},
+};
 
 use crate::{Database, store};
 
@@ -204,12 +207,12 @@ fn a_page_of_leases_does_not_read_the_others() {
             wait(store.inspect(&query, PLENTY)).expect("a page");
             reads_at_most(max, "select l.name, l.token");
 
-            wait(store.read_records(&RecordQuery::page(RecordKind::PAUSE, query), PLENTY)).unwrap().unwrap();
+            wait(store.read_records(&RecordQuery::page(RecordKind::PAUSE, query), PLENTY)).unwrap();
             reads_at_most(max, "select name, version");
         }
 
         let names: Vec<_> = (1..=100).map(|number| name(&format!("{stem}-{number}"))).collect();
-        wait(store.records_of(RecordKind::PAUSE, &names, PLENTY)).unwrap().unwrap();
+        wait(store.records_of(RecordKind::PAUSE, &names, PLENTY)).unwrap();
         reads_at_most(names.len(), "select r.* from");
         assert_eq!(sql("analyze"), "");
     }

@@ -2,7 +2,10 @@
 
 use simba_backend::{Acquired, Grant, Hint, LeaseName, Outcome};
 use simba_sql::postgres::schema;
-use simba_tck::rig::{Node, PLENTY, Watcher, name, wait};
+use simba_tck::{
+    Shortcuts,
+    rig::{Node, PLENTY, Watcher, name, wait},
+};
 
 use crate::{Database, as_user, connect, node};
 
@@ -72,7 +75,7 @@ fn a_release_reaches_the_first_in_the_queue_alone() {
 fn held_key(database: &Database) -> (Node, Grant, Waiter) {
     let holder = node(&database.url());
     let key = LeaseName::stored("~user=1").expect("a key");
-    let won = outcomes(wait(holder.store.acquire(holder.session, std::slice::from_ref(&key), PLENTY)));
+    let won = outcomes(wait(holder.store.try_acquire(holder.session, std::slice::from_ref(&key), PLENTY)));
     let [Outcome::Won { token }] = won[..] else { panic!("{won:?}") };
     (holder, Grant { name: key, token }, Waiter::new(&database.url()))
 }
@@ -88,7 +91,7 @@ fn a_key_is_announced_only_if_somebody_may_wait_for_it() {
                 format!("begin; select simba_join('{}', array['{}'], 1)", other.node.session, grant.name);
             wait(person.batch_execute(&join)).expect("a place that has not committed");
         }
-        wait(holder.store.release(holder.session, std::slice::from_ref(&grant), PLENTY)).expect("a release");
+        wait(holder.store.free(holder.session, std::slice::from_ref(&grant), PLENTY)).expect("a release");
         holder.release("marker", holder.take("marker", PLENTY).expect("a lease"), PLENTY).expect("a release");
         other.hears.waits_for(&Hint::Freed(name("marker")), "for everybody");
         assert_eq!(other.hears.has_heard(&Hint::Freed(grant.name)), is_joining);
@@ -114,7 +117,7 @@ fn a_waiter_that_joins_during_the_release_of_a_key_tries_again() {
 fn assert_waiters_are_served_in_order(database: &Database) {
     let [dead, newcomer]: [Node; 2] = [(); 2].map(|()| node(&database.url()));
     let names: [LeaseName; 2] = [name("job"), name("other")];
-    let won: Vec<Outcome> = outcomes(wait(dead.store.acquire(dead.session, &names, PLENTY)));
+    let won: Vec<Outcome> = outcomes(wait(dead.store.try_acquire(dead.session, &names, PLENTY)));
     assert!(matches!(won[..], [Outcome::Won { .. }, Outcome::Won { .. }]), "{won:?}");
     let waiter = Waiter::new(&database.url());
     waiter.waits();
@@ -122,7 +125,7 @@ fn assert_waiters_are_served_in_order(database: &Database) {
     let expire =
         "update simba_session set expires_us = simba_now() - 1 where id in (select session from simba_lease)";
     assert_eq!(database.sql(expire), "");
-    let got = outcomes(wait(newcomer.store.acquire(newcomer.session, &names, PLENTY)));
+    let got = outcomes(wait(newcomer.store.try_acquire(newcomer.session, &names, PLENTY)));
     assert!(matches!(got[..], [Outcome::Held(_), Outcome::Won { .. }]), "{got:?}");
     waiter.is_called("after the end of the owner");
 }
@@ -256,7 +259,7 @@ fn a_role_that_may_create_nothing_does_without_queues_until_the_owner_adds_them(
         .expect("nothing to leave");
     holder.release("job", token, PLENTY).expect("a release");
     waiter.is_called("with everybody");
-    assert!(!has_queues() && !waiter.node.store.keeps_queues());
+    assert!(!has_queues() && !waiter.node.store.profile().keeps_queues);
     let examined = format!("{:?}", wait(holder.store.examine(PLENTY)));
     assert!(examined.contains("simba schema apply"), "{examined}");
 
@@ -294,7 +297,7 @@ fn the_owner_replaces_the_functions_of_an_earlier_version() {
 
     let node_of_reader = node(&as_user(&database, &reader));
     assert_ne!(node_of_reader.take("job", PLENTY), Ok(0));
-    assert!(node_of_reader.store.keeps_queues() && !is_replaced());
+    assert!(node_of_reader.store.profile().keeps_queues && !is_replaced());
     node(&database.url());
     assert!(is_replaced());
 }
@@ -309,7 +312,8 @@ fn many_clients_add_the_queues_at_once() {
     }
     let url = format!("{}?options=-csearch_path%3Dpublic,ops", database.url());
     std::thread::scope(|scope| {
-        let threads: Vec<_> = (0..8).map(|_| scope.spawn(|| node(&url).store.keeps_queues())).collect();
+        let threads: Vec<_> =
+            (0..8).map(|_| scope.spawn(|| node(&url).store.profile().keeps_queues)).collect();
         assert!(threads.into_iter().all(|thread| thread.join().expect("no panic")));
     });
     // They lie beside the sessions, where everybody finds them.

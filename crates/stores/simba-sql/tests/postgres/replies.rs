@@ -12,7 +12,10 @@ use std::{
 use simba_backend::{Effect, FailureKind, Hint};
 use simba_proxy::{Proxy, Reply};
 use simba_services::PgBouncer;
-use simba_tck::rig::{PLENTY, Watcher, grant, name, wait};
+use simba_tck::{
+    Shortcuts,
+    rig::{PLENTY, Watcher, grant, name, wait},
+};
 use tokio::{
     io::{AsyncRead, AsyncReadExt, AsyncWriteExt},
     net::{TcpListener, TcpStream},
@@ -72,7 +75,7 @@ fn max_in_flight(database: &Database, upstream: u16, is_notified: bool) -> u32 {
     std::thread::scope(|scope| {
         for thread in 0..4 {
             let names = ["a", "b"].map(|lease| name(&format!("{lease}{thread}")));
-            scope.spawn(move || wait(node.store.acquire(node.session, &names, PLENTY)).expect("a reply"));
+            scope.spawn(move || wait(node.store.try_acquire(node.session, &names, PLENTY)).expect("a reply"));
         }
     });
     if is_notified {

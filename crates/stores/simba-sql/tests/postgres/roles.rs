@@ -2,7 +2,10 @@
 
 use simba_backend::{FailureKind, InspectQuery};
 use simba_services::{Postgres, wait_until};
-use simba_tck::rig::{Node, PLENTY, SHORT, wait};
+use simba_tck::{
+    Shortcuts,
+    rig::{Node, PLENTY, SHORT, wait},
+};
 
 use crate::{node, store};
 

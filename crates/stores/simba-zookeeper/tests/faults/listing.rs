@@ -1,6 +1,7 @@
 //! The cost of listing many leases.
 
 use simba_backend::{InspectQuery, LeaseName};
+use simba_tck::Shortcuts;
 
 use crate::rig::{PLENTY, Shared, name, open, store, wait};
 
@@ -9,7 +10,7 @@ fn a_listing_fetches_the_names_once_and_the_next_one_sees_new_names() {
     let server = Shared::new();
     let node = open(&server.url());
     let names: Vec<_> = (0..400).map(|n| name(&format!("{}-{n:03}", "x".repeat(100)))).collect();
-    wait(node.store.acquire(node.session, &names, PLENTY)).unwrap();
+    wait(node.store.try_acquire(node.session, &names, PLENTY)).unwrap();
 
     let (proxy, url) = server.proxy();
     let reader = store(&url);

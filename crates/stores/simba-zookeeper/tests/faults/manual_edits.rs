@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use simba_backend::{Acquired, FencingToken, Forced, Grant, KeepAlive, LeaseName, Outcome, Owned, Version};
 use simba_proxy::Direction;
+use simba_tck::Shortcuts;
 
 use crate::rig::{PLENTY, Shared, again, grant, name, open, operator, store, wait};
 
@@ -17,7 +18,7 @@ fn a_manual_change_is_found_among_many_leases() {
     let server = Shared::new();
     let node = open(&server.url());
     let names: Vec<_> = (0..400).map(|n| name(&format!("many-{n}"))).collect();
-    wait(node.store.acquire(node.session, &names, PLENTY)).unwrap();
+    wait(node.store.try_acquire(node.session, &names, PLENTY)).unwrap();
     assert_eq!(node.owned(PLENTY).unwrap().unwrap().len(), 400);
     delete(&server, "held/many-123");
     let known = Some(Version(400));
@@ -112,7 +113,7 @@ fn a_forced_release_between_two_transactions_of_a_call_is_reported() {
         proxy.pass(Direction::ToClient);
     };
 
-    let acquired = wait(async { tokio::join!(node.store.acquire(node.session, &more, PLENTY), force).0 });
+    let acquired = wait(async { tokio::join!(node.store.try_acquire(node.session, &more, PLENTY), force).0 });
     let Acquired::Judged { step, outcomes } = acquired.unwrap() else { panic!("the session lives") };
     assert!(outcomes.iter().all(|outcome| matches!(outcome, Outcome::Won { .. })));
 
@@ -179,20 +180,20 @@ fn the_release_of_a_key_does_not_take_a_forced_release_for_its_sessions_own_chan
         }
         refused => panic!("{refused:?}"),
     };
-    let first = won(wait(node.store.acquire(node.session, &key, PLENTY)));
+    let first = won(wait(node.store.try_acquire(node.session, &key, PLENTY)));
 
     proxy.hold(Direction::ToClient);
     let takeover = async {
         // The reads of the release reach the server meanwhile.
         tokio::time::sleep(Duration::from_millis(100)).await;
         other.store.force_release(&key[0], first[0].token, PLENTY).await.unwrap();
-        let second = won(other.store.acquire(other.session, &key, PLENTY).await);
+        let second = won(other.store.try_acquire(other.session, &key, PLENTY).await);
         proxy.pass(Direction::ToClient);
         second
     };
 
-    let release = node.store.release(node.session, &first, PLENTY);
-    let acquire = node.store.acquire(node.session, &busy, PLENTY);
+    let release = node.store.free(node.session, &first, PLENTY);
+    let acquire = node.store.try_acquire(node.session, &busy, PLENTY);
     let (_, _, [second]) = wait(async { tokio::join!(biased; release, acquire, takeover) });
     assert!(other.owned(PLENTY).unwrap().unwrap().contains(&second));
 }

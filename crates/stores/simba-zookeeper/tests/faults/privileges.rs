@@ -4,6 +4,7 @@ use std::{fs, sync::LazyLock};
 
 use simba_backend::{Effect, FailureKind, InspectQuery};
 use simba_services::{Certificates, TICK, ZooKeeper, free_port};
+use simba_tck::Shortcuts;
 use simba_zookeeper::{ZooKeeperBackend, ZooKeeperConfig};
 
 use crate::rig::{LEASE, Node, PLENTY, Shared, again, eventually, grant, name, open, owner, store, wait};

@@ -2,7 +2,7 @@
 
 use simba_backend::{Acquired, LeaseName, Outcome};
 use simba_proxy::Direction;
-use simba_tck::trouble;
+use simba_tck::{Shortcuts, trouble};
 
 use crate::rig::{Node, PLENTY, SHORT, Shared, eventually, name, open, operator, wait};
 
@@ -56,7 +56,7 @@ fn a_new_name_and_a_key_are_taken_in_one_round_trip() {
     for (text, directory) in [("new", "held"), ("~account=ada", "held-keyed")] {
         let node = open(&url);
         let acquire = |text: &str, limit| {
-            wait(node.store.acquire(node.session, &[LeaseName::stored(text).unwrap()], limit))
+            wait(node.store.try_acquire(node.session, &[LeaseName::stored(text).unwrap()], limit))
         };
         // The first key of a family reads its record.
         acquire(&format!("~account={directory}"), PLENTY).unwrap();

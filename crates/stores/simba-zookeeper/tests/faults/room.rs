@@ -7,6 +7,7 @@ use simba_backend::{
     Acquired, Effect, Failure, FailureKind, Held, InspectQuery, LeaseName, Outcome, Version,
 };
 use simba_services::ZooKeeper;
+use simba_tck::Shortcuts;
 use simba_zookeeper::{ZooKeeperBackend, ZooKeeperConfig};
 
 use crate::rig::{Node, PLENTY, Shared, again, name, open, wait};
@@ -26,7 +27,7 @@ fn take(node: &Node, numbers: std::ops::Range<usize>) -> Result<Vec<Outcome>, Fa
     let names: Vec<_> = numbers.map(long).collect();
     // The client gives up a connection that is silent for four seconds, and a busy server takes longer for so
     // many names.
-    let acquire = |_| match wait(node.store.acquire(node.session, &names, LIMIT)) {
+    let acquire = |_| match wait(node.store.try_acquire(node.session, &names, LIMIT)) {
         Err(failure) if failure.kind == FailureKind::Unreachable => Err(failure),
         answer => Ok(answer),
     };
@@ -96,7 +97,7 @@ fn the_longest_names_fit_into_a_transaction() {
     let node = Node::open(std::sync::Arc::new(ZooKeeperBackend::new(config).unwrap())).unwrap();
 
     let names: Vec<_> = (0..1_001).map(long).collect();
-    let acquired = wait(node.store.acquire(node.session, &names, LIMIT)).unwrap();
+    let acquired = wait(node.store.try_acquire(node.session, &names, LIMIT)).unwrap();
     let Acquired::Judged { step, outcomes } = acquired else { panic!("it lives") };
     assert_eq!((step.before, step.after), (Version(0), Version(1_001)));
 
@@ -107,7 +108,7 @@ fn the_longest_names_fit_into_a_transaction() {
     }
     assert_eq!(node.owned(LIMIT).unwrap().map(|owned| owned.len()), Some(1_001));
 
-    let released = wait(node.store.release(node.session, &grants[..501], LIMIT)).unwrap();
+    let released = wait(node.store.free(node.session, &grants[..501], LIMIT)).unwrap();
     assert_eq!(released.step.map(|step| step.after), Some(Version(1_502)));
 
     // An eviction frees all remaining leases.

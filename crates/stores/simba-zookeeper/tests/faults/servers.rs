@@ -13,7 +13,7 @@ use simba_backend::{
 };
 use simba_proxy::{Direction, Proxy};
 use simba_services::{TICK, ZooKeeper};
-use simba_tck::trouble;
+use simba_tck::{Shortcuts, trouble};
 use simba_zookeeper::{ZooKeeperBackend, ZooKeeperConfig};
 
 use crate::rig::{
@@ -196,7 +196,7 @@ fn a_keep_alive_costs_the_same_for_a_thousand_leases() {
     let cost = |leases: usize| {
         let node = open(&url);
         let names: Vec<_> = (0..leases).map(|n| name(&format!("cost-{leases}-{n:04}"))).collect();
-        wait(node.store.acquire(node.session, &names, PLENTY)).unwrap();
+        wait(node.store.try_acquire(node.session, &names, PLENTY)).unwrap();
         let known = Some(Version(leases as u64));
         let min = (0..20).map(|_| {
             let before = proxy.counts();
@@ -341,7 +341,7 @@ fn the_reported_remaining_time_is_never_too_short() {
         assert!(holder.owned(PLENTY).unwrap().is_some());
         heard.elapsed() > Duration::from_secs(2)
     });
-    let acquired = wait(waiter.store.acquire(waiter.session, &[name("a")], PLENTY)).unwrap();
+    let acquired = wait(waiter.store.try_acquire(waiter.session, &[name("a")], PLENTY)).unwrap();
     let min = LEASE.saturating_sub(renewed.elapsed());
     let Acquired::Judged { outcomes, .. } = acquired else { panic!("the session lives") };
     let [Outcome::Held(held)] = outcomes.as_slice() else { panic!("it is held: {outcomes:?}") };
@@ -415,7 +415,7 @@ fn a_call_to_a_distant_server_costs_few_round_trips() {
     // A keep-alive does not wait for an acquire that has begun and is not polled.
     wait(async {
         let names = [name("beside")];
-        let mut acquire = node.store.acquire(node.session, &names, PLENTY * 2);
+        let mut acquire = node.store.try_acquire(node.session, &names, PLENTY * 2);
         proxy.hold(Direction::ToClient);
         assert!(poll_fn(|context| Poll::Ready(acquire.as_mut().poll(context).is_pending())).await);
         proxy.pass(Direction::ToClient);

@@ -65,7 +65,12 @@ async fn opens_whole(commit: &str, kind: &str, url: &str, is_queued: impl AsyncF
     has_leases(&inspector, stored).await?;
 
     let store = open_store(url, &StoreOptions::default())?;
-    let claim = store.last_claim(&LeaseName::new("nightly")?, LIMIT).await?.ok_or("the claim is lost")?;
+    let claim = store
+        .claims_of(&[LeaseName::new("nightly")?], LIMIT)
+        .await?
+        .into_values()
+        .next()
+        .ok_or("the claim is lost")?;
     assert_eq!(json!({ "planned": claim.planned.as_millis(), "finished": claim.finished }), stored["claim"]);
     assert_eq!(claim.token.get(), last("nightly"));
     if let Some(expected) = stored.get("schedules") {

@@ -3,24 +3,7 @@
 
 use core::{num::NonZeroUsize, time::Duration};
 
-use crate::{Backend, Expiry};
-
-/// The capabilities of a backend.
-///
-/// ```
-/// let plain = simba_backend::Capabilities::default();
-/// assert!(!plain.broadcast && !plain.consecutive_tokens);
-/// ```
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Capabilities {
-    /// [`Backend::watch`](crate::Backend::watch) reports releases.
-    pub broadcast: bool,
-    /// Each new token is the last one plus one.
-    pub consecutive_tokens: bool,
-    /// A change of a lease record that bypasses this contract, such as a manual edit, raises the owner's
-    /// [`Version`](crate::Version) too.
-    pub sees_foreign_changes: bool,
-}
+use crate::Expiry;
 
 /// All that a store can do, and its limits. Later versions add fields, with defaults that suit every existing
 /// store.
@@ -33,8 +16,13 @@ pub struct Capabilities {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Profile {
-    /// Notifications, and what tokens and versions promise.
-    pub capabilities: Capabilities,
+    /// [`Backend::watch`](crate::Backend::watch) reports releases.
+    pub broadcast: bool,
+    /// Each new token is the last one plus one.
+    pub consecutive_tokens: bool,
+    /// A change of a lease record that bypasses this contract, such as a manual edit, raises the owner's
+    /// [`Version`](crate::Version) too.
+    pub sees_foreign_changes: bool,
     /// The store keeps queues (C17). This may change when a connection finds that the store was upgraded.
     pub keeps_queues: bool,
     /// The size from which a batch does not wait for the call before it. With `None` every batch waits, and
@@ -58,7 +46,8 @@ pub struct Profile {
     /// Concurrent releases of keyed locks would conflict, so they wait for a batch although the backend
     /// pipelines.
     pub batches_key_releases: bool,
-    /// The store announces no releases, but [`Backend::watch`] polls the leases for which this client waits.
+    /// The store announces no releases, but [`Backend::watch`](crate::Backend::watch) polls the leases for
+    /// which this client waits.
     pub polls_awaited: bool,
     /// An application's transaction can block the release of its lease, which then fails as
     /// [`Busy`](crate::FailureKind::Busy) with an unknown effect. Repeating such a release is cheap, so the
@@ -77,42 +66,16 @@ pub struct Profile {
     /// If a session has more leases than this, its keep-alives verify them in parts, because the whole list
     /// would block the server. The client then asks for the list only after a change.
     pub verifies_leases_above: Option<usize>,
-    /// The most names in one call of [`Backend::claims_of`] or [`Backend::records_of`], if that costs far
-    /// less than a call for each. With `None`, each schedule polls by itself.
+    /// The most names in one call of [`claims_of`](crate::Backend::claims_of) or
+    /// [`records_of`](crate::Backend::records_of), if that costs far less than a call for each. With `None`,
+    /// each schedule polls by itself.
     pub read_batch: Option<NonZeroUsize>,
 }
 
 impl Profile {
-    pub(crate) fn collected(
-        capabilities: Capabilities,
-        keeps_queues: bool,
-        overlaps_from: Option<usize>,
-        raises_tokens: bool,
-    ) -> Self {
-        Self { capabilities, keeps_queues, overlaps_from, raises_tokens, ..Self::default() }
-    }
-
-    /// The default of [`Backend::profile`], with [`keyed_locks`](Self::keyed_locks) enabled.
-    #[must_use]
-    pub fn with_keyed_locks(store: &impl Backend) -> Self {
-        let collected = Self::collected(
-            store.capabilities(),
-            store.keeps_queues(),
-            store.overlaps_from(),
-            store.raises_tokens(),
-        );
-        Self { keyed_locks: true, ..collected }
-    }
-
     /// Sets [`read_batch`](Self::read_batch).
     #[must_use]
     pub const fn batching_reads(self, names: usize) -> Self {
         Self { read_batch: NonZeroUsize::new(names), ..self }
-    }
-
-    /// Sets [`pipelines`](Self::pipelines).
-    #[must_use]
-    pub const fn pipelining(self, pipelines: bool) -> Self {
-        Self { pipelines, ..self }
     }
 }
