@@ -64,7 +64,7 @@ pub(crate) fn health(settings: &Settings, args: &HealthArgs, format: Format) -> 
             Err(error) => {
                 let error = match error.kind() {
                     ErrorKind::TimedOut => format!("no response within {}", show(args.timeout)),
-                    _ => format!("{error}; older versions of simba do not support health checks"),
+                    _ => error.to_string(),
                 };
                 problems.push(format!("process {process}: {error}"));
                 (None, Some(error))

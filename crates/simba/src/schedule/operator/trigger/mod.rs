@@ -37,7 +37,7 @@ impl Trigger {
     ///
     /// # Errors
     /// [`TriggerError::NotStarted`]: nothing ran for this request. [`TriggerError::Lost`]: the leader has
-    /// started it, or was about to, and is gone. [`TriggerError::LeaderTooOld`] for a [past time](Self::at).
+    /// started it, or was about to, and is gone.
     /// [`TriggerError::Refused`] for a [repair](Self::repair).
     ///
     /// # Cancel safety
