@@ -1,6 +1,7 @@
 //! The list of owed times is true, and no doubtful time vanishes.
 
-use simba::schedule::{OwedList, Preview};
+use simba::backend::{FencingToken, Record, RecordKind};
+use simba::schedule::{OwedList, Preview, Run};
 
 use super::{
     account::{mark_done, now, second_of, unled_until, until},
@@ -152,7 +153,7 @@ async fn a_preview_does_not_call_a_marked_time_missed() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn the_list_says_that_it_is_cut_after_an_older_version_has_dropped_the_archive() {
+async fn a_full_list_of_version_0_1_5_counts_as_cut() {
     let lab = Lab::new();
     let a = lab.node("a");
     let work = |tick: Tick| async move {
@@ -162,12 +163,17 @@ async fn the_list_says_that_it_is_cut_after_an_older_version_has_dropped_the_arc
     until(&lab, 505).await;
     assert_eq!((list(&lab).await.count(), list(&lab).await.cut_until), (25, None));
 
-    let mut stored = record(&a, "job").await;
-    let mut fields = serde_json::to_value(&stored.history).unwrap();
-    fields.as_object_mut().unwrap().remove("archive").unwrap();
-    stored.history = serde_json::from_value(fields).unwrap();
+    // That version has kept the ten latest failures that had left the last 20 runs.
+    let failure = |n: u64| Run::new(at(300 - 20 * n), FencingToken::FIRST, RunOutcome::Failed);
+    let as_of_0_1_5 = |found: Option<&Record>| {
+        let mut fields: serde_json::Map<_, _> = serde_json::from_str(&found.unwrap().text).unwrap();
+        fields.remove("archive").unwrap();
+        fields.insert("unpaid".into(), serde_json::json!(Vec::from_iter((0..10).map(failure))));
+        serde_json::to_string(&fields).ok()
+    };
+    a.inspect().update_record(RecordKind::new("history"), &name("job"), None, as_of_0_1_5).await.unwrap();
 
-    let list = stored.owed_list(now(&lab));
+    let list = list(&lab).await;
     assert_eq!((list.count(), list.cut_until.map(second_of)), (20, Some(119)));
 }
 

@@ -9,6 +9,7 @@ mod log;
 mod retention;
 mod spans;
 mod summary;
+mod upgrade;
 
 use alloc::{string::String, vec::Vec};
 
@@ -96,11 +97,11 @@ pub struct History {
     /// An operator has marked all times up to this one as done, also those that the list has lacked.
     #[cfg_attr(feature = "serde", serde(rename = "marked_ms", skip_serializing_if = "Option::is_none"))]
     pub(super) marked_until: Option<PlannedInstant>,
-    /// `None` if it is empty, or an older version has written the history last.
+    /// `None` if it is empty.
     #[cfg_attr(feature = "serde", serde(skip_serializing_if = "Option::is_none"))]
     archive: Option<Archive>,
-    /// The part of the archive that version 0.1.5 reads and writes.
-    #[cfg_attr(feature = "serde", serde(skip_serializing_if = "Vec::is_empty"))]
+    /// Only for [`upgrade`](Self::upgrade).
+    #[cfg_attr(feature = "serde", serde(skip_serializing))]
     unpaid: Vec<Run>,
 }
 

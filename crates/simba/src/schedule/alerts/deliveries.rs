@@ -40,11 +40,6 @@ impl Deliveries {
         Self { alerts: alerts.collect(), open: open.iter().map(|route| route.name.to_owned()).collect() }
     }
 
-    /// The alerts that have reached nobody.
-    pub(super) fn undelivered(&self) -> impl Iterator<Item = &Change> {
-        self.alerts.iter().filter(|entry| entry.reached.is_empty()).map(|entry| &entry.change)
-    }
-
     pub(super) fn is_empty(&self) -> bool {
         self.alerts.is_empty()
     }
@@ -59,7 +54,7 @@ impl Deliveries {
     }
 
     fn has_undelivered_problem(&self) -> bool {
-        self.undelivered().any(Change::is_problem)
+        self.alerts.iter().any(|entry| entry.reached.is_empty() && entry.change.is_problem())
     }
 
     /// The alerts that this route needs, in their order.

@@ -11,18 +11,11 @@ const MAX_TEXT: usize = 500;
 /// The longest end of a command's standard error, in bytes.
 const MAX_OUTPUT: usize = 2_000;
 
-/// A history that [cannot be read](super::damage) starts again. One that an older version has written is
-/// completed.
+/// A history that [cannot be read](super::damage) starts again.
 pub(crate) fn parse(record: Option<&Record>) -> History {
     let mut history: History =
         record.and_then(|record| serde_json::from_str(&record.text).ok()).unwrap_or_default();
-
-    let lacks_end = |run: &Run| run.missed > 1 && run.last_time() == run.scheduled;
-    if history.runs.iter().any(lacks_end)
-        && let Some(when) = history.plan.as_ref().and_then(|plan| plan.pattern.parse::<When>().ok())
-    {
-        history.count_skipped(&when);
-    }
+    history.upgrade(|pattern| pattern.parse::<When>().ok());
     history
 }
 

@@ -65,23 +65,17 @@ fn told(base: &AlertRecord, run: &Run) -> AlertRecord {
 }
 
 #[test]
-fn version_0_1_4_passes_an_alert_on_and_gets_it_back_until_it_has_reached_somebody() {
+fn an_undelivered_alert_of_version_0_1_4_reaches_each_route() {
     let [mail, pager] = routes();
     let mut record = parse(UNDELIVERED);
     assert_eq!(undelivered(&record, mail), [Condition::Failing]);
     assert!(!record.has_failed, "it was a manual run");
 
-    let old_fields = |record: &AlertRecord| {
-        let mut fields: serde_json::Value = serde_json::from_str(&record.to_text().unwrap()).unwrap();
-        fields.as_object_mut().unwrap().retain(|key, _| UNDELIVERED.contains(&format!("\"{key}\"")));
-        parse(&fields.to_string())
-    };
-    assert_eq!(old_fields(&record), record);
+    assert_eq!(parse(&record.to_text().unwrap()), record);
 
     deliver(&mut record, mail);
     assert_eq!(undelivered(&parse(&record.to_text().unwrap()), pager), [Condition::Failing]);
-    assert_eq!(undelivered(&old_fields(&record), mail), []);
-    assert!(old_fields(&record).deliveries.is_open());
+    assert_eq!(undelivered(&parse(&record.to_text().unwrap()), mail), []);
 }
 
 #[test]
