@@ -6,7 +6,7 @@
 /// `JOB.t:` holds the requests for manual runs.
 pub const REQUESTS: &str = ".t:";
 
-/// `JOB.p:EXPRESSION` shows a job's cron expression or interval.
+/// `JOB.p:EXPRESSION` shows a standby with another cron expression or interval.
 pub const EXPRESSION: &str = ".p:";
 
 /// `JOB.d:N` marks a standby whose definition of the job differs from the leader's.

@@ -1,5 +1,5 @@
-//! A schedule's background watcher: it announces the pattern, compares it and the definition with
-//! the leader's, looks for requests, and follows the ledger on a standby.
+//! A schedule's background watcher: it compares the pattern and the definition with the leader's, looks for
+//! requests, and follows the ledger on a standby.
 //!
 //! It runs on the engine's runtime, because a schedule that blocks has none, and its thread may be busy for
 //! hours. No run depends on it.
@@ -24,9 +24,8 @@ use super::{
         history::HISTORY,
         journal::{Change, Journal},
         last_seen::LastSeen,
-        patterns::{self, PatternMatch},
+        patterns,
     },
-    throttle,
 };
 use crate::{
     driver::{Event, StoredNumber},
@@ -35,7 +34,7 @@ use crate::{
     schedule::job_status::between,
 };
 
-/// How often this node asks for the pattern of one leader. An older version announces none.
+/// How often this node asks for the pattern of one leader. One that may not write records has no plan.
 const MAX_COMPARISONS: u32 = 10;
 
 /// A standby reads the ledger this long after a scheduled time. By then a healthy leader has claimed it.
@@ -58,8 +57,8 @@ pub(super) struct Watcher {
     last_read: Option<(FencingToken, Option<String>)>,
     /// The version of that history, unless it has another definition.
     agreed_history: Option<RecordVersion>,
-    /// The own term whose pattern is announced.
-    announced: Option<FencingToken>,
+    /// The last term of this node.
+    own_term: Option<FencingToken>,
     /// The leader that this node stands by for.
     leader: Option<Leader>,
     /// Held while this node stands by with another pattern than the leader's.
@@ -77,7 +76,7 @@ struct Leader {
 /// How the leader's pattern compares with the one of this node.
 #[derive(Clone, Copy)]
 enum LeaderPattern {
-    /// The leader has not announced one yet.
+    /// The leader has not recorded one yet.
     Unknown {
         comparisons: u32,
     },
@@ -132,7 +131,7 @@ impl Watcher {
             ending: plan.ending.clone(),
             last_read: None,
             agreed_history: None,
-            announced: None,
+            own_term: None,
             leader: None,
             sign: None,
             definition_sign: None,
@@ -201,14 +200,13 @@ impl Watcher {
 
     /// Returns `None` if something is left for the next round.
     async fn round_as_leader(&mut self, term: FencingToken, is_poll_due: bool) -> Option<Idle> {
+        self.own_term = Some(term);
         let has_request = self.leads().await;
         self.context.metrics.refresh_as_leader(term, is_poll_due).await;
-        drop(self.announce(term).await);
 
         let Context { metrics, journal, requests, .. } = &*self.context;
 
-        let is_announced = self.lease.is_none() || self.announced == Some(term);
-        if has_request != Ok(false) || !is_announced || !journal.is_saved_by(term) {
+        if has_request != Ok(false) || !journal.is_saved_by(term) {
             return None;
         }
 
@@ -285,7 +283,7 @@ impl Watcher {
     async fn leads(&mut self) -> Result<bool, LockError> {
         self.leader = None;
         self.definition_sign = None;
-        // The store may have got its table for records.
+        // An operator may have restored the privilege to write records.
         self.context.journal.flush();
         if let Some(sign) = self.sign.take() {
             sign.release().await?;
@@ -294,60 +292,11 @@ impl Watcher {
         Ok(self.context.requests.poll().await?)
     }
 
-    /// Announces the pattern once in a term. It waits for the [throttle] only until the next poll is due.
-    async fn announce(&mut self, token: FencingToken) -> Result<(), LockError> {
-        let Some(lease) = &self.lease else { return Ok(()) };
-        if self.announced == Some(token) {
-            return Ok(());
-        }
-
-        let shared = &self.contender.shared;
-        let Some(_turn) = throttle::turn_within(shared, shared.timing.renew()).await else { return Ok(()) };
-        if self.contender.leadership().term().is_none_or(|term| term.token() != token) {
-            return Ok(());
-        }
-
-        // Boxed, so that the schedules that wait for their turn take little memory.
-        let is_written = Box::pin(patterns::announce(&self.context.client, lease, token)).await?;
-        if is_written {
-            self.announced = Some(token);
-        }
-        Ok(())
-    }
-
-    /// Compares this node's pattern with the leader's plan. `is_read` says that this round has read the
-    /// history already.
-    async fn compare_with_plan(&self, leader: FencingToken, is_read: bool) -> Option<PatternMatch> {
+    /// Returns the pattern in the leader's plan. `is_read` says that this round has read the history already.
+    async fn pattern_of(&self, leader: FencingToken, is_read: bool) -> Option<String> {
         let journal = &self.context.journal;
         let history = if is_read { journal.history() } else { journal.reload().await.ok()? };
-
-        let plan = history.plan.filter(|plan| plan.token == leader)?;
-        Some(if plan.pattern == self.pattern {
-            PatternMatch::Same
-        } else {
-            PatternMatch::Other(plan.pattern)
-        })
-    }
-
-    /// A leader of an older version records no plan, and neither does one that may not write records.
-    async fn compare_with_announcement(
-        &self,
-        lease: &LeaseName,
-        leader: FencingToken,
-        comparisons: u32,
-    ) -> Result<PatternMatch, LockError> {
-        let client = &self.context.client;
-        if patterns::is_announced_by(client, lease, leader).await? {
-            return Ok(PatternMatch::Same);
-        }
-
-        // A leader of many schedules needs some rounds to record them all. Listings cannot share a call, and
-        // on some stores each reads the leases of all schedules.
-        let rounds = self.rounds_per_poll().min(MAX_COMPARISONS as usize);
-        if (comparisons as usize) < rounds {
-            return Ok(PatternMatch::Unknown);
-        }
-        patterns::compare(client, &self.contender.name, lease, leader).await
+        Some(history.plan.filter(|plan| plan.token == leader)?.pattern)
     }
 
     fn rounds_per_poll(&self) -> usize {
@@ -365,7 +314,7 @@ impl Watcher {
         let Some(lease) = &self.lease else { return Ok(()) };
 
         // Nobody has refused this node the lease since its own term.
-        if self.announced.is_some_and(|own| token <= own) {
+        if self.own_term.is_some_and(|own| token <= own) {
             return Ok(());
         }
 
@@ -376,10 +325,8 @@ impl Watcher {
                 // The leader adopts this pattern in its term. With a definition, `read_history` sees that.
                 LeaderPattern::Other
                     if self.definition_hash.is_none()
-                        && matches!(
-                            Box::pin(self.compare_with_plan(token, is_read)).await,
-                            Some(PatternMatch::Same)
-                        ) =>
+                        && Box::pin(self.pattern_of(token, is_read)).await.as_ref()
+                            == Some(&self.pattern) =>
                 {
                     self.leader = Some(Leader { token, pattern: LeaderPattern::Same });
                     self.sign = None;
@@ -394,7 +341,7 @@ impl Watcher {
                     return Ok(());
                 }
             },
-            // A new leader cannot announce this pattern while this node holds its lease.
+            // A new leader may have this pattern.
             Some(_) | None => {
                 self.sign = None;
                 0
@@ -406,15 +353,12 @@ impl Watcher {
 
         self.leader =
             Some(Leader { token, pattern: LeaderPattern::Unknown { comparisons: comparisons + 1 } });
-        let compared = match Box::pin(self.compare_with_plan(token, is_read)).await {
-            Some(compared) => compared,
-            None => Box::pin(self.compare_with_announcement(lease, token, comparisons + 1)).await?,
-        };
-
-        match compared {
-            PatternMatch::Unknown => {}
-            PatternMatch::Same => self.leader = Some(Leader { token, pattern: LeaderPattern::Same }),
-            PatternMatch::Other(theirs) => {
+        match Box::pin(self.pattern_of(token, is_read)).await {
+            None => {}
+            Some(theirs) if theirs == self.pattern => {
+                self.leader = Some(Leader { token, pattern: LeaderPattern::Same })
+            }
+            Some(theirs) => {
                 self.leader = Some(Leader { token, pattern: LeaderPattern::Other });
                 self.context.journal.change(Change::StandsBy(self.pattern.clone(), self.started_at));
                 if !self.is_in_set {

@@ -160,5 +160,5 @@ async fn a_standby_notices_that_the_leader_has_adopted_its_expression() {
 
     job(&a, "every 300s").replace(&leader, (), async |_, ()| ()).unwrap();
     lab.run_for(secs(20)).await;
-    assert!(!lab.is_held("job.p:every_300s"), "the leader would try to announce it for the rest of its term");
+    assert!(!lab.is_held("job.p:every_300s"), "the leader has this pattern now");
 }

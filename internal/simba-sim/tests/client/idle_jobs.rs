@@ -112,7 +112,7 @@ fn a_listing_reads_the_patterns_of_all_standbys_together() {
 
         take_reads(site);
         let jobs = leader.inspect().schedules("").await.unwrap();
-        assert_eq!(take_reads(site), [2, 3, 1]);
+        assert_eq!(take_reads(site), [1, 3, 1]);
         assert_eq!(jobs.iter().filter(|job| job.others.len() == 1).count(), 25);
     });
 }

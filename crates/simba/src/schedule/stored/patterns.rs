@@ -1,22 +1,13 @@
-//! The pattern of a schedule in the store, for people and for the nodes that stand by.
+//! Shows that a standby has another pattern than the leader.
 //!
-//! # The problem
-//! The leader's pattern counts. If a deploy changes it on one node and misses the other, nobody hears that
-//! the new one is not in force. The store has no place for a text, and old processes refuse other tables.
+//! The leader's pattern counts, and is in the plan of its history. If a deploy changes it on one node and
+//! misses the other, the standby holds the lease `SCHEDULE.p:PATTERN` for everybody to see. A long pattern is
+//! cut, and ends with its hash.
 //!
-//! # The idea
-//! The name of a lease is a text. Each pattern of a schedule has a lease `SCHEDULE.p:PATTERN`. Its
-//! [register](crate::metadata::register) says which term has led with this pattern last, and when it began.
-//! So the pattern in force is the latest one, if it belongs to the current term. Nobody holds its lease for
-//! longer than it takes to write the number.
-//!
-//! A node that stands by with another pattern holds the lease of its own pattern, so that everybody can see
-//! it.
-//!
-//! # Limits
-//! A leader of an older version announces no pattern. A long pattern is cut, and ends with its hash.
+//! Leaders up to 0.1.10 also wrote the start of each term to the [register](crate::metadata::register) of
+//! such a lease. For a schedule that has only run under 0.1.0, that is the only record of its pattern.
 
-use simba_backend::{FencingToken, LeaseName};
+use simba_backend::{Claims, LeaseName, LeaseRecord};
 use simba_core::{
     group::key_hash,
     own_leases::{EXPRESSION, REQUESTS},
@@ -25,9 +16,7 @@ use simba_core::{
 use super::definition;
 use crate::{
     client::Simba,
-    driver::StoredNumber,
     lock::{LockError, LockTerm},
-    metadata::register::{self, RegisterWriteError},
 };
 
 /// Ends a pattern that was cut; its hash follows.
@@ -99,102 +88,11 @@ pub fn is_note(lease: &LeaseName) -> bool {
     lease.as_str().ends_with(REQUESTS) || read(lease).is_some() || definition::schedule_of(lease).is_some()
 }
 
-/// A term that has led with a pattern. The latest one has the highest number.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) struct PatternTerm(StoredNumber);
-
-impl PatternTerm {
-    /// The bits for the term's token. A store can have tokens that are too high for a register, so these are
-    /// bits of a hash.
-    const BITS: u32 = 15;
-
-    pub(crate) const fn read(register: StoredNumber) -> Self {
-        Self(register)
-    }
-
-    fn hash(token: FencingToken) -> u64 {
-        key_hash(&token.get().to_be_bytes()) & ((1 << Self::BITS) - 1)
-    }
-
-    /// A term that begins at this time, in seconds since 1970, after another one.
-    fn after(last: Option<Self>, now: u64, token: FencingToken) -> Option<Self> {
-        let began_at = last.map_or(now, |last| now.max((last.0.get() >> Self::BITS) + 1));
-        StoredNumber::new(began_at << Self::BITS | Self::hash(token)).map(Self)
-    }
-
-    /// Whether this is the term with this token.
-    pub(crate) fn is(self, token: FencingToken) -> bool {
-        self.0.get() & ((1 << Self::BITS) - 1) == Self::hash(token)
-    }
-}
-
-/// Writes that the term with this token leads with the pattern of this lease. Returns whether that is written
-/// now.
-pub(crate) async fn announce(
-    client: &Simba,
-    lease: &LeaseName,
-    token: FencingToken,
-) -> Result<bool, LockError> {
-    let Some(held) = client.lock(lease.as_str())?.note().try_acquire().await? else { return Ok(false) };
-    let written = write(client, &held, token).await;
-    held.release().await?;
-    written
-}
-
-async fn write(client: &Simba, held: &LockTerm, token: FencingToken) -> Result<bool, LockError> {
-    let last = led_by(client, held.name()).await?;
-    let now = client.shared().clock.unix_millis() / 1_000;
-    let Some(PatternTerm(number)) = PatternTerm::after(last, now, token) else { return Ok(false) };
-    match register::write(held, number).await {
-        Ok(()) => Ok(true),
-        // The store has lost tokens.
-        Err(RegisterWriteError::Refused(_)) => Ok(false),
-        Err(RegisterWriteError::Failed(error)) => Err(error),
-    }
-}
-
-/// How the pattern of this node compares with the leader's.
-#[derive(Debug)]
-pub(crate) enum PatternMatch {
-    Same,
-    /// The leader has this one.
-    Other(String),
-    /// The leader has not announced any.
-    Unknown,
-}
-
-/// Whether the term with this token has announced the pattern of this lease.
-pub(crate) async fn is_announced_by(
-    client: &Simba,
-    lease: &LeaseName,
-    leader: FencingToken,
-) -> Result<bool, LockError> {
-    Ok(led_by(client, lease).await?.is_some_and(|term| term.is(leader)))
-}
-
-async fn led_by(client: &Simba, lease: &LeaseName) -> Result<Option<PatternTerm>, LockError> {
-    Ok(register::read(client, lease).await?.map(PatternTerm::read))
-}
-
-/// Compares the pattern of this lease with that of the term with this token, among all of the schedule.
-pub(crate) async fn compare(
-    client: &Simba,
-    schedule: &LeaseName,
-    lease: &LeaseName,
-    leader: FencingToken,
-) -> Result<PatternMatch, LockError> {
-    let mut in_force: Option<(PatternTerm, PatternMatch)> = None;
-    for found in client.inspect_unchecked().leases(&prefix(schedule)).await? {
-        if let Some((_, pattern)) = read(&found.name)
-            && let Some(term) = led_by(client, &found.name).await?
-            && in_force.as_ref().is_none_or(|(latest, _)| *latest < term)
-        {
-            let compared =
-                if found.name == *lease { PatternMatch::Same } else { PatternMatch::Other(pattern) };
-            in_force = Some((term, compared));
-        }
-    }
-    Ok(in_force.filter(|(term, _)| term.is(leader)).map_or(PatternMatch::Unknown, |(_, compared)| compared))
+/// The pattern that an earlier release has announced last, for a schedule without a plan.
+pub(crate) fn last_announced<'a>(leases: &'a [(&LeaseRecord, String)], claims: &Claims) -> Option<&'a str> {
+    let announced =
+        leases.iter().filter_map(|(lease, pattern)| Some((claims.get(&lease.name)?.planned, pattern)));
+    announced.max().map(|(_, pattern)| pattern.as_str())
 }
 
 /// Holds the lease of this node's pattern, for everybody to see. `None` if another node with the same pattern
@@ -214,19 +112,6 @@ mod tests {
             let lease = lease(&schedule, pattern).expect("there is room");
             assert_eq!(read(&lease), Some((schedule.as_str(), pattern.to_owned())));
         }
-    }
-
-    #[test]
-    fn the_latest_leader_has_the_highest_number() {
-        let token = |number| FencingToken::new(number).expect("a token");
-        let after = |last, now, number| PatternTerm::after(last, now, token(number)).expect("a number");
-        let first = after(None, 1_800_000_000, 7);
-        // Two terms within a second, the token of a clock, and a clock that was set back.
-        let second = after(Some(first), 1_800_000_000, 8);
-        let third = after(Some(second), 1_700_000_000, u64::MAX >> 1);
-        assert!(first < second && second < third);
-        assert!(first.is(token(7)) && second.is(token(8)) && third.is(token(u64::MAX >> 1)));
-        assert!(!second.is(token(7)));
     }
 
     #[test]

@@ -25,7 +25,7 @@ use crate::{
     },
 };
 
-/// A listing also has the leases that announce a job's expression, and those that mark other definitions.
+/// A listing also has the leases for a job's requests, and those that mark other expressions and definitions.
 const LEASES_PER_JOB: usize = 4;
 
 impl Alerts {
