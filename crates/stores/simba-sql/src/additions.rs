@@ -153,7 +153,7 @@ impl LazyAddition {
                 ),
                 None => self.advice(pool),
             };
-            return Err(Failure::new(FailureKind::Denied, Effect::None, advice));
+            return Err(Failure::new(FailureKind::Unsuitable, Effect::None, advice));
         }
         call(deadline.left()).await.map_err(|failure| self.failed(failure))
     }
