@@ -306,7 +306,7 @@ pub trait Backend: fmt::Debug + Send + Sync + 'static {
         core::future::ready(Ok(SchemaState::NotNeeded))
     }
 
-    /// Checks whether this user can use the optional parts of a schema that is
+    /// Checks the definitions of the tables, and this user's privileges on a schema that is
     /// [present](SchemaState::Present). Changes nothing.
     ///
     /// # Errors

@@ -29,8 +29,7 @@ pub enum SchemaState {
     Other(String),
 }
 
-/// A finding for each optional part of the schema that is missing, or on which the user lacks privileges,
-/// and for each table whose definition is unsafe.
+/// A finding for the privileges that the user lacks, and for each table whose definition is unsafe.
 pub type MissingAdditions = Vec<Finding>;
 
 /// The kind and name of each object that an incomplete schema lacks, such as `table simba_lease`.

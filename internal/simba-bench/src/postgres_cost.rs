@@ -27,19 +27,15 @@ select sum(heap_blks_hit + heap_blks_read + idx_blks_hit + idx_blks_read), pg_cu
 
 pub(crate) fn all(rows: &mut Vec<Row>, wanted: &Wanted) -> Result<()> {
     if wanted.has_on("cost", "postgres") {
-        rows.push(Row::new("default", runtime()?.block_on(measure(true))?));
-        rows.push(Row::new("without key counts", runtime()?.block_on(measure(false))?));
+        rows.push(Row::new("default", runtime()?.block_on(measure())?));
     }
     Ok(())
 }
 
-async fn measure(has_counts: bool) -> Result<Vec<String>> {
+async fn measure() -> Result<Vec<String>> {
     let server = Postgres::start_with(&["fsync=off", "autovacuum=off"]);
     let url = server.url("postgres");
     assert_eq!(server.sql("postgres", schema::sql()), "");
-    if !has_counts {
-        assert_eq!(server.sql("postgres", "delete from simba_meta where key = 'key_counts'"), "");
-    }
 
     let store = PostgresBackend::new(PostgresConfig::from_url(&url)?.create(false))?;
     let client = Simba::builder(store).build()?;
@@ -55,13 +51,8 @@ async fn measure(has_counts: bool) -> Result<Vec<String>> {
     lock(&client, 6_000).await?;
     cells.push(format!("{:.0}", cost(&server, &client).await?[0]));
 
-    // Without counts the time grows with the square of the locks.
-    if has_counts {
-        lock(&client, 54_000 - SAMPLE).await?;
-        cells.push(format!("{:.0}", cost(&server, &client).await?[0]));
-    } else {
-        cells.push("-".to_owned());
-    }
+    lock(&client, 54_000 - SAMPLE).await?;
+    cells.push(format!("{:.0}", cost(&server, &client).await?[0]));
 
     client.close().await;
     Ok(cells)

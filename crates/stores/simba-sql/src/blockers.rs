@@ -67,6 +67,11 @@ pub(crate) trait Dialect: Connector + Sized {
 
     /// How an administrator terminates a connection, or finds an unknown one.
     fn remedy(connection: Option<u64>) -> String;
+
+    /// Called now and then while this client takes keyed locks. Returns a finding if their tokens went back.
+    fn track_keyed_tokens(_: &Pool<Self>, _: Deadline) -> impl Future<Output = Option<Finding>> + Send {
+        std::future::ready(None)
+    }
 }
 
 /// Where to search for blockers.

@@ -10,6 +10,13 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use simba_backend::{Finding, Level, MissingObjects};
 
+/// The row `revision` of `simba_meta`, which each `revision.sql` writes. Raise it with each change of a
+/// script, so that nodes install the change. Unlike another schema version, a higher revision is accepted.
+const REVISION: u32 = 1;
+
+/// The tables that a store of an earlier release may never have had.
+const LATER_TABLES: [&str; 3] = ["simba_queue", "simba_record", "simba_key_count"];
+
 /// A table, index, sequence, routine or trigger.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Object {
@@ -17,6 +24,13 @@ pub(crate) struct Object {
     pub(crate) name: &'static str,
     /// The statement that creates it.
     pub(crate) sql: &'static str,
+}
+
+impl Object {
+    /// Whether it is a table, a sequence or a routine, which calls cannot do without.
+    pub(crate) fn is_required(&self) -> bool {
+        !matches!(self.kind, "index" | "trigger")
+    }
 }
 
 /// The objects of an SQL file. Each `create` begins a line, and reaches to the next paragraph that is not
@@ -36,6 +50,11 @@ pub(crate) fn objects(file: &'static str) -> impl Iterator<Item = Object> {
 
 pub(crate) fn describe(missing: &[Object]) -> MissingObjects {
     missing.iter().map(|object| format!("{} {}", object.kind, object.name)).collect()
+}
+
+#[cfg(any(feature = "postgres", feature = "mysql"))]
+pub(crate) fn describe_outdated(outdated: &[Object]) -> impl Iterator<Item = String> {
+    describe(outdated).into_iter().map(|object| format!("the current text of {object}"))
 }
 
 /// The doctor's finding about an incomplete schema.
@@ -102,6 +121,9 @@ pub(crate) struct Inventory {
     pub(crate) names: BTreeSet<String>,
     /// The rows of `simba_meta`.
     pub(crate) meta: BTreeMap<String, String>,
+    /// The text of each routine, if it was asked for and the server shows it.
+    #[cfg(any(feature = "postgres", feature = "mysql"))]
+    pub(crate) bodies: BTreeMap<String, String>,
 }
 
 impl Inventory {
@@ -109,14 +131,45 @@ impl Inventory {
         self.names.contains(name)
     }
 
-    /// Whether there is anything of this base schema. Another version has other objects.
-    pub(crate) fn has_part_of(&self, base: &'static str, version: u32) -> bool {
+    /// Whether there is anything of this script. Another version has other objects.
+    pub(crate) fn has_part_of(&self, script: &'static str, version: u32) -> bool {
         self.meta.get("schema").is_none_or(|found| *found == version.to_string())
-            && objects(base).any(|object| self.has(object.name))
+            && objects(script).any(|object| self.has(object.name))
     }
 
-    pub(crate) fn lacks(&self, file: &'static str) -> Vec<Object> {
-        objects(file).filter(|object| !self.has(object.name)).collect()
+    pub(crate) fn lacks(&self, script: &'static str) -> Vec<Object> {
+        objects(script).filter(|object| !self.has(object.name)).collect()
+    }
+
+    /// It is 0 up to 0.1.10.
+    pub(crate) fn revision(&self) -> u32 {
+        self.meta.get("revision").and_then(|text| text.parse().ok()).unwrap_or(0)
+    }
+
+    pub(crate) fn is_behind(&self) -> bool {
+        self.revision() < REVISION
+    }
+
+    /// Whether a node may upgrade the store. One that lacks what every release has created is damaged, or
+    /// is being restored, and needs an operator.
+    pub(crate) fn is_upgradable(&self, script: &'static str) -> bool {
+        let came_later = |object: &Object| {
+            object.is_required() && (object.kind != "table" || LATER_TABLES.contains(&object.name))
+        };
+        self.is_behind() && self.lacks(script).iter().all(came_later)
+    }
+
+    /// The routines that differ from the script's in more than comments and whitespace, unless they belong to
+    /// a later release.
+    #[cfg(any(feature = "postgres", feature = "mysql"))]
+    pub(crate) fn outdated(&self, script: &'static str) -> Vec<Object> {
+        let code = |sql: &str| -> String {
+            sql.lines().filter_map(|line| line.split("--").next()).flat_map(str::split_whitespace).collect()
+        };
+        let differs = |object: &Object| {
+            self.bodies.get(object.name).is_some_and(|body| !code(object.sql).contains(&code(body)))
+        };
+        objects(script).filter(|object| self.revision() <= REVISION && differs(object)).collect()
     }
 
     /// The statements that precede a repair if the store has forgotten who owns what. Running nodes notice
@@ -153,8 +206,10 @@ impl Inventory {
 
     /// Logs what the operator must know after a creation, or after the repair of these objects.
     pub(crate) fn warn_after_creating(&self, repaired: &[Object], move_away: &str) {
+        let had_records = self.revision() > 0 || self.meta.contains_key("records");
         for (table, loss) in LOSSES {
-            if repaired.iter().any(|object| object.name == table) {
+            if repaired.iter().any(|object| object.name == table) && (had_records || table != "simba_record")
+            {
                 tracing::warn!("the table {table} was missing, so {loss}");
             }
         }

@@ -14,16 +14,13 @@ use std::{
     time::Duration,
 };
 
-use simba_backend::{Acquired, Effect, Failure, FailureKind, Finding, Held, LeaseName, Outcome};
+use simba_backend::{Acquired, Failure, Finding, Held, LeaseName, Outcome};
 use simba_connect::{Deadline, Pool, Steps};
 
-use crate::additions::{Addition, Installer, LazyAddition};
+use crate::blockers::Dialect;
 
-pub(crate) struct KeyedLocks<D: Installer> {
-    addition: LazyAddition,
+pub(crate) struct KeyedLocks<D: Dialect> {
     pool: Pool<D>,
-    /// Whether the addition may be installed.
-    create: bool,
     /// The statement that deletes the rows of sessions that are over.
     sweep: String,
     is_used: AtomicBool,
@@ -36,12 +33,10 @@ pub(crate) struct KeyedLocks<D: Installer> {
 /// A client without keyed locks sweeps after so many keep-alives: five minutes by default.
 const RARELY: u32 = 60;
 
-impl<D: Installer> KeyedLocks<D> {
-    pub(crate) fn new(addition: &'static Addition, pool: &Pool<D>, create: bool, sweep: String) -> Arc<Self> {
+impl<D: Dialect> KeyedLocks<D> {
+    pub(crate) fn new(pool: &Pool<D>, sweep: String) -> Arc<Self> {
         Arc::new(Self {
-            addition: LazyAddition::new(addition),
             pool: pool.clone(),
-            create,
             sweep,
             is_used: AtomicBool::new(false),
             has_drawn: AtomicBool::new(false),
@@ -65,17 +60,10 @@ impl<D: Installer> KeyedLocks<D> {
         let (keys, named): (Vec<_>, Vec<_>) = names.iter().cloned().partition(LeaseName::is_keyed);
 
         let acquire_keys = async {
-            if !self.addition.require(&self.pool, self.create, deadline.left()).await? {
-                return Err(Failure::new(
-                    FailureKind::Denied,
-                    Effect::None,
-                    self.addition.advice(&self.pool),
-                ));
-            }
             self.is_used.store(true, Ordering::Relaxed);
             let acquired = call(keys.into(), deadline.left()).await;
             self.has_drawn.store(true, Ordering::Relaxed);
-            acquired.map_err(|failure| self.addition.failed(failure))
+            acquired
         };
 
         if named.is_empty() {
@@ -115,9 +103,7 @@ impl<D: Installer> KeyedLocks<D> {
     /// Deletes the rows of sessions that are over. A row that stays is free all the same, and the next sweep
     /// deletes it.
     pub(crate) async fn sweep(&self, deadline: Deadline) {
-        if self.addition.require(&self.pool, false, deadline.left()).await == Ok(true) {
-            drop(D::query(&self.pool, self.sweep.clone(), deadline.left()).await);
-        }
+        drop(D::query(&self.pool, self.sweep.clone(), deadline.left()).await);
 
         let has_drawn = self.has_drawn.swap(false, Ordering::Relaxed);
         let went_back = if has_drawn { D::track_keyed_tokens(&self.pool, deadline).await } else { None };

@@ -10,8 +10,6 @@
 #![cfg_attr(docsrs, feature(doc_cfg))]
 
 #[cfg(any(feature = "postgres", feature = "mysql"))]
-mod additions;
-#[cfg(any(feature = "postgres", feature = "mysql"))]
 mod blockers;
 pub mod fence;
 #[cfg(any(feature = "sqlite", feature = "postgres", feature = "mysql"))]

@@ -7,16 +7,32 @@ use simba_backend::{
     SchemaState, Version, VersionStep,
 };
 
-/// The failure to create missing tables. A user without that privilege also needs to know why the tables are
+/// What to do for a node that may not create or upgrade the schema.
+pub(crate) const APPLY_AND_GRANT: &str = "run `simba schema apply` with the URL of a user who may create tables, and \
+    then the statements that `simba schema grants` prints for this URL";
+
+/// The finding for a user who lacks privileges that nodes need.
+pub(crate) fn lacks_privileges(what: &str) -> Finding {
+    let advice =
+        "as the owner of the tables, run the statements that `simba schema grants` prints for this URL";
+    Finding::fail(format!("this user lacks privileges that nodes need: {what}"), advice)
+}
+
+/// The server's words in a failure, without our advice.
+pub(crate) fn cause(failure: &Failure) -> &str {
+    failure.message.split("; ").next().unwrap_or_default()
+}
+
+/// The failure to create or upgrade the schema. A user without that privilege also needs to know why it is
 /// wanted.
 pub(crate) fn not_made(failure: Failure) -> Failure {
     if failure.kind != FailureKind::Denied {
         return failure;
     }
+
     let message = format!(
-        "Simba's tables are missing, and this user may not create them ({}); run `simba schema apply` as a user who can create tables, \
-         and grant this user the privileges that `simba schema grants` lists",
-        failure.message
+        "Simba's schema is missing or incomplete, and this user may not create or use it ({}); {APPLY_AND_GRANT}",
+        cause(&failure)
     );
     Failure { message, ..failure }
 }
@@ -27,8 +43,7 @@ pub(crate) fn needs_owner(failure: Failure) -> Failure {
         return failure;
     }
 
-    let cause = failure.message.split("; ").next().unwrap_or_default();
-    Failure { message: format!("{cause}; run this as the owner of Simba's tables"), ..failure }
+    Failure { message: format!("{}; run this as the owner of Simba's tables", cause(&failure)), ..failure }
 }
 
 /// What to do if a transaction of a live owner keeps a lease from a forced release.

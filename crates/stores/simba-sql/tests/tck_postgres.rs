@@ -8,10 +8,11 @@ mod fixture;
 use std::process::ExitCode;
 
 use conformance::{Databases as _, Mistake, catches_all, passes, passes_over_restarts};
-use fixture::{Ground, tables};
+use fixture::Ground;
 use simba_sql::postgres::schema;
 use simba_tck::{backend::judge_only, failed, skips};
 
+/// In the functions that nodes with `broadcast=off` call directly.
 const MISTAKES: &[Mistake] = &[
     (
         "an expired session is renewed",
@@ -156,14 +157,27 @@ const MISTAKES: &[Mistake] = &[
         ],
         "C8_each_lease_is_one_step",
     ),
-    (
-        "nobody is told",
-        &[("perform pg_notify('simba_freed', name)", "perform pg_notify('nowhere', name)")],
-        "C12_a_watch_tells_of_releases_and_closes",
-    ),
 ];
 
 const QUEUE_MISTAKES: &[Mistake] = &[
+    (
+        "nobody is told",
+        &[(
+            "pg_notify('simba_freed', name) from unnest(free)",
+            "pg_notify('nowhere', name) from unnest(free)",
+        )],
+        "C12_a_watch_tells_of_releases_and_closes",
+    ),
+    (
+        "one lease is released without the token",
+        &[("and own.token = p_token", "")],
+        "C4_a_release_with_another_token_frees_nothing",
+    ),
+    (
+        "one lease is released without the session",
+        &[("and own.session is not distinct from p_session", "")],
+        "C4_a_release_by_another_session_frees_nothing",
+    ),
     (
         "a lease is kept for ever",
         &[("select p_kept_us - simba_now() between 1 and 100000", "select p_kept_us > 0")],
@@ -282,32 +296,25 @@ const KEY_MISTAKES: &[Mistake] = &[
     ),
 ];
 
-/// The functions that older nodes call, and those that may not add key counts.
-fn passes_without_key_counts(ground: &Ground) -> bool {
-    let judged = judge_only(|| ground.store(None, false), |name| name.starts_with("C18"));
-    eprintln!("without key counts: {} cases, failed: {:?}", judged.len(), failed(&judged));
+fn passes_without_broadcast(ground: &Ground, is_wanted: fn(&str) -> bool) -> bool {
+    let ground = ground.without_broadcast();
+    let judged = judge_only(|| ground.store(None, false), is_wanted);
+    eprintln!("with broadcast=off: {} cases, failed: {:?}", judged.len(), failed(&judged));
     !judged.is_empty() && failed(&judged).is_empty()
-}
-
-/// Tables of earlier versions, whose user may not add queues.
-fn passes_without_queues(ground: &Ground) -> bool {
-    let judged = judge_only(|| ground.store(None, false), |name| !name.starts_with("C17"));
-    eprintln!("without queues: {} cases, failed: {:?}", judged.len(), failed(&judged));
-    judged.len() >= 50 && failed(&judged).is_empty()
 }
 
 fn main() -> ExitCode {
     let ground = Ground::new();
     let mut passed = passes(&ground, None) && passes_over_restarts(&ground);
-    passed &= passes_without_key_counts(&ground.without_key_counts());
+    passed &= passes_without_broadcast(&ground, |name| name.starts_with("C18"));
     if !skips("thorough") {
         passed &= catches_all(&ground, schema::sql(), KEY_MISTAKES);
         passed &= passes(&ground, Some("staging".parse().expect("a namespace")));
         passed &= skips("pgbouncer") || passes(&ground.pooled(), None);
         passed &= passes(&ground.in_named_schema(), None);
         passed &= skips("pgbouncer") || passes(&ground.in_named_schema().pooled(), None);
-        passed &= passes_without_queues(&ground.without_queues());
-        passed &= catches_all(&ground.without_queues(), tables(), MISTAKES);
+        passed &= passes_without_broadcast(&ground, |name| !name.starts_with("C18"));
+        passed &= catches_all(&ground.without_broadcast(), schema::sql(), MISTAKES);
         passed &= catches_all(&ground, schema::sql(), QUEUE_MISTAKES);
     }
     if passed { ExitCode::SUCCESS } else { ExitCode::FAILURE }

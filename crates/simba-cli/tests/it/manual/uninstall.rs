@@ -23,7 +23,7 @@ fn statement(start: &str) -> String {
     read(PAGE).split('`').find(|code| code.starts_with(start)).expect(start).to_owned()
 }
 
-/// Creates every table and routine, including the optional ones, and uses them. Returns the grants.
+/// Creates every table and routine, and uses them. Returns the grants for the user `simba`.
 fn install(url: &str) -> String {
     let sandbox = CliSandbox::new();
     let simba = |arguments: &[&str]| {
@@ -36,7 +36,7 @@ fn install(url: &str) -> String {
     simba(&["schema", "check"]);
     simba(&["run", "account", "--key=ada", "--", "true"]);
     simba(&["run", "migrate", "--once=first", "--", "true"]);
-    simba(&["schema", "grants"])
+    sandbox.run(&["--url", &url.replace("postgres@", "simba@"), "schema", "grants"]).out
 }
 
 #[test]

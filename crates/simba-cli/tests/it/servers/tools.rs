@@ -301,13 +301,11 @@ fn on_postgres_a_node_adds_no_table_to_a_publication() {
         console.expect(APPLY, 0, "the publication reports would include simba_meta");
         assert_eq!(tables(), "7");
 
-        // A store that has never used its optional parts.
+        // A store of 0.1.10 that has never used its optional parts.
         sql("set client_min_messages = error; set search_path = simba; \
              drop table simba_queue, simba_record, simba_key_count; drop sequence simba_keyed_token; \
              delete from simba_meta where key not in ('schema', 'store')");
-        console.expect(&["run", "account", "--key=ada", "--wait=80s", "--", "true"], 0, "");
-        console.expect(once, 69, "the publication reports would include simba_record");
-        console.expect(&["doctor"], 0, "would include simba_key_count");
+        console.expect(RUN, 69, "the publication reports would include simba_key_count");
         assert_eq!(tables(), "4");
 
         console.expect(APPLY, 0, "would include simba_key_count, simba_record, simba_queue");

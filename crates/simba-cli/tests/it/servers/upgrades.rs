@@ -6,114 +6,124 @@ use simba_services::{Brand, Etcd, MariaDb, MySql, Mysqld, Postgres, Redis};
 
 use super::{CANARY, Console, Server};
 
-const KEYED: &str = "keyed locks";
-const RECORDS: &str = "run history and pauses";
-const COUNTS: &str = "key counts";
-const QUEUES: &str = "wait queues";
+const RUN: &[&str] = &["run", "account", "--key", "ada", "--", "true"];
 
-/// All three commands name these features, and no others. Named leases work, so they exit with 0.
-fn lacks(user: &mut Console, features: &[&str]) {
-    for args in [&["doctor"][..], &["schema", "check"], &["schema", "apply", "--yes"]] {
-        let ran = user.run(args);
-        assert_eq!(ran.code, Some(0), "{ran:?}");
-        for feature in [KEYED, COUNTS, RECORDS, QUEUES] {
-            let named = ran.out.matches(feature).count() + ran.err.matches(feature).count();
-            assert_eq!(named, usize::from(features.contains(&feature)), "{feature}: {ran:?}");
-        }
+/// The user may not create tables, and follows the advice. `sql` runs statements as the administrator. Each
+/// of the `faults` takes something from the user, which its own `schema check` then names.
+fn the_advice_works(url: impl Fn(&str) -> String, sql: impl Fn(&str), faults: &[(&str, &str)]) {
+    let [mut owner, mut user] = ["ada", "simba_app"].map(|who| Console::at(url(&format!("{who}:{CANARY}"))));
+    let refused = user.run(RUN);
+    assert_eq!(refused.code, Some(77), "{refused:?}");
+    for advice in ["simba schema apply", "simba schema grants"] {
+        assert_eq!(refused.err.matches(advice).count(), 1, "{refused:?}");
     }
-    let checked = user.run(&["schema", "check", "--json"]).json();
-    let findings = checked["findings"].as_array().expect("a list");
-    assert!(findings.len() == features.len() && findings.iter().all(|f| f["level"] == "warn"), "{checked}");
-}
 
-/// `sql` runs statements as the administrator. The user `simba` exists, with the password of the tests. Each
-/// of the `faults` takes features from it, and the advice restores them.
-fn the_advice_works(url: impl Fn(&str) -> String, sql: impl Fn(&str), faults: &[(&str, &[&str])]) {
-    let [mut owner, mut user] = ["ada", "simba"].map(|who| Console::at(url(&format!("{who}:{CANARY}"))));
-    // The first session leaves the additions to their first use.
-    owner.expect(&["run", "job", "--", "true"], 0, "");
-    owner.expect(&["doctor"], 0, "note  keyed locks are not installed yet");
+    let grants = user.run(&["schema", "grants"]).out;
     let mut repair = || {
-        owner.expect(&["schema", "apply", "--yes"], 0, "");
-        sql(&owner.run(&["schema", "grants"]).out);
+        owner.expect(&["schema", "apply", "--yes", "--connect-timeout=60s"], 0, "");
+        sql(&grants);
     };
     repair();
-    for (fault, features) in faults {
+
+    for (fault, named) in faults {
         sql(fault);
-        lacks(&mut user, features);
+        user.expect(&["schema", "check"], 1, named);
+        user.expect(&["doctor"], 69, named);
         repair();
     }
-    lacks(&mut user, &[]);
-    user.expect(&["run", "account", "--key", "ada", "--", "true"], 0, "");
+    user.expect(&["schema", "check", "--json"], 0, "\"findings\":[]");
+    user.expect(RUN, 0, "");
 }
 
 #[test]
-fn on_postgres_missing_additions_and_privileges_are_named() {
+fn on_postgres_missing_objects_and_privileges_are_named() {
     let server = <Postgres as Server>::start();
     server.make_room(1);
     let sql = |sql: &str| assert_eq!(server.sql("leases1", sql), "");
-    sql(&format!("create role simba login password '{CANARY}'"));
-    let old = "drop table simba_record, simba_queue; drop sequence simba_keyed_token; \
-               delete from simba_meta where key in ('records', 'keyed_locks', 'queues', 'queue_functions')";
-    let faults: &[(&str, &[&str])] = &[
-        (old, &[KEYED, RECORDS, QUEUES]),
-        ("revoke usage on sequence simba_keyed_token from simba", &[KEYED]),
-        ("revoke execute on function simba_keyed_delete from public, simba", &[KEYED]),
-        ("revoke update on simba_record from simba", &[RECORDS]),
-        ("revoke insert on simba_key_count from simba", &[COUNTS]),
-        ("revoke delete on simba_queue from simba", &[QUEUES]),
+    let url = |who: &str| <Postgres as Server>::url(server.port(), 1, who);
+    sql(&format!(
+        "create role simba_app login password '{CANARY}'; revoke create on schema public from public"
+    ));
+
+    let faults = [
+        ("drop table simba_record", "lacks table simba_record"),
+        ("revoke usage on sequence simba_keyed_token from simba_app", "usage on simba_keyed_token"),
+        (
+            "revoke execute on function simba_keyed_delete from public, simba_app",
+            "execute on simba_keyed_delete",
+        ),
+        ("revoke update on simba_record from simba_app", "update on simba_record"),
+        ("revoke delete on simba_queue from simba_app", "delete on simba_queue"),
     ];
-    the_advice_works(|who| <Postgres as Server>::url(server.port(), 1, who), sql, faults);
+    the_advice_works(url, sql, &faults);
+
+    // After its first keyed lock, this role could not renew any lease.
+    sql("revoke select on simba_key_count from simba_app");
+    let mut user = Console::at(url(&format!("simba_app:{CANARY}")));
+    user.expect(&["run", "job", "--", "true"], 77, "simba schema grants");
+
     // The owner of the tables need not be able to create roles.
-    let grants = Console::at("postgres://db/app".to_owned()).run(&["schema", "grants"]).out;
-    sql(&format!("set client_min_messages = error; set role simba; {grants}"));
+    let grants = user.run(&["schema", "grants"]).out;
+    sql(&grants);
+    sql(&format!("set client_min_messages = error; set role simba_app; {grants}"));
+    user.expect(RUN, 0, "");
+}
+
+#[test]
+fn on_postgres_the_grants_quote_the_user() {
+    let server = Postgres::start();
+    Console::at(server.url("postgres") + "?schema=own").expect(&["schema", "apply", "--yes"], 0, "");
+
+    let mut user =
+        Console::at(server.url("postgres").replace("postgres@", "Shop%27s%22app@") + "?schema=own");
+    assert_eq!(server.sql("postgres", &user.run(&["schema", "grants"]).out), "");
+    user.expect(RUN, 0, "");
 }
 
 fn on_a_mysqld<B: Brand>(server: &Mysqld<B>) {
     server.make_room(1);
     let sql = |sql: &str| assert_eq!(server.sql("leases1", sql), "");
-    sql("drop user if exists simba, simba@localhost, simba@'127.0.0.1'");
-    sql(&format!("create user simba identified by '{CANARY}'"));
-    let old = "drop table simba_record; drop procedure simba_if_record; drop procedure simba_keyed_acquire; \
-               delete from simba_meta where name in ('records', 'keyed_locks')";
-    let faults: &[(&str, &[&str])] = &[
-        (old, &[KEYED, RECORDS]),
-        ("revoke delete on simba_lease from simba", &[KEYED]),
-        ("revoke update on simba_record from simba", &[RECORDS]),
-        ("revoke execute on procedure simba_keyed_sweep from simba", &[KEYED]),
+    sql(&format!("create user simba_app identified by '{CANARY}'; grant select on leases1.* to simba_app"));
+
+    let faults = [
+        ("drop table simba_record", "lacks table simba_record"),
+        ("revoke delete on simba_lease from simba_app", "DELETE command denied"),
+        ("revoke update on simba_record from simba_app", "UPDATE command denied"),
+        ("revoke execute on procedure simba_if_record from simba_app", "simba_if_record"),
         // Now the user sees the procedures that it may not execute.
-        ("grant select on *.* to simba; revoke execute on procedure simba_keyed_sweep from simba", &[KEYED]),
-        ("revoke execute on procedure simba_if_record from simba", &[RECORDS]),
+        (
+            "grant select on *.* to simba_app; revoke execute on procedure simba_keyed_sweep from simba_app",
+            "simba_keyed_sweep",
+        ),
     ];
-    the_advice_works(|who| <Mysqld<B> as Server>::url(server.port(), 1, who), sql, faults);
+    the_advice_works(|who| <Mysqld<B> as Server>::url(server.port(), 1, who), sql, &faults);
 }
 
 #[test]
-fn on_mariadb_missing_additions_and_privileges_are_named() {
+fn on_mariadb_missing_objects_and_privileges_are_named() {
     on_a_mysqld(&<MariaDb as Server>::start());
 }
 
 #[test]
-fn thorough_on_mysql_missing_additions_and_privileges_are_named() {
+fn thorough_on_mysql_missing_objects_and_privileges_are_named() {
     on_a_mysqld(&<MySql as Server>::start());
 }
 
-/// Whoever can write to a file can add to it.
+/// Whoever can open a file can upgrade it.
 #[test]
-fn an_older_sqlite_file_lacks_nothing() {
+fn any_command_upgrades_an_older_sqlite_file() {
     let sandbox = crate::sandbox::CliSandbox::new();
     let file = sandbox.path("old.db");
     let mut console = Console::at(format!("sqlite:{}", file.display()));
     console.expect(&["schema", "apply", "--yes"], 0, "created");
     let db = simba::sqlite::rusqlite::Connection::open(&file).expect("the file");
-    db.execute_batch("drop table simba_record; drop table simba_queue").expect("older tables");
-    console.expect(&["schema", "check", "--json"], 0, "\"findings\":[]");
-    console.expect(&["run", "account", "--key", "ada", "--", "true"], 0, "");
-    let _leader = console.spawn(&["every", "job", "--every", "1s", "--", "true"]);
-    crate::sandbox::until("a run in the history", || {
-        let ran = console.run(&["history", "job", "--json"]);
-        (ran.code == Some(0) && !ran.json()["runs"].as_array()?.is_empty()).then_some(())
-    });
+    let older =
+        "drop table simba_record; drop table simba_queue; delete from simba_meta where key = 'revision'";
+    db.execute_batch(older).expect("older tables");
+
+    let listed = console.run(&["jobs"]);
+    assert!(listed.code == Some(0) && !listed.err.contains("missing"), "{listed:?}");
+    console.expect(&["schema", "check"], 0, "present");
 }
 
 #[test]

@@ -42,13 +42,25 @@ fn every_object_is_in_the_inventory_and_has_the_prefix() {
 
 #[test]
 fn the_grants_name_every_object_that_has_privileges() {
-    let schemas = [postgres::schema::schema(None), mysql::schema::schema()];
+    let schemas = [
+        postgres::schema::schema(&postgres::PostgresConfig::from_url("postgres://app@db/app").unwrap()),
+        mysql::schema::schema(&mysql::MysqlConfig::from_url("mysql://app@db/app").unwrap()),
+    ];
     for (sql, schema) in SCHEMAS.into_iter().zip(schemas) {
         assert_eq!(
             mentioned(&schema.grants.unwrap()),
             names(sql, &["table", "sequence", "function", "procedure"])
         );
     }
+}
+
+#[test]
+fn each_script_records_the_revision_last() {
+    for sql in SCHEMAS {
+        let (_, last) = sql.rsplit_once("\n\n").unwrap();
+        assert!(last.contains(&format!("('revision', '{REVISION}')")), "{last}");
+    }
+    assert!(mysql::schema::RECORD_REVISION.contains(&format!("greatest(value + 0, {REVISION})")));
 }
 
 #[test]
@@ -67,7 +79,7 @@ fn the_manual_lists_every_table() {
 #[test]
 fn the_map_names_every_function() {
     let quoted = include_str!("../postgres/functions.md").split('`').skip(1).step_by(2);
-    let mapped: BTreeSet<_> = quoted.filter(|name| *name != "simba_").collect();
+    let mapped: BTreeSet<_> = quoted.filter(|name| !["simba_", "broadcast=off"].contains(name)).collect();
     let functions = names(postgres::schema::sql(), &["function"]);
 
     assert_eq!(mapped, functions.iter().map(|name| name.trim_start_matches("simba_")).collect());
@@ -79,8 +91,12 @@ fn the_manual_removes_and_moves_every_object_by_name() {
         read(page).split("```").find(|block| block.starts_with(start)).expect(start).to_owned()
     };
 
+    // Stores of 0.1.10 have one more function.
+    let mut all = names(postgres::schema::sql(), &["table", "sequence", "function"]);
+    all.insert("simba_keyed_acquire");
+
     for sql in [block("docs/installing.md", "sql\n-- PostgreSQL"), block("docs/stores/postgresql.md", "sql")]
     {
-        assert_eq!(mentioned(&sql), names(postgres::schema::sql(), &["table", "sequence", "function"]));
+        assert_eq!(mentioned(&sql), all);
     }
 }

@@ -14,24 +14,20 @@ use simba_connect::{
 };
 
 use super::{
-    additions, admin,
+    admin,
     config::MysqlConfig,
     connection::{Access, ConnectionPool, LockWait, MysqlConnector, literal, run},
     doctor, identity, locks,
     login::ResultSets,
-    no_wait,
+    no_wait, privileges,
     read_behind::ReadBehind,
     records, repair, replies, schema,
     turnstile::NamedLocks,
     watch::Watches,
 };
 use crate::{
-    additions::LazyAddition,
     blockers::{self, Searches},
-    inventory::{
-        describe,
-        requirements::{is_refused, unmet},
-    },
+    inventory::requirements::{is_refused, unmet},
     keyed::KeyedLocks,
     lock_wait::explained,
     names::{READ_BATCH, StoredNames},
@@ -49,7 +45,6 @@ struct Inner {
     names: StoredNames,
     pool: ConnectionPool,
     searches: Searches,
-    records: LazyAddition,
     keyed: Arc<KeyedLocks<MysqlConnector>>,
     turnstile: Arc<dyn Turnstile>,
     watches: Watches,
@@ -74,13 +69,12 @@ impl MysqlBackend {
         let turnstile: Arc<dyn Turnstile> = Arc::new(NamedLocks::new(&pool));
         let searches = Searches::default();
         let sweep = format!("call simba_keyed_sweep('{}{}')", names.prefix(), LeaseName::KEYED);
-        let keyed = KeyedLocks::new(&additions::KEYED, &pool, connector.config.create, sweep);
+        let keyed = KeyedLocks::new(&pool, sweep);
         Ok(Self(Arc::new(Inner {
             connector,
             names,
             pool,
             searches,
-            records: LazyAddition::new(&additions::RECORDS),
             keyed,
             turnstile,
             watches: Watches::default(),
@@ -148,12 +142,11 @@ impl Backend for MysqlBackend {
         let micros = lease_micros(lease)?;
         let granted = Duration::from_micros(micros);
         let session = new_session_id()?;
-        let access = if self.config().create { Access::Create } else { Access::Write };
         // The column holds 255 characters, and a longer version is no reason to fail.
         let client = literal(&owner.version.chars().take(255).collect::<String>());
         let Owner { node, host, pid, .. } = owner;
         let text = format!("call simba_open(x'{session}', {micros}, '{node}', '{host}', {pid}, {client})");
-        let _none: ResultSets = run(&self.0.pool, text, access, limit).await?;
+        let _none: ResultSets = run(&self.0.pool, text, Access::Session, limit).await?;
         Ok(Opened { session, granted, remaining: granted })
     }
 
@@ -286,13 +279,13 @@ impl Backend for MysqlBackend {
         let again = claim.repeat == Repeat::Unfinished;
 
         let text = match claim.pause {
-            Some(RecordVersion(version)) if self.0.records.require(&self.0.pool, false, limit).await? => {
+            Some(RecordVersion(version)) => {
                 let kind = RecordKind::PAUSE;
                 format!(
                     "call simba_if_record('{kind}', '{key}', {version}, null, x'{session}', {token}, {planned}, {again})"
                 )
             }
-            _ => format!("call simba_claim(x'{session}', '{key}', {token}, {planned}, {again})"),
+            None => format!("call simba_claim(x'{session}', '{key}', {token}, {planned}, {again})"),
         };
         let results = self.write_ledger(limit, &claim.grant.name, &text).await?;
 
@@ -310,12 +303,9 @@ impl Backend for MysqlBackend {
     }
 
     async fn read_records(&self, query: &RecordQuery, limit: Duration) -> Result<RecordPage, Failure> {
-        let read = |limit| async move {
-            let Some(text) = records::read_text(query, &self.0.names) else { return Ok(RecordPage::new()) };
-            let results = self.read(limit, &text).await?;
-            self.parsed(records::page(&results, &self.0.names))
-        };
-        self.0.records.read_records(&self.0.pool, limit, read).await
+        let Some(text) = records::read_text(query, &self.0.names) else { return Ok(RecordPage::new()) };
+        let results = self.read(limit, &text).await?;
+        self.parsed(records::page(&results, &self.0.names))
     }
 
     async fn claims_of(&self, names: &[LeaseName], limit: Duration) -> Result<Claims, Failure> {
@@ -335,9 +325,7 @@ impl Backend for MysqlBackend {
             "select name, version, content from simba_record where kind = '{kind}' and name in ({keys})"
         );
 
-        let read =
-            |limit| async move { self.parsed(records::page(&self.read(limit, text).await?, &self.0.names)) };
-        self.0.records.read_records(&self.0.pool, limit, read).await
+        self.parsed(records::page(&self.read(limit, text).await?, &self.0.names))
     }
 
     async fn write_record(
@@ -345,14 +333,11 @@ impl Backend for MysqlBackend {
         write: &RecordWrite,
         limit: Duration,
     ) -> Result<Option<RecordVersion>, Failure> {
-        let call = |limit| async move {
-            let probe = no_wait::probe_record(write.kind.as_str(), &self.key(&write.name));
-            let text = format!("{probe}; {}", records::write_text(write, &self.0.names));
+        let probe = no_wait::probe_record(write.kind.as_str(), &self.key(&write.name));
+        let text = format!("{probe}; {}", records::write_text(write, &self.0.names));
 
-            let results = no_wait::run(&self.0.pool, &text, Access::Write, limit).await?;
-            Ok(self.parsed(records::had_version(&results))?.then_some(RecordVersion(write.replaces.0 + 1)))
-        };
-        self.0.records.with_records(&self.0.pool, self.config().create, limit, call).await
+        let results = no_wait::run(&self.0.pool, &text, Access::Write, limit).await?;
+        Ok(self.parsed(records::had_version(&results))?.then_some(RecordVersion(write.replaces.0 + 1)))
     }
 
     async fn examine(&self, limit: Duration) -> Examination {
@@ -361,7 +346,7 @@ impl Backend for MysqlBackend {
     }
 
     fn schema(&self) -> Option<Schema> {
-        Some(schema::schema())
+        Some(schema::schema(self.config()))
     }
 
     async fn check_schema(&self, limit: Duration) -> Result<SchemaState, Failure> {
@@ -375,11 +360,11 @@ impl Backend for MysqlBackend {
     async fn check_additions(&self, limit: Duration) -> Result<simba_backend::MissingAdditions, Failure> {
         let deadline = Deadline::after(limit);
         let mut findings = repair::check_tables(&self.0.pool, deadline).await?;
-        if is_refused(&findings) {
+        if is_refused(&findings) || self.check_schema(deadline.left()).await? != SchemaState::Present {
             return Ok(findings);
         }
 
-        findings.extend(crate::additions::check(&self.0.pool, additions::ALL, deadline).await?);
+        findings.extend(privileges::check(&self.0.pool, deadline).await?);
         Ok(findings)
     }
 
@@ -387,20 +372,15 @@ impl Backend for MysqlBackend {
         let deadline = Deadline::after(limit);
         let found = repair::inventory(&self.0.pool, deadline).await?;
 
-        let mut missing = describe(&repair::missing(&self.0.pool, &found, deadline).await);
-        if found.has_part_of(schema::BASE, schema::VERSION) {
+        let mut missing = repair::missing(&found);
+        if found.has_part_of(schema::sql(), schema::VERSION) {
             missing.extend(unmet(&repair::flaws(&self.0.pool, deadline).await?));
         }
         Ok(missing)
     }
 
     async fn apply_schema(&self, limit: Duration) -> Result<(), Failure> {
-        // A new connection, because an existing one has cached its check of the tables.
-        let new = ConnectionPool::new(&self.0.connector, Stays::Briefly);
-        let deadline = Deadline::after(limit);
-        run(&new, "do 0".to_owned(), Access::Create, limit).await?;
-        repair::repair(&new, deadline).await?;
-        crate::additions::apply(&new, additions::ALL, deadline).await
+        repair::apply(&ConnectionPool::new(&self.0.connector, Stays::Briefly), Deadline::after(limit)).await
     }
 
     async fn replace_identity(&self, new: StoreId, limit: Duration) -> Result<(), Failure> {

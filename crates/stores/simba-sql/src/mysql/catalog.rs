@@ -1,9 +1,59 @@
-//! Reads how Simba's tables are defined. Any privilege on a table shows that.
+//! Reads which of Simba's objects exist, and how its tables are defined. A user sees only the objects on
+//! which it has a privilege.
 
 use mysql_async::Row;
 
-use super::login::ResultSets;
-use crate::inventory::requirements::{self, Fact, Flaw, table_literals};
+use super::{login::ResultSets, schema};
+use crate::inventory::{
+    Inventory, Object, is_relevant,
+    requirements::{self, Fact, Flaw, table_literals},
+};
+
+pub(crate) const LIST_META: &str = "select name, value from simba_meta";
+
+/// Selects the names of an inventory, and perhaps the texts of the procedures. The server shows those only to
+/// their creator and to administrators.
+pub(crate) fn list_objects(with_bodies: bool) -> String {
+    let list = |column: &str, body: &str, view: &str, schema: &str| {
+        format!(
+            "select convert({column} using utf8mb4) as name, convert({body} using utf8mb4) as body \
+             from information_schema.{view} where {schema} = database()"
+        )
+    };
+    let body = if with_bodies { "concat('invoker', nullif(routine_definition, ''), '$$')" } else { "null" };
+    let lists = [
+        list("table_name", "null", "tables", "table_schema"),
+        list("routine_name", body, "routines", "routine_schema"),
+        list("index_name", "null", "statistics", "table_name = 'simba_lease' and table_schema"),
+    ];
+    format!("select name, body from ({}) objects where {}", lists.join(" union all "), is_relevant())
+}
+
+/// The rows of [`list_objects`] and [`LIST_META`] as an inventory.
+pub(crate) fn inventory(objects: &[Row], meta: &[Row]) -> Inventory {
+    let pair = |row: &Row| (text(row, 0), text(row, 1));
+    Inventory {
+        names: objects.iter().map(|row| text(row, 0)).collect(),
+        meta: meta.iter().map(pair).collect(),
+        bodies: objects.iter().map(pair).filter(|(_, body)| !body.is_empty()).collect(),
+    }
+}
+
+/// The objects that an incomplete schema lacks.
+pub(crate) fn missing(found: &Inventory) -> Vec<Object> {
+    if !found.has_part_of(schema::sql(), schema::VERSION) {
+        return Vec::new();
+    }
+
+    // The table's own statement creates the index.
+    let sql = "create index simba_lease_session on simba_lease (session)";
+    let index = Object { kind: "index", name: "simba_lease_session", sql };
+    let mut missing = found.lacks(schema::sql());
+    if found.has("simba_lease") && !found.has(index.name) {
+        missing.push(index);
+    }
+    missing
+}
 
 fn is_ours() -> String {
     format!("table_schema = database() and table_name in ({})", table_literals().join(", "))

@@ -38,10 +38,6 @@ pub struct MysqlConfig {
     pub(crate) broadcast: bool,
 }
 
-// Programs may rely on this, and a mutex without poisoning does not imply it.
-impl std::panic::RefUnwindSafe for MysqlConfig {}
-impl std::panic::UnwindSafe for MysqlConfig {}
-
 impl MysqlConfig {
     /// Where this configuration leads.
     pub fn destination(&self) -> Destination {

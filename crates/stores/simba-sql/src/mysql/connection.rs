@@ -20,6 +20,7 @@ use super::{
     config::MysqlConfig,
     failure::{DEMOTED, during, is_blocked, is_ordinary},
     login::{self, HAS_BECOME_READ_ONLY, ResultSets, Server, log_in, read_only},
+    privileges::quoted,
     tables, throttle,
 };
 
@@ -80,7 +81,7 @@ impl Connector for MysqlConnector {
                 server: Arc::new(server),
                 host,
                 lock_wait: None,
-                has_tables: false,
+                checked: None,
                 has_written: false,
             }))
         };
@@ -109,8 +110,8 @@ pub(crate) struct OpenConnection {
     host: Arc<MysqlConfig>,
     /// The current limit of a wait for a lock, in seconds.
     lock_wait: Option<u64>,
-    /// Whether the version of the tables was checked.
-    has_tables: bool,
+    /// Whether the version of the tables was checked, and if so, whether that check was for a session.
+    checked: Option<bool>,
     /// Whether a write has succeeded, so that a session may depend on this connection.
     has_written: bool,
 }
@@ -139,12 +140,12 @@ impl OpenConnection {
         }
 
         if failure.kind == FailureKind::Unsuitable {
-            self.has_tables = false;
+            self.checked = None;
         }
         self.lock_wait = None;
 
         // `use` makes new privileges on the database count.
-        let clean_up = format!("rollback; use `{}`", self.host.database.replace('`', "``"));
+        let clean_up = format!("rollback; use {}", quoted(&self.host.database));
         login::run(&mut self.conn, clean_up).await.is_ok()
     }
 }
@@ -199,8 +200,10 @@ pub(crate) enum Access {
     Server,
     Read,
     Write,
-    /// As `Write`, and missing tables are created.
-    Create,
+    /// As `Write`, for a new session: it needs the whole schema, and may install it.
+    Session,
+    /// As `Session`, for `simba schema apply`.
+    Repair,
 }
 
 /// Runs statements on the connection of a pool, within `limit`.
@@ -283,17 +286,12 @@ pub(crate) async fn attempt(
         return Err(read_only(&open.host));
     }
 
-    if access >= Access::Read && !open.has_tables {
+    let check = Some(access >= Access::Session);
+    if access >= Access::Read && open.checked < check {
         // Boxed, or this rarely used future would enlarge that of every call.
-        let find = Box::pin(tables::find(
-            &connector.link,
-            &open.host,
-            &mut open.conn,
-            access == Access::Create,
-            deadline,
-        ));
+        let find = Box::pin(tables::find(&connector.link, &open.host, &mut open.conn, access, deadline));
         timeout_at(deadline.0, find).await.map_err(|_| connector.timed_out(Effect::None))??;
-        open.has_tables = true;
+        open.checked = check;
     }
 
     let text = match lock_wait {
@@ -315,7 +313,9 @@ pub(crate) async fn attempt(
 
         let mut results = match results {
             Ok(results) => results,
-            Err(Error::Server(error)) if access == Access::Probe && error.code == 1318 => Vec::new(),
+            Err(Error::Server(error)) if access == Access::Probe && error.code == tables::WRONG_ARGUMENTS => {
+                Vec::new()
+            }
             // No transaction has begun, so there is nothing to clean up.
             Err(error) if throttle::is_rejection(&error) => {
                 return Ok(Attempt::Blocked(during(&connector.config, &error)));

@@ -9,17 +9,17 @@ use simba_connect::{
 };
 
 use super::{
-    additions::may_create,
     config::MysqlConfig,
     connection::{Access, ConnectionPool, run},
     identity::{compare_hosts, find_schema},
     login::{log_in, read_only},
+    privileges::{self, may_create},
     repair, schema,
     tables::MOVE_AWAY,
 };
 use crate::{
-    additions, blockers,
-    inventory::{describe, incomplete, requirements::is_refused},
+    blockers,
+    inventory::{incomplete, requirements::is_refused},
     server::{Facts, examine_schema, examine_without_tables, reachable, unread_settings},
 };
 
@@ -52,7 +52,7 @@ async fn examine_store(pool: &ConnectionPool, limit: Duration) -> Examination {
         Err(failure) => return Examination::failed(failure.message, ""),
     };
 
-    let mut examination = match incomplete(&describe(&repair::missing(pool, &inventory, deadline).await)) {
+    let mut examination = match incomplete(&repair::missing(&inventory)) {
         Some(finding) => Examination { findings: vec![finding], tokens: None },
         None => examine_server(pool, deadline).await,
     };
@@ -97,7 +97,9 @@ async fn examine_server(pool: &ConnectionPool, deadline: Deadline) -> Examinatio
         }
     });
 
-    findings.extend(additions::examine(pool, super::additions::ALL, deadline).await);
+    findings.extend(privileges::check(pool, deadline).await.unwrap_or_else(|failure| {
+        Some(Finding::new(Level::Warn, format!("cannot check the privileges: {failure}"), ""))
+    }));
     findings.extend(blockers::examine(pool, deadline).await);
     findings.extend(compare_hosts(pool.connector(), Need::All, deadline.left()).await);
     Examination { findings, tokens: Some(promise(&facts.unwrap_or_default())) }

@@ -14,7 +14,6 @@ use super::{
     login::{ResultSets, log_in},
     replies::{column, only},
     schema,
-    tables::VERSION,
 };
 use crate::server::{Parsed, needs_owner};
 
@@ -42,7 +41,7 @@ pub(crate) async fn identify(
         return Ok(Identity::new(place, IdentityState::Absent));
     }
 
-    let access = if new.is_some() && config.create { Access::Create } else { Access::Read };
+    let access = if new.is_some() && config.create { Access::Session } else { Access::Read };
     let find = || async {
         let results = run(pool, FIND.to_owned(), access, deadline.left()).await?;
         found(&results, new).map_err(|what| unreadable(config.display_name(), what))
@@ -84,7 +83,8 @@ pub(crate) async fn find_schema(pool: &ConnectionPool, limit: Duration) -> Resul
     if count != Some(1) {
         return Ok(SchemaState::Missing);
     }
-    let results = run(pool, VERSION.to_owned(), Access::Server, deadline.left()).await?;
+    let version = "select value from simba_meta where name = 'schema'";
+    let results = run(pool, version.to_owned(), Access::Server, deadline.left()).await?;
     let found = results.first().and_then(|rows| rows.first()).and_then(|row| row.get::<String, _>(0));
     Ok(match found {
         Some(version) if version == schema::VERSION.to_string() => SchemaState::Present,

@@ -1,5 +1,5 @@
 
--- Keyed locks, version 1. They are an addition, and programs that do not know them cannot name their rows.
+-- Keyed locks.
 --
 -- A held key has a row `~FAMILY=KEY` in `simba_lease`, and a free one has none. The row `~FAMILY` counts the
 -- tokens. An acquire locks it before it looks at the key for the last time, and until it commits. So no other
@@ -155,5 +155,3 @@ begin
 end $$
 
 delimiter ;
-
-insert ignore into simba_meta (name, value) values ('keyed_locks', '1');

@@ -38,7 +38,6 @@
 //!
 //! `simba doctor` reports what applies to a server.
 
-mod additions;
 mod admin;
 mod backend;
 mod catalog;
@@ -48,10 +47,12 @@ mod doctor;
 mod failure;
 pub mod fence;
 mod identity;
+mod install;
 mod locks;
 mod login;
 mod no_wait;
 mod open;
+mod privileges;
 mod read_behind;
 mod records;
 mod repair;

@@ -1,7 +1,6 @@
 
--- Small records beside the leases, such as a schedule's history and pause. They are an addition: programs
--- that do not know them share the tables. A named lock orders a write and a guarded claim, since a missing
--- row cannot be locked.
+-- Small records beside the leases, such as a schedule's history and pause. A named lock orders a write and a
+-- guarded claim, since a missing row cannot be locked.
 create table if not exists simba_record (
     kind    varchar(16) character set ascii collate ascii_bin not null,
     name    varchar(257) character set ascii collate ascii_bin not null,
@@ -47,5 +46,3 @@ begin
 end $$
 
 delimiter ;
-
-insert ignore into simba_meta (name, value) values ('records', '1');

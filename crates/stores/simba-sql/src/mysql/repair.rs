@@ -1,45 +1,43 @@
-//! `simba schema check` and `apply`: compares each object of the schema, which a node's login does not.
+//! `simba schema check` and `apply`: compares each object and the text of each procedure with the script.
 
-use simba_backend::{Failure, Finding};
+use simba_backend::{Effect, Failure, FailureKind, Finding, MissingObjects};
 use simba_connect::Deadline;
 
 use super::{
-    additions::{self, is_usable, lock_schema, may_create},
-    catalog,
+    catalog::{self, LIST_META, list_objects},
     connection::{Access, ConnectionPool, run},
+    privileges::probe,
     schema,
-    tables::{self, LIST_META, MOVE_AWAY, list_objects},
 };
-use crate::{
-    inventory::{Inventory, Object, requirements::Flaw},
-    server::needs_owner,
-};
+use crate::inventory::{Inventory, describe, describe_outdated, requirements::Flaw};
 
 pub(crate) async fn inventory(pool: &ConnectionPool, deadline: Deadline) -> Result<Inventory, Failure> {
-    let listed = run(pool, list_objects(), Access::Server, deadline.left()).await?;
-    let names = listed.iter().flatten().filter_map(|row| row.get(0)).collect();
-    let mut found = Inventory { names, ..Inventory::default() };
+    let objects = run(pool, list_objects(true), Access::Server, deadline.left()).await?.concat();
+    let found = catalog::inventory(&objects, &[]);
+    if !found.has("simba_meta") {
+        return Ok(found);
+    }
 
-    if found.has("simba_meta") {
-        let listed = run(pool, LIST_META.to_owned(), Access::Server, deadline.left()).await?;
-        found.meta = listed.iter().flatten().filter_map(|row| row.get(0).zip(row.get(1))).collect();
+    let meta = run(pool, LIST_META.to_owned(), Access::Server, deadline.left()).await?.concat();
+    let mut found = catalog::inventory(&objects, &meta);
 
-        for object in found.lacks(schema::sql()) {
-            if object.kind == "procedure" && is_usable(pool, object, deadline).await? {
-                found.names.insert(object.name.to_owned());
+    // MySQL's catalog ignores a role's privileges on single procedures.
+    for object in found.lacks(schema::sql()) {
+        if object.kind == "procedure" {
+            match run(pool, probe(object.name), Access::Probe, deadline.left()).await {
+                Ok(_) => drop(found.names.insert(object.name.to_owned())),
+                Err(failure) if matches!(failure.kind, FailureKind::Denied | FailureKind::Unsuitable) => {}
+                Err(failure) => return Err(failure),
             }
         }
     }
     Ok(found)
 }
 
-pub(crate) async fn missing(pool: &ConnectionPool, found: &Inventory, deadline: Deadline) -> Vec<Object> {
-    let mut missing = tables::missing(found);
-
-    // Another user may just lack privileges on an addition, and gets a warning about that.
-    let lost: Vec<Object> = additions::ALL.iter().flat_map(|addition| addition.lost(found)).collect();
-    if !lost.is_empty() && may_create(pool, deadline).await {
-        missing.extend(lost);
+pub(crate) fn missing(found: &Inventory) -> MissingObjects {
+    let mut missing = describe(&catalog::missing(found));
+    if found.has_part_of(schema::sql(), schema::VERSION) {
+        missing.extend(describe_outdated(&found.outdated(schema::sql())));
     }
     missing
 }
@@ -66,16 +64,25 @@ pub(crate) async fn check_tables(pool: &ConnectionPool, deadline: Deadline) -> R
     Ok(findings)
 }
 
-pub(crate) async fn repair(pool: &ConnectionPool, deadline: Deadline) -> Result<(), Failure> {
-    let own = lock_schema(pool, deadline.left()).await?;
-    let found = inventory(&own, deadline).await?;
-    let missing = missing(&own, &found, deadline).await;
-    if missing.is_empty() {
+/// Creates the schema, or whatever it lacks. The pool must be new, because a connection checks the tables
+/// once.
+pub(crate) async fn apply(pool: &ConnectionPool, deadline: Deadline) -> Result<(), Failure> {
+    let found = inventory(pool, deadline).await?;
+    let is_complete = found.meta.contains_key("schema") && missing(&found).is_empty();
+
+    // A node upgrades a complete store if it may.
+    let access = if is_complete { Access::Session } else { Access::Repair };
+    run(pool, "do 0".to_owned(), access, deadline.left()).await?;
+
+    let outdated = describe(&inventory(pool, deadline).await?.outdated(schema::sql()));
+    if outdated.is_empty() {
         return Ok(());
     }
-
-    let statements = tables::repair(&found, &missing).join(";\n");
-    run(&own, statements, Access::Write, deadline.left()).await.map_err(needs_owner)?;
-    found.warn_after_creating(&missing, MOVE_AWAY);
-    Ok(())
+    let text = format!(
+        "{}: cannot replace the outdated {}, because MySQL would delete the grants on it; run `simba schema apply` as an \
+         administrator who may read mysql.procs_priv and grant, or apply `simba schema print` and then `simba schema grants`",
+        pool.connector().config.display_name(),
+        outdated.join(", ")
+    );
+    Err(Failure::new(FailureKind::Denied, Effect::None, text))
 }

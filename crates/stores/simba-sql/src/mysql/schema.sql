@@ -1,5 +1,8 @@
 -- Simba's tables and procedures, version 3. They may be in any database, together with other tables.
 --
+-- This script can be repeated, but dropping a procedure deletes its grants: apply `simba schema grants` again
+-- afterwards. `simba schema apply` keeps them.
+--
 -- The library calls one procedure for each call, and each procedure is one transaction. It works in this
 -- order:
 --
@@ -548,5 +551,3 @@ begin
 end $$
 
 delimiter ;
-
-insert ignore into simba_meta (name, value) values ('schema', '3');

@@ -7,10 +7,10 @@ use std::{fmt, sync::Arc, time::Duration};
 
 use parking_lot::Mutex;
 use simba_backend::{
-    AcquireReport, Acquired, Backend, ClaimRequest, Claimed, Claims, Examination, Failure, FencingToken,
-    Finding, Forced, Grant, HintSink, Identity, KeepAlive, LeaseName, LeaseQuery, Listing, Opened, Owner,
-    PlannedInstant, Profile, RecordKind, RecordPage, RecordQuery, RecordVersion, RecordWrite, ReleaseReport,
-    Repeat, Schema, SchemaState, SessionId, StoreId, Version,
+    AcquireReport, Acquired, Backend, ClaimRequest, Claimed, Claims, Effect, Examination, Failure,
+    FailureKind, FencingToken, Finding, Forced, Grant, HintSink, Identity, KeepAlive, LeaseName, LeaseQuery,
+    Listing, Opened, Owner, PlannedInstant, Profile, RecordKind, RecordPage, RecordQuery, RecordVersion,
+    RecordWrite, ReleaseReport, Repeat, Schema, SchemaState, SessionId, StoreId, Version,
 };
 use simba_connect::{
     Deadline, LastUse, Stays, after_password, again_if_cut, lease_micros, new_session_id, next_token,
@@ -20,28 +20,27 @@ use tokio_postgres::{Row, types::Type};
 
 use self::leases::QueueRequest;
 use super::{
-    additions, admin,
+    admin,
     back_of_queue::Awaited,
     calls::{MarkedClient, StatementPair},
     config::PostgresConfig,
     connection::{self, ConnectionPool, PostgresConnector},
-    definers, doctor, identity,
+    doctor, identity,
     key_counts::KeyCounts,
-    locks, records,
+    locks, privileges, records,
     repair::{self, Survey},
     replies::{self, Param},
     schema, sequence,
     watch::{self, NotifyChannel},
 };
 use crate::{
-    additions::LazyAddition,
     blockers::{self, Searches},
     inventory::requirements::is_refused,
     keyed::KeyedLocks,
     lock_wait::explained,
     names::{READ_BATCH, StoredNames},
     parts,
-    server::Parsed,
+    server::{Parsed, lacks_privileges},
 };
 
 /// Leases on PostgreSQL. Clones share the connections, which belong to the Tokio runtime of the first call.
@@ -55,7 +54,6 @@ struct Inner {
     /// When the plans of that connection were discarded.
     plans_discarded: Mutex<Option<LastUse>>,
     searches: Searches,
-    records: LazyAddition,
     keyed: Arc<KeyedLocks<PostgresConnector>>,
     key_counts: Arc<KeyCounts>,
     /// The channel on which queues notify this client.
@@ -91,10 +89,10 @@ impl PostgresBackend {
         let connector = Arc::new(PostgresConnector::new(config)?);
         let pool = ConnectionPool::with_spare(&connector);
 
-        let PostgresConfig { create, broadcast, .. } = *connector.config();
+        let broadcast = connector.config().broadcast;
         let sweep =
             format!("select simba_keyed_sweep('{}{}', {broadcast})::text", names.prefix(), LeaseName::KEYED);
-        let keyed = KeyedLocks::new(&additions::KEYED, &pool, create, sweep);
+        let keyed = KeyedLocks::new(&pool, sweep);
 
         Ok(Self(Arc::new(Inner {
             connector,
@@ -102,7 +100,6 @@ impl PostgresBackend {
             pool,
             plans_discarded: Mutex::default(),
             searches: Searches::default(),
-            records: LazyAddition::new(&additions::RECORDS),
             keyed,
             key_counts,
             channel: NotifyChannel::default(),
@@ -127,7 +124,7 @@ impl PostgresBackend {
         connection::call(&self.0.pool, false, limit, call).await
     }
 
-    /// Runs one statement, which depends on whether the tables have queues.
+    /// Runs one statement, which depends on the parameter `broadcast`.
     async fn query_either(
         &self,
         limit: Duration,
@@ -204,7 +201,7 @@ impl Backend for PostgresBackend {
     fn profile(&self) -> Profile {
         let mut profile = Profile::default().batching_reads(READ_BATCH);
         profile.broadcast = self.config().broadcast;
-        profile.keeps_queues = self.0.connector.keeps_queues();
+        profile.keeps_queues = self.config().broadcast;
         profile.pipelines = self.config().broadcast;
         profile.acquires_behind_releases = self.config().broadcast;
         profile.releases_silently = !self.config().broadcast;
@@ -223,9 +220,13 @@ impl Backend for PostgresBackend {
         let granted = Duration::from_micros(micros);
         let session = new_session_id()?;
 
-        const OPEN: StatementPair = StatementPair(
-            "select simba_open($1::text::uuid, $2, $3, $4, $5, $6, $7)",
-            "select simba_reap($7), simba_open($1::text::uuid, $2, $3, $4, $5, $6, $7)",
+        // A role that lacks a privilege gets no session, or it would fail only at a later renewal or run. A
+        // read-only one gets the server's error.
+        let reap = if self.config().broadcast { "simba_reap($7), " } else { "" };
+        let sql = &format!(
+            "select {reap}simba_open($1::text::uuid, $2, $3, $4, $5, $6, $7) \
+             where current_setting('transaction_read_only')::bool or not exists ({})",
+            privileges::denied_on_tables()
         );
         let params: &[Param<'_>] = &[
             (&session.to_string(), Type::TEXT),
@@ -238,8 +239,12 @@ impl Backend for PostgresBackend {
             (&lock_wait(limit), Type::INT4),
         ];
 
-        let call = |client: Arc<MarkedClient>| async move { client.query_either(OPEN, params).await };
-        connection::call(&self.0.pool, self.config().create, limit, call).await?;
+        let call = |client: Arc<MarkedClient>| async move { client.query_typed(sql, params).await };
+        if connection::call(&self.0.pool, true, limit, call).await?.is_empty() {
+            let Finding { text, advice, .. } = lacks_privileges("`simba schema check` lists them");
+            let text = format!("{}: {text}; {advice}", self.config().display_name());
+            return Err(Failure::new(FailureKind::Denied, Effect::None, text));
+        }
         self.0.key_counts.open(session);
 
         Ok(Opened { session, granted, remaining: granted })
@@ -251,11 +256,9 @@ impl Backend for PostgresBackend {
         known: Option<Version>,
         limit: Duration,
     ) -> Result<KeepAlive, Failure> {
-        let deadline = Deadline::after(limit);
         if self.0.key_counts.is_foreign(session) {
-            self.0.key_counts.choose(&self.0.pool, session, false, limit).await?;
+            self.0.key_counts.begin(session);
         }
-        let limit = deadline.left();
 
         let known = known.and_then(|version| i64::try_from(version.0).ok());
         let params: &[Param<'_>] = &[
@@ -277,19 +280,13 @@ impl Backend for PostgresBackend {
                 " from simba_queue_keep_alive($1::text::uuid, $2, $4)"
             ),
         );
-        const RENEW_WITH_COUNT: StatementPair = StatementPair(
-            concat!(
-                "select lease_us, version, names, tokens, $5 and ",
-                locks::a_mark_waits!(),
-                ", key_count from simba_key_keep_alive($1::text::uuid, $2, false, $3, $4)"
-            ),
-            concat!(
-                "select lease_us, version, names, tokens, $5 and ",
-                locks::a_mark_waits!(),
-                ", key_count from simba_key_keep_alive($1::text::uuid, $2, true, $3, $4)"
-            ),
+        const RENEW_WITH_COUNT: &str = concat!(
+            "select lease_us, version, names, tokens, $5 and ",
+            locks::a_mark_waits!(),
+            ", key_count from simba_key_keep_alive($1::text::uuid, $2, $3, $3, $4)"
         );
-        let statements = if self.0.key_counts.is_apart(session) { RENEW_WITH_COUNT } else { RENEW };
+        let has_count = self.0.key_counts.has_begun(session);
+        let statements = if has_count { StatementPair(RENEW_WITH_COUNT, RENEW_WITH_COUNT) } else { RENEW };
 
         let call = |client: Arc<MarkedClient>| async move { client.query_either(statements, params).await };
         let renew = |pool, limit| async move { connection::call(&pool, false, limit, call).await };
@@ -341,7 +338,7 @@ impl Backend for PostgresBackend {
         ];
 
         let call = |client: Arc<MarkedClient>| async move {
-            if client.has_queues {
+            if self.config().broadcast {
                 client.query_typed("select simba_leave_queues($1::text::uuid, $2, $3)", params).await?;
             }
             Ok(())
@@ -464,7 +461,7 @@ impl Backend for PostgresBackend {
             (&version, Type::INT8),
         ];
 
-        if claim.pause.is_some() && self.0.records.require(&self.0.pool, false, limit).await? {
+        if claim.pause.is_some() {
             return self.parsed(records::claimed(&self.query(limit, records::CLAIM_UNLESS, params).await?));
         }
 
@@ -498,11 +495,8 @@ impl Backend for PostgresBackend {
             (&i64::from(wanted.limit.max(1)), Type::INT8),
         ];
 
-        let read = |limit| async move {
-            let rows = again_if_cut(limit, |limit| self.query(limit, records::READ, params)).await?;
-            self.parsed(records::page(&rows, names))
-        };
-        self.0.records.read_records(&self.0.pool, limit, read).await
+        let rows = again_if_cut(limit, |limit| self.query(limit, records::READ, params)).await?;
+        self.parsed(records::page(&rows, names))
     }
 
     async fn claims_of(&self, names: &[LeaseName], limit: Duration) -> Result<Claims, Failure> {
@@ -524,11 +518,8 @@ impl Backend for PostgresBackend {
         let keys: Vec<String> = names.iter().map(|name| self.0.names.key(name)).collect();
         let params: &[Param<'_>] = &[(&kind.as_str(), Type::TEXT), (&keys, Type::TEXT_ARRAY)];
 
-        let read = |limit| async move {
-            let rows = again_if_cut(limit, |limit| self.query(limit, records::READ_NAMED, params)).await?;
-            self.parsed(records::page(&rows, &self.0.names))
-        };
-        self.0.records.read_records(&self.0.pool, limit, read).await
+        let rows = again_if_cut(limit, |limit| self.query(limit, records::READ_NAMED, params)).await?;
+        self.parsed(records::page(&rows, &self.0.names))
     }
 
     async fn write_record(
@@ -544,11 +535,8 @@ impl Backend for PostgresBackend {
             (&write.packed().into_bytes(), Type::BYTEA),
         ];
 
-        let call = |limit| async move {
-            let rows = self.query(limit, records::WRITE, params).await?;
-            Ok(rows.first().map(|_| RecordVersion(write.replaces.0 + 1)))
-        };
-        self.0.records.with_records(&self.0.pool, self.config().create, limit, call).await
+        let rows = self.query(limit, records::WRITE, params).await?;
+        Ok(rows.first().map(|_| RecordVersion(write.replaces.0 + 1)))
     }
 
     async fn examine(&self, limit: Duration) -> Examination {
@@ -557,7 +545,7 @@ impl Backend for PostgresBackend {
     }
 
     fn schema(&self) -> Option<Schema> {
-        Some(schema::schema(self.config().schema()))
+        Some(schema::schema(self.config()))
     }
 
     async fn check_schema(&self, limit: Duration) -> Result<SchemaState, Failure> {
@@ -567,13 +555,13 @@ impl Backend for PostgresBackend {
     async fn check_additions(&self, limit: Duration) -> Result<simba_backend::MissingAdditions, Failure> {
         let deadline = Deadline::after(limit);
         let mut findings = repair::check_tables(&self.0.pool, deadline).await?;
-        if is_refused(&findings) {
+        if is_refused(&findings) || Survey::of(&self.0.pool, deadline).await?.state() != SchemaState::Present
+        {
             return Ok(findings);
         }
 
-        findings.extend(crate::additions::check(&self.0.pool, additions::ALL, deadline).await?);
+        findings.extend(privileges::check(&self.0.pool, deadline).await?);
         findings.extend(sequence::went_back(&self.0.pool, deadline).await);
-        findings.extend(definers::examine(&self.0.pool, deadline).await);
         Ok(findings)
     }
 

@@ -25,6 +25,7 @@ use simba_connect::new_session_id;
 use tokio_postgres::{Client, Row, SimpleQueryRow};
 
 use super::{
+    config::PostgresConfig,
     error::Error,
     exchange::{Exchange, Form},
     replies::Param,
@@ -42,23 +43,23 @@ pub(crate) struct MarkedClient {
     limit: Duration,
     /// The connection's `lock_timeout` in seconds, or 0 while it has the default.
     lock_timeout: Arc<AtomicU64>,
-    /// Whether the tables have queues that the user may use.
-    pub(crate) has_queues: bool,
+    broadcast: bool,
     pub(crate) schema: Option<SchemaName>,
 }
 
-/// A statement for tables without queues, and the one for tables with them. Both have the same parameters.
+/// A statement for `broadcast=off`, and the one that uses the queues. Both have the same parameters.
 #[derive(Clone, Copy)]
 pub(crate) struct StatementPair(pub(crate) &'static str, pub(crate) &'static str);
 
 impl MarkedClient {
-    pub(crate) fn new(client: Client, schema: Option<SchemaName>) -> Result<Self, Failure> {
+    pub(crate) fn new(client: Client, config: &PostgresConfig) -> Result<Self, Failure> {
         let id = new_session_id()?;
         // These 62 random bits leave room to count up.
         let first_number = i64::try_from(id.get() >> 66).unwrap_or_default();
         let exchange = Arc::new(Exchange::new(client, first_number));
 
-        Ok(Self { exchange, id, limit: CANCELLING, lock_timeout: Arc::default(), has_queues: false, schema })
+        let (broadcast, schema) = (config.broadcast, config.schema.clone());
+        Ok(Self { exchange, id, limit: CANCELLING, lock_timeout: Arc::default(), broadcast, schema })
     }
 
     /// The same client for a call.
@@ -102,7 +103,7 @@ impl MarkedClient {
         StatementPair(without, with): StatementPair,
         params: &[Param<'_>],
     ) -> Result<Vec<Row>, Error> {
-        self.query_typed(if self.has_queues { with } else { without }, params).await
+        self.query_typed(if self.broadcast { with } else { without }, params).await
     }
 
     /// Like [`query_either`](Self::query_either), for the frequent statements in [`Form::OneRow`].
@@ -111,19 +112,13 @@ impl MarkedClient {
         StatementPair(without, with): StatementPair,
         params: &[Param<'_>],
     ) -> Result<Vec<Row>, Error> {
-        let sql = if self.has_queues { with } else { without };
+        let sql = if self.broadcast { with } else { without };
 
         self.query(Form::OneRow, sql, params).await
     }
 
-    /// The same for [`Form::Function`].
-    pub(crate) async fn query_function(
-        &self,
-        StatementPair(without, with): StatementPair,
-        params: &[Param<'_>],
-    ) -> Result<Vec<Row>, Error> {
-        let sql = if self.has_queues { with } else { without };
-
+    /// Runs a statement in [`Form::Function`].
+    pub(crate) async fn query_function(&self, sql: &str, params: &[Param<'_>]) -> Result<Vec<Row>, Error> {
         self.query(Form::Function, sql, params).await
     }
 

@@ -2,36 +2,47 @@
 
 use tokio_postgres::error::SqlState;
 
-use super::{calls::MarkedClient, error::Error, schema};
+use super::{calls::MarkedClient, error::Error, failure::doubts_tables, schema};
 use crate::inventory::{
     Inventory, is_relevant,
     requirements::{Fact, table_literals},
 };
 
-pub(crate) async fn inventory(client: &MarkedClient) -> Result<Inventory, Error> {
-    // A search path may find the functions in another schema than the tables.
+/// Takes one round trip on a direct connection. The functions' texts are long, and most logins need none.
+pub(crate) async fn inventory(client: &MarkedClient, with_bodies: bool) -> Result<Inventory, Error> {
+    let body = if with_bodies { "'$$' || prosrc || '$$'" } else { "null" };
+    // A search path may find the functions in another schema than the tables. The last text counts.
     let sql = format!(
-        "select name::text from (select relname as name, relnamespace as place from pg_class \
-            union all select proname, pronamespace from pg_proc \
-            union all select tgname, relnamespace from pg_trigger join pg_class c on c.oid = tgrelid where relname = 'simba_lease' \
-         ) objects where place = (select {}) and {} \
-         union select proname::text from pg_proc \
-         where proname like 'simba%' and pronamespace = (select pronamespace from pg_proc where oid = to_regproc('simba_version'))",
+        "select name::text, body from (select relname as name, relnamespace as place, null::text as body, false as is_function from pg_class \
+            union all select proname, pronamespace, {body}, true from pg_proc \
+            union all select tgname, relnamespace, null, false from pg_trigger join pg_class c on c.oid = tgrelid where relname = 'simba_lease' \
+         ) objects, (select {} as own) tables where {} \
+            and (place = own or is_function and place = (select pronamespace from pg_proc where oid = to_regproc('simba_version'))) \
+         order by place = own",
         schema::place(client.schema.as_ref()),
         is_relevant()
     );
-    let names = first_column(client, &sql).await?.into_iter().collect();
-    let mut found = Inventory { names, ..Inventory::default() };
+    let (objects, meta) = tokio::join!(
+        client.query_typed(&sql, &[]),
+        client.query_typed("select key, value from simba_meta", &[])
+    );
 
-    if found.has("simba_meta") {
-        let rows = match client.query_typed("select key, value from simba_meta", &[]).await {
-            // Named leases work without this privilege.
-            Err(error) if error.code() == Some(&SqlState::INSUFFICIENT_PRIVILEGE) => Vec::new(),
-            rows => rows?,
-        };
-        for row in rows {
-            found.meta.insert(row.try_get(0)?, row.try_get(1)?);
+    let mut found = Inventory::default();
+    for row in objects? {
+        let name: String = row.try_get(0)?;
+        found.bodies.extend(row.try_get::<_, Option<String>>(1)?.map(|body| (name.clone(), body)));
+        found.names.insert(name);
+    }
+
+    let rows = match meta {
+        // The table is missing, or this role may not read it, which leases do not need.
+        Err(error) if doubts_tables(&error) || error.code() == Some(&SqlState::UNDEFINED_SCHEMA) => {
+            Vec::new()
         }
+        rows => rows?,
+    };
+    for row in rows {
+        found.meta.insert(row.try_get(0)?, row.try_get(1)?);
     }
     Ok(found)
 }

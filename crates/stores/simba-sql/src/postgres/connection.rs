@@ -29,28 +29,17 @@ pub(crate) type ConnectionPool = Pool<PostgresConnector>;
 
 pub(crate) struct PostgresConnector {
     pub(crate) logins: Arc<Logins>,
-    /// Whether the last connection found tables without queues, or none that its user may use.
-    lacks_queues: AtomicBool,
     /// Whether an error suggests that the tables or the privileges have changed.
     doubts_tables: AtomicBool,
 }
 
 impl PostgresConnector {
     pub(crate) fn new(config: PostgresConfig) -> Result<Self, Failure> {
-        Ok(Self {
-            logins: Arc::new(Logins::new(config)?),
-            lacks_queues: AtomicBool::new(false),
-            doubts_tables: AtomicBool::new(false),
-        })
+        Ok(Self { logins: Arc::new(Logins::new(config)?), doubts_tables: AtomicBool::new(false) })
     }
 
     pub(crate) fn config(&self) -> &PostgresConfig {
         &self.logins.config
-    }
-
-    /// Whether waiting clients are notified from queues, as far as is known.
-    pub(crate) fn keeps_queues(&self) -> bool {
-        self.config().broadcast && !self.lacks_queues.load(Ordering::Relaxed)
     }
 }
 
@@ -84,11 +73,11 @@ impl Connector for PostgresConnector {
     }
 }
 
-/// Runs `act` on the connection of a pool, within `limit`. `create` says whether a new connection may create
-/// missing tables.
+/// Runs `act` on the connection of a pool, within `limit`. A call for a new session needs the
+/// whole schema, and may install it.
 pub(crate) async fn call<T, F>(
     pool: &ConnectionPool,
-    create: bool,
+    is_for_session: bool,
     limit: Duration,
     act: impl FnOnce(Arc<MarkedClient>) -> F,
 ) -> Result<T, Failure>
@@ -96,7 +85,7 @@ where
     F: Future<Output = Result<T, Error>>,
 {
     let deadline = Deadline::after(limit);
-    let mut open = checkout(pool, create, deadline).await?;
+    let mut open = checkout(pool, is_for_session, deadline).await?;
     let running = RunningCall::new(pool, &open);
     if open.pipelines {
         open.pipeline();
@@ -113,25 +102,24 @@ where
 /// Returns a connection that has found the tables.
 pub(crate) async fn checkout(
     pool: &ConnectionPool,
-    create: bool,
+    is_for_session: bool,
     deadline: Deadline,
 ) -> Result<Checkout<'_, PostgresConnector>, Failure> {
     let connector = pool.connector();
     let mut open = pool.checkout(deadline).await?;
 
     let is_in_doubt = connector.doubts_tables.swap(false, Ordering::Relaxed);
-    if is_in_doubt || open.checked < Some(create) {
+    if is_in_doubt || open.checked < Some(is_for_session) {
         let running = RunningCall::new(pool, &open);
         let client = open.client.within(deadline.left());
         // Boxed, or this rarely used future would enlarge that of every call.
-        let found = timeout_at(deadline.0, Box::pin(tables::find(&connector.logins, &client, create))).await;
+        let found =
+            timeout_at(deadline.0, Box::pin(tables::find(&connector.logins, &client, is_for_session))).await;
         let found = found.map_err(|_| connector.timed_out(Effect::None))?;
         running.finish();
 
-        let has_queues = found?;
-        connector.lacks_queues.store(!has_queues, Ordering::Relaxed);
-        open.checked = Some(create);
-        open.client.has_queues = has_queues && connector.config().broadcast;
+        found?;
+        open.checked = Some(is_for_session);
     }
 
     Ok(open)

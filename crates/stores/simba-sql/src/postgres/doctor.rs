@@ -10,21 +10,21 @@ use tokio_postgres::config::SslMode;
 
 use super::{
     calls::MarkedClient,
+    catalog::inventory,
     config::{PostgresConfig, is_socket},
     connection::{ConnectionPool, call, call_server},
-    definers,
     error::Error,
     identity::compare_hosts,
     login::{Listening, Logins},
     neighbours,
     pooler::try_listen,
-    publications,
+    privileges, publications,
     repair::{Survey, check_tables},
     role, schema, sequence,
     tables::{MOVE_AWAY, why_missing},
 };
 use crate::{
-    additions, blockers,
+    blockers,
     inventory::{incomplete, requirements::is_refused},
     server::{Facts, examine_schema, examine_without_tables, reachable, unread_settings},
 };
@@ -106,9 +106,14 @@ async fn examine_server(pool: &ConnectionPool, state: SchemaState, deadline: Dea
         Err(failure) => findings.push(unread_settings(failure)),
     }
 
-    findings.extend(additions::examine(pool, super::additions::ALL, deadline).await);
+    findings.extend(match privileges::check(pool, deadline).await {
+        Ok(denied) if denied.is_empty() => vec![Finding::ok("the user has the privileges that leases need")],
+        Ok(denied) => denied,
+        Err(failure) => {
+            vec![Finding::new(Level::Warn, format!("cannot check the privileges: {failure}"), "")]
+        }
+    });
     findings.extend(sequence::went_back(pool, deadline).await);
-    findings.extend(definers::examine(pool, deadline).await);
     findings.extend(neighbours::second_store(pool, deadline).await);
     findings.extend(neighbours::examine(pool, deadline).await);
     findings.extend(blockers::examine(pool, deadline).await);
@@ -129,7 +134,7 @@ async fn obstacle_to_creation(client: MarkedClient) -> Result<Option<String>, Er
     );
 
     if client.query_typed(&may_create, &[]).await?.is_empty()
-        || publications::obstacle(&client, schema::BASE).await?.is_some()
+        || publications::obstacle(&client, &inventory(&client, false).await?).await?.is_some()
     {
         why_missing(&client).await.map(Some)
     } else {
@@ -137,7 +142,7 @@ async fn obstacle_to_creation(client: MarkedClient) -> Result<Option<String>, Er
     }
 }
 
-/// Selects settings, counts and privileges. The privileges are those that the calls need.
+/// Selects settings and counts.
 const FACTS: &str = "\
 select name, setting from pg_settings where name in ('server_version', 'server_version_num', 'synchronous_commit', \
     'synchronous_standby_names', 'fsync', 'full_page_writes', 'statement_timeout', 'lock_timeout', 'max_connections', \
@@ -154,12 +159,6 @@ union all select 'sync_replicas', \
 union all select 'leases', (select count(*)::text from simba_lease) \
 union all select 'sessions', (select count(*)::text from simba_session where expires_us > simba_now()) \
 union all select 'over', (select count(*)::text from simba_session where expires_us <= simba_now()) \
-union all select 'privileges', (has_table_privilege('simba_session', 'select, insert, update, delete') \
-    and has_table_privilege('simba_session', 'insert') and has_table_privilege('simba_session', 'update') \
-    and has_table_privilege('simba_session', 'delete') and has_table_privilege('simba_lease', 'select') \
-    and has_table_privilege('simba_lease', 'insert') and has_table_privilege('simba_lease', 'update') \
-    and has_table_privilege('simba_fire', 'select') and has_table_privilege('simba_fire', 'insert') \
-    and has_table_privilege('simba_fire', 'update'))::text \
 union all select 'triggers', (select count(*)::text from pg_trigger \
     where tgrelid = to_regclass('simba_lease') and not tgisinternal and tgenabled in ('O', 'A'))";
 
@@ -184,15 +183,6 @@ fn judge(facts: &Facts, releases: Finding, config: &PostgresConfig) -> Vec<Findi
         )
     } else {
         Finding::ok("the server is the primary and accepts writes")
-    });
-
-    findings.push(if facts.is("privileges", "true") {
-        Finding::ok("the user has the privileges that leases need")
-    } else {
-        Finding::fail(
-            "the user lacks privileges on the tables",
-            "run the statements of `simba schema grants`",
-        )
     });
 
     findings.push(if facts.is("isolation", "read committed") {

@@ -46,9 +46,14 @@ pub(crate) async fn identify(
         return Ok(identity(format!("postgres://{}", config.place()), IdentityState::Unnamed, found));
     }
 
-    let create = new.is_some() && config.create;
-    let find =
-        || call(pool, create, deadline.left(), |client| async move { client.query_typed(FIND, &[]).await });
+    let find = || {
+        call(
+            pool,
+            new.is_some(),
+            deadline.left(),
+            |client| async move { client.query_typed(FIND, &[]).await },
+        )
+    };
     let read =
         |rows: &[Row]| parse_identity(rows, new).map_err(|what| unreadable(config.display_name(), what));
     let rows = match find().await {

@@ -1,12 +1,13 @@
 
--- Key counts, version 1. They are an addition to keyed locks, which share their rows and rules with it.
+-- The calls of keyed locks, and their counts.
 --
--- The functions of keyed locks raise the version in the session's row at each call. While a snapshot is open,
--- as under `pg_dump`, the server keeps all former versions of that row, and each call reads through them. The
--- functions below only lock the row, and count in a table whose newest entry an index finds at once.
+-- The functions of named leases raise the version in the session's row at each call. While a snapshot is
+-- open, as under `pg_dump`, the server keeps all former versions of that row, and each call reads through
+-- them. The functions below only lock the row, and count in a table whose newest entry an index finds at
+-- once.
 --
 -- A session's version is then the sum of its `version` and its count. Only its own process needs that sum.
--- Everybody else, such as a forced release by an older program, raises `version` as before.
+-- Everybody else, such as a forced release, raises `version`.
 
 -- One row for each session. Within a `block`, an update changes no index. A new one ends the chain of row
 -- versions that a reader has to follow.
@@ -225,6 +226,13 @@ begin
     select coalesce(array_agg(name), '{}') into freed from gone;
     return freed;
 end $$;
+-- No caller may put tables of its own into the function's search path.
+do $$ begin
+    execute format(
+        'alter function simba_key_delete set search_path = %s, pg_temp',
+        (select relnamespace::regnamespace from pg_class where oid = 'simba_lease'::regclass)
+    );
+end $$;
 
 -- Like `simba_release`, which it calls for named leases, locked rows and a session that is over.
 create or replace function simba_key_release(
@@ -296,27 +304,3 @@ begin
         return next;
     end if;
 end $$;
-
--- A role that may use the sessions may use the counts. No caller may put tables of its own into the search
--- path of `simba_key_delete`.
-do $$
-declare
-    grantee text;
-begin
-    if not has_table_privilege('simba_lease', 'delete') then
-        raise exception 'only the owner of simba_lease can add key counts' using errcode = '42501';
-    end if;
-    execute format(
-        'alter function simba_key_delete set search_path = %s, pg_temp',
-        (select relnamespace::regnamespace from pg_class where oid = 'simba_lease'::regclass)
-    );
-    for grantee in
-        select distinct case a.grantee when 0 then 'public' else a.grantee::regrole::text end
-        from pg_class c, aclexplode(coalesce(c.relacl, acldefault('r', c.relowner))) a
-        where c.oid = 'simba_session'::regclass and a.privilege_type = 'DELETE'
-    loop
-        execute format('grant select, insert, update, delete on simba_key_count to %s', grantee);
-    end loop;
-end $$;
-
-insert into simba_meta (key, value) values ('key_counts', '1'), ('key_functions', '2') on conflict (key) do nothing;

@@ -1,5 +1,5 @@
 
--- Keyed locks, version 1. They are an addition, and programs that do not know them cannot name their rows.
+-- Keyed locks.
 --
 -- A held key has a row `~FAMILY=KEY` in `simba_lease`, and a free one has none. Its token is the sum of the
 -- sequence and of the token in the row `~FAMILY`, which only a raise changes. So the acquires of a family
@@ -30,6 +30,13 @@ begin
             for update skip locked
         ) f
     ));
+end $$;
+-- No caller may put tables of its own into the function's search path.
+do $$ begin
+    execute format(
+        'alter function simba_keyed_delete set search_path = %s, pg_temp',
+        (select relnamespace::regnamespace from pg_class where oid = 'simba_lease'::regclass)
+    );
 end $$;
 
 -- Like `simba_keyed_delete`, and first ends the expired sessions that own these keys.
@@ -72,27 +79,3 @@ begin
         ));
     end if;
 end $$;
-
--- Whoever may use the sessions may use keyed locks. No caller may put tables of its own into the search path
--- of `simba_keyed_delete`.
-do $$
-declare
-    grantee text;
-begin
-    if not has_table_privilege('simba_lease', 'delete') then
-        raise exception 'only the owner of simba_lease can add keyed locks' using errcode = '42501';
-    end if;
-    execute format(
-        'alter function simba_keyed_delete set search_path = %s, pg_temp',
-        (select relnamespace::regnamespace from pg_class where oid = 'simba_lease'::regclass)
-    );
-    for grantee in
-        select distinct case a.grantee when 0 then 'public' else a.grantee::regrole::text end
-        from pg_class c, aclexplode(coalesce(c.relacl, acldefault('r', c.relowner))) a
-        where c.oid = 'simba_session'::regclass and a.privilege_type = 'DELETE'
-    loop
-        execute format('grant usage on sequence simba_keyed_token to %s', grantee);
-    end loop;
-end $$;
-
-insert into simba_meta (key, value) values ('keyed_locks', '1') on conflict (key) do nothing;

@@ -102,6 +102,10 @@ impl Dialect for PostgresConnector {
         .await
     }
 
+    async fn track_keyed_tokens(pool: &ConnectionPool, deadline: Deadline) -> Option<Finding> {
+        super::sequence::track(pool, deadline).await
+    }
+
     fn find(scope: &Scope) -> String {
         let blockers = blockers(scope, "s.expires_us > simba_now()");
         format!("select pid::text, {CLIENT}, lease, token::text, mark from ({blockers}) b")

@@ -127,7 +127,7 @@ impl Handshake {
         let connected = connect(&server, config.tls_connector()?, &self.is_pooled[host]).await;
         let (client, wire) = connected.map_err(|error| self.not_connected(error))?;
 
-        let mut open = OpenConnection::new(MarkedClient::new(client, config.schema.clone())?, wire);
+        let mut open = OpenConnection::new(MarkedClient::new(client, config)?, wire);
         open.server = role::of_primary(config, &open.client).await?;
         open.pipelines = config.broadcast && open.client.is_direct();
         Ok(open)
@@ -161,8 +161,7 @@ pub(crate) struct OpenConnection {
     pub(crate) client: MarkedClient,
     /// Identifies the server behind the connection.
     pub(crate) server: String,
-    /// Whether the version of the tables was checked, and if so, whether that check was allowed to create and
-    /// upgrade them.
+    /// Whether the version of the tables was checked, and if so, whether that check was for a session.
     pub(crate) checked: Option<bool>,
     /// A pooler in transaction mode may give the server's connection away after a reply, while the next
     /// request is half sent.

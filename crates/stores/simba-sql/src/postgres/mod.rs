@@ -17,9 +17,9 @@
 //!   the server or the role has it off. A release does not wait for the disk. If a crash undoes it, the next
 //!   renewal lists the lease to its owner, who releases it again.
 //! * **Triggers** raise the version of a session. So its owner also notices a manual change in `psql`.
-//! * **Queues** are a later addition to the tables. A release notifies the next waiter with `NOTIFY`, in the
-//!   same transaction. If nobody is in the queue, or the tables have none, it announces the lease to
-//!   everybody, unless it is a key that nobody waits for. The header of `queues.sql` explains this.
+//! * **Queues** order the waiters. A release notifies the next one with `NOTIFY`, in the same transaction. If
+//!   nobody is in the queue, it announces the lease to everybody, unless it is a key that nobody waits for.
+//!   The header of `queues.sql` explains this. With `broadcast=off`, a node does neither.
 //! * **Behind a pooler** in transaction mode, waiting clients find free leases by polling.
 //!
 //! # Connections
@@ -38,7 +38,6 @@
 //!
 //! `simba doctor` reports what applies to a server.
 
-mod additions;
 mod admin;
 mod back_of_queue;
 mod backend;
@@ -46,15 +45,14 @@ mod calls;
 mod catalog;
 mod config;
 mod connection;
-mod definers;
 mod doctor;
 mod error;
 mod exchange;
 mod failure;
 pub mod fence;
 mod identity;
+mod install;
 mod key_counts;
-mod key_functions;
 mod locks;
 mod login;
 mod login_options;
@@ -62,6 +60,7 @@ mod neighbours;
 mod parameters;
 mod passfile;
 mod pooler;
+mod privileges;
 mod publications;
 mod records;
 mod repair;

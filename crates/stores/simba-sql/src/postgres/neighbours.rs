@@ -5,7 +5,8 @@ use simba_connect::Deadline;
 
 use super::{
     connection::{ConnectionPool, PostgresConnector},
-    schema::{NAMED_STORES, PUBLIC_ROLES},
+    privileges::PUBLIC_ROLES,
+    schema::NAMED_STORES,
 };
 use crate::blockers::Dialect;
 

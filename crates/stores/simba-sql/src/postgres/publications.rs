@@ -4,12 +4,8 @@
 //! table stops at the first write to it, and then applies none of the application's changes either. So
 //! only `simba schema apply` creates such a table, and a node never does.
 
-use super::{
-    calls::MarkedClient,
-    catalog::{first_column, inventory},
-    error::Error,
-    schema,
-};
+use super::{calls::MarkedClient, catalog::first_column, error::Error, schema};
+use crate::inventory::Inventory;
 
 /// How to add tables without stopping a subscriber.
 pub(crate) const STEPS: &str = "run the `create table` statements of `simba schema print` on each subscriber, then \
@@ -27,17 +23,17 @@ async fn of_new_tables(client: &MarkedClient) -> Result<Vec<String>, Error> {
     first_column(client, &sql).await
 }
 
-/// Says which missing tables of this SQL file a publication would include, if any.
-pub(crate) async fn obstacle(client: &MarkedClient, file: &'static str) -> Result<Option<String>, Error> {
-    let publications = of_new_tables(client).await?;
-    if publications.is_empty() {
+/// Says which missing tables a publication would include, if any.
+pub(crate) async fn obstacle(client: &MarkedClient, found: &Inventory) -> Result<Option<String>, Error> {
+    let missing = found.lacks(schema::sql());
+    let tables: Vec<_> =
+        missing.iter().filter(|object| object.kind == "table").map(|table| table.name).collect();
+    if tables.is_empty() {
         return Ok(None);
     }
 
-    let missing = inventory(client).await?.lacks(file);
-    let tables: Vec<_> =
-        missing.iter().filter(|object| object.kind == "table").map(|table| table.name).collect();
-    Ok((!tables.is_empty()).then(|| {
+    let publications = of_new_tables(client).await?;
+    Ok((!publications.is_empty()).then(|| {
         format!(
             "the publication {} would include {}, and logical replication stops at a table that the subscriber lacks",
             publications.join(", "),

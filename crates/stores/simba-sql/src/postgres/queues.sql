@@ -1,7 +1,5 @@
 
--- Queues for the leases above, version 1. They are an addition: programs that do not know them share the
--- tables. A later program replaces the functions by better ones with the same arguments and results, and
--- raises the number of `queue_functions`.
+-- Queues for the leases above. Nodes with `broadcast=off` do not use them.
 --
 -- A refused session that waits has a row in a queue. A function that frees a lease calls the first living
 -- session of its queue, keeps the lease for it for a moment, and tells the next one to try after that. All
@@ -20,9 +18,8 @@ create table if not exists simba_queue (
     primary key (name, place_us, session)
 );
 
--- Plans use the indexes, whatever the statistics say. `simba_begin` does not see to that in tables that
--- earlier programs have made. A connection plans each statement once. Otherwise it plans it for each of its
--- first five calls, which doubles their time.
+-- Plans use the indexes, whatever the statistics say. A connection plans each statement once. Otherwise it
+-- plans it for each of its first five calls, which doubles their time.
 create or replace function simba_steady() returns text language sql as $$
     select set_config('enable_seqscan', 'off', true) || set_config('jit', 'off', true)
         || set_config('plan_cache_mode', 'force_generic_plan', true)
@@ -442,18 +439,34 @@ end $$;
 create or replace function simba_queue_release_one(p_session uuid, p_name text, p_token bigint, p_limit_ms int)
 returns bigint[] language plpgsql as $$
 declare
-    steady text := simba_steady();
-    answer bigint[] := simba_release_one(p_session, p_name, p_token, false, p_limit_ms);
+    begun text := simba_begin(p_limit_ms) || simba_steady();
+    counted bigint;
+    ends_us bigint;
+    instant bigint;
+    answer bigint[];
 begin
-    if answer is null then
-        perform simba_call_heirs(p_session);
-    elsif answer[2] > answer[1] then
-        if (select q.session from simba_queue q where q.name = p_name order by q.place_us limit 1) is null then
-            perform pg_notify('simba_freed', p_name);
-        else
-            perform simba_call(array[p_name]);
+    select version, expires_us into counted, ends_us from simba_session where id = p_session for update;
+    instant := simba_now();
+    if ends_us > instant then
+        update simba_lease set session = null, changed_us = instant
+        where ctid = (
+            select own.ctid from simba_lease own
+            where own.name = p_name and own.token = p_token and own.session is not distinct from p_session
+            for update skip locked
+        );
+        if found then
+            update simba_session set version = counted + 1 where id = p_session;
+            perform simba_hurry();
+            if (select q.session from simba_queue q where q.name = p_name order by q.place_us limit 1) is null then
+                perform pg_notify('simba_freed', p_name);
+            else
+                perform simba_call(array[p_name]);
+            end if;
+            return array[counted, counted + 1, 0];
         end if;
     end if;
+    select array[r.before, r.after, r.busy] into answer
+    from simba_queue_release(p_session, array[p_name], array[p_token], p_limit_ms) r;
     return answer;
 end $$;
 
@@ -488,20 +501,3 @@ begin
     end if;
     return next;
 end $$;
-
--- Whoever may use the sessions may use the queues.
-do $$
-declare
-    grantee text;
-begin
-    for grantee in
-        select distinct case a.grantee when 0 then 'public' else a.grantee::regrole::text end
-        from pg_class c, aclexplode(coalesce(c.relacl, acldefault('r', c.relowner))) a
-        where c.oid = 'simba_session'::regclass and a.privilege_type = 'DELETE'
-    loop
-        execute format('grant select, insert, update, delete on simba_queue to %s', grantee);
-    end loop;
-end $$;
-
-insert into simba_meta (key, value) values ('queues', '1'), ('queue_functions', '7')
-on conflict (key) do update set value = excluded.value;

@@ -1,27 +1,31 @@
-//! `simba schema check` and `apply`: compares each object of the schema, which a node's login does not.
+//! `simba schema check` and `apply`: compares each object and the text of each function with the script.
 
-use simba_backend::{Failure, Finding, Level, MissingObjects, SchemaState};
+use std::sync::Arc;
+
+use simba_backend::{Failure, FailureKind, Finding, Level, MissingObjects, SchemaState};
 use simba_connect::Deadline;
 
 use super::{
-    additions,
     calls::MarkedClient,
     catalog::{KEYS, WEAKNESSES, facts, first_column, inventory},
     connection::{ConnectionPool, call, call_server},
-    definers,
     error::Error,
-    key_functions, neighbours, publications, schema, sequence,
-    tables::{MOVE_AWAY, is_bound, version},
+    install::{LACKS_TABLES, install},
+    neighbours, publications, schema, sequence,
+    tables::{is_bound, version},
 };
 use crate::{
     inventory::{
-        Inventory, Object, describe,
+        Inventory, Object, describe, describe_outdated,
         requirements::{Flaw, flaws, require, unmet},
     },
     server::{needs_owner, not_made},
 };
 
-/// What the database has of the schema, and what it has lost.
+/// The only function that a complete store of 0.1.10 has in another form, which is a little slower.
+const CHANGED_SINCE_0_1_10: &str = "simba_queue_release_one";
+
+/// What the database has of the schema, and what it lacks.
 pub(crate) struct Survey {
     pub(crate) found: Inventory,
     lost: Vec<Object>,
@@ -37,15 +41,13 @@ impl Survey {
 
     async fn read(client: &MarkedClient) -> Result<Self, Error> {
         let version = version(client).await?;
-        let found = inventory(client).await?;
-        let has_part = found.has_part_of(schema::BASE, schema::VERSION);
+        let found = inventory(client, true).await?;
+        let has_part = found.has_part_of(schema::sql(), schema::VERSION);
         if !has_part || version.is_some_and(|version| version != schema::VERSION) {
             return Ok(Self { found, lost: Vec::new(), flaws: Vec::new(), version, is_bound: true });
         }
 
-        let mut lost = found.lacks(schema::BASE);
-        lost.extend(additions::ALL.iter().flat_map(|addition| addition.lost(&found)));
-
+        let lost = found.lacks(schema::sql());
         let flaws = flaws(&facts(client, KEYS).await?.unwrap_or_default(), "key");
         Ok(Self { found, lost, flaws, version, is_bound: is_bound(client).await? })
     }
@@ -60,6 +62,13 @@ impl Survey {
 
     pub(crate) fn missing(&self) -> MissingObjects {
         let mut missing = describe(&self.lost);
+
+        let mut outdated = self.found.outdated(schema::sql());
+        outdated.retain(|function| self.found.revision() > 0 || function.name != CHANGED_SINCE_0_1_10);
+        if !self.is_other_version() {
+            missing.extend(describe_outdated(&outdated));
+        }
+
         missing.extend(unmet(&self.flaws));
         if !self.is_bound {
             missing.push("the search_path of its functions".to_owned());
@@ -67,25 +76,8 @@ impl Survey {
         missing
     }
 
-    fn repair(&self) -> String {
-        let mut statements = self.found.forget_owners("key");
-
-        // Another client may have repaired it since the survey.
-        statements.extend(self.found.lacks(schema::BASE).iter().map(|object| {
-            format!(
-                "do $one$ begin execute $create${}$create$; \
-                 exception when duplicate_table or duplicate_function or duplicate_object then null; end $one$",
-                object.sql
-            )
-        }));
-        statements.push(format!(
-            "insert into simba_meta values ('schema', '{}') on conflict do nothing",
-            schema::VERSION
-        ));
-
-        let damaged = additions::ALL.iter().filter(|addition| !addition.lost(&self.found).is_empty());
-        statements.extend(damaged.map(|addition| additions::statements(addition)));
-        statements.join(";\n")
+    fn is_other_version(&self) -> bool {
+        self.version.is_some_and(|version| version != schema::VERSION)
     }
 }
 
@@ -113,17 +105,13 @@ pub(crate) async fn check_tables(pool: &ConnectionPool, deadline: Deadline) -> R
 
 /// Creates the schema, even beside another store or in a publication, or whatever it lacks.
 pub(crate) async fn apply(pool: &ConnectionPool, deadline: Deadline) -> Result<(), Failure> {
-    let change = |condition: &str, statements: &str| {
-        let sql = schema::change(pool.connector().config().schema(), condition, statements);
-        call_server(pool, deadline.left(), |client| async move { client.batch_execute(&sql).await })
-    };
-
     // A restore in progress would fail at each row and object that a repair has added.
     let survey = Survey::of(pool, deadline).await?;
     require(&survey.flaws, &pool.connector().config().display_name())?;
 
     // A server may hide these catalogs.
-    let ask = |client| async move { publications::obstacle(&client, schema::sql()).await };
+    let found = &survey.found;
+    let ask = |client| async move { publications::obstacle(&client, found).await };
     if let Ok(Some(why)) = call_server(pool, deadline.left(), ask).await {
         tracing::warn!(
             "{why}; unless you have done so, run the `create table` statements of `simba schema print` on each subscriber; then \
@@ -131,22 +119,34 @@ pub(crate) async fn apply(pool: &ConnectionPool, deadline: Deadline) -> Result<(
         );
     }
 
+    let install =
+        |condition| {
+            call_server(pool, deadline.left(), move |client| async move {
+                install(&client, found, condition).await
+            })
+        };
     if survey.version.is_none() && survey.lost.is_empty() {
-        change(&schema::lacks_table("simba_meta"), schema::BASE).await.map_err(not_made)?;
-        survey.found.warn_after_creating(&[], MOVE_AWAY);
+        install(LACKS_TABLES).await.map_err(not_made)?;
     } else if !survey.missing().is_empty() {
-        change("true", &survey.repair()).await.map_err(needs_owner)?;
-        survey.found.warn_after_creating(&survey.lost, MOVE_AWAY);
+        install("true").await.map_err(needs_owner)?;
+    } else if found.is_behind() && !survey.is_other_version() {
+        // A complete store works without its upgrade.
+        install("true")
+            .await
+            .or_else(|failure| (failure.kind == FailureKind::Denied).then_some(()).ok_or(failure))?;
     }
 
-    // The first call on a connection refuses another version, and upgrades the queues.
-    call(pool, true, deadline.left(), |_| async { Ok(()) }).await?;
+    // The first call on a connection refuses another version.
+    call(pool, false, deadline.left(), |_| async { Ok(()) }).await?;
 
     let went_back = sequence::went_back(pool, deadline).await.is_some();
     if went_back {
-        change("true", &sequence::advance()).await.map_err(needs_owner)?;
+        let advance =
+            |client: Arc<MarkedClient>| async move { client.batch_execute(&sequence::advance()).await };
+        call(pool, false, deadline.left(), advance).await.map_err(needs_owner)?;
     }
-    if went_back || survey.lost.iter().any(|object| object.kind == "sequence") {
+    let had_sequence = found.revision() > 0 || found.meta.contains_key("keyed_locks");
+    if went_back || had_sequence && survey.lost.iter().any(|object| object.kind == "sequence") {
         tracing::warn!(
             "the sequence simba_keyed_token had lost its value, and continues above the last recorded one; if a resource rejects \
              keyed tokens, run `simba tokens raise FAMILY --family --above TOKEN`"
@@ -156,8 +156,5 @@ pub(crate) async fn apply(pool: &ConnectionPool, deadline: Deadline) -> Result<(
     if let Some(Finding { text, advice, .. }) = neighbours::second_store(pool, deadline).await {
         tracing::warn!("{text}; {advice}");
     }
-
-    definers::upgrade(pool, deadline).await?;
-    key_functions::upgrade(pool, deadline).await?;
-    crate::additions::apply(pool, additions::ALL, deadline).await
+    Ok(())
 }

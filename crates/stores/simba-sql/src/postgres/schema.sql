@@ -1,5 +1,5 @@
 -- Simba's tables and functions, version 3. They may be in any schema of the user's search path, together with
--- other tables.
+-- other tables. This script can be repeated, and upgrades the schema of any earlier release.
 --
 -- The library calls one function in each statement, and so in each transaction. A function works in this
 -- order:
@@ -22,14 +22,14 @@
 -- no statement leaves the planner a choice. A subquery with `offset 0`, or one that returns a value, looks up
 -- each name or session by itself, and `simba_begin` makes it use the primary key.
 
-create table simba_meta (
+create table if not exists simba_meta (
     key   text primary key,
     value text not null
 );
 
 -- One row for each session. Half of each page stays free, so that a renewal changes no other page and no
 -- index.
-create table simba_session (
+create table if not exists simba_session (
     id         uuid primary key,
     expires_us bigint not null,                     -- the server's clock, microseconds since 1970
     renewed_us bigint not null,
@@ -42,17 +42,17 @@ create table simba_session (
 ) with (fillfactor = 50);
 
 -- One row for each name. Only rows of keyed locks are deleted, so no token repeats.
-create table simba_lease (
+create table if not exists simba_lease (
     name       text collate "C" primary key,        -- compared byte for byte; "namespace/name" in a namespace
     token      bigint not null,                     -- above 0
     session    uuid,
     changed_us bigint not null default 0            -- when a function last changed the owner
 );
 
-create index simba_lease_session on simba_lease (session) where session is not null;
+create index if not exists simba_lease_session on simba_lease (session) where session is not null;
 
 -- One row for each schedule: the last claimed instant, and the token of the term that claimed it.
-create table simba_fire (
+create table if not exists simba_fire (
     name       text collate "C" primary key,        -- like the name of its lease
     planned_ms bigint not null,                     -- milliseconds since 1970, UTC
     token      bigint not null check (token > 0),
@@ -60,14 +60,14 @@ create table simba_fire (
 );
 
 -- The clock. PostgreSQL inlines a function of one expression.
-create function simba_now() returns bigint language sql volatile as $$
+create or replace function simba_now() returns bigint language sql volatile as $$
     select (extract(epoch from clock_timestamp()) * 1000000)::bigint
 $$;
 
-create function simba_version() returns int language sql immutable as $$ select 3 $$;
+create or replace function simba_version() returns int language sql immutable as $$ select 3 $$;
 
 -- For roles with other settings. A result must be on the disk before the client gets it.
-create function simba_adjust(p_limit_ms int) returns text language plpgsql as $$
+create or replace function simba_adjust(p_limit_ms int) returns text language plpgsql as $$
 begin
     if current_setting('transaction_isolation') <> 'read committed' then
         raise exception 'leases need transactions that are read committed, and this user''s are %',
@@ -80,7 +80,7 @@ end $$;
 -- Starts each call, and limits its waits to the limit of the caller. PostgreSQL inlines it. Without
 -- sequential scans, a plan for an empty table stays good when the table has grown. The server adds a huge
 -- cost to those that are left, for which it would compile the plan.
-create function simba_begin(p_limit_ms int) returns text language sql as $$
+create or replace function simba_begin(p_limit_ms int) returns text language sql as $$
     select case
         when current_setting('transaction_isolation') = 'read committed' and current_setting('synchronous_commit') <> 'off'
         then set_config('lock_timeout', p_limit_ms::text, true)
@@ -92,12 +92,12 @@ $$;
 -- So the next renewal lists the lease, and the owner releases it again. If another client has acquired the
 -- lease meanwhile, its transaction waited for the disk. The server writes its log in order, so that
 -- transaction also saved the release.
-create function simba_hurry() returns text language sql as $$
+create or replace function simba_hurry() returns text language sql as $$
     select set_config('synchronous_commit', 'off', true)
 $$;
 
 -- Announces released names. An empty name stands for many.
-create function simba_tell(p_names text[]) returns void language plpgsql as $$
+create or replace function simba_tell(p_names text[]) returns void language plpgsql as $$
 begin
     if cardinality(p_names) > 64 then
         perform pg_notify('simba_freed', '');
@@ -107,7 +107,7 @@ begin
 end $$;
 
 -- Deletes a session whose row is locked. This frees all its leases, although their rows still name it.
-create function simba_end(p_session uuid, p_tell boolean) returns void language plpgsql as $$
+create or replace function simba_end(p_session uuid, p_tell boolean) returns void language plpgsql as $$
 begin
     delete from simba_session where id = p_session;
     if p_tell then
@@ -116,7 +116,7 @@ begin
 end $$;
 
 -- Locks the caller's session, and returns it if it is alive. Null: it is over.
-create function simba_live(p_session uuid, p_tell boolean) returns simba_session language plpgsql as $$
+create or replace function simba_live(p_session uuid, p_tell boolean) returns simba_session language plpgsql as $$
 declare
     own simba_session;
 begin
@@ -128,7 +128,7 @@ begin
     return own;
 end $$;
 
-create function simba_open(
+create or replace function simba_open(
     p_session uuid, p_lease_us bigint, p_node text, p_host text, p_pid bigint, p_client text, p_limit_ms int
 ) returns void language plpgsql as $$
 declare
@@ -146,7 +146,7 @@ end $$;
 
 -- Returns the lease time and the version, and the leases unless the caller knows the version. No row: the
 -- session is over.
-create function simba_keep_alive(p_session uuid, p_known bigint, p_tell boolean, p_limit_ms int)
+create or replace function simba_keep_alive(p_session uuid, p_known bigint, p_tell boolean, p_limit_ms int)
 returns table (lease_us bigint, version bigint, names text[], tokens bigint[]) language plpgsql as $$
 declare
     begun text := simba_begin(p_limit_ms);
@@ -170,7 +170,7 @@ end $$;
 -- Returns one row: the versions, and for each name, in the order of the arguments, its token and the number
 -- of its holder. The number is 0 for the caller, null if unknown, and otherwise the position in the lists of
 -- holders. No row: the session is over.
-create function simba_acquire(p_session uuid, p_names text[], p_tell boolean, p_limit_ms int)
+create or replace function simba_acquire(p_session uuid, p_names text[], p_tell boolean, p_limit_ms int)
 returns table (
     before bigint, after bigint, tokens bigint[], holders bigint[],
     nodes text[], hosts text[], pids bigint[], clients text[], left_us bigint[]
@@ -287,7 +287,7 @@ end $$;
 -- Returns the versions before and after, and how many leases it could not release because another transaction
 -- has locked them. Waiting for that transaction would delay the session's renewal. No row: the session is
 -- over.
-create function simba_release(p_session uuid, p_names text[], p_tokens bigint[], p_tell boolean, p_limit_ms int)
+create or replace function simba_release(p_session uuid, p_names text[], p_tokens bigint[], p_tell boolean, p_limit_ms int)
 returns table (before bigint, after bigint, busy bigint) language plpgsql as $$
 declare
     begun text := simba_begin(p_limit_ms);
@@ -331,44 +331,10 @@ begin
     return next;
 end $$;
 
--- A fast path of `simba_release` for one lease of the caller. All other cases go to `simba_release`. Returns
--- the versions, and how many leases it could not release. Null: the session is over.
-create function simba_release_one(p_session uuid, p_name text, p_token bigint, p_tell boolean, p_limit_ms int)
-returns bigint[] language plpgsql as $$
-declare
-    begun text := simba_begin(p_limit_ms);
-    counted bigint;
-    ends_us bigint;
-    instant bigint;
-    answer bigint[];
-begin
-    select version, expires_us into counted, ends_us from simba_session where id = p_session for update;
-    instant := simba_now();
-    if ends_us > instant then
-        update simba_lease set session = null, changed_us = instant
-        where ctid = (
-            select l.ctid from simba_lease l
-            where l.name = p_name and l.token = p_token and l.session is not distinct from p_session
-            for update skip locked
-        );
-        if found then
-            update simba_session set version = counted + 1 where id = p_session;
-            perform simba_hurry();
-            if p_tell then
-                perform pg_notify('simba_freed', p_name);
-            end if;
-            return array[counted, counted + 1, 0];
-        end if;
-    end if;
-    select array[r.before, r.after, r.busy] into answer
-    from simba_release(p_session, array[p_name], array[p_token], p_tell, p_limit_ms) r;
-    return answer;
-end $$;
-
 -- Claims an instant of a schedule. Returns a row without an instant if it is granted, otherwise the claim
 -- that prevents it. No row: the session does not own the lease with that token. No other client can take the
 -- lease meanwhile, because the session is locked.
-create function simba_claim(
+create or replace function simba_claim(
     p_session uuid, p_name text, p_token bigint, p_planned_ms bigint, p_again boolean, p_tell boolean, p_limit_ms int
 ) returns table (planned_ms bigint, token bigint, finished boolean) language plpgsql as $$
 declare
@@ -395,7 +361,7 @@ begin
 end $$;
 
 -- Records that a run has finished. Returns whether this token has claimed that instant last.
-create function simba_finish(p_name text, p_token bigint, p_planned_ms bigint, p_limit_ms int)
+create or replace function simba_finish(p_name text, p_token bigint, p_planned_ms bigint, p_limit_ms int)
 returns boolean language plpgsql as $$
 declare
     begun text := simba_begin(p_limit_ms);
@@ -406,7 +372,7 @@ begin
 end $$;
 
 -- Ends a session, and returns whether it was alive.
-create function simba_close(p_session uuid, p_tell boolean, p_limit_ms int) returns boolean language plpgsql as $$
+create or replace function simba_close(p_session uuid, p_tell boolean, p_limit_ms int) returns boolean language plpgsql as $$
 declare
     begun text := simba_begin(p_limit_ms);
     own simba_session := simba_live(p_session, p_tell);
@@ -419,7 +385,7 @@ begin
 end $$;
 
 -- Returns the new token of the lease, and whether the lease was freed. No row: it is free already.
-create function simba_force_release(p_name text, p_token bigint, p_tell boolean, p_limit_ms int)
+create or replace function simba_force_release(p_name text, p_token bigint, p_tell boolean, p_limit_ms int)
 returns table (token bigint, freed boolean) language plpgsql as $$
 declare
     begun text := simba_begin(p_limit_ms);
@@ -465,7 +431,7 @@ end $$;
 -- is enough. More would take minutes for thousands of leases, during which the owner cannot renew. A setting
 -- that ends with the transaction remembers the rise. Each statement parses the conditions of triggers and the
 -- checks of tables again, so there is one, and it is short.
-create function simba_count() returns trigger language plpgsql as $$
+create or replace function simba_count() returns trigger language plpgsql as $$
 declare
     owner uuid;
     mark text;
@@ -483,12 +449,11 @@ begin
     return null;
 end $$;
 
-create trigger simba_lease_insert after insert on simba_lease for each row
+create or replace trigger simba_lease_insert after insert on simba_lease for each row
 when (new.changed_us = 0) execute function simba_count();
 
-create trigger simba_lease_update after update on simba_lease for each row
+create or replace trigger simba_lease_update after update on simba_lease for each row
 when (new.changed_us = old.changed_us) execute function simba_count();
 
-create trigger simba_lease_delete after delete on simba_lease for each row execute function simba_count();
-
-insert into simba_meta (key, value) values ('schema', '3');
+create or replace trigger simba_lease_delete after delete on simba_lease for each row
+execute function simba_count();

@@ -1,4 +1,4 @@
-//! Finds, creates and upgrades the tables and functions.
+//! What a new connection checks, and when a node installs the schema.
 
 use simba_backend::{Effect, Failure, FailureKind};
 use tokio_postgres::error::SqlState;
@@ -9,100 +9,147 @@ use super::{
     config::PostgresConfig,
     error::Error,
     failure::before,
+    install::{LACKS_TABLES, install},
     login::Logins,
     publications, schema,
 };
 use crate::{
     inventory::{
-        describe,
-        requirements::{flaws, require},
+        Inventory, Object, describe,
+        requirements::{Fact, flaws, require},
     },
-    server::not_made,
+    server::{APPLY_AND_GRANT, not_made},
 };
 
 pub(crate) const MOVE_AWAY: &str = "give Simba a schema of its own (schema=simba in the URL; the manual's page on PostgreSQL explains the move)";
 
-/// Checks that the functions are those of this version, and that the tables have their keys. Returns whether
-/// there are queues that the user may use.
-pub(crate) async fn find(logins: &Logins, client: &MarkedClient, create: bool) -> Result<bool, Failure> {
+/// What a connection finds of the schema.
+struct Found {
+    version: Option<u32>,
+    keys: Option<Vec<Fact>>,
+    is_bound: bool,
+    /// Only for a session, and if the role may read the catalogs.
+    objects: Option<Inventory>,
+}
+
+impl Found {
+    /// On a direct connection the server gets all queries at once.
+    async fn read(client: &MarkedClient, is_for_session: bool) -> Result<Self, Error> {
+        let objects = async { if is_for_session { Some(inventory(client, false).await) } else { None } };
+        let (version, keys, is_bound, objects) =
+            tokio::join!(version(client), facts(client, KEYS), is_bound(client), objects);
+
+        let objects = match objects {
+            Some(Err(error)) if error.code() == Some(&SqlState::INSUFFICIENT_PRIVILEGE) => None,
+            objects => objects.transpose()?,
+        };
+        Ok(Self { version: version?, keys: keys?, is_bound: is_bound?, objects })
+    }
+
+    /// The functions of all releases have the same arguments and results, so it is enough that they exist.
+    fn is_complete(&self) -> bool {
+        self.version.is_some()
+            // A restore may be about to create this table, without its key.
+            && self.keys.as_ref().is_none_or(|keys| keys.iter().any(|[table, ..]| table == "simba_lease"))
+            && self.objects.as_ref().is_none_or(|found| !found.lacks(schema::sql()).iter().any(Object::is_required))
+    }
+
+    /// Refuses another version, and tables without their keys.
+    fn require_safe(&self, config: &PostgresConfig) -> Result<(), Failure> {
+        if let Some(found) = self.version.filter(|found| *found != schema::VERSION) {
+            let text = format!(
+                "the tables have schema version {found}, but this version of Simba needs version {}; use a matching version of \
+                 Simba, or another schema",
+                schema::VERSION
+            );
+            return Err(unsuitable(config, &text));
+        }
+
+        require(&flaws(self.keys.as_deref().unwrap_or_default(), "key"), &config.display_name())
+    }
+}
+
+/// Checks that the functions are those of this version, and that the tables have their keys. A session also
+/// needs every table and function, and installs them if it may.
+pub(crate) async fn find(
+    logins: &Logins,
+    client: &MarkedClient,
+    is_for_session: bool,
+) -> Result<(), Failure> {
     let config = &logins.config;
     let failed = |error: Error| before(config, &error);
 
-    // On a direct connection the server gets all of these at once.
-    let (found, mut keys, is_bound, mut queues, ()) = tokio::join!(
-        version(client),
-        facts(client, KEYS),
-        is_bound(client),
-        find_queues(client),
-        logins.cancel_overdue(client)
-    );
+    let (found, ()) = tokio::join!(Found::read(client, is_for_session), logins.cancel_overdue(client));
     let mut found = found.map_err(failed)?;
+    found.require_safe(config)?;
 
-    if found.is_none() && create {
-        create_first_store(client).await.map_err(|error| not_made(failed(error)))?;
-        found = version(client).await.map_err(failed)?;
-        keys = facts(client, KEYS).await;
-    }
+    let is_due = !found.is_complete() || found.objects.as_ref().is_some_and(Inventory::is_behind);
+    if is_for_session && config.create && is_due {
+        let installed = install_as_node(client).await;
 
-    let Some(found) = found else {
-        return Err(unsuitable(config, &why_missing(client).await.map_err(failed)?));
-    };
-    if found != schema::VERSION {
-        let text = format!(
-            "the tables have schema version {found}, but this version of Simba needs version {}; use a matching version of Simba, or \
-             another schema",
-            schema::VERSION
-        );
-        return Err(unsuitable(config, &text));
-    }
-
-    if let Some(keys) = keys.map_err(failed)? {
-        require(&flaws(&keys, "key"), &config.display_name())?;
-
-        // A restore may be about to create this table, without its key.
-        if !keys.iter().any(|[table, ..]| table == "simba_lease") {
-            return Err(unsuitable(config, &why_missing(client).await.map_err(failed)?));
+        // A complete store also works without its upgrade, which an event trigger may forbid.
+        if !found.is_complete() || !found.is_bound {
+            installed.map_err(|error| not_made(failed(error)))?;
+            found = Found::read(client, true).await.map_err(failed)?;
+            found.require_safe(config)?;
         }
     }
-    if !is_bound.map_err(failed)? {
+
+    if !found.is_complete() {
+        return Err(unsuitable(config, &why_missing(client).await.map_err(failed)?));
+    }
+    if !found.is_bound {
         let text = "Simba's functions were not set up for the parameter `schema`, and could use other tables; run \
                     `simba schema apply` with this URL, as their owner";
         return Err(unsuitable(config, text));
     }
-
-    if create && queues != Some(Functions::Newest) {
-        queues = add_queues(client).await;
-    }
-    Ok(queues.is_some())
+    Ok(())
 }
 
 fn unsuitable(config: &PostgresConfig, what: &str) -> Failure {
     Failure::new(FailureKind::Unsuitable, Effect::None, format!("{}: {what}", config.display_name()))
 }
 
-/// Creates the tables, unless the database has a part of them, another store, or a publication that would
-/// include them. Those cases need an operator.
-async fn create_first_store(client: &MarkedClient) -> Result<(), Error> {
-    let named = client.schema.as_ref();
-    let found = inventory(client).await?;
-    if found.has_part_of(schema::BASE, schema::VERSION)
-        || publications::obstacle(client, schema::BASE).await?.is_some()
-    {
+/// Selects a row if the tables exist, and this role may not upgrade them.
+const IS_NOT_OWNER: &str = "select '' from pg_class where oid = to_regclass('simba_meta') \
+    and not (pg_has_role(relowner, 'usage') and has_schema_privilege(relnamespace, 'create'))";
+
+/// Creates a database's first store, or upgrades one of an earlier release. A damaged store, a second one, or
+/// a table that a publication would include needs an operator.
+async fn install_as_node(client: &MarkedClient) -> Result<(), Error> {
+    if !first_column(client, IS_NOT_OWNER).await?.is_empty() {
         return Ok(());
     }
 
-    let condition =
-        format!("{} and not exists ({})", schema::lacks_table("simba_meta"), schema::other_stores(named));
-    client.batch_execute(&schema::change(named, &condition, schema::BASE)).await?;
+    // Of several nodes that start together, only the first finds its condition true.
+    let found = inventory(client, true).await?;
+    let condition = if !found.has_part_of(schema::sql(), schema::VERSION) {
+        let other_stores = schema::other_stores(client.schema.as_ref());
+        if !first_column(client, &other_stores).await?.is_empty() {
+            return Ok(());
+        }
+        format!("{LACKS_TABLES} and not exists ({other_stores})")
+    } else if found.is_upgradable(schema::sql()) {
+        format!(
+            "not exists (select from simba_meta where key = 'revision' and value::int > {})",
+            found.revision()
+        )
+    } else {
+        return Ok(());
+    };
 
-    if version(client).await?.is_some() {
-        found.warn_after_creating(&[], MOVE_AWAY);
+    if publications::obstacle(client, &found).await?.is_some() {
+        return Ok(());
     }
-    Ok(())
+    install(client, &found, &condition).await
 }
 
 pub(crate) async fn why_missing(client: &MarkedClient) -> Result<String, Error> {
-    if let Some(other) = first_column(client, &schema::other_stores(client.schema.as_ref())).await?.first() {
+    let found = inventory(client, false).await?;
+    let has_part = found.has_part_of(schema::sql(), schema::VERSION);
+
+    let other_stores = first_column(client, &schema::other_stores(client.schema.as_ref())).await?;
+    if let Some(other) = other_stores.first().filter(|_| !found.has("simba_meta")) {
         return Ok(format!(
             "Simba's tables are in the schema {other}, where this URL does not lead, and a second store would give each lease two \
              owners; to share that store, set schema={other} in every URL and run `simba schema apply` as its owner; for a \
@@ -110,15 +157,14 @@ pub(crate) async fn why_missing(client: &MarkedClient) -> Result<String, Error> 
         ));
     }
 
-    let found = inventory(client).await?;
-    Ok(if found.has_part_of(schema::BASE, schema::VERSION) {
-        let missing = describe(&found.lacks(schema::BASE)).join(", ");
-        format!("Simba's schema is incomplete; run `simba schema apply`, which creates {missing}")
-    } else if let Some(why) = publications::obstacle(client, schema::BASE).await? {
+    Ok(if let Some(why) = publications::obstacle(client, &found).await? {
         format!(
-            "Simba's tables are missing, and a node does not create them, because {why}; {}",
+            "Simba's schema lacks tables, and a node does not create them, because {why}; {}",
             publications::STEPS
         )
+    } else if has_part {
+        let missing = describe(&found.lacks(schema::sql())).join(", ");
+        format!("Simba's schema is incomplete; {APPLY_AND_GRANT}; it lacks {missing}")
     } else {
         "Simba's tables are missing; run `simba schema apply`, or check the user's search_path".to_owned()
     })
@@ -141,28 +187,4 @@ pub(crate) async fn version(client: &MarkedClient) -> Result<Option<u32>, Error>
         Err(error) if error.code() == Some(&SqlState::UNDEFINED_SCHEMA) => Ok(None),
         Err(error) => Err(error),
     }
-}
-
-/// The functions of the queues.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Functions {
-    /// The functions of an earlier version, which give the same results.
-    Older,
-    Newest,
-}
-
-/// Looks for queues that this user may use. An error means that there are none.
-async fn find_queues(client: &MarkedClient) -> Option<Functions> {
-    let rows = client.query_typed(&schema::find_queues(), &[]).await.ok()?;
-    let is_newest: bool = rows.first()?.try_get(0).ok()?;
-    Some(if is_newest { Functions::Newest } else { Functions::Older })
-}
-
-/// Adds queues to the tables, or replaces their functions, if this user may. Returns what can be used then.
-async fn add_queues(client: &MarkedClient) -> Option<Functions> {
-    // An error leaves the tables as they are, and they also work without queues.
-    if let Ok(None) = publications::obstacle(client, schema::queues()).await {
-        client.batch_execute(&schema::add_queues(client.schema.as_ref())).await.ok();
-    }
-    find_queues(client).await
 }

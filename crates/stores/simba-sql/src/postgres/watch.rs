@@ -79,14 +79,14 @@ async fn listen(
     }
 
     let _listener =
-        if client.has_queues { Some(listen_on_own_channel(config, &client, channel).await?) } else { None };
+        if config.broadcast { Some(listen_on_own_channel(config, &client, channel).await?) } else { None };
     // Releases before this moment were not heard.
     sink.send(Hint::Missed);
 
     let mut position = awaited.position(channel.get().copied().unwrap_or_default());
     loop {
         match tokio::time::timeout(PING_AFTER, heard.recv()).await {
-            Ok(Some(payload)) if payload == LONG_QUEUE && !client.has_queues => {}
+            Ok(Some(payload)) if payload == LONG_QUEUE && !config.broadcast => {}
             Ok(Some(payload)) if payload == LONG_QUEUE => {
                 let has_paused = position.approach(config, &client, names).await?;
                 if has_paused {
@@ -108,13 +108,6 @@ async fn listen(
 async fn connection(pool: &ConnectionPool) -> Result<Option<Listening>, Failure> {
     let pool = pool.urgent();
     let deadline = Deadline::after(STEP);
-
-    let mut open = pool.checkout(deadline).await?;
-    if !open.client.has_queues {
-        // They may have been added meanwhile.
-        open.checked = None;
-    }
-    open.finish(Ok(Ok(())))?;
 
     let open = checkout(&pool, false, deadline).await?;
     let listening = open.listen(STEP);

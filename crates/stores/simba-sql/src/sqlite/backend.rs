@@ -351,7 +351,7 @@ impl Backend for SqliteBackend {
     async fn apply_schema(&self, limit: Duration) -> Result<(), Failure> {
         self.0
             .leases
-            .call(limit, |db, limit| db.write(Create::Yes, Synced, limit, |tx| schema::complete(tx)))
+            .call(limit, |db, limit| db.write(Create::Yes, Synced, limit, |tx| schema::install(tx)))
             .await
     }
 

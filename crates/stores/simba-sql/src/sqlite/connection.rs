@@ -279,35 +279,24 @@ fn ensure_schema(
     let require_keys =
         || require(&retry_busy(path, limit, || catalog::flaws(conn))?, &path.to_string_lossy());
 
-    let mut found = retry_busy(path, limit, || schema::find(conn))?;
-    if found == SchemaState::Missing && create {
+    if retry_busy(path, limit, || schema::is_due(conn, create))? {
         // Another process may create the tables while this one waits for the lock.
         let tx = begin(conn, path, limit)?;
         if let Some(table) = other_table(config, &tx).map_err(fail)? {
             return Err(holds_table(config, &table));
         }
-        found = schema::find(&tx).map_err(fail)?;
-        if found == SchemaState::Missing {
-            schema::complete(&tx).map_err(fail)?;
+        if schema::is_due(&tx, create).map_err(fail)? {
+            schema::install(&tx).map_err(fail)?;
             require_keys()?;
             tx.commit().map_err(fail)?;
             // The file gets its size now, when there is space.
             reuse_log(conn);
-            found = SchemaState::Present;
         }
     }
 
     let shown = path.display();
-    match found {
-        SchemaState::Present | SchemaState::NotNeeded => {
-            require_keys()?;
-            if !schema::has_table(conn, "simba_queue").map_err(fail)? {
-                let tx = begin(conn, path, limit)?;
-                tx.execute_batch(schema::QUEUES).map_err(fail)?;
-                tx.commit().map_err(fail)?;
-            }
-            Ok(())
-        }
+    match retry_busy(path, limit, || schema::find(conn))? {
+        SchemaState::Present | SchemaState::NotNeeded => require_keys(),
         SchemaState::Missing => Err(unsuitable(format!(
             "{shown} does not contain Simba's tables; create them with `simba schema apply`, or let a client that may create them open the file once"
         ))),

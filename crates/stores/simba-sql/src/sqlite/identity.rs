@@ -64,7 +64,7 @@ mod tests {
     #[test]
     fn the_first_identity_stays() {
         let conn = Connection::open_in_memory().unwrap();
-        conn.execute_batch(include_str!("schema.sql")).unwrap();
+        conn.execute_batch(crate::sqlite::schema::sql()).unwrap();
         let [first, second] = [1, 2].map(StoreId::new);
         assert_eq!(insert(&conn, first).unwrap(), IdentityState::Born(first));
         assert_eq!(insert(&conn, second).unwrap(), IdentityState::Known(first));

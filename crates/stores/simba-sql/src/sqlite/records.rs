@@ -1,4 +1,4 @@
-//! The statements of records (C19). The first write adds the table to a file of an earlier version.
+//! The statements of records (C19).
 
 use rusqlite::{Connection, OptionalExtension, Transaction, params};
 use simba_backend::{
@@ -6,19 +6,10 @@ use simba_backend::{
     RecordWrite, SessionId,
 };
 
-use super::{
-    schema::has_table,
-    statements::{Applied, Sql, Statements, bad_column},
-};
-
-const TABLE: &str = "simba_record";
+use super::statements::{Applied, Sql, Statements, bad_column};
 
 impl Statements {
     pub(crate) fn read_records(&self, conn: &Connection, query: &RecordQuery) -> Sql<RecordPage> {
-        if !has_table(conn, TABLE)? {
-            return Ok(RecordPage::new());
-        }
-
         let names = &self.names;
         let wanted = &query.names;
         // A name with a slash after the prefix is in another namespace.
@@ -57,9 +48,6 @@ impl Statements {
     }
 
     fn record_version(&self, conn: &Connection, kind: RecordKind, name: &LeaseName) -> Sql<RecordVersion> {
-        if !has_table(conn, TABLE)? {
-            return Ok(RecordVersion::NONE);
-        }
         let mut select =
             conn.prepare_cached("select version from simba_record where kind = ?1 and name = ?2")?;
         let version: Option<i64> =
@@ -74,10 +62,6 @@ impl Statements {
     ) -> Sql<Applied<Option<RecordVersion>>> {
         if self.record_version(tx, write.kind, &write.name)? != write.replaces {
             return Ok(Applied { value: None, freed: false });
-        }
-
-        if write.replaces == RecordVersion::NONE {
-            tx.execute_batch(include_str!("records.sql"))?;
         }
 
         let version = write.replaces.0 + 1;

@@ -8,17 +8,13 @@ use crate::inventory::{Inventory, Object, is_relevant};
 /// The version of the tables that this crate uses.
 pub const VERSION: u32 = 2;
 
-const BASE: &str = include_str!("schema.sql");
-const SQL: &str =
-    concat!(include_str!("schema.sql"), include_str!("records.sql"), include_str!("queues.sql"));
-
-/// The part that tables of earlier programs lack.
-pub(crate) const QUEUES: &str = include_str!("queues.sql");
+const RECORD_REVISION: &str = include_str!("revision.sql");
+const SQL: &str = concat!(include_str!("schema.sql"), include_str!("revision.sql"));
 
 /// The statements that create the tables, for applying them manually.
 ///
 /// ```
-/// assert!(simba_sql::sqlite::schema::sql().contains("create table simba_lease"));
+/// assert!(simba_sql::sqlite::schema::sql().contains("create table if not exists simba_lease"));
 /// ```
 #[must_use]
 pub const fn sql() -> &'static str {
@@ -31,7 +27,7 @@ pub fn schema() -> Schema {
     Schema { version: VERSION, sql: SQL.to_owned(), grants: None }
 }
 
-pub(crate) fn has_table(conn: &Connection, name: &str) -> rusqlite::Result<bool> {
+fn has_table(conn: &Connection, name: &str) -> rusqlite::Result<bool> {
     let sql = "select exists (select 1 from sqlite_schema where type = 'table' and name = ?1)";
     conn.query_row(sql, [name], |row| row.get(0))
 }
@@ -67,24 +63,38 @@ pub(crate) fn inventory(conn: &Connection) -> rusqlite::Result<Inventory> {
     Ok(found)
 }
 
-/// The objects that an incomplete schema lacks. The additions do not count, because each client adds them.
+/// The objects that an incomplete schema lacks.
 pub(crate) fn missing(found: &Inventory) -> Vec<Object> {
-    if found.has_part_of(BASE, VERSION) { found.lacks(BASE) } else { Vec::new() }
+    if found.has_part_of(SQL, VERSION) { found.lacks(SQL) } else { Vec::new() }
+}
+
+/// Whether a new connection calls [`install`]. Whoever opens the file may write to it, so even a client that
+/// creates no store adds the tables that an earlier release has left out.
+pub(crate) fn is_due(conn: &Connection, create: bool) -> rusqlite::Result<bool> {
+    Ok(match find(conn)? {
+        SchemaState::Missing => create,
+        SchemaState::Present => {
+            let found = inventory(conn)?;
+            found.is_upgradable(SQL) && (create || !found.lacks(SQL).is_empty())
+        }
+        SchemaState::NotNeeded | SchemaState::Other(_) => false,
+    })
 }
 
 /// Creates whatever is missing, in the caller's transaction.
-pub(crate) fn complete(tx: &Connection) -> rusqlite::Result<()> {
+pub(crate) fn install(tx: &Connection) -> rusqlite::Result<()> {
     let found = inventory(tx)?;
     for statement in found.forget_owners("key") {
         tx.execute_batch(&statement)?;
     }
 
-    for object in found.lacks(SQL) {
+    let lacking = found.lacks(SQL);
+    for object in &lacking {
         tx.execute_batch(object.sql)?;
     }
-    tx.execute("insert or ignore into simba_meta (key, value) values ('schema', ?1)", [VERSION.to_string()])?;
+    tx.execute_batch(RECORD_REVISION)?;
 
-    if !found.lacks(BASE).is_empty() {
+    if !lacking.is_empty() {
         found.warn_after_creating(&missing(&found), MOVE_AWAY);
     }
     Ok(())

@@ -62,7 +62,9 @@ impl<B: Brand> Databases for Ground<B> {
     fn bent(&self, sql: &str) -> Self {
         assert!(sql.contains(CLOCK), "the procedures read another clock");
         let clock = "create table test_clock (us bigint not null); insert into test_clock values (0);";
-        let sql = format!("{clock}\n{}", sql.replace(CLOCK, MOVED));
+        // A later revision keeps Simba from replacing these procedures.
+        let keep = "update simba_meta set value = '1000' where name = 'revision'";
+        let sql = format!("{clock}\n{}{keep}", sql.replace(CLOCK, MOVED));
         Self { server: Arc::clone(&self.server), sql, used: Arc::default() }
     }
 

@@ -16,17 +16,13 @@ use tokio::runtime::Runtime;
 
 use crate::conformance::Databases;
 
-/// The function that is the clock, as the tests have it.
+/// The function that is the clock, as the tests have it. A later revision keeps Simba from replacing it.
 const MOVED_CLOCK: &str = "\
 create table public.test_clock (us bigint not null);
 insert into test_clock values (0);
+update simba_meta set value = '1000' where key = 'revision';
 create or replace function simba_now() returns bigint language sql volatile as
 $$ select floor(extract(epoch from clock_timestamp()) * 1000000)::bigint + us from public.test_clock $$;";
-
-/// The schema without the queues.
-pub(crate) fn tables() -> &'static str {
-    schema::sql().strip_suffix(schema::queues()).expect("the last part")
-}
 
 /// A server, a way to it, and what the databases of the cases are made of.
 #[derive(Clone)]
@@ -36,8 +32,7 @@ pub(crate) struct Ground {
     sql: String,
     /// The end of the URL.
     parameters: &'static str,
-    /// Whether clients may add what the tables lack.
-    create: bool,
+    broadcast: bool,
     /// Databases whose case has ended. A new one has 300 files, whose removal takes longer than most cases.
     used: Arc<Mutex<Vec<String>>>,
 }
@@ -47,19 +42,13 @@ impl Ground {
     pub(crate) fn new() -> Self {
         let server = Arc::new(Mutex::new(Postgres::start_with(&["max_connections=400", "fsync=off"])));
         let sql = String::new();
-        Self { server, pooler: None, sql, parameters: "", create: true, used: Arc::default() }
+        Self { server, pooler: None, sql, parameters: "", broadcast: true, used: Arc::default() }
             .bent(schema::sql())
     }
 
-    /// The same server, whose databases have the tables of earlier versions, and whose users may not add to
-    /// them.
-    pub(crate) fn without_queues(&self) -> Self {
-        Self { create: false, ..self.bent(tables()) }
-    }
-
-    pub(crate) fn without_key_counts(&self) -> Self {
-        let sql = format!("{}delete from simba_meta where key = 'key_counts';", schema::sql());
-        Self { create: false, ..self.bent(&sql) }
+    /// The same server, for clients with `broadcast=off`.
+    pub(crate) fn without_broadcast(&self) -> Self {
+        Self { broadcast: false, ..self.clone() }
     }
 
     /// The same server, with the tables in a schema that only the URL names.
@@ -73,7 +62,7 @@ impl Ground {
     /// The same server by way of a pooler.
     pub(crate) fn pooled(&self) -> Self {
         let pooler = PgBouncer::start(&self.lock());
-        Self { pooler: Some(Arc::new(pooler)), ..self.clone() }
+        Self { pooler: Some(Arc::new(pooler)), ..self.without_broadcast() }
     }
 
     fn lock(&self) -> MutexGuard<'_, Postgres> {
@@ -102,10 +91,8 @@ impl Databases for Ground {
         });
         let direct = self.lock().url(&database);
         let url = self.pooler.as_ref().map_or_else(|| direct.clone(), |pooler| pooler.url(&database));
-        let config = PostgresConfig::from_url(&(url + self.parameters))
-            .expect("a URL")
-            .broadcast(self.pooler.is_none())
-            .create(self.create);
+        let config =
+            PostgresConfig::from_url(&(url + self.parameters)).expect("a URL").broadcast(self.broadcast);
         Box::new(PostgresUnderTest { ground: self.clone(), database, direct, config, namespace, restarts })
     }
 }
@@ -131,9 +118,7 @@ impl Drop for PostgresUnderTest {
                 perform pg_terminate_backend(pid, 10000) from pg_stat_activity
                 where datname = current_database() and pid <> pg_backend_pid();
             end $$;
-            do $$ begin if to_regclass('simba_queue') is not null then truncate simba_queue; end if; end $$;
-            do $$ begin if to_regclass('simba_record') is not null then truncate simba_record; end if; end $$;
-            truncate simba_session, simba_lease, simba_fire;
+            truncate simba_session, simba_lease, simba_fire, simba_queue, simba_record;
             delete from simba_meta where key = 'store';
             update test_clock set us = 0";
         assert_eq!(self.ground.sql(&self.database, emptied), "");

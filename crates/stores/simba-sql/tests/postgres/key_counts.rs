@@ -58,13 +58,6 @@ impl Follower {
     }
 }
 
-/// A node that may not install key counts, in a database that lacks them.
-fn without_counts(database: &Database) -> Node {
-    assert_eq!(database.sql("delete from simba_meta where key = 'key_counts'"), "");
-    let store = PostgresBackend::new(config(&database.url()).create(false)).unwrap();
-    Node::open(Arc::new(store)).unwrap()
-}
-
 /// The pages that the server reads for 100 locks before a snapshot, and after 3,000 locks under it.
 fn pages_around_a_snapshot(database: &Database, node: Node) -> (u64, u64) {
     let mut owner = Follower::new(node);
@@ -106,14 +99,6 @@ fn an_old_snapshot_makes_new_keys_no_dearer() {
 }
 
 #[test]
-fn thorough_an_old_snapshot_does_without_key_counts() {
-    let database = Database::made_of(schema::sql());
-    let (before, after) = pages_around_a_snapshot(&database, without_counts(&database));
-
-    assert!(after > before * 3 / 2, "{before} pages before, and {after} after");
-}
-
-#[test]
 fn a_second_backend_that_continues_a_session_notices_a_forced_release() {
     let database = Database::made_of(schema::sql());
     let mut owner = Follower::new(node(&database.url()));
@@ -128,10 +113,9 @@ fn a_second_backend_that_continues_a_session_notices_a_forced_release() {
 
 #[test]
 fn keys_and_named_leases_share_one_version() {
-    for counts_apart in [true, false] {
+    for parameters in ["", "?broadcast=off"] {
         let database = Database::made_of(schema::sql());
-        let node = if counts_apart { node(&database.url()) } else { without_counts(&database) };
-        let mut owner = Follower::new(node);
+        let mut owner = Follower::new(node(&(database.url() + parameters)));
 
         let first = owner.take("first");
         owner.lock_each(0..40);
@@ -143,7 +127,7 @@ fn keys_and_named_leases_share_one_version() {
         assert_eq!(owner.renew(), None);
 
         let in_session = database.sql("select version from simba_session");
-        assert_eq!(in_session.trim(), if counts_apart { "4" } else { "88" });
+        assert_eq!(in_session.trim(), "4");
     }
 }
 
@@ -176,24 +160,6 @@ fn a_forced_release_is_found_after_a_reload_of_credentials() {
 }
 
 #[test]
-fn nodes_with_and_without_counts_exclude_each_other_and_share_the_tokens() {
-    let database = Database::made_of(schema::sql());
-    let mut nodes = [without_counts(&database), node(&database.url())].map(Follower::new);
-
-    let mut highest = None;
-    for _ in 0..4 {
-        let held = nodes[0].take("~order=1");
-        assert!(Some(held.token) > highest);
-        highest = Some(held.token);
-
-        assert_eq!(nodes[1].node.take("~order=1", PLENTY).unwrap(), 0);
-        nodes[0].release(&[held]);
-        nodes.reverse();
-    }
-    assert_eq!(database.sql("select changes from simba_key_count").trim(), "4");
-}
-
-#[test]
 fn the_counts_of_former_sessions_are_deleted() {
     let database = Database::new();
     for _ in 0..3 {
@@ -208,7 +174,7 @@ fn the_counts_of_former_sessions_are_deleted() {
 #[test]
 fn applying_the_schema_gives_a_running_node_the_path_for_one_key() {
     let older = schema::sql().replace("cardinality(p_names) = 1", "false");
-    let database = Database::made_of(&format!("{older}delete from simba_meta where key = 'key_functions';"));
+    let database = Database::made_of(&older);
     let mut owner = Follower::new(node(&database.url()));
     let held = owner.take("~order=a");
 

@@ -1,4 +1,4 @@
-//! Queues: what only PostgreSQL can get wrong, beside clients and tables that have none.
+//! Queues: what only PostgreSQL can get wrong, also beside clients that do not use them.
 
 use simba_backend::{Acquired, Grant, Hint, LeaseName, Outcome};
 use simba_sql::postgres::schema;
@@ -7,7 +7,7 @@ use simba_tck::{
     rig::{Node, PLENTY, Watcher, name, wait},
 };
 
-use crate::{Database, as_user, connect, node};
+use crate::{Database, connect, node};
 
 /// A session that can be called.
 struct Waiter {
@@ -229,98 +229,6 @@ fn an_old_client_on_the_same_tables_leaves_nobody_waiting() {
     }
     assert_eq!(waiter.node.take("job", PLENTY), Ok(3));
     assert_eq!(queue(&database), "0");
-}
-
-/// Tables of earlier versions, and a role with the privileges that those versions needed.
-fn old_tables() -> (Database, String) {
-    let tables = schema::sql().strip_suffix(schema::queues()).expect("the last part");
-    let database = Database::made_of(tables);
-    let role = format!("reader_{}", database.name);
-    let grants = format!(
-        "create role {role} login; grant select on simba_meta to {role}; \
-         grant select, insert, update, delete on simba_session to {role}; \
-         grant select, insert, update on simba_lease, simba_fire to {role}"
-    );
-    assert_eq!(database.sql(&grants), "");
-    let url = as_user(&database, &role);
-    (database, url)
-}
-
-#[test]
-fn a_role_that_may_create_nothing_does_without_queues_until_the_owner_adds_them() {
-    let (database, url) = old_tables();
-    let has_queues = || database.sql("select to_regclass('simba_queue') is not null") == "t";
-    let holder = node(&url);
-    let token = holder.take("job", PLENTY).expect("the lease");
-    let waiter = Waiter::new(&url);
-    waiter.waits();
-    waiter.hears.forget();
-    wait(waiter.node.store.leave_queues(waiter.node.session, &[name("job")], PLENTY))
-        .expect("nothing to leave");
-    holder.release("job", token, PLENTY).expect("a release");
-    waiter.is_called("with everybody");
-    assert!(!has_queues() && !waiter.node.store.profile().keeps_queues);
-    let examined = format!("{:?}", wait(holder.store.examine(PLENTY)));
-    assert!(examined.contains("simba schema apply"), "{examined}");
-
-    // The owner of the tables, who needs no other command for that.
-    node(&database.url());
-    assert!(has_queues());
-    // The role has got the right to them with the privileges that it had.
-    let holder = node(&url);
-    let waiter = Waiter::new(&url);
-    assert_ne!(holder.take("job", PLENTY), Ok(0));
-    waiter.waits();
-    assert_eq!(queue(&database), "1");
-}
-
-#[test]
-fn the_owner_replaces_the_functions_of_an_earlier_version() {
-    let database = Database::made_of(schema::sql());
-    let older = "update simba_meta set value = value::int - 1 where key = 'queue_functions'; \
-                 create or replace function simba_take_released(p_session uuid, p_names text[], out tokens bigint[], out won bigint) \
-                 language sql as 'select null::bigint[], 0::bigint'";
-    assert_eq!(database.sql(older), "");
-    let is_replaced = || {
-        database.sql("select prosrc like '%update%' from pg_proc where proname = 'simba_take_released'")
-            == "t"
-    };
-    let reader = format!("reader_{}", database.name);
-    assert_eq!(
-        database.sql(&format!(
-            "create role {reader} login; grant select on simba_meta to {reader}; \
-        grant select, insert, update, delete on simba_session, simba_queue to {reader}; \
-        grant select, insert, update on simba_lease, simba_fire to {reader}"
-        )),
-        ""
-    );
-
-    let node_of_reader = node(&as_user(&database, &reader));
-    assert_ne!(node_of_reader.take("job", PLENTY), Ok(0));
-    assert!(node_of_reader.store.profile().keeps_queues && !is_replaced());
-    node(&database.url());
-    assert!(is_replaced());
-}
-
-/// As when a whole service is deployed at once.
-#[test]
-fn many_clients_add_the_queues_at_once() {
-    let (database, _) = old_tables();
-    assert_eq!(database.sql("create schema ops; alter table simba_meta set schema ops"), "");
-    for kind in ["table simba_session", "table simba_lease", "table simba_fire"] {
-        assert_eq!(database.sql(&format!("alter {kind} set schema ops")), "");
-    }
-    let url = format!("{}?options=-csearch_path%3Dpublic,ops", database.url());
-    std::thread::scope(|scope| {
-        let threads: Vec<_> =
-            (0..8).map(|_| scope.spawn(|| node(&url).store.profile().keeps_queues)).collect();
-        assert!(threads.into_iter().all(|thread| thread.join().expect("no panic")));
-    });
-    // They lie beside the sessions, where everybody finds them.
-    assert_eq!(
-        database.sql("select relnamespace::regnamespace from pg_class where relname = 'simba_queue'"),
-        "ops"
-    );
 }
 
 mod thorough {

@@ -71,9 +71,12 @@ fn functions_without_the_check_are_found_and_replaced_under_a_running_node() {
     database.sql("create role writer login in role pg_read_all_data, pg_write_all_data; grant usage on simba_keyed_token to writer");
     let writer = node(&as_user(&database, "writer"));
     let token = writer.take("~order=1", PLENTY).unwrap();
-    let is_outdated = || format!("{:?}", wait(writer.store.examine(PLENTY))).contains("read-only role");
+    let is_outdated = || {
+        format!("{:?}", wait(writer.store.examine(PLENTY)))
+            .contains("the current text of function simba_key_delete")
+    };
 
-    wait(writer.store.apply_schema(PLENTY)).unwrap();
+    wait(writer.store.apply_schema(PLENTY)).unwrap_err();
     assert!(is_outdated(), "only the owner can replace them");
 
     wait(store(&database.url()).apply_schema(PLENTY)).unwrap();

@@ -27,15 +27,6 @@ async fn postgres_opens_whole() -> Done {
         let sql = |text: &str| server.sql(&commit, text);
         drop(sql(&as_of_now(&data(&commit, "postgres.sql"))));
 
-        // The keyed lock below must run on this version of the functions.
-        let stored: Value = serde_json::from_str(&data(&commit, "stored.json"))?;
-        if let Some(version) = stored["postgres"].get("key_functions") {
-            assert_eq!(
-                sql("select value from simba_meta where key = 'key_functions'").trim(),
-                version.to_string()
-            );
-        }
-
         let is_queued = async || {
             sql("select to_regclass('simba_queue')").trim() == "simba_queue"
                 && sql("select count(*) from simba_queue where name = 'held'").trim() != "0"
@@ -46,6 +37,7 @@ async fn postgres_opens_whole() -> Done {
 }
 
 /// The functions of 8cd6a83 plan for the table as a connection first sees it, which then is nearly empty.
+/// They remain in a store that 0.1.10 has completed, until its owner upgrades it.
 #[tokio::test]
 async fn many_names_are_acquired_by_the_functions_of_postgres() -> Done {
     let server = Postgres::start_with(&[
@@ -60,8 +52,10 @@ async fn many_names_are_acquired_by_the_functions_of_postgres() -> Done {
     ]);
     server.create_database("simba");
     drop(server.sql("simba", &as_of_now(&data("8cd6a83", "postgres.sql"))));
+    let script = simba::postgres::schema::sql();
+    assert_eq!(server.sql("simba", &script[script.find("-- Keyed locks.").ok_or("the later parts")?..]), "");
     assert_eq!(server.sql("simba", "vacuum analyze"), "");
-    // Without queues it uses the old functions.
+    // With this parameter it calls the old functions directly.
     let url = format!("{}?broadcast=off", server.url("simba"));
     let store = open_store(&url, &StoreOptions::default())?;
     let owner = Owner {

@@ -4,7 +4,6 @@
 use std::{sync::Arc, time::Duration};
 
 use simba_backend::{Acquired, Failure, Grant, LeaseName, SessionId};
-use simba_connect::Deadline;
 use tokio_postgres::{Row, types::Type};
 
 use super::{PostgresBackend, lock_wait};
@@ -22,16 +21,6 @@ const PLAN_LIFETIME: Duration = Duration::from_secs(1);
 /// A call with more names always gets new plans.
 const FEW_NAMES: usize = 64;
 
-/// The statements of a release, with further columns after its counts.
-macro_rules! release {
-    ($($columns:expr),+) => {
-        StatementPair(
-            concat!("select *, ", $($columns,)+ " from simba_release($1::text::uuid, $2, $3, $4, $5) r"),
-            concat!("select *, ", $($columns,)+ " from simba_queue_release($1::text::uuid, $2, $3, $5) r"),
-        )
-    };
-}
-
 /// The positions of the grants that the session did not own. The subquery runs only if some were not freed,
 /// and reads the statement's snapshot, which is older than the changes of the function.
 macro_rules! unowned {
@@ -44,25 +33,20 @@ macro_rules! unowned {
     };
 }
 
-/// A release with keys, by a session that [counts them apart](crate::postgres::key_counts).
-const RELEASE_AND_COUNT: StatementPair = StatementPair(
-    concat!(
-        "select before, after, busy, ",
-        unowned!(),
-        ", key_count from simba_key_release($1::text::uuid, $2, $3, false, $4, $5) r"
-    ),
-    concat!(
-        "select before, after, busy, ",
-        unowned!(),
-        ", key_count from simba_key_release($1::text::uuid, $2, $3, true, $4, $5) r"
-    ),
+const RELEASE_NAMED: StatementPair = StatementPair(
+    concat!("select *, ", unowned!(), " from simba_release($1::text::uuid, $2, $3, $4, $5) r"),
+    concat!("select *, ", unowned!(), " from simba_queue_release($1::text::uuid, $2, $3, $5) r"),
+);
+
+/// A release with keys, which also returns their [count](crate::postgres::key_counts).
+const RELEASE_KEYS: &str = concat!(
+    "select before, after, busy, ",
+    unowned!(),
+    ", key_count from simba_key_release($1::text::uuid, $2, $3, $4, $4, $5) r"
 );
 
 /// The same for one key, whose counts show whether it was owned.
-const RELEASE_ONE_AND_COUNT: StatementPair = StatementPair(
-    "select * from simba_key_release($1::text::uuid, $2, $3, false, $4, $5)",
-    "select * from simba_key_release($1::text::uuid, $2, $3, true, $4, $5)",
-);
+const RELEASE_ONE_KEY: &str = "select * from simba_key_release($1::text::uuid, $2, $3, $4, $4, $5)";
 
 /// Which queues an acquire joins if it is refused.
 pub(super) struct QueueRequest {
@@ -149,25 +133,11 @@ impl PostgresBackend {
             (&self.config().broadcast, Type::BOOL),
             (&lock_wait(limit), Type::INT4),
         ];
-        const ACQUIRE: StatementPair = StatementPair(
-            "select simba_keyed_acquire($1::text::uuid, $2, $3, $4, false, $5, $6)",
-            "select simba_keyed_acquire($1::text::uuid, $2, $3, $4, true, $5, $6)",
-        );
-        const ACQUIRE_AND_COUNT: StatementPair = StatementPair(
-            "select * from simba_key_acquire($1::text::uuid, $2, $3, $4, false, $5, $6)",
-            "select * from simba_key_acquire($1::text::uuid, $2, $3, $4, true, $5, $6)",
-        );
+        const ACQUIRE: &str = "select * from simba_key_acquire($1::text::uuid, $2, $3, $4, $5, $5, $6)";
 
-        let deadline = Deadline::after(limit);
-        let counts = &self.0.key_counts;
-        counts.choose(&self.0.pool, session, self.config().create, limit).await?;
-
-        let rows = if counts.is_apart(session) {
-            self.call_key_function(deadline.left(), ACQUIRE_AND_COUNT, params).await?
-        } else {
-            self.query_either(deadline.left(), ACQUIRE, params).await?
-        };
-        counts.update(session, &rows);
+        self.0.key_counts.begin(session);
+        let rows = self.call_key_function(limit, ACQUIRE, params).await?;
+        self.0.key_counts.update(session, &rows);
 
         self.parsed(replies::acquired_keys(&rows))
     }
@@ -176,19 +146,20 @@ impl PostgresBackend {
     async fn call_key_function(
         &self,
         limit: Duration,
-        statements: StatementPair,
+        sql: &str,
         params: &[Param<'_>],
     ) -> Result<Vec<Row>, Failure> {
-        let call = |client: Arc<MarkedClient>| async move { client.query_function(statements, params).await };
+        let call = |client: Arc<MarkedClient>| async move { client.query_function(sql, params).await };
         let mut rows = connection::call(&self.0.pool, false, limit, call).await?;
 
         rows.retain(|row| !matches!(row.try_get("key_count"), Ok(None::<i64>)));
         Ok(rows)
     }
 
-    /// Returns whether the caller must discard the connection's plans. The functions of older databases need
-    /// a plan for the table as it is now. A connection keeps its plans, and one for an empty table takes
-    /// minutes for thousands of names. But short locks make thousands of calls a second.
+    /// Returns whether the caller must discard the connection's plans. The functions of 0.1.0, which a store
+    /// keeps until its owner upgrades it, need a plan for the table as it is now. A connection keeps its
+    /// plans, and one for an empty table takes minutes for thousands of names. But short locks make thousands
+    /// of calls a second.
     fn expire_plans(&self) -> bool {
         let mut discarded = self.0.plans_discarded.lock();
 
@@ -244,22 +215,21 @@ impl PostgresBackend {
             (&self.config().broadcast, Type::BOOL),
             (&lock_wait(limit), Type::INT4),
         ];
-        let is_counted = has_keys && self.0.key_counts.is_apart(session);
-        let statements = match (grants, has_keys) {
-            _ if is_counted => RELEASE_AND_COUNT,
-            ([_], _) => release!("simba_keyed_delete($2)"),
-            (_, true) => release!(unowned!(), ", simba_keyed_delete($2)"),
-            (_, false) => release!(unowned!()),
-        };
+        if has_keys {
+            self.0.key_counts.begin(session);
+        }
 
         let offset = self.0.key_counts.offset(session);
         let rows = match grants {
-            [_] if is_counted => self.call_key_function(limit, RELEASE_ONE_AND_COUNT, params).await?,
-            _ => self.query_either(limit, statements, params).await?,
+            [_] => self.call_key_function(limit, RELEASE_ONE_KEY, params).await?,
+            _ if has_keys => {
+                self.query_either(limit, StatementPair(RELEASE_KEYS, RELEASE_KEYS), params).await?
+            }
+            _ => self.query_either(limit, RELEASE_NAMED, params).await?,
         };
 
         let (mut released, busy) = self.parsed(replies::released(&rows))?;
-        if is_counted {
+        if has_keys {
             self.0.key_counts.update(session, &rows);
         } else {
             released.step = released.step.map(|step| offset.add_to(step));

@@ -1,0 +1,7 @@
+
+-- A number never goes down. The rows after `revision` keep nodes of 0.1.10 from installing their functions
+-- over these.
+insert into simba_meta as m (key, value) values
+    ('schema', '3'), ('revision', '1'),
+    ('key_counts', '1'), ('key_functions', '2'), ('records', '1'), ('queues', '1'), ('queue_functions', '7')
+on conflict (key) do update set value = excluded.value where m.value::int < excluded.value::int;
