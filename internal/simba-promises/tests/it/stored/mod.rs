@@ -7,6 +7,7 @@ mod alerts;
 mod clockless;
 mod operations;
 mod owed;
+mod schema;
 mod servers;
 
 use std::{
