@@ -109,6 +109,10 @@ async fn log_in_at(host: &MysqlConfig, ip: Option<IpAddr>) -> Result<(Conn, Serv
     let pair = |row: Row| Some((row.get_opt(0)?.ok()?, row.get_opt(1)?.ok()?));
     let mut facts = Facts(rows.filter_map(pair).collect::<BTreeMap<String, String>>());
     if facts.is("wsrep_on", "ON") {
+        // After a conflict, Galera may run a procedure again, and send its rows without their columns, after
+        // the results of the attempt that it has rolled back. The driver cannot read that.
+        conn.query_drop("set wsrep_retry_autocommit = 0").await.map_err(failed)?;
+
         let cluster = conn.query::<Row, _>("show global status like 'wsrep_cluster_state_uuid'").await;
         facts.0.extend(cluster.map_err(failed)?.into_iter().filter_map(pair));
     }

@@ -21,6 +21,11 @@ fn on_galera_a_conflict_fails_no_free_lock() {
     wait(first.store.try_acquire(first.session, &[key("first")], PLENTY)).expect("the procedures of keys");
     assert_eq!(servers[1].sql("app", "set wsrep_sync_wait = 1; select count(*) from simba_session"), "1");
 
+    // Galera would repeat a procedure that has sent results already. That race is too rare to wait for.
+    let no_repeat = "create trigger no_repeat before insert on simba_lease for each row \
+                     set new.name = if(@@wsrep_retry_autocommit = 0, new.name, null)";
+    assert_eq!(servers[0].sql("app", no_repeat), "");
+
     let conflicts = || -> u64 {
         let count = "select sum(variable_value) from information_schema.global_status \
                      where variable_name in ('wsrep_local_cert_failures', 'wsrep_local_bf_aborts')";
