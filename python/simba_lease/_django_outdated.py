@@ -92,9 +92,14 @@ def _loaded(instance: Any) -> tuple[float, dict[str, object]]:
 
 
 def _remember(instance: Any, names: Collection[str] | None) -> None:
-    loaded_at, loaded = _loaded(instance)
-    loaded |= {field.attname: vars(instance)[field.attname] for field in _fields(instance, names)}
-    loaded_at = time.monotonic() if names is None else loaded_at
+    if names is None:
+        # Every `save()` pays for this, so it does not search the fields.
+        loaded_at, loaded = time.monotonic(), vars(instance).copy()
+        del loaded["_state"]
+    else:
+        loaded_at, loaded = _loaded(instance)
+        loaded |= {field.attname: vars(instance)[field.attname] for field in _fields(instance, names)}
+
     instance._state.simba_loaded = _Loaded((loaded_at, loaded, loaded.values()))
 
 
