@@ -107,17 +107,24 @@ impl SharedLocks {
     pub(super) fn find(commands: &[&str]) -> Self {
         let lines: Vec<Vec<Flock>> = commands.iter().map(|command| calls(command)).collect();
 
+        let mut users = BTreeMap::<&Path, BTreeSet<usize>>::new();
+        for (line, calls) in lines.iter().enumerate() {
+            for call in calls {
+                users.entry(&call.file).or_default().insert(line);
+            }
+        }
+
         let mut names = BTreeMap::new();
+        let mut stems = BTreeSet::new();
         for Flock { file, .. } in lines.iter().flatten().filter(|call| call.is_exclusive) {
-            let users = lines.iter().filter(|calls| calls.iter().any(|call| call.file == *file));
-            if names.contains_key(file) || users.count() < 2 {
+            if names.contains_key(file) || users[file.as_path()].len() < 2 {
                 continue;
             }
 
             // No imported job has a dot in its name, so no job is named like this lock.
             let stem = slug(&file.file_stem().unwrap_or_default().to_string_lossy());
             let mut name = format!("{stem}.lock");
-            if names.values().any(|taken| *taken == name) {
+            if !stems.insert(stem.clone()) {
                 name = format!("{stem}.{}.lock", names.len() + 1);
             }
             names.insert(file.clone(), name);

@@ -305,6 +305,19 @@ fn a_job_is_named_after_its_real_program() {
 }
 
 #[test]
+fn thousands_of_lines_with_one_script_get_names_and_locks_of_their_own() {
+    let line = |number: usize| format!("@daily flock /srv/t{}/lock /srv/t{number}/cron\n", number / 2);
+    let crontab = "@daily /srv/cron-3\n".to_owned() + &(0..4_000).map(line).collect::<String>();
+
+    let (file, _) = imported(&crontab);
+    let jobs = file["jobs"].as_table().unwrap();
+    assert_eq!((jobs.len(), jobs["cron-3"]["command"].as_str()), (4_001, Some("/srv/cron-3")));
+
+    let locks: BTreeSet<_> = jobs.values().filter_map(|job| job.get("lock")?.as_str()).collect();
+    assert_eq!(locks.len(), 2_000);
+}
+
+#[test]
 fn the_time_zone_is_that_of_the_host() {
     let etc = tempfile::tempdir().unwrap();
     let zone = |variable: &str| host::zone(Some(variable.to_owned()), etc.path());

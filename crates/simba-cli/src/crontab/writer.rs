@@ -56,7 +56,8 @@ pub(super) struct Writer<'a> {
     defaults: Option<Settings>,
     /// The comments directly above the current line, which stay with it.
     comments: String,
-    names: BTreeSet<String>,
+    /// Each name in use, and the last number that was tried after it.
+    names: BTreeMap<String, usize>,
     has_jobs: bool,
     imported: Imported,
 }
@@ -72,7 +73,7 @@ impl<'a> Writer<'a> {
             settings: Settings::new(),
             defaults: None,
             comments: String::new(),
-            names: BTreeSet::new(),
+            names: BTreeMap::new(),
             has_jobs: false,
             imported: Imported { text: String::new(), warnings: Vec::from_iter(guess) },
         };
@@ -353,11 +354,12 @@ impl<'a> Writer<'a> {
 
     fn unique(&mut self, proposed: &str) -> String {
         let mut name = proposed.to_owned();
-        let mut count = 1;
-        while !self.names.insert(name.clone()) {
-            count += 1;
-            name = format!("{proposed}-{count}");
+        while self.names.contains_key(&name) {
+            let number = self.names.entry(proposed.to_owned()).or_default();
+            *number += 1;
+            name = format!("{proposed}-{number}");
         }
+        self.names.insert(name.clone(), 1);
         name
     }
 
