@@ -135,6 +135,41 @@ async fn an_outage_is_reported_once_for_all_jobs() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn an_unreported_outage_names_no_job_that_is_only_seconds_late() {
+    let lab = Lab::new();
+    let pager = Pager::default();
+    let a = pager.of(lab.node("a"));
+    drop(job(&a, "every 1200s at 60s").run_fn(async |_| ()).unwrap());
+    for number in 0..30 {
+        let schedule = a.schedule(&format!("later-{number}"), "every 1200s at 110s".parse().unwrap());
+        drop(schedule.unwrap().run_fn(async |_| ()).unwrap());
+    }
+
+    lab.run_for(secs(50)).await;
+    for (mode, seconds) in [(Mode::Unclaimed, 63), (Mode::Fail, 4), (Mode::Unclaimed, 25), (Mode::Pass, 100)]
+    {
+        lab.store.set(mode);
+        lab.run_for(secs(seconds)).await;
+    }
+    assert_eq!(pager.subjects(), ["a can reach the store again; still behind: job"]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn three_hundred_failures_are_reported_in_seconds_on_a_distant_store() {
+    let lab = Lab::new();
+    lab.store.set(Mode::Distant);
+    let pager = Pager::default();
+    let a = pager.of(lab.node("a"));
+    for number in 0..300 {
+        let schedule = a.schedule(&format!("job-{number}"), "every 1200s at 40s".parse().unwrap());
+        drop(schedule.unwrap().run_fn(async |_| Err::<(), _>("broken")).unwrap());
+    }
+
+    lab.run_for(secs(60)).await;
+    assert_eq!(pager.all().len(), 300);
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_close_waits_for_the_alert_in_progress() {
     let lab = Lab::new();
     let a = lab.node("a");

@@ -43,6 +43,8 @@ pub(crate) enum Mode {
     Unbatched,
     /// It is done, with a timer of the runtime's, as the driver of a server does it.
     Timed,
+    /// It is done after a round trip of 100 ms.
+    Distant,
 }
 
 /// Done once, after a claim and before its answer.
@@ -162,6 +164,10 @@ impl FaultStore {
             | Mode::Unclaimed => call.await,
             Mode::Timed => {
                 tokio::time::sleep(millis(1)).await;
+                call.await
+            }
+            Mode::Distant => {
+                tokio::time::sleep(millis(100)).await;
                 call.await
             }
             Mode::Fail => Err(failure(Effect::None)),

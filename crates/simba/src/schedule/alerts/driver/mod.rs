@@ -37,8 +37,11 @@ use crate::{
 
 const ALERT: RecordKind = RecordKind::new("alert");
 
-/// The alerts of a thousand jobs must not delay their claims.
-const CONCURRENT_CALLS: usize = 4;
+/// How many jobs use the store at a time. Their reads share calls, and the driver lets claims go first.
+const CONCURRENT_JOBS: usize = 100;
+
+/// How many of them may be routine checks.
+const CONCURRENT_CHECKS: usize = 4;
 
 /// A job with alerts.
 #[derive(Debug)]
@@ -89,8 +92,8 @@ impl Alerts {
             client: OnceLock::new(),
             jobs: Mutex::default(),
             own_route: None,
-            calls: Semaphore::new(CONCURRENT_CALLS),
-            checks: Semaphore::new(CONCURRENT_CALLS),
+            calls: Semaphore::new(CONCURRENT_JOBS),
+            checks: Semaphore::new(CONCURRENT_CHECKS),
             has_failed_reads: AtomicBool::new(false),
             swept_at: tokio::sync::Mutex::default(),
         }

@@ -6,7 +6,7 @@ use std::{
     time::Duration,
 };
 
-use futures_util::{FutureExt, StreamExt, stream};
+use futures_util::{FutureExt, StreamExt, future::join_all, stream};
 use simba_backend::{LeaseName, PlannedInstant};
 use simba_core::SessionStatus;
 
@@ -22,7 +22,7 @@ use crate::{
             route::{Route, node_routes},
             view::View,
         },
-        job_status::earlier,
+        job_status::{GRACE, earlier},
     },
 };
 
@@ -150,10 +150,15 @@ impl Alerts {
 
         let mut results = BTreeMap::new();
         let mut affected = None;
-        if matches!(undelivered, Undelivered::Summary { .. }) && !routes.is_empty() {
-            affected = self.affected_jobs(&routes).await;
+        if let Undelivered::Summary { was_reported } = undelivered
+            && !routes.is_empty()
+        {
+            // After an outage that nobody has heard of, a job is news only if it would alert by itself.
+            let grace = if was_reported { self.timing.renew() } else { GRACE };
+
+            affected = self.affected_jobs(&routes, grace).await;
             for jobs in affected.as_deref().unwrap_or_default().chunks(JOBS_PER_SUMMARY) {
-                self.summarize(jobs, &routes, &mut results, send).await;
+                self.summarize(jobs, grace, &routes, &mut results, send).await;
             }
         }
 
@@ -184,13 +189,8 @@ impl Alerts {
         lock(&self.outage).sent(undelivered, &results, |route| routes.contains_key(route), self.clock.now());
     }
 
-    /// How late a job may be at the end of an outage, before the summary names it.
-    fn summary_grace(&self, view: &View<'_>) -> Duration {
-        if view.missed_times().is_some() { Duration::ZERO } else { self.timing.renew() }
-    }
-
     /// The jobs that a summary may have to name. Those with the same routes are together, to share one.
-    async fn affected_jobs(&self, routes: &Routes) -> Option<Vec<Arc<WatchedJob>>> {
+    async fn affected_jobs(&self, routes: &Routes, grace: Duration) -> Option<Vec<Arc<WatchedJob>>> {
         let moment = self.moment(CheckReason::Timer);
         let began = moment.outage_began?;
 
@@ -202,7 +202,7 @@ impl Alerts {
 
             let state = lock(&job.state);
             let is_served = state.node_routes().iter().any(|route| routes.contains_key(route));
-            let has_news = || state.likely_change(&view, self.summary_grace(&view), moment.now).is_some();
+            let has_news = || state.likely_change(&view, summary_grace(&view, grace), moment.now).is_some();
             if is_served && (view.has_lost_run_since(began, state.rules) || has_news()) {
                 affected.push((state.routes.clone(), Arc::clone(&job)));
             }
@@ -217,15 +217,20 @@ impl Alerts {
     async fn summarize<F: Future<Output = Vec<(Route, bool)>>>(
         &self,
         jobs: &[Arc<WatchedJob>],
+        grace: Duration,
         routes: &Routes,
         results: &mut BTreeMap<Route, bool>,
         send: impl Fn(Vec<(Route, NodeAlert)>) -> F,
     ) {
         let mut named: BTreeMap<Route, Vec<JobBehind>> = BTreeMap::new();
         let mut covered = Vec::new();
-        for job in jobs {
-            let sending = job.sending.lock().await;
-            let Some((behind, deliveries)) = self.take_for_summary(job).await else { continue };
+
+        // The jobs are read together, or the first would have finished by the time that the summary is sent.
+        let sending = join_all(jobs.iter().map(|job| job.sending.lock())).await;
+        let lines = join_all(jobs.iter().map(|job| self.take_for_summary(job, grace))).await;
+
+        for ((job, sending), line) in jobs.iter().zip(sending).zip(lines) {
+            let Some((behind, deliveries)) = line else { continue };
 
             let is_usable = |route: &&Route| routes.contains_key(route) && results.get(route) != Some(&false);
             let taken: Vec<_> = lock(&job.state).routes.iter().filter(is_usable).copied().collect();
@@ -257,14 +262,18 @@ impl Alerts {
     }
 
     /// Returns a job's line in the summary, and the alert that it replaces on each route.
-    async fn take_for_summary(&self, job: &WatchedJob) -> Option<(JobBehind, Vec<Delivery>)> {
+    async fn take_for_summary(
+        &self,
+        job: &WatchedJob,
+        grace: Duration,
+    ) -> Option<(JobBehind, Vec<Delivery>)> {
         let moment = self.moment(CheckReason::Timer);
         let found = self.read(job).await?;
         let view = self.view(job, &found, moment.wall);
 
         // An earlier failure that a route still lacks keeps its own alert.
         let (mut deliveries, _) =
-            self.take_undelivered(job, Some(&view), CheckReason::Summary(self.summary_grace(&view))).await;
+            self.take_undelivered(job, Some(&view), CheckReason::Summary(summary_grace(&view, grace))).await;
         for (_, changes) in &mut deliveries {
             changes.drain(..changes.len() - 1);
         }
@@ -282,4 +291,9 @@ impl Alerts {
             JobBehind { name: job.name.clone(), has_lost_run, advice: self.advice(job, &view, change) };
         Some((behind, deliveries))
     }
+}
+
+/// How late a job may be at the end of an outage, before the summary names it.
+fn summary_grace(view: &View<'_>, usual: Duration) -> Duration {
+    if view.missed_times().is_some() { Duration::ZERO } else { usual }
 }
