@@ -131,6 +131,7 @@ impl TermRunner<'_> {
         let backfills = &self.context.requests.backfills;
         // A request that cannot be read now is left for the next poll.
         let Ok(Some(request)) = backfills.next().await else { return Ok(()) };
+        self.context.requests.expect_another();
 
         if let Some(refusal) = self.check_repair(request).await {
             self.retried(|| backfills.change_waiting(request, BackfillState::Refused(refusal))).await?;

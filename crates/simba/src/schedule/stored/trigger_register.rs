@@ -26,7 +26,14 @@
 //! A leader of an older version does not look there, and the request is withdrawn. The age of a request
 //! compares the clocks of two nodes.
 
-use std::{sync::Mutex, time::Duration};
+use std::{
+    future::pending,
+    sync::{
+        Mutex,
+        atomic::{AtomicU32, Ordering},
+    },
+    time::Duration,
+};
 
 use simba_backend::{FencingToken, LeaseName};
 use simba_core::{own_leases::REQUESTS, schedule::RunEnd};
@@ -47,6 +54,11 @@ const BITS: u32 = 11;
 
 /// Whoever waits writes the request again after this time, so that it survives three failed writes.
 pub(crate) const RENEWAL_SECONDS: u64 = EXPIRY_SECONDS / 4;
+
+/// A bulk repair sends each request when the previous run has ended. So after such a run the leader looks
+/// for the next one this many times, instead of leaving it to the poll of the next renew interval.
+const EXTRA_POLLS: u32 = 30;
+const EXTRA_POLL_INTERVAL: Duration = Duration::from_millis(50);
 
 /// How far a request has got.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -175,6 +187,8 @@ pub(crate) struct TakenRequest {
 pub(crate) struct Requests {
     register: Option<RequestRegister>,
     asked: Notify,
+    /// How many of the [`EXTRA_POLLS`] are left.
+    extra_polls: AtomicU32,
     pub(crate) backfills: Backfills,
     /// The register when no request for a past time was waiting. Whoever adds one changes the register, so
     /// that an idle leader polls only that.
@@ -188,6 +202,7 @@ impl Requests {
         Self {
             register: RequestRegister::new(client, schedule).ok(),
             asked: Notify::new(),
+            extra_polls: AtomicU32::new(0),
             backfills: Backfills::new(client, schedule),
             without_backfills: Mutex::default(),
             unconfirmed: Mutex::default(),
@@ -196,7 +211,30 @@ impl Requests {
 
     /// Resolves when there may be a request.
     pub(crate) async fn asked(&self) {
-        self.asked.notified().await;
+        tokio::select! {
+            biased;
+            () = self.asked.notified() => {}
+            () = self.found_by_extra_poll() => {}
+        }
+    }
+
+    /// Call this for each request for a past time that the leader serves.
+    pub(crate) fn expect_another(&self) {
+        self.extra_polls.store(EXTRA_POLLS, Ordering::SeqCst);
+    }
+
+    async fn found_by_extra_poll(&self) {
+        while let Some(register) = &self.register
+            && let Some(left) = self.extra_polls.load(Ordering::SeqCst).checked_sub(1)
+        {
+            register.client.shared().sleep_on_clock(EXTRA_POLL_INTERVAL).await;
+            self.extra_polls.store(left, Ordering::SeqCst);
+
+            if let Ok(Some(_)) = Box::pin(self.backfills.next()).await {
+                return;
+            }
+        }
+        pending().await
     }
 
     /// Wakes the schedule if there is a request. Returns whether there is one.

@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use simba_backend::{FencingToken, LeaseName, Owner, PlannedInstant};
+use simba_core::Instant;
 
 use super::error::{NotStarted, TriggerError};
 use crate::{
@@ -23,6 +24,9 @@ use crate::{
 
 /// How often the sender reads its request: prompt for a person, and few calls for the store.
 pub(super) const POLL_INTERVAL: Duration = Duration::from_millis(500);
+
+/// The first polls for a past time are quicker, because a bulk repair waits for each of its runs.
+const FIRST_POLL: Duration = Duration::from_millis(25);
 
 impl Simba {
     /// Returns a trigger for a schedule: it asks the leader to run the work once, now.
@@ -138,6 +142,12 @@ impl Trigger {
 
     pub(super) fn backfills(&self) -> Backfills {
         Backfills::new(&self.client, &self.schedule)
+    }
+
+    /// Sleeps until the next poll of a wait that has begun at this time.
+    pub(super) async fn sleep_until_poll(&self, began: Instant) {
+        let waited = self.client.now().saturating_since(began);
+        self.client.shared().sleep_on_clock((waited / 2).clamp(FIRST_POLL, POLL_INTERVAL)).await;
     }
 
     /// Reads the last request. If it has ended, waits until its senders have read that too.

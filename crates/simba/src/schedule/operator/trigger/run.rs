@@ -134,6 +134,7 @@ impl Trigger {
 
     async fn backfill_end(&self, backfill: Backfill) -> Result<RunEnd, TriggerError> {
         let backfills = self.backfills();
+        let began = self.client.now();
         let mut is_leader_gone = false;
         loop {
             match backfills.stage(backfill).await {
@@ -151,7 +152,7 @@ impl Trigger {
                 Err(Error::Store(_)) => {}
                 Err(error) => return Err(error.into()),
             }
-            self.client.shared().sleep_on_clock(POLL_INTERVAL).await;
+            self.sleep_until_poll(began).await;
         }
     }
 }
