@@ -210,6 +210,10 @@ async fn run_term(
             return TermEnd::Lost;
         }
 
+        if outcome.result().is_err() {
+            keeper.client.count_leader_failure(term.name());
+        }
+
         let why = || outcome.result().err().unwrap_or_default();
         if outcome.is_cut_off() {
             return TermEnd::GivenUp(renew, why());

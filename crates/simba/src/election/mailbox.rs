@@ -20,11 +20,8 @@ pub(crate) struct Mailbox {
     queue: mpsc::UnboundedReceiver<Message>,
     contender: Arc<Contender>,
     is_over: bool,
-    #[expect(
-        dead_code,
-        reason = "the reader keeps the client open: nobody else may have a handle, and the work must continue"
-    )]
-    client: Simba,
+    /// The reader keeps the client open: nobody else may have a handle, and the work must continue.
+    pub(super) client: Simba,
 }
 
 impl Mailbox {

@@ -9,6 +9,7 @@ mod term;
 
 mod builder;
 mod contender;
+pub(crate) mod crash_loop;
 pub(crate) mod fence;
 mod handle;
 mod leader;

@@ -228,7 +228,7 @@ impl Group {
             if let Some(timeout) = progress_timeout {
                 election = election.progress_timeout(timeout);
             }
-            let election = election.interrupt(interrupt).on_error(on_error);
+            let election = election.for_partition().interrupt(interrupt).on_error(on_error);
             election.run_while_leader(Arc::clone(&context), move |term, context| run(index, term, context))
         });
 
