@@ -19,6 +19,7 @@
 //! ```
 
 mod fleet;
+mod job_problems;
 mod jobs;
 mod letters;
 mod troubles;
@@ -30,6 +31,7 @@ use simba::{Inspector, backend::Roughly};
 pub(crate) use self::{fleet::MAX_LEASES, troubles::Subject};
 pub use self::{
     fleet::{Fleet, LockSet, NodeState, TimeLeft},
+    job_problems::{Fails, JobProblem, cut_list, unknown_list},
     jobs::{JobState, LastRunState, NextRun},
     letters::Letters,
     troubles::Trouble,

@@ -8,9 +8,9 @@ use crate::overview::{Entry, Level, Note, show};
 impl Page<'_> {
     pub(super) fn events(&self, html: &mut Html) {
         html.raw("<section id='ends'><h2>Why terms ended</h2>");
-        self.list(html, "end", &self.overview.ends, "No term has ended since this server started.");
+        self.list(html, "end", &self.overview.ends, "This server has not seen a term end.");
         html.raw("</section><section id='events'><h2>Latest events</h2>");
-        self.list(html, "event", &self.overview.events, "No other events since this server started.");
+        self.list(html, "event", &self.overview.events, "This server has not seen any other events.");
         html.raw("</section>");
     }
 

@@ -46,7 +46,7 @@ impl Page<'_> {
         html.raw("</section>");
     }
 
-    fn group(&self, html: &mut Html, group: &GroupRecord) {
+    pub(super) fn group(&self, html: &mut Html, group: &GroupRecord) {
         html.raw("<div class='group'")
             .attribute("id", format_args!("group-{}-{}", group.name, group.partitions));
         html.element("><h3>", &group.name, " <small>");

@@ -2,7 +2,9 @@
 
 use std::fmt::{self, Display, Write};
 
-use crate::{overview::is_hidden, url_name};
+use simba::PlannedInstant;
+
+use crate::{overview::is_hidden, url_name, view::instant};
 
 /// A piece of HTML.
 #[derive(Debug, Default)]
@@ -79,10 +81,18 @@ impl Html {
     }
 
     /// Opens the tag of a button, with which the script opens the dialog for this action.
-    pub(super) fn button(&mut self, action: &'static str, job: impl Display) -> &mut Self {
+    ///
+    /// The script reuses an element only for the same `id`, so a focused button keeps its action.
+    pub(super) fn button(
+        &mut self,
+        action: &'static str,
+        job: impl Display,
+        at: Option<PlannedInstant>,
+    ) -> &mut Self {
+        let time = at.map(instant).unwrap_or_default();
         self.raw("<button type='button' class='scripted'")
-            .attribute("data-action", action)
-            .attribute("data-job", job)
+            .attribute("id", format_args!("do-{action}-{job}/{time}"));
+        self.attribute("data-action", action).attribute("data-job", job).attribute("data-at", time)
     }
 
     /// Adds the command lines that an operator needs next.

@@ -1,7 +1,5 @@
 //! The schedules: a table of all, and the detail view of one.
 
-use std::collections::BTreeSet;
-
 use simba::{
     backend::Roughly,
     schedule::{History, Run, State},
@@ -14,13 +12,14 @@ use super::{
 };
 use crate::{
     overview::{Fleet, JobState, show},
+    seen,
     view::{instant, outcome_in_words},
 };
 
 /// Shown instead of `ok` until the first run.
 const NOT_RUN: &str = "not_run_yet";
 
-/// The filter for the jobs that owe times, in any state.
+/// The filter for the jobs with runs to repair or mark as done, in any state.
 const OWING: &str = "owing";
 
 /// A semaphore or `max_running` can have many runs ahead of a job.
@@ -45,15 +44,9 @@ impl Page<'_> {
             return;
         }
 
-        let with_problems: BTreeSet<_> = fleet.troubles.iter().map(|trouble| trouble.name.as_str()).collect();
         jobs.sort_by_cached_key(|job| {
             let state = job.status.state;
-            (
-                !state.is_problem(),
-                !with_problems.contains(job.name.as_str()),
-                state != State::Paused,
-                job.owed == 0,
-            )
+            (!state.is_problem(), job.problems().is_empty(), state != State::Paused)
         });
 
         let pages = jobs.len().div_ceil(JOBS_PER_PAGE);
@@ -138,7 +131,12 @@ impl Page<'_> {
         for (title, time) in
             [("Last success", job.status.last_success), ("Last failure", job.status.last_failure)]
         {
-            html.fact(title);
+            let is_mark = |run: &Run| run.is_mark() && run.started == time;
+            html.fact(title).raw(if time.is_some() && job.runs().iter().any(is_mark) {
+                "marked as done "
+            } else {
+                ""
+            });
             match time {
                 Some(at) => html.text(show(fleet.since(at))).element(" ago<small>", job.time(at), "</small>"),
                 None => html.raw("<span class='none'>none recorded</span>"),
@@ -158,7 +156,7 @@ impl Page<'_> {
             }
             pause_button(html, job);
             if let Some(run) = job.running() {
-                html.button("cancel", name).attribute("data-at", instant(run.scheduled));
+                html.button("cancel", name, Some(run.scheduled));
                 if let Some(started) = run.started
                     && !run.awaits_retry()
                 {
@@ -232,8 +230,11 @@ impl Page<'_> {
                 && run.stderr.is_none()
                 && let Some(node) = &run.node
             {
-                html.cell("output").element("<small>Any output is in the log on ", node, ". ");
-                html.raw("To see a command's errors here, set <code>history_stderr</code>.</small>");
+                html.cell("output").element(
+                    "<small>No error output was recorded. Look in the log on ",
+                    node,
+                    ".</small>",
+                );
             }
         }
         html.raw("</table></section>");
@@ -258,7 +259,7 @@ fn badge(job: &JobState) -> &'static str {
 }
 
 fn passes(job: &JobState, filter: &str) -> bool {
-    if filter == OWING { job.owed > 0 } else { filter == badge(job) }
+    if filter == OWING { job.to_settle() > 0 } else { filter == badge(job) }
 }
 
 fn state(html: &mut Html, fleet: &Fleet, job: &JobState) {
@@ -298,7 +299,8 @@ fn strip(html: &mut Html, job: &JobState) {
     for run in runs.iter().rev() {
         let height = run.duration.map_or(4, |duration| duration.as_millis() * 4 / longest);
         let title = format!("{}: {} {}", job.time(run.scheduled), outcome_in_words(run), duration(run));
-        html.raw("<i").attribute("class", format_args!("{} h{height}", run.outcome.as_str()));
+        let class = if run.is_mark() { "marked" } else { run.outcome.as_str() };
+        html.raw("<i").attribute("class", format_args!("{class} h{height}"));
         let is_marked = run.outcome.is_failure();
         html.attribute("title", title.trim_end()).raw(if is_marked { ">\u{d7}</i>" } else { "></i>" });
     }
@@ -324,11 +326,15 @@ fn next_run(html: &mut Html, job: &JobState) {
 }
 
 fn pause_button(html: &mut Html, job: &JobState) {
-    let Some(pause) = job.record.pause.as_ref().filter(|_| job.status.state == State::Paused) else {
-        html.button("pause", &job.name).raw(">Pause</button>");
-        return;
-    };
+    let pause = job.active_pause();
+    let action = if pause.is_some() { "resume" } else { "pause" };
+    html.button(action, &job.name, None).attribute("data-seen", seen::of_pause(pause));
 
-    let note = format!("This lifts the whole pause: {}.", pause.reason_in_words());
-    html.button("resume", &job.name).attribute("data-note", note).raw(">Resume</button>");
+    match pause.map(|pause| format!("This lifts the whole pause: {}.", pause.reason_in_words())) {
+        Some(note) => html.attribute("data-note", note).raw(">Resume</button>"),
+        None => html.raw(">Pause</button>"),
+    };
+    if job.leader.is_none() {
+        html.raw("<small>A run needs a leader.</small>");
+    }
 }

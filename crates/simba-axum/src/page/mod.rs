@@ -72,8 +72,16 @@ pub(crate) async fn page(
         "default-src 'none'; script-src 'nonce-{nonce}'; style-src 'nonce-{nonce}'; connect-src 'self'; img-src data:; \
          base-uri 'none'; form-action 'none'; frame-ancestors 'none'"
     );
-    let parts =
-        [("{nonce}", nonce.as_str()), ("{style}", STYLE), ("{script}", SCRIPT), ("{content}", &content)];
+    let mut title = Html::default();
+    title.text(page.title(view));
+    let title = title.into_string();
+    let parts = [
+        ("{nonce}", nonce.as_str()),
+        ("{title}", &title),
+        ("{style}", STYLE),
+        ("{script}", SCRIPT),
+        ("{content}", &content),
+    ];
     let headers = [
         (header::CONTENT_TYPE, "text/html; charset=utf-8"),
         (header::CONTENT_SECURITY_POLICY, &policy),

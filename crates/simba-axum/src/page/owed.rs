@@ -3,7 +3,9 @@
 use simba::schedule::{OwedTime, RunOutcome, cleared_repair_template, repair_template};
 
 use super::{Html, layout::Page};
-use crate::{overview::JobState, view::instant};
+use crate::{overview::JobState, seen, view::instant};
+
+const NEEDS_LEADER: &str = " disabled title='The job has no leader to run it.'";
 
 impl Page<'_> {
     pub(super) fn owed(&self, html: &mut Html, job: &JobState) {
@@ -80,7 +82,8 @@ impl Page<'_> {
 
 /// A manual run clears the owed ones without doing their work, so this button always follows their repair.
 pub(super) fn run_button(html: &mut Html, job: &JobState) {
-    html.button("run", &job.name).attribute("data-pause", job.pause_warning.as_deref().unwrap_or_default());
+    html.button("run", &job.name, None).attribute("data-seen", seen::of_job(job));
+    html.attribute("data-pause", job.pause_warning.as_deref().unwrap_or_default());
     if job.owed > 0 {
         let times = &job.owed_summary.in_words;
         let effect = if job.owed_summary.is_latest_only {
@@ -90,8 +93,10 @@ pub(super) fn run_button(html: &mut Html, job: &JobState) {
         };
         html.attribute("data-note", format_args!("A success {effect}: {times}."));
     }
-    if job.leader.is_none() || job.status.is_running {
-        html.raw(" disabled");
+    if job.leader.is_none() {
+        html.raw(NEEDS_LEADER);
+    } else if job.status.is_running {
+        html.raw(" disabled title='A run is in progress.'");
     }
     html.raw(">Run now</button>");
 }
@@ -104,6 +109,7 @@ pub(super) fn repair_button<'a>(
     is_cleared: bool,
 ) -> &'a mut Html {
     button(html, "repair", job, time, is_cleared).attribute("data-unless-cleared", !is_cleared);
+    html.raw(if job.leader.is_none() { NEEDS_LEADER } else { "" });
     html.attribute("data-pause", job.pause_warning.as_deref().unwrap_or_default())
 }
 
@@ -117,7 +123,7 @@ fn button<'a>(
     let shown = job.exact_time(time.scheduled);
     let state = time.state().replace('_', " ");
 
-    html.button(action, &job.name).attribute("data-at", instant(time.scheduled));
+    html.button(action, &job.name, Some(time.scheduled)).attribute("data-seen", seen::of_run(time));
     html.attribute(
         "data-note",
         format_args!("Scheduled for {shown}: {state}. {}", caution(time, is_cleared)),

@@ -2,6 +2,8 @@
 // Asks the server for the content every two seconds, changes what differs, and says how old the data are.
 (() => {
   const PERIOD = 2000, TIMEOUT = 8000;
+  // The server waits 30 seconds for a leader.
+  const ACTION_TIMEOUT = 45000;
   const content = document.getElementById("content");
   const cutOff = document.getElementById("cut-off");
   // Absolute URLs, because a browser refuses to fetch a relative one from a bookmark that contains a password.
@@ -22,7 +24,7 @@
   function patch(old, next) {
     if (old.isEqualNode(next)) return;
     for (const { name, value } of next.attributes) if (old.getAttribute(name) !== value) old.setAttribute(name, value);
-    for (const name of old.getAttributeNames()) if (!next.hasAttribute(name) && name !== "open") old.removeAttribute(name);
+    for (const name of old.getAttributeNames()) if (!next.hasAttribute(name) && !["open", "tabindex"].includes(name)) old.removeAttribute(name);
     const known = new Map();
     if (Array.prototype.some.call(old.children, (child) => child.id)) {
       const wanted = new Set(Array.from(next.children, (child) => child.id));
@@ -45,6 +47,15 @@
       else if (same.data !== child.data) same.data = child.data;
     }
     while (at) { const rest = at.nextSibling; at.remove(); at = rest; }
+  }
+
+  // An element and its ancestors. If the element is moved, removed or disabled, the nearest one that is left gets the focus.
+  const trail = (element) => content.contains(element) ? [element, ...trail(element.parentElement)] : [];
+  function keepFocus(elements) {
+    if (document.activeElement !== document.body && !document.activeElement.disabled && !dialog.contains(document.activeElement)) return;
+    const nearest = elements.find((element) => element.isConnected && !element.disabled);
+    if (nearest?.tabIndex < 0) nearest.tabIndex = -1;
+    nearest?.focus({ preventScroll: true });
   }
 
   function filter(within) {
@@ -77,7 +88,9 @@
       if (!next) throw new Error("the response is not from Simba");
       link(next);
       filter(next);
+      const focused = trail(document.activeElement);
       patch(content, next);
+      keepFocus(focused);
       received = now();
       failure = "";
     } catch (error) {
@@ -100,6 +113,10 @@
     if (fresh) fresh.textContent = isOld ? "stale data" : "live, " + seconds(age) + " old";
     document.body.classList.toggle("old", isOld);
     cutOff.hidden = !isOld;
+    const isStale = isOld || content.classList.contains("old");
+    document.title = (isStale ? "Stale: " : "") + content.dataset.title;
+    // Current data enable them again.
+    if (isStale) for (const button of content.querySelectorAll("button[data-action]")) button.disabled = true;
     if (isOld) {
       const when = new Date(Date.now() - passed).toISOString().slice(11, 19);
       const text = `Stale data: no update since ${when} UTC; ${failure || "no response yet"}.`;
@@ -122,39 +139,59 @@
     if (target.id === "cancel") dialog.close();
     if (!target.matches("button[data-action]")) return;
     form.reset();
-    opened = { ...target.dataset };
+    opened = { ...target.dataset, label: target.textContent, trail: trail(target) };
     dialog.querySelector("h2").textContent = `${target.textContent}: ${target.dataset.job}`;
-    const { action, at, started, note, pause } = opened;
+    const { action, note, pause } = opened;
     showParts(action);
     document.getElementById("action-note").textContent = note ?? "";
     Object.assign(document.getElementById("action-pause"), { textContent: pause ? pause + "." : "", hidden: !pause });
-    form.elements.at.value = at ?? "";
-    form.elements.started.value = started ?? "";
     form.elements.confirm.disabled = form.elements.confirm.hidden = false;
     form.elements.reason.required = action === "mark-done";
     form.elements.confirm.textContent = action === "cancel" ? "Cancel the run" : target.textContent;
     dialog.showModal();
   });
+  dialog.addEventListener("close", () => keepFocus(opened.trail));
+
+  // The result of an action stays on the page, because its dialog may be closed by then.
+  const results = document.getElementById("results");
+  const DONE = { triggered: "The run has started.", paused: "Paused.", resumed: "Resumed.", marked: "Marked as done.", cancelled: "Cancelled." };
+  const UNKNOWN = "The outcome is unknown: the action may have happened, or may still happen. Check the job before you retry.";
+  const create = (tag, properties) => Object.assign(document.createElement(tag), properties);
+  function addResult(sent) {
+    const { label, job } = sent;
+    results.querySelectorAll(".done").forEach((earlier) => earlier.remove());
+    const item = create("li", { className: "pending" }), text = create("span", { textContent: "Waiting\u2026" });
+    const about = create("a", { textContent: `${label}: ${job}`, href: "?job=" + encodeURIComponent(job) });
+    item.append(about, text, create("button", { textContent: "Dismiss", onclick: () => item.remove() }));
+    results.append(sent.result = item);
+    return (className, reply) => { item.className = className; text.textContent = reply; };
+  }
+  addEventListener("beforeunload", (event) => { if (results.querySelector(".pending")) event.preventDefault(); });
+
   form.addEventListener("submit", async (event) => {
     event.preventDefault();
     const sent = opened;
-    const { job, action } = sent;
-    const fields = Object.fromEntries([...new FormData(form)].filter(([, value]) => value !== ""));
+    const { job, action, at, started, seen } = sent;
+    const fields = Object.fromEntries([...new FormData(form), ...Object.entries({ at, started, seen })].filter(([, value]) => value));
     if (sent.unlessCleared === "true") fields.unless_cleared = true;
     form.elements.confirm.disabled = true;
     outcome.value = "Waiting\u2026";
-    let reply, state, isOver = false;
+    sent.result?.remove();
+    const showResult = addResult(sent);
+    let reply, state, isOver = true;
     try {
       const answer = await fetch(`${location.origin}${directory}api/v1/jobs/${encodeURIComponent(job)}/${action}`,
-        { method: "POST", headers: { "Content-Type": "application/json" }, body: JSON.stringify(fields) });
-      const result = await answer.json().catch(() => ({ error: `The server responded with status ${answer.status}.` }));
-      reply = result.error ?? result.warning ?? "";
+        { method: "POST", headers: { "Content-Type": "application/json" }, body: JSON.stringify(fields), signal: AbortSignal.timeout(ACTION_TIMEOUT) });
+      const result = await answer.json().catch(() => ({ error: `The server responded with status ${answer.status}` }));
+      // A store or a proxy may have failed after the write.
+      reply = answer.status >= 500 || answer.ok && result.error ? `${result.error}. ${UNKNOWN}` : result.error ?? result.warning ?? "";
       state = result.state;
-      // These two conflict if somebody else came first, or if the run is over.
-      isOver = !result.error || answer.status === 409 && ["repair", "cancel"].includes(action);
+      // Only invalid input can be corrected in this dialog. Otherwise the operator must see the new state first.
+      isOver = answer.status !== 400;
     } catch {
-      reply = "The server did not respond. Check the job's state before you retry.";
+      reply = `The server did not respond. ${UNKNOWN}`;
     }
+    showResult(reply ? "failed" : "done", (state === "paused" && reply ? "Paused. " : "") + reply || DONE[state] || "Nothing has changed.");
     refresh();
     if (sent !== opened) return;
     outcome.value = reply;

@@ -104,7 +104,7 @@ try {
   const tabs = await Promise.all(["one", "two"].map((user) => open(url.replace("//", `//${user}:open-sesame@`))));
   const [one, two] = tabs;
   const inBoth = (act) => Promise.all(tabs.map(act));
-  await one.getByText("2 jobs owe").click();
+  await one.locator("#verdict li", { hasText: "have runs to repair" }).getByText("billing, report").click();
   await pictures(one, "overview");
   assert.deepEqual(await one.locator("#job-billing button").allTextContents(), ["Repair", "Run now", "Pause"]);
   await inBoth((tab) => tab.locator("#job-billing", { hasText: "owes 2 runs" }).locator("th a").click());
@@ -122,7 +122,7 @@ try {
   const replies = await inBoth(confirm);
   assert.match(replies.toSorted().join("|"), /^\|did not run/);
   await press(tabs[replies.findIndex(Boolean)], "Close");
-  await inBoth((tab) => tab.getByText("owes 1 run").waitFor());
+  await inBoth((tab) => tab.locator("#job", { hasText: "owes 1 run" }).waitFor());
 
   // The second night, from a dialog that has stayed open since before the repair.
   await inBoth((tab) => press(tab, "Repair"));

@@ -6,10 +6,10 @@ use simba::{
     PlannedInstant,
     clock::{BootClock, wall_time},
     presence,
-    schedule::{ScheduleRecord, State},
+    schedule::ScheduleRecord,
 };
 use simba_axum::{
-    overview::JobState,
+    overview::{Fails, JobState},
     view::{Job, PLACES, last_run, result_in_words},
 };
 
@@ -63,34 +63,9 @@ fn check(jobs: &[ScheduleRecord], args: &JobsArgs, now: PlannedInstant) -> ExitC
 }
 
 fn problems_of(job: &ScheduleRecord, counts_owed: bool, now: PlannedInstant) -> Vec<String> {
-    let name = job.name.as_str();
-    let mut problems = Vec::from_iter(owed::why_unknown(job));
-
-    match job.status(now).state {
-        State::NoLeader => problems.push(format!("{name:?} has no leader; start it on a host")),
-        State::Overdue if job.history.held_up_since().is_some() => {
-            problems.push(format!("{name:?} is {}; check the hosts' clocks", JobState::new(job, now).detail));
-        }
-        state @ (State::Failing | State::Overdue) => {
-            problems.push(format!("{name:?} is {state}; see `simba history {name}`"));
-        }
-        _ => {}
-    }
-
-    if counts_owed || job.history.replaced.is_some() {
-        problems.extend(owed::why_cut(job, &job.owed_list(now)));
-    }
-    if counts_owed {
-        let list = job.owed_list(now);
-        let count = list.count() + list.cleared.len();
-        if count > 0 {
-            let runs = output::count(count, "run", "runs");
-            problems.push(format!(
-                "{name:?} has {runs} to repair or mark as done; see `simba history {name} --owed`"
-            ));
-        }
-    }
-    problems
+    let counts = |fails| fails == Fails::Check || counts_owed && fails == Fails::OwedCheck;
+    let problems = JobState::new(job, now).problems().into_iter().filter(|problem| counts(problem.fails));
+    problems.map(|problem| printable(&format!("{:?} {}", job.name.as_str(), problem.text))).collect()
 }
 
 fn list(jobs: &[ScheduleRecord], drained: &BTreeMap<&str, String>, now: PlannedInstant, format: Format) {

@@ -10,6 +10,7 @@ use simba::{
         command_line, repair_template,
     },
 };
+use simba_axum::overview::{cut_list, unknown_list};
 
 use super::manage::with_schedule;
 use crate::{
@@ -67,15 +68,7 @@ pub(super) fn advise(job: &str, lists: &[OwedList]) {
 
 /// The message for a job whose owed times are unknown, so that its list would mislead.
 pub(super) fn why_unknown(job: &ScheduleRecord) -> Option<String> {
-    if job.knows_owed_times() {
-        return None;
-    }
-
-    let name = job.name.as_str();
-    Some(format!(
-        "cannot tell which runs {name:?} owes: its history is unreadable, or its leader records none; \
-         see `simba history {name}` and `simba doctor`"
-    ))
+    unknown_list(job).map(|problem| format!("{:?} {problem}", job.name.as_str()))
 }
 
 pub(super) fn to_json(job: &ScheduleRecord, now: PlannedInstant) -> Value {
@@ -177,24 +170,9 @@ fn rows(job: &ScheduleRecord, list: &OwedList, now: PlannedInstant) -> Vec<Row> 
 }
 
 pub(super) fn warn_if_cut(job: &ScheduleRecord, list: &OwedList) {
-    why_cut(job, list).into_iter().for_each(log::warn);
-}
-
-/// The message for a list that may lack runs.
-pub(super) fn why_cut(job: &ScheduleRecord, list: &OwedList) -> Option<String> {
-    let until = job.local(list.cut_until?);
-    let why = if job.history.replaced.is_some() {
-        ", because its history was unreadable; the store has a copy in a record of the kind \"damaged\""
-    } else {
-        ""
-    };
-
-    Some(format!(
-        "the list of {:?} is cut: it may lack runs up to {until}{why}; look for them in the job's logs, and when \
-         their work is done: {}",
-        job.name.as_str(),
-        command_line(&job.name, &format!("mark-done --until {until} --reason TEXT"))
-    ))
+    if let Some(problem) = cut_list(job, list.cut_until) {
+        log::warn(format!("{:?} {problem}", job.name.as_str()));
+    }
 }
 
 /// What becomes of an owed time. `simba cron --plan` says the same of an unchanged job.

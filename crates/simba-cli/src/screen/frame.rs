@@ -162,6 +162,11 @@ fn head(place: &str, overview: &Overview, columns: usize) -> Vec<Line> {
     match &overview.fleet {
         Some(fleet) if !is_old(overview) => {
             let well = match fleet.troubles.len() {
+                0 if fleet.blind_spot.is_some() => {
+                    let text = fleet.blind_spot.as_deref().unwrap_or_default();
+                    more.extend(wrap(plain(text).text(), columns).into_iter().map(|line| vec![faint(line)]));
+                    Piece::new("no known problems", TextStyle::Plain)
+                }
                 0 => Piece::new("no problems", TextStyle::Good),
                 1 => Piece::new("1 problem", TextStyle::Bad),
                 many => Piece::new(format_args!("{many} problems"), TextStyle::Bad),

@@ -1,5 +1,6 @@
 //! The verbs on a server of each kind, and what happens to a command whose server stands still.
 
+mod banner;
 mod blocked;
 mod five_views;
 mod hidden_procedures;

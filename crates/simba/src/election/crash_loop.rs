@@ -58,7 +58,7 @@ impl Inspector {
     #[doc(hidden)]
     pub async fn leader_failures(&self) -> Result<BTreeMap<LeaseName, LeaderFailures>, Error> {
         let now = self.wall_clock();
-        let records = crate::client::or_none(self.records(KIND, "").await)?;
+        let records = self.records(KIND, "").await?;
         Ok(records.iter().filter_map(|record| Some((record.name.clone(), recent(record, now)?))).collect())
     }
 }

@@ -145,7 +145,7 @@ fn a_job_fails_is_paused_restarts_and_succeeds(console: Console) {
     console.expect(&["top"], 0, "group has no member");
     console.expect(&["retire", "job"], 0, "");
     console.expect(&["retire", "group"], 0, "");
-    console.expect(&["top"], 0, "no problems");
+    console.expect(&["top"], 0, "no known problems");
 }
 
 fn on<S: Server>() {
