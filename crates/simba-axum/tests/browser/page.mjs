@@ -64,7 +64,7 @@ async function fleet() {
   await page.locator("#lease-outbox a").click();
   await page.locator("#terms tr", { hasText: /web-1.*did not renew in time/ }).waitFor();
   await page.getByText("Overview").click();
-  await page.locator("#verdict a", { hasText: "invoices" }).click();
+  await page.locator("#verdict a[href='?job=invoices']").first().click();
   await page.locator("#history pre", { hasText: "<b>relation</b>" }).first().waitFor();
   assert.deepEqual(page.faults, []);
 

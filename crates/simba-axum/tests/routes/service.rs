@@ -62,7 +62,7 @@ async fn an_operator_handles_an_incident_behind_the_login_of_a_service() -> Test
 
     assert!(fetch(address, "GET /", "guest", "").await.ends_with("my service"));
     assert!(fetch(address, "GET /ops/simba", "guest", "").await.contains(" 401 "));
-    let _job = simba.schedule("payroll", "0 3 29 2 *".parse::<When>()?)?.run_fn(async |_| ())?;
+    let _job = simba.schedule("payroll", When::after(Duration::from_secs(86_400))?)?.run_fn(async |_| ())?;
     page_with(address, "No job is failing").await;
 
     let election = simba.election("mailer")?.on_error(OnError::Restart);
