@@ -77,7 +77,7 @@ pub fn open_store(url: &str, options: &StoreOptions) -> Result<Arc<dyn DynBacken
 /// ```
 /// # #[cfg(feature = "sqlite")] {
 /// let schema = simba::connecting::store_schema("sqlite:/nowhere/simba.db")?.expect("tables");
-/// assert!(schema.sql.contains("create table simba_lease"));
+/// assert!(schema.sql.contains("create table if not exists simba_lease"));
 /// # }
 /// # Ok::<(), simba::Error>(())
 /// ```

@@ -108,7 +108,7 @@ fn a_silent_server_is_named_without_its_password() {
 #[test]
 fn the_schema_can_be_applied_manually() {
     let sandbox = CliSandbox::new();
-    assert!(sandbox.run(&["schema", "print"]).out.contains("create table simba_lease"));
+    assert!(sandbox.run(&["schema", "print"]).out.contains("create table if not exists simba_lease"));
     assert_eq!(sandbox.run(&["schema", "apply"]).code, Some(64), "there is no terminal to ask on");
     assert_eq!(sandbox.run(&["schema", "apply", "--yes"]).code, Some(0));
     assert_eq!(sandbox.run(&["schema", "apply", "--yes"]).code, Some(0));
