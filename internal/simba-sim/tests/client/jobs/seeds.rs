@@ -60,27 +60,9 @@ pub(super) const KNOWN_RED: &[KnownRed] = &[
         }),
     },
     KnownRed {
-        seed: 2_000_912_000_482,
-        rule: "no_backlog_runs",
-        reason: "a run that `younger` catches up waits for its turn, and later times do not coalesce into it",
-        script: None,
-    },
-    KnownRed {
         seed: 700_395,
         rule: "missed_times_are_delivered",
         reason: "after a power cut during an alert, a success hides two missed runs before alerts resume",
-        script: None,
-    },
-    KnownRed {
-        seed: 810_684,
-        rule: "every_time_is_accounted_for",
-        reason: "a new leader records an edit that an outage has delayed, and a late run briefly looks ok",
-        script: None,
-    },
-    KnownRed {
-        seed: 820_825,
-        rule: "owed_times_run",
-        reason: "the checker ends the wait for a retry by the true time, and its leader's clock is 20 s behind",
         script: None,
     },
 ];
@@ -126,22 +108,14 @@ pub(super) const EXCUSED: &[Excused] = &[
             ],
         }),
     },
-    // After an edit, a waiting run is withheld as repaired, yet reported as missed.
-    Excused { seed: 820_927, cause: "exempt time: after an edit, a repair counts for it", script: None },
     // A leader abandons a run, and crashes before it can record that. The run stays `interrupted`.
     Excused {
         seed: 346_140_252_876,
         cause: "excused: abandoned by a leader that could not write the history",
         script: None,
     },
-    // A leader alerts about a run that it has abandoned, and crashes before it can record that.
-    Excused {
-        seed: 508_351_180,
-        cause: "excused: abandoned by a leader that could not write the history",
-        script: None,
-    },
     // The store loses a failure, and the next leader alerts about it under its own token.
-    Excused { seed: 383_127_316_289, cause: "excused: the store lost a write about it", script: None },
+    Excused { seed: 830_145, cause: "excused: the store lost a write about it", script: None },
 ];
 
 /// Worlds that a fault of the product once made red. The rare races in `mod.rs` name them.

@@ -13,6 +13,7 @@ mod checker;
 mod failing_stops;
 mod replica;
 mod rounds;
+mod scripts;
 
 use std::{
     collections::BTreeMap,
@@ -26,7 +27,7 @@ use simba::{
 use tokio::time::{sleep, timeout};
 
 use self::{
-    checker::{BROKEN, Evidence, Rows, SHARED_LABEL, SKIPS, SLOW_CLAIM},
+    checker::{BROKEN, Evidence, Rows, SKIPS},
     replica::{Loader, Replica},
 };
 use crate::{
@@ -62,24 +63,6 @@ fn a_sample_of_replicas_repeats_and_loses_no_time() {
 #[test]
 fn more_worlds_of_replicas_that_disagree_repeat_and_lose_no_time() {
     run_worlds("sets", 0..25, EVENTS, simulate).assert_few_skips(SKIPS);
-}
-
-/// One replica drops a key, the leader crashes at a scheduled time, and a new process takes over.
-#[test]
-fn more_worlds_with_one_label_list_the_time_of_an_outage_as_uncertain() {
-    let seed = 376_353_443_370;
-    let sweep = crate::Sweep::run(seed..seed + 1, |seed, _| simulate(seed, false));
-    sweep.assert_no_violation("sets");
-    sweep.assert_reached(SHARED_LABEL);
-}
-
-/// The store grants a claim, its reply is lost, and the leader drops the key before it can ask again.
-#[test]
-fn more_worlds_start_a_claimed_run_whose_key_was_dropped() {
-    let seed = 198_167_313_838;
-    let sweep = crate::Sweep::run(seed..seed + 1, |seed, _| simulate(seed, false));
-    sweep.assert_no_violation("sets");
-    sweep.assert_reached(SLOW_CLAIM);
 }
 
 #[test]
@@ -119,6 +102,10 @@ struct World {
 }
 
 fn simulate(seed: u64, traces: bool) -> Report {
+    simulate_with(seed, traces, World::interfere_at_random)
+}
+
+fn simulate_with(seed: u64, traces: bool, events: impl AsyncFnOnce(&mut World)) -> Report {
     let mut rng = Rng::new(seed);
     let setup = Setup {
         wakes: rng.pick(&[Wakes::Polling, Wakes::Broadcast, Wakes::Queues]),
@@ -129,7 +116,7 @@ fn simulate(seed: u64, traces: bool) -> Report {
     };
 
     SimulatedSite::run(setup, Rng::new(rng.next()), traces, async |site| {
-        if timeout(ms(3_600_000), World::new(site, rng).run()).await.is_err() {
+        if timeout(ms(3_600_000), World::new(site, rng).run(events)).await.is_err() {
             site.state().violate("progress: a stop waits for ever".into());
         }
     })
@@ -169,7 +156,7 @@ impl World {
         Self { service, rng, operator: builder.build().unwrap(), replicas: Vec::new(), has_one_label }
     }
 
-    async fn run(mut self) {
+    async fn interfere_at_random(&mut self) {
         for host in 0..self.rng.pick(&[2, 3]) {
             let replica = self.start(host);
             self.replicas.push(replica);
@@ -186,7 +173,12 @@ impl World {
             let event = self.rng.pick(&events);
             self.interfere(event).await;
         }
+    }
 
+    async fn run(mut self, events: impl AsyncFnOnce(&mut Self)) {
+        events(&mut self).await;
+
+        let has_faults = self.service.evidence.lock().unwrap().has_faults;
         self.replicas.iter().for_each(|replica| replica.set_loader(Loader::Fresh));
         sleep(ms(200_000)).await;
         if has_faults && self.has_one_label {
