@@ -71,7 +71,6 @@ impl Observer {
 
 /// The last successful scan of a store, and what has happened since the first.
 #[derive(Clone, Debug)]
-#[non_exhaustive]
 pub struct Overview {
     /// The last snapshot. `None` if the store has never responded.
     pub fleet: Option<Fleet>,

@@ -11,7 +11,7 @@ use std::{
     sync::atomic::{AtomicU32, Ordering},
 };
 
-use serde::Serialize;
+use serde_json::{Value, json};
 use simba::FencingToken;
 use simba_tck::{
     Judged,
@@ -86,18 +86,8 @@ impl FencedResource for Adapter {
     }
 }
 
-#[derive(Serialize)]
-struct RuleJson<'a> {
-    rule: &'a str,
-    kept: bool,
-    why: Option<&'a str>,
-}
-
-impl<'a> From<&'a Judged> for RuleJson<'a> {
-    fn from(judged: &'a Judged) -> Self {
-        let why = judged.verdict.as_ref().err().map(String::as_str);
-        Self { rule: judged.name, kept: why.is_none(), why }
-    }
+fn rule_json(Judged { name, verdict, .. }: &Judged) -> Value {
+    json!({ "rule": name, "kept": verdict.is_ok(), "why": verdict.as_ref().err() })
 }
 
 pub(crate) fn fence_test(args: &FenceTestArgs, format: Format) -> Result<ExitCode, Exit> {
@@ -127,9 +117,9 @@ pub(crate) fn fence_test(args: &FenceTestArgs, format: Format) -> Result<ExitCod
     let kept = match format {
         Format::Json => {
             let judged: Vec<Judged> = judged.collect();
-            let rules: Vec<_> = judged.iter().map(RuleJson::from).collect();
+            let rules: Vec<_> = judged.iter().map(rule_json).collect();
             let kept = judged.iter().all(|rule| rule.verdict.is_ok());
-            output::json(&serde_json::json!({ "v": 1, "kept": kept, "rules": rules }));
+            output::json(&json!({ "v": 1, "kept": kept, "rules": rules }));
             kept
         }
         // Print each result at once, because the whole test starts the adapter thousands of times.

@@ -3,7 +3,7 @@
 use std::process::ExitCode;
 
 use simba::group::GroupRecord;
-use simba_axum::view::Group;
+use simba_axum::view::group_json;
 
 use super::leases::{owner, read};
 use crate::{
@@ -21,7 +21,7 @@ pub(crate) fn groups(settings: &Settings, args: &GroupsArgs, format: Format) -> 
 
     match (format, &args.group) {
         (Format::Json, _) => {
-            let groups: Vec<_> = all.iter().map(Group::from).collect();
+            let groups: Vec<_> = all.iter().map(group_json).collect();
             output::json(&serde_json::json!({ "v": 1, "groups": groups }));
         }
         (Format::Text, None) => {

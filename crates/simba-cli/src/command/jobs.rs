@@ -10,7 +10,7 @@ use simba::{
 };
 use simba_axum::{
     overview::{Fails, JobState},
-    view::{Job, PLACES, last_run, result_in_words},
+    view::{PLACES, job_json, last_run, result_in_words},
 };
 
 use super::{
@@ -71,7 +71,7 @@ fn problems_of(job: &ScheduleRecord, counts_owed: bool, now: PlannedInstant) -> 
 fn list(jobs: &[ScheduleRecord], drained: &BTreeMap<&str, String>, now: PlannedInstant, format: Format) {
     match format {
         Format::Json => {
-            let jobs: Vec<_> = jobs.iter().map(|job| Job::new(job, now)).collect();
+            let jobs: Vec<_> = jobs.iter().map(|job| job_json(job, now)).collect();
             output::json(&serde_json::json!({ "v": 1, "jobs": jobs, "drained_until": drained }));
         }
         Format::Text => {

@@ -3,7 +3,7 @@
 use std::process::ExitCode;
 
 use simba::presence::drained;
-use simba_axum::view::{Node, Session, sessions, version_number};
+use simba_axum::view::{Session, drained_until, node_json, sessions, version_number};
 
 use super::leases::{inspect, owner};
 use crate::{
@@ -18,14 +18,14 @@ pub(crate) fn nodes(settings: &Settings, format: Format) -> Result<ExitCode, Exi
         let leases = inspector.leases_and_keys("").await?;
         Ok((sessions(&leases), drained(&inspector, &leases).await?))
     })?;
-    let nodes: Vec<Node> = sessions.iter().map(|session| Node::new(session, &drained)).collect();
 
     match format {
         Format::Json => {
+            let nodes: Vec<_> = sessions.iter().map(|session| node_json(session, &drained)).collect();
             output::json(&serde_json::json!({ "v": 1, "nodes": nodes }));
         }
         Format::Text => {
-            let row = |(Session { held, leases, .. }, node): (&Session, Node)| {
+            let row = |session @ Session { held, leases }: &Session| {
                 [
                     owner(held),
                     held.owner.host.to_string(),
@@ -34,12 +34,13 @@ pub(crate) fn nodes(settings: &Settings, format: Format) -> Result<ExitCode, Exi
                     show(held.remaining),
                     version_number(&held.owner.version).to_owned(),
                     held.session.to_string(),
-                    node.drained_until.map_or_else(String::new, |until| format!("drained until {until}")),
+                    drained_until(session, &drained)
+                        .map_or_else(String::new, |until| format!("drained until {until}")),
                 ]
             };
             output::table(
                 ["NODE", "HOST", "LEASES", "RENEWED", "LEFT", "VERSION", "SESSION", ""],
-                sessions.iter().zip(nodes).map(row),
+                sessions.iter().map(row),
                 &[2],
             );
         }
