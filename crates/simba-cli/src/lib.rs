@@ -120,11 +120,10 @@ fn wants_json_log() -> bool {
 fn dispatch(cli: Cli) -> Result<ExitCode, Exit> {
     let Cli { global, command } = cli;
     let format = global.format();
-    let no_input = global.no_input;
     let settings = || Settings::load(&global);
     let trigger = |args: TriggerArgs| match &args.jobs.name {
-        Some(name) => command::trigger::trigger(&settings()?, name, &args, no_input, format),
-        None => command::prefix::repair(&settings()?, &args, no_input, format),
+        Some(name) => command::trigger::trigger(&settings()?, name, &args, format),
+        None => command::prefix::repair(&settings()?, &args, format),
     };
 
     match command {
@@ -152,15 +151,15 @@ fn dispatch(cli: Cli) -> Result<ExitCode, Exit> {
         Command::Trigger(args) => trigger(args),
         Command::Repair(args) => trigger(args.into()),
         Command::History(args) => command::history::history(&settings()?, &args, format),
-        Command::MarkDone(args) => command::mark_done::mark_done(&settings()?, &args, no_input, format),
+        Command::MarkDone(args) => command::mark_done::mark_done(&settings()?, &args, format),
         Command::Cancel(args) => command::manage::cancel(&settings()?, &args, format),
         Command::Pause(args) => match &args.jobs.name {
             Some(name) => command::manage::pause(&settings()?, name, &args, format),
-            None => command::prefix::pause(&settings()?, &args, no_input, format),
+            None => command::prefix::pause(&settings()?, &args, format),
         },
         Command::Resume(args) => match &args.jobs.name {
             Some(name) => command::manage::resume(&settings()?, name, format),
-            None => command::prefix::resume(&settings()?, &args, no_input, format),
+            None => command::prefix::resume(&settings()?, &args, format),
         },
         Command::Retire(args) => command::manage::retire(&settings()?, &args, format),
         Command::Health(args) => command::health::health(&Settings::load_offline(&global)?, &args, format),
@@ -183,12 +182,12 @@ fn dispatch(cli: Cli) -> Result<ExitCode, Exit> {
         Command::Drain(args) => command::handover::drain(settings(), &args, format),
         Command::ForceRelease(mut args) => {
             args.key.apply(&mut args.name)?;
-            command::force_release::force_release(&settings()?, &args, no_input, format)
+            command::force_release::force_release(&settings()?, &args, format)
         }
-        Command::Tokens(what) => command::tokens::tokens(&settings()?, &what, no_input, format),
-        Command::Evict(args) => command::evict::evict(&settings()?, &args, no_input, format),
+        Command::Tokens(what) => command::tokens::tokens(&settings()?, &what, format),
+        Command::Evict(args) => command::evict::evict(&settings()?, &args, format),
         Command::Watch(args) => command::watch::watch(&settings()?, &args, format),
-        Command::Schema(what) => command::schema::schema(&settings()?, &what, no_input, format),
+        Command::Schema(what) => command::schema::schema(&settings()?, &what, format),
         Command::Config(ConfigCommand::Show) => {
             command::config::show(&Settings::load_for_report(&global)?, format)
         }

@@ -5,6 +5,7 @@ use std::io::{self, IsTerminal, Write};
 use crate::{
     exit::{Exit, NO, USAGE},
     output::log,
+    settings::Settings,
 };
 
 const CANNOT_ASK: &str =
@@ -14,16 +15,24 @@ const CANNOT_ASK: &str =
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Confirm {
     /// The user said `--yes`.
-    pub(crate) yes: bool,
+    pub(super) yes: bool,
     /// The user said `--no-input`.
-    pub(crate) no_input: bool,
+    no_input: bool,
 }
 
 impl Confirm {
+    pub(super) const fn new(settings: &Settings, yes: bool) -> Self {
+        Self { yes, no_input: settings.no_input }
+    }
+
     /// Fails if the user forbids questions and has not agreed. Scripts get this error whatever the store
     /// holds.
-    pub(super) fn required(yes: bool, no_input: bool) -> Result<Self, Exit> {
-        if no_input && !yes { Err(Exit::new(USAGE, CANNOT_ASK)) } else { Ok(Self { yes, no_input }) }
+    pub(super) fn required(settings: &Settings, yes: bool) -> Result<Self, Exit> {
+        if settings.no_input && !yes {
+            Err(Exit::new(USAGE, CANNOT_ASK))
+        } else {
+            Ok(Self::new(settings, yes))
+        }
     }
 
     /// Fails unless the user agrees.

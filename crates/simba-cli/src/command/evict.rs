@@ -12,14 +12,9 @@ use crate::{
     store,
 };
 
-pub(crate) fn evict(
-    settings: &Settings,
-    args: &EvictArgs,
-    no_input: bool,
-    format: Format,
-) -> Result<ExitCode, Exit> {
+pub(crate) fn evict(settings: &Settings, args: &EvictArgs, format: Format) -> Result<ExitCode, Exit> {
     let session = args.session;
-    let confirm = Confirm::required(args.yes, no_input)?;
+    let confirm = Confirm::required(settings, args.yes)?;
     let inspector = store::inspector(settings)?;
 
     let ended = block_on(async {

@@ -32,12 +32,7 @@ use crate::{
 /// A job as the user has seen it, and the runs that it owes.
 type Owing = (ScheduleRecord, Vec<OwedTime>);
 
-pub(crate) fn repair(
-    settings: &Settings,
-    args: &TriggerArgs,
-    no_input: bool,
-    format: Format,
-) -> Result<ExitCode, Exit> {
+pub(crate) fn repair(settings: &Settings, args: &TriggerArgs, format: Format) -> Result<ExitCode, Exit> {
     block_on(async {
         let (_, mut jobs) = find_jobs(settings, &args.jobs).await?;
         jobs.retain(|job| !skip_if_paused(job));
@@ -61,7 +56,7 @@ pub(crate) fn repair(
         }
 
         show(&owing, format);
-        Confirm { yes: args.yes, no_input }.ask(&format!("Repair {}?", count_jobs(owing.len())))?;
+        Confirm::new(settings, args.yes).ask(&format!("Repair {}?", count_jobs(owing.len())))?;
 
         client::with(settings, async |client| {
             let relay = broadcast::Sender::new(4);
