@@ -22,7 +22,6 @@
 mod args;
 mod command;
 mod crontab;
-#[cfg(feature = "sqlite")]
 mod demo;
 mod duration;
 mod exit;
@@ -41,7 +40,6 @@ mod settings;
 mod store;
 mod systemd;
 
-#[cfg(feature = "sqlite")]
 pub use demo::history;
 
 use std::{env::args_os, process::ExitCode};
@@ -198,14 +196,7 @@ fn dispatch(cli: Cli) -> Result<ExitCode, Exit> {
         Command::Serve(args) => command::serve::serve(&settings()?, &args),
         Command::Completions { shell } => Ok(command::manual::completions(shell)),
         Command::Man { verb } => command::manual::man(&verb),
-        #[cfg(feature = "sqlite")]
         Command::Demo(args) => demo::demo(&args, format),
-        #[cfg(feature = "sqlite")]
         Command::Node(args) => demo::node::node(&settings()?, args),
-        #[cfg(not(feature = "sqlite"))]
-        Command::Demo(_) | Command::Node(_) => Err(Exit::new(
-            USAGE,
-            "cannot run the demo: this build has no SQLite; rebuild it with --features sqlite",
-        )),
     }
 }

@@ -96,10 +96,7 @@ pub(crate) fn inspector(settings: &Settings) -> Result<Inspector, Exit> {
 
 /// The file that is the store, if this is the URL of one.
 pub(crate) fn file_at(url: &str) -> Option<PathBuf> {
-    cfg_select! {
-        feature = "sqlite" => simba::sqlite::SqliteConfig::from_url(url).ok().map(|config| config.path().to_owned()),
-        _ => Some(url).and(None),
-    }
+    simba::sqlite::SqliteConfig::from_url(url).ok().map(|config| config.path().to_owned())
 }
 
 /// Whether none of the URL's host names resolves. Waiting does not help then.
