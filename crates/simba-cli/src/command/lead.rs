@@ -50,9 +50,13 @@ async fn stand_by(keeper: &Keeper, args: &LeadArgs, signals: &mut Signals) -> Re
     ready("standing by");
     let mut failure_streak = CommandFailures::new(keeper.client.timing().renew());
     loop {
-        let (term, done) = match keeper.next_work(signals, &election, &mut queue).await? {
-            ControlFlow::Continue(work) => work,
-            ControlFlow::Break(code) => return Ok(code),
+        let (term, done) = tokio::select! {
+            biased;
+            next = keeper::next_work(signals, &election, &mut queue) => match next? {
+                ControlFlow::Continue(work) => work,
+                ControlFlow::Break(code) => return Ok(code),
+            },
+            exit = keeper.locked_out() => return Err(exit),
         };
         let end = run_term(keeper, args, signals, &term, &mut failure_streak).await;
         let ended = match &end {

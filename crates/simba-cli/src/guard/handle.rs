@@ -81,13 +81,9 @@ pub(crate) struct KillTiming {
 /// The guards of this process. A group member has one for each partition.
 static GUARDS: Mutex<BTreeSet<u32>> = Mutex::new(BTreeSet::new());
 
-fn guards() -> parking_lot::MutexGuard<'static, BTreeSet<u32>> {
-    GUARDS.lock()
-}
-
 /// Whether this process runs a command.
 pub(crate) fn has_guards() -> bool {
-    !guards().is_empty()
+    !GUARDS.lock().is_empty()
 }
 
 /// The least time between two searches for orphans. Each lists all guards, and each guard's exit prompts one.
@@ -99,7 +95,7 @@ pub(crate) async fn reap_orphans() {
     // Without the signal, ended orphans only fill the table of processes.
     let Ok(mut ended) = signal(SignalKind::child()) else { return };
     loop {
-        take_statuses(&guards());
+        take_statuses(&GUARDS.lock());
         tokio::time::sleep(REAP_INTERVAL).await;
         ended.recv().await;
     }
@@ -111,14 +107,14 @@ struct Listed(u32);
 
 impl Listed {
     fn new(pid: u32) -> Self {
-        guards().insert(pid);
+        GUARDS.lock().insert(pid);
         Self(pid)
     }
 }
 
 impl Drop for Listed {
     fn drop(&mut self) {
-        guards().remove(&self.0);
+        GUARDS.lock().remove(&self.0);
     }
 }
 
@@ -216,40 +212,10 @@ impl GuardHandle {
         self.reports.recv().await
     }
 
-    /// Sends a later deadline.
-    pub(crate) fn deadline(&self, at: u64) {
-        self.order(Order::Deadline(at));
-    }
-
-    /// Passes a signal to the command.
-    pub(crate) fn signal(&self, signal: Signal) {
-        self.order(Order::Signal(signal.as_raw()));
-    }
-
-    /// Kills at `at` what is left of the command.
-    pub(crate) fn end_by(&self, at: u64) {
-        self.order(Order::EndBy(at));
-    }
-
-    /// Stops the command within its grace period.
-    pub(crate) fn cancel(&self) {
-        self.order(Order::Cancel);
-    }
-
-    /// Reports that no process has the command's output open any more.
-    pub(crate) fn output_closed(&self) {
-        self.order(Order::OutputClosed);
-    }
-
-    /// Reports the loss of the lease: the guard kills the command now, or signals it with `notify`.
-    pub(crate) fn lost(&self) {
-        self.order(Order::Lost);
-    }
-
     /// Sends an order without waiting for the guard to read. Otherwise the keeper would stand still with a
     /// frozen guard, and nobody would end the command. A guard that misses a deadline acts too early, never
     /// too late.
-    fn order(&self, order: Order) {
+    pub(crate) fn order(&self, order: Order) {
         // If the guard is gone, `next` reports it.
         send(&self.control, &order.frame(), SendFlags::DONTWAIT).ok();
     }
@@ -281,7 +247,7 @@ impl Drop for GuardHandle {
         drop(self.process.kill());
         drop(self.process.wait());
         drop(listed);
-        let others = guards().clone();
+        let others = GUARDS.lock().clone();
         kill_abandoned(others, || *self.main.wait());
     }
 }

@@ -2,14 +2,17 @@
 
 use std::{ops::ControlFlow, pin::pin, time::Duration};
 
-use simba::schedule::{StopReason, Tick};
-use tokio::time::{sleep, timeout};
+use simba::schedule::Tick;
+use tokio::time::timeout;
 
 use super::Job;
 use crate::{
     duration::show,
     exit::Exit,
-    keeper::{Capture, Finished, Keeper, Outcome, Postponement, Refused, Stop, Variables, next_turn},
+    keeper::{
+        Capture, Finished, Keeper, Outcome, Postponement, Refused, Variables, next_turn, report_progress,
+        supervise,
+    },
     process::{clock::boot_nanos, signals::Signals},
 };
 
@@ -40,12 +43,13 @@ impl Attempt<'_> {
 
         let finished = loop {
             let result = {
-                let command = keeper.run_captured(
+                let command = supervise(
+                    keeper,
                     tick.term(),
                     variables(tick),
                     capture,
                     signals,
-                    stop(tick),
+                    tick.stopped(),
                     &mut on_wait,
                 );
                 let mut command = pin!(command);
@@ -103,20 +107,14 @@ impl Attempt<'_> {
         };
 
         // A command that has not started has not stalled.
-        let report_progress = async {
-            while let Some(limit) = self.job.options.progress_timeout {
-                term.progress();
-                sleep(limit / 4).await;
-            }
-            std::future::pending().await
-        };
+        let progress = report_progress(term, self.job.options.progress_timeout);
 
         tokio::select! {
             biased;
             signal = signals.ended() => ControlFlow::Break(Outcome::NotStarted(Exit::by_signal(signal).code)),
             _ = term.revoked() => ControlFlow::Break(refused.outcome),
             _ = self.tick.stopped() => ControlFlow::Break(refused.outcome),
-            () = report_progress => ControlFlow::Continue(()),
+            never = progress => match never {},
             () = turn => ControlFlow::Continue(()),
         }
     }
@@ -132,8 +130,4 @@ fn variables(tick: &Tick) -> Variables {
         variables.extend([("SIMBA_LOCK_TOKEN", Some(lock.token().to_string())), ("SIMBA_SLOT", slot)]);
     }
     variables
-}
-
-async fn stop(tick: &Tick) -> Stop {
-    if tick.stopped().await == StopReason::LockLost { Stop::LockLost } else { Stop::Cancelled }
 }
