@@ -6,7 +6,7 @@ mod terms;
 
 use std::{collections::VecDeque, sync::Arc};
 
-use parking_lot::{Mutex, MutexGuard};
+use parking_lot::Mutex;
 use simba::clock::{BootClock, Clock, wall_time};
 use tokio::sync::watch;
 
@@ -51,14 +51,10 @@ impl Default for Journal {
 }
 
 impl Journal {
-    fn entries(&self) -> MutexGuard<'_, Entries> {
-        self.entries.lock()
-    }
-
     pub(crate) fn add(&self, note: Note) {
         let time = wall_time(&BootClock);
         let next = {
-            let mut entries = self.entries();
+            let mut entries = self.entries.lock();
             let id = self.id(entries.next);
             entries.terms.record(&note, time.as_millis());
             let entry = Arc::new(Entry { v: 1, id, time: view::instant(time), at: BootClock.now(), note });
@@ -84,12 +80,12 @@ impl Journal {
 
     /// Reads the merged events that the views show.
     pub(crate) fn digest<T>(&self, read: impl FnOnce(&Digest) -> T) -> T {
-        read(&self.entries().digest)
+        read(&self.entries.lock().digest)
     }
 
     /// Reads or updates the timelines.
     pub(crate) fn terms<T>(&self, with: impl FnOnce(&mut Terms) -> T) -> T {
-        with(&mut self.entries().terms)
+        with(&mut self.entries.lock().terms)
     }
 
     /// The number of the event after the one with this id. An id of another process says nothing about the
@@ -103,12 +99,12 @@ impl Journal {
 
     /// The number that the next event gets.
     pub(crate) fn end(&self) -> u64 {
-        self.entries().next
+        self.entries.lock().next
     }
 
     /// The events from this number on, and how many of them are lost.
     pub(crate) fn since(&self, number: u64) -> (u64, Vec<Arc<Entry>>) {
-        let entries = self.entries();
+        let entries = self.entries.lock();
         let first = entries.next - entries.kept.len() as u64;
         let skipped = usize::try_from(number.saturating_sub(first)).unwrap_or(usize::MAX);
         (first.saturating_sub(number), entries.kept.iter().skip(skipped).cloned().collect())

@@ -46,15 +46,13 @@ use crate::{
 #[derive(Clone, Debug)]
 pub struct Observer {
     store: Arc<Store>,
-    journal: Arc<Journal>,
 }
 
 impl Observer {
     /// Creates an observer that has not scanned the store yet.
     #[must_use]
     pub fn new(inspector: &Inspector) -> Self {
-        let journal = Arc::new(Journal::default());
-        Self { store: Store::new(inspector.clone(), Arc::clone(&journal), None), journal }
+        Self { store: Store::new(inspector.clone(), None) }
     }
 
     /// Scans the store, waits at most `max_wait`, and returns the latest known state. A stale result has a
@@ -65,7 +63,7 @@ impl Observer {
     /// # Panics
     /// Panics outside a tokio runtime.
     pub async fn look(&self, max_wait: Duration) -> Overview {
-        Overview::new(&self.store.seen(max_wait).await, &self.journal)
+        Overview::new(&self.store.seen(max_wait).await, &self.store.journal)
     }
 }
 

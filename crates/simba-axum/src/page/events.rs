@@ -32,7 +32,7 @@ impl Page<'_> {
                 html.element("<strong>", lease, "</strong> ");
             }
             if let Some(node) = node {
-                self.nodes().label(html, node);
+                self.label(html, node);
                 html.raw(" ");
             }
             html.text(text);

@@ -3,7 +3,10 @@
 use simba::group::GroupRecord;
 
 use super::{Html, layout::Page, nodes::time_left};
-use crate::overview::{Fleet, NodeState, show};
+use crate::{
+    overview::{Fleet, NodeState, show},
+    view::count,
+};
 
 /// The most partitions in a grid.
 const MAX_CELLS: u32 = 1_000;
@@ -24,7 +27,7 @@ impl Page<'_> {
     fn node(&self, html: &mut Html, fleet: &Fleet, node: &NodeState) {
         let label = &node.label;
         html.raw("<li").attribute("id", format_args!("node-{label}")).raw("><div>");
-        self.nodes().label(html, label);
+        self.label(html, label);
         if let Some(left) = node.drained_for {
             html.element("<b class='badge paused'>drained for ", show(left), "</b>");
         }
@@ -60,7 +63,7 @@ impl Page<'_> {
             let owner = group.owners.get(&index).map(|held| held.owner.node.as_str());
             let (class, letters) = match owner {
                 Some(owner) => {
-                    let (colour, letters) = self.nodes().class_and_letters(owner);
+                    let (colour, letters) = self.class_and_letters(owner);
                     (format!("c{colour}"), letters)
                 }
                 None => ("free".to_owned(), "\u{2013}".to_owned()),
@@ -78,13 +81,9 @@ impl Page<'_> {
         html.raw("<p class='legend'>");
         for member in &group.members {
             let owned = group.owners.values().filter(|held| held.owner.node.as_str() == member).count();
-            self.nodes().label(html.raw("<span>"), member);
+            self.label(html.raw("<span>"), member);
             html.element(" <small>", owned, "</small></span> ");
         }
         html.raw("</p></div>");
     }
-}
-
-fn count(number: usize, one: &str, many: &str) -> String {
-    format!("{number} {}", if number == 1 { one } else { many })
 }

@@ -65,7 +65,7 @@ impl Page<'_> {
             strip(html.cell("runs"), job);
             last_run(html.cell("last"), job);
             next_run(html.cell("next"), job);
-            self.nodes().owner(html.cell("owner"), job.leader.as_ref());
+            self.process(html.cell("owner"), job.leader.as_ref());
             if self.has_actions {
                 html.cell("buttons");
                 if let Some(time) = &job.owed_summary.first {
@@ -143,7 +143,7 @@ impl Page<'_> {
             };
         }
         next_run(html.fact("Next run"), job);
-        self.nodes().owner(html.fact("Leader"), job.leader.as_ref());
+        self.process(html.fact("Leader"), job.leader.as_ref());
         if let Some(address) = fleet.address(&job.name) {
             html.element("<small class='address'>", address, "</small>");
         }
@@ -217,7 +217,7 @@ impl Page<'_> {
                 late.map(|ms| Roughly(std::time::Duration::from_millis(ms)).to_string()).unwrap_or_default(),
             );
             html.cell("lasted").text(duration(run)).cell("owner");
-            run.node.iter().for_each(|node| self.nodes().label(html, node.as_str()));
+            run.node.iter().for_each(|node| self.label(html, node.as_str()));
             html.cell("token").text(run.token);
 
             let repeats_code =

@@ -12,7 +12,7 @@ mod owed;
 mod selection;
 mod timeline;
 
-use std::{fmt::Write, time::Duration};
+use std::time::Duration;
 
 use axum::{
     Extension,
@@ -44,7 +44,7 @@ pub(crate) async fn page(
     operator: Option<Extension<Operator>>,
 ) -> Response {
     let query = uri.query().unwrap_or_default();
-    let overview = Overview::new(&app.store.seen(STORE_TIMEOUT).await, &app.journal);
+    let overview = Overview::new(&app.store.seen(STORE_TIMEOUT).await, &app.store.journal);
 
     let wanted = query
         .split('&')
@@ -114,9 +114,5 @@ fn filled(template: &str, parts: &[(&str, &str)]) -> String {
 fn nonce() -> Option<String> {
     let mut bytes = [0; 16];
     getrandom::fill(&mut bytes).ok()?;
-    Some(bytes.iter().fold(String::new(), |mut text, byte| {
-        // Writing to a `String` cannot fail.
-        write!(text, "{byte:02x}").ok();
-        text
-    }))
+    Some(format!("{:032x}", u128::from_be_bytes(bytes)))
 }

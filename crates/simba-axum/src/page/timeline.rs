@@ -59,7 +59,7 @@ impl Page<'_> {
             let node = self.node_of(span);
             let from = axis.percent(span.start);
             let to = span.end.as_ref().map_or(100.0, |end| axis.percent(end.at));
-            let (colour, letters) = self.nodes().class_and_letters(node);
+            let (colour, letters) = self.class_and_letters(node);
 
             html.raw("<svg").attribute("class", format_args!("c{colour}"));
             html.attribute("x", format_args!("{:.1}%", from.min(99.4)));
@@ -94,7 +94,7 @@ impl Page<'_> {
             "<section id='terms'><h2>Terms <small>as observed by this server</small></h2><div class='lanes'>",
         );
         for node in spans.iter().map(|span| self.node_of(span)).collect::<BTreeSet<_>>() {
-            self.nodes().label(html, node);
+            self.label(html, node);
             self.band(html, axis, spans.iter().filter(|span| self.node_of(span) == node));
         }
         html.element("<p class='axis'><small>", axis.length(), " ago</small><small>now</small></p></div>");
@@ -102,7 +102,7 @@ impl Page<'_> {
         html.table("terms", &["Node", "Started", "Duration", "Token", "Why it ended"]);
         for span in spans.iter().rev() {
             html.row(format_args!("term-{}", span.token));
-            self.nodes().label(html, self.node_of(span));
+            self.label(html, self.node_of(span));
             html.cell("began").element("", axis.ago(span.start), " ago");
             let end = span.end.as_ref().map_or(axis.now, |end| end.at);
             html.cell("lasted").text(show(Duration::from_millis(end.saturating_sub(span.start))));

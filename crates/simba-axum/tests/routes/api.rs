@@ -7,7 +7,7 @@ use axum::{
     body::Body,
     http::{Request, StatusCode},
 };
-use futures_core::Stream;
+use futures_util::Stream;
 use serde_json::Value;
 use simba::{Flow, group::Partition, observing::SessionStatus, schedule::When, testing::Cluster};
 use simba_axum::Access;

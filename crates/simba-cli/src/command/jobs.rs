@@ -10,7 +10,7 @@ use simba::{
 };
 use simba_axum::{
     overview::{Fails, JobState},
-    view::{PLACES, job_json, last_run, result_in_words},
+    view::{PLACES, job_json, last_run},
 };
 
 use super::{
@@ -135,7 +135,7 @@ fn list_owed(jobs: &[ScheduleRecord], now: PlannedInstant, format: Format, is_ch
 }
 
 fn row(job: &ScheduleRecord, now: PlannedInstant) -> [String; 8] {
-    let JobState { status, detail, .. } = JobState::new(job, now);
+    let JobState { status, detail, last, .. } = JobState::new(job, now);
     let none = || "-".to_owned();
     let time = |at| job.when.as_ref().map_or_else(|| output::instant(at), |when| output::local(when, at));
     [
@@ -143,7 +143,7 @@ fn row(job: &ScheduleRecord, now: PlannedInstant) -> [String; 8] {
         status.state.to_string(),
         output::pattern_of(job).unwrap_or_else(|| "unknown".to_owned()),
         last_run(job).map_or_else(none, |last| time(last.scheduled)),
-        result_in_words(job).unwrap_or_else(none),
+        last.map_or_else(none, |last| last.result),
         status.next.map_or_else(none, time),
         job.leader.as_ref().map_or_else(|| "nobody".to_owned(), owner),
         detail,

@@ -16,7 +16,7 @@ use std::{
 
 use serde::Serialize;
 
-pub(crate) use simba_axum::view::{instant, local, pattern, pattern_of};
+pub(crate) use simba_axum::view::{count, instant, local, pattern, pattern_of};
 
 use crate::exit::{Exit, OUTPUT};
 
@@ -80,11 +80,6 @@ pub(crate) fn columns<const N: usize>(rows: impl Iterator<Item = [String; N]>, r
     if !lines.is_empty() {
         line(lines.join("\n"));
     }
-}
-
-/// A number with its noun: `1 lease`, `2 leases`.
-pub(crate) fn count(number: usize, one: &str, many: &str) -> String {
-    format!("{number} {}", if number == 1 { one } else { many })
 }
 
 /// Prints a JSON document in one line. Returns whether anyone still reads.
