@@ -110,8 +110,8 @@ impl From<simba::Error> for Exit {
             | simba::Error::Slots { .. }
             | simba::Error::Schedule(_)
             | simba::Error::NoPlacement
+            | simba::Error::NoSchedule(_)
             | simba::Error::GroupName(_) => Self::new(USAGE, error.to_string()),
-            simba::Error::NoSchedule(_) => Self::new(USAGE, error.to_string()),
             simba::Error::NoKeyedLocks => Self::new(
                 USAGE,
                 "this store does not support keyed locks; remove --key and use a bounded set of names, or use another store",

@@ -44,7 +44,7 @@ pub use demo::history;
 
 use std::{env::args_os, process::ExitCode};
 
-use args::{Cli, Command, ConfigCommand, TriggerArgs, parse};
+use args::{Cli, Command, ConfigCommand, TokensCommand, TriggerArgs, parse};
 use command::result_file;
 use exit::{Exit, USAGE};
 use output::{
@@ -182,7 +182,8 @@ fn dispatch(cli: Cli) -> Result<ExitCode, Exit> {
             args.key.apply(&mut args.name)?;
             command::force_release::force_release(&settings()?, &args, format)
         }
-        Command::Tokens(what) => command::tokens::tokens(&settings()?, &what, format),
+        Command::Tokens(TokensCommand::Raise(args)) => command::tokens::raise(&settings()?, &args, format),
+        Command::Tokens(TokensCommand::Forget(args)) => command::tokens::forget(&settings()?, &args, format),
         Command::Evict(args) => command::evict::evict(&settings()?, &args, format),
         Command::Watch(args) => command::watch::watch(&settings()?, &args, format),
         Command::Schema(what) => command::schema::schema(&settings()?, &what, format),

@@ -1,10 +1,10 @@
 //! The arguments of the web UI.
 
-use std::path::PathBuf;
+use std::{net::SocketAddr, path::PathBuf};
 
 use clap::Args;
 
-use crate::http::address::Address;
+use crate::http::address;
 
 /// Who may use the web UI.
 #[derive(Clone, Debug, Default, Args)]
@@ -26,8 +26,8 @@ pub(crate) struct LoginArgs {
 pub(crate) struct ListenArgs {
     /// Serve health checks, metrics and the web UI at this address, such as 127.0.0.1:7462. A non-loopback
     /// address requires a password.
-    #[arg(long, value_name = "ADDRESS")]
-    pub(crate) listen: Option<Address>,
+    #[arg(long, value_name = "ADDRESS", value_parser = address::parse)]
+    pub(crate) listen: Option<SocketAddr>,
     #[command(flatten)]
     pub(crate) login: LoginArgs,
 }
@@ -35,8 +35,8 @@ pub(crate) struct ListenArgs {
 #[derive(Debug, Args)]
 pub(crate) struct ServeArgs {
     /// Serve the web UI at this address. A non-loopback address requires a password.
-    #[arg(long, value_name = "ADDRESS", default_value = "127.0.0.1:7462", help_heading = "Web UI")]
-    pub(crate) listen: Address,
+    #[arg(long, value_name = "ADDRESS", value_parser = address::parse, default_value = "127.0.0.1:7462", help_heading = "Web UI")]
+    pub(crate) listen: SocketAddr,
     #[command(flatten)]
     pub(crate) login: LoginArgs,
 }

@@ -226,14 +226,6 @@ fn handovers(terms: &BTreeMap<u64, TermSpan>) -> Vec<u64> {
         .collect()
 }
 
-/// The median; `None` if there are no values.
-#[must_use]
-pub fn median(values: &[u64]) -> Option<u64> {
-    let mut sorted = values.to_vec();
-    sorted.sort_unstable();
-    sorted.get(sorted.len() / 2).copied()
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;

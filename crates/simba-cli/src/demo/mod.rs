@@ -7,8 +7,8 @@ mod ledger;
 pub(crate) mod node;
 
 use std::{
-    env, fs,
-    path::{Path, PathBuf},
+    env,
+    path::Path,
     pin::Pin,
     process::{ExitCode, Stdio},
     time::Duration,
@@ -17,6 +17,7 @@ use std::{
 use rustix::process::{Pid, Signal, kill_process};
 use simba::sqlite::SqliteConfig;
 use simba::sqlite::rusqlite::Connection;
+use tempfile::TempDir;
 use tokio::{
     io::{AsyncBufReadExt, BufReader},
     process::{Child, Command},
@@ -41,38 +42,22 @@ pub(crate) fn demo(args: &DemoArgs, format: Format) -> Result<ExitCode, Exit> {
     block_on(async {
         // First, so that a signal never ends the demo with files or processes left behind.
         let stop = Box::pin(stop_signal()?);
-        let directory = Directory::new()?;
-        let mut demo = Demo::new(&directory.0, lease, format, stop)?;
-        let shown = demo.play().await;
-        demo.end().await;
-        shown?;
-        let verdict = judge(&demo.records);
-        Ok(demo.close(&verdict))
-    })
-}
-
-/// A private directory, removed with everything in it.
-struct Directory(PathBuf);
-
-impl Directory {
-    fn new() -> Result<Self, Exit> {
-        let path = env::temp_dir().join(format!("simba-demo-{}-{:x}", std::process::id(), boot_nanos()));
-        fs::create_dir(&path).map_err(|error| {
+        let directory = TempDir::with_prefix("simba-demo-").map_err(|error| {
             Exit::new(
                 INTERNAL,
                 format!("cannot create a directory in {}: {error}", env::temp_dir().display()),
             )
         })?;
-        Ok(Self(path))
-    }
-}
+        let mut demo = Demo::new(directory.path(), lease, format, stop)?;
+        let shown = demo.play().await;
+        demo.end().await;
+        let code = shown.map(|()| demo.close(&judge(&demo.records)));
 
-impl Drop for Directory {
-    fn drop(&mut self) {
-        if let Err(error) = fs::remove_dir_all(&self.0) {
-            log::warn(format!("cannot remove {}: {error}", self.0.display()));
+        if let Err(error) = directory.close() {
+            log::warn(format!("cannot remove the demo's directory: {error}"));
         }
-    }
+        code
+    })
 }
 
 struct NodeProcess {

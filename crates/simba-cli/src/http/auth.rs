@@ -1,6 +1,9 @@
 //! Authentication for the web UI and the JSON endpoints.
 
-use std::{net::IpAddr, path::Path};
+use std::{
+    net::{IpAddr, SocketAddr},
+    path::Path,
+};
 
 use axum::{
     extract::Request,
@@ -13,12 +16,12 @@ use simba_axum::Access;
 use crate::{
     args::LoginArgs,
     exit::{DENIED, Exit, USAGE},
-    http::address::Address,
+    http::address::is_of_this_host,
     settings::{PAGE_PASSWORD, Settings, read_text},
 };
 
 /// Chooses who may read at this address. Every address except loopback needs a password.
-pub(super) fn access(address: Address, args: &LoginArgs, settings: &Settings) -> Result<Access, Exit> {
+pub(super) fn access(address: SocketAddr, args: &LoginArgs, settings: &Settings) -> Result<Access, Exit> {
     let password = match &args.password_file {
         Some(path) => Some((read(path)?, format!("the first line of {}", path.display()))),
         // A Kubernetes secret that was made from a file ends in a newline.
@@ -32,13 +35,13 @@ pub(super) fn access(address: Address, args: &LoginArgs, settings: &Settings) ->
             USAGE,
             format!("--allow-actions requires a password; add --password-file FILE, or set {PAGE_PASSWORD}"),
         )),
-        None if address.is_of_this_host() => Ok(Access::layer(from_fn(only_local_host))),
+        None if is_of_this_host(address) => Ok(Access::layer(from_fn(only_local_host))),
         None => Err(Exit::new(
             USAGE,
             format!(
                 "listening on {address} requires a password, because the web UI would expose lease names, hosts and errors to other \
                  hosts; add --password-file FILE, set {PAGE_PASSWORD}, or listen on 127.0.0.1:{}",
-                address.0.port()
+                address.port()
             ),
         )),
     }

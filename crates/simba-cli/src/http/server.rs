@@ -29,7 +29,6 @@ use super::auth::access;
 use crate::{
     args::LoginArgs,
     exit::{DENIED, Exit, INTERNAL, USAGE},
-    http::address::Address,
     settings::Settings,
 };
 
@@ -58,10 +57,10 @@ pub(crate) struct Server {
 }
 
 impl Server {
-    pub(crate) fn open(address: Address, login: &LoginArgs, settings: &Settings) -> Result<Self, Exit> {
+    pub(crate) fn open(address: SocketAddr, login: &LoginArgs, settings: &Settings) -> Result<Self, Exit> {
         let access = access(address, login, settings)?;
         let open = || {
-            let listener = TcpListener::bind(address.0)?;
+            let listener = TcpListener::bind(address)?;
             listener.set_nonblocking(true)?;
             Ok((listener.local_addr()?, listener))
         };

@@ -22,7 +22,7 @@ const CHOSEN: usize = 4;
 const KEYS: &str = "q quit   Tab next pane   \u{2191} \u{2193} PgUp PgDn scroll";
 
 /// The selected part, and its scroll position.
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct View {
     /// The part that the keys move.
     chosen: Kind,
@@ -31,12 +31,6 @@ pub(crate) struct View {
     /// How many of its lines were in sight, and how many it had.
     seen: usize,
     all: usize,
-}
-
-impl Default for View {
-    fn default() -> Self {
-        Self { chosen: Kind::Leases, first: 0, seen: 0, all: 0 }
-    }
 }
 
 /// A movement of the view.

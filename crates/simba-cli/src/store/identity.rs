@@ -9,12 +9,6 @@ use simba::{
 
 use crate::output::log;
 
-/// The message about a store that no other process uses. It is not for `--quiet`: two hosts that each read it
-/// use two stores.
-fn birth(place: &str) -> String {
-    format!("created a new store at {place}; no other process uses it yet")
-}
-
 /// Reports a store that this client was the first to use. The event may come too late for a command that ends
 /// at once.
 pub(crate) fn report_birth(client: &Simba) {
@@ -35,7 +29,7 @@ pub(crate) fn report(found: &Identity) {
 
 fn report_new(found: &Identity) {
     if let IdentityState::Born(_) = found.state {
-        log::notice(birth(&found.place));
+        log::notice(format!("created a new store at {}; no other process uses it yet", found.place));
     }
 }
 

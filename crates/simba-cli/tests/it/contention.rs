@@ -10,7 +10,7 @@ use std::{
 };
 
 use rustix::process::Signal;
-use simba_cli::history::{Record, What, judge, median};
+use simba_cli::history::{Record, What, judge};
 
 use crate::sandbox::{CliSandbox, now_ns, send, until};
 
@@ -153,7 +153,9 @@ fn contend(seconds: u64) {
     nodes.into_iter().for_each(finish);
 
     let verdict = judge(&of_valid_terms(&records));
-    let handover = median(&verdict.handover_ms);
+    let mut handovers = verdict.handover_ms.clone();
+    handovers.sort_unstable();
+    let handover = handovers.get(handovers.len() / 2);
     println!(
         "{} terms, {frozen} freezes, {killed} kills, {stopped} clean stops; handover median {handover:?} ms of {}",
         verdict.terms,

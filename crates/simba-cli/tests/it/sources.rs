@@ -187,7 +187,7 @@ fn a_process_is_recognised_by_the_cluster_and_namespace_that_it_had_at_its_start
         ("own", "k8s:", false),
         ("own", "k8s:production", true),
         ("other-cluster", "k8s:", false),
-        // Without a kubeconfig only the URLs can be compared, as with an older version.
+        // Without a kubeconfig only the URLs can be compared.
         ("missing", "k8s:", true),
         ("missing", "k8s:staging", false),
     ] {

@@ -53,7 +53,7 @@ impl Attempt {
     }
 }
 
-/// Two files. Older versions know only the first, which says when the outage began.
+/// Two files. 0.1.10 knows only the first, which says when the outage began.
 pub(super) struct Marker {
     name: String,
 }
@@ -87,7 +87,7 @@ impl Marker {
     fn write(&self, outage: &Outage) {
         let written = self.path().and_then(|path| {
             fs::write(path.with_extension("json"), serde_json::to_vec(outage)?)?;
-            // An older version takes the second number for the time of an alert that every route has.
+            // 0.1.10 takes the second number for the time of an alert that every route has.
             fs::write(path, format!("{} 0", outage.began_ms))
         });
 

@@ -60,7 +60,7 @@ fn a_wait_has_its_limit() {
         assert_eq!((busy.code, &*busy.err), (Some(0), ""), "{options:?}");
     }
 
-    // One that waits ends at once when it is told to, and leaves nothing behind.
+    // A waiting run exits immediately after a signal, and leaves nothing behind.
     let waiting = sandbox.spawn(&["run", "job", "--wait", "--", "true"]);
     let mut waiting = waiting;
     until("it hears signals", || waiting.catches(Signal::TERM).then_some(()));
