@@ -89,7 +89,7 @@ mod on_postgres {
         let owner = server.url("postgres");
         let simba = |url: &str, args: &[&str]| Running::of(sandbox.simba(args).env("SIMBA_URL", url));
         assert_eq!(simba(&owner, &["schema", "apply", "--yes"]).wait().code, Some(0));
-        let grants = simba(&owner.replace("postgres@", "simba@"), &["schema", "grants"]).wait().out;
+        let grants = simba(&owner, &["schema", "grants"]).wait().out;
         assert_eq!(server.sql("postgres", &grants), "");
         let other = simba(&owner, &["run", "g.1", "--", "sleep", "600"]);
         until("its lease", || (simba(&owner, &["who", "g.1"]).wait().code == Some(0)).then_some(()));

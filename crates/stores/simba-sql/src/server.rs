@@ -9,12 +9,11 @@ use simba_backend::{
 
 /// What to do for a node that may not create or upgrade the schema.
 pub(crate) const APPLY_AND_GRANT: &str = "run `simba schema apply` with the URL of a user who may create tables, and \
-    then the statements that `simba schema grants` prints for this URL";
+    then the statements that `simba schema grants` prints for this URL, with this user in place of `simba`";
 
 /// The finding for a user who lacks privileges that nodes need.
 pub(crate) fn lacks_privileges(what: &str) -> Finding {
-    let advice =
-        "as the owner of the tables, run the statements that `simba schema grants` prints for this URL";
+    let advice = "as the owner of the tables, run the statements that `simba schema grants` prints for this URL, with this user in place of `simba`";
     Finding::fail(format!("this user lacks privileges that nodes need: {what}"), advice)
 }
 

@@ -36,7 +36,7 @@ fn install(url: &str) -> String {
     simba(&["schema", "check"]);
     simba(&["run", "account", "--key=ada", "--", "true"]);
     simba(&["run", "migrate", "--once=first", "--", "true"]);
-    sandbox.run(&["--url", &url.replace("postgres@", "simba@"), "schema", "grants"]).out
+    simba(&["schema", "grants"])
 }
 
 #[test]

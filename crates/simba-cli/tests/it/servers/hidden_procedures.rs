@@ -21,7 +21,7 @@ fn a_role_is_enough<B: Brand>(server: &Mysqld<B>, set_default_role: &str) {
     let sql = |sql: &str| assert_eq!(server.sql("leases1", sql), "");
     let mut owner = Console::new(server, 1);
     owner.expect(&["schema", "apply", "--yes", "--connect-timeout=60s"], 0, "");
-    let grants = owner.run(&["schema", "grants"]).out.replace("to `ada`;", "to nodes;");
+    let grants = owner.run(&["schema", "grants"]).out.replace("to simba;", "to nodes;");
     sql(&format!("create role nodes; create user few identified by 'few'; grant nodes to few; {grants}"));
     sql(set_default_role);
 

@@ -251,7 +251,7 @@ fn unsafe_tables_are_reported<B: Brand>(server: &Mysqld<B>) {
     let mut owner = Console::new(server, 1);
     shell(&owner, "simba schema apply --yes");
     sql("create user few identified by 'few'");
-    sql(&owner.run(&["schema", "grants"]).out.replace("to `ada`;", "to few;"));
+    sql(&owner.run(&["schema", "grants"]).out.replace("to simba;", "to few;"));
     let mut user = Console::at(<Mysqld<B> as Server>::url(server.port(), 1, "few:few"));
 
     let drop_key = |table: &str| format!("alter table {table} drop primary key");

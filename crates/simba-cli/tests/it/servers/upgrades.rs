@@ -8,6 +8,10 @@ use super::{CANARY, Console, Server};
 
 const RUN: &[&str] = &["run", "account", "--key", "ada", "--", "true"];
 
+fn grants_for_app(console: &mut Console) -> String {
+    console.run(&["schema", "grants"]).out.replace(" to simba;", " to simba_app;")
+}
+
 /// The user may not create tables, and follows the advice. `sql` runs statements as the administrator. Each
 /// of the `faults` takes something from the user, which its own `schema check` then names.
 fn the_advice_works(url: impl Fn(&str) -> String, sql: impl Fn(&str), faults: &[(&str, &str)]) {
@@ -18,7 +22,7 @@ fn the_advice_works(url: impl Fn(&str) -> String, sql: impl Fn(&str), faults: &[
         assert_eq!(refused.err.matches(advice).count(), 1, "{refused:?}");
     }
 
-    let grants = user.run(&["schema", "grants"]).out;
+    let grants = grants_for_app(&mut user);
     let mut repair = || {
         owner.expect(&["schema", "apply", "--yes", "--connect-timeout=60s"], 0, "");
         sql(&grants);
@@ -63,21 +67,29 @@ fn on_postgres_missing_objects_and_privileges_are_named() {
     user.expect(&["run", "job", "--", "true"], 77, "simba schema grants");
 
     // The owner of the tables need not be able to create roles.
-    let grants = user.run(&["schema", "grants"]).out;
+    let grants = grants_for_app(&mut user);
     sql(&grants);
     sql(&format!("set client_min_messages = error; set role simba_app; {grants}"));
     user.expect(RUN, 0, "");
 }
 
 #[test]
-fn on_postgres_the_grants_quote_the_user() {
+fn on_postgres_the_owners_url_gives_the_grants_for_simba() {
     let server = Postgres::start();
-    Console::at(server.url("postgres") + "?schema=own").expect(&["schema", "apply", "--yes"], 0, "");
+    let url = server.url("postgres") + "?schema=own";
+    let mut owner = Console::at(url.clone());
+    owner.expect(&["schema", "apply", "--yes"], 0, "");
 
-    let mut user =
-        Console::at(server.url("postgres").replace("postgres@", "Shop%27s%22app@") + "?schema=own");
-    assert_eq!(server.sql("postgres", &user.run(&["schema", "grants"]).out), "");
-    user.expect(RUN, 0, "");
+    assert_eq!(server.sql("postgres", &owner.run(&["schema", "grants"]).out), "");
+    Console::at(url.replace("postgres@", "simba@")).expect(RUN, 0, "");
+}
+
+/// Otherwise they could create an account with the owner's name and the placeholder password.
+#[test]
+fn on_mysql_the_grants_do_not_name_the_owner() {
+    let sandbox = crate::sandbox::CliSandbox::new();
+    let grants = sandbox.run(&["schema", "grants", "--url", "mysql://ada@db.example/app"]).out;
+    assert!(grants.contains("create user if not exists simba ") && !grants.contains("ada"), "{grants}");
 }
 
 fn on_a_mysqld<B: Brand>(server: &Mysqld<B>) {
@@ -109,7 +121,7 @@ fn thorough_on_mysql_missing_objects_and_privileges_are_named() {
     on_a_mysqld(&<MySql as Server>::start());
 }
 
-/// Whoever can open a file can upgrade it.
+/// Any user who can open a file can upgrade it.
 #[test]
 fn any_command_upgrades_an_older_sqlite_file() {
     let sandbox = crate::sandbox::CliSandbox::new();

@@ -44,7 +44,7 @@ fn every_object_is_in_the_inventory_and_has_the_prefix() {
 fn the_grants_name_every_object_that_has_privileges() {
     let schemas = [
         postgres::schema::schema(&postgres::PostgresConfig::from_url("postgres://app@db/app").unwrap()),
-        mysql::schema::schema(&mysql::MysqlConfig::from_url("mysql://app@db/app").unwrap()),
+        mysql::schema::schema(),
     ];
     for (sql, schema) in SCHEMAS.into_iter().zip(schemas) {
         assert_eq!(

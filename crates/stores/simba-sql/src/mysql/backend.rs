@@ -346,7 +346,7 @@ impl Backend for MysqlBackend {
     }
 
     fn schema(&self) -> Option<Schema> {
-        Some(schema::schema(self.config()))
+        Some(schema::schema())
     }
 
     async fn check_schema(&self, limit: Duration) -> Result<SchemaState, Failure> {

@@ -22,24 +22,24 @@ pub(crate) fn quoted(name: &str) -> String {
     format!("`{}`", name.replace('`', "``"))
 }
 
-/// The statements that give a user exactly the privileges that Simba needs.
-pub(crate) fn grants(user: &str) -> String {
-    let user = quoted(user);
-    let mut grants = format!(
-        "-- Gives the URL's user the privileges that Simba needs. Replace the password, then run this in the database of the tables.
--- An existing user keeps its password. If its account is limited to a host, add that to each name, as in `app`@`localhost`.
-create user if not exists {user} identified by 'choose the password yourself';
-grant select, insert on simba_meta to {user};
-grant select, insert, update, delete on simba_session to {user};
-grant select, insert, update, delete on simba_lease to {user};
-grant select, insert, update on simba_fire to {user};
-grant select, insert, update on simba_record to {user};
+/// The statements that give the user `simba` exactly the privileges that Simba needs. The URL is usually the
+/// owner's, and an account with that name and the placeholder password must not be created.
+pub(crate) fn grants() -> String {
+    let mut grants = String::from(
+        "-- Gives the user simba the privileges that Simba needs. Replace the password, then run this in the database of the tables.
+-- For another user, replace that name. An existing user keeps its password. If its account is limited to a host, add that to
+-- each name, as in simba@localhost.
+create user if not exists simba identified by 'choose the password yourself';
+grant select, insert on simba_meta to simba;
+grant select, insert, update, delete on simba_session to simba;
+grant select, insert, update, delete on simba_lease to simba;
+grant select, insert, update on simba_fire to simba;
+grant select, insert, update on simba_record to simba;
 "
     );
 
     let procedures = objects(schema::sql()).filter(|object| object.kind == "procedure");
-    grants
-        .extend(procedures.map(|object| format!("grant execute on procedure {} to {user};\n", object.name)));
+    grants.extend(procedures.map(|object| format!("grant execute on procedure {} to simba;\n", object.name)));
     grants
 }
 

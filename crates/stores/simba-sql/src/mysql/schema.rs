@@ -2,7 +2,7 @@
 
 use simba_backend::Schema;
 
-use super::{config::MysqlConfig, privileges};
+use super::privileges;
 
 /// The version of the tables and procedures that this crate uses.
 pub const VERSION: u32 = 3;
@@ -25,6 +25,6 @@ pub const fn sql() -> &'static str {
     SQL
 }
 
-pub(crate) fn schema(config: &MysqlConfig) -> Schema {
-    Schema { version: VERSION, sql: SQL.to_owned(), grants: Some(privileges::grants(&config.user)) }
+pub(crate) fn schema() -> Schema {
+    Schema { version: VERSION, sql: SQL.to_owned(), grants: Some(privileges::grants()) }
 }

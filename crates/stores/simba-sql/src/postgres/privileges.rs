@@ -26,28 +26,27 @@ const TABLES: [(&str, &str); 6] = [
     ("simba_key_count", "select, insert, update, delete"),
 ];
 
-/// The statements that give the URL's user exactly the privileges that Simba needs.
+/// The statements that give the role `simba` exactly the privileges that Simba needs. The URL is usually the
+/// owner's, so its user does not matter.
 pub(crate) fn grants(config: &PostgresConfig) -> String {
-    let role = format!("\"{}\"", config.server.get_user().unwrap_or_default().replace('"', "\"\""));
-    let literal = role.replace('\'', "''");
     let place = config.schema().map_or_else(|| "public".to_owned(), ToString::to_string);
     let prefix = config.schema().map(|name| format!("{name}.")).unwrap_or_default();
 
     let mut grants = format!(
-        "-- Gives the URL's user the privileges that Simba needs. An existing role keeps its password; set that of a new one with
--- \\password. If your search_path finds the tables in another schema than the one below, write its name there, and run:
--- alter role ROLE set search_path = SCHEMA.
+        "-- Gives the role simba the privileges that Simba needs. For another role, replace that name. An existing role keeps its password;
+-- set that of a new one with \\password. If your search_path finds the tables in another schema than the one below, write its name
+-- there, and run: alter role simba set search_path = SCHEMA.
 do $role$ begin
-    if to_regrole('{literal}') is null then create role {role} login; end if;
+    if to_regrole('simba') is null then create role simba login; end if;
 end $role$;
-grant usage on schema {place} to {role};
-grant select, insert on {prefix}simba_meta to {role};
-grant usage on sequence {prefix}simba_keyed_token to {role};
+grant usage on schema {place} to simba;
+grant select, insert on {prefix}simba_meta to simba;
+grant usage on sequence {prefix}simba_keyed_token to simba;
 "
     );
-    grants.extend(TABLES.map(|(table, what)| format!("grant {what} on {prefix}{table} to {role};\n")));
+    grants.extend(TABLES.map(|(table, what)| format!("grant {what} on {prefix}{table} to simba;\n")));
     grants.extend(
-        schema::functions().map(|name| format!("grant execute on function {prefix}{name} to {role};\n")),
+        schema::functions().map(|name| format!("grant execute on function {prefix}{name} to simba;\n")),
     );
     grants
 }

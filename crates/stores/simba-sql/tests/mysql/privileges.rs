@@ -19,7 +19,8 @@ pub(crate) fn the_printed_grants_are_enough_and_not_too_much<B: Brand>() {
     wait(owner.apply_schema(PLENTY)).expect("the same tables");
     assert_eq!(wait(owner.check_schema(PLENTY)), Ok(SchemaState::Present));
     let few = url.replace("simba:simba@", "few:choose%20the%20password%20yourself@");
-    let grants = store(&few).schema().expect("tables").grants.expect("privileges");
+    let grants = owner.schema().expect("tables").grants.expect("privileges");
+    let grants = grants.replace("simba", "few").replace("few_", "simba_");
     assert_eq!(database.sql(&grants), "");
     assert_eq!(database.sql("create user bare identified by 'x'; grant select on simba_meta to bare"), "");
 

@@ -20,7 +20,7 @@ fn the_printed_grants_are_enough_and_not_too_much() {
         database.sql("create role bare login; revoke execute on all functions in schema public from public"),
         ""
     );
-    let grants = store(&as_user(&database, "simba")).schema().expect("tables").grants.expect("privileges");
+    let grants = owner.schema().expect("tables").grants.expect("privileges");
     database.sql("create function payroll() returns int language sql as 'select 1'; revoke all on function payroll from public");
     assert_eq!(database.sql(&grants), "");
     let exceptions = "select proname from pg_proc where pronamespace = 'public'::regnamespace and not has_function_privilege('simba', oid, 'execute')";
@@ -81,7 +81,8 @@ fn a_role_that_may_not_write_an_identity_reads_it() {
     let owner = store(&database.url());
     wait(owner.apply_schema(PLENTY)).expect("tables");
     let reader = store(&as_user(&database, "reader"));
-    assert_eq!(database.sql(&reader.schema().expect("tables").grants.expect("privileges")), "");
+    let grants = owner.schema().expect("tables").grants.expect("privileges");
+    assert_eq!(database.sql(&grants.replace("simba", "reader").replace("reader_", "simba_")), "");
     assert_eq!(database.sql("revoke insert on simba_meta from reader"), "");
     let identify = |store: &Arc<dyn DynBackend>, new| {
         wait(store.identify(Some(StoreId::new(new)), PLENTY)).expect("an answer").state

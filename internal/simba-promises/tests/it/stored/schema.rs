@@ -41,8 +41,10 @@ fn passes_the_check(url: &str) -> bool {
     with_store(url, async |store| store.check_schema(LIMIT).await).expect("a state") == SchemaState::Present
 }
 
+/// The grants for the existing user `app`.
 fn grants(url: &str) -> String {
-    store_schema(url).expect("a URL").and_then(|schema| schema.grants).expect("grants")
+    let grants = store_schema(url).expect("a URL").and_then(|schema| schema.grants).expect("grants");
+    grants.replace(" to simba;", " to app;")
 }
 
 fn ten_start_together(url: &str) {
