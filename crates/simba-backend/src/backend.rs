@@ -3,9 +3,9 @@
 use crate::{
     AcquireReport, ClaimRequest, Claimed, Claims, Effect, Examination, Failure, FailureKind, FencingToken,
     Forced, ForgetQuery, Forgotten, Grant, HintSink, Identity, KeepAlive, LeaseName, LeaseQuery, Listing,
-    MissingAdditions, MissingObjects, Opened, Owner, PlannedInstant, Profile, RecordKind, RecordPage,
-    RecordQuery, RecordVersion, RecordWrite, ReleaseReport, Schema, SchemaState, SessionId, StoreId,
-    Turnstile, Version, batch,
+    MissingObjects, Opened, Owner, PlannedInstant, Profile, RecordKind, RecordPage, RecordQuery,
+    RecordVersion, RecordWrite, ReleaseReport, Schema, SchemaFindings, SchemaState, SessionId, StoreId,
+    Turnstile, Version,
 };
 use alloc::sync::Arc;
 use core::{fmt, future::Future, time::Duration};
@@ -176,7 +176,8 @@ pub trait Backend: fmt::Debug + Send + Sync + 'static {
         limit: Duration,
     ) -> impl Future<Output = Result<FencingToken, Failure>> + Send {
         let _unused = (name, above, limit);
-        core::future::ready(Err(cannot_raise()))
+        let text = "this store's backend cannot raise tokens; its author can implement Backend::raise_token";
+        core::future::ready(Err(unsupported(text)))
     }
 
     /// Describes the transactions of former owners that keep anybody from acquiring `lease`. Without a lease,
@@ -208,7 +209,8 @@ pub trait Backend: fmt::Debug + Send + Sync + 'static {
         limit: Duration,
     ) -> impl Future<Output = Result<Forgotten, Failure>> + Send {
         let _unused = (query, limit);
-        core::future::ready(Err(cannot_forget()))
+        let text = "this store keeps the last token of each name, and cannot forget any; reuse a bounded set of names, such as order % 1000";
+        core::future::ready(Err(unsupported(text)))
     }
 
     /// Claims a scheduled time of a schedule before its run, so that no other term runs it too. The store
@@ -270,11 +272,14 @@ pub trait Backend: fmt::Debug + Send + Sync + 'static {
         names: &[LeaseName],
         limit: Duration,
     ) -> impl Future<Output = Result<RecordPage, Failure>> + Send {
-        batch::records_one_by_one(
-            kind,
-            names,
-            move |query| async move { self.read_records(&query, limit).await },
-        )
+        async move {
+            let mut records = RecordPage::new();
+            for name in names {
+                let page = self.read_records(&RecordQuery::one(kind, name), limit).await?;
+                records.extend(page.into_iter().filter(|record| record.name == *name));
+            }
+            Ok(records)
+        }
     }
 
     /// Replaces a record, and returns its new version. Returns `None` and changes nothing if the record has
@@ -311,12 +316,12 @@ pub trait Backend: fmt::Debug + Send + Sync + 'static {
     ///
     /// # Errors
     /// A [`Failure`].
-    fn check_additions(
+    fn schema_findings(
         &self,
         limit: Duration,
-    ) -> impl Future<Output = Result<MissingAdditions, Failure>> + Send {
+    ) -> impl Future<Output = Result<SchemaFindings, Failure>> + Send {
         let _unused = limit;
-        core::future::ready(Ok(MissingAdditions::new()))
+        core::future::ready(Ok(SchemaFindings::new()))
     }
 
     /// Lists what an incomplete schema lacks. The list is empty if the store has all of its schema, or
@@ -368,7 +373,8 @@ pub trait Backend: fmt::Debug + Send + Sync + 'static {
         limit: Duration,
     ) -> impl Future<Output = Result<(), Failure>> + Send {
         let _unused = (new, limit);
-        core::future::ready(Err(cannot_replace_identity()))
+        let text = "this store's backend cannot change its identity; its author can implement Backend::replace_identity";
+        core::future::ready(Err(unsupported(text)))
     }
 
     /// Reports releases until the caller drops the future. It returns only if it cannot continue. Then the
@@ -377,18 +383,6 @@ pub trait Backend: fmt::Debug + Send + Sync + 'static {
     fn watch(&self, sink: HintSink) -> impl Future<Output = Failure> + Send;
 }
 
-fn cannot_raise() -> Failure {
-    let text = "this store's backend cannot raise tokens; its author can implement Backend::raise_token";
-    Failure::new(FailureKind::Unsuitable, Effect::None, text)
-}
-
-fn cannot_forget() -> Failure {
-    let text = "this store keeps the last token of each name, and cannot forget any; reuse a bounded set of names, such as order % 1000";
-    Failure::new(FailureKind::Unsuitable, Effect::None, text)
-}
-
-fn cannot_replace_identity() -> Failure {
-    let text =
-        "this store's backend cannot change its identity; its author can implement Backend::replace_identity";
+fn unsupported(text: &str) -> Failure {
     Failure::new(FailureKind::Unsuitable, Effect::None, text)
 }

@@ -36,7 +36,7 @@ macro_rules! with_calls {
             records_of(kind: $crate::RecordKind, names: &$a [$crate::LeaseName]) -> $crate::RecordPage;
             write_record(write: &$a $crate::RecordWrite) -> Option<$crate::RecordVersion>;
             check_schema() -> $crate::SchemaState;
-            check_additions() -> $crate::MissingAdditions;
+            schema_findings() -> $crate::SchemaFindings;
             missing_objects() -> $crate::MissingObjects;
             apply_schema() -> ();
             identify(new: Option<$crate::StoreId>) -> $crate::Identity;

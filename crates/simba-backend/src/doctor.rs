@@ -2,6 +2,8 @@
 
 use alloc::{string::String, vec::Vec};
 
+use crate::Failure;
+
 /// How serious a finding is.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Level {
@@ -83,6 +85,13 @@ pub struct Examination {
     pub findings: Vec<Finding>,
     /// The promise about fencing tokens; `None` if the store did not reply.
     pub tokens: Option<TokenPromise>,
+}
+
+/// An examination that could not reach or read the store.
+impl From<Failure> for Examination {
+    fn from(failure: Failure) -> Self {
+        Self::failed(failure.message, "")
+    }
 }
 
 impl Examination {

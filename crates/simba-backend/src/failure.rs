@@ -38,6 +38,10 @@ pub enum Cause {
     Certificate,
     /// The server answers, but it is a standby or read-only.
     Standby,
+    /// An open transaction locks a lease that the call releases.
+    Blocked,
+    /// The session expired while the call waited for a lock.
+    SessionExpired,
 }
 
 /// A failed call.

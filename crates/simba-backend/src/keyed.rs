@@ -1,7 +1,7 @@
 //! The reserved names of keyed locks (C18).
 //!
 //! `~FAMILY=KEY` is a lock, and `~FAMILY` is the record of its family. [`LeaseName::new`] accepts neither, so
-//! neither users nor older versions can name them. Both sort after all other names, and are no longer than
+//! users cannot name them. Both sort after all other names, and are no longer than
 //! those.
 
 use core::str;

@@ -1,6 +1,7 @@
 //! Claims: which planned instant of a schedule ran last.
 
-use crate::{FencingToken, Grant, RecordVersion};
+use crate::{FencingToken, Grant, LeaseName, RecordVersion};
+use alloc::collections::BTreeMap;
 use core::{fmt, time::Duration};
 
 /// A scheduled time of a schedule, in milliseconds since the Unix epoch, up to the end of the year 9999.
@@ -93,6 +94,9 @@ impl Claim {
         planned > self.planned || unfinished && (token == self.token || repeat == Repeat::Unfinished)
     }
 }
+
+/// The last claims of several schedules.
+pub type Claims = BTreeMap<LeaseName, Claim>;
 
 /// Whether a later term may claim an unfinished scheduled time again.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]

@@ -83,7 +83,6 @@ extern crate alloc;
 extern crate std;
 
 mod backend;
-mod batch;
 mod calls;
 #[cfg(feature = "serde")]
 mod data;
@@ -113,7 +112,6 @@ mod turnstile;
 mod url;
 
 pub use backend::{Backend, Blockers};
-pub use batch::Claims;
 pub use doctor::{Examination, Finding, Level, Survives, TokenPromise};
 pub use duration::{Exactly, Roughly};
 pub use dynamic::{BoxFuture, DynBackend};
@@ -124,7 +122,7 @@ pub use forget::{ForgetQuery, Forgotten};
 pub use hint::{Hint, HintSink, Turn};
 pub use identity::{Identity, IdentityState, StoreId, StoreIdError};
 pub use latency::Latency;
-pub use ledger::{Claim, ClaimRequest, Claimed, PlannedInstant, Repeat};
+pub use ledger::{Claim, ClaimRequest, Claimed, Claims, PlannedInstant, Repeat};
 pub use listing::{LeaseQuery, Listing};
 pub use name::{LeaseName, MAX_NAME, NameError, Namespace, NodeLabel};
 pub use profile::Profile;
@@ -134,7 +132,7 @@ pub use reply::{
     LeaseRecord, Opened, Outcome, Owned, ReleaseReport, Released, Version, VersionStep,
 };
 pub use restart_wait::RestartWait;
-pub use schema::{MissingAdditions, MissingObjects, Schema, SchemaState};
+pub use schema::{MissingObjects, Schema, SchemaFindings, SchemaState};
 pub use session::{Owner, SessionId, SessionIdError};
 pub use token::{FencingToken, TokenError};
 pub use turnstile::{Admission, SharedTurnstile, Turnstile};

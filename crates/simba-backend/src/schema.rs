@@ -30,7 +30,7 @@ pub enum SchemaState {
 }
 
 /// A finding for the privileges that the user lacks, and for each table whose definition is unsafe.
-pub type MissingAdditions = Vec<Finding>;
+pub type SchemaFindings = Vec<Finding>;
 
 /// The kind and name of each object that an incomplete schema lacks, such as `table simba_lease`.
 pub type MissingObjects = Vec<String>;

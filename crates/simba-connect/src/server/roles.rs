@@ -72,7 +72,7 @@ pub async fn after_password<F: Future<Output = Examination>>(
     let began = now();
     match timeout(limit, source.log_in(|_| ready(Ok(())))).await {
         Ok(Ok(())) => examine(limit.saturating_add((now() - began) * 2)).await,
-        Ok(Err(failure)) => Examination::failed(failure.message, ""),
+        Ok(Err(failure)) => failure.into(),
         Err(_) => Examination::failed(
             format!("the password command or function did not finish within {}", Roughly(limit)),
             "make it faster, or raise --connect-timeout",

@@ -14,7 +14,7 @@ use std::{
     time::Duration,
 };
 
-use parking_lot::{Mutex, MutexGuard};
+use parking_lot::Mutex;
 use simba_backend::{
     Acquired, Effect, Failure, FailureKind, Finding, Grant, LeaseName, Level, Outcome, ReleaseReport,
 };
@@ -438,17 +438,13 @@ impl Searches {
         grants.iter().filter(is_overdue).collect::<Vec<_>>().into_iter()
     }
 
-    fn grants(&self) -> MutexGuard<'_, HashSet<Grant>> {
-        self.grants.lock()
-    }
-
     fn remember(&self, names: &[LeaseName], acquired: &Acquired) {
         let Acquired::Judged { outcomes, .. } = acquired else { return };
         let won = names.iter().zip(outcomes).filter_map(|(name, outcome)| match outcome {
             Outcome::Won { token } => Some(Grant { name: name.clone(), token: *token }),
             Outcome::Held(_) => None,
         });
-        let mut grants: MutexGuard<'_, HashSet<Grant>> = self.grants();
+        let mut grants = self.grants.lock();
         let room: usize = REMEMBERED.saturating_sub(grants.len());
         grants.extend(won.take(room));
         self.has_overflowed.fetch_or(grants.len() == REMEMBERED, Ordering::Relaxed);
@@ -458,7 +454,7 @@ impl Searches {
     /// also delete old marks.
     #[cfg(feature = "postgres")]
     pub(crate) fn forget(&self, released: &[Grant]) {
-        let mut grants: MutexGuard<'_, HashSet<Grant>> = self.grants();
+        let mut grants = self.grants.lock();
         for grant in released {
             grants.remove(grant);
         }
@@ -467,7 +463,7 @@ impl Searches {
     /// Whether a renewal should also ask if a fenced write may be waiting. Only an owner has a token to write
     /// with, and on PostgreSQL the question reads the locks of all connections.
     pub(crate) fn may_own(&self) -> bool {
-        self.has_overflowed.load(Ordering::Relaxed) || !self.grants().is_empty()
+        self.has_overflowed.load(Ordering::Relaxed) || !self.grants.lock().is_empty()
     }
 
     fn is_due(&self) -> bool {

@@ -7,7 +7,9 @@
 
 use std::{fmt::Display, future::Future, time::Duration};
 
-use simba_backend::{Acquired, Effect, Failure, FailureKind, Grant, LeaseName, ReleaseReport, Released};
+use simba_backend::{
+    Acquired, Cause, Effect, Failure, FailureKind, Grant, LeaseName, ReleaseReport, Released,
+};
 use simba_connect::{Deadline, Steps, release_again_if_cut};
 
 /// The most leases in one transaction. It takes some milliseconds, and about as long as a round trip to a
@@ -120,7 +122,7 @@ pub(crate) fn blocked(at: &str, count: impl Display) -> Failure {
     let text = format!(
         "{at}: an open transaction works under {count} of the leases, or a slow call of another node locks them; retrying until it finishes"
     );
-    Failure::new(FailureKind::Busy, Effect::Unknown, text)
+    Failure::new(FailureKind::Busy, Effect::Unknown, text).caused_by(Cause::Blocked)
 }
 
 #[cfg(test)]

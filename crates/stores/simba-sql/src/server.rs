@@ -105,22 +105,16 @@ impl Facts {
 }
 
 /// The examination of a server without the tables of this version; `None` if it has them.
-pub(crate) fn examine_schema(
-    at: &str,
-    found: Result<SchemaState, Failure>,
-    needed: u32,
-    advice: &str,
-) -> Option<Examination> {
+pub(crate) fn examine_schema(at: &str, found: SchemaState, needed: u32, advice: &str) -> Option<Examination> {
     let (text, advice) = match found {
-        Ok(SchemaState::Present) => return None,
-        Ok(SchemaState::Missing | SchemaState::NotNeeded) => {
+        SchemaState::Present => return None,
+        SchemaState::Missing | SchemaState::NotNeeded => {
             (format!("{at} reachable, but Simba's tables are missing"), advice.to_owned())
         }
-        Ok(SchemaState::Other(version)) => (
+        SchemaState::Other(version) => (
             format!("{at} reachable, with tables of schema version {version}"),
             format!("this version of Simba needs schema version {needed}"),
         ),
-        Err(failure) => (failure.message, String::new()),
     };
     Some(Examination::failed(text, advice))
 }

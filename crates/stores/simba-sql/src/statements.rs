@@ -63,9 +63,10 @@ impl Names {
         Self { table: table.to_owned(), schema: None, key: key.to_owned(), token: "fencing_token".to_owned() }
     }
 
-    fn qualified(&self, quoted: fn(&str) -> String) -> String {
-        let schema = self.schema.as_deref().map(|schema| quoted(schema) + ".");
-        schema.unwrap_or_default() + &quoted(&self.table)
+    /// The table with its schema, the key column and the token column, each quoted for one database.
+    fn quoted(&self, quote: fn(&str) -> String) -> [String; 3] {
+        let schema = self.schema.as_deref().map(|schema| quote(schema) + ".");
+        [schema.unwrap_or_default() + &quote(&self.table), quote(&self.key), quote(&self.token)]
     }
 
     /// The row with the key, out of the first two.
@@ -159,9 +160,9 @@ pub mod postgres {
     /// a token column for each of two leases.
     fn row_hash(names: &Names, row: &str) -> String {
         let text = |text: &str| format!("e'{}'", text.replace('\\', "\\\\").replace('\'', "''"));
-        let table = text(&names.qualified(quoted));
-        let key = quoted(&names.key);
-        let columns = text(&format!("{key}{}", quoted(&names.token)));
+        let [table, key, token] = names.quoted(quoted);
+        let table = text(&table);
+        let columns = text(&format!("{key}{token}"));
         format!("hashtext({table}::regclass::oid::text || {columns} || {row}.{key}::text)")
     }
 
@@ -169,8 +170,7 @@ pub mod postgres {
     /// constraints even if the key exists.
     #[must_use]
     pub fn ensure(names: &Names) -> String {
-        let table = names.qualified(quoted);
-        let column = quoted(&names.key);
+        let [table, column, _] = names.quoted(quoted);
         format!("insert into {table} ({column}) values ($1) on conflict do nothing")
     }
 
@@ -183,9 +183,7 @@ pub mod postgres {
         names: &Names,
         columns: impl IntoIterator<Item = &'a str>,
     ) -> Result<String, FenceError<E>> {
-        let table = names.qualified(quoted);
-        let key = quoted(&names.key);
-        let token = quoted(&names.token);
+        let [table, key, token] = names.quoted(quoted);
         let mut sql = format!("update {table} as fenced set {token} = $1::bigint");
         for (index, column) in columns.into_iter().enumerate() {
             names.check(column, |one, other| one == other)?;
@@ -214,9 +212,7 @@ pub mod postgres {
     /// Selects the kind of the token column, and the token as text, of the first two rows of the key `$1`.
     #[must_use]
     pub fn look(names: &Names) -> String {
-        let table = names.qualified(quoted);
-        let column = quoted(&names.key);
-        let token = quoted(&names.token);
+        let [table, column, token] = names.quoted(quoted);
         format!(
             "select pg_typeof(fenced.{token})::text, fenced.{token}::text from {table} as fenced \
              where fenced.{column} = $1 limit 2"
@@ -300,8 +296,7 @@ pub mod mysql {
     /// Creates the row of the key `?` if it is missing. See [`NEW_ROW_REJECTED`].
     #[must_use]
     pub fn ensure(names: &Names) -> String {
-        let table = names.qualified(quoted);
-        let column = quoted(&names.key);
+        let [table, column, _] = names.quoted(quoted);
         format!("insert into {table} ({column}) values (?) on duplicate key update {column} = {column}")
     }
 
@@ -316,9 +311,7 @@ pub mod mysql {
         names: &Names,
         columns: impl IntoIterator<Item = &'a str>,
     ) -> Result<String, FenceError<E>> {
-        let table = names.qualified(quoted);
-        let key = quoted(&names.key);
-        let token = quoted(&names.token);
+        let [table, key, token] = names.quoted(quoted);
         let mut sql = format!("update {table} set {token} = ?");
         for column in columns {
             names.check(column, str::eq_ignore_ascii_case)?;
@@ -347,9 +340,7 @@ pub mod mysql {
     /// transaction would read the row as of its start, and accept a stale token.
     #[must_use]
     pub fn look(names: &Names, with_lock: bool) -> String {
-        let table = names.qualified(quoted);
-        let column = quoted(&names.key);
-        let token = quoted(&names.token);
+        let [table, column, token] = names.quoted(quoted);
         let lock = if with_lock { "for update" } else { "" };
         let schema = if names.schema.is_some() { "?" } else { "database()" };
         format!(
@@ -402,8 +393,7 @@ pub mod sqlite {
     /// Creates the row of the key `?1` if it is missing.
     #[must_use]
     pub fn ensure(names: &Names) -> String {
-        let table = names.qualified(quoted);
-        let column = quoted(&names.key);
+        let [table, column, _] = names.quoted(quoted);
         format!(
             "insert into {table} ({column}) \
              select ?1 where not exists (select 1 from {table} as fenced where fenced.{column} = ?1)"
@@ -419,9 +409,7 @@ pub mod sqlite {
         names: &Names,
         columns: impl IntoIterator<Item = &'a str>,
     ) -> Result<String, FenceError<E>> {
-        let table = names.qualified(quoted);
-        let key = quoted(&names.key);
-        let token = quoted(&names.token);
+        let [table, key, token] = names.quoted(quoted);
         let mut sql = format!("update {table} as fenced set {token} = ?1");
         for (index, column) in columns.into_iter().enumerate() {
             names.check(column, str::eq_ignore_ascii_case)?;
@@ -461,9 +449,7 @@ pub mod sqlite {
     /// `?1`.
     #[must_use]
     pub fn look(names: &Names) -> String {
-        let table = names.qualified(quoted);
-        let column = quoted(&names.key);
-        let token = quoted(&names.token);
+        let [table, column, token] = names.quoted(quoted);
         format!(
             "select typeof(fenced.{token}), case typeof(fenced.{token}) when 'integer' then fenced.{token} end \
              from {table} as fenced where fenced.{column} = ?1 limit 2"

@@ -41,7 +41,6 @@ use crate::{
 pub struct MysqlBackend(Arc<Inner>);
 
 struct Inner {
-    connector: Arc<MysqlConnector>,
     names: StoredNames,
     pool: ConnectionPool,
     searches: Searches,
@@ -70,20 +69,12 @@ impl MysqlBackend {
         let searches = Searches::default();
         let sweep = format!("call simba_keyed_sweep('{}{}')", names.prefix(), LeaseName::KEYED);
         let keyed = KeyedLocks::new(&pool, sweep);
-        Ok(Self(Arc::new(Inner {
-            connector,
-            names,
-            pool,
-            searches,
-            keyed,
-            turnstile,
-            watches: Watches::default(),
-        })))
+        Ok(Self(Arc::new(Inner { names, pool, searches, keyed, turnstile, watches: Watches::default() })))
     }
 
     /// The configuration.
     pub fn config(&self) -> &MysqlConfig {
-        &self.0.connector.config
+        &self.0.pool.connector().config
     }
 
     async fn call(&self, limit: Duration, text: String) -> Result<ResultSets, Failure> {
@@ -116,8 +107,8 @@ impl MysqlBackend {
         parsed.map_err(|what| unreadable(self.config().display_name(), what))
     }
 
-    fn key_list(&self, names: &[LeaseName]) -> String {
-        let keys: Vec<String> = names.iter().map(|name| self.key(name)).collect();
+    fn key_list<'a>(&self, names: impl IntoIterator<Item = &'a LeaseName>) -> String {
+        let keys: Vec<String> = names.into_iter().map(|name| self.key(name)).collect();
         format!("'{}'", keys.join("', '"))
     }
 
@@ -357,7 +348,7 @@ impl Backend for MysqlBackend {
         identity::find_schema(&self.0.pool, limit).await
     }
 
-    async fn check_additions(&self, limit: Duration) -> Result<simba_backend::MissingAdditions, Failure> {
+    async fn schema_findings(&self, limit: Duration) -> Result<simba_backend::SchemaFindings, Failure> {
         let deadline = Deadline::after(limit);
         let mut findings = repair::check_tables(&self.0.pool, deadline).await?;
         if is_refused(&findings) || self.check_schema(deadline.left()).await? != SchemaState::Present {
@@ -380,7 +371,8 @@ impl Backend for MysqlBackend {
     }
 
     async fn apply_schema(&self, limit: Duration) -> Result<(), Failure> {
-        repair::apply(&ConnectionPool::new(&self.0.connector, Stays::Briefly), Deadline::after(limit)).await
+        let own = ConnectionPool::new(self.0.pool.connector(), Stays::Briefly);
+        repair::apply(&own, Deadline::after(limit)).await
     }
 
     async fn replace_identity(&self, new: StoreId, limit: Duration) -> Result<(), Failure> {
@@ -457,10 +449,9 @@ impl MysqlBackend {
         let mut owned = Vec::new();
         let results = if grants.len() > 1 {
             // The procedure only counts, and afterwards a lost lease looks like a released one.
-            let keys: Vec<String> = grants.iter().map(|grant| self.key(&grant.name)).collect();
+            let keys = self.key_list(grants.iter().map(|grant| &grant.name));
             let select = format!(
-                "select name, token from simba_lease where name in ('{}') and session = x'{session}'",
-                keys.join("','")
+                "select name, token from simba_lease where name in ({keys}) and session = x'{session}'"
             );
             let mut results = self.call(limit, format!("{select}; {text}")).await?.into_iter();
             owned = results.next().unwrap_or_default();

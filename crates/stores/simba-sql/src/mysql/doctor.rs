@@ -2,7 +2,7 @@
 
 use std::{sync::Arc, time::Duration};
 
-use simba_backend::{Examination, Failure, Finding, Level, SchemaState, Survives, TokenPromise};
+use simba_backend::{Cause, Examination, Failure, Finding, Level, SchemaState, Survives, TokenPromise};
 use simba_connect::{
     CertificateCheck, Connector, Deadline, Demand, Endpoint, Link, Need, Purpose, clock_findings, round_trip,
     with_host_roles,
@@ -12,7 +12,7 @@ use super::{
     config::MysqlConfig,
     connection::{Access, ConnectionPool, run},
     identity::{compare_hosts, find_schema},
-    login::{log_in, read_only},
+    login::log_in,
     privileges::{self, may_create},
     repair, schema,
     tables::MOVE_AWAY,
@@ -29,67 +29,59 @@ pub(crate) async fn examine(pool: &ConnectionPool, limit: Duration) -> Examinati
     let hosts =
         connector.hosts.iter().map(|host| (host.server.to_string(), role_of(link, host, limit))).collect();
 
-    with_host_roles(examine_store(pool, limit), hosts, limit).await
+    let examination = async { examine_store(pool, limit).await.unwrap_or_else(Examination::from) };
+    with_host_roles(examination, hosts, limit).await
 }
 
 async fn role_of(link: &Link, host: &Arc<MysqlConfig>, limit: Duration) -> Result<&'static str, Failure> {
     match log_in(link, host, true, Demand::new(Purpose::Survey, limit)).await {
-        Err(failure) if failure == read_only(host) => Ok("a replica or read-only"),
+        Err(failure) if failure.cause == Some(Cause::Standby) => Ok("a replica or read-only"),
         login => login.map(|_| "a primary"),
     }
 }
 
-async fn examine_store(pool: &ConnectionPool, limit: Duration) -> Examination {
+async fn examine_store(pool: &ConnectionPool, limit: Duration) -> Result<Examination, Failure> {
     let deadline = Deadline::after(limit);
-    let inventory = match repair::inventory(pool, deadline).await {
-        Ok(inventory) => inventory,
-        Err(failure) => return Examination::failed(failure.message, ""),
-    };
+    let inventory = repair::inventory(pool, deadline).await?;
 
-    let flaws = match repair::check_tables(pool, deadline).await {
-        Ok(findings) if is_refused(&findings) => return Examination { findings, tokens: None },
-        Ok(findings) => findings,
-        Err(failure) => return Examination::failed(failure.message, ""),
-    };
+    let flaws = repair::check_tables(pool, deadline).await?;
+    if is_refused(&flaws) {
+        return Ok(Examination { findings: flaws, tokens: None });
+    }
 
     let mut examination = match incomplete(&repair::missing(&inventory)) {
         Some(finding) => Examination { findings: vec![finding], tokens: None },
-        None => examine_server(pool, deadline).await,
+        None => examine_server(pool, deadline).await.unwrap_or_else(Examination::from),
     };
     examination.findings.extend(flaws);
     examination.findings.extend(inventory.migration_tools(MOVE_AWAY));
-    examination
+    Ok(examination)
 }
 
-async fn examine_server(pool: &ConnectionPool, deadline: Deadline) -> Examination {
+async fn examine_server(pool: &ConnectionPool, deadline: Deadline) -> Result<Examination, Failure> {
     let display_name = pool.connector().config.display_name();
-    let found = find_schema(pool, deadline.left()).await;
-    if found == Ok(SchemaState::Missing) && may_create(pool, deadline).await {
-        return examine_without_tables(
-            &display_name,
-            compare_hosts(pool.connector(), Need::All, deadline.left()).await,
-        );
+    let found = find_schema(pool, deadline.left()).await?;
+    if found == SchemaState::Missing && may_create(pool, deadline).await {
+        let split = compare_hosts(pool.connector(), Need::All, deadline.left()).await;
+        return Ok(examine_without_tables(&display_name, split));
     }
     if let Some(failed) = examine_schema(&display_name, found, schema::VERSION, "run `simba schema apply`") {
-        return failed;
+        return Ok(failed);
     }
 
     let ping = |limit| async move { run(pool, "do 1".to_owned(), Access::Read, limit).await.map(drop) };
-    let median = match round_trip(deadline, ping).await {
-        Ok(median) => median,
-        Err(failure) => return Examination::failed(failure.message, ""),
-    };
+    let median = round_trip(deadline, ping).await?;
     let mut findings = reachable(&display_name, median, schema::VERSION);
     findings.push(Finding::ok("sysdate() advances during a statement"));
     findings.push(Finding::ok("transactions are read committed, as each connection sets them"));
 
-    let facts = facts(pool, deadline.left()).await;
+    let facts = pairs(pool, ASK, deadline.left()).await;
     match &facts {
         Ok(facts) => findings.extend(judge(facts, &pool.connector().config)),
         Err(failure) => findings.push(unread_settings(failure)),
     }
 
-    findings.push(match counts(pool, deadline.left()).await {
+    findings.push(match pairs(pool, COUNT, deadline.left()).await {
         Ok(counts) => counts.counts(),
         Err(failure) => {
             let text = format!("cannot count the sessions and leases: {}", failure.message);
@@ -102,7 +94,7 @@ async fn examine_server(pool: &ConnectionPool, deadline: Deadline) -> Examinatio
     }));
     findings.extend(blockers::examine(pool, deadline).await);
     findings.extend(compare_hosts(pool.connector(), Need::All, deadline.left()).await);
-    Examination { findings, tokens: Some(promise(&facts.unwrap_or_default())) }
+    Ok(Examination { findings, tokens: Some(promise(&facts.unwrap_or_default())) })
 }
 
 /// Selects settings, the cipher of this connection, the size of a Galera cluster, and the clock. MariaDB and
@@ -118,14 +110,6 @@ const COUNT: &str = "\
 select 'leases', count(*) from simba_lease \
 union all select 'sessions', count(*) from simba_session where lease_us > 0 and expires_us > unix_timestamp(sysdate(6)) * 1000000 \
 union all select 'over', count(*) from simba_session where lease_us > 0 and expires_us <= unix_timestamp(sysdate(6)) * 1000000";
-
-async fn facts(pool: &ConnectionPool, limit: Duration) -> Result<Facts, Failure> {
-    pairs(pool, ASK, limit).await
-}
-
-async fn counts(pool: &ConnectionPool, limit: Duration) -> Result<Facts, Failure> {
-    pairs(pool, COUNT, limit).await
-}
 
 async fn pairs(pool: &ConnectionPool, question: &str, limit: Duration) -> Result<Facts, Failure> {
     let results = run(pool, question.to_owned(), Access::Read, limit).await?;

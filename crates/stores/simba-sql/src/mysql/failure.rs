@@ -1,7 +1,7 @@
 //! Translates errors of the server and the connection: what they prove, and what to do.
 
 use mysql_async::{DriverError, Error, ServerError};
-use simba_backend::{Effect, Failure, FailureKind};
+use simba_backend::{Cause, Effect, Failure, FailureKind};
 use simba_connect::{CertificateCheck, Endpoint, tls_cause, tls_error};
 
 use super::{config::MysqlConfig, throttle};
@@ -21,7 +21,8 @@ pub(crate) fn during(config: &MysqlConfig, error: &Error) -> Failure {
     let at = config.display_name();
     if let Error::Server(server) = error {
         let (kind, effect, advice) = of_server(server);
-        return Failure::new(kind, effect, format!("{at}: {}; {advice}", server.message));
+        let cause = (server.state == "45001").then_some(Cause::SessionExpired);
+        return Failure::new(kind, effect, format!("{at}: {}; {advice}", server.message)).caused_by(cause);
     }
     if let Error::Driver(error) = error
         && let Some(why) = of_login(config, error)

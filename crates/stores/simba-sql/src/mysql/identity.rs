@@ -1,4 +1,4 @@
-//! Which store this is. Its identity is the row `store` of `simba_meta`, which older versions ignore.
+//! Which store this is. Its identity is the row `store` of `simba_meta`.
 
 use std::{sync::Arc, time::Duration};
 

@@ -500,7 +500,7 @@ impl Backend for PostgresBackend {
     }
 
     async fn claims_of(&self, names: &[LeaseName], limit: Duration) -> Result<Claims, Failure> {
-        let keys: Vec<String> = names.iter().map(|name| self.0.names.key(name)).collect();
+        let keys = self.keys(names.iter());
         let params: &[Param<'_>] = &[(&keys, Type::TEXT_ARRAY)];
 
         let sql = "select f.* from unnest($1::text[]) wanted, \
@@ -515,7 +515,7 @@ impl Backend for PostgresBackend {
         names: &[LeaseName],
         limit: Duration,
     ) -> Result<RecordPage, Failure> {
-        let keys: Vec<String> = names.iter().map(|name| self.0.names.key(name)).collect();
+        let keys = self.keys(names.iter());
         let params: &[Param<'_>] = &[(&kind.as_str(), Type::TEXT), (&keys, Type::TEXT_ARRAY)];
 
         let rows = again_if_cut(limit, |limit| self.query(limit, records::READ_NAMED, params)).await?;
@@ -552,7 +552,7 @@ impl Backend for PostgresBackend {
         Ok(Survey::of(&self.0.pool, Deadline::after(limit)).await?.state())
     }
 
-    async fn check_additions(&self, limit: Duration) -> Result<simba_backend::MissingAdditions, Failure> {
+    async fn schema_findings(&self, limit: Duration) -> Result<simba_backend::SchemaFindings, Failure> {
         let deadline = Deadline::after(limit);
         let mut findings = repair::check_tables(&self.0.pool, deadline).await?;
         if is_refused(&findings) || Survey::of(&self.0.pool, deadline).await?.state() != SchemaState::Present

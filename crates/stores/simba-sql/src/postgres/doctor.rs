@@ -38,7 +38,8 @@ pub(crate) async fn examine(pool: &ConnectionPool, limit: Duration) -> Examinati
     let ask = |host| (logins.config.address(host), role_of(logins, host, limit));
     let hosts = (0..logins.config.hosts.len()).map(ask).collect();
 
-    with_host_roles(examine_store(pool, limit), hosts, limit).await
+    let examination = async { examine_store(pool, limit).await.unwrap_or_else(Examination::from) };
+    with_host_roles(examination, hosts, limit).await
 }
 
 async fn role_of(logins: &Logins, host: usize, limit: Duration) -> Result<&'static str, Failure> {
@@ -48,54 +49,46 @@ async fn role_of(logins: &Logins, host: usize, limit: Duration) -> Result<&'stat
     }
 }
 
-async fn examine_store(pool: &ConnectionPool, limit: Duration) -> Examination {
+async fn examine_store(pool: &ConnectionPool, limit: Duration) -> Result<Examination, Failure> {
     let deadline = Deadline::after(limit);
-    let survey = match Survey::of(pool, deadline).await {
-        Ok(survey) => survey,
-        Err(failure) => return Examination::failed(failure.message, ""),
-    };
+    let survey = Survey::of(pool, deadline).await?;
 
-    let flaws = match check_tables(pool, deadline).await {
-        Ok(findings) if is_refused(&findings) => return Examination { findings, tokens: None },
-        Ok(findings) => findings,
-        Err(failure) => return Examination::failed(failure.message, ""),
-    };
+    let flaws = check_tables(pool, deadline).await?;
+    if is_refused(&flaws) {
+        return Ok(Examination { findings: flaws, tokens: None });
+    }
 
     let mut examination = match incomplete(&survey.missing()) {
         Some(finding) => Examination { findings: vec![finding], tokens: None },
-        None => examine_server(pool, survey.state(), deadline).await,
+        None => examine_server(pool, survey.state(), deadline).await.unwrap_or_else(Examination::from),
     };
     examination.findings.extend(flaws);
     examination.findings.extend(survey.found.migration_tools(MOVE_AWAY));
-    examination
+    Ok(examination)
 }
 
-async fn examine_server(pool: &ConnectionPool, state: SchemaState, deadline: Deadline) -> Examination {
+async fn examine_server(
+    pool: &ConnectionPool,
+    state: SchemaState,
+    deadline: Deadline,
+) -> Result<Examination, Failure> {
     let config = pool.connector().config();
     let logins = &pool.connector().logins;
 
     if state == SchemaState::Missing {
-        return match call_server(pool, deadline.left(), obstacle_to_creation).await {
-            Ok(None) => examine_without_tables(
-                &config.display_name(),
-                compare_hosts(logins, Need::All, deadline.left()).await,
-            ),
-            Ok(Some(why)) => {
-                Examination::failed(format!("{} reachable, but {why}", config.display_name()), "")
-            }
-            Err(failure) => Examination::failed(failure.message, ""),
-        };
+        if let Some(why) = call_server(pool, deadline.left(), obstacle_to_creation).await? {
+            return Ok(Examination::failed(format!("{} reachable, but {why}", config.display_name()), ""));
+        }
+        let split = compare_hosts(logins, Need::All, deadline.left()).await;
+        return Ok(examine_without_tables(&config.display_name(), split));
     }
-    if let Some(failed) = examine_schema(&config.display_name(), Ok(state), schema::VERSION, "") {
-        return failed;
+    if let Some(failed) = examine_schema(&config.display_name(), state, schema::VERSION, "") {
+        return Ok(failed);
     }
 
     let ping =
         |limit| call(pool, false, limit, |client| async move { client.batch_execute("select 1").await });
-    let median = match round_trip(deadline, ping).await {
-        Ok(median) => median,
-        Err(failure) => return Examination::failed(failure.message, ""),
-    };
+    let median = round_trip(deadline, ping).await?;
     let mut findings = reachable(&config.display_name(), median, schema::VERSION);
 
     // Before the facts, whose time is compared with this host's clock.
@@ -118,7 +111,7 @@ async fn examine_server(pool: &ConnectionPool, state: SchemaState, deadline: Dea
     findings.extend(neighbours::examine(pool, deadline).await);
     findings.extend(blockers::examine(pool, deadline).await);
     findings.extend(compare_hosts(logins, Need::All, deadline.left()).await);
-    Examination { findings, tokens: Some(promise(&facts.unwrap_or_default())) }
+    Ok(Examination { findings, tokens: Some(promise(&facts.unwrap_or_default())) })
 }
 
 /// Why a session could not create the tables and work with them.

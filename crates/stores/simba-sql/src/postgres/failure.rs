@@ -1,6 +1,6 @@
 //! Translates errors of the server and the connection: what they prove, and what to do.
 
-use simba_backend::{Effect, Failure, FailureKind};
+use simba_backend::{Cause, Effect, Failure, FailureKind};
 use simba_connect::{CertificateCheck, tls_cause, with_sources};
 use tokio_postgres::error::{DbError, SqlState};
 
@@ -30,7 +30,8 @@ pub(crate) fn during(config: &PostgresConfig, error: &Error) -> Failure {
         return Failure::new(kind, effect, format!("{at}: {causes}; {advice}"));
     };
     let (kind, effect, advice) = of_server(server);
-    Failure::new(kind, effect, format!("{at}: {}; {advice}", server.message()))
+    let cause = (server.code().code() == "SB002").then_some(Cause::SessionExpired);
+    Failure::new(kind, effect, format!("{at}: {}; {advice}", server.message())).caused_by(cause)
 }
 
 /// Explains an error of TLS. Simba never retries without it, because an attacker could cause such an error.

@@ -1,4 +1,4 @@
-//! The identity of the tables: the row `store` of `simba_meta`, which older versions ignore.
+//! The identity of the tables: the row `store` of `simba_meta`.
 //!
 //! Each schema of a database may have its own tables, and the URL or the role's `search_path` decides which
 //! ones a process uses. So the place names the schema, and other schemas that have such tables.

@@ -55,7 +55,7 @@ grant usage on sequence {prefix}simba_keyed_token to simba;
 /// [`PUBLIC_ROLES`]. It spares the objects in the array `existing`, whose grants an administrator may have
 /// chosen.
 ///
-/// Whoever may delete sessions is a node. Whoever may read or write the claims may do so with the records.
+/// A role that may delete sessions is a node. It gets the same privileges on the records as on the claims.
 pub(crate) fn on_new_objects(named: Option<&SchemaName>, existing: &str) -> String {
     format!(
         "declare

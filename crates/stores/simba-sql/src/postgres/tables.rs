@@ -33,7 +33,7 @@ struct Found {
 }
 
 impl Found {
-    /// On a direct connection the server gets all queries at once.
+    /// On a direct connection the server gets all queries together.
     async fn read(client: &MarkedClient, is_for_session: bool) -> Result<Self, Error> {
         let objects = async { if is_for_session { Some(inventory(client, false).await) } else { None } };
         let (version, keys, is_bound, objects) =

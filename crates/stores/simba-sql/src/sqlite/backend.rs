@@ -338,7 +338,7 @@ impl Backend for SqliteBackend {
         self.0.leases.call(limit, move |_, limit| doctor::find_schema(&config.followed(), limit)).await
     }
 
-    async fn check_additions(&self, limit: Duration) -> Result<simba_backend::MissingAdditions, Failure> {
+    async fn schema_findings(&self, limit: Duration) -> Result<simba_backend::SchemaFindings, Failure> {
         let config = Arc::clone(&self.0.config);
         self.0.leases.call(limit, move |_, limit| doctor::check_tables(&config.followed(), limit)).await
     }

@@ -1,4 +1,4 @@
-//! The identity of the file: the row `store` of `simba_meta`, which older versions ignore. A copy of the file
+//! The identity of the file: the row `store` of `simba_meta`. A copy of the file
 //! has the same one.
 
 use rusqlite::Connection;

@@ -68,7 +68,7 @@ pub(crate) fn missing(found: &Inventory) -> Vec<Object> {
     if found.has_part_of(SQL, VERSION) { found.lacks(SQL) } else { Vec::new() }
 }
 
-/// Whether a new connection calls [`install`]. Whoever opens the file may write to it, so even a client that
+/// Whether a new connection calls [`install`]. Any user of the file may write to it, so even a client that
 /// creates no store adds the tables that an earlier release has left out.
 pub(crate) fn is_due(conn: &Connection, create: bool) -> rusqlite::Result<bool> {
     Ok(match find(conn)? {

@@ -167,7 +167,7 @@ fn a_call_wakes_only_the_called_client() {
     assert_eq!(other.hints.recv_timeout(PLENTY), Ok(Hint::Freed(name("z"))));
 }
 
-/// So it is for a client in another network namespace, and for one of an earlier version.
+/// So it is for a client in another network namespace.
 #[test]
 fn a_client_without_a_bell_is_called_through_the_table() {
     let rig: SqliteRig = SqliteRig::new();

@@ -212,7 +212,7 @@ fn a_clock_that_steps_back_prolongs_no_turn() {
     assert_eq!(holder.take("job", PLENTY), Ok(2));
 }
 
-/// Processes of earlier versions call the functions that know no queues.
+/// Nodes with `broadcast=off` call the functions that know no queues.
 #[test]
 fn an_old_client_on_the_same_tables_leaves_nobody_waiting() {
     let database = Database::new();

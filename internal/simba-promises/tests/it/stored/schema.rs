@@ -280,7 +280,7 @@ fn on_postgres_a_limited_role_needs_a_step_only_on_an_incomplete_store() {
     assert!(!passes_the_check(&app));
     apply(&owner).expect("the upgrade");
     start(&app).expect("a session");
-    assert_eq!(with_store(&app, async |store| store.check_additions(LIMIT).await), Ok(Vec::new()));
+    assert_eq!(with_store(&app, async |store| store.schema_findings(LIMIT).await), Ok(Vec::new()));
 
     for (commit, is_current) in [(V0_1_3, false), (V0_1_9, true)] {
         let app = on.url(commit, "app");
