@@ -13,8 +13,8 @@ use std::{
 use crate::Shortcuts;
 use parking_lot::{Mutex, MutexGuard};
 use simba_backend::{
-    Acquired, DynBackend, Failure, FailureKind, FencingToken, Grant, Hint, HintSink, KeepAlive, LeaseName,
-    NodeLabel, Outcome, Owned, Owner, Released, SessionId,
+    Acquired, Cause, DynBackend, Failure, FailureKind, FencingToken, Grant, Hint, HintSink, KeepAlive,
+    LeaseName, NodeLabel, Outcome, Owned, Owner, Released, SessionId,
 };
 use tokio::{runtime::Runtime, task::JoinHandle};
 
@@ -219,7 +219,7 @@ pub fn rush(open: impl Fn() -> Arc<dyn DynBackend> + Sync, nodes: u64, rounds: u
                     let won: Vec<_> = won.collect();
                     // On a busy machine a reader may lock a row for longer than a release waits.
                     let released = wait(node.store.free(node.session, &won, PLENTY)).err();
-                    failures.extend(released.filter(|failure| !failure.message.contains("works under")));
+                    failures.extend(released.filter(|failure| failure.cause != Some(Cause::Blocked)));
                 }
                 Ok(Acquired::Expired) => panic!("expected a live session for node {number}, got Expired"),
                 Err(failure) => failures.push(failure),
@@ -232,7 +232,7 @@ pub fn rush(open: impl Fn() -> Arc<dyn DynBackend> + Sync, nodes: u64, rounds: u
                     wait(node.store.try_acquire(left.session, &one, PLENTY))
                 });
                 // A short session may expire during its only call.
-                failures.extend(left.err().filter(|failure| !failure.message.contains("ran out")));
+                failures.extend(left.err().filter(|failure| failure.cause != Some(Cause::SessionExpired)));
             }
 
             match node.keep_alive(PLENTY) {

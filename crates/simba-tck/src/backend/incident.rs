@@ -1,9 +1,9 @@
 //! Forced releases, evictions and examinations (C13).
 
-use simba_backend::{Examination, FencingToken, Forced, InspectQuery, KeepAlive, Level, Outcome, SessionId};
+use simba_backend::{Examination, FencingToken, Forced, KeepAlive, Level, Outcome, SessionId};
 
-use super::{Case, LEASE, LIMIT, Node, Shared, case, name};
-use crate::{Shortcuts, Verdict, ensure, ensure_eq};
+use super::{Case, LEASE, LIMIT, Node, Shared, case, inspect, name};
+use crate::{Verdict, ensure, ensure_eq};
 
 pub(crate) fn cases() -> Vec<Case> {
     vec![
@@ -36,8 +36,7 @@ async fn a_forced_release_frees_and_raises_the_token(store: Shared) -> Verdict {
     };
     ensure!(raised > token, "expected a token above {token} after a forced release, got {raised}");
 
-    let query = InspectQuery { prefix: "job".into(), after: None, limit: 1 };
-    let page = store.handle().inspect(&query, LIMIT).await.map_err(|e| format!("inspect: {e}"))?;
+    let page = inspect(&store, "job", None, 1).await?;
     let shown = page.leases.first().ok_or("expected the lease, got an empty page")?;
     ensure!(
         shown.token == raised && shown.held.is_none(),
@@ -171,8 +170,7 @@ async fn an_examination_names_no_failure_and_leaves_no_trace(store: Shared) -> V
     let failures: Vec<_> = examination.findings.iter().filter(|f| f.level == Level::Fail).collect();
     ensure!(failures.is_empty(), "expected no failures for a working store, got {failures:?}");
     ensure!(examination.tokens.is_some(), "expected a statement of what the tokens survive, got None");
-    let query = InspectQuery { prefix: String::new(), after: None, limit: 10 };
-    let page = store.handle().inspect(&query, LIMIT).await.map_err(|e| format!("inspect: {e}"))?;
+    let page = inspect(&store, "", None, 10).await?;
     ensure!(
         page.leases.len() == 1,
         "expected the one lease that existed before the examination, got {page:?}"

@@ -10,24 +10,20 @@ use std::{
 
 use simba_backend::{Acquired, Expiry, Grant, KeepAlive, Outcome, Owned, Released};
 
-use super::{Case, LEASE, LIMIT, Node, Shared, Store, case, name, owner};
-use crate::{Shortcuts, Verdict, ensure};
+use super::{Case, LEASE, LIMIT, Node, Shared, case, inspect, name, owner};
+use crate::{Verdict, ensure};
 
 pub(crate) fn cases() -> Vec<Case> {
     vec![
-        case!("C1", a_session_lives_for_all_of_what_remains, where is_exact),
+        case!("C1", a_session_lives_for_all_of_what_remains, where |store| store.exact()),
         case!("C2", a_session_that_had_released_stays_dead),
         case!("C2", no_judgement_is_taken_back_by_the_clock, where super::steps_back),
-        case!("C2", a_renewal_and_a_takeover_across_the_instant_of_expiry, where is_exact),
+        case!("C2", a_renewal_and_a_takeover_across_the_instant_of_expiry, where |store| store.exact()),
         case!("C3", nothing_is_written_for_the_dead),
         case!("C5", a_late_close_frees_nothing_of_the_next_owner),
         case!("C6", a_held_lease_keeps_its_token_over_a_restart, where super::reopens),
-        case!("C7", acquiring_again_renews_nothing, where is_exact),
+        case!("C7", acquiring_again_renews_nothing, where |store| store.exact()),
     ]
-}
-
-fn is_exact(store: &dyn Store) -> bool {
-    store.exact()
 }
 
 const MOMENT: Duration = Duration::from_millis(1);
@@ -202,8 +198,7 @@ async fn nothing_is_written_for_the_dead(store: Shared) -> Verdict {
     store.advance(OVER);
     let got = gone.acquire_all(&[name("job"), name("fresh")]).await?;
     ensure!(got == Acquired::Expired, "expected Expired for the acquire, got {got:?}");
-    let query = simba_backend::InspectQuery { prefix: String::new(), after: None, limit: 10 };
-    let page = store.handle().inspect(&query, LIMIT).await.map_err(|e| e.to_string())?;
+    let page = inspect(&store, "", None, 10).await?;
     let records: Vec<_> = page.leases.iter().map(|l| (l.name.as_str(), l.token, l.held.is_some())).collect();
     ensure!(
         records == [("job", token, false)],
@@ -243,8 +238,7 @@ async fn acquiring_again_renews_nothing(store: Shared) -> Verdict {
     a.win("job").await?;
     store.advance(LEASE / 2);
     a.win("job").await?;
-    let query = simba_backend::InspectQuery { prefix: "job".into(), after: None, limit: 1 };
-    let page = store.handle().inspect(&query, LIMIT).await.map_err(|e| e.to_string())?;
+    let page = inspect(&store, "job", None, 1).await?;
     let held = page
         .leases
         .first()

@@ -16,20 +16,19 @@ use super::{Case, LEASE, LIMIT, Node, Shared, Store, case, eventually, name};
 use crate::{Shortcuts, Verdict, ensure, ensure_eq};
 
 pub(crate) fn cases() -> Vec<Case> {
-    let keyed = |store: &dyn Store| store.handle().profile().keyed_locks;
     let queues = |store: &dyn Store| {
         let profile = store.handle().profile();
         profile.keyed_locks && profile.keeps_queues
     };
     vec![
-        case!("C18", a_key_has_one_owner_and_rising_tokens, where keyed),
-        case!("C18", a_batch_mixes_keys_families_and_names, where keyed),
-        case!("C18", tokens_of_a_contended_key_rise, where keyed),
-        case!("C18", a_close_and_an_eviction_leave_no_key, where keyed),
-        case!("C18", an_expired_session_leaves_no_key, where keyed),
-        case!("C18", a_forced_release_frees_exactly_one_term_of_a_key, where keyed),
-        case!("C18", a_raise_covers_all_keys_of_a_family, where keyed),
-        case!("C18", only_a_keyed_prefix_lists_keys, where keyed),
+        case!("C18", a_key_has_one_owner_and_rising_tokens, if keyed_locks),
+        case!("C18", a_batch_mixes_keys_families_and_names, if keyed_locks),
+        case!("C18", tokens_of_a_contended_key_rise, if keyed_locks),
+        case!("C18", a_close_and_an_eviction_leave_no_key, if keyed_locks),
+        case!("C18", an_expired_session_leaves_no_key, if keyed_locks),
+        case!("C18", a_forced_release_frees_exactly_one_term_of_a_key, if keyed_locks),
+        case!("C18", a_raise_covers_all_keys_of_a_family, if keyed_locks),
+        case!("C18", only_a_keyed_prefix_lists_keys, if keyed_locks),
         case!("C18", a_waiter_for_a_key_is_notified, where queues),
     ]
 }

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use simba_backend::{Acquired, FencingToken, Outcome};
+use simba_backend::{FencingToken, Outcome};
 
 use super::{Case, LEASE, Node, Shared, case, name, owner, skip};
 use crate::{Verdict, ensure, rig::now};
@@ -235,10 +235,7 @@ async fn a_batch_is_judged_name_by_name(store: Shared) -> Verdict {
     let names: Vec<_> = (0..1_000).map(|n| name(&format!("job-{n:04}"))).collect();
     let theirs: Vec<_> = names.iter().step_by(2).cloned().collect();
     b.acquire_all(&theirs).await?;
-    let Acquired::Judged { outcomes, step } = a.acquire_all(&names).await? else {
-        return Err("expected a live session, got Expired".into());
-    };
-    ensure!(outcomes.len() == 1_000, "expected 1,000 outcomes, got {}", outcomes.len());
+    let (step, outcomes) = a.judged(&names).await?;
     for (n, outcome) in outcomes.iter().enumerate() {
         let won = matches!(outcome, Outcome::Won { .. });
         ensure!(won == (n % 2 == 1), "expected only the odd names to be won, got {outcome:?} for job-{n:04}");
@@ -252,13 +249,8 @@ async fn a_batch_is_judged_name_by_name(store: Shared) -> Verdict {
 
 async fn an_empty_batch_changes_nothing(store: Shared) -> Verdict {
     let a = Node::lasting(&store, "a").await?;
-    let Acquired::Judged { outcomes, step } = a.acquire_all(&[]).await? else {
-        return Err("expected a live session, got Expired".into());
-    };
-    ensure!(
-        outcomes.is_empty() && step.before == step.after,
-        "expected no outcomes and no rise of the version, got {outcomes:?} and {step:?}"
-    );
+    let (step, _) = a.judged(&[]).await?;
+    ensure!(step.before == step.after, "expected no rise of the version, got {step:?}");
     Ok(())
 }
 

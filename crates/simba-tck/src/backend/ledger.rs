@@ -1,7 +1,5 @@
 //! Claims of planned instants (C14).
 
-use std::sync::Arc;
-
 use simba_backend::{Claim, Claimed, Claims, FencingToken, Forced, Grant, PlannedInstant, Repeat};
 
 use super::{Case, LEASE, LIMIT, Node, Shared, case, full_batches, name, reopens};
@@ -285,15 +283,15 @@ async fn a_claim_survives_a_restart(store: Shared) -> Verdict {
 
 /// A term is revoked while it claims, and the next term claims the same time. Exactly one of them succeeds.
 async fn of_two_owners_that_race_one_claims(store: Shared) -> Verdict {
-    let a = Arc::new(Node::lasting(&store, "a").await?);
-    let b = Arc::new(Node::lasting(&store, "b").await?);
+    let a = Node::lasting(&store, "a").await?;
+    let b = Node::lasting(&store, "b").await?;
     for round in 1..=40 {
         let first = a.win("job").await?;
 
-        let late = Arc::clone(&a);
+        let late = a.clone();
         let late = tokio::spawn(async move { late.claim(first, night(round)).await });
 
-        let next = Arc::clone(&b);
+        let next = b.clone();
         let taker = store.handle();
         let next = tokio::spawn(async move {
             let forced = taker.force_release(&name("job"), first, LIMIT).await;

@@ -21,8 +21,8 @@ mod versions;
 use std::{future::Future, pin::Pin, process::ExitCode, sync::Arc, time::Duration};
 
 use simba_backend::{
-    Acquired, DynBackend, FencingToken, Grant, Held, KeepAlive, LeaseName, NodeLabel, Outcome, Owned, Owner,
-    Released, SessionId, Version, VersionStep,
+    Acquired, DynBackend, FencingToken, Grant, Held, InspectQuery, Inspection, KeepAlive, LeaseName,
+    NodeLabel, Outcome, Owned, Owner, Released, SessionId, Version, VersionStep,
 };
 
 use crate::{Judged, Ready, Shortcuts, Verdict, conclude, ensure, runtime};
@@ -74,7 +74,6 @@ type Body = fn(Shared) -> Pin<Box<dyn Future<Output = Verdict> + Send>>;
 /// One case.
 pub(crate) struct Case {
     name: &'static str,
-    clause: &'static str,
     /// Whether the case applies: the store claims the capability, and its test can do what is needed.
     concerns: fn(&dyn Store) -> bool,
     body: Body,
@@ -85,7 +84,6 @@ macro_rules! case {
     ($clause:literal, $name:ident) => {
         $crate::backend::Case {
             name: concat!($clause, "_", stringify!($name)),
-            clause: $clause,
             concerns: |_| true,
             body: |store| Box::pin($name(store)),
         }
@@ -105,11 +103,6 @@ pub(crate) use case;
 /// Whether the test can restart the store.
 pub(crate) fn reopens(store: &dyn Store) -> bool {
     store.reopen()
-}
-
-/// Whether the store can raise tokens.
-pub(crate) fn raises_tokens(store: &dyn Store) -> bool {
-    store.handle().profile().raises_tokens
 }
 
 /// Whether the test can set its clock back.
@@ -218,12 +211,6 @@ pub fn left_out(make: impl Fn() -> Box<dyn Store>) -> Vec<&'static str> {
     parted(&make, |_| true).1.iter().map(|case| case.name).collect()
 }
 
-impl std::fmt::Debug for Case {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        write!(f, "{} ({})", self.name, self.clause)
-    }
-}
-
 /// The limit of a call in these cases: far more than any of them takes.
 pub(crate) const LIMIT: Duration = Duration::from_secs(60);
 /// The lease duration of a session that a case lets expire.
@@ -258,6 +245,17 @@ pub(crate) fn owner(node: &str) -> Owner {
 
 pub(crate) fn name(text: &str) -> LeaseName {
     LeaseName::stored(text).unwrap_or_else(|error| panic!("{error}"))
+}
+
+/// One page of the leases.
+async fn inspect(
+    store: &Shared,
+    prefix: &str,
+    after: Option<&str>,
+    limit: u32,
+) -> Result<Inspection, String> {
+    let query = InspectQuery { prefix: prefix.into(), after: after.map(name), limit };
+    store.handle().inspect(&query, LIMIT).await.map_err(|e| format!("inspect: {e}"))
 }
 
 /// These names behind unused ones, in batches of the largest size that the store accepts.
@@ -345,10 +343,7 @@ impl Node {
 
     /// The outcome for one name.
     pub(crate) async fn acquire(&self, text: &str) -> Result<Outcome, String> {
-        match self.acquire_all(&[name(text)]).await? {
-            Acquired::Judged { outcomes, .. } if outcomes.len() == 1 => Ok(outcomes[0].clone()),
-            other => Err(format!("expected one outcome for {text}, got {other:?}")),
-        }
+        Ok(self.judged(&[name(text)]).await?.1.remove(0))
     }
 
     pub(crate) async fn win(&self, text: &str) -> Result<FencingToken, String> {

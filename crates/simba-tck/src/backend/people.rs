@@ -2,13 +2,13 @@
 
 use std::time::Duration;
 
-use simba_backend::{Hint, InspectQuery, Inspection};
+use simba_backend::Hint;
 
 use super::{
-    Case, LEASE, LIMIT, Node, Shared, case, eventually, name, owner,
+    Case, LEASE, Node, Shared, case, eventually, inspect, name, owner,
     text::{Heard, is_on, sink, taken},
 };
-use crate::{Shortcuts, Verdict, ensure};
+use crate::{Verdict, ensure};
 
 pub(crate) fn cases() -> Vec<Case> {
     vec![
@@ -17,16 +17,6 @@ pub(crate) fn cases() -> Vec<Case> {
         case!("C12", inspect_needs_no_session_and_changes_nothing),
         case!("C12", a_watch_tells_of_releases_and_closes, if broadcast),
     ]
-}
-
-async fn inspect(
-    store: &Shared,
-    prefix: &str,
-    after: Option<&str>,
-    limit: u32,
-) -> Result<Inspection, String> {
-    let query = InspectQuery { prefix: prefix.into(), after: after.map(name), limit };
-    store.handle().inspect(&query, LIMIT).await.map_err(|e| format!("inspect: {e}"))
 }
 
 async fn inspect_shows_holders_and_free_leases(store: Shared) -> Verdict {

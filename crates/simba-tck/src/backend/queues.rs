@@ -6,21 +6,20 @@ use parking_lot::Mutex;
 use simba_backend::{Acquired, FencingToken, Grant, Hint, HintSink, LeaseName, Outcome, Turn};
 use tokio::task::JoinHandle;
 
-use super::{Case, LIMIT, Node, Shared, Store, case, eventually, name};
+use super::{Case, LIMIT, Node, Shared, case, eventually, name};
 use crate::{Shortcuts, Verdict, ensure, rig::now};
 
 pub(crate) fn cases() -> Vec<Case> {
-    let queues = |store: &dyn Store| store.handle().profile().keeps_queues;
     vec![
-        case!("C17", the_first_in_the_queue_is_called_and_gets_the_lease, where queues),
-        case!("C17", who_has_left_or_tries_once_is_not_called, where queues),
-        case!("C17", who_declines_lets_the_next_one_in, where queues),
-        case!("C17", the_dead_are_passed_over, where queues),
-        case!("C17", a_lease_is_kept_for_a_moment_only, where queues),
-        case!("C17", who_lets_a_turn_pass_delays_the_others_once, where queues),
-        case!("C17", many_silent_sessions_do_not_stop_who_waits, where queues),
-        case!("C17", many_silent_sessions_do_not_stop_who_tries_once, where queues),
-        case!("C17", a_late_release_calls_nobody, where queues),
+        case!("C17", the_first_in_the_queue_is_called_and_gets_the_lease, if keeps_queues),
+        case!("C17", who_has_left_or_tries_once_is_not_called, if keeps_queues),
+        case!("C17", who_declines_lets_the_next_one_in, if keeps_queues),
+        case!("C17", the_dead_are_passed_over, if keeps_queues),
+        case!("C17", a_lease_is_kept_for_a_moment_only, if keeps_queues),
+        case!("C17", who_lets_a_turn_pass_delays_the_others_once, if keeps_queues),
+        case!("C17", many_silent_sessions_do_not_stop_who_waits, if keeps_queues),
+        case!("C17", many_silent_sessions_do_not_stop_who_tries_once, if keeps_queues),
+        case!("C17", a_late_release_calls_nobody, if keeps_queues),
     ]
 }
 

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use simba_backend::{Acquired, Expiry, KeepAlive, Outcome};
+use simba_backend::{Expiry, KeepAlive, Outcome};
 
 use super::{Case, Node, Shared, case, name};
 use crate::{Verdict, ensure};
@@ -20,7 +20,7 @@ pub(crate) fn cases() -> Vec<Case> {
 async fn of_eight_that_race_one_wins(store: Shared) -> Verdict {
     let mut nodes = Vec::new();
     for n in 0..8 {
-        nodes.push(std::sync::Arc::new(Node::lasting(&store, &format!("n{n}")).await?));
+        nodes.push(Node::lasting(&store, &format!("n{n}")).await?);
     }
 
     let mut last = 0;
@@ -28,7 +28,7 @@ async fn of_eight_that_race_one_wins(store: Shared) -> Verdict {
         let tries: Vec<_> = nodes
             .iter()
             .map(|node| {
-                let node = std::sync::Arc::clone(node);
+                let node = node.clone();
                 tokio::spawn(async move { node.acquire("job").await.map(|outcome| (node, outcome)) })
             })
             .collect();
@@ -51,20 +51,18 @@ async fn of_eight_that_race_one_wins(store: Shared) -> Verdict {
 }
 
 async fn batches_in_opposite_orders_do_not_block_each_other(store: Shared) -> Verdict {
-    let a = std::sync::Arc::new(Node::lasting(&store, "a").await?);
-    let b = std::sync::Arc::new(Node::lasting(&store, "b").await?);
+    let a = Node::lasting(&store, "a").await?;
+    let b = Node::lasting(&store, "b").await?;
     for round in 0..20 {
         let names: Vec<_> = (0..50).map(|n| name(&format!("r{round}-{n}"))).collect();
         let reversed: Vec<_> = names.iter().rev().cloned().collect();
-        let one = std::sync::Arc::clone(&a);
-        let other = std::sync::Arc::clone(&b);
-        let first = tokio::spawn(async move { one.acquire_all(&names).await });
-        let second = tokio::spawn(async move { other.acquire_all(&reversed).await });
+        let one = a.clone();
+        let other = b.clone();
+        let first = tokio::spawn(async move { one.judged(&names).await });
+        let second = tokio::spawn(async move { other.judged(&reversed).await });
         let mut won = 0;
         for call in [first, second] {
-            let Acquired::Judged { outcomes, .. } = call.await.map_err(|e| e.to_string())?? else {
-                return Err("expected a live session, got Expired".into());
-            };
+            let (_, outcomes) = call.await.map_err(|e| e.to_string())??;
             won += outcomes.iter().filter(|outcome| matches!(outcome, Outcome::Won { .. })).count();
         }
         ensure!(won == 50, "round {round}: expected 50 wins for 50 names, got {won}");

@@ -2,15 +2,15 @@
 
 use simba_backend::FencingToken;
 
-use super::{Case, LIMIT, Node, Shared, case, name, raises_tokens};
+use super::{Case, LIMIT, Node, Shared, case, name};
 use crate::{Verdict, ensure};
 
 pub(crate) fn cases() -> Vec<Case> {
     vec![
-        case!("C15", the_token_of_a_free_lease_is_raised, where raises_tokens),
-        case!("C15", the_owner_keeps_its_lease_under_the_raised_token, where raises_tokens),
-        case!("C15", a_token_that_is_high_enough_stays, where raises_tokens),
-        case!("C15", a_raised_token_survives_expiry, where raises_tokens),
+        case!("C15", the_token_of_a_free_lease_is_raised, if raises_tokens),
+        case!("C15", the_owner_keeps_its_lease_under_the_raised_token, if raises_tokens),
+        case!("C15", a_token_that_is_high_enough_stays, if raises_tokens),
+        case!("C15", a_raised_token_survives_expiry, if raises_tokens),
     ]
 }
 
