@@ -160,16 +160,19 @@ impl EtcdBackend {
     }
 
     /// Carries out a call of the fenced writer.
-    pub(crate) async fn call<T, F>(
-        &self,
-        limit: Duration,
-        act: impl Fn(Client) -> F + Send,
-    ) -> Result<T, Failure>
+    pub(crate) async fn call<T, F>(&self, limit: Duration, act: impl Fn(Client) -> F) -> Result<T, Failure>
     where
-        F: Future<Output = Result<T, Fault>> + Send,
-        T: Send,
+        F: Future<Output = Result<T, Fault>>,
     {
         call(&self.0.pool, limit, act).await
+    }
+
+    /// For calls that do nothing the second time.
+    async fn repeatable<T, F>(&self, limit: Duration, act: impl Fn(Client) -> F) -> Result<T, Failure>
+    where
+        F: Future<Output = Result<T, Fault>>,
+    {
+        again_if_cut(limit, |limit| call(&self.0.pool, limit, &act)).await
     }
 }
 
@@ -197,8 +200,7 @@ impl Backend for EtcdBackend {
             );
             return Err(Failure::new(FailureKind::Unsuitable, Effect::None, text));
         }
-        let Inner { context, pool, .. } = &*self.0;
-        call(pool, limit, |client| session::open(context, client, lease, owner)).await
+        self.call(limit, |client| session::open(&self.0.context, client, lease, owner)).await
     }
 
     async fn keep_alive(
@@ -255,9 +257,7 @@ impl Backend for EtcdBackend {
     ) -> Result<(), Failure> {
         let Some(lease) = lease_of(session) else { return Ok(()) };
         let (_order, limit) = self.in_order(names.iter().cloned().collect(), limit).await?;
-        let Inner { context, pool, .. } = &*self.0;
-        let call = |limit| call(pool, limit, |client| lease::leave_queues(context, client, lease, names));
-        again_if_cut(limit, call).await
+        self.repeatable(limit, |client| lease::leave_queues(&self.0.context, client, lease, names)).await
     }
 
     async fn release(
@@ -276,20 +276,18 @@ impl Backend for EtcdBackend {
 
     async fn close(&self, session: SessionId, limit: Duration) -> Result<(), Failure> {
         let Some(lease) = lease_of(session) else { return Ok(()) };
-        let Inner { context, pool, .. } = &*self.0;
+        let context = &self.0.context;
         context.session(lease, |own| *own = SessionMemory::default());
         context.places.forget(lease);
-        let call = |limit| call(pool, limit, |client| session::end(context, client, lease));
-        // Closing a session that has already expired is no error.
         let deadline = Deadline::after(limit);
-        again_if_cut(limit, call).await?;
+        // Closing a session that has already expired is no error.
+        self.repeatable(limit, |client| session::end(context, client, lease)).await?;
         self.sweep_keys(deadline.left()).await;
         Ok(())
     }
 
     async fn list_leases(&self, query: &LeaseQuery, limit: Duration) -> Result<Listing, Failure> {
-        let Inner { context, pool, .. } = &*self.0;
-        again_if_cut(limit, |limit| call(pool, limit, |client| admin::inspect(context, client, &query.names)))
+        self.repeatable(limit, |client| admin::inspect(&self.0.context, client, &query.names))
             .await
             .map(Listing::from)
     }
@@ -300,15 +298,13 @@ impl Backend for EtcdBackend {
         token: FencingToken,
         limit: Duration,
     ) -> Result<Forced, Failure> {
-        let Inner { context, pool, .. } = &*self.0;
-        call(pool, limit, |client| admin::force_release(context, client, name, token)).await
+        self.call(limit, |client| admin::force_release(&self.0.context, client, name, token)).await
     }
 
     async fn evict(&self, session: SessionId, limit: Duration) -> Result<bool, Failure> {
         let Some(lease) = lease_of(session) else { return Ok(false) };
-        let Inner { context, pool, .. } = &*self.0;
         let deadline = Deadline::after(limit);
-        let lived = call(pool, limit, |client| session::end(context, client, lease)).await?;
+        let lived = self.call(limit, |client| session::end(&self.0.context, client, lease)).await?;
         self.sweep_keys(deadline.left()).await;
         Ok(lived)
     }
@@ -319,8 +315,7 @@ impl Backend for EtcdBackend {
         above: FencingToken,
         limit: Duration,
     ) -> Result<FencingToken, Failure> {
-        let Inner { context, pool, .. } = &*self.0;
-        call(pool, limit, |client| admin::raise_token(context, client, name, above)).await
+        self.call(limit, |client| admin::raise_token(&self.0.context, client, name, above)).await
     }
 
     async fn claim(
@@ -330,25 +325,19 @@ impl Backend for EtcdBackend {
         limit: Duration,
     ) -> Result<Option<Claimed>, Failure> {
         let Some(lease) = lease_of(session) else { return Ok(Some(Claimed::NotOwner)) };
-        let Inner { context, pool, .. } = &*self.0;
-        call(pool, limit, |client| ledger::claim(context, client, lease, claim)).await
+        self.call(limit, |client| ledger::claim(&self.0.context, client, lease, claim)).await
     }
 
     async fn finish(&self, grant: &Grant, planned: PlannedInstant, limit: Duration) -> Result<bool, Failure> {
-        let Inner { context, pool, .. } = &*self.0;
-        let call = |limit| call(pool, limit, |client| ledger::finish(context, client, grant, planned));
-        again_if_cut(limit, call).await
+        self.repeatable(limit, |client| ledger::finish(&self.0.context, client, grant, planned)).await
     }
 
     async fn read_records(&self, query: &RecordQuery, limit: Duration) -> Result<RecordPage, Failure> {
-        let Inner { context, pool, .. } = &*self.0;
-        again_if_cut(limit, |limit| call(pool, limit, |client| versioned::read(context, client, query))).await
+        self.repeatable(limit, |client| versioned::read(&self.0.context, client, query)).await
     }
 
     async fn claims_of(&self, names: &[LeaseName], limit: Duration) -> Result<Claims, Failure> {
-        let Inner { context, pool, .. } = &*self.0;
-        again_if_cut(limit, |limit| call(pool, limit, |client| ledger::claims_of(context, client, names)))
-            .await
+        self.repeatable(limit, |client| ledger::claims_of(&self.0.context, client, names)).await
     }
 
     async fn records_of(
@@ -357,9 +346,7 @@ impl Backend for EtcdBackend {
         names: &[LeaseName],
         limit: Duration,
     ) -> Result<RecordPage, Failure> {
-        let Inner { context, pool, .. } = &*self.0;
-        let read = |limit| call(pool, limit, |client| versioned::read_named(context, client, kind, names));
-        again_if_cut(limit, read).await
+        self.repeatable(limit, |client| versioned::read_named(&self.0.context, client, kind, names)).await
     }
 
     async fn write_record(
@@ -367,8 +354,7 @@ impl Backend for EtcdBackend {
         write: &RecordWrite,
         limit: Duration,
     ) -> Result<Option<RecordVersion>, Failure> {
-        let Inner { context, pool, .. } = &*self.0;
-        call(pool, limit, |client| versioned::write(context, client, write)).await
+        self.call(limit, |client| versioned::write(&self.0.context, client, write)).await
     }
 
     async fn examine(&self, limit: Duration) -> Examination {
@@ -396,8 +382,7 @@ impl Backend for EtcdBackend {
     }
 
     async fn identify(&self, new: Option<StoreId>, limit: Duration) -> Result<Identity, Failure> {
-        let Inner { context, pool, .. } = &*self.0;
-        identity::identify(context, pool, new, limit).await
+        identity::identify(&self.0.context, &self.0.pool, new, limit).await
     }
 
     async fn watch(&self, sink: HintSink) -> Failure {

@@ -16,8 +16,6 @@
 //! etcd.
 //!
 //! # Its limits
-//! * Earlier versions end only the session's own lease when they evict a session. The other names are free
-//!   when their carriers expire.
 //! * Without a login, and for root, etcd checks nothing. There the session's own lease carries everything.
 
 use std::collections::BTreeSet;
@@ -90,7 +88,7 @@ async fn make_counters(context: &Context, client: &mut Client, session: i64) -> 
 
 /// A new carrier, which lives as long as the session without a renewal.
 async fn grant(client: &mut Client, session: i64) -> Result<i64, Status> {
-    let time = client.call(LeaseTimeToLiveRequest { id: session, keys: false }).await?;
+    let time = client.call(LeaseTimeToLiveRequest { id: session }).await?;
     let id = new_lease().map_err(|failure| Status::internal(failure.message))?;
     client.call(LeaseGrantRequest { ttl: time.granted_ttl.max(1), id }).await?;
     Ok(id)

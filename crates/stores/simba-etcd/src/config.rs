@@ -119,18 +119,12 @@ impl EtcdConfig {
         Destination::new("etcd", addresses).within(Some(prefix)).within(namespace.as_ref())
     }
 
-    simba_connect::config_setters!(password_source, namespace);
+    simba_connect::config_setters!(password_source, namespace, broadcast);
 
     /// The namespace, if there is one.
     #[must_use]
     pub const fn namespace_set(&self) -> Option<&Namespace> {
         self.namespace.as_ref()
-    }
-
-    /// Whether waiting nodes are notified of releases. Otherwise they poll.
-    pub const fn broadcast(mut self, broadcast: bool) -> Self {
-        self.broadcast = broadcast;
-        self
     }
 
     /// Whether to accept a cluster of a version with faulty leases. Such a cluster may expire a session that

@@ -3,7 +3,7 @@
 use std::{collections::BTreeSet, future::ready, time::Duration};
 
 use simba_backend::{Examination, Failure, Finding, Level, Survives, TokenPromise};
-use simba_connect::{Address, Deadline, Need, with_host_roles};
+use simba_connect::{Address, Deadline, Need, round_trip, with_host_roles};
 use tonic::Status;
 
 use crate::{
@@ -24,7 +24,7 @@ use crate::{
 const DEFAULT_QUOTA: i64 = 2 * 1024 * 1024 * 1024;
 
 pub(crate) async fn examine(context: &Context, connection: &Connection, limit: Duration) -> Examination {
-    let examination = examine_cluster(context, connection, limit).await;
+    let examination = examine_cluster(context, connection, limit).await.unwrap_or_else(Examination::from);
     if examination.tokens.is_some() {
         return examination;
     }
@@ -44,26 +44,22 @@ async fn role_of(config: &EtcdConfig, at: &Address) -> Result<&'static str, Fail
     }
 }
 
-async fn examine_cluster(context: &Context, connection: &Connection, limit: Duration) -> Examination {
+async fn examine_cluster(
+    context: &Context,
+    connection: &Connection,
+    limit: Duration,
+) -> Result<Examination, Failure> {
     let config = &context.config;
     let deadline = Deadline::after(limit);
     let key: Vec<u8> = context.layout.nothing().into();
 
-    let mut times = Vec::new();
-    for _ in 0..9 {
-        let before = deadline.left();
-        let read = call(connection, deadline.left(), |mut client| {
+    let read = |limit| {
+        call(connection, limit, |mut client| {
             let read = RangeRequest { key: key.clone(), count_only: true, ..RangeRequest::default() };
-            async move { Ok(client.call(read).await?) }
-        });
-        if let Err(failure) = read.await {
-            return Examination::failed(failure.message, "");
-        }
-        times.push(before.saturating_sub(deadline.left()));
-    }
-
-    times.sort_unstable();
-    let median = times[times.len() / 2];
+            async move { Ok(client.call(read).await.map(drop)?) }
+        })
+    };
+    let median = round_trip(deadline, read).await?;
     let mut findings = vec![Finding::ok(format!(
         "{}: reachable, {:.2} ms median latency of 9 quorum reads",
         config.display_name(),
@@ -76,7 +72,7 @@ async fn examine_cluster(context: &Context, connection: &Connection, limit: Dura
         async move {
             let is_relayed = is_relayed(&mut client).await?;
             let members = client.call(MemberListRequest {}).await.ok();
-            let alarms = client.call(AlarmRequest::default()).await.ok();
+            let alarms = client.call(AlarmRequest {}).await.ok();
             // A proxy lists only itself.
             Ok((is_relayed, members.filter(|_| !is_relayed), alarms, client.call(first).await))
         }
@@ -97,7 +93,7 @@ async fn examine_cluster(context: &Context, connection: &Connection, limit: Dura
     findings.extend(compare_hosts(connection, Need::All, deadline.left()).await);
 
     let count = members.as_ref().map_or(1, |list| list.members.len());
-    Examination { findings, tokens: Some(promise(count)) }
+    Ok(Examination { findings, tokens: Some(promise(count)) })
 }
 
 /// A member of the URL, with its status or the reason why there is none.
@@ -223,7 +219,7 @@ fn version(config: &EtcdConfig, at: &str, status: &StatusResponse, is_cluster: b
 
 fn size(at: &str, status: &StatusResponse) -> Finding {
     let (quota, of) = match status.db_size_quota {
-        // Older versions do not report it.
+        // Older versions of etcd do not report it.
         ..=0 => (DEFAULT_QUOTA, "the default quota (it does not report its own)"),
         quota => (quota, "its quota"),
     };
@@ -360,8 +356,8 @@ mod tests {
     }
 
     fn members(n: u64) -> MemberListResponse {
-        let members = (0..n).map(|id| Member { id, ..Member::default() }).collect();
-        MemberListResponse { header: None, members }
+        let members = (0..n).map(|_| Member::default()).collect();
+        MemberListResponse { members }
     }
 
     #[test]
@@ -409,8 +405,8 @@ mod tests {
         let learner = StatusResponse { is_learner: true, ..status("3.5.30") };
         assert_eq!(find(&config(), learner, 1, &quiet), Level::Warn);
         for kind in [AlarmType::Nospace, AlarmType::Corrupt] {
-            let alarms = vec![AlarmMember { member_id: 1, alarm: kind.into() }];
-            let raised = AlarmResponse { header: None, alarms };
+            let alarms = vec![AlarmMember { alarm: kind.into() }];
+            let raised = AlarmResponse { alarms };
             assert_eq!(find(&config(), status("3.5.30"), 1, &raised), Level::Fail);
         }
         let silent = judge(&config(), &[("a".into(), Err("frozen".into()))], None, None);

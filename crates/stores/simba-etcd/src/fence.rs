@@ -36,7 +36,7 @@ use simba_backend::{Effect, Failure, FailureKind, FencingToken};
 use crate::{
     backend::EtcdBackend,
     failure::Fault,
-    rpc::{Client, TxnRequest, get, put, read_at, written_at},
+    rpc::{Client, put, when, written_at},
 };
 
 /// The suffix of a token's key.
@@ -95,11 +95,7 @@ fn refuse_reserved(key: &str) -> Result<(), Failure> {
 /// # Errors
 /// A [`Failure`].
 pub async fn read(store: &EtcdBackend, key: &str, limit: Duration) -> Result<Option<Vec<u8>>, Failure> {
-    let read = |mut client: Client| async move {
-        let response = client.call(TxnRequest { success: vec![get(key)], ..TxnRequest::default() }).await?;
-        Ok(read_at(&response.responses, 0).first().map(|kv| kv.value.clone()))
-    };
-    store.call(limit, read).await
+    store.call(limit, |mut client| async move { Ok(client.get(key).await?.map(|kv| kv.value)) }).await
 }
 
 async fn write_fenced(
@@ -110,10 +106,8 @@ async fn write_fenced(
 ) -> Result<Written, Fault> {
     let beside = format!("{key}{TOKEN}");
     loop {
-        let read = TxnRequest { success: vec![get(&beside)], ..TxnRequest::default() };
-        let response = client.call(read).await?;
-        let recorded = read_at(&response.responses, 0).first();
-        if let Some(recorded) = recorded {
+        let recorded = client.get(&beside).await?;
+        if let Some(recorded) = &recorded {
             let text = std::str::from_utf8(&recorded.value).ok();
             let highest = text.and_then(|text| text.parse::<FencingToken>().ok());
             // Simba writes only the canonical form: a leading zero, for example, comes from another program.
@@ -126,12 +120,8 @@ async fn write_fenced(
 
         let mut success = vec![put(&beside, token.to_string(), 0)];
         success.extend(value.map(|value| put(key, value, 0)));
-        let request = TxnRequest {
-            compare: vec![written_at(&beside, recorded.map_or(0, |recorded| recorded.mod_revision))],
-            success,
-            failure: Vec::new(),
-        };
-        if client.call(request).await?.succeeded {
+        let unchanged = written_at(&beside, recorded.map_or(0, |recorded| recorded.mod_revision));
+        if client.call(when(vec![unchanged], success)).await?.succeeded {
             return Ok(Written::Accepted);
         }
     }

@@ -1,4 +1,4 @@
-//! The identity of the store: the key `i`, which older versions ignore.
+//! The identity of the store: the key `i`.
 //!
 //! Members with default peer settings form clusters of the same cluster id, so that id does not tell two
 //! clusters apart.
@@ -39,8 +39,7 @@ pub(crate) async fn replace(
     limit: Duration,
 ) -> Result<(), Failure> {
     let write = |mut client: Client| async move {
-        let success = vec![put(&context.layout.identity(), new.to_string(), 0)];
-        client.call(TxnRequest { success, ..TxnRequest::default() }).await?;
+        client.txn(vec![put(&context.layout.identity(), new.to_string(), 0)]).await?;
         Ok::<(), Fault>(())
     };
     call(connection, limit, write).await
@@ -49,7 +48,7 @@ pub(crate) async fn replace(
 /// Reads the identity. A store without one gets `new` in the same transaction.
 async fn find(layout: &Layout, mut client: Client, new: Option<StoreId>) -> Result<IdentityState, Fault> {
     let key = layout.identity();
-    let records = layout.records();
+    let records = layout.records_like("");
     let range_end = behind(&records);
     let first_record = RangeRequest { key: records.into(), range_end, limit: 1, ..RangeRequest::default() };
     let read = vec![get_range(first_record), get(&key)];

@@ -177,11 +177,6 @@ impl Layout {
         format!("{}{}l/", self.0, space(prefix))
     }
 
-    /// All `l/NAME`.
-    pub(crate) fn records(&self) -> String {
-        format!("{}l/", self.0)
-    }
-
     /// The place of a session in the queue of a lease.
     pub(crate) fn place(&self, lease: i64, name: &LeaseName) -> String {
         format!("{}q/{name}/{lease:016x}", self.0)

@@ -110,7 +110,7 @@ async fn times(
     let mut asked: JoinSet<Result<LeaseTimeToLiveResponse, Status>> = JoinSet::new();
     for id in leases {
         let mut client = client.clone();
-        asked.spawn(async move { client.call(LeaseTimeToLiveRequest { id, keys: false }).await });
+        asked.spawn(async move { client.call(LeaseTimeToLiveRequest { id }).await });
     }
     let mut times = BTreeMap::new();
     while let Some(time) = asked.join_next().await {

@@ -100,7 +100,7 @@ pub(crate) async fn renew(client: &mut Client, lease: i64) -> Result<Renewed, St
 
     client.ask_open_stream(vec![request]).await?;
     for _ in 0..=MEMBERS {
-        let left = client.call(LeaseTimeToLiveRequest { id: lease, keys: false }).await?;
+        let left = client.call(LeaseTimeToLiveRequest { id: lease }).await?;
         let header = left.header.as_ref();
         if header.is_some_and(|header| client.proxy().knows(header)) {
             return Ok(Renewed { ttl: left.ttl, by: seat(client, header) });

@@ -18,7 +18,7 @@ use crate::{
     failure::{before, during, timed_out},
     follower::EtcdQueues,
     relay::is_relayed,
-    rpc::{Client, Requests, WatchProgressRequest, WatchRequest, watch_request::RequestUnion},
+    rpc::{Client, WatchProgressRequest, WatchRequest, watch_request::RequestUnion},
     watches::{Deletions, Watches},
 };
 
@@ -99,7 +99,7 @@ async fn listen(context: &Context, client: Client, is_relayed: bool, sink: &Hint
         watch_queues(queues, sink).await.unwrap_or_else(Status::internal)
     };
     tokio::select! {
-        ended = receive(context, client, Requests(queue), &watches, is_relayed) => ended,
+        ended = receive(context, client, queue, &watches, is_relayed) => ended,
         error = notify => Err(during(&context.config, &error)),
     }
 }
@@ -108,7 +108,7 @@ async fn listen(context: &Context, client: Client, is_relayed: bool, sink: &Hint
 async fn receive(
     context: &Context,
     mut client: Client,
-    requests: Requests<WatchRequest>,
+    requests: mpsc::UnboundedReceiver<WatchRequest>,
     watches: &Watches,
     is_relayed: bool,
 ) -> Result<(), Failure> {

@@ -91,8 +91,7 @@ impl Watches {
     /// begun. It waits for ever if the stream has ended.
     pub(crate) async fn open(&self, key: &str, range_end: Vec<u8>, deletions: &Deletions) -> Watch {
         let filters = vec![FilterType::Noput.into()];
-        let request =
-            WatchCreateRequest { key: key.into(), range_end, filters, ..WatchCreateRequest::default() };
+        let request = WatchCreateRequest { key: key.into(), range_end, filters };
         let (confirm, confirmed) = oneshot::channel();
         {
             let mut table = self.table();

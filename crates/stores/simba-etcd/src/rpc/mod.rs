@@ -3,28 +3,24 @@
 //! The client sends each call once. `connection.rs` decides about retries, and about the member to ask next.
 
 #[expect(
-    clippy::doc_markdown,
     clippy::derive_partial_eq_without_eq,
     clippy::enum_variant_names,
     unreachable_pub,
-    reason = "a program wrote it; etcd.proto beside it says how"
+    reason = "they mirror etcd's definitions"
 )]
 mod messages;
 
 use std::{
     collections::BTreeMap,
-    pin::Pin,
     sync::{Arc, OnceLock},
-    task::{Context, Poll},
 };
 
-use futures_core::Stream;
 use parking_lot::Mutex;
 use tokio::sync::mpsc;
 use tonic::{
     Status, Streaming,
     client::Grpc,
-    codegen::http::uri::PathAndQuery,
+    codegen::{http::uri::PathAndQuery, tokio_stream::wrappers::UnboundedReceiverStream},
     metadata::{Ascii, MetadataValue},
     transport::Channel,
 };
@@ -52,17 +48,6 @@ pub(crate) struct Client {
     tested: ResponseHeader,
     /// Shared by the clones of this client.
     proxy: Arc<ProxyState>,
-}
-
-/// The requests of a stream that stays open until their sender is gone.
-pub(crate) struct Requests<Q>(pub(crate) mpsc::UnboundedReceiver<Q>);
-
-impl<Q> Stream for Requests<Q> {
-    type Item = Q;
-
-    fn poll_next(mut self: Pin<&mut Self>, waker: &mut Context<'_>) -> Poll<Option<Q>> {
-        self.0.poll_recv(waker)
-    }
 }
 
 /// The request of a call.
@@ -164,7 +149,7 @@ impl Client {
         for request in requests {
             sender.send(request).map_err(|_| Status::unavailable(ENDED))?;
         }
-        let mut stream = self.stream(Requests(queue)).await?;
+        let mut stream = self.stream(queue).await?;
         let mut responses = Vec::with_capacity(count);
         while responses.len() < count {
             responses.push(stream.message().await?.ok_or_else(|| Status::unavailable(ENDED))?);
@@ -176,11 +161,11 @@ impl Client {
     /// Makes a call whose requests and responses are streams.
     pub(crate) async fn stream<Q: Call>(
         &mut self,
-        requests: impl Stream<Item = Q> + Send + 'static,
+        requests: mpsc::UnboundedReceiver<Q>,
     ) -> Result<Streaming<Q::Response>, Status> {
         self.ready().await?;
         let codec = ProstCodec::<Q, Q::Response>::default();
-        let mut request = self.request(requests);
+        let mut request = self.request(UnboundedReceiverStream::new(requests));
         // A member without a leader then ends the stream, instead of staying silent.
         request.metadata_mut().insert("hasleader", MetadataValue::from_static("true"));
         Ok(self.grpc.streaming(request, PathAndQuery::from_static(Q::PATH), codec).await?.into_inner())
@@ -253,9 +238,7 @@ pub(crate) fn get(key: &str) -> RequestOp {
 
 /// All keys that begin with `prefix`.
 pub(crate) fn get_all(prefix: &str) -> RequestOp {
-    let key = prefix.into();
-    let range_end = behind(prefix);
-    op(request_op::Request::RequestRange(RangeRequest { key, range_end, ..RangeRequest::default() }))
+    get_range(RangeRequest { key: prefix.into(), range_end: behind(prefix), ..RangeRequest::default() })
 }
 
 pub(crate) const fn get_range(request: RangeRequest) -> RequestOp {
@@ -276,7 +259,7 @@ pub(crate) fn touch(key: &str) -> RequestOp {
 }
 
 pub(crate) fn delete(key: &str) -> RequestOp {
-    op(request_op::Request::RequestDeleteRange(DeleteRangeRequest { key: key.into(), range_end: Vec::new() }))
+    op(request_op::Request::RequestDeleteRange(DeleteRangeRequest { key: key.into() }))
 }
 
 pub(crate) const fn nested(request: TxnRequest) -> RequestOp {
@@ -357,7 +340,7 @@ pub(crate) fn none_made_before(prefix: &str, revision: i64) -> Compare {
 fn range_at(responses: &[ResponseOp], at: usize) -> Option<&RangeResponse> {
     match responses.get(at)?.response.as_ref()? {
         response_op::Response::ResponseRange(range) => Some(range),
-        _ => None,
+        response_op::Response::ResponseTxn(_) => None,
     }
 }
 
@@ -373,9 +356,9 @@ pub(crate) fn read_at(responses: &[ResponseOp], at: usize) -> &[KeyValue] {
 
 /// The result of the `at`-th operation of a transaction, which was a transaction itself.
 pub(crate) fn nested_at(responses: &[ResponseOp], at: usize) -> Option<&TxnResponse> {
-    match responses.get(at).and_then(|response| response.response.as_ref()) {
-        Some(response_op::Response::ResponseTxn(nested)) => Some(nested),
-        _ => None,
+    match responses.get(at)?.response.as_ref()? {
+        response_op::Response::ResponseTxn(nested) => Some(nested),
+        response_op::Response::ResponseRange(_) => None,
     }
 }
 
