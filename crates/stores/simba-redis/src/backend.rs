@@ -9,7 +9,7 @@ use std::{
     time::Duration,
 };
 
-use redis::{Cmd, FromRedisValue, RedisWrite, Value};
+use redis::{FromRedisValue, ToRedisArgs, Value};
 use simba_backend::{
     AcquireReport, Acquired, Backend, ClaimRequest, Claimed, Claims, Effect, Examination, Failure,
     FailureKind, FencingToken, Finding, Forced, ForgetQuery, Forgotten, Grant, HintSink, Identity,
@@ -102,35 +102,6 @@ impl RedisBackend {
         &self.0.config
     }
 
-    /// A call of a script, without arguments.
-    fn call(&self, script: &Script) -> Cmd {
-        script.call(&self.0.prefix)
-    }
-
-    fn acquire_call(
-        &self,
-        script: &Script,
-        session: SessionId,
-        names: &[LeaseName],
-        once: &[LeaseName],
-    ) -> Cmd {
-        // Without a channel the session joins no queue, so the script does not need `once`.
-        let channel = self.0.channel.get().filter(|_| once.len() < names.len());
-        let once = if channel.is_some() { once } else { &[] };
-
-        let mut call = self.call(script);
-        call.arg(session.to_string()).arg(match self.0.config.tokens {
-            Tokens::Counter => "counter",
-            Tokens::Clock => "clock",
-        });
-        call.arg(channel.map_or("", String::as_str)).arg(once.len()).arg(self.0.config.restart_wait);
-        for name in once.iter().chain(names) {
-            call.arg(name.as_str());
-        }
-
-        call
-    }
-
     fn acquired(&self, answer: Value) -> Result<Acquired, Failure> {
         if answer == Value::Int(0) {
             return Err(self.restart_wait());
@@ -143,20 +114,21 @@ impl RedisBackend {
     async fn run<T: FromRedisValue + Send>(
         &self,
         script: &Script,
-        call: &Cmd,
+        args: impl ToRedisArgs + Send + Sync,
         limit: Duration,
     ) -> Result<T, Failure> {
-        connection::call(&self.0.pool, limit, |connection| script.run(connection, call)).await
+        connection::call(&self.0.pool, limit, |connection| script.run(connection, &self.0.prefix, &args))
+            .await
     }
 
     /// For scripts that do nothing the second time.
     async fn repeatable<T: FromRedisValue + Send>(
         &self,
         script: &Script,
-        call: &Cmd,
+        args: impl ToRedisArgs + Send + Sync,
         limit: Duration,
     ) -> Result<T, Failure> {
-        again_if_cut(limit, |limit| self.run(script, call, limit)).await
+        again_if_cut(limit, |limit| self.run(script, &args, limit)).await
     }
 
     /// The failure of each acquire during the wait of `restart.lua`.
@@ -183,6 +155,10 @@ impl RedisBackend {
     }
 }
 
+fn texts(names: &[LeaseName]) -> Vec<&str> {
+    names.iter().map(LeaseName::as_str).collect()
+}
+
 impl Backend for RedisBackend {
     fn profile(&self) -> Profile {
         let mut profile = Profile::default().batching_reads(READ_BATCH);
@@ -204,12 +180,9 @@ impl Backend for RedisBackend {
     async fn open(&self, lease: Duration, owner: &Owner, limit: Duration) -> Result<Opened, Failure> {
         let micros = lease_micros(lease)?;
         let session = new_session_id()?;
-        let script = &self.0.scripts.open;
-        let mut call = self.call(script);
-        call.arg(session.to_string()).arg(micros);
-        call.arg(owner.node.as_str()).arg(owner.host.as_str()).arg(owner.pid).arg(&owner.version);
-
-        if let Some(policy) = self.run::<Option<String>>(script, &call, limit).await? {
+        let Owner { node, host, pid, version } = owner;
+        let args = (session.to_string(), micros, node.as_str(), host.as_str(), pid, version);
+        if let Some(policy) = self.run::<Option<String>>(&self.0.scripts.open, args, limit).await? {
             let Finding { text, advice, .. } = cache::evicts(&policy);
             let text = format!("{}: {text}; {advice}", self.0.config.display_name());
             return Err(Failure::new(FailureKind::Unsuitable, Effect::None, text));
@@ -226,15 +199,11 @@ impl Backend for RedisBackend {
         limit: Duration,
     ) -> Result<KeepAlive, Failure> {
         let script = &self.0.scripts.keep_alive;
-        let mut call = self.call(script);
-        call.arg(session.to_string());
-        if let Some(version) = known {
-            call.arg(version.0);
-        }
+        let args = (session.to_string(), known.map(|version| version.0));
 
         let was_redirected = AtomicBool::new(false);
         let note = |error: &_| was_redirected.store(is_redirection(error), Ordering::Relaxed);
-        let send = |open| async { script.run(open, &call).await.inspect_err(note) };
+        let send = |open| async { script.run(open, &self.0.prefix, &args).await.inspect_err(note) };
         let renew = |pool, limit| async move { connection::call(&pool, limit, send).await };
 
         let deadline = Deadline::after(limit);
@@ -262,17 +231,23 @@ impl Backend for RedisBackend {
         claims: &[LeaseName],
         limit: Duration,
     ) -> Result<AcquireReport, Failure> {
+        let channel = self.0.channel.get().filter(|_| once.len() < names.len());
+        // Without a channel the session joins no queue, so the script does not need `once`.
+        let once = if channel.is_some() { once } else { &[] };
+        let tokens = match self.0.config.tokens {
+            Tokens::Counter => "counter",
+            Tokens::Clock => "clock",
+        };
+        let queueing = (channel.map_or("", String::as_str), once.len());
+        let args =
+            (session.to_string(), tokens, queueing, self.0.config.restart_wait, texts(once), texts(names));
         if claims.is_empty() {
-            let script = &self.0.scripts.acquire;
-            let call = self.acquire_call(script, session, names, once);
-            return self.acquired(self.run(script, &call, limit).await?).map(AcquireReport::from);
+            let answer = self.run(&self.0.scripts.acquire, args, limit).await?;
+            return self.acquired(answer).map(AcquireReport::from);
         }
 
-        let script = &self.0.scripts.acquire_and_read;
-        let mut call = self.acquire_call(script, session, names, once);
-        call.arg(claims.iter().map(LeaseName::as_str).collect::<Vec<_>>().join(" "));
-
-        let (answer, found): (Value, Vec<Option<Vec<String>>>) = self.run(script, &call, limit).await?;
+        let (answer, found): (Value, Vec<Option<Vec<String>>>) =
+            self.run(&self.0.scripts.acquire_and_read, (args, texts(claims).join(" ")), limit).await?;
         let found = claims
             .iter()
             .zip(found)
@@ -286,13 +261,8 @@ impl Backend for RedisBackend {
         names: &[LeaseName],
         limit: Duration,
     ) -> Result<(), Failure> {
-        let script = &self.0.scripts.leave_queues;
-        let mut call = self.call(script);
-        call.arg(session.to_string());
-        for name in names {
-            call.arg(name.as_str());
-        }
-        let _done: i64 = self.repeatable(script, &call, limit).await?;
+        let args = (session.to_string(), texts(names));
+        let _done: i64 = self.repeatable(&self.0.scripts.leave_queues, args, limit).await?;
         Ok(())
     }
 
@@ -302,18 +272,13 @@ impl Backend for RedisBackend {
         grants: &[Grant],
         limit: Duration,
     ) -> Result<ReleaseReport, Failure> {
-        let script = &self.0.scripts.release;
-        let mut call = self.call(script);
         // The server has one thread for all clients, so the client builds the texts.
         let names: Vec<&str> = grants.iter().map(|grant| grant.name.as_str()).collect();
-        call.arg(session.to_string()).arg(names.join(" "));
-        for Grant { name, token } in grants {
-            call.write_arg_fmt(format_args!("={name} {}", token.get()));
-        }
-
-        let call = &call;
+        let terms: Vec<String> =
+            grants.iter().map(|Grant { name, token }| format!("={name} {token}")).collect();
+        let args = &(session.to_string(), names.join(" "), terms);
         let release = |limit| async move {
-            let answer = self.run(script, call, limit).await?;
+            let answer = self.run(&self.0.scripts.release, args, limit).await?;
             self.parsed(replies::released(&answer, grants))
         };
         let report = release_again_if_cut(limit, release).await?;
@@ -321,10 +286,7 @@ impl Backend for RedisBackend {
     }
 
     async fn close(&self, session: SessionId, limit: Duration) -> Result<(), Failure> {
-        let script = &self.0.scripts.close;
-        let mut call = self.call(script);
-        call.arg(session.to_string());
-        let _lived: bool = self.repeatable(script, &call, limit).await?;
+        let _lived: bool = self.repeatable(&self.0.scripts.close, session.to_string(), limit).await?;
         Ok(())
     }
 
@@ -332,10 +294,8 @@ impl Backend for RedisBackend {
         let query = &query.names;
         let after = query.after.as_ref().map_or_else(String::new, ToString::to_string);
         let wanted = query.limit.max(1);
-        let script = &self.0.scripts.inspect;
-        let mut call = self.call(script);
-        call.arg(&query.prefix).arg(&after).arg(u64::from(wanted) + 1);
-        let mut answer: Vec<Vec<String>> = self.run(script, &call, limit).await?;
+        let args = (&query.prefix, &after, u64::from(wanted) + 1);
+        let mut answer: Vec<Vec<String>> = self.run(&self.0.scripts.inspect, args, limit).await?;
         if query.prefix.starts_with(LeaseName::KEYED) {
             answer.retain(|lease| lease.first() > Some(&after));
             answer.sort_unstable();
@@ -349,18 +309,13 @@ impl Backend for RedisBackend {
         token: FencingToken,
         limit: Duration,
     ) -> Result<Forced, Failure> {
-        let script = &self.0.scripts.force_release;
-        let mut call = self.call(script);
-        call.arg(name.as_str()).arg(token.get());
-        let answer: Vec<String> = self.run(script, &call, limit).await?;
+        let args = (name.as_str(), token.get());
+        let answer: Vec<String> = self.run(&self.0.scripts.force_release, args, limit).await?;
         self.parsed(admin::forced(&answer))
     }
 
     async fn evict(&self, session: SessionId, limit: Duration) -> Result<bool, Failure> {
-        let script = &self.0.scripts.close;
-        let mut call = self.call(script);
-        call.arg(session.to_string());
-        self.run(script, &call, limit).await
+        self.run(&self.0.scripts.close, session.to_string(), limit).await
     }
 
     async fn raise_token(
@@ -369,10 +324,8 @@ impl Backend for RedisBackend {
         above: FencingToken,
         limit: Duration,
     ) -> Result<FencingToken, Failure> {
-        let script = &self.0.scripts.raise_token;
-        let mut call = self.call(script);
-        call.arg(name.as_str()).arg(above.get()).arg(next_token(above)?.get());
-        let answer: String = self.run(script, &call, limit).await?;
+        let args = (name.as_str(), above.get(), next_token(above)?.get());
+        let answer: String = self.run(&self.0.scripts.raise_token, args, limit).await?;
         self.parsed(replies::token(&answer))
     }
 
@@ -381,10 +334,8 @@ impl Backend for RedisBackend {
         forget::check(self.0.config.tokens, *unused_for)?;
         let after = names.after.as_ref().map_or_else(String::new, ToString::to_string);
         let micros = u64::try_from(unused_for.as_micros()).unwrap_or(u64::MAX);
-        let script = &self.0.scripts.forget;
-        let mut call = self.call(script);
-        call.arg(&names.prefix).arg(after).arg(names.limit.max(1)).arg(micros).arg(i32::from(*only_count));
-        let answer: Vec<String> = self.run(script, &call, limit).await?;
+        let args = (&names.prefix, after, names.limit.max(1), micros, i32::from(*only_count));
+        let answer: Vec<String> = self.run(&self.0.scripts.forget, args, limit).await?;
         self.parsed(forget::page(&answer))?
     }
 
@@ -396,43 +347,31 @@ impl Backend for RedisBackend {
     ) -> Result<Option<Claimed>, Failure> {
         let ClaimRequest { grant, planned, repeat, pause, .. } = claim;
         let script = if pause.is_some() { &self.0.scripts.claim_unless } else { &self.0.scripts.claim };
-        let mut call = self.call(script);
-        call.arg(session.to_string()).arg(grant.name.as_str()).arg(grant.token.get());
-        call.arg(planned.as_millis()).arg(i32::from(*repeat == Repeat::Unfinished));
-        if let Some(version) = pause {
-            call.arg(RecordKind::PAUSE.as_str()).arg(version.0);
-        }
+        let term = (session.to_string(), grant.name.as_str(), grant.token.get());
+        let unless = pause.map(|version| (RecordKind::PAUSE.as_str(), version.0));
+        let args = (term, planned.as_millis(), i32::from(*repeat == Repeat::Unfinished), unless);
 
-        let answer: Option<Vec<String>> = self.run(script, &call, limit).await?;
+        let answer: Option<Vec<String>> = self.run(script, args, limit).await?;
         let had_version = !matches!(answer.as_deref(), Some([word]) if word == "V");
         self.parsed(had_version.then(|| replies::claimed(answer)).transpose())
     }
 
     async fn finish(&self, grant: &Grant, planned: PlannedInstant, limit: Duration) -> Result<bool, Failure> {
-        let script = &self.0.scripts.finish;
-        let mut call = self.call(script);
-        call.arg(grant.name.as_str()).arg(grant.token.get()).arg(planned.as_millis());
-        self.repeatable(script, &call, limit).await
+        let args = (grant.name.as_str(), grant.token.get(), planned.as_millis());
+        self.repeatable(&self.0.scripts.finish, args, limit).await
     }
 
     async fn read_records(&self, query: &RecordQuery, limit: Duration) -> Result<RecordPage, Failure> {
-        let script = &self.0.scripts.read_records;
         let InspectQuery { prefix, after, limit: wanted } = &query.names;
-        let mut call = self.call(script);
-        call.arg(query.kind.as_str())
-            .arg(prefix)
-            .arg(after.as_ref().map_or("", LeaseName::as_str))
-            .arg(wanted.max(&1));
-        let answer: Vec<Vec<String>> = self.repeatable(script, &call, limit).await?;
+        let args =
+            (query.kind.as_str(), prefix, after.as_ref().map_or("", LeaseName::as_str), wanted.max(&1));
+        let answer: Vec<Vec<String>> = self.repeatable(&self.0.scripts.read_records, args, limit).await?;
         self.parsed(answer.iter().map(|record| replies::record(record)).collect())
     }
 
     async fn claims_of(&self, names: &[LeaseName], limit: Duration) -> Result<Claims, Failure> {
-        let script = &self.0.scripts.claims_of;
-        let mut call = self.call(script);
-        call.arg(names.iter().map(LeaseName::as_str).collect::<Vec<_>>());
-
-        let answer: Vec<Vec<String>> = self.repeatable(script, &call, limit).await?;
+        let answer: Vec<Vec<String>> =
+            self.repeatable(&self.0.scripts.claims_of, texts(names), limit).await?;
         self.parsed(answer.iter().map(|claim| replies::named_claim(claim)).collect())
     }
 
@@ -442,11 +381,9 @@ impl Backend for RedisBackend {
         names: &[LeaseName],
         limit: Duration,
     ) -> Result<RecordPage, Failure> {
-        let script = &self.0.scripts.records_of;
-        let mut call = self.call(script);
-        call.arg(kind.as_str()).arg(names.iter().map(LeaseName::as_str).collect::<Vec<_>>());
+        let args = (kind.as_str(), texts(names));
 
-        let answer: Vec<Vec<String>> = self.repeatable(script, &call, limit).await?;
+        let answer: Vec<Vec<String>> = self.repeatable(&self.0.scripts.records_of, args, limit).await?;
         self.parsed(answer.iter().map(|record| replies::record(record)).collect())
     }
 
@@ -455,14 +392,10 @@ impl Backend for RedisBackend {
         write: &RecordWrite,
         limit: Duration,
     ) -> Result<Option<RecordVersion>, Failure> {
-        let script = &self.0.scripts.write_record;
         let version = write.replaces.0 + 1;
-        let mut call = self.call(script);
-        call.arg(write.kind.as_str())
-            .arg(write.name.as_str())
-            .arg(write.replaces.0)
-            .arg(format!("{version} {}", write.packed()));
-        let is_written: bool = self.run(script, &call, limit).await?;
+        let value = format!("{version} {}", write.packed());
+        let args = (write.kind.as_str(), write.name.as_str(), write.replaces.0, value);
+        let is_written: bool = self.run(&self.0.scripts.write_record, args, limit).await?;
         Ok(is_written.then_some(RecordVersion(version)))
     }
 
@@ -497,11 +430,10 @@ impl Backend for RedisBackend {
     }
 
     async fn identify(&self, new: Option<StoreId>, limit: Duration) -> Result<Identity, Failure> {
-        let script = &self.0.scripts.identify;
         let deadline = Deadline::after(limit);
-        let mut call = self.call(script);
-        call.arg(new.map_or_else(String::new, |id| id.to_string())).arg(self.0.config.restart_wait);
-        let (found, is_empty, since_restart): (_, _, Option<i64>) = self.run(script, &call, limit).await?;
+        let args = (new.map_or_else(String::new, |id| id.to_string()), self.0.config.restart_wait);
+        let (found, is_empty, since_restart): (_, _, Option<i64>) =
+            self.run(&self.0.scripts.identify, args, limit).await?;
         let state = IdentityState::of(self.parsed(identity::parse(found))?, new, is_empty);
         let split = identity::compare_hosts(
             &self.0.config,

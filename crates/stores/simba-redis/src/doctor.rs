@@ -20,7 +20,7 @@ pub(crate) async fn examine(
     pool: &ConnectionPool,
     limit: Duration,
 ) -> Examination {
-    let examination = examine_store(config, pool, limit).await;
+    let examination = examine_store(config, pool, limit).await.unwrap_or_else(Examination::from);
 
     let has_master = examination.tokens.is_some();
     let ask = |at| (Endpoint::to_string(at), role_of(pool, at, has_master, limit));
@@ -45,7 +45,11 @@ async fn role_of(
     Ok(if config.topology == Topology::Cluster { "a node of the Cluster" } else { "a Sentinel" })
 }
 
-async fn examine_store(config: &Arc<RedisConfig>, pool: &ConnectionPool, limit: Duration) -> Examination {
+async fn examine_store(
+    config: &Arc<RedisConfig>,
+    pool: &ConnectionPool,
+    limit: Duration,
+) -> Result<Examination, Failure> {
     let deadline = Deadline::after(limit);
     let ping = |limit| {
         call(
@@ -54,10 +58,7 @@ async fn examine_store(config: &Arc<RedisConfig>, pool: &ConnectionPool, limit: 
             |mut connection| async move { redis::cmd("PING").exec_async(&mut connection).await },
         )
     };
-    let median = match round_trip(deadline, ping).await {
-        Ok(median) => median.as_secs_f64() * 1e3,
-        Err(failure) => return Examination::failed(failure.message, ""),
-    };
+    let median = round_trip(deadline, ping).await?.as_secs_f64() * 1e3;
     let mut findings = vec![Finding::ok(format!(
         "{} reachable, {median:.2} ms median latency of 9 requests",
         config.display_name()
@@ -82,7 +83,7 @@ async fn examine_store(config: &Arc<RedisConfig>, pool: &ConnectionPool, limit: 
 
     findings.push(cache::examine_keys(config, pool, deadline.left()).await);
     findings.extend(compare_hosts(config, &pool.connector().link, Need::All, deadline.left()).await);
-    Examination { findings, tokens: Some(promise(config, &facts)) }
+    Ok(Examination { findings, tokens: Some(promise(config, &facts)) })
 }
 
 /// The server's information and settings, by name.

@@ -43,14 +43,12 @@ pub(crate) fn during(config: &RedisConfig, error: &RedisError) -> Failure {
 
     let (kind, effect, advice) = match error.kind() {
         ErrorKind::AuthenticationFailed => (FailureKind::Denied, Effect::None, LOGIN),
-        ErrorKind::Server(server) => {
-            let server = if lacks_right(error) { ServerErrorKind::NoPerm } else { server };
-            let (kind, advice) = of_server(server, error.code());
-            (kind, proof(error, kind), advice)
-        }
-        ErrorKind::Extension => {
-            let server =
-                if lacks_right(error) { ServerErrorKind::NoPerm } else { ServerErrorKind::ResponseError };
+        ErrorKind::Server(_) | ErrorKind::Extension => {
+            let server = match error.kind() {
+                _ if lacks_right(error) => ServerErrorKind::NoPerm,
+                ErrorKind::Server(server) => server,
+                _ => ServerErrorKind::ResponseError,
+            };
             let (kind, advice) = of_server(server, error.code());
             (kind, proof(error, kind), advice)
         }

@@ -10,7 +10,7 @@ use std::{
     io,
 };
 
-use redis::{Arg, Cmd, ErrorKind, FromRedisValue, RedisError, ServerErrorKind, Value};
+use redis::{Arg, Cmd, ErrorKind, FromRedisValue, RedisError, ServerErrorKind, ToRedisArgs, Value};
 
 use crate::commands::Commands;
 
@@ -119,23 +119,18 @@ impl Script {
         Self { text, hash }
     }
 
-    /// A call without arguments, and with room for those of a usual batch.
-    pub(crate) fn call(&self, prefix: &str) -> Cmd {
-        let mut call: Cmd = Cmd::with_capacity(48, 960);
-        call.arg("EVALSHA").arg(&self.hash).arg(1).arg(prefix);
-        call
-    }
-
     /// Runs a call, and checks that the reply is its own.
     pub(crate) async fn run<T: FromRedisValue>(
         &self,
         mut connection: Commands,
-        call: &Cmd,
+        prefix: &str,
+        args: impl ToRedisArgs,
     ) -> Result<T, RedisError> {
         // Each state has other keys, so this is random without a system call.
         let number: u64 = RandomState::new().hash_one(());
-        let mut call = call.clone();
-        call.arg(number);
+        // It has room for the arguments of a usual batch.
+        let mut call: Cmd = Cmd::with_capacity(48, 960);
+        call.arg("EVALSHA").arg(&self.hash).arg(1).arg(prefix).arg(args).arg(number);
 
         let reply = self.send(&mut connection, &call).await?;
 
