@@ -151,7 +151,7 @@ pub(crate) struct Lease {
     pub(crate) claim: Option<StoredClaim>,
     /// The record that guards claims.
     pub(crate) pause: Option<StoredRecord>,
-    /// Only the record of a family has it. Older versions ignore it.
+    /// Only the record of a family has it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) ceiling: Option<Ceiling>,
 }

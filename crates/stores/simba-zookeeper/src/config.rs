@@ -151,13 +151,7 @@ impl ZooKeeperConfig {
         Destination::new("zookeeper", servers).within(Some(chroot)).within(namespace.as_ref())
     }
 
-    simba_connect::config_setters!(password_source, namespace, create);
-
-    /// Whether waiting nodes are notified of releases. Otherwise they poll.
-    pub const fn broadcast(mut self, broadcast: bool) -> Self {
-        self.broadcast = broadcast;
-        self
-    }
+    simba_connect::config_setters!(password_source, namespace, create, broadcast);
 
     /// The root znode, which holds all others.
     #[must_use]

@@ -7,7 +7,7 @@ use std::{cmp::Ordering, collections::BTreeMap, future::ready, time::Duration};
 use simba_backend::{
     Effect, Examination, Failure, FailureKind, Finding, Level, Survives, TokenPromise, renewal::Relay,
 };
-use simba_connect::{Address, Deadline, Need, with_host_roles};
+use simba_connect::{Address, Deadline, Need, round_trip, with_host_roles};
 
 use crate::{
     config::ZooKeeperConfig,
@@ -20,7 +20,8 @@ use crate::{
 };
 
 pub(crate) async fn examine(shared: &SharedConnection, limit: Duration) -> Examination {
-    let examination = examine_ensemble(shared, Deadline::after(limit)).await;
+    let examination =
+        examine_ensemble(shared, Deadline::after(limit)).await.unwrap_or_else(Examination::from);
     if examination.tokens.is_some() {
         return examination;
     }
@@ -38,37 +39,21 @@ async fn role_of(config: &ZooKeeperConfig, at: &Address) -> Result<&'static str,
     Ok(if srvr.contains("not currently serving") { "running, but has no quorum" } else { "running" })
 }
 
-async fn examine_ensemble(shared: &SharedConnection, deadline: Deadline) -> Examination {
+async fn examine_ensemble(shared: &SharedConnection, deadline: Deadline) -> Result<Examination, Failure> {
     let config = &shared.config;
-    let connection = match shared.get(deadline).await {
-        Ok(connection) => connection,
-        Err(failure) => return Examination::failed(failure.message, ""),
-    };
+    let connection = shared.get(deadline).await?;
 
-    let mut times = Vec::new();
-    for _ in 0..9 {
-        let before = deadline.left();
-        if let Err(fault) = connection.sync(deadline).await {
-            return Examination::failed(shared.failed(&connection, fault).message, "");
-        }
-        times.push(before.saturating_sub(deadline.left()));
-    }
-
-    times.sort_unstable();
-    let median = times[times.len() / 2].as_secs_f64() * 1e3;
+    let failed = |fault| shared.failed(&connection, fault);
+    let ping = |_| async { connection.sync(deadline).await.map_err(failed) };
+    let median = round_trip(deadline, ping).await?.as_secs_f64() * 1e3;
     let mut findings = vec![Finding::ok(format!(
         "{}: reachable, {median:.2} ms median latency of 9 requests",
         config.display_name()
     ))];
 
     // Only a read of a protected znode shows whether the password is right.
-    if let Err(fault) = connection.children(&shared.layout.leases(), deadline).await {
-        return Examination::failed(shared.failed(&connection, fault).message, "");
-    }
-    let tick = match Tick::find(config, deadline).await {
-        Ok(tick) => tick,
-        Err(failure) => return Examination::failed(failure.message, ""),
-    };
+    connection.children(&shared.layout.leases(), deadline).await.map_err(failed)?;
+    let tick = Tick::find(config, deadline).await?;
 
     let mut modes = Vec::new();
     let mut alone = Vec::new();
@@ -133,7 +118,7 @@ async fn examine_ensemble(shared: &SharedConnection, deadline: Deadline) -> Exam
         findings.push(Finding::new(Level::Note, "the connection is not encrypted", advice));
     }
 
-    Examination { findings, tokens: Some(promise(&modes)) }
+    Ok(Examination { findings, tokens: Some(promise(&modes)) })
 }
 
 fn version(address: &Address, srvr: &str) -> Option<Finding> {

@@ -1,4 +1,4 @@
-//! The identity of the store: the node `store`, which older versions ignore. It has the same ACL as the nodes
+//! The identity of the store: the node `store`. It has the same ACL as the nodes
 //! beside it.
 
 use std::{sync::Arc, time::Duration};

@@ -1,4 +1,4 @@
-//! Keyed locks (C18), in directories that older versions do not read.
+//! Keyed locks (C18), in directories of their own.
 //!
 //! | node | kind | meaning |
 //! |---|---|---|
