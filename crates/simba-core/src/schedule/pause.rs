@@ -14,8 +14,7 @@
 //! refuses it if the record has another. The record stays after the pause, and no time up to its end is due.
 //!
 //! # Limits
-//! Older versions do not read the record. The end of a pause compares the clocks of the operator and the
-//! leader.
+//! The end of a pause compares the clocks of the operator and the leader.
 
 use alloc::{format, string::String};
 

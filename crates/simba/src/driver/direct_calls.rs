@@ -25,17 +25,6 @@ impl Shared {
     /// is gone.
     pub(crate) async fn call_store<T: Send + 'static, F>(
         &self,
-        limit: Duration,
-        call: impl FnOnce(Arc<dyn DynBackend>, Option<SessionId>) -> F + Send + 'static,
-    ) -> Option<Result<T, Failure>>
-    where
-        F: Future<Output = Result<T, Failure>> + Send + 'static,
-    {
-        self.call_as(Kind::Other, limit, call).await
-    }
-
-    async fn call_as<T: Send + 'static, F>(
-        &self,
         kind: Kind,
         limit: Duration,
         call: impl FnOnce(Arc<dyn DynBackend>, Option<SessionId>) -> F + Send + 'static,
@@ -75,7 +64,7 @@ impl Shared {
     /// Returns `None` if the pause has another version than the request names.
     pub(crate) async fn claim_unless_paused(&self, claim: ClaimRequest) -> Result<Option<Claimed>, Failure> {
         let limit = self.timing.renew();
-        let reply = self.call_as(Kind::Claim, limit, async move |store, session| match session {
+        let reply = self.call_store(Kind::Claim, limit, async move |store, session| match session {
             Some(session) => store.claim(session, &claim, limit).await,
             // Without a session there is no lease either.
             None => Ok(Some(Claimed::NotOwner)),
@@ -86,15 +75,16 @@ impl Shared {
     /// Marks a run as finished. Returns whether it was still the last one claimed.
     pub(crate) async fn finish(&self, grant: Grant, planned: PlannedInstant) -> Result<bool, Failure> {
         let limit = self.timing.renew();
-        let reply = self
-            .call_as(Kind::Finish, limit, async move |store, _| store.finish(&grant, planned, limit).await);
+        let reply = self.call_store(Kind::Finish, limit, async move |store, _| {
+            store.finish(&grant, planned, limit).await
+        });
         or_closed(reply.await)
     }
 
     pub(crate) async fn claims_of(&self, names: Vec<LeaseName>) -> Result<Claims, Failure> {
         let limit = self.timing.renew();
-        let reply =
-            self.call_as(Kind::ReadClaim, limit, async move |store, _| store.claims_of(&names, limit).await);
+        let reply = self
+            .call_store(Kind::ReadClaim, limit, async move |store, _| store.claims_of(&names, limit).await);
         or_closed(reply.await)
     }
 
@@ -104,7 +94,7 @@ impl Shared {
         names: Vec<LeaseName>,
     ) -> Result<RecordPage, Error> {
         let limit = self.timing.renew();
-        let reply = self.call_as(Kind::ReadRecords, limit, async move |store, _| {
+        let reply = self.call_store(Kind::ReadRecords, limit, async move |store, _| {
             store.records_of(kind, &names, limit).await
         });
         Ok(or_closed(reply.await)?)
@@ -112,8 +102,9 @@ impl Shared {
 
     pub(crate) async fn write_record(&self, write: RecordWrite) -> Result<Option<RecordVersion>, Error> {
         let limit = self.timing.renew();
-        let reply = self
-            .call_as(Kind::WriteRecord, limit, async move |store, _| store.write_record(&write, limit).await);
+        let reply = self.call_store(Kind::WriteRecord, limit, async move |store, _| {
+            store.write_record(&write, limit).await
+        });
         Ok(reply.await.ok_or(Error::Closed)??)
     }
 }

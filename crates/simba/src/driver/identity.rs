@@ -9,10 +9,10 @@
 //! before.
 
 use simba_backend::{
-    DynBackend, Effect, Expiry, Failure, FailureKind, Identity, IdentityState, RestartWait, Roughly, StoreId,
+    DynBackend, Effect, Failure, FailureKind, Identity, IdentityState, Profile, RestartWait, Roughly, StoreId,
 };
 use simba_core::Instant;
-use std::{num::NonZeroUsize, sync::Mutex, time::Duration};
+use std::{sync::Mutex, time::Duration};
 
 use super::{events::Event, timeout::bounded};
 use crate::runtime::wait::lock;
@@ -21,11 +21,7 @@ use crate::runtime::wait::lock;
 pub(crate) struct KnownStore {
     /// The only store to use.
     pub(crate) wanted: Option<StoreId>,
-    pub(crate) keeps_keyed_locks: bool,
-    pub(crate) raises_tokens: bool,
-    pub(crate) releases_silently: bool,
-    pub(crate) expiry: Expiry,
-    pub(crate) read_batch: Option<NonZeroUsize>,
+    pub(crate) profile: Profile,
     memory: Mutex<Memory>,
     /// Held during a question, so that attempts side by side ask once.
     asking: tokio::sync::Mutex<()>,
@@ -50,15 +46,9 @@ const RESTART_WAIT_MARGIN: Duration = Duration::from_millis(200);
 
 impl KnownStore {
     pub(super) fn new(wanted: Option<StoreId>, backend: &dyn DynBackend) -> Self {
-        let profile = backend.profile();
-
         Self {
             wanted,
-            keeps_keyed_locks: profile.keyed_locks,
-            raises_tokens: profile.raises_tokens,
-            releases_silently: profile.releases_silently,
-            expiry: profile.expiry,
-            read_batch: profile.read_batch,
+            profile: backend.profile(),
             memory: Mutex::default(),
             asking: tokio::sync::Mutex::default(),
         }
@@ -158,6 +148,5 @@ impl KnownStore {
 
 /// A new identity; nothing if the system has no random bytes.
 pub(crate) fn new_store_id() -> Option<StoreId> {
-    let mut bytes = [0; 16];
-    getrandom::fill(&mut bytes).ok().map(|()| StoreId::new(u128::from_le_bytes(bytes)))
+    simba_connect::random().ok().map(|bytes| StoreId::new(u128::from_le_bytes(bytes)))
 }

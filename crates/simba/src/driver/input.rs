@@ -5,7 +5,7 @@ use simba_backend::{
     Turn,
 };
 use simba_core::{
-    CallId, ElectionId, Instant, Reply, RevokeReason, Term, TermId, WatchEvent,
+    CallId, ElectionId, Engine, Instant, Reply, RevokeReason, Term, TermId, WatchEvent,
     call_queue::{End, InFlight, Kind},
 };
 use std::{
@@ -20,6 +20,8 @@ use super::lock_mailbox::{Demand, FailedAttempt, Mailbox, RequestId};
 /// The engine's id of an election. The driver sets it when it starts the election, before it looks at any
 /// later input.
 pub(crate) type LateId = Arc<OnceLock<ElectionId>>;
+
+type Command = Box<dyn FnOnce(&mut Engine, Instant, ElectionId) + Send>;
 
 /// The store and the current session, or why a call fails without being made.
 pub(super) type Access = Result<(Arc<dyn DynBackend>, Option<SessionId>), Failure>;
@@ -40,9 +42,8 @@ pub(crate) enum Input {
         cooldown: Duration,
         done: DropGuard,
     },
-    Resume(LateId),
-    ProgressTimeout(LateId, Duration),
-    ClearProgressTimeout(LateId),
+    /// Gives the engine a command for an election that has started. It has no reply.
+    Command(LateId, Command),
     Lock {
         id: RequestId,
         demand: Demand,

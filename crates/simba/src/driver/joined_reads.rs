@@ -83,7 +83,7 @@ impl Shared {
 
     pub(crate) async fn last_claim(&self, name: LeaseName) -> Result<Option<Claim>, Failure> {
         let limit = self.timing.renew();
-        let max_names = self.store.read_batch.map_or(1, usize::from);
+        let max_names = self.store.profile.read_batch.map_or(1, usize::from);
         let read = async move |store: Arc<dyn DynBackend>, names: Vec<LeaseName>| {
             store.claims_of(&names, limit).await.map(Arc::new)
         };
@@ -94,7 +94,7 @@ impl Shared {
 
     pub(crate) async fn record(&self, kind: RecordKind, name: &LeaseName) -> Result<Option<Record>, Error> {
         let limit = self.timing.renew();
-        let max_names = record_batch(self.store.read_batch.map_or(1, usize::from));
+        let max_names = record_batch(self.store.profile.read_batch.map_or(1, usize::from));
         let read = async move |store: Arc<dyn DynBackend>, names: Vec<LeaseName>| {
             read_records(&*store, kind, &names, limit).await.map(Arc::new)
         };

@@ -4,6 +4,7 @@
 //! most one call per name in flight. It reports the first occurrence, and then every 20th.
 
 use simba_backend::{FencingToken, LeaseName};
+use simba_core::call_queue::Kind;
 use std::{collections::BTreeMap, sync::Arc};
 use tokio::task::JoinHandle;
 
@@ -60,8 +61,9 @@ fn raise_token(
     tokio::spawn(async move {
         let limit = shared.timing.renew();
         let raised = name.clone();
-        let call =
-            shared.call_store(limit, async move |store, _| store.raise_token(&raised, seen, limit).await);
+        let call = shared.call_store(Kind::Other, limit, async move |store, _| {
+            store.raise_token(&raised, seen, limit).await
+        });
         let Some(result) = call.await else { return };
 
         match result {

@@ -400,19 +400,9 @@ impl Driver {
                     self.tickets.insert(ticket, TicketOperation::StepDown(id, done));
                 }
             }
-            Input::Resume(id) => {
+            Input::Command(id, command) => {
                 if let Some(&id) = id.get() {
-                    self.with_engine(|engine, now| engine.resume(now, id));
-                }
-            }
-            Input::ProgressTimeout(id, timeout) => {
-                if let Some(&id) = id.get() {
-                    self.with_engine(|engine, _| engine.set_progress_timeout(id, timeout));
-                }
-            }
-            Input::ClearProgressTimeout(id) => {
-                if let Some(&id) = id.get() {
-                    self.with_engine(|engine, _| engine.clear_progress_timeout(id));
+                    self.with_engine(|engine, now| command(engine, now, id));
                 }
             }
             Input::Lock { id, demand, mailbox } => self.shared.lock_steps().join(id, demand, mailbox),
@@ -601,7 +591,7 @@ impl Driver {
                 session.send_modify(|now| now.last_failure = Some(failure.clone()));
             }
             Notice::Refused { name, held } => {
-                let left = self.shared.store.expiry.awaits(held);
+                let left = self.shared.store.profile.expiry.awaits(held);
                 let limit = left.map(|left| left.saturating_add(self.shared.timing.lease()));
                 let awaits_expiry = limit.is_some_and(|limit| self.shared.locks.observes(name, limit));
                 if !awaits_expiry {

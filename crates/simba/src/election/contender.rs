@@ -220,7 +220,12 @@ impl Contender {
             let mut state = lock(&self.state);
             state.resumes = state.resumes.wrapping_add(1);
         }
-        self.shared.send(Input::Resume(Arc::clone(&self.id)));
+        self.send_command(|engine, now, id| engine.resume(now, id));
+    }
+
+    /// Sends a command through the driver's queue, so that it follows the start of the election.
+    pub(crate) fn send_command(&self, act: impl FnOnce(&mut Engine, Instant, ElectionId) + Send + 'static) {
+        self.shared.send(Input::Command(Arc::clone(&self.id), Box::new(act)));
     }
 
     /// How often a cooldown was cancelled.

@@ -101,7 +101,7 @@ impl LastReply {
 fn this_client(client: &Simba, contender: &Contender) -> Option<Leader> {
     let token = contender.leadership().term()?.token();
     Some(Leader {
-        owner: Arc::new(process(client.node().clone(), client.shared().store.releases_silently)),
+        owner: Arc::new(process(client.node().clone(), client.shared().store.profile.releases_silently)),
         token,
         is_this_client: true,
         address: client.address(),

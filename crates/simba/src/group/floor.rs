@@ -27,7 +27,7 @@
 //!
 //! # Its limits
 //! A member that cannot use the record takes a floor of its own. That is as safe, but may cost a raise for
-//! each partition that it wins. Members of version 0.1.4 or older do not check their tokens.
+//! each partition that it wins.
 
 use simba_backend::{LeaseName, LeaseRecord, Record, RecordKind};
 use simba_core::{

@@ -308,7 +308,7 @@ impl Member {
         };
         self.floor = Some((count, floor));
 
-        if !self.client.shared().store.raises_tokens {
+        if !self.client.shared().store.profile.raises_tokens {
             self.gate.grant(slot, 0);
             return Ok(());
         }
@@ -335,7 +335,7 @@ impl Member {
         let Some(floor) = self.floor.and_then(|(_, floor)| FencingToken::new(floor)) else { return Ok(()) };
         let low = self.low_partitions(floor.get());
 
-        if !low.is_empty() && !self.client.shared().store.raises_tokens {
+        if !low.is_empty() && !self.client.shared().store.profile.raises_tokens {
             self.floor = None;
             tracing::warn!(
                 group = %self.group,

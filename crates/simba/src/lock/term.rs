@@ -116,7 +116,7 @@ impl LockTerm {
     }
 
     /// Fails if the term is not valid.
-    pub(super) fn check(&self) -> Result<(), LockError> {
+    pub(crate) fn check(&self) -> Result<(), LockError> {
         if self.is_valid() {
             return Ok(());
         }

@@ -2,7 +2,7 @@
 //!
 //! # The problem
 //! Tasks that take their locks one by one in the order of the names never deadlock, but need a round trip for
-//! each. Older versions do that, and share the store.
+//! each. Other nodes of the store may do just that.
 //!
 //! # The idea
 //! A task waits for its first missing lock, and tries the later ones once, in the same call. It **keeps a

@@ -259,18 +259,12 @@ impl ClientClock {
     }
 
     pub(crate) fn unix_millis(&self) -> u64 {
-        match self {
-            Self::Boot => BootClock.unix_millis(),
-            Self::Other(clock) => clock.unix_millis(),
-        }
+        self.get().unix_millis()
     }
 
     /// The wall clock, as a schedule reads it.
     pub(crate) fn wall(&self) -> PlannedInstant {
-        match self {
-            Self::Boot => wall_time(&BootClock),
-            Self::Other(clock) => wall_time(&**clock),
-        }
+        wall_time(self.get())
     }
 
     /// Whether this is the machine's own clock.
@@ -279,9 +273,13 @@ impl ClientClock {
     }
 
     pub(crate) fn is_manual(&self) -> bool {
+        self.get().is_manual()
+    }
+
+    fn get(&self) -> &dyn Clock {
         match self {
-            Self::Boot => false,
-            Self::Other(clock) => clock.is_manual(),
+            Self::Boot => &BootClock,
+            Self::Other(clock) => &**clock,
         }
     }
 }

@@ -6,7 +6,7 @@
 
 use simba_backend::Failure;
 pub(crate) use simba_connect::{Panic, driver_panicked, panic_text};
-use std::{future::Future, panic::AssertUnwindSafe, pin::pin, sync::Arc, task::Poll};
+use std::{future::Future, future::poll_fn, panic::AssertUnwindSafe, pin::pin, sync::Arc};
 
 tokio::task_local! {
     static INSIDE: Arc<ClientScope>;
@@ -59,15 +59,8 @@ pub(crate) fn within_sync<T>(client: u64, role: Role, function: impl FnOnce() ->
 /// Awaits a future and returns its panic as an error.
 pub(crate) async fn caught<T>(future: impl Future<Output = T>) -> Result<T, Panic> {
     let mut future = pin!(future);
-    std::future::poll_fn(|cx| {
-        // After a panic the future is not polled again, only dropped.
-        match caught_sync(|| future.as_mut().poll(cx)) {
-            Ok(Poll::Ready(value)) => Poll::Ready(Ok(value)),
-            Ok(Poll::Pending) => Poll::Pending,
-            Err(panic) => Poll::Ready(Err(panic)),
-        }
-    })
-    .await
+    // After a panic the future is not polled again, only dropped.
+    poll_fn(|cx| caught_sync(|| future.as_mut().poll(cx))?.map(Ok)).await
 }
 
 /// Awaits a call of a store and returns its panic as a failure.

@@ -5,7 +5,7 @@
 //! them make two thousand calls a second.
 //!
 //! # Wrong answers
-//! * *Poll one counter of changes.* Older versions would not raise it.
+//! * *Poll one counter of changes.* Version 0.1.10 would not raise it.
 //! * *Merge the reads of one tick.* Each schedule would still wake at each tick.
 //!
 //! # The idea
@@ -75,7 +75,7 @@ pub(super) struct Poller<'a> {
 impl<'a> Poller<'a> {
     /// `None` if the store has no batched reads.
     pub(super) fn of(shared: &'a Arc<Shared>) -> Option<Self> {
-        Some(Self { shared, read_batch: shared.store.read_batch?.get() })
+        Some(Self { shared, read_batch: shared.store.profile.read_batch?.get() })
     }
 
     /// Resolves when the last claim may have another time, within a renew interval.

@@ -15,7 +15,7 @@ use super::{
     watcher::Watcher,
 };
 use crate::{
-    driver::{Input, Shared},
+    driver::Shared,
     election::{Contender, Flow, Term},
     placement,
     runtime::{executor::Executor, wait::lock},
@@ -123,9 +123,9 @@ impl StartedSchedule {
 
         // Without a timeout nobody has reported progress, so the term would stall at once.
         term.progress();
-        contender.shared.send(Input::ClearProgressTimeout(Arc::clone(&contender.id)));
+        contender.send_command(|engine, _, id| engine.clear_progress_timeout(id));
         if let Some(timeout) = timeout {
-            contender.shared.send(Input::ProgressTimeout(Arc::clone(&contender.id), timeout));
+            contender.send_command(move |engine, _, id| engine.set_progress_timeout(id, timeout));
         }
     }
 }

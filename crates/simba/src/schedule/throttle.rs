@@ -1,6 +1,6 @@
 //! Limits the writes for which no run waits: the beginning of a schedule, and the plan of a new term.
 //!
-//! A node that takes over ten thousand schedules has as many such writes. If all were queued at once,
+//! A node that takes over ten thousand schedules has as many such writes. If all were queued together,
 //! the claim of a run that is due would wait behind them. So only a few take their turn at a time, and a
 //! schedule stops waiting for its turn when it has something to run.
 //!

@@ -3,7 +3,7 @@
 use futures_util::{StreamExt, stream::FuturesUnordered};
 use simba_backend::{Expiry, Failure, LeaseName};
 use simba_core::{
-    Instant, RevokeReason, SessionStatus,
+    Instant, SessionStatus,
     semaphore::{Count, OwnUse, Search, Step, record_name, slot_name},
 };
 use std::{
@@ -233,12 +233,9 @@ impl Slots {
         }
 
         *lock(&self.drained) = search.drained();
-        match found.won {
-            Some((_, held)) if !held.is_valid() => {
-                Err(held.lost(held.end_reason().unwrap_or(RevokeReason::DeadlinePassed)))
-            }
-            won => Ok(won.map(|(slot, held)| (slot, held.limited_to(self.hold_limit)))),
-        }
+        let Some((slot, held)) = found.won else { return Ok(None) };
+        held.check()?;
+        Ok(Some((slot, held.limited_to(self.hold_limit))))
     }
 
     fn avoid_own(&self, step: Step, search: &mut Search) -> Step {

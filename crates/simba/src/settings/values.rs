@@ -3,7 +3,7 @@
 use std::{fmt, time::Duration};
 
 use simba_backend::{Namespace, NodeLabel, StoreId};
-use simba_core::{Timing, TimingBuilder};
+use simba_core::TimingBuilder;
 use simba_parse::text::duration;
 
 use crate::{client::Builder, operations::metrics::MetricSet, store::StoreOptions};
@@ -14,7 +14,7 @@ pub(super) const SESSION_KEYS: [&str; 6] =
 
 /// The settings of a client apart from the store's URL, as a [`SettingsReader`](crate::SettingsReader)
 /// returns them.
-#[derive(Clone)]
+#[derive(Clone, Default)]
 #[non_exhaustive]
 pub struct ClientSettings {
     /// See [`Builder::store_id`].
@@ -91,20 +91,6 @@ impl ClientSettings {
             builder = builder.metric_set(set);
         }
         builder
-    }
-}
-
-impl Default for ClientSettings {
-    fn default() -> Self {
-        Self {
-            store_id: None,
-            node: None,
-            namespace: None,
-            password_command: None,
-            connect_timeout: None,
-            metric_set: None,
-            timing: Timing::builder(),
-        }
     }
 }
 

@@ -11,7 +11,6 @@ mod url;
 mod usual_url;
 
 pub use destination::destination;
-pub(crate) use open::open;
 pub use open::{open_store, store_schema};
 pub use options::StoreOptions;
 pub use servers::{ServerStore, register_store};

@@ -90,11 +90,6 @@ pub fn store_schema(url: &str) -> Result<Option<Schema>, Error> {
     Ok(open_store(url, &StoreOptions::default().password(|| Ok(String::new())))?.schema())
 }
 
-/// As [`open_store`], with no options.
-pub(crate) fn open(url: &str) -> Result<Arc<dyn DynBackend>, Error> {
-    open_store(url, &StoreOptions::default())
-}
-
 fn refuse(what: &str) -> Error {
     Error::Url(refusal(what))
 }
@@ -138,11 +133,11 @@ mod tests {
     #[test]
     fn a_refusal_lists_what_there_is_and_never_shows_a_secret() {
         for url in ["cassandra://app:hunter2@db/app", "hunter2", "", ":", "sqlite2:hunter2"] {
-            let error = open(url).unwrap_err().to_string();
+            let error = open_store(url, &StoreOptions::default()).unwrap_err().to_string();
             assert!(!error.contains("hunter2"), "{error}");
             assert!(error.contains("not compiled in:"), "{error}");
         }
-        let error = open("mongo:x").unwrap_err().to_string();
+        let error = open_store("mongo:x", &StoreOptions::default()).unwrap_err().to_string();
         assert!(error.contains("\"mongo\" is not a known store type"), "{error}");
     }
 
@@ -159,14 +154,15 @@ mod tests {
     #[cfg(feature = "sqlite")]
     #[test]
     fn a_server_like_url_of_a_file_does_not_show_its_password() {
-        let error = open("sqlite://app:hunter2@db/app").unwrap_err().to_string();
+        let error =
+            open_store("sqlite://app:hunter2@db/app", &StoreOptions::default()).unwrap_err().to_string();
         assert!(!error.contains("hunter2") && error.contains("sqlite:/absolute/path.db"), "{error}");
     }
 
     #[cfg(not(feature = "sqlite"))]
     #[test]
     fn a_kind_that_is_left_out_is_named_with_its_feature() {
-        let error = open("sqlite:/tmp/x").unwrap_err();
+        let error = open_store("sqlite:/tmp/x", &StoreOptions::default()).unwrap_err();
         assert_eq!(error.kind(), crate::ErrorKind::StoreNotCompiled);
 
         let error = error.to_string();

@@ -1,7 +1,7 @@
 //! Executes the requests of the control socket on a client: drain, resume, step-down and health.
 
 use simba_backend::{FencingToken, InspectQuery, LeaseName, LeaseQuery};
-use simba_core::{Instant, Role, SessionStatus};
+use simba_core::{Instant, Role, SessionStatus, call_queue::Kind};
 use std::{
     sync::{Arc, Mutex},
     time::Duration,
@@ -383,8 +383,9 @@ impl RequestHandler {
 
         let prefix = registrations.first().map_or_else(String::new, |(name, _)| name.to_string());
         let query = LeaseQuery::page(InspectQuery { prefix, after: None, limit: 1 });
-        let answer =
-            self.client.call_store(limit, async move |store, _| store.list_leases(&query, limit).await);
+        let answer = self
+            .client
+            .call_store(Kind::Other, limit, async move |store, _| store.list_leases(&query, limit).await);
         let answer = timeout(limit, answer).await;
         let trouble = match (answer, self.client.session.borrow().status) {
             (Err(_), _) => Some(format!("its engine did not respond within {limit:?}")),

@@ -23,8 +23,7 @@
 //! * two requests at once: one run serves both.
 //!
 //! # Limits
-//! A leader of an older version does not look there, and the request is withdrawn. The age of a request
-//! compares the clocks of two nodes.
+//! The age of a request compares the clocks of two nodes.
 
 use std::{
     future::pending,

@@ -207,7 +207,7 @@ impl DynBackend for ReloadingStore {
     fn examine(&self, limit: Duration) -> BoxFuture<'_, Examination> {
         Box::pin(async move {
             let examined = caught(self.0.current().store.examine(limit)).await;
-            examined.unwrap_or_else(|panic| Examination::failed(driver_panicked(&panic).message, ""))
+            examined.unwrap_or_else(|panic| driver_panicked(&panic).into())
         })
     }
 

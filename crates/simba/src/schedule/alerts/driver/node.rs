@@ -153,12 +153,9 @@ impl Alerts {
         if let Undelivered::Summary { was_reported } = undelivered
             && !routes.is_empty()
         {
-            // After an outage that nobody has heard of, a job is news only if it would alert by itself.
-            let grace = if was_reported { self.timing.renew() } else { GRACE };
-
-            affected = self.affected_jobs(&routes, grace).await;
+            affected = self.affected_jobs(&routes, was_reported).await;
             for jobs in affected.as_deref().unwrap_or_default().chunks(JOBS_PER_SUMMARY) {
-                self.summarize(jobs, grace, &routes, &mut results, send).await;
+                self.summarize(jobs, was_reported, &routes, &mut results, send).await;
             }
         }
 
@@ -190,7 +187,7 @@ impl Alerts {
     }
 
     /// The jobs that a summary may have to name. Those with the same routes are together, to share one.
-    async fn affected_jobs(&self, routes: &Routes, grace: Duration) -> Option<Vec<Arc<WatchedJob>>> {
+    async fn affected_jobs(&self, routes: &Routes, was_reported: bool) -> Option<Vec<Arc<WatchedJob>>> {
         let moment = self.moment(CheckReason::Timer);
         let began = moment.outage_began?;
 
@@ -202,7 +199,8 @@ impl Alerts {
 
             let state = lock(&job.state);
             let is_served = state.node_routes().iter().any(|route| routes.contains_key(route));
-            let has_news = || state.likely_change(&view, summary_grace(&view, grace), moment.now).is_some();
+            let has_news =
+                || state.likely_change(&view, self.summary_grace(&view, was_reported), moment.now).is_some();
             if is_served && (view.has_lost_run_since(began, state.rules) || has_news()) {
                 affected.push((state.routes.clone(), Arc::clone(&job)));
             }
@@ -217,7 +215,7 @@ impl Alerts {
     async fn summarize<F: Future<Output = Vec<(Route, bool)>>>(
         &self,
         jobs: &[Arc<WatchedJob>],
-        grace: Duration,
+        was_reported: bool,
         routes: &Routes,
         results: &mut BTreeMap<Route, bool>,
         send: impl Fn(Vec<(Route, NodeAlert)>) -> F,
@@ -227,7 +225,7 @@ impl Alerts {
 
         // The jobs are read together, or the first would have finished by the time that the summary is sent.
         let sending = join_all(jobs.iter().map(|job| job.sending.lock())).await;
-        let lines = join_all(jobs.iter().map(|job| self.take_for_summary(job, grace))).await;
+        let lines = join_all(jobs.iter().map(|job| self.take_for_summary(job, was_reported))).await;
 
         for ((job, sending), line) in jobs.iter().zip(sending).zip(lines) {
             let Some((behind, deliveries)) = line else { continue };
@@ -265,15 +263,15 @@ impl Alerts {
     async fn take_for_summary(
         &self,
         job: &WatchedJob,
-        grace: Duration,
+        was_reported: bool,
     ) -> Option<(JobBehind, Vec<Delivery>)> {
         let moment = self.moment(CheckReason::Timer);
         let found = self.read(job).await?;
         let view = self.view(job, &found, moment.wall);
 
         // An earlier failure that a route still lacks keeps its own alert.
-        let (mut deliveries, _) =
-            self.take_undelivered(job, Some(&view), CheckReason::Summary(summary_grace(&view, grace))).await;
+        let reason = CheckReason::Summary(self.summary_grace(&view, was_reported));
+        let (mut deliveries, _) = self.take_undelivered(job, Some(&view), reason).await;
         for (_, changes) in &mut deliveries {
             changes.drain(..changes.len() - 1);
         }
@@ -291,9 +289,11 @@ impl Alerts {
             JobBehind { name: job.name.clone(), has_lost_run, advice: self.advice(job, &view, change) };
         Some((behind, deliveries))
     }
-}
 
-/// How late a job may be at the end of an outage, before the summary names it.
-fn summary_grace(view: &View<'_>, usual: Duration) -> Duration {
-    if view.missed_times().is_some() { Duration::ZERO } else { usual }
+    /// How late a job may be at the end of an outage, before the summary names it.
+    fn summary_grace(&self, view: &View<'_>, was_reported: bool) -> Duration {
+        // After an outage that nobody has heard of, a job is news only if it would alert by itself.
+        let usual = if was_reported { self.timing.renew() } else { GRACE };
+        if view.missed_times().is_some() { Duration::ZERO } else { usual }
+    }
 }
