@@ -28,7 +28,7 @@
 use std::{
     future::pending,
     sync::{
-        Mutex,
+        Arc, Mutex,
         atomic::{AtomicU32, Ordering},
     },
     time::Duration,
@@ -58,6 +58,9 @@ pub(crate) const RENEWAL_SECONDS: u64 = EXPIRY_SECONDS / 4;
 /// for the next one this many times, instead of leaving it to the poll of the next renew interval.
 const EXTRA_POLLS: u32 = 30;
 const EXTRA_POLL_INTERVAL: Duration = Duration::from_millis(50);
+
+/// How long a schedule waits for the answer to be written. The write then continues in the background.
+const ANSWER_WAIT: Duration = Duration::from_secs(2);
 
 /// How far a request has got.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -194,6 +197,8 @@ pub(crate) struct Requests {
     without_backfills: Mutex<Option<Request>>,
     /// A term that has tried to take a request and got no reply, and the time of that request.
     unconfirmed: Mutex<Option<(FencingToken, u64)>>,
+    /// Locked while an answer is being written. Its request would look lost until then.
+    answering: Arc<tokio::sync::Mutex<()>>,
 }
 
 impl Requests {
@@ -205,6 +210,7 @@ impl Requests {
             backfills: Backfills::new(client, schedule),
             without_backfills: Mutex::default(),
             unconfirmed: Mutex::default(),
+            answering: Arc::default(),
         }
     }
 
@@ -270,7 +276,7 @@ impl Requests {
     /// Takes the request that waits, for the term with this token. A request that cannot be taken now is left
     /// for the next poll.
     pub(crate) async fn take(&self, token: FencingToken) -> Option<TakenRequest> {
-        let register = self.register.as_ref()?;
+        let register = self.register.as_ref().filter(|_| self.answering.try_lock().is_ok())?;
         let now = register.now();
         if !register.read().await.ok()??.is_open(now) {
             return None;
@@ -301,14 +307,26 @@ impl Requests {
 
     /// Records the end of the run. If that fails, the next poll reports the request as lost.
     pub(crate) async fn answer(&self, request: TakenRequest, end: RunEnd) {
-        let Some(register) = &self.register else { return };
+        let Some(register) = self.register.clone() else { return };
+        let shared = Arc::clone(register.client.shared());
+        let answering = Arc::clone(&self.answering).lock_owned().await;
+
         // A process that died while it wrote there holds the lease a while longer.
         let limit = register.client.timing().lease() * 2;
-        let ended = |last: Option<Request>| {
+        let ended = move |last: Option<Request>| {
             let last = last.filter(|last| last.asked_at == request.asked_at)?;
             Some(Request { progress: RequestState::Ended(end), ..last })
         };
-        drop(register.change(limit, ended).await);
+        let mut write = Box::pin(async move {
+            drop(register.change(limit, ended).await);
+            drop(answering);
+        });
+
+        tokio::select! {
+            biased;
+            () = &mut write => {}
+            () = shared.sleep_on_clock(ANSWER_WAIT) => shared.finish_before_close(write),
+        }
     }
 }
 
