@@ -57,6 +57,11 @@ impl Deliveries {
         self.alerts.iter().any(|entry| entry.reached.is_empty() && entry.change.is_problem())
     }
 
+    /// Whether a route still lacks the alert about a final failure.
+    pub(super) fn has_undelivered_failure(&self) -> bool {
+        self.alerts.iter().any(|entry| entry.change.is_final_failure && !self.open.is_subset(&entry.reached))
+    }
+
     /// The alerts that this route needs, in their order.
     pub(super) fn undelivered_to(&self, route: Route) -> impl Iterator<Item = &Change> {
         let is_concerned =
