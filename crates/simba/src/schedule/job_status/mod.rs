@@ -8,7 +8,7 @@
 //! After a clock that was ahead, the last success lies in the future. The leader then records since when runs
 //! have passed by, and the job is overdue from that time.
 
-use std::{fmt, time::Duration};
+use std::{fmt, iter::successors, time::Duration};
 
 use simba_backend::{Claim, PlannedInstant};
 use simba_core::schedule::{Account, Calendar, History, OwedList, Pause, Run, RunOutcome};
@@ -280,7 +280,7 @@ impl Facts<'_> {
             _ => None,
         });
 
-        let settled = assumed.max(self.served_until(when));
+        let settled = assumed.max(self.served_until(when, account));
         let resumed = self.pause.and_then(Pause::end);
         let installed = plan.as_ref().and_then(|plan| plan.installed);
         let from = settled.max(self.since()).max(installed).max(resumed)?;
@@ -331,12 +331,19 @@ impl Facts<'_> {
     }
 
     /// A run that catches up on yesterday does not serve a later time that was due before it started.
-    fn served_until(self, when: &When) -> Option<PlannedInstant> {
+    fn served_until(self, when: &When, account: &Account<When>) -> Option<PlannedInstant> {
         let served = self.history.served_until()?;
         let is_its_run = |run: &&Run| run.is_scheduled_success() && end(run) == served;
         let was_behind = |run: &&Run| when.next_after(run.scheduled).is_some_and(|next| next < start(run));
 
-        Some(self.history.runs.iter().find(is_its_run).filter(was_behind).map_or(served, |run| run.scheduled))
+        let Some(run) = self.history.runs.iter().find(is_its_run).filter(was_behind) else {
+            return Some(served);
+        };
+
+        // An operator may have repaired the next times while that run waited.
+        let next_repaired =
+            |time: &PlannedInstant| when.next_after(*time).filter(|next| account.has_succeeded(*next));
+        successors(Some(run.scheduled), next_repaired).last()
     }
 
     fn next(self, account: &Account<When>, now: PlannedInstant) -> Option<PlannedInstant> {
