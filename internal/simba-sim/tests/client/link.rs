@@ -208,7 +208,11 @@ impl Link {
         self.wait_until_awake().await;
         self.site.state().count("call");
         if self.site.state().refuses(self.node, what) {
-            let _struck = self.strike(if what == "write" { Strike::DeniedWrite } else { Strike::Failed });
+            let _struck = self.strike(match what {
+                "read" => Strike::DeniedRead,
+                "write" => Strike::DeniedWrite,
+                _ => Strike::Failed,
+            });
             self.travel().await;
             return Err(Failure::new(FailureKind::Denied, Effect::None, "permission denied"));
         }

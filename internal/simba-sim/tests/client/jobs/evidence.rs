@@ -89,6 +89,8 @@ pub(crate) struct NodeEvidence {
     pub(crate) outages: Vec<Span>,
     /// Its alerts `store_down` and `store_up`.
     pub(crate) alerts: Vec<Alert>,
+    /// When the store denied it a read of a record. These are among its `store_faults` too.
+    pub(crate) denied_reads: Vec<Span>,
     /// When the store denied it a write of a record.
     pub(crate) denied_writes: Vec<Span>,
     pub(crate) slow_reads: Vec<Span>,

@@ -109,6 +109,7 @@ fn more_worlds_with_rare_races_lose_no_run() {
         (810_252, "a run outlasts a reload, and a time from before it becomes too old"),
         (811_796, "a run outlasts a reload, and the job is switched off meanwhile"),
         (820_334, "a time passes during a retry that was handed over, and its leader steps down"),
+        (831_942, "a summary takes the place of a failure that has reached nobody"),
         (902_030, "a pause is over before a retry is handed over"),
         (1_050_336_767, "a clock is set back into the times that were missed"),
         (1_050_336_895, "the history lacks the end of a run, and the ledger has a later one"),
@@ -125,6 +126,13 @@ fn more_worlds_with_rare_races_lose_no_run() {
         (912_000_000_101, "a node wins the lease back after its move, and fails before it records its plan"),
         (1_100_000_000_002, "a restart cannot record its success"),
         (1_100_000_000_005, "a success reaches the store after a later run has become overdue"),
+        (
+            1_100_000_000_007,
+            "a backlog waits behind a slow restart, after a handover that has delayed no time",
+        ),
+        (1_100_000_000_008, "a missed time waits for its lock, after a handover that has delayed no time"),
+        (1_100_000_000_011, "a slow clock keeps a retry pending, and its leader crashes"),
+        (1_100_000_000_012, "a job is retired after a hung run"),
         (2_346_140_253_311, "a term ends in a freeze, and passes on a time that has come since"),
         (2_813_433_019_179, "a run waits for its spread after a restart that was abandoned after its own"),
     ] {

@@ -363,3 +363,42 @@ fn a_stop_at_any_moment_of_a_takeover_passes_the_waiting_run_on() {
         });
     }
 }
+
+#[test]
+fn a_requester_that_keeps_the_register_delays_no_run() {
+    run(async |site| {
+        let runs = Runs::default();
+        let _job = runs.start(job(&node(site), "every 20s at 10s"), 5, |_| false);
+
+        until(site, 16).await;
+        let requester = node(site);
+        let manual = requester.trigger("payroll").unwrap().start(ms(20_000)).await.unwrap();
+        let register = requester.lock("payroll.t:").unwrap().acquire().await.unwrap();
+
+        until(site, 31).await;
+        assert_eq!(runs.seconds().last(), Some(&30));
+
+        until(site, 42).await;
+        register.release().await.unwrap();
+        assert!(manual.end().await.unwrap().is_success());
+    });
+}
+
+#[test]
+fn a_time_that_is_marked_while_an_earlier_one_waits_is_never_overdue() {
+    run(async |site| {
+        let simba = node(site);
+        let ledger = node(site).lock("ledger").unwrap().acquire().await.unwrap();
+        let runs = Runs::default();
+        let _job = runs.start(job(&simba, "every 150s at 10s").lock("ledger").unwrap(), 1, |_| false);
+
+        until(site, 165).await;
+        simba.inspect().mark_done("payroll", at(160), "paid", "ops").await.unwrap();
+        until(site, 175).await;
+        ledger.release().await.unwrap();
+
+        until(site, 300).await;
+        assert_eq!(runs.seconds(), [10]);
+        assert_eq!(state(site, &simba).await, State::Ok);
+    });
+}

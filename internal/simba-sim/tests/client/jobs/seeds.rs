@@ -13,7 +13,7 @@
 //! known red seeds take their jobs and events from a script. Write one for any other seed that no longer
 //! reaches its fault.
 
-use std::ops::Range;
+use std::{ops::Range, time::Duration};
 
 use simba::{
     LeaseName,
@@ -27,8 +27,8 @@ use super::{
     },
     world::script::{
         Event::{
-            BreakWrites, ClockAhead, Crash, DenyClaims, Edit, HoldLock, MarkDone, Partition, RunFor,
-            StepDown, Trigger,
+            BreakWrites, ClockAhead, Crash, DenyClaims, Edit, HoldLock, MarkDone, Partition, Retire, RunFor,
+            StepDown, Stop, Trigger,
         },
         Script,
     },
@@ -44,28 +44,20 @@ pub(super) struct KnownRed {
     pub(super) script: Option<Script>,
 }
 
-pub(super) const KNOWN_RED: &[KnownRed] = &[
-    KnownRed {
-        seed: 1_100_000_000_004,
-        rule: "each_duplicate_has_a_fault",
-        reason: "each step of the leader's clock can repeat an `overdue` that has had its `recovered`",
-        script: Some(Script {
-            hosts: 1,
-            jobs: &[ScriptedJob {
-                when: "every 86400s at 60s",
-                options: |options| options.missed = Missed::Skip,
-                attempts: &[Succeeds(1)],
-            }],
-            events: &[(10, ClockAhead(200)), (35, ClockAhead(0)), (36, Trigger), (50, ClockAhead(200))],
-        }),
-    },
-    KnownRed {
-        seed: 700_395,
-        rule: "missed_times_are_delivered",
-        reason: "after a power cut during an alert, a success hides two missed runs before alerts resume",
-        script: None,
-    },
-];
+pub(super) const KNOWN_RED: &[KnownRed] = &[KnownRed {
+    seed: 1_100_000_000_004,
+    rule: "each_duplicate_has_a_fault",
+    reason: "each step of the leader's clock can repeat an `overdue` that has had its `recovered`",
+    script: Some(Script {
+        hosts: 1,
+        jobs: &[ScriptedJob {
+            when: "every 86400s at 60s",
+            options: |options| options.missed = Missed::Skip,
+            attempts: &[Succeeds(1)],
+        }],
+        events: &[(10, ClockAhead(200)), (35, ClockAhead(0)), (36, Trigger), (50, ClockAhead(200))],
+    }),
+}];
 
 /// A world that reaches a rare limit of the manual. It breaks no rule, and its cause is counted.
 pub(super) struct Excused {
@@ -114,11 +106,90 @@ pub(super) const EXCUSED: &[Excused] = &[
         cause: "excused: abandoned by a leader that could not write the history",
         script: None,
     },
+    // The store loses the record of a delivery, and its sender stops.
+    Excused { seed: 700_395, cause: "excused: the nodes waited for a sender that had crashed", script: None },
+    // A host gets a job back while its reads are denied, and crashes before it can record that.
+    Excused {
+        seed: 911_280,
+        cause: "exempt time: the job was switched off before it could run",
+        script: None,
+    },
+    // A leader with a fast clock cannot run a job with a fixed delay, and passes that delay on.
+    Excused { seed: 941_216, cause: "excused: a clock was wrong", script: None },
+    // A job is switched off while a run waits, and returns within a minute.
+    Excused {
+        seed: 942_527,
+        cause: "excused: the state still showed a wait that was handed over",
+        script: None,
+    },
     // The store loses a failure, and the next leader alerts about it under its own token.
     Excused { seed: 830_145, cause: "excused: the store lost a write about it", script: None },
+    // A step-down delays a time, and a slow restart then delays the two before it.
+    Excused {
+        seed: 1_100_000_000_013,
+        cause: "excused: a handover divided the backlog",
+        script: Some(Script {
+            hosts: 1,
+            jobs: &[ScriptedJob {
+                when: "every 20s at 10s",
+                options: |options| {
+                    options.missed = up_to(2);
+                    options.at_least_once = true;
+                    options.lock = lock();
+                },
+                attempts: &[Succeeds(30), Succeeds(25)],
+            }],
+            events: &[(15, Crash(48)), (50, HoldLock(20)), (68, StepDown(4))],
+        }),
+    },
+    // The expression changes while a time waits behind a retry that was handed over.
+    Excused {
+        seed: 1_100_000_000_014,
+        cause: "exempt time: the expression changed before it could run",
+        script: Some(Script {
+            hosts: 1,
+            jobs: &[ScriptedJob {
+                when: "every 20s at 4s",
+                options: |options| {
+                    options.missed = up_to(2);
+                    options.retries = Some(1);
+                },
+                attempts: &[Succeeds(44), Fails(1)],
+            }],
+            events: &[(54, StepDown(3)), (55, Edit("every 60s at 33s"))],
+        }),
+    },
+    // A node stops before it can record a delivery.
+    Excused {
+        seed: 1_100_000_000_015,
+        cause: "excused: the nodes waited for a sender that had crashed",
+        script: Some(Script {
+            hosts: 1,
+            jobs: &[ScriptedJob {
+                when: "every 60s at 10s",
+                options: |options| options.missed = Missed::Skip,
+                attempts: &[Fails(1), Succeeds(1)],
+            }],
+            events: &[(72, Partition(40)), (85, Stop(132))],
+        }),
+    },
+    // A leader records an edit after its time has passed, and then waits for its initial delay.
+    Excused {
+        seed: 1_100_000_000_016,
+        cause: "excused: no leader had the time to record its expression",
+        script: Some(Script {
+            hosts: 1,
+            jobs: &[ScriptedJob {
+                when: "every 86400s at 116s",
+                options: |options| options.initial_delay = Some(Duration::from_secs(20)),
+                attempts: &[],
+            }],
+            events: &[(8, Partition(220)), (10, Edit("every 86400s at 120s"))],
+        }),
+    },
 ];
 
-/// Worlds that a fault of the product once made red. The rare races in `mod.rs` name them.
+/// Worlds that a fault of the product or the checker once made red. The rare races in `mod.rs` name them.
 const FORMERLY_RED: &[(u64, Script)] = &[
     (
         1_100_000_000_002,
@@ -142,6 +213,62 @@ const FORMERLY_RED: &[(u64, Script)] = &[
                 attempts: &[Succeeds(5)],
             }],
             events: &[(62, BreakWrites(60)), (62, DenyClaims(20)), (115, Partition(100)), (221, Crash(100))],
+        },
+    ),
+    (
+        1_100_000_000_007,
+        Script {
+            hosts: 1,
+            jobs: &[ScriptedJob {
+                when: "every 20s at 10s",
+                options: |options| {
+                    options.missed = up_to(2);
+                    options.at_least_once = true;
+                    options.lock = lock();
+                },
+                attempts: &[Succeeds(30), Succeeds(60)],
+            }],
+            events: &[(15, Crash(48)), (50, HoldLock(20)), (65, StepDown(2))],
+        },
+    ),
+    (
+        1_100_000_000_008,
+        Script {
+            hosts: 1,
+            jobs: &[ScriptedJob {
+                when: "every 20s at 10s",
+                options: |options| {
+                    options.missed = Missed::YoungerThan(Duration::from_secs(45));
+                    options.at_least_once = true;
+                    options.lock = lock();
+                },
+                attempts: &[Succeeds(30), Succeeds(10)],
+            }],
+            events: &[(15, Crash(48)), (50, HoldLock(20)), (65, StepDown(2)), (78, HoldLock(90))],
+        },
+    ),
+    (
+        1_100_000_000_011,
+        Script {
+            hosts: 1,
+            jobs: &[ScriptedJob {
+                when: "every 60s at 10s",
+                options: |options| {
+                    options.missed = up_to(2);
+                    options.retries = Some(1);
+                    options.retry_delay = Some(Duration::from_secs(40));
+                },
+                attempts: &[Fails(1)],
+            }],
+            events: &[(1, ClockAhead(-20)), (5, Crash(100)), (143, Crash(20))],
+        },
+    ),
+    (
+        1_100_000_000_012,
+        Script {
+            hosts: 1,
+            jobs: &[ScriptedJob { when: "every 20s at 10s", options: |_| {}, attempts: &[Succeeds(90)] }],
+            events: &[(110, Retire)],
         },
     ),
 ];

@@ -2,8 +2,8 @@
 //! the plan of an edit.
 
 use super::{
-    Exemption, LAG, Skip, Verdict, ensure,
-    evidence::{Attempt, Cause, Entry, Outcome, Plan, TermEnd, View},
+    Exemption, GRACE, LAG, Skip, Verdict, ensure,
+    evidence::{Attempt, Cause, Entry, Outcome, Plan, Term, TermEnd, View},
     timeline::{Job, Reign},
 };
 
@@ -214,6 +214,10 @@ pub(super) fn waits_name_the_retry_ahead(job: &Job<'_>) -> Verdict {
             || job.has_faulty_leader(since, view.at)
             || job.has_lost_write(0, view.at);
 
+        // No run is due, and the state only remembers the wait that the last leader has passed on.
+        let is_recent = |term: &Term| (view.at - GRACE - job.skew..since).contains(&term.span.end);
+        let has_ended = view.owed.iter().all(|(_, is_final)| *is_final) && job.terms.iter().any(is_recent);
+
         for other in job.world.jobs.iter().filter(|other| other.name != job.name) {
             let is_ahead = |failed: &&Attempt| {
                 let settings = other.settings_of(failed);
@@ -228,7 +232,10 @@ pub(super) fn waits_name_the_retry_ahead(job: &Job<'_>) -> Verdict {
                 job.world.held_locks.iter().any(|(_, held)| held.start <= view.at && since <= held.end);
             let failed = other.scheduled().find(is_ahead);
             ensure!(
-                failed.is_none() || is_taken || job.skips(Skip::UNNAMED_RETRY, is_unclear),
+                failed.is_none()
+                    || is_taken
+                    || job.skips(Skip::UNNAMED_RETRY, is_unclear)
+                    || job.is_excused(view.at, &[(Exemption::ENDED_WAIT, has_ended)]),
                 "the view at {} does not name the retry of {failed:?}",
                 view.at
             );

@@ -52,6 +52,16 @@ impl Job<'_> {
             && views.any(shows_claim)
     }
 
+    /// The first time that has come during a graceful handover to this run's term, within the last minute.
+    fn delayed_by_handover(&self, run: &Attempt) -> Option<u64> {
+        let term = self.term_of(run);
+        let last = self.terms.iter().rfind(|last| last.token < term.token)?;
+        let gap = last.span.end - self.skew..term.span.start + self.skew + self.world.precision;
+
+        let is_recent = last.end != TermEnd::Lost && run.start < term.span.start + GRACE + LAG;
+        self.times.iter().map(|time| time.at).find(|time| is_recent && gap.contains(time))
+    }
+
     /// Whether this time has not run as it had to.
     fn is_dropped(&self, time: u64, by: u64) -> bool {
         let Some(run) = self.first_attempts().find(|run| run.scheduled >= time) else { return true };
@@ -171,8 +181,17 @@ pub(super) fn no_backlog_runs(job: &Job<'_>) -> Verdict {
         let is_delayed = job.health[run.node].unready.touches(run.start - LAG, run.start);
         let is_inherited =
             !settings.has_time(run.scheduled) && job.has_faulty_leader(run.scheduled, run.scheduled);
-        let exemptions =
-            [(Exemption::ADMITTED_BEFORE, is_delayed), (Exemption::UNRECORDED_EXPRESSION, is_inherited)];
+        // For a minute, the policy counts the times before one that a handover has delayed by themselves.
+        let is_divided = job.delayed_by_handover(run).is_some_and(|delayed| {
+            let earlier =
+                job.expected().filter(could_run).filter(|(time, _)| (run.scheduled..delayed).contains(time));
+            run.scheduled < delayed && earlier.count() <= max
+        });
+        let exemptions = [
+            (Exemption::ADMITTED_BEFORE, is_delayed),
+            (Exemption::UNRECORDED_EXPRESSION, is_inherited),
+            (Exemption::DIVIDED_BACKLOG, is_divided),
+        ];
         ensure!(
             follows_handover || is_restart || job.is_excused(run.start, &exemptions),
             "{run:?} starts although later times stand for it"

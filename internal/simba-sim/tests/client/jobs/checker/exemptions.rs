@@ -51,6 +51,8 @@ impl Exemption {
     pub(super) const TAKEN_AND_LOST: Self = Self("excused: a trigger was taken, and its term ended");
     pub(super) const CLOCK_WAS_WRONG: Self = Self("excused: a clock was wrong");
     pub(super) const CAME_AGAIN: Self = Self("excused: by a slower clock, a given-up time came again");
+    pub(super) const DIVIDED_BACKLOG: Self = Self("excused: a handover divided the backlog");
+    pub(super) const ENDED_WAIT: Self = Self("excused: the state still showed a wait that was handed over");
     pub(super) const NEW_TIMES: Self = Self("excused: the times of a new expression stand for it");
     pub(super) const UNRECORDED_EXPRESSION: Self =
         Self("excused: no leader had the time to record its expression");

@@ -58,7 +58,8 @@ pub(super) fn hung_runs_are_shown(job: &Job<'_>) -> Verdict {
 
 /// The alert may have to wait for the delivery of two earlier ones.
 pub(super) fn hung_runs_are_delivered(job: &Inbox<'_>) -> Verdict {
-    for run in &job.attempts {
+    // The evidence has no alerts from before a retirement.
+    for run in job.attempts.iter().filter(|run| run.start >= job.retired_at()) {
         let Some(from) = job.hangs_at(run) else { continue };
         let noticed = from + 2 * MAX_DELIVERY;
         let deadline = noticed + MAX_DELIVERY;

@@ -21,6 +21,9 @@ pub(super) const MAX_DELIVERY: u64 = 10_000 + LAG;
 /// A process leaves a job's alerts to another sender for a minute, and can take 25 s to look.
 const WAIT_FOR_SENDER: u64 = 85_000 + LAG;
 
+/// A node reads the alert record of a quiet job at least this often.
+const LONGEST_CHECK_INTERVAL: u64 = 300_000;
+
 /// The names of two counts.
 pub(super) const DELIVERED_ALERTS: &str = "alerts that were delivered";
 pub(super) const EXCUSED_ALERTS: &str = "alerts that were excused";
@@ -173,14 +176,19 @@ impl Inbox<'_> {
             && !is_sender_faulty
     }
 
-    /// When the job's alerts were left to a node that had crashed while it sent one. Each process waits from
-    /// its own first look, so that lasts until one of them has stayed for long enough.
+    /// When the job's alerts were left to a node that had crashed while it sent one, or had stopped before
+    /// the store knew of its delivery. Each process waits from its own first look, so that lasts until one of
+    /// them has stayed for long enough.
     pub(super) fn waits_for_crashed_senders(&self) -> Spans {
+        // A node stays the sender until it has recorded its delivery, or has noticed the loss of that write.
+        let seems_sending = |node: usize, at: u64| {
+            self.job.alerts.iter().filter(|alert| alert.node == node && alert.at < at).any(|alert| {
+                self.health[node].unrecorded.covers(alert.at + LAG, at)
+                    || (self.has_lost_write(alert.at, alert.at) && at < alert.at + LONGEST_CHECK_INTERVAL)
+            })
+        };
         let was_sending = |node: usize, at: u64| {
-            // A node stays the sender until it has recorded its delivery.
-            let is_unrecorded = |alert: &Alert| self.health[node].unrecorded.covers(alert.at + LAG, at);
-            let is_recent =
-                |alert: &Alert| alert.node == node && (at < alert.at + LAG || is_unrecorded(alert));
+            let is_recent = |alert: &Alert| alert.node == node && at < alert.at + LAG;
             // After a run, a node records that it sends before the delivery begins.
             let has_just_ended = |run: &Attempt| run.node == node && (at - LAG..at).contains(&run.end);
 
@@ -196,11 +204,11 @@ impl Inbox<'_> {
         let mut waits = Vec::new();
         for load in &self.loads {
             let node = &self.world.nodes[load.node];
-            let crash = node.life.end;
-            if node.has_crashed && was_sending(load.node, crash) {
+            let end = node.life.end;
+            if seems_sending(load.node, end) || (node.has_crashed && was_sending(load.node, end)) {
                 let watchers = self.loads.iter().map(|other| self.can_alert(other.node));
-                let ends = watchers.filter_map(|watching| watching.first_stretch(crash, WAIT_FOR_SENDER));
-                waits.push(crash..ends.min().unwrap_or(self.world.end));
+                let ends = watchers.filter_map(|watching| watching.first_stretch(end, WAIT_FOR_SENDER));
+                waits.push(end..ends.min().unwrap_or(self.world.end));
             }
         }
         waits.into_iter().collect()

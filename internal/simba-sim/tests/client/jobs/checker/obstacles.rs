@@ -31,18 +31,11 @@ impl Health {
             .and(&Spans::prolonged(&node.slow_reads, world.precision))
             .and(&Spans::prolonged(&node.freezes, world.renew + LAG));
 
-        // The pause after a denied write doubles each time.
-        let mut denied: Vec<Span> = Vec::new();
-        for write in &node.denied_writes {
-            let first = denied.pop_if(|last| write.start < last.end).map_or(write.start, |last| last.start);
-            denied.push(first..write.end + (write.end - first) + 2 * world.renew + LAG);
-        }
-
         // A session that its node has given up still has to expire.
         let expiry = world.lease + 2 * world.renew + LAG;
         let mut absent =
             Spans::prolonged(&node.store_faults, expiry).and(&Spans::prolonged(&node.freezes, expiry));
-        let mut unrecorded = disturbed.and(&denied.into_iter().collect());
+        let mut unrecorded = disturbed.and(&with_backoff(&node.denied_writes, world));
         if node.has_crashed {
             absent = absent.and(&Spans::of(node.life.end..node.life.end + expiry));
             unrecorded = unrecorded.and(&Spans::of(node.life.end - world.precision..u64::MAX));
@@ -52,6 +45,16 @@ impl Health {
         let unready = disturbed.iter().chain(steps).chain(node.missing_programs.iter().cloned()).collect();
         Self { absent: absent.and(&disturbed), disturbed, unrecorded, unready }
     }
+}
+
+/// These denied calls, each with the pause before the node next tries to write. That doubles each time.
+pub(super) fn with_backoff(calls: &[Span], world: &Evidence) -> Spans {
+    let mut denied: Vec<Span> = Vec::new();
+    for call in calls {
+        let first = denied.pop_if(|last| call.start < last.end).map_or(call.start, |last| last.start);
+        denied.push(first..call.end + (call.end - first) + 2 * world.renew + LAG);
+    }
+    denied.into_iter().collect()
 }
 
 impl Job<'_> {

@@ -287,17 +287,29 @@ pub(super) fn deploys_keep_a_delay(job: &Job<'_>) -> Verdict {
 
         let spread = job.reigns.iter().map(|reign| reign.settings.spread()).max().unwrap_or(0);
         let due = last.end + delay;
-        let chance = reigns.iter().find_map(|reign| {
-            job.chances_to_run(reign).first_stretch(due + 2 * job.skew, reign.reaction + spread)
-        });
-        let is_on_time = next.start + 2 * job.skew + job.world.precision >= due
-            && chance.is_none_or(|by| next.start <= by);
+        let is_on_time = |earliest: &dyn Fn(&Reign<'_>) -> u64| {
+            let chance = reigns.iter().find_map(|reign| {
+                let from = earliest(reign).max(due + 2 * job.skew);
+                job.chances_to_run(reign).first_stretch(from, reign.reaction + spread)
+            });
+            next.start + 2 * job.skew + job.world.precision >= due && chance.is_none_or(|by| next.start <= by)
+        };
+        // A leader that runs nothing passes on the end of the delay, by its own clock.
+        let by_faster_clock = |reign: &Reign<'_>| {
+            let start = reign.term.span.start;
+            let idle = reigns
+                .iter()
+                .filter(|idle| last.token < idle.term.token && idle.term.token < reign.term.token);
+            let fastest = idle.map(|idle| job.clock_of(idle.term.node, start)).max().unwrap_or(0);
+            start + fastest.saturating_sub(job.clock_of(reign.term.node, start))
+        };
         let exemptions = [
             (Exemption::UNRECORDED, job.has_faulty_leader(last.start, next.start)),
             (Exemption::STORE_FORGOT, job.has_lost_write(last.start - LAG, next.start)),
+            (Exemption::CLOCK_WAS_WRONG, is_on_time(&by_faster_clock)),
         ];
         ensure!(
-            is_on_time || job.is_excused(next.start, &exemptions),
+            is_on_time(&|_| 0) || job.is_excused(next.start, &exemptions),
             "{next:?} was due at {due}, after {last:?}"
         );
     }

@@ -84,7 +84,10 @@ impl<'a> Job<'a> {
     ) -> Self {
         let seen = &world.jobs[index];
         let clocks = seen.loads.iter().flat_map(|load| &world.nodes[load.node].clock);
-        let retry_waits = seen.attempts.iter().filter_map(|attempt| seen.retry_wait(attempt));
+        let retry_waits = seen.attempts.iter().filter_map(|attempt| {
+            let clock = world.nodes[attempt.node].clock.iter().rfind(|(since, _)| *since <= attempt.end);
+            seen.retry_wait_by_clock(attempt, clock.map_or(0, |(_, ahead)| ahead.min(&0).unsigned_abs()))
+        });
 
         let mut job = Self {
             seen,

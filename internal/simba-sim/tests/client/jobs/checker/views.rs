@@ -134,7 +134,7 @@ pub(super) fn every_time_is_accounted_for(job: &Job<'_>) -> Verdict {
                 job.is_paused_between(from, view.at) && job.has_faulty_leader(from, view.at),
             ),
             (Exemption::STORE_FORGOT, job.has_lost_write(from, view.at)),
-            (Exemption::UNRECORDED_EXPRESSION, attempt.is_none() && job.precedes_its_expression(time, view)),
+            (Exemption::UNRECORDED_EXPRESSION, is_unstarted && job.precedes_its_expression(time, view)),
         ];
         ensure!(
             job.is_excused(time, &exemptions),

@@ -48,7 +48,7 @@ impl World {
     }
 
     /// Disables a job on these hosts, and waits for its run.
-    async fn switch_off(&mut self, hosts: &[usize], job: usize) {
+    pub(super) async fn switch_off(&mut self, hosts: &[usize], job: usize) {
         let mut stops = JoinSet::new();
         for &host in hosts {
             self.hosts[host].file[job] = Listing::Disabled;
@@ -93,9 +93,17 @@ impl World {
         self.switch_off(&hosts, job).await;
         self.pass(time).await;
 
-        let store = self.operator.inspect();
+        if self.rng.chance(150) {
+            self.retire(job).await;
+        }
+        for host in hosts {
+            self.enable(host, job);
+        }
+    }
+
+    pub(super) async fn retire(&self, job: usize) {
         let name = &self.jobs[job].name;
-        if self.rng.chance(150) && store.retire_schedule(name.as_str()).await.is_ok() {
+        if self.operator.inspect().retire_schedule(name.as_str()).await.is_ok() {
             self.scene.note("retirement", format_args!("{name}"));
 
             // It returns as a new job, which owes nothing.
@@ -103,10 +111,6 @@ impl World {
             evidence.retirements.push(self.scene.now());
             evidence.alerts.clear();
             evidence.retired_views.append(&mut evidence.views);
-        }
-
-        for host in hosts {
-            self.enable(host, job);
         }
     }
 

@@ -349,12 +349,17 @@ impl World {
         let mut state = self.scene.site.state();
         for (node, known) in state.nodes.iter().zip(&mut evidence.nodes) {
             for (strike, call) in &node.struck_calls {
+                let span = WALL + call.start..WALL + call.end.min(state.now);
+                if *strike == Strike::DeniedRead {
+                    known.denied_reads.push(span.clone());
+                }
+
                 let spans = match strike {
-                    Strike::Failed => &mut known.store_faults,
+                    Strike::Failed | Strike::DeniedRead => &mut known.store_faults,
                     Strike::DeniedWrite => &mut known.denied_writes,
                     Strike::Slowed => &mut known.slow_reads,
                 };
-                spans.push(WALL + call.start..WALL + call.end.min(state.now));
+                spans.push(span);
             }
         }
 

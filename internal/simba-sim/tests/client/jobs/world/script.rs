@@ -33,8 +33,11 @@ pub(in crate::jobs) enum Event {
     RunFor(u64),
     MarkDone(u64),
     Edit(&'static str),
+    /// The job returns immediately.
+    Retire,
     HoldLock(u64),
     StepDown(u64),
+    Stop(u64),
     Crash(u64),
     Partition(u64),
     BreakWrites(u64),
@@ -92,8 +95,15 @@ impl World {
                 self.jobs[0].settings.when = expression.parse::<When>().unwrap();
                 self.enable(0, 0);
             }
+            Event::Retire => {
+                self.switch_off(&[0], 0).await;
+                self.pass(RENEW).await;
+                self.retire(0).await;
+                self.enable(0, 0);
+            }
             Event::HoldLock(seconds) => self.hold_lock(0, seconds * 1_000),
             Event::StepDown(seconds) => self.operate_host("step-down", 0, 0, seconds * 1_000).await,
+            Event::Stop(seconds) => self.operate_host("stop", 0, 0, seconds * 1_000 + 1).await,
             Event::Crash(seconds) => self.strike("crash", 0, seconds * 1_000).await,
             Event::Partition(seconds) => self.strike("partition", 0, seconds * 1_000).await,
             Event::BreakWrites(seconds) => {

@@ -446,7 +446,21 @@ impl<'a> Course<'a> {
             branches.may_be_missed(Exemption::FAULTY_HANDOVER);
         } else if is_too_short {
             branches.may_be_missed(self.race());
+        } else if branches.was_missed && self.is_behind_retry(reign) {
+            branches.may_be_missed(Exemption::NEW_EXPRESSION);
         }
+    }
+
+    /// Whether this leader hands over the retry of an earlier run. It passes on none of the missed times
+    /// behind that, so a successor with another expression does not run them.
+    fn is_behind_retry(&self, reign: &Reign<'_>) -> bool {
+        let job = self.job;
+        let last = job.scheduled().rfind(|run| run.token == reign.term.token);
+        let wait = last.filter(|run| run.scheduled < self.time.at).and_then(|run| job.retry_wait(run));
+        let next = job.reigns.iter().find(|next| next.term.token > reign.term.token);
+
+        wait.is_some_and(|wait| wait.contains(&reign.span.end))
+            && next.is_some_and(|next| next.expression != reign.expression)
     }
 
     /// When the job was retired, if that was clearly after this time, and the store has kept it.

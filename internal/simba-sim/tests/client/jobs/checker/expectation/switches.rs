@@ -4,6 +4,7 @@ use super::{
     super::{
         LAG,
         evidence::{Load, Pause},
+        obstacles::with_backoff,
         spans::Spans,
         timeline::{Job, Reign},
     },
@@ -100,8 +101,10 @@ impl Job<'_> {
 
         let mut recording = Spans::default();
         for other in (0..self.world.nodes.len()).filter(|other| self.world.nodes[*other].host == host) {
-            recording =
-                recording.and(&self.enabled_on(other, self.world).without(&self.health[other].unrecorded));
+            // The write of a job that returns begins with a read.
+            let denied = with_backoff(&self.world.nodes[other].denied_reads, self.world);
+            let faults = self.health[other].unrecorded.and(&denied);
+            recording = recording.and(&self.enabled_on(other, self.world).without(&faults));
         }
 
         let back_at = |end| recording.first_stretch(end, precision).map_or(u64::MAX, |at| at - precision);
