@@ -1,6 +1,6 @@
 //! The configuration of a store.
 
-use std::sync::Arc;
+use std::{panic::AssertUnwindSafe, sync::Arc};
 
 use parking_lot::Mutex;
 use simba_backend::Namespace;
@@ -31,7 +31,7 @@ pub struct MysqlConfig {
     /// Whether a server without TLS is accepted too.
     pub(crate) tls_is_optional: bool,
     /// What the logins to `server` have found, if TLS is optional.
-    pub(crate) tls_offer: Arc<Mutex<TlsOffer>>,
+    pub(crate) tls_offer: Arc<AssertUnwindSafe<Mutex<TlsOffer>>>,
     pub(crate) namespace: Option<Namespace>,
     pub(crate) create: bool,
     pub(crate) terminate: bool,
