@@ -51,7 +51,7 @@ run once -- {simba} check; run once --progress-timeout 1m -- {simba} progress
 lead service -- echo ready => ready
 every tick --every 1s -- echo ready => ready; retire tick
 join crew --partitions 1 -- echo ready => ready
-cron jobs.toml --check; cron jobs.toml --plan
+cron jobs.toml --check; cron jobs.toml --plan; cron --import crontab
 jobs; jobs --owed; history tenant-1
 pause tenant-1; resume tenant-1
 pause --prefix tenant- --reason trial --yes; resume --prefix tenant- --reason trial --yes
@@ -90,6 +90,7 @@ class Trial:
 
         site.env |= {"SIMBA_URL": node_url, "SIMBA_CONFIG": "/dev/null"}
         write_idle_jobs(site, jobs, OTHER_JOBS)
+        (site.home / "crontab").write_text("".join(f"0 3 * * * /srv/{n}/cron\n" for n in range(jobs)))
         start_node(site, args.simba, "first-node")
         site.wait_for("first-node", lambda: jobs_of(site, args.simba, "first-node") == jobs + 2)
         self.start_standby("standby")
