@@ -35,12 +35,20 @@ pub(crate) enum ConnectWait {
     Endless,
 }
 
+/// Whether `simba drain` and `simba step-down` reach this client.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Drainable {
+    No,
+    Yes,
+}
+
 /// Connects for one short task, and closes the client after it.
 pub(crate) async fn with<T>(
     settings: &Settings,
     task: impl AsyncFnOnce(&Simba) -> Result<T, Exit>,
 ) -> Result<T, Exit> {
-    let client = connect(settings, ConnectWait::AtMost(settings.connect_timeout), false, None).await?;
+    let client =
+        connect(settings, ConnectWait::AtMost(settings.connect_timeout), Drainable::No, None).await?;
     client.after_restart_wait().await?;
     let result = task(&client).await;
     client.close().await;
@@ -51,7 +59,7 @@ pub(crate) async fn with<T>(
 pub(crate) async fn connect(
     settings: &Settings,
     connect_wait: ConnectWait,
-    is_drainable: bool,
+    drainable: Drainable,
     address: Option<&str>,
 ) -> Result<Simba, Exit> {
     if settings.shows_a_password() {
@@ -65,7 +73,7 @@ pub(crate) async fn connect(
     if let Some(address) = address {
         builder = builder.advertise(address);
     }
-    builder = builder.drainable(is_drainable);
+    builder = builder.drainable(drainable == Drainable::Yes);
 
     let is_service = connect_wait == ConnectWait::Endless;
     let mut reporter = Reporter::new(is_service || log::style().verbose || log::style().json, !is_service);
