@@ -13,7 +13,7 @@ pub(crate) const APPLY_AND_GRANT: &str = "run `simba schema apply` with the URL 
 
 /// The finding for a user who lacks privileges that nodes need.
 pub(crate) fn lacks_privileges(what: &str) -> Finding {
-    let advice = "as the owner of the tables, run the statements that `simba schema grants` prints for this URL, with this user in place of `simba`";
+    let advice = "have an administrator run the statements that `simba schema grants` prints for this URL, with this user in place of `simba`";
     Finding::fail(format!("this user lacks privileges that nodes need: {what}"), advice)
 }
 

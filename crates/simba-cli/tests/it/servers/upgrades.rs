@@ -61,14 +61,20 @@ fn on_postgres_missing_objects_and_privileges_are_named() {
     ];
     the_advice_works(url, sql, &faults);
 
-    // After its first keyed lock, this role could not renew any lease.
-    sql("revoke select on simba_key_count from simba_app");
+    // A named lock needs none of these, so the node would fail only later.
     let mut user = Console::at(url(&format!("simba_app:{CANARY}")));
-    user.expect(&["run", "job", "--", "true"], 77, "simba schema grants");
+    let grants = grants_for_app(&mut user);
+    for privilege in [
+        "select on simba_key_count",
+        "usage on sequence simba_keyed_token",
+        "execute on function simba_key_delete",
+    ] {
+        sql(&format!("revoke {privilege} from public, simba_app"));
+        user.expect(&["run", "job", "--", "true"], 77, "simba schema grants");
+        sql(&grants);
+    }
 
     // The owner of the tables need not be able to create roles.
-    let grants = grants_for_app(&mut user);
-    sql(&grants);
     sql(&format!("set client_min_messages = error; set role simba_app; {grants}"));
     user.expect(RUN, 0, "");
 }

@@ -226,7 +226,7 @@ impl Backend for PostgresBackend {
         let sql = &format!(
             "select {reap}simba_open($1::text::uuid, $2, $3, $4, $5, $6, $7) \
              where current_setting('transaction_read_only')::bool or not exists ({})",
-            privileges::denied_on_tables()
+            privileges::denied(self.config().schema())
         );
         let params: &[Param<'_>] = &[
             (&session.to_string(), Type::TEXT),
