@@ -226,7 +226,7 @@ fn on_kubernetes() {
         server.certificates().key(),
     )));
 
-    // An earlier version writes no labels for prefixes.
+    // A Lease stored before 0.1.2 has no labels for prefixes.
     assert_eq!(cloud.run(&["tokens", "raise", "old.1", "--above=1"]).code, Some(0));
     server.kubectl(&["label", "leases", "--all", "simba/p0-", "simba/p1-", "simba/p2-"]);
     assert!(cloud.run(&["status", "--all", "old."]).out.contains("old.1"));

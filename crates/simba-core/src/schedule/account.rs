@@ -21,7 +21,7 @@
 //! succeeds.
 //!
 //! # Limits
-//! The history is written in the background, and older versions drop the fields that they do not know. So
+//! The history is written in the background, and 0.1.10 drops the fields that it does not know. So
 //! what was given up just before a crash can be open again. The claim still keeps a scheduled run from
 //! starting twice.
 //!

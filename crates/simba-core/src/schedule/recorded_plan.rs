@@ -33,10 +33,10 @@ pub struct RecordedPlan {
     pub timeout: Option<Duration>,
     /// How often an interrupted run restarts at most.
     pub max_restarts: Option<u32>,
-    /// Whether an interrupted run restarts. `None` under a leader before version 0.1.5.
+    /// Whether an interrupted run restarts. `None` in a plan stored before version 0.1.5.
     #[cfg_attr(feature = "serde", serde(default, skip_serializing_if = "Option::is_none"))]
     pub restarts: Option<bool>,
-    /// The policy for missed runs, as a jobs file writes it. `None` under a leader before version 0.1.5.
+    /// The policy for missed runs, as a jobs file writes it. `None` in a plan stored before version 0.1.5.
     #[cfg_attr(feature = "serde", serde(default, skip_serializing_if = "Option::is_none"))]
     pub missed: Option<String>,
     /// Whether a success supersedes the earlier runs that are owed.
@@ -63,7 +63,7 @@ pub struct RecordedPlan {
     pub node: Option<NodeLabel>,
     /// A short hash of the job's definition on that node, if it has given one.
     pub definition: Option<String>,
-    /// The lock or semaphore that its runs hold. Version 0.1.5 and older record none.
+    /// The lock or semaphore that its runs hold.
     #[cfg_attr(feature = "serde", serde(default, skip_serializing_if = "Option::is_none"))]
     pub lock: Option<LeaseName>,
     /// Set when that leader hands the schedule over to a better node.
@@ -72,8 +72,7 @@ pub struct RecordedPlan {
     /// Set when that leader gives up its term for any reason, if a run waits or is about to be due.
     #[cfg_attr(feature = "serde", serde(default, skip_serializing_if = "Option::is_none"))]
     pub handed_over: Option<Moved>,
-    /// The time of that leader's first run under a fixed delay, without the spread. Version 0.1.4 records it
-    /// only after a move.
+    /// The time of that leader's first run under a fixed delay, without the spread.
     #[cfg_attr(
         feature = "serde",
         serde(rename = "first_run_ms", default, skip_serializing_if = "Option::is_none")
@@ -110,7 +109,7 @@ pub struct RecordedPlan {
     )]
     #[doc(hidden)]
     pub switched_off: Option<PlannedInstant>,
-    /// Which process did that. Version 0.1.5 does not record it.
+    /// Which process did that.
     #[cfg_attr(feature = "serde", serde(default, skip_serializing_if = "Option::is_none"))]
     #[doc(hidden)]
     pub switched_off_by: Option<SwitchedOffBy>,

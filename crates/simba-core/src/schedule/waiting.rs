@@ -14,7 +14,7 @@ pub struct Waiting {
     pub since: PlannedInstant,
     /// The lock or semaphore that it waits for. `None` if its node runs as many jobs as it may.
     pub lock: Option<LeaseName>,
-    /// Its scheduled time. `None` for a manual run or a retry, and under a leader of version 0.1.3.
+    /// Its scheduled time. `None` for a manual run or a retry.
     #[cfg_attr(
         feature = "serde",
         serde(rename = "scheduled_ms", default, skip_serializing_if = "Option::is_none")

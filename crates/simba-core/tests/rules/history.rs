@@ -50,7 +50,6 @@ fn a_pause_uses_up_its_times_and_no_later_one() {
     }
 }
 
-/// The simulator found this one.
 #[test]
 fn a_time_that_passes_during_a_slow_read_is_not_made_up() {
     let mut agenda = agenda(Missed::Once, true);

@@ -280,7 +280,7 @@ impl Backend for EtcdBackend {
         context.session(lease, |own| *own = SessionMemory::default());
         context.places.forget(lease);
         let deadline = Deadline::after(limit);
-        // Closing a session that has already expired is no error.
+        // Closing a session that has already expired is not an error.
         self.repeatable(limit, |client| session::end(context, client, lease)).await?;
         self.sweep_keys(deadline.left()).await;
         Ok(())

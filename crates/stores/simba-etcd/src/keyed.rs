@@ -1,8 +1,8 @@
 //! Keyed locks (C18).
 //!
-//! They have `kh/NAME` and `kl/NAME` in place of `h/NAME` and `l/NAME`, which older versions would list and
-//! watch. A release deletes both. Tokens are revisions, as for all leases. `kl/~FAMILY` has the era of the
-//! whole family, and an acquire compares that it is unchanged.
+//! They have `kh/NAME` and `kl/NAME` in place of `h/NAME` and `l/NAME`, so that listings and watches of
+//! leases skip them. A release deletes both. Tokens are revisions, as for all leases. `kl/~FAMILY` has the
+//! era of the whole family, and an acquire compares that it is unchanged.
 //!
 //! `kl/NAME` must outlive a session that etcd has ended too early (see `guard.rs`), so it is attached to no
 //! lease. After a crash, other clients delete it as soon as the guard is gone.

@@ -5,7 +5,7 @@
 //!
 //! A selector cannot match a prefix, so labels hold a hash of each prefix that ends with a separator, one
 //! digit in each label. A selector excludes all other digits. Unlike a test for equality, that also matches
-//! the Leases without these labels, which earlier versions write.
+//! the Leases without these labels, which versions before 0.1.2 have stored.
 
 use std::time::Duration;
 

@@ -190,7 +190,7 @@ fn five_free_keys_take_one_call() {
     }
 }
 
-/// The other task takes its keys one by one, as an older version does.
+/// The other task takes its keys one by one.
 #[test]
 fn a_task_that_waits_for_a_key_holds_only_those_before_it() {
     for (busy, is_same_node) in (0..4).flat_map(|busy| [(busy, false), (busy, true)]) {

@@ -40,7 +40,7 @@ use super::{archive::Archive, recorded_plan::RecordedPlan, run::Run, waiting::Wa
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize), serde(default))]
 #[non_exhaustive]
 pub struct History {
-    /// The settings of the last leader that has recorded them. Older versions of Simba record none.
+    /// The settings of the last leader that has recorded them. An old stored history has none.
     pub plan: Option<RecordedPlan>,
     /// The last [`KEPT`](Self::KEPT) entries, newest first. The last failure, the last success and the
     /// latest entries before a backfill follow if they are older.

@@ -1,4 +1,4 @@
-//! How processes up to 0.1.3 recognise a store. They compare a hash of this text, so it must not change.
+//! Identifies a store that has no keys. Version 0.1.10 compares a hash of this text, so it must not change.
 
 /// Returns the location of a store: the kind, the servers, and the database, path or socket on them, but no
 /// user or password.

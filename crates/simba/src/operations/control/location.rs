@@ -53,12 +53,11 @@ impl Location {
 /// A store, as a request or a reply names it. The default stands for a client without a URL.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct StoreHashes {
-    /// The only one that processes up to 0.1.3 send and read.
+    /// Compared if either side has no keys. Version 0.1.10 reads this field.
     #[serde(rename = "store")]
     legacy: String,
     #[serde(rename = "store_keys", default, skip_serializing_if = "Vec::is_empty")]
     keys: Vec<String>,
-    /// Processes up to 0.1.4 send none.
     #[serde(rename = "resolved_store_keys", default, skip_serializing_if = "Vec::is_empty")]
     resolved_keys: Vec<String>,
 }

@@ -55,7 +55,7 @@ pub(super) enum Request {
     Resume,
 }
 
-/// How long the caller waits. Older callers do not say it.
+/// How long the caller waits.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct CallerWait {
     /// Work that ends by itself may go on for so long. Without this, runs of schedules are interrupted.
@@ -201,7 +201,7 @@ impl Sanitize for Reply {
 mod tests {
     use super::*;
 
-    /// Lines of the first version, and what it must still be able to read.
+    /// Lines without the optional fields keep their form.
     #[test]
     fn messages_are_compatible_with_the_first_version() {
         let old = r#"{"ask":"step_down","store":"00ff","name":"job","cooldown_ms":60000}"#;

@@ -11,7 +11,7 @@
 //! success is the recovery, and moves the alert record past the entry.
 //!
 //! # Limits
-//! An older process drops the flag when it writes the history, and so does the history's archive.
+//! The history's archive drops the flag.
 
 use std::{iter::successors, time::Duration};
 

@@ -268,7 +268,7 @@ impl Facts<'_> {
     fn due(self, account: &Account<When>) -> Option<PlannedInstant> {
         let History { plan, runs, failing_since, .. } = self.history;
         let when = self.when?;
-        // An older leader records only its last run, and perhaps not the result. Unknown runs count as
+        // A term without a plan has left only its last run, and perhaps not the result. Unknown runs count as
         // successes, and a cancelled run is not due any more.
         let is_unrecorded = |run: &Run| plan.as_ref().is_none_or(|plan| run.token > plan.token);
         let assumed = runs.iter().find_map(|run| match run.outcome {

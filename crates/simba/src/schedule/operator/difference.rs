@@ -43,7 +43,7 @@ impl Difference {
         compare("max_restarts", count(plan.max_restarts), count(options.max_restarts));
         compare("latest_only", Some(plan.latest_only.to_string()), Some(options.latest_only.to_string()));
 
-        // An older leader has recorded none of these.
+        // A plan stored before version 0.1.5 has none of these.
         if let Some((missed, did_restart)) = plan.missed.clone().zip(plan.restarts) {
             compare("missed", Some(missed), Some(missed_text(options.missed)));
             compare(

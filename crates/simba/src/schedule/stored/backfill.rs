@@ -1,11 +1,10 @@
 //! Requests to run a job for a past time.
 //!
-//! The register of `trigger_register.rs` has no room for the time, and an older leader would run such a
-//! request for the present. So these requests are a list in a record, which each side changes with
-//! compare-and-set. They pass through the same stages: the leader takes a request before it runs it, so it
-//! runs at most once.
+//! The register of `trigger_register.rs` has no room for the time, so these requests are a list in a record,
+//! which each side changes with compare-and-set. They pass through the same stages: the leader takes a
+//! request before it runs it, so it runs at most once.
 //!
-//! Repairs are a second such list. An older version would drop their condition, and run them regardless.
+//! Repairs are a second such list.
 
 use serde::{Deserialize, Serialize};
 use simba_backend::{FencingToken, LeaseName, PlannedInstant, Record, RecordKind};

@@ -127,8 +127,7 @@ async fn a_member_that_was_killed_and_is_back_keeps_its_partitions() {
     }
 }
 
-/// Found by the simulator's worlds: whoever has lost its place to another member contended on for its
-/// partitions, and kept them from the members.
+/// A member that kept competing for its partitions would keep them from the others.
 #[tokio::test(start_paused = true)]
 async fn a_member_that_has_lost_its_place_leaves_its_partitions_to_the_members() {
     let lab = Lab::new();

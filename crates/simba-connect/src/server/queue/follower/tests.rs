@@ -132,7 +132,7 @@ impl Model {
                 self.is_free = true;
                 self.report(LEASE, Event::Freed(self.version()));
             }
-            // Any session may win: older versions ignore the queue.
+            // Any session may win, even one without a place in the queue.
             (4..7, _) => {
                 self.is_free = false;
                 self.term = self.revision;
