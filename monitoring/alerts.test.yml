@@ -143,7 +143,7 @@ tests:
           - exp_labels: {severity: warning, job: shop, instance: a}
             exp_annotations:
               summary: "a loses its leases repeatedly"
-              description: "Its log gives the cause and a remedy for each loss: search for `lost the lease`."
+              description: "Its log gives the cause and a remedy for each loss: search for `lost the lease` or `lost a lease`."
 
   - name: slow renewals
     interval: 1m

@@ -63,7 +63,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.instance }} loses its leases repeatedly"
-          description: "Its log gives the cause and a remedy for each loss: search for `lost the lease`."
+          description: "Its log gives the cause and a remedy for each loss: search for `lost the lease` or `lost a lease`."
 
       - alert: SimbaSlowRenewals
         # By default a renewal may take 5 s before it counts as failed.
