@@ -46,8 +46,6 @@ const QUOTED: &[&str] = &[
     "examples/django/ledger/settings.py",
     "examples/django/ledger/views.py",
     "internal/xtask/programs/Cargo.toml",
-    "monitoring/owed.yml",
-    "monitoring/prometheus.yml",
     "examples/rust-jobs/payouts.rs",
 ];
 
