@@ -1,9 +1,8 @@
 //! Forgetting names that are used once: when it is safe, and the replies of the script.
 //!
-//! A token must never go back. A name without a record goes on above all tokens that were deleted. Clients of
-//! commit 8cd6a83 do not know those. With `tokens=clock` they use the server's time, and with
-//! `tokens=counter` they begin with 1. So every client must use the clock, and the record must be older than
-//! any step that the clock may make.
+//! A token must never go back. A name without a record continues above all tokens that were deleted. In
+//! addition, every client must use `tokens=clock`, and the record must be older than any step that the clock
+//! may make. Then the server's time is also above those tokens.
 
 use std::time::Duration;
 
