@@ -13,6 +13,7 @@ pages! {
     Readme: "README.md"
     CustomStore: "docs/stores/custom.md"
     Fencing: "docs/guides/fencing.md"
+    Locks: "docs/guides/locks.md"
     Rust: "docs/rust.md"
     RustReference: "docs/reference/rust.md"
     Testing: "docs/guides/testing.md"
