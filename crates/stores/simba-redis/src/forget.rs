@@ -24,7 +24,7 @@ fn refusal(text: String) -> Failure {
 pub(crate) fn check(tokens: Tokens, unused_for: Duration) -> Result<(), Failure> {
     if tokens == Tokens::Counter {
         return Err(refusal(
-            "with tokens=counter the tokens of forgotten names would begin with 1 again; remove it from the URL of every client, \
+            "with tokens=counter a token does not show when its name was last used; remove it from the URL of every client, \
              restart them, and repeat this"
                 .to_owned(),
         ));
@@ -60,7 +60,7 @@ pub(crate) fn page(reply: &[String]) -> Parsed<Result<Forgotten, Failure>> {
 
 fn counts(lease: &str, owner: &Owner) -> Failure {
     refusal(format!(
-        "{owner} holds {lease:?} with a token of tokens=counter, and would restart the tokens of forgotten names at 1; set tokens=clock \
+        "{owner} holds {lease:?} with a token of tokens=counter, which does not show when the name was last used; set tokens=clock \
          in its URL, restart it, and try again"
     ))
 }

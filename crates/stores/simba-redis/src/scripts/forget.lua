@@ -5,10 +5,8 @@
 --
 -- With `tokens=clock` a token is the time of the acquire. An acquire comes before this script and makes the
 -- record new, or after it and finds none. Then the next token is above `=forgotten`, the time of this script.
--- Clients of commit 8cd6a83 do not know that field. With `tokens=clock` they use the present time, which is
--- higher unless the clock has stepped back by more than the age of the record. With `tokens=counter` they
--- begin with 1 again. The owner of a lease shows whether it counts: its token is lower than the time of the
--- acquire, which its session has beside it.
+-- With `tokens=counter` a name in use can look old. The owner of a lease shows whether it counts: its token
+-- is lower than the time of the acquire, which its session has beside it.
 local from = '[' .. ARGV[1]
 if ARGV[2] ~= '' and ARGV[2] >= ARGV[1] then
   from = '(' .. ARGV[2]

@@ -108,7 +108,7 @@ fn names_are_forgotten_page_by_page() {
 }
 
 #[test]
-fn names_stay_while_a_client_may_count_from_one() {
+fn names_stay_while_a_client_counts_its_tokens() {
     let server = Redis::start();
     let by_clock = open(&clock(&server));
     let by_counter = open(&server.url());
