@@ -100,7 +100,7 @@ impl Copy {
         let copy = Self { tree: own.join("tree"), target: own.join("build"), cache: root.join("target") };
 
         let files = crate::git::tracked_paths()?;
-        let mut crates = BTreeSet::new();
+        let mut manifests = BTreeSet::new();
         for file in files.iter().map(Path::new) {
             let Ok(bytes) = fs::read(root.join(file)) else { continue };
             if file.extension().is_some_and(|extension| extension == "rs") {
@@ -108,7 +108,8 @@ impl Copy {
                 let switched = edit::apply(&text, edits.get(file).map_or(&[], Vec::as_slice))?;
                 let switched = edit::switch_texts(file, switched, edits);
                 if switched != text {
-                    crates.extend(file.iter().take(2).collect::<PathBuf>().to_str().map(str::to_owned));
+                    let mut candidates = file.ancestors().map(|directory| directory.join("Cargo.toml"));
+                    manifests.extend(candidates.find(|manifest| root.join(manifest).exists()));
                 }
                 copy.write(file, switched.as_bytes())?;
             } else {
@@ -116,7 +117,7 @@ impl Copy {
             }
         }
 
-        copy.add_switch(&crates)?;
+        copy.add_switch(&manifests)?;
         copy.remove_others(&files.iter().map(PathBuf::from).collect());
         Ok(copy)
     }
@@ -131,22 +132,21 @@ impl Copy {
         written.map_err(|error| format!("cannot write {}: {error}", path.display()))
     }
 
-    /// Adds the crate with the switch, and lets the others use it.
-    fn add_switch(&self, crates: &BTreeSet<String>) -> Result<(), String> {
+    /// Adds the crate with the switch, and makes it a dependency in these manifests.
+    fn add_switch(&self, manifests: &BTreeSet<PathBuf>) -> Result<(), String> {
         let directory = Path::new(edit::SWITCH_CRATE);
         self.write(&directory.join("Cargo.toml"), edit::SWITCH_MANIFEST.as_bytes())?;
         self.write(&directory.join("src/lib.rs"), edit::SWITCH_SOURCE.as_bytes())?;
-        for name in crates {
-            let manifest = Path::new(name).join("Cargo.toml");
-            let text = fs::read_to_string(self.tree.join(&manifest)).unwrap_or_default();
-            let line =
-                format!("[dependencies]\nsimba-mutant = {{ path = \"../../{}\" }}", edit::SWITCH_CRATE);
+        for manifest in manifests {
+            let text = fs::read_to_string(self.tree.join(manifest)).unwrap_or_default();
+            let up = "../".repeat(manifest.iter().count() - 1);
+            let line = format!("[dependencies]\nsimba-mutant = {{ path = \"{up}{}\" }}", edit::SWITCH_CRATE);
             let changed = if text.contains("[dependencies]") {
                 text.replacen("[dependencies]", &line, 1)
             } else {
                 format!("{text}\n{line}\n")
             };
-            self.write(&manifest, changed.as_bytes())?;
+            self.write(manifest, changed.as_bytes())?;
         }
         Ok(())
     }
