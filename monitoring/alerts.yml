@@ -1,4 +1,4 @@
-# Alert rules for Prometheus; docs/guides/monitoring.md explains them. Load this file with `rule_files`.
+# Alert rules for Prometheus; see docs/guides/monitoring.md. Load this file with `rule_files`.
 #
 # Scrape the nodes of one store, and its `simba serve`, as one Prometheus job. If several environments share a job, add their label to
 # each `by (job, ..)` and `on (job, ..)`.
