@@ -173,8 +173,10 @@ pub(crate) fn drain(
         return end_drain(args, format);
     }
 
+    // An earlier drain may last longer, and this one does not shorten it.
+    let long = args.long.max(control::drained().unwrap_or_default());
     let begun = BootClock.now();
-    let mut answers = ask(control::drain(args.long, args.timeout))?;
+    let mut answers = ask(control::drain(long, args.timeout))?;
     let (mut holders, unchecked) = holders(settings);
     answers.retain(|answer| unchecked.is_some() || !has_ended(answer));
 
@@ -205,16 +207,14 @@ pub(crate) fn drain(
     }
 
     let took = BootClock.now().saturating_since(begun);
-    if took < args.long {
+    if took < long {
         let processes = output::count(done, "process", "processes");
-        let long = show(args.long);
-        let rest = show(args.long - took);
-        log::info(format!("{processes} drained for {long} ({rest} remaining)"));
+        log::info(format!("{processes} drained for {} ({} remaining)", show(long), show(long - took)));
     } else {
         left.push(format!(
             "the handovers took {}, longer than the drain of {}, so processes may have resumed work; use a longer --for",
             show(took),
-            show(args.long)
+            show(long)
         ));
     }
 

@@ -231,12 +231,14 @@ fn a_drain_can_be_ended_early() {
     }
 
     // The longer of two drains counts.
-    assert_eq!(sandbox.run(&["drain", "--for", "20s"]).code, Some(0));
+    let is_of_the_hour =
+        |err: &str| ["59m", "58m"].iter().any(|left| err.contains(&format!("drained for {left}")));
+    let shorter = sandbox.run(&["drain", "--for", "20s"]);
+    assert_eq!((shorter.code, is_of_the_hour(&shorter.err)), (Some(0), true), "{shorter:?}");
     let late = sandbox.spawn(&["lead", "late", "-c", &line("late")]);
     late.until_it_says("this host is drained");
     let refused = sandbox.run(&["run", "other", "--", "true"]);
-    let of_the_hour = ["59m", "58m"].iter().any(|left| refused.err.contains(&format!("drained for {left}")));
-    assert_eq!((refused.code, of_the_hour), (Some(75), true), "{refused:?}");
+    assert_eq!((refused.code, is_of_the_hour(&refused.err)), (Some(75), true), "{refused:?}");
     assert!(!has("+a", 2) && !has("+g", 3) && !has("+late", 1), "{:?}", log(&sandbox));
 
     let ran = sandbox.run(&["drain", "--end"]);
