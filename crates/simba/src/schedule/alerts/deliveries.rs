@@ -116,6 +116,20 @@ impl Deliveries {
         self.close();
     }
 
+    /// Takes a copy of `base` whose node could not record its deliveries. A recovery that it has sent since may
+    /// have overtaken the alerts about a new problem, so its routes need those again.
+    pub(super) fn repeat_after_recovery(&mut self, unsaved: &Self, base: &Self) {
+        if self.recovery().is_some() {
+            return;
+        }
+
+        for route in base.open.difference(&unsaved.open) {
+            for entry in &mut self.alerts {
+                entry.reached.remove(route);
+            }
+        }
+    }
+
     /// Gives a route up, if the job has recovered and another route has said so.
     pub(super) fn give_up(&mut self, route: Route) {
         if self.recovery().is_some_and(|recovery| !recovery.reached.is_empty()) {

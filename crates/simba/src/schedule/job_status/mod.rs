@@ -297,7 +297,12 @@ impl Facts<'_> {
         let triggered = self.history.last_trigger().map(end);
         let overtaken = account.first_open().filter(|time| Some(*time) <= settled && Some(*time) > triggered);
         let waiting = account.owed().or(overtaken).map(|time| time.max(settled.unwrap_or(time)));
-        let late = [expected, failed, self.missed_after(settled), waiting, self.history.held_up_since()];
+
+        // A retry that is left to the next leader stays due after a new expression or a pause.
+        let retried = self.history.handed_over_run().filter(|run| !account.has_succeeded(run.scheduled));
+        let retried = retried.and_then(|run| settled.max(Some(run.scheduled)));
+        let late =
+            [expected, failed, self.missed_after(settled), waiting, retried, self.history.held_up_since()];
         let first = late.into_iter().flatten().min()?;
 
         // No random delay is to come for a time that was given up.

@@ -3,15 +3,16 @@
 use std::sync::{Arc, Mutex};
 
 use simba::{
-    Simba, Timing,
+    LeaseName, Simba, Timing,
     schedule::{
         Alert,
         AlertKind::{self, Failing, Hung, Overdue, Recovered, StoreDown, StoreUp},
         Missed, State, Tick,
-        alerts::{Condition, Rules},
+        alerts::{Alerts, Condition, JobAlert, Route, Rules},
         up_to,
     },
 };
+use tokio::time::sleep;
 
 use super::examples::{Runs, alerts, at, conditions, job, node, run, state, until};
 use crate::site::{SimulatedSite, ms};
@@ -61,6 +62,59 @@ fn a_recovery_that_its_node_cannot_save_is_not_the_last_word() {
         let _job = Runs::default().start(job(&pager.node(site), "every 100s"), 2, fails);
         until(site, 500).await;
         assert_eq!(pager.kinds(), [Failing, StoreDown]);
+    });
+}
+
+#[test]
+fn a_late_recovery_from_a_node_without_the_store_is_not_the_last_word() {
+    run(async |site| {
+        let stalling = Alerts::new(Arc::new(site.time), Timing::default());
+        let own = node(site);
+        stalling.connected(&own);
+        let routes = vec![Route::new("mail", (), ())];
+        let watched = stalling.watch(&LeaseName::new("payroll").unwrap(), Rules::default(), routes);
+
+        let leader = node(site);
+        let fails = |tick: &Tick| tick.planned_instant() != at(200);
+        let _job = Runs::default().start(job(&leader, "every 100s"), 1, fails);
+
+        let sent = Mutex::new(Vec::new());
+        let deliver = async |_, alert: JobAlert| {
+            // While the recovery is on its way, another node takes over and reports the next failure.
+            if alert.change.condition == Condition::Healthy {
+                site.state().nodes[0].cut_until = 480_000;
+                let overtaking = alerts(site, &leader, Rules::default(), 440, true).await;
+                sent.lock().unwrap().extend(overtaking);
+            }
+            sent.lock().unwrap().push(alert);
+            true
+        };
+        while site.time.elapsed() < 800_000 {
+            sleep(stalling.time_until_check(&watched)).await;
+            stalling.check(&watched, &deliver).await;
+        }
+
+        let sent = conditions(&sent.into_inner().unwrap());
+        assert!(sent.ends_with(&[Condition::Failing, Condition::Healthy, Condition::Failing]), "{sent:?}");
+    });
+}
+
+#[test]
+fn a_retry_without_a_leader_is_overdue_after_a_new_expression() {
+    run(async |site| {
+        let simba = node(site);
+        let start =
+            |when| Runs::default().start(job(&simba, when).retries(1).retry_delay(ms(40_000)), 1, |_| true);
+        for (when, second) in [("every 3600s at 10s", 15), ("every 86400s at 1s", 25)] {
+            let election = start(when);
+            until(site, second).await;
+            election.stop().await;
+        }
+
+        assert_eq!(
+            conditions(&alerts(site, &simba, Rules::default(), 200, true).await),
+            [Condition::Overdue]
+        );
     });
 }
 
