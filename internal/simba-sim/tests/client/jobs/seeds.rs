@@ -124,6 +124,12 @@ pub(super) const EXCUSED: &[Excused] = &[
     },
     // The store loses a failure, and the next leader alerts about it under its own token.
     Excused { seed: 830_145, cause: "excused: the store lost a write about it", script: None },
+    // A route is down while a run fails, and returns for the summary of an outage that interrupts the next.
+    Excused {
+        seed: 2_000_005_000_549,
+        cause: "excused: a summary of a later lost run has replaced an undelivered failure",
+        script: None,
+    },
     // A step-down delays a time, and a slow restart then delays the two before it.
     Excused {
         seed: 1_100_000_000_013,

@@ -52,12 +52,22 @@ pub(super) fn failures_are_delivered(job: &Inbox<'_>) -> Verdict {
             .is_some_and(|view| view.history.iter().any(|entry| entry.scheduled == attempt.scheduled));
         let is_unrecorded = job.health[attempt.node].unrecorded.touches(attempt.start, attempt.end)
             && (!job.entries.iter().any(|entry| entry.scheduled == attempt.scheduled) || !is_listed);
-        let is_new_spell =
-            |alert: &Alert| alert.kind != "recovered" && job.has_recovered_between(attempt.end, alert.at);
-        let is_superseded = job.failed_deliveries.iter().any(|failed| failed.end >= began)
-            && job.alerts.iter().any(is_new_spell);
 
-        let exemptions = [(Exemption::UNRECORDED, is_unrecorded), (Exemption::SUPERSEDED, is_superseded)];
+        // A route that was down gets only the latest problem.
+        let was_down = job.failed_deliveries.iter().any(|failed| failed.end >= began);
+        let is_new_spell = |alert: &Alert| alert.kind != "recovered" && job.is_made_up_for(attempt, alert.at);
+        let names_later_loss = |summary: &Alert| {
+            let is_later =
+                |entry: &Entry| (attempt.scheduled + 1..summary.at + job.skew).contains(&entry.scheduled);
+            summary.has_lost_run
+                && job.entries.iter().any(|entry| entry.outcome == "interrupted" && is_later(entry))
+        };
+
+        let exemptions = [
+            (Exemption::UNRECORDED, is_unrecorded),
+            (Exemption::SUPERSEDED, was_down && job.alerts.iter().any(is_new_spell)),
+            (Exemption::LATER_LOSS, was_down && job.of_kind("store_up").any(names_later_loss)),
+        ];
         ensure!(
             job.is_excused(at, &exemptions)
                 || job.is_excused(at, &job.alert_exemptions(began, at + PROMPT_ALERT)),

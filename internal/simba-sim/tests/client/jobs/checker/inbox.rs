@@ -103,9 +103,17 @@ impl Inbox<'_> {
             .attempts
             .iter()
             .filter(|run| run.outcome == Outcome::Succeeded && run.cause != Cause::Backfill);
-        // A crash can lose a success, and then the earlier spell continues.
+
+        // A crash can lose a success, and an outage can hold it back. The earlier spell continues then.
+        let seems_interrupted = |run: &Attempt| {
+            let before = self.views_between(run.end, time).last();
+            let nearest = before.into_iter().chain(self.views_between(time, u64::MAX).next());
+            nearest
+                .filter_map(|view| view.history.iter().find(|entry| entry.scheduled == run.scheduled))
+                .any(|entry| entry.outcome == "interrupted")
+        };
         let is_recorded = |run: &&Attempt| {
-            self.has_entry(run.scheduled, "succeeded")
+            (self.has_entry(run.scheduled, "succeeded") && !seems_interrupted(run))
                 || self.views_between(run.end, time).any(|view| view.state == "ok")
         };
         successes.filter(|run| run.end < time).rfind(is_recorded).map_or(0, |run| run.end)
@@ -132,6 +140,16 @@ impl Inbox<'_> {
         let mut triggered = self.attempts.iter().filter(|run| run.cause == Cause::Trigger && run.end > from);
         self.last_recovery(to) > from
             || triggered.any(|run| run.outcome == Outcome::Succeeded && is_announced(run))
+    }
+
+    /// Whether a success or a repair has ended the incident of this failure by that time.
+    pub(super) fn is_made_up_for(&self, failure: &Attempt, by: u64) -> bool {
+        let is_between = |at: u64| (failure.end..by).contains(&at);
+        let mut triggered = self.attempts.iter().filter(|run| run.cause == Cause::Trigger);
+
+        self.last_recovery(by) > failure.end
+            || triggered.any(|run| run.outcome == Outcome::Succeeded && is_between(run.end))
+            || self.repairs().any(|repair| repair.time >= failure.scheduled && is_between(repair.at))
     }
 
     /// When this node had the job in its file. A disabled one counts until any leader's host switches it off.

@@ -60,7 +60,9 @@ impl Inbox<'_> {
             let node = &self.world.nodes[run.node];
             let is_between =
                 run.outcome == Outcome::Succeeded && (before.end..after.start).contains(&run.end);
-            is_between && node.has_crashed && node.life.end < run.end + MAX_DELIVERY
+            let delivery = run.end..run.end + MAX_DELIVERY;
+            let has_stalled = node.freezes.iter().any(|freeze| delivery.contains(&freeze.start));
+            is_between && (has_stalled || (node.has_crashed && node.life.end < delivery.end))
         });
 
         let mut failures = self.failed_deliveries.iter().filter(|failed| failed.start <= first.at);
