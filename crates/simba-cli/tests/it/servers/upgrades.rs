@@ -61,14 +61,10 @@ fn on_postgres_missing_objects_and_privileges_are_named() {
     ];
     the_advice_works(url, sql, &faults);
 
-    // A named lock needs none of these, so the node would fail only later.
+    // A named lock needs neither, so the node would fail only later.
     let mut user = Console::at(url(&format!("simba_app:{CANARY}")));
     let grants = grants_for_app(&mut user);
-    for privilege in [
-        "select on simba_key_count",
-        "usage on sequence simba_keyed_token",
-        "execute on function simba_key_delete",
-    ] {
+    for privilege in ["select on simba_key_count", "execute on function simba_key_delete"] {
         sql(&format!("revoke {privilege} from public, simba_app"));
         user.expect(&["run", "job", "--", "true"], 77, "simba schema grants");
         sql(&grants);

@@ -86,13 +86,13 @@ end;",
     )
 }
 
-/// Selects the privileges that nodes need and this role lacks.
+/// Selects the privileges on tables and functions that this role lacks. Only keyed locks need the sequence,
+/// and they report that to their caller.
 pub(crate) fn denied(named: Option<&SchemaName>) -> String {
     let tables = TABLES.map(|(table, what)| format!("('{table}'::regclass, '{what}')")).join(", ");
     format!(
         "select p || ' on ' || t::text from (values {tables}) needed (t, list), unnest(string_to_array(list, ', ')) p \
          where not has_table_privilege(t, p) \
-         union all select 'usage on ' || s::text from to_regclass('simba_keyed_token') s where not has_sequence_privilege(s, 'usage') \
          union all select 'execute on ' || proname from pg_proc \
          where pronamespace = {} and proname = any('{{{}}}') and not has_function_privilege(oid, 'execute')",
         schema::place(named),
@@ -102,7 +102,10 @@ pub(crate) fn denied(named: Option<&SchemaName>) -> String {
 
 /// Finds the privileges that this role lacks, or the owner of the functions.
 pub(crate) async fn check(pool: &ConnectionPool, deadline: Deadline) -> Result<Vec<Finding>, Failure> {
-    let sql = denied(pool.connector().config().schema());
+    let sql = format!(
+        "{} union all select 'usage on ' || s::text from to_regclass('simba_keyed_token') s where not has_sequence_privilege(s, 'usage')",
+        denied(pool.connector().config().schema())
+    );
     let denied = PostgresConnector::query(pool, sql, deadline.left()).await?.concat();
 
     let of_user = (!denied.is_empty()).then(|| lacks_privileges(&denied.join(", ")));
