@@ -118,6 +118,11 @@ fn a_role_that_cannot_write_records_runs_nothing_on_postgres() {
         assert!(matches!(ran.code, Some(69 | 77)) && ran.err.contains("simba schema grants"), "{ran:?}");
     }
 
+    // Now the role gets a session and the lease, and only its write is refused.
+    sql("grant all on simba_record to app; alter table simba_record enable row level security");
+    let ran = site.call("v2", &[], WORK).wait();
+    assert_eq!((site.runs(), ran.err.contains("cannot record the start")), (1, true), "{ran:?}");
+
     sql("drop table simba_record");
     assert_exit(site.call("v2", &[], WORK), 69, "simba schema apply");
     assert_eq!(site.runs(), 1);
