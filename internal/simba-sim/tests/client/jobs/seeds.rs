@@ -130,6 +130,12 @@ pub(super) const EXCUSED: &[Excused] = &[
         cause: "excused: a summary of a later lost run has replaced an undelivered failure",
         script: None,
     },
+    // A frozen node wakes up, delivers a recovery after the next failure, and is stopped immediately.
+    Excused {
+        seed: 2_000_005_003_489,
+        cause: "excused: a stalled node has delivered an old recovery, and could not correct it",
+        script: None,
+    },
     // A step-down delays a time, and a slow restart then delays the two before it.
     Excused {
         seed: 1_100_000_000_013,

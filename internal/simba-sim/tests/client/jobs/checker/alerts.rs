@@ -77,7 +77,7 @@ pub(super) fn failures_are_delivered(job: &Inbox<'_>) -> Verdict {
     Ok(())
 }
 
-/// No fault of a node excuses this, as long as the history lists the failure.
+/// As long as the history lists the failure, only a stalled sender of that recovery can excuse this.
 pub(super) fn a_recovery_is_not_the_last_word(job: &Inbox<'_>) -> Verdict {
     for attempt in job.final_failures().filter(|run| run.has_failed() && job.retry_deadline(run).is_none()) {
         let Some(last) = job.alerts.iter().rfind(|alert| alert.at < attempt.end) else { continue };
@@ -89,6 +89,7 @@ pub(super) fn a_recovery_is_not_the_last_word(job: &Inbox<'_>) -> Verdict {
 
         ensure!(
             job.is_reported_since(attempt.end, attempt.end, |alert| alert.kind != "recovered")
+                || job.is_excused(attempt.end, &[(Exemption::STALE_RECOVERY, job.is_stale_for_good(last))])
                 || job.is_excused(
                     attempt.end,
                     &job.alert_exemptions(last.at - GRACE, attempt.end + PROMPT_ALERT)

@@ -62,6 +62,8 @@ impl Exemption {
     pub(super) const UNRECORDED_ALERT: Self = Self("excused: its sender could not record an alert");
     pub(super) const RETIRED: Self = Self("excused: the alert was on its way when the job was retired");
     pub(super) const SUPERSEDED: Self = Self("excused: new trouble has replaced an undelivered recovery");
+    pub(super) const STALE_RECOVERY: Self =
+        Self("excused: a stalled node has delivered an old recovery, and could not correct it");
     pub(super) const LATER_LOSS: Self =
         Self("excused: a summary of a later lost run has replaced an undelivered failure");
     pub(super) const AFTER_OUTAGE: Self = Self("excused: an alert took the place of an outage's summary");

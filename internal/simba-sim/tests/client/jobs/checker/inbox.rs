@@ -21,6 +21,9 @@ pub(super) const MAX_DELIVERY: u64 = 10_000 + LAG;
 /// A process leaves a job's alerts to another sender for a minute, and can take 25 s to look.
 const WAIT_FOR_SENDER: u64 = 85_000 + LAG;
 
+/// How soon a node checks a job again after a delivery has ended.
+const NEXT_CHECK: u64 = 20_000 + MAX_DELIVERY;
+
 /// A node reads the alert record of a quiet job at least this often.
 const LONGEST_CHECK_INTERVAL: u64 = 300_000;
 
@@ -230,6 +233,23 @@ impl Inbox<'_> {
             }
         }
         waits.into_iter().collect()
+    }
+
+    /// Whether another node has reported a problem while the sender of this recovery was frozen, and that
+    /// sender has had no check with the store before it exited, or before the next recovery.
+    pub(super) fn is_stale_for_good(&self, recovery: &Alert) -> bool {
+        let sender = &self.world.nodes[recovery.node];
+        let was_overtaken = sender.freezes.iter().any(|freeze| {
+            let is_news =
+                |alert: &Alert| alert.kind != "recovered" && (freeze.start..recovery.at).contains(&alert.at);
+            (freeze.end..freeze.end + MAX_DELIVERY).contains(&recovery.at) && self.alerts.iter().any(is_news)
+        });
+
+        let next = self.of_kind("recovered").find(|next| next.at > recovery.at);
+        let end = next.map_or(self.world.end, |next| next.at).min(sender.life.end);
+        let chances = self.known_on(recovery.node).within(&(recovery.at..end));
+        was_overtaken
+            && chances.without(&self.health[recovery.node].unrecorded).first_stretch(0, NEXT_CHECK).is_none()
     }
 
     /// Whether this is the first alert after a summary that has reached only other routes of the job.
