@@ -339,11 +339,13 @@ impl Facts<'_> {
     fn served_until(self, when: &When, account: &Account<When>) -> Option<PlannedInstant> {
         let served = self.history.served_until()?;
         let is_its_run = |run: &&Run| run.is_scheduled_success() && end(run) == served;
-        let was_behind = |run: &&Run| when.next_after(run.scheduled).is_some_and(|next| next < start(run));
+        let was_behind = |run: &Run| when.next_after(run.scheduled).is_some_and(|next| next < start(run));
 
-        let Some(run) = self.history.runs.iter().find(is_its_run).filter(was_behind) else {
-            return Some(served);
-        };
+        let Some(run) = self.history.runs.iter().find(is_its_run) else { return Some(served) };
+        if !was_behind(run) {
+            // By a clock that was set back while it waited, a run may end before its own time.
+            return Some(served.max(run.scheduled));
+        }
 
         // An operator may have repaired the next times while that run waited.
         let next_repaired =
