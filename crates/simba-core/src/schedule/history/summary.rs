@@ -79,10 +79,10 @@ impl History {
             return self.summarize_backfill(run);
         }
 
-        let later = || self.runs[..at].iter().map(|later| later.outcome);
-        let is_latest = later().all(|later| matches!(later, RunOutcome::Running | RunOutcome::Paused));
-        // A failure may be recorded after the times that were missed since, which make up for nothing.
-        let is_last_result = later().all(|later| later == RunOutcome::Running || later.is_skipped());
+        let later = || self.runs[..at].iter();
+        let is_latest =
+            later().all(|later| matches!(later.outcome, RunOutcome::Running | RunOutcome::Paused));
+        let is_last_result = !later().any(|later| replaces_result(later, run));
 
         // An operator may have marked a time as done before any leader found the earlier ones missed.
         let serves_it =
@@ -124,4 +124,14 @@ impl History {
             self.failures = 0;
         }
     }
+}
+
+/// Whether a `later` entry decides the job's state in the place of a run whose failure is recorded after it.
+/// Missed times make up for nothing, and a manual run only for the times for which it has succeeded.
+fn replaces_result(later: &Run, run: &Run) -> bool {
+    if later.manual && !run.manual {
+        let has_succeeded = matches!(later.outcome, RunOutcome::Succeeded | RunOutcome::Ended);
+        return has_succeeded && (!later.backfill || later.scheduled >= run.last_time());
+    }
+    later.outcome != RunOutcome::Running && !later.outcome.is_skipped()
 }

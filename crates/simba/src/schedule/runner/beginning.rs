@@ -89,6 +89,7 @@ impl TermRunner<'_> {
         let claimed = last
             .and_then(|last| Some(Run::of_claim(LastRun::read(last, Some(&self.plan.when))?, last.token)));
         history.settle(claimed.clone(), |term| term == self.term.token());
+        let handed_over = history.handed_over_run().cloned();
         if history.unclaimed_retry(last).is_none_or(|failed| self.restarts_instead_of_retry(failed)) {
             self.interrupt_retry(&mut history);
             if let Some(last) = last.as_mut().filter(|last| !last.finished && self.options.at_least_once) {
@@ -102,7 +103,9 @@ impl TermRunner<'_> {
         if let Some(planned) = last.filter(|_| retry.is_none()).and_then(|last| agenda.cut_off(last)) {
             self.publish(Event::RunCutOff { name: self.term.name().clone(), planned });
         }
-        self.report_interrupted(&history, |run| !run.manual && agenda.restarts(run.scheduled));
+        self.report_interrupted(&history, handed_over.as_ref(), |run| {
+            !run.manual && agenda.restarts(run.scheduled)
+        });
 
         // The plan replaces the record of the last handover, so this term must pass that run on from now.
         self.next_run.set(agenda.first_owed().or(self.plan.when.next_after(self.now())));
@@ -184,13 +187,14 @@ impl TermRunner<'_> {
 
         self.still_leads()?;
         history.settle(None, |term| term == self.term.token());
+        let handed_over = history.handed_over_run().cloned();
         let retry = self.takeover(&history).retry_by_delay();
         if retry.is_none() {
             self.interrupt_retry(&mut history);
         }
 
         let takeover = self.takeover(&history);
-        self.report_interrupted(&history, |_| false);
+        self.report_interrupted(&history, handed_over.as_ref(), |_| false);
 
         let continued = takeover.continued_wait();
         let wait = continued.unwrap_or(takeover.first_delay(delay));
@@ -250,14 +254,22 @@ impl TermRunner<'_> {
     }
 
     /// Each term reports the interruptions before it, and then records its plan. So those before the recorded
-    /// plan are reported already.
-    fn report_interrupted(&self, history: &History, restarts: impl Fn(&Run) -> bool) {
+    /// plan are reported already, except for a run whose retry was `handed_over` until now.
+    fn report_interrupted(
+        &self,
+        history: &History,
+        handed_over: Option<&Run>,
+        restarts: impl Fn(&Run) -> bool,
+    ) {
         let token = self.term.token();
         let own = lock(&self.journal.last_seen.last_term).replace(token);
         let unreported = own.max(history.plan.as_ref().map(|plan| plan.token))..Some(token);
 
         for run in history.runs.iter().rev().filter(|run| run.outcome == RunOutcome::Interrupted) {
-            if unreported.contains(&Some(run.token)) && !restarts(run) && !has_retry(run, history) {
+            let is_news = unreported.contains(&Some(run.token))
+                || handed_over
+                    .is_some_and(|waited| (waited.token, waited.started) == (run.token, run.started));
+            if is_news && !restarts(run) && !has_retry(run, history) {
                 self.report(run);
             }
         }

@@ -402,3 +402,52 @@ fn a_time_that_is_marked_while_an_earlier_one_waits_is_never_overdue() {
         assert_eq!(state(site, &simba).await, State::Ok);
     });
 }
+
+/// A second leader starts a manual run while it waits for a retry, and a third one discards that retry.
+fn discard_a_retry_after_a_manual_run(is_backfill: bool) -> (State, Vec<RunOutcome>) {
+    let reports = Arc::new(Mutex::new(Vec::new()));
+    let mut found = State::Ok;
+
+    run(async |site| {
+        let start = |when, takes| {
+            let reports = Arc::clone(&reports);
+            let schedule = job(&node(site), when).retries(1).retry_delay(ms(600_000));
+            let schedule = schedule.on_outcome(move |run| {
+                reports.lock().unwrap().extend((!run.manual).then_some(run.outcome));
+            });
+            Runs::default().start(schedule, takes, |tick| !tick.is_manual())
+        };
+        let first = start("every 3600s at 10s", 1);
+        until(site, 15).await;
+        first.stop().await;
+
+        let second = start("every 3600s at 10s", 10);
+        until(site, 20).await;
+        let operator = node(site);
+        let trigger = operator.trigger("payroll").unwrap();
+        if is_backfill {
+            trigger.at(at(1)).unwrap().start(ms(20_000)).await.unwrap();
+        } else {
+            trigger.start(ms(20_000)).await.unwrap();
+            operator.inspect().cancel_run("payroll", "operator", ms(20_000)).await.unwrap();
+        }
+        until(site, 60).await;
+        second.stop().await;
+
+        let _third = start("3600s after each run", 1);
+        until(site, 80).await;
+        found = state(site, &operator).await;
+    });
+    let reports = reports.lock().unwrap().clone();
+    (found, reports)
+}
+
+#[test]
+fn a_backfill_does_not_hide_the_failure_of_a_run_that_waited_for_its_retry() {
+    assert_eq!(discard_a_retry_after_a_manual_run(true), (State::Failing, vec![RunOutcome::Interrupted]));
+}
+
+#[test]
+fn a_cancelled_manual_run_does_not_hide_the_failure_of_a_run_that_waited_for_its_retry() {
+    assert_eq!(discard_a_retry_after_a_manual_run(false), (State::Failing, vec![RunOutcome::Interrupted]));
+}
