@@ -136,6 +136,24 @@ pub(super) const EXCUSED: &[Excused] = &[
         cause: "excused: a stalled node has delivered an old recovery, and could not correct it",
         script: None,
     },
+    // A clock jumps past the next time during a spread, and both times run.
+    Excused {
+        seed: 5_000_552,
+        cause: "excused: the clock jumped while a run waited for its spread",
+        script: None,
+    },
+    // An operator marks a time of an expression that is replaced before any leader has recorded it.
+    Excused {
+        seed: 5_001_098,
+        cause: "excused: no leader had the time to record its expression",
+        script: None,
+    },
+    // After an edit, a run waits for its lock until the next time, and `last=N` selects its runs again.
+    Excused {
+        seed: 2_092_601_173_257,
+        cause: "excused: another time came while a planned run waited",
+        script: None,
+    },
     // A step-down delays a time, and a slow restart then delays the two before it.
     Excused {
         seed: 1_100_000_000_013,
@@ -281,6 +299,18 @@ const FORMERLY_RED: &[(u64, Script)] = &[
             hosts: 1,
             jobs: &[ScriptedJob { when: "every 20s at 10s", options: |_| {}, attempts: &[Succeeds(90)] }],
             events: &[(110, Retire)],
+        },
+    ),
+    (
+        1_100_000_000_030,
+        Script {
+            hosts: 1,
+            jobs: &[ScriptedJob {
+                when: "every 86400s at 20s",
+                options: |options| options.jitter = Some(Duration::from_secs(40)),
+                attempts: &[Succeeds(1)],
+            }],
+            events: &[(21, ClockAhead(-50))],
         },
     ),
 ];

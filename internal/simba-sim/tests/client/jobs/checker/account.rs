@@ -1,6 +1,8 @@
 //! What the operator sees of a job's account is true: the list of owed times, the reply of `mark-done`, and
 //! the plan of an edit.
 
+use simba::schedule::Missed;
+
 use super::{
     Exemption, GRACE, LAG, Skip, Verdict, ensure,
     evidence::{Attempt, Cause, Entry, Outcome, Plan, Term, TermEnd, View},
@@ -161,8 +163,16 @@ pub(super) fn plans_come_true(job: &Job<'_>) -> Verdict {
 
         let is_past =
             |run: &&Attempt| run.scheduled < at && run.retry == 0 && reign.span.contains(&run.start);
-        let unplanned = job.scheduled().filter(is_past).find(|run| !plan.runs.contains(&run.scheduled));
-        ensure!(unplanned.is_none(), "{plan:?} does not name {unplanned:?}");
+        for run in job.scheduled().filter(is_past).filter(|run| !plan.runs.contains(&run.scheduled)) {
+            // A run of the former expression stands for the earlier times only while it is the latest.
+            let is_overtaken = matches!(reign.settings.options.missed, Missed::UpTo(_))
+                && plan.runs.iter().any(|time| *time > run.scheduled && !reign.settings.has_time(*time))
+                && reign.settings.next_after(at).is_some_and(|next| next <= run.start);
+            ensure!(
+                job.is_excused(at, &[(Exemption::OVERTAKEN_PLAN, is_overtaken)]),
+                "{plan:?} does not name {run:?}"
+            );
+        }
 
         let max_wait = reign.reaction + reign.settings.spread();
         let Some(by) = job.chances_to_run(reign).first_stretch(at, max_wait) else { continue };
@@ -170,7 +180,7 @@ pub(super) fn plans_come_true(job: &Job<'_>) -> Verdict {
             let has_run = job.scheduled().any(|run| run.scheduled >= time && (at..=by).contains(&run.start));
             let is_withdrawn = job.is_paused_between(at, by)
                 || job.is_cancelled(time)
-                || job.repairs().any(|repair| repair.time >= time && (at - LAG..=by).contains(&repair.at));
+                || job.repairs_from(time).any(|repair| (at - LAG..=by).contains(&repair.at));
             ensure!(has_run || is_withdrawn, "{plan:?} names {time}, which has not started by {by}");
         }
     }

@@ -25,7 +25,7 @@ pub(super) fn failures_are_delivered(job: &Inbox<'_>) -> Verdict {
         };
         let is_unclear = may_restart
             && is_interrupted
-            && (job.alerts.iter().any(is_news) || job.repair_of(attempt.scheduled).is_some());
+            && (job.alerts.iter().any(is_news) || job.repairs_for(attempt.scheduled).next().is_some());
 
         // A summary stands only for an interruption, and must call it lost.
         let was_cut_off = is_interrupted || job.has_entry(attempt.scheduled, "interrupted");

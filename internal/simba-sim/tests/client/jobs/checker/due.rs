@@ -10,7 +10,7 @@ use super::{
 };
 
 impl Job<'_> {
-    fn expected(&self) -> impl Iterator<Item = (u64, Expectation)> {
+    fn expected(&self) -> impl Iterator<Item = (u64, Expectation)> + Clone {
         self.times.iter().map(|time| time.at).zip(self.expectations.iter().copied())
     }
 
@@ -162,14 +162,16 @@ pub(super) fn no_backlog_runs(job: &Job<'_>) -> Verdict {
         };
         // A repair settles only its own time, and an expression counts once a leader has recorded it.
         let could_run = |(time, expectation): &(u64, Expectation)| {
-            let is_repaired = job.repair_of(*time).is_some_and(|repair| repair.began <= run.start);
+            let is_repaired = job.repairs_for(*time).any(|repair| repair.began <= run.start);
             let is_unrecorded = *expectation == Expectation::Exempt(Exemption::FIRST_START);
             settings.has_time(*time) && !is_repaired && !is_unrecorded
         };
         let later =
             job.expected().filter(could_run).map(|(time, _)| time).filter(|time| *time > run.scheduled);
         let (_, overtime) = job.overtime_before(run);
-        if later.take_while(|time| time + LAG + overtime < now).take(max).count() < max {
+        let is_backlog =
+            |now: u64| later.clone().nth(max - 1).is_some_and(|time| time + LAG + overtime < now);
+        if !is_backlog(now) {
             continue;
         }
 
@@ -187,8 +189,13 @@ pub(super) fn no_backlog_runs(job: &Job<'_>) -> Verdict {
                 job.expected().filter(could_run).filter(|(time, _)| (run.scheduled..delayed).contains(time));
             run.scheduled < delayed && earlier.count() <= max
         });
+        // The leader has chosen the run before its spread, which does not follow the wall clock.
+        let spread = run.start - settings.spread() - LAG..=run.start;
+        let mut steps = job.world.nodes[run.node].clock.iter().skip(1).map(|(at, _)| *at);
+        let has_jumped = steps.any(|at| spread.contains(&at) && !is_backlog(job.clock_of(run.node, at - 1)));
         let exemptions = [
             (Exemption::ADMITTED_BEFORE, is_delayed),
+            (Exemption::JUMP_IN_SPREAD, has_jumped),
             (Exemption::UNRECORDED_EXPRESSION, is_inherited),
             (Exemption::DIVIDED_BACKLOG, is_divided),
         ];

@@ -30,6 +30,7 @@ impl Exemption {
     pub(super) const SLOW_MOVE: Self = Self("exempt time: a slow handover may have been a move");
 
     pub(super) const NEW_EXPRESSION: Self = Self("exempt time: the expression changed before it could run");
+    pub(super) const MOVED_TIME: Self = Self("exempt time: it may stand for a past time of a new expression");
     pub(super) const REPAIRED_COUNTERPART: Self = Self("exempt time: after an edit, a repair counts for it");
     pub(super) const SWITCHED_OFF: Self = Self("exempt time: the job was switched off before it could run");
     pub(super) const LOST_WRITE: Self = Self("exempt time: the store lost a write about it");
@@ -50,8 +51,11 @@ impl Exemption {
         Self("excused: admitted before the command, and delayed by a fault");
     pub(super) const TAKEN_AND_LOST: Self = Self("excused: a trigger was taken, and its term ended");
     pub(super) const CLOCK_WAS_WRONG: Self = Self("excused: a clock was wrong");
+    pub(super) const JUMP_IN_SPREAD: Self =
+        Self("excused: the clock jumped while a run waited for its spread");
     pub(super) const CAME_AGAIN: Self = Self("excused: by a slower clock, a given-up time came again");
     pub(super) const DIVIDED_BACKLOG: Self = Self("excused: a handover divided the backlog");
+    pub(super) const OVERTAKEN_PLAN: Self = Self("excused: another time came while a planned run waited");
     pub(super) const ENDED_WAIT: Self = Self("excused: the state still showed a wait that was handed over");
     pub(super) const NEW_TIMES: Self = Self("excused: the times of a new expression stand for it");
     pub(super) const UNRECORDED_EXPRESSION: Self =

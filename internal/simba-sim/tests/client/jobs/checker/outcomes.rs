@@ -107,8 +107,7 @@ pub(super) fn missed_times_are_reported(job: &Job<'_>) -> Verdict {
 /// Reports leave out the times that were done before they were recorded as missed. Each other time needs one.
 fn is_reported_in_parts(job: &Job<'_>, entry: Entry, reports: &[OutcomeReport]) -> bool {
     let first_shown = job.views.iter().find(|view| view.history.contains(&entry)).map(|view| view.at);
-    let was_done =
-        |time| job.repairs().any(|repair| repair.time == time && Some(repair.began) <= first_shown);
+    let was_done = |time| job.repairs_for(time).any(|repair| Some(repair.began) <= first_shown);
     let is_reported = |time| {
         reports
             .iter()

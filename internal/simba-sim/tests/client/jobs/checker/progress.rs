@@ -114,6 +114,7 @@ pub(super) fn handed_over_retries_happen(job: &Job<'_>) -> Verdict {
             || job.is_paused_between(failed.end, by)
             || job.is_retired_between(failed.end, by)
             || job.marks.iter().any(|mark| mark.time == failed.scheduled)
+            || job.repairs_for(failed.scheduled).any(|repair| repair.began <= by)
             || job.triggers.iter().any(|trigger| trigger.time == Some(failed.scheduled));
         let exemptions = [
             (Exemption::UNRECORDED, job.has_faulty_leader(failed.end, by)),
@@ -142,13 +143,6 @@ pub(super) fn restarts_happen(job: &Job<'_>) -> Verdict {
         let is_wanted =
             successors().take_while(|reign| reign.span.start < by).all(|reign| reign.settings.restarts());
 
-        // A repair also counts for its time under a moved expression.
-        let is_its_time = |time: u64| {
-            let settings = job.settings_of(run);
-            let is_nearest =
-                [settings.last_until(time), settings.next_after(time)].contains(&Some(run.scheduled));
-            time == run.scheduled || (is_nearest && !settings.has_time(time) && job.has_new_expression(0, by))
-        };
         // The node of an earlier attempt may record its end late.
         let has_finished_it = |earlier: &Attempt| {
             // A reload ends its retries.
@@ -161,7 +155,7 @@ pub(super) fn restarts_happen(job: &Job<'_>) -> Verdict {
         };
         let is_settled = job.is_cancelled(run.scheduled)
             || job.is_retired_between(run.start, by)
-            || job.repairs().any(|repair| repair.began <= by && is_its_time(repair.time))
+            || job.repairs_for(run.scheduled).any(|repair| repair.began <= by)
             || job.scheduled().any(has_finished_it);
         // Its time limit and its term may end together.
         let limit = job.settings_of(run).options.timeout.map_or(u64::MAX, millis);

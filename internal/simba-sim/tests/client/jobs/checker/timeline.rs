@@ -166,14 +166,6 @@ impl<'a> Job<'a> {
         at.saturating_add_signed(clock.map_or(0, |(_, ahead)| *ahead))
     }
 
-    /// Whether a leader's clock was set during its term, between these times.
-    pub(super) fn has_stepped_leader(&self, from: u64, to: u64) -> bool {
-        self.terms.iter().any(|term| {
-            let mut steps = self.world.nodes[term.node].clock.iter().skip(1);
-            steps.any(|(at, _)| term.span.contains(at) && (from..to).contains(at))
-        })
-    }
-
     pub(super) fn reigns_between(&self, from: u64, to: u64) -> impl Iterator<Item = &Reign<'a>> {
         self.reigns.iter().filter(move |reign| reign.span.start <= to && from <= reign.span.end)
     }
@@ -204,6 +196,34 @@ impl<'a> Job<'a> {
             pair[0].expression != pair[1].expression && (from..=to).contains(&pair[1].span.start)
         };
         self.reigns.windows(2).any(is_new)
+    }
+
+    /// The repairs that count for this time: its own, and those of its counterpart if the job has moved since.
+    pub(super) fn repairs_for(&self, time: u64) -> impl Iterator<Item = Repair<'_>> {
+        self.repairs().filter(move |repair| repair.time == time || self.has_moved(time, repair.time))
+    }
+
+    /// The same, and those of later times.
+    pub(super) fn repairs_from(&self, time: u64) -> impl Iterator<Item = Repair<'_>> {
+        self.repairs().filter(move |repair| repair.time >= time || self.has_moved(time, repair.time))
+    }
+
+    /// Whether these times of two expressions are the same run, because each is the nearest to the other.
+    fn has_moved(&self, time: u64, other: u64) -> bool {
+        let is_nearest = |own: u64, to: u64| {
+            self.reigns.iter().any(|reign| {
+                let neighbours = [reign.settings.last_until(to), reign.settings.next_after(to)];
+                neighbours.contains(&Some(own))
+                    && neighbours.into_iter().flatten().all(|it| it.abs_diff(to) >= own.abs_diff(to))
+            })
+        };
+
+        // Later times always run. A fault may delay the record of the edit.
+        let mut recorded = self.views.iter().filter_map(|view| view.expression.as_ref());
+        is_nearest(time, other)
+            && is_nearest(other, time)
+            && (self.has_new_expression(time - self.skew - super::LAG, u64::MAX)
+                || recorded.any(|(_, since)| time <= *since))
     }
 
     pub(super) fn is_cancelled(&self, time: u64) -> bool {

@@ -203,7 +203,13 @@ pub(super) fn given_up_times_stay_settled(job: &Job<'_>) -> Verdict {
         };
         let mut finders =
             job.reigns_between(earlier.end, run.start).filter(|reign| reign.term.token > earlier.token);
+        // A run is not interrupted while its retry is still pending.
+        let pending = job.retry_wait(earlier).filter(|_| job.may_hand_over_retry(earlier));
         let finder = finders.find(|reign| {
+            if pending.as_ref().is_some_and(|wait| reign.span.end <= wait.end) {
+                return false;
+            }
+
             let working = Spans::of(reign.span.clone()).without(&job.health[reign.term.node].unrecorded);
             let is_calendar = reign.settings.when.delay().is_none();
             is_calendar && !reign.settings.restarts() && working.first_stretch(0, LAG).is_some()
@@ -271,8 +277,18 @@ pub(super) fn moved_times_stay_settled(job: &Job<'_>) -> Verdict {
                     && former.has_time(other)
                     && !is_claimed
             };
+            // An expression that no leader has recorded was never in effect, so its repair made up for nothing.
+            let mut own_reigns = job.reigns.iter().filter(|reign| reign.expression == pair[0].expression);
+            let is_unrecorded = settled.run.is_none_or(|run| run.cause == Cause::Backfill)
+                && own_reigns.all(|reign| {
+                    let working =
+                        Spans::of(reign.span.clone()).without(&job.health[reign.term.node].unrecorded);
+                    working.first_stretch(0, job.world.precision).is_none()
+                });
             ensure!(
-                job.times.iter().any(|other| is_owed(other.at)) || job.excuses_repetition(settled, run),
+                job.times.iter().any(|other| is_owed(other.at))
+                    || job.excuses_repetition(settled, run)
+                    || job.is_excused(run.start, &[(Exemption::UNRECORDED_EXPRESSION, is_unrecorded)]),
                 "{run:?} repeats {settled:?} under a new expression"
             );
         }

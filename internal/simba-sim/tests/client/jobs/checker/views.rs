@@ -73,7 +73,7 @@ pub(super) fn every_time_is_accounted_for(job: &Job<'_>) -> Verdict {
         };
         let runs = job.attempts.iter().filter(|run| run.serves(time, job.skew) || is_later_success(run));
         let runs = runs.map(|run| run.end);
-        let marks = job.repairs().filter(|repair| repair.time >= time).map(|repair| repair.began);
+        let marks = job.repairs_from(time).map(|repair| repair.began);
         let served_at = runs.chain(marks).min().unwrap_or(u64::MAX);
 
         // Without a record of the attempt, only the time shows that the job is overdue.
@@ -159,7 +159,7 @@ pub(super) fn given_up_times_are_trouble(job: &Job<'_>) -> Verdict {
                 && job.noticed_end(run) >= from
                 && run.start < view.at
         });
-        let is_repaired = job.repairs().any(|repair| repair.time >= time && repair.began < view.at);
+        let is_repaired = job.repairs_from(time).any(|repair| repair.began < view.at);
         let is_overdue = view.at > time + job.longest_grace() + LAG;
         ensure!(
             !is_overdue || is_served || is_repaired || job.is_paused_between(from, view.at),
@@ -191,10 +191,6 @@ pub(super) fn a_success_ends_trouble(job: &Job<'_>) -> Verdict {
             (Exemption::UNRECORDED, job.health[run.node].unrecorded.touches(run.end, view.at)),
             (Exemption::STORE_FORGOT, job.has_lost_write(run.start - LAG, view.at)),
             (Exemption::CLOCK_WAS_WRONG, job.skew > GRACE),
-            (
-                Exemption::CLOCK_WAS_WRONG,
-                view.state == "overdue" && job.has_stepped_leader(job.claimed_at(run) - LAG, run.end),
-            ),
         ];
         ensure!(
             job.is_excused(view.at, &exemptions),
@@ -233,7 +229,7 @@ pub(super) fn pauses_name_what_they_discard(job: &Job<'_>) -> Verdict {
         }
 
         // A repaired time is not due.
-        if job.repair_of(time).is_some_and(|repair| repair.at < at) {
+        if job.repairs_for(time).any(|repair| repair.at < at) {
             continue;
         }
 

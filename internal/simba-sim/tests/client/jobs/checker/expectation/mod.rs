@@ -87,6 +87,7 @@ pub(super) fn of_each_time(job: &Job<'_>) -> Vec<Expectation> {
     let mut expectations = Vec::new();
     // What is known of the earlier times that may be owed, and until when each may be.
     let mut open: Vec<(Expectation, u64)> = Vec::new();
+    let moved = waits_of_moved_times(job);
 
     for &time in &job.times {
         let course = Course::new(job, time);
@@ -97,6 +98,9 @@ pub(super) fn of_each_time(job: &Job<'_>) -> Vec<Expectation> {
             expectation = match open.iter().map(|(earlier, _)| *earlier).next() {
                 Some(Expectation::Exempt(exemption)) => Expectation::Exempt(exemption),
                 Some(_) => Expectation::StandsIn,
+                None if moved.iter().any(|wait| wait.start < time.at && course.arrival.start <= wait.end) => {
+                    Expectation::Exempt(Exemption::MOVED_TIME)
+                }
                 None => Expectation::Skipped,
             };
         }
@@ -112,6 +116,20 @@ pub(super) fn of_each_time(job: &Job<'_>) -> Vec<Expectation> {
         expectations.push(expectation);
     }
     expectations
+}
+
+/// A new expression's last past time may take the place of a former one, although it is not among the job's
+/// times. Returns from when to when each of these may have been owed.
+fn waits_of_moved_times(job: &Job<'_>) -> Vec<Span> {
+    let wait = |index: usize| {
+        let reign = &job.reigns[index];
+        let at = reign.settings.last_until(job.clock_of(reign.term.node, reign.span.start))?;
+        let course = Course::new(job, Time { at, reign: index });
+        let (followed, until) = course.follow(Branches::MISSED, index);
+        (followed != Expectation::Skipped).then_some(at..until.min(course.served_at))
+    };
+    let is_edit = |index: &usize| job.reigns[*index].expression != job.reigns[index - 1].expression;
+    (1..job.reigns.len()).filter(is_edit).filter_map(wait).collect()
 }
 
 impl<'a> Course<'a> {
@@ -159,7 +177,7 @@ impl<'a> Course<'a> {
             return (Expectation::Off, None);
         }
 
-        let (followed, until) = self.follow();
+        let (followed, until) = self.follow(self.at_arrival(), 0);
         let decided_at = until.min(self.served_at);
         let may_be_owed = followed != Expectation::Skipped;
         let open_until = may_be_owed.then_some(decided_at);
@@ -204,16 +222,16 @@ impl<'a> Course<'a> {
         (followed, open_until)
     }
 
-    /// Follows the time until it has run or must have, or until no branch is left on which it could.
-    fn follow(&self) -> (Expectation, u64) {
+    /// Follows the time from the `first` reign on until it has run or must have, or until no branch is left on
+    /// which it could.
+    fn follow(&self, mut branches: Branches, first: usize) -> (Expectation, u64) {
         let job = self.job;
-        let mut branches = self.at_arrival();
         let expression = &job.reigns[self.time.reign].expression;
         let mut deadline = None;
         let mut until = self.arrival.end;
 
         for (index, reign) in
-            job.reigns.iter().enumerate().filter(|(_, reign)| reign.span.end >= self.around().0)
+            job.reigns.iter().enumerate().skip(first).filter(|(_, reign)| reign.span.end >= self.around().0)
         {
             if reign.expression != *expression {
                 let ends = self.deadline_in(reign).unwrap_or(u64::MAX);
