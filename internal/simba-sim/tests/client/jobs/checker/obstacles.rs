@@ -109,11 +109,13 @@ impl Job<'_> {
         let read_at = working.first_stretch(0, precision).map_or(reign.term.span.end, |at| at - precision);
         let mut initial_delay = reign.term.span.start..read_at + reign.settings.initial_delay();
 
-        // A node that has given a run up in an outage restarts it only after its next renewal.
-        let last = self.scheduled().rfind(|run| run.token < reign.term.token);
-        let has_given_up = last.is_some_and(|run| {
+        // A node that has given a run up in an outage restarts it only after its next renewal, even if other
+        // nodes have tried it since.
+        let earlier = || self.scheduled().filter(|run| run.token < reign.term.token);
+        let own = earlier().rfind(|run| run.node == reign.term.node);
+        let has_given_up = own.zip(earlier().next_back()).is_some_and(|(run, last)| {
             let is_in_outage = self.health[run.node].disturbed.touches(run.start, run.end + self.world.renew);
-            run.node == reign.term.node && run.outcome != Outcome::Succeeded && is_in_outage
+            run.scheduled == last.scheduled && run.outcome != Outcome::Succeeded && is_in_outage
         });
         if has_given_up && reign.settings.restarts() {
             initial_delay.end += self.world.renew;
