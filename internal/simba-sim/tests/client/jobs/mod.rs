@@ -127,7 +127,6 @@ fn more_worlds_with_rare_races_lose_no_run() {
         (753_694_305_412, "a job with another route is enabled during an outage"),
         (753_694_306_061, "a slower clock follows a leader that could not start its run"),
         (753_694_306_524, "the store loses the claim of a run, and records its retry"),
-        (753_694_307_498, "a node that cannot read has an old copy of an undelivered recovery"),
         (813_433_019_914, "a power cut hides the success of a restart"),
         (846_393_799_007, "a run waits behind a retry that a slow clock gives up late"),
         (912_000_000_101, "a node wins the lease back after its move, and fails before it records its plan"),
@@ -144,7 +143,6 @@ fn more_worlds_with_rare_races_lose_no_run() {
         (2_000_005_000_671, "a route is down from a failure until after its repair, and a run is missed"),
         (2_092_601_173_290, "a past time of a new expression is handed over, and the next one stands for it"),
         (2_346_140_253_311, "a term ends in a freeze, and passes on a time that has come since"),
-        (2_813_433_019_179, "a run waits for its spread after a restart that was abandoned after its own"),
     ] {
         assert_eq!(world::simulate(seed, false).violation, None, "seed {seed}: {race}");
     }

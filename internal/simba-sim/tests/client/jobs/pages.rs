@@ -100,6 +100,43 @@ fn a_late_recovery_from_a_node_without_the_store_is_not_the_last_word() {
 }
 
 #[test]
+fn a_node_without_the_store_does_not_repeat_an_old_recovery() {
+    run(async |site| {
+        let cut_off = Alerts::new(Arc::new(site.time), Timing::default());
+        let own = node(site);
+        cut_off.connected(&own);
+        let routes = vec![Route::new("mail", (), ())];
+        let watched = cut_off.watch(&LeaseName::new("payroll").unwrap(), Rules::default(), routes);
+
+        let leader = node(site);
+        let fails = |tick: &Tick| !(at(200)..at(500)).contains(&tick.planned_instant());
+        let _job = Runs::default().start(job(&leader, "every 100s"), 1, fails);
+
+        let sent = Mutex::new(Vec::new());
+        let deliver = async |_, alert: JobAlert| {
+            // The first delivery of the recovery fails. Another node sends it, and then the next failure.
+            if alert.change.condition == Condition::Healthy && site.time.elapsed() < 600_000 {
+                site.state().nodes[0].cut_until = u64::MAX;
+                let overtaking = alerts(site, &leader, Rules::default(), 600, true).await;
+                sent.lock().unwrap().extend(overtaking);
+                return false;
+            }
+            sent.lock().unwrap().push(alert);
+            true
+        };
+        while site.time.elapsed() < 1_000_000 {
+            sleep(cut_off.time_until_check(&watched)).await;
+            cut_off.check(&watched, &deliver).await;
+        }
+
+        assert_eq!(
+            conditions(&sent.into_inner().unwrap()),
+            [Condition::Failing, Condition::Healthy, Condition::Failing]
+        );
+    });
+}
+
+#[test]
 fn a_retry_without_a_leader_is_overdue_after_a_new_expression() {
     run(async |site| {
         let simba = node(site);

@@ -27,8 +27,8 @@ use super::{
     },
     world::script::{
         Event::{
-            BreakWrites, ClockAhead, Crash, DenyClaims, Edit, HoldLock, MarkDone, Partition, Retire, RunFor,
-            StepDown, Stop, Trigger,
+            BreakWrites, ClockAhead, Crash, DenyClaims, Edit, HoldLock, MarkDone, Partition, Pin, Retire,
+            RunFor, StepDown, Stop, Trigger,
         },
         Script,
     },
@@ -449,6 +449,25 @@ const SITUATIONS: &[Script] = &[
         hosts: 1,
         jobs: &[ScriptedJob { when: "every 20s at 10s", options: |_| {}, attempts: &[Succeeds(55)] }],
         events: &[(15, Edit("every 86400s at 100s"))],
+    },
+    // A run is due when a leader abandons the one before it.
+    Script {
+        hosts: 1,
+        jobs: &[ScriptedJob {
+            when: "every 60s at 10s",
+            options: |options| {
+                options.at_least_once = true;
+                options.max_restarts = Some(0);
+            },
+            attempts: &[Succeeds(30)],
+        }],
+        events: &[(15, Crash(60))],
+    },
+    // The only host that runs a job is lost. The other one has it disabled.
+    Script {
+        hosts: 2,
+        jobs: &[ScriptedJob { when: "every 86400s at 60s", options: |_| {}, attempts: &[] }],
+        events: &[(10, Pin), (30, Crash(400))],
     },
 ];
 

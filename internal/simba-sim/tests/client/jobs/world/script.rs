@@ -35,6 +35,8 @@ pub(in crate::jobs) enum Event {
     Edit(&'static str),
     /// The job returns immediately.
     Retire,
+    /// The other hosts disable the job.
+    Pin,
     HoldLock(u64),
     StepDown(u64),
     Stop(u64),
@@ -100,6 +102,10 @@ impl World {
                 self.pass(RENEW).await;
                 self.retire(0).await;
                 self.enable(0, 0);
+            }
+            Event::Pin => {
+                let others: Vec<_> = (1..self.hosts.len()).collect();
+                self.switch_off(&others, 0).await;
             }
             Event::HoldLock(seconds) => self.hold_lock(0, seconds * 1_000),
             Event::StepDown(seconds) => self.operate_host("step-down", 0, 0, seconds * 1_000).await,
