@@ -198,7 +198,7 @@ impl<'a> Job<'a> {
         self.reigns.windows(2).any(is_new)
     }
 
-    /// The repairs that count for this time: its own, and those of its counterpart if the job has moved since.
+    /// The repairs that count for this time: its own, and its counterpart's if the job has moved since.
     pub(super) fn repairs_for(&self, time: u64) -> impl Iterator<Item = Repair<'_>> {
         self.repairs().filter(move |repair| repair.time == time || self.has_moved(time, repair.time))
     }

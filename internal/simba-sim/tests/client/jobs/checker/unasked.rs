@@ -277,7 +277,8 @@ pub(super) fn moved_times_stay_settled(job: &Job<'_>) -> Verdict {
                     && former.has_time(other)
                     && !is_claimed
             };
-            // An expression that no leader has recorded was never in effect, so its repair made up for nothing.
+            // An expression that no leader has recorded was never in effect, so its repair made up for
+            // nothing.
             let mut own_reigns = job.reigns.iter().filter(|reign| reign.expression == pair[0].expression);
             let is_unrecorded = settled.run.is_none_or(|run| run.cause == Cause::Backfill)
                 && own_reigns.all(|reign| {

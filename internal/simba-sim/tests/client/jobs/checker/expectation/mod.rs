@@ -222,8 +222,8 @@ impl<'a> Course<'a> {
         (followed, open_until)
     }
 
-    /// Follows the time from the `first` reign on until it has run or must have, or until no branch is left on
-    /// which it could.
+    /// Follows the time from the `first` reign on until it has run or must have, or until no branch is left
+    /// on which it could.
     fn follow(&self, mut branches: Branches, first: usize) -> (Expectation, u64) {
         let job = self.job;
         let expression = &job.reigns[self.time.reign].expression;
