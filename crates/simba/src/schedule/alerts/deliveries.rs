@@ -116,8 +116,8 @@ impl Deliveries {
         self.close();
     }
 
-    /// Takes a copy of `base` whose node could not record its deliveries. A recovery that it has sent since may
-    /// have overtaken the alerts about a new problem, so its routes need those again.
+    /// Takes a copy of `base` whose node could not record its deliveries. A recovery that it has sent since
+    /// may have overtaken the alerts about a new problem, so its routes need those again.
     pub(super) fn repeat_after_recovery(&mut self, unsaved: &Self, base: &Self) {
         if self.recovery().is_some() {
             return;
