@@ -161,10 +161,21 @@ impl<C: Calendar> Account<C> {
     /// after the schedule was `changed` always run.
     pub fn read_move(&mut self, history: &History, former: &C, changed: PlannedInstant) {
         for time in history.repairs() {
-            let counterparts =
-                [counterpart(time, former, &self.calendar), counterpart(time, &self.calendar, former)];
-            self.succeeded.extend(counterparts.into_iter().flatten().filter(|other| *other <= changed));
+            self.succeeded.extend(self.counterparts(time, former, changed));
         }
+    }
+
+    /// The other times for which [a repair of this one counts](Self::read_move).
+    #[doc(hidden)]
+    #[must_use]
+    pub fn counterparts(
+        &self,
+        time: PlannedInstant,
+        former: &C,
+        changed: PlannedInstant,
+    ) -> Vec<PlannedInstant> {
+        let both = [counterpart(time, former, &self.calendar), counterpart(time, &self.calendar, former)];
+        both.into_iter().flatten().filter(|other| *other <= changed).collect()
     }
 
     /// Makes the times after `since` pending. A leader calls it when it begins, and with the end of each

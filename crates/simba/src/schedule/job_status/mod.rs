@@ -410,19 +410,26 @@ impl Facts<'_> {
 
 /// A repair also counts for its time under the other expression that the job has had.
 pub(crate) fn settle_counterparts(account: &mut Account<When>, history: &History, now: PlannedInstant) {
-    let Some(plan) = &history.plan else { return };
-    if history.repairs().next().is_none() {
-        return;
+    if history.repairs().next().is_some()
+        && let Some((other, changed)) = other_expression(account.calendar(), history, now)
+    {
+        account.read_move(history, &other, changed);
     }
+}
 
-    let (other, changed) = if plan.pattern == account.calendar().to_string() {
+/// The other expression that a job has had, and when it was changed.
+pub(crate) fn other_expression(
+    when: &When,
+    history: &History,
+    now: PlannedInstant,
+) -> Option<(When, PlannedInstant)> {
+    let plan = history.plan.as_ref()?;
+    let (other, changed) = if plan.pattern == when.to_string() {
         (history.other_pattern(), plan.since)
     } else {
         (Some(plan.pattern.as_str()), now)
     };
-    if let Some(other) = other.and_then(|pattern| pattern.parse().ok()) {
-        account.read_move(history, &other, changed);
-    }
+    Some((other?.parse().ok()?, changed))
 }
 
 /// Twice as long as the longest recent success.

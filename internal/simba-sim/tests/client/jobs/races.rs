@@ -9,7 +9,7 @@ use std::{
 use simba::{
     Interrupt, LeaseName, control,
     schedule::{
-        Missed, PauseOptions, Preview, RunOutcome, ScheduleOptions, State, Tick,
+        MarkDoneError, Missed, PauseOptions, Preview, RunOutcome, ScheduleOptions, State, Tick,
         alerts::{Alerts, Condition, JobAlert, Route, Rules},
     },
 };
@@ -450,4 +450,44 @@ fn a_backfill_does_not_hide_the_failure_of_a_run_that_waited_for_its_retry() {
 #[test]
 fn a_cancelled_manual_run_does_not_hide_the_failure_of_a_run_that_waited_for_its_retry() {
     assert_eq!(discard_a_retry_after_a_manual_run(false), (State::Failing, vec![RunOutcome::Interrupted]));
+}
+
+#[test]
+fn a_mark_is_refused_while_its_counterpart_runs_or_is_requested() {
+    run(async |site| {
+        let operator = node(site);
+        let mark = async |second| operator.inspect().mark_done("payroll", at(second), "paid", "ops").await;
+        let ledger = node(site).lock("ledger").unwrap().acquire().await.unwrap();
+        let runs = Runs::default();
+        let start = |when| runs.start(job(&node(site), when).lock("ledger").unwrap(), 30, |_| true);
+
+        // The run for 20 waits for its lock until the job has moved to 10.
+        let former = start("every 3600s at 20s");
+        until(site, 30).await;
+        former.stop().await;
+        let _job = start("every 3600s at 10s");
+        until(site, 40).await;
+        ledger.release().await.unwrap();
+
+        until(site, 60).await;
+        assert_eq!(runs.seconds(), [20]);
+        for second in [20, 10] {
+            let result = mark(second).await;
+            assert!(matches!(result, Err(MarkDoneError::Running(_))), "{second}: {result:?}");
+        }
+        assert!(!mark(15).await.unwrap().was_owed);
+
+        until(site, 100).await;
+        let ledger = node(site).lock("ledger").unwrap().acquire().await.unwrap();
+        let trigger = operator.trigger("payroll").unwrap().at(at(20)).unwrap();
+        let (_, result) = tokio::join!(trigger.start(ms(20_000)), async {
+            until(site, 110).await;
+            mark(10).await
+        });
+        assert!(matches!(result, Err(MarkDoneError::Requested(_))), "{result:?}");
+        ledger.release().await.unwrap();
+
+        until(site, 200).await;
+        assert!(mark(10).await.unwrap().was_owed);
+    });
 }
