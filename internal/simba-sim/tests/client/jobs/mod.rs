@@ -119,7 +119,7 @@ fn more_worlds_with_rare_races_lose_no_run() {
         (1_050_336_895, "the history lacks the end of a run, and the ledger has a later one"),
         (1_050_336_924, "a time is given up between two manual runs that fail"),
         (1_050_338_775, "another job waits while the success of a repair cannot be written"),
-        (92_601_173_311, "after an edit, a mark counts for an interrupted run of the former expression"),
+        (92_601_173_311, "after an edit, a mark is refused for a run of the former expression"),
         (92_601_173_624, "the only host is lost with a retry that was handed over after an edit"),
         (92_601_174_004, "a node wakes up without a session, and delivers a recovery after a new failure"),
         (346_140_254_119, "the store loses the end of an attempt whose retry succeeds"),
@@ -141,6 +141,8 @@ fn more_worlds_with_rare_races_lose_no_run() {
         (1_100_000_000_012, "a job is retired after a hung run"),
         (1_100_000_000_030, "a clock is set back during a spread, so a run succeeds before its time"),
         (2_000_005_000_671, "a route is down from a failure until after its repair, and a run is missed"),
+        (2_000_006_000_330, "a manual run starts in the very millisecond of a scheduled time"),
+        (2_000_006_001_020, "a success reaches the store during its restart, whose failure needs no retry"),
         (2_092_601_173_290, "a past time of a new expression is handed over, and the next one stands for it"),
         (2_346_140_253_311, "a term ends in a freeze, and passes on a time that has come since"),
     ] {

@@ -136,6 +136,14 @@ pub(super) const EXCUSED: &[Excused] = &[
         cause: "excused: a stalled node has delivered an old recovery, and could not correct it",
         script: None,
     },
+    // A slower clock claims a missed time again, but cannot start it. The faster one restarts it.
+    Excused {
+        seed: 6_000_669,
+        cause: "excused: by a slower clock, a given-up time came again",
+        script: None,
+    },
+    // A time comes while a new leader reads slowly, and an older one then waits for its lock.
+    Excused { seed: 6_002_527, cause: "excused: a handover divided the backlog", script: None },
     // A clock jumps past the next time during a spread, and both times run.
     Excused {
         seed: 5_000_552,

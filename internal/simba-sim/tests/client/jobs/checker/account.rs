@@ -28,10 +28,12 @@ pub(super) fn listed_times_are_owed(job: &Job<'_>) -> Verdict {
             let is_lost =
                 (Exemption::STORE_FORGOT, job.has_lost_write(time.min(view.at) - job.skew - LAG, u64::MAX));
 
+            // A run for the present is dated at its start, which can be a scheduled time by chance.
             let is_success = |run: &&Attempt| {
                 let is_in_term =
                     run.end < job.term_of(run).span.end && !job.is_retired_between(run.start, view.at);
                 run.scheduled == time
+                    && run.cause != Cause::Trigger
                     && run.outcome == Outcome::Succeeded
                     && run.end + LAG < view.at
                     && is_in_term
@@ -128,7 +130,9 @@ pub(super) fn marks_are_refused_for_a_reason(job: &Job<'_>) -> Verdict {
                 job.has_faulty_leader(from - job.world.lease - LAG, to) || job.has_lost_write(0, to);
             let is_busy = job.busy.touches(from - job.world.lease - LAG, to + LAG);
             let is_triggered = job.triggers.iter().any(|trigger| {
-                trigger.time == Some(mark.time) && trigger.command.start <= to && from <= trigger.command.end
+                let is_same =
+                    trigger.time.is_some_and(|time| time == mark.time || job.has_moved(time, mark.time));
+                is_same && trigger.command.start <= to && from <= trigger.command.end
             });
             ensure!(
                 mark.time > from

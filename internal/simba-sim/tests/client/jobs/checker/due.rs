@@ -52,13 +52,20 @@ impl Job<'_> {
             && views.any(shows_claim)
     }
 
+    /// A handover lasts until the new leader has read the records, which it does before its first run.
+    fn end_of_handover(&self, run: &Attempt) -> u64 {
+        let first = self.attempts.iter().find(|first| first.token == run.token).unwrap_or(run);
+        self.first_chance_to_read(self.term_of(run)).min(first.start)
+    }
+
     /// The first time that has come during a graceful handover to this run's term, within the last minute.
     fn delayed_by_handover(&self, run: &Attempt) -> Option<u64> {
         let term = self.term_of(run);
         let last = self.terms.iter().rfind(|last| last.token < term.token)?;
-        let gap = last.span.end - self.skew..term.span.start + self.skew + self.world.precision;
+        let end = self.end_of_handover(run);
+        let gap = last.span.end - self.skew..end + self.skew + self.world.precision;
 
-        let is_recent = last.end != TermEnd::Lost && run.start < term.span.start + GRACE + LAG;
+        let is_recent = last.end != TermEnd::Lost && run.start < end + GRACE + LAG;
         self.times.iter().map(|time| time.at).find(|time| is_recent && gap.contains(time))
     }
 
@@ -178,7 +185,7 @@ pub(super) fn no_backlog_runs(job: &Job<'_>) -> Verdict {
         // The times that pass during a handover run one after the other. A restart keeps its time, even if
         // its first attempt was only claimed.
         let follows_handover =
-            job.term_of(run).span.start + GRACE + LAG > run.start && now < run.scheduled + GRACE + LAG;
+            job.end_of_handover(run) + GRACE + LAG > run.start && now < run.scheduled + GRACE + LAG;
         let is_restart = job.restarts_a_claim(run);
         let is_delayed = job.health[run.node].unready.touches(run.start - LAG, run.start);
         let is_inherited =

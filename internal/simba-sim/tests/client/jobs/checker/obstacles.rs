@@ -4,7 +4,7 @@ use simba::schedule::RunOutcome;
 
 use super::{
     LAG,
-    evidence::{Attempt, Cause, Evidence, NodeEvidence, Outcome, Span},
+    evidence::{Attempt, Cause, Evidence, NodeEvidence, Outcome, Span, Term},
     spans::Spans,
     timeline::{Job, Reign},
 };
@@ -101,13 +101,18 @@ impl Job<'_> {
         starts.chain(ends).flat_map(|tries| denied.within(&tries).iter().collect::<Vec<_>>()).collect()
     }
 
+    /// From when no fault kept a new leader from reading the records.
+    pub(super) fn first_chance_to_read(&self, term: &Term) -> u64 {
+        let precision = self.world.precision;
+        let working = Spans::of(term.span.clone()).without(&self.health[term.node].disturbed);
+        working.first_stretch(0, precision).map_or(term.span.end, |at| at - precision)
+    }
+
     /// When this leader could have started a scheduled run.
     pub(super) fn chances_to_run(&self, reign: &Reign<'_>) -> Spans {
         // The initial delay begins when the leader has read the records.
-        let precision = self.world.precision;
-        let working = Spans::of(reign.term.span.clone()).without(&self.health[reign.term.node].disturbed);
-        let read_at = working.first_stretch(0, precision).map_or(reign.term.span.end, |at| at - precision);
-        let mut initial_delay = reign.term.span.start..read_at + reign.settings.initial_delay();
+        let mut initial_delay =
+            reign.term.span.start..self.first_chance_to_read(reign.term) + reign.settings.initial_delay();
 
         // A node that has given a run up in an outage restarts it only after its next renewal, even if other
         // nodes have tried it since.

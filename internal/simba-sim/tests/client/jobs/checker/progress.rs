@@ -57,11 +57,22 @@ pub(super) fn retries_happen(job: &Job<'_>) -> Verdict {
 
         let is_changed =
             job.loads[failed.load + 1..].iter().any(|load| load.node == failed.node && load.at <= by);
-        let is_called_off =
-            is_changed || job.is_cancelled(failed.scheduled) || job.is_paused_between(failed.end, by);
+        let is_called_off = is_changed
+            || is_done(job, failed.scheduled, by)
+            || job.is_cancelled(failed.scheduled)
+            || job.is_paused_between(failed.end, by);
         ensure!(is_called_off || is_cut_short(job, failed, by), "no retry follows {failed:?} by {by}");
     }
     Ok(())
+}
+
+/// Whether this time needs no retry by then. A success may reach the store only after its run has restarted,
+/// and a mark just after its run has started.
+fn is_done(job: &Job<'_>, time: u64, by: u64) -> bool {
+    job.repairs_for(time).any(|repair| repair.began <= by)
+        || job
+            .scheduled()
+            .any(|run| run.scheduled == time && run.outcome == Outcome::Succeeded && run.end <= by)
 }
 
 /// Whether the term of this attempt has ended by then in a way that waits for no run.
@@ -114,7 +125,7 @@ pub(super) fn handed_over_retries_happen(job: &Job<'_>) -> Verdict {
             || job.is_paused_between(failed.end, by)
             || job.is_retired_between(failed.end, by)
             || job.marks.iter().any(|mark| mark.time == failed.scheduled)
-            || job.repairs_for(failed.scheduled).any(|repair| repair.began <= by)
+            || is_done(job, failed.scheduled, by)
             || job.triggers.iter().any(|trigger| trigger.time == Some(failed.scheduled));
         let exemptions = [
             (Exemption::UNRECORDED, job.has_faulty_leader(failed.end, by)),

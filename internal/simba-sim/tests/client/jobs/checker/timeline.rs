@@ -209,7 +209,7 @@ impl<'a> Job<'a> {
     }
 
     /// Whether these times of two expressions are the same run, because each is the nearest to the other.
-    fn has_moved(&self, time: u64, other: u64) -> bool {
+    pub(super) fn has_moved(&self, time: u64, other: u64) -> bool {
         let is_nearest = |own: u64, to: u64| {
             self.reigns.iter().any(|reign| {
                 let neighbours = [reign.settings.last_until(to), reign.settings.next_after(to)];

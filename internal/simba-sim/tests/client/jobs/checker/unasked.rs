@@ -2,7 +2,7 @@
 
 use super::{
     Exemption, LAG, Skip, Verdict, ensure,
-    evidence::{Attempt, Cause, Entry, Mark, Outcome},
+    evidence::{Attempt, Cause, Entry, Mark, Outcome, Term},
     spans::Spans,
     timeline::{Job, Reign, Repair},
 };
@@ -32,11 +32,36 @@ impl Job<'_> {
     }
 
     /// Whether the time of this run had passed by a leader's clock, and was then in the future again: after a
-    /// takeover by a slower clock, or after a step back.
+    /// takeover by a slower clock, or after a step back. That may have happened to an earlier term, whose
+    /// claim this run continues.
     pub(super) fn has_come_again(&self, run: &Attempt) -> (Exemption, bool) {
-        let began = self.term_of(run).span.start;
-        let steps = self.world.nodes[run.node].clock.iter().map(|(at, _)| *at);
-        let mut moments = steps.filter(|at| (began..run.start).contains(at)).chain([began]);
+        let time = run.scheduled;
+        let first = self.first_attempts().find(|first| first.scheduled == time).unwrap_or(run);
+        let may_have_claimed = |term: &&Term| {
+            term.token < first.token
+                && self.clock_of(term.node, term.span.end) >= time
+                && self.restarts_a_claim(first)
+        };
+        let is_continued = self.comes_again_in(self.term_of(first), first.start, time)
+            || self
+                .terms
+                .iter()
+                .filter(may_have_claimed)
+                .any(|term| self.comes_again_in(term, term.span.end, time));
+
+        let ends_claim =
+            |entry: &Entry| entry.scheduled == time && matches!(entry.outcome, "abandoned" | "cancelled");
+        let is_over = self.views_between(0, run.start).any(|view| view.history.iter().any(ends_claim));
+
+        let applies = self.comes_again_in(self.term_of(run), run.start, time) || (is_continued && !is_over);
+        (Exemption::CAME_AGAIN, applies)
+    }
+
+    /// Whether a time that had passed was in the future for this term, at some moment before `until`.
+    fn comes_again_in(&self, term: &Term, until: u64, time: u64) -> bool {
+        let began = term.span.start;
+        let steps = self.world.nodes[term.node].clock.iter().map(|(at, _)| *at);
+        let mut moments = steps.filter(|at| (began..until).contains(at)).chain([began]);
 
         let had_passed = |at: u64| {
             let mut earlier = self.reigns.iter().filter(|reign| reign.span.start < at);
@@ -46,11 +71,10 @@ impl Job<'_> {
                 let steps = self.world.nodes[reign.term.node].clock.iter().map(|(step, _)| *step);
                 let before_steps =
                     steps.filter(|step| (reign.span.start + 1..=end).contains(step)).map(|step| step - 1);
-                before_steps.chain([end]).any(|at| self.clock_of(reign.term.node, at) >= run.scheduled)
+                before_steps.chain([end]).any(|at| self.clock_of(reign.term.node, at) >= time)
             })
         };
-        let applies = moments.any(|at| self.clock_of(run.node, at) < run.scheduled && had_passed(at));
-        (Exemption::CAME_AGAIN, applies)
+        moments.any(|at| self.clock_of(term.node, at) < time && had_passed(at))
     }
 
     /// Why the node of `run` may not know of this repair.
@@ -179,8 +203,6 @@ pub(super) fn given_up_times_stay_settled(job: &Job<'_>) -> Verdict {
             views.find_map(|view| Some((view.at, view.history.iter().find(gives_it_up)?)))
         {
             // A time that only a fast clock has passed over is planned again. Its run can restart too.
-            let is_skipped = matches!(entry.outcome, "missed" | "paused");
-            let first = job.first_attempts().find(|first| is_skipped && first.scheduled == time);
             let exemptions = [
                 (Exemption::STORE_FORGOT, job.has_lost_write(time - job.skew, at)),
                 (
@@ -188,7 +210,6 @@ pub(super) fn given_up_times_stay_settled(job: &Job<'_>) -> Verdict {
                     job.clock_of(run.node, at) < time + super::obstacles::CLOCK_CHECK && job.skew > 0,
                 ),
                 job.has_come_again(run),
-                job.has_come_again(first.unwrap_or(run)),
             ];
             ensure!(
                 job.is_excused(run.start, &exemptions),
