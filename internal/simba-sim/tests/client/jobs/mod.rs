@@ -142,6 +142,7 @@ fn more_worlds_with_rare_races_lose_no_run() {
         (1_100_000_000_030, "a clock is set back during a spread, so a run succeeds before its time"),
         (2_000_005_000_671, "a route is down from a failure until after its repair, and a run is missed"),
         (2_000_006_000_330, "a manual run starts in the very millisecond of a scheduled time"),
+        (2_000_006_000_544, "a repair succeeds too long after its term, and the next run fails"),
         (2_000_006_001_020, "a success reaches the store during its restart, whose failure needs no retry"),
         (2_092_601_173_290, "a past time of a new expression is handed over, and the next one stands for it"),
         (2_346_140_253_311, "a term ends in a freeze, and passes on a time that has come since"),

@@ -2,7 +2,7 @@
 
 use std::ops::Deref;
 
-use simba::schedule::ScheduleOptions;
+use simba::schedule::{RunOutcome, ScheduleOptions};
 
 use super::{
     COOLDOWN, Exemption, GRACE, LAG,
@@ -129,9 +129,24 @@ impl Inbox<'_> {
         let repair = self.repair_of(time)?;
 
         let is_between = self.given_up_at(failure) < repair.began && repair.at + self.skew < run.scheduled;
-        let could_record = |by: &Attempt| !self.health[by.node].unrecorded.touches(by.start, by.end + LAG);
+        let could_record = |by: &Attempt| {
+            !self.health[by.node].unrecorded.touches(by.start, by.end + LAG)
+                && !self.has_succeeded_too_late(by)
+        };
         let is_recorded = repair.run.is_none_or(could_record) && !self.has_lost_write(time, run.start);
         (is_between && is_recorded).then_some(repair.began)
+    }
+
+    /// Whether this run has outlasted its term, and an alert or `on_outcome` has called it interrupted.
+    fn has_succeeded_too_late(&self, run: &Attempt) -> bool {
+        let names_it =
+            |alert: &Alert| alert.kind == "failing" && alert.run == Some((run.token, run.scheduled));
+        let mut reports = self.reports.iter().flatten();
+
+        self.term_of(run).span.end <= run.end + LAG
+            && (self.job.alerts.iter().any(names_it)
+                || reports
+                    .any(|report| report.is_about(run) && report.run.outcome == RunOutcome::Interrupted))
     }
 
     /// The views do not list a manual run, so only the alert of another route may show its success.

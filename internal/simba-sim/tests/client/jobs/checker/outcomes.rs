@@ -29,7 +29,7 @@ pub(super) fn successes_did_all_steps(job: &Job<'_>) -> Verdict {
 }
 
 impl OutcomeReport {
-    fn is_about(&self, attempt: &Attempt) -> bool {
+    pub(super) fn is_about(&self, attempt: &Attempt) -> bool {
         let run = &self.run;
         (run.token.get(), run.scheduled.as_millis(), run.manual)
             == (attempt.token, attempt.scheduled, attempt.cause != Cause::Schedule)
