@@ -60,6 +60,9 @@ pub struct History {
     served: Option<PlannedInstant>,
     /// Set if an operator has retired the schedule: the last token of its lease at that time.
     pub retired: Option<FencingToken>,
+    /// The same, once the schedule has returned.
+    #[cfg_attr(feature = "serde", serde(skip_serializing_if = "Option::is_none"))]
+    last_retired: Option<FencingToken>,
     /// The expression that hosts last had beside or before that of the plan, and when it was installed.
     #[cfg_attr(feature = "serde", serde(skip_serializing_if = "Option::is_none"))]
     other_pattern: Option<(String, Option<PlannedInstant>)>,

@@ -97,6 +97,8 @@ impl Change {
             Self::Run(run)
                 if run.outcome == RunOutcome::Missed
                     && history.plan.as_ref().is_some_and(|plan| plan.token < run.token) => {}
+            // No alert reports a run from before a retirement, so the job would return as failing in silence.
+            Self::Run(run) if history.has_retired(run.token) => {}
             Self::Run(run) => history.record(run.clone()),
             Self::Waits(token, waiting) => history.set_waiting(*token, waiting.clone()),
             Self::Moves(token, moved) => history.set_moved(*token, *moved),

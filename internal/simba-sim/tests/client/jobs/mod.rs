@@ -105,6 +105,7 @@ fn more_worlds_with_rare_races_lose_no_run() {
         (5_003_095, "a retry stays pending through a whole term, and a leader with new options restarts it"),
         (5_003_444, "a success between two failures reaches the history only after both"),
         (5_005_861, "two nodes give a run up in an outage, and the first one waits for a renewal again"),
+        (6_000_552, "a node that was cut off records a run after the retirement of its job"),
         (508_340_911, "a leader whose clock is ahead alerts about a run that the history lacks"),
         (508_342_786, "a forgotten host catches up a time that passed under a fixed delay"),
         (508_350_343, "a handover waits until the end of a manual run is recorded"),

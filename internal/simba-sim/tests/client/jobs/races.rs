@@ -491,3 +491,26 @@ fn a_mark_is_refused_while_its_counterpart_runs_or_is_requested() {
         assert!(mark(10).await.unwrap().was_owed);
     });
 }
+
+#[test]
+fn a_run_that_is_recorded_after_its_retirement_does_not_fail_the_job_that_returns() {
+    for returns_at in [110, 200] {
+        run(async |site| {
+            let former = node(site);
+            let cut_off = Runs::default().start(job(&former, "every 3600s at 10s"), 600, |_| false);
+            until(site, 15).await;
+            site.state().nodes[0].cut_until = 150_000;
+
+            until(site, 100).await;
+            cut_off.stop().await;
+            let simba = node(site);
+            simba.inspect().retire_schedule("payroll").await.unwrap();
+
+            until(site, returns_at).await;
+            let _job = Runs::default().start(job(&simba, "every 3600s at 10s"), 1, |_| false);
+            until(site, 250).await;
+            assert_eq!(state(site, &simba).await, State::Ok, "it returns at {returns_at}");
+            assert_eq!(simba.inspect().history("payroll").await.unwrap().runs, []);
+        });
+    }
+}
