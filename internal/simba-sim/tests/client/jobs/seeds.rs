@@ -142,6 +142,22 @@ pub(super) const EXCUSED: &[Excused] = &[
         cause: "excused: by a slower clock, a given-up time came again",
         script: None,
     },
+    // A fast clock gives up a time together with those of the next minute, and the job moves.
+    Excused {
+        seed: 7_004_490,
+        cause: "excused: by a slower clock, a given-up time came again",
+        script: None,
+    },
+    // A pause discards a time of a dead leader. The next one cannot write the history, and crashes in a run.
+    Excused { seed: 7_004_183, cause: "excused: its node could not record it in time", script: None },
+    // A job is paused under a host that still has a fixed delay, and then the other host leads again.
+    Excused { seed: 7_009_310, cause: "excused: its expression returned only after the pause", script: None },
+    // A node freezes before a retry, exceeds its progress timeout, and wakes up before any other leads.
+    Excused {
+        seed: 7_011_761,
+        cause: "excused: a retry was handed over after its lease had expired",
+        script: None,
+    },
     // A time comes while a new leader reads slowly, and an older one then waits for its lock.
     Excused { seed: 6_002_527, cause: "excused: a handover divided the backlog", script: None },
     // A clock jumps past the next time during a spread, and both times run.

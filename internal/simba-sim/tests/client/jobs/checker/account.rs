@@ -67,8 +67,16 @@ pub(super) fn listed_times_are_owed(job: &Job<'_>) -> Verdict {
                     job.skew > 0
                         && (job.is_paused_between(time - job.skew, run.start) || view.at < time + job.skew),
                 );
+                let last = job.scheduled().rfind(|last| last.scheduled == time && last.start < view.at);
+                let is_handed_over_late = last.is_some_and(|failed| {
+                    run.retry == failed.retry + 1
+                        && run.token > failed.token
+                        && job.may_hand_over_retry(failed)
+                        && job.health[failed.node].unrecorded.touches(view.at - LAG, view.at)
+                });
+                let is_late = (Exemption::LATE_HANDOVER, is_handed_over_late);
                 ensure!(
-                    job.is_excused(time, &[is_lost, is_skewed, job.has_come_again(run)]),
+                    job.is_excused(time, &[is_lost, is_skewed, job.has_come_again(run), is_late]),
                     "{run:?} was listed as final at {}",
                     view.at
                 );
@@ -99,9 +107,10 @@ pub(super) fn owed_times_are_listed(job: &Job<'_>) -> Verdict {
             let is_served = is_superseded(view, entry.scheduled)
                 || job.repair_of(entry.scheduled).is_some()
                 || job.attempts.iter().any(|run| {
+                    // It clears the times before the attempt that succeeds, which may be a retry.
                     run.cause == Cause::Trigger
                         && run.outcome == Outcome::Succeeded
-                        && run.scheduled + LAG >= entry.scheduled
+                        && run.scheduled.max(job.clock_of(run.node, run.start)) + LAG >= entry.scheduled
                 });
             let is_listed = view.owed.iter().any(|(time, _)| *time == entry.scheduled);
             ensure!(

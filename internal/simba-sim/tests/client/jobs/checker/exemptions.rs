@@ -47,6 +47,8 @@ impl Exemption {
         Self("excused: abandoned by a leader that could not write the history");
     pub(super) const UNRECORDED_DELAY: Self =
         Self("excused: the run of a fixed delay had not reached the history yet");
+    pub(super) const LATE_HANDOVER: Self =
+        Self("excused: a retry was handed over after its lease had expired");
     pub(super) const ADMITTED_BEFORE: Self =
         Self("excused: admitted before the command, and delayed by a fault");
     pub(super) const TAKEN_AND_LOST: Self = Self("excused: a trigger was taken, and its term ended");
@@ -60,6 +62,8 @@ impl Exemption {
     pub(super) const NEW_TIMES: Self = Self("excused: the times of a new expression stand for it");
     pub(super) const UNRECORDED_EXPRESSION: Self =
         Self("excused: no leader had the time to record its expression");
+    pub(super) const RETURNED_EXPRESSION: Self =
+        Self("excused: its expression returned only after the pause");
     pub(super) const NO_SENDER: Self = Self("excused: no node could send the alert");
     pub(super) const DELAYED_ALERT: Self = Self("excused: a fault of its sender delayed the alert");
     pub(super) const CRASHED_SENDER: Self = Self("excused: the nodes waited for a sender that had crashed");

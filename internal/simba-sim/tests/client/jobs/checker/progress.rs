@@ -286,7 +286,8 @@ pub(super) fn deploys_keep_a_delay(job: &Job<'_>) -> Verdict {
                 && reign.settings.options.initial_delay.is_none()
         };
         let was_off = job.loads.iter().any(|load| load.settings.is_none() && load.at < next.start);
-        if !reigns.iter().all(keeps_delay) || was_off || job.is_paused_between(last.end, next.start) {
+        let begins_anew = was_off || job.is_retired_between(last.start, next.start);
+        if !reigns.iter().all(keeps_delay) || begins_anew || job.is_paused_between(last.end, next.start) {
             continue;
         }
 

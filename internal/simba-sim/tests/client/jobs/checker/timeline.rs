@@ -340,7 +340,14 @@ impl JobEvidence {
         let deadline = self.retry_deadline(attempt)?.saturating_add(behind);
         let next =
             self.attempts.iter().find(|next| next.start >= attempt.end && !std::ptr::eq(*next, attempt));
-        let idle = self.views_between(attempt.end + super::LAG, u64::MAX).find(|view| !view.is_running);
+
+        // A fixed delay has no ledger, so a view knows nothing of a run that the history lacks.
+        let is_in_ledger =
+            attempt.cause != Cause::Schedule || self.settings_of(attempt).when.delay().is_none();
+        let knows_it =
+            |view: &View| is_in_ledger || view.history.iter().any(|it| it.scheduled == attempt.scheduled);
+        let mut views = self.views_between(attempt.end + super::LAG, u64::MAX);
+        let idle = views.find(|view| !view.is_running && knows_it(view));
 
         let ends =
             [next.map(|next| next.start), idle.map(|view| view.at), Some(self.term_of(attempt).span.end)];

@@ -2,10 +2,13 @@
 
 use super::{
     Exemption, LAG, Skip, Verdict, ensure,
-    evidence::{Attempt, Cause, Entry, Mark, Outcome, Term},
+    evidence::{Attempt, Cause, Entry, Mark, Outcome, Settings, Term},
     spans::Spans,
     timeline::{Job, Reign, Repair},
 };
+
+/// How far the times that an earlier leader has given up may be ahead of a leader's clock, and still count.
+const TOLERATED_SKEW: u64 = 60_000;
 
 impl Job<'_> {
     /// Why the node of `run` may not know how `earlier` has ended.
@@ -57,13 +60,14 @@ impl Job<'_> {
         (Exemption::CAME_AGAIN, applies)
     }
 
-    /// Whether a time that had passed was in the future for this term, at some moment before `until`.
+    /// Whether a time that had passed was in the future for this term, at some moment before `until`. A
+    /// leader disregards a whole entry of skipped times if the last of them is far ahead of its own clock.
     fn comes_again_in(&self, term: &Term, until: u64, time: u64) -> bool {
         let began = term.span.start;
         let steps = self.world.nodes[term.node].clock.iter().map(|(at, _)| *at);
         let mut moments = steps.filter(|at| (began..until).contains(at)).chain([began]);
 
-        let had_passed = |at: u64| {
+        let had_passed = |time: u64, at: u64| {
             let mut earlier = self.reigns.iter().filter(|reign| reign.span.start < at);
             earlier.any(|reign| {
                 // That leader's own clock may have been set back during its term.
@@ -74,7 +78,17 @@ impl Job<'_> {
                 before_steps.chain([end]).any(|at| self.clock_of(reign.term.node, at) >= time)
             })
         };
-        moments.any(|at| self.clock_of(term.node, at) < time && had_passed(at))
+        let is_skipped_with = |other: u64| {
+            let covers = |entry: Entry, time: u64| self.readings(entry, time).any(|covers| covers);
+            self.entries.iter().any(|entry| covers(*entry, time) && covers(*entry, other))
+        };
+
+        moments.any(|at| {
+            let now = self.clock_of(term.node, at);
+            let mut far = self.reigns.iter().filter_map(|it| it.settings.next_after(now + TOLERATED_SKEW));
+            (now < time && had_passed(time, at))
+                || (had_passed(now + TOLERATED_SKEW, at) && far.any(is_skipped_with))
+        })
     }
 
     /// Why the node of `run` may not know of this repair.
@@ -271,10 +285,18 @@ pub(super) fn moved_times_stay_settled(job: &Job<'_>) -> Verdict {
                 std::cmp::Ordering::Greater => after,
             };
 
-            // If the job has become more frequent, its times count from the edit, even without a leader.
+            // If the job has become more frequent, its times count from the edit, even without a leader. So
+            // they do after any change of frequency, if the former expression has had nothing but repairs.
             let is_more_frequent =
                 moved.next_after(time).is_some_and(|next| next < counterpart.midpoint(after));
-            if is_more_frequent && job.loads[run.load].at < time + job.skew {
+            let is_pair = is_only_near(counterpart, former, time, moved)
+                && is_only_near(time, moved, counterpart, former);
+            let entries = job.entries.iter().map(|entry| entry.scheduled);
+            let decided = entries.chain(job.scheduled().map(|other| other.scheduled));
+            let has_begun =
+                decided.filter(|other| *other <= counterpart).max().is_some_and(|last| former.has_time(last));
+            let counts_from_edit = is_more_frequent || !(is_pair || has_begun);
+            if counts_from_edit && job.loads[run.load].at < time + job.skew {
                 continue;
             }
 
@@ -316,6 +338,16 @@ pub(super) fn moved_times_stay_settled(job: &Job<'_>) -> Verdict {
         }
     }
     Ok(())
+}
+
+/// Whether `time` is the only one of its expression that is nearer to `other` than to the neighbours of that.
+fn is_only_near(time: u64, own: &Settings, other: u64, of_other: &Settings) -> bool {
+    let Some((before, after)) = of_other.last_until(other - 1).zip(of_other.next_after(other)) else {
+        return false;
+    };
+    let near = before.midpoint(other)..other.midpoint(after);
+    let neighbours = [own.last_until(time - 1), own.next_after(time)];
+    near.contains(&time) && neighbours.iter().flatten().all(|it| !near.contains(it))
 }
 
 /// No scheduled run starts during a pause, and none of its times or earlier ones afterwards.

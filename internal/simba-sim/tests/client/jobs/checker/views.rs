@@ -39,6 +39,25 @@ impl Job<'_> {
         was_unrecorded && !could_record
     }
 
+    /// By when a leader could write the history, from this time on.
+    fn first_chance_to_record(&self, from: u64) -> Option<u64> {
+        self.reigns.iter().find_map(|reign| {
+            let working = Spans::of(reign.span.clone()).without(&self.health[reign.term.node].unrecorded);
+            working.first_stretch(from, self.world.precision)
+        })
+    }
+
+    /// Whether the job had an expression without this time `at` a pause, and only the return of an earlier
+    /// one has made it a paused time.
+    fn returns_after_pause(&self, time: u64, at: u64) -> bool {
+        let (before, after) = self.reigns.split_at(self.reigns.partition_point(|it| it.span.start < at));
+        let Some(back) = after.iter().find(|reign| reign.settings.has_time(time)) else { return false };
+
+        let mut entries = self.views_between(0, back.span.start).flat_map(|view| &view.history);
+        before.last().is_some_and(|reign| !reign.settings.has_time(time))
+            && entries.all(|entry| entry.scheduled != time)
+    }
+
     /// When a node learned what happened at this time. It notices nothing while it is frozen.
     pub(super) fn noticed_at(&self, node: usize, at: u64) -> u64 {
         let mut freezes = self.world.nodes[node].freezes.iter();
@@ -66,9 +85,11 @@ pub(super) fn every_time_is_accounted_for(job: &Job<'_>) -> Verdict {
         let attempt = job.scheduled().rfind(|attempt| attempt.scheduled == time);
 
         // Under a fixed delay, the time of a run is only what its leader's clock showed.
-        let delayed = attempt.filter(|attempt| job.settings_of(attempt).when.delay().is_some());
+        let has_delay = |run: &Attempt| job.settings_of(run).when.delay().is_some();
+        let delayed = attempt.filter(|attempt| has_delay(attempt));
         let is_later_success = |run: &Attempt| {
-            let is_later = delayed.is_some_and(|attempt| run.start >= attempt.end);
+            let is_later =
+                attempt.is_some_and(|own| run.start >= own.end && (has_delay(own) || has_delay(run)));
             is_later && run.outcome == Outcome::Succeeded && run.cause != Cause::Backfill
         };
         let runs = job.attempts.iter().filter(|run| run.serves(time, job.skew) || is_later_success(run));
@@ -79,7 +100,7 @@ pub(super) fn every_time_is_accounted_for(job: &Job<'_>) -> Verdict {
         // Without a record of the attempt, only the time shows that the job is overdue.
         let earlier =
             job.scheduled().filter(|run| run.scheduled < time && run.start <= time + LAG + job.skew);
-        let due = earlier.map(|run| run.end).fold(time, u64::max);
+        let due = earlier.map(|run| job.noticed_end(run)).fold(time, u64::max);
         let shown_from = match attempt {
             Some(run) if !job.health[run.node].unrecorded.touches(run.start, run.end) => run.end,
             _ => due.saturating_add(job.longest_grace() + job.own_delays() + 2 * job.skew),
@@ -107,6 +128,7 @@ pub(super) fn every_time_is_accounted_for(job: &Job<'_>) -> Verdict {
         let from = time - job.skew - LAG;
         let found_at =
             job.reigns.iter().find(|reign| reign.span.end > view.at).map_or(0, |reign| reign.span.start);
+        let recorded_at = job.first_chance_to_record(view.at).unwrap_or(view.at);
         let is_unstarted = job.scheduled().all(|run| run.scheduled != time || run.start > view.at);
 
         // A fixed delay has no ledger, so only the history knows of its run.
@@ -131,7 +153,7 @@ pub(super) fn every_time_is_accounted_for(job: &Job<'_>) -> Verdict {
             (Exemption::NEW_TIMES, is_unstarted && job.has_new_expression(from, found_at.max(view.at))),
             (
                 Exemption::UNRECORDED,
-                job.is_paused_between(from, view.at) && job.has_faulty_leader(from, view.at),
+                job.is_paused_between(from, view.at) && job.has_faulty_leader(from, recorded_at),
             ),
             (Exemption::STORE_FORGOT, job.has_lost_write(from, view.at)),
             (Exemption::UNRECORDED_EXPRESSION, is_unstarted && job.precedes_its_expression(time, view)),
@@ -246,6 +268,7 @@ pub(super) fn pauses_name_what_they_discard(job: &Job<'_>) -> Verdict {
         let exemptions = [
             (Exemption::UNRECORDED, is_unlisted || has_unrecorded_plan || is_just_changed),
             (Exemption::CLOCK_WAS_WRONG, at < time + job.skew),
+            (Exemption::RETURNED_EXPRESSION, job.returns_after_pause(time, at)),
             is_lost,
         ];
         ensure!(job.is_excused(at, &exemptions), "{pause:?} discards {time} without a word");

@@ -274,6 +274,10 @@ impl<'a> Course<'a> {
     fn is_superseded(&self) -> bool {
         let job = self.job;
         let Some(next) = job.reigns[self.time.reign].settings.next_after(self.time.at) else { return false };
+        // After an edit, the next time never comes.
+        if job.times.iter().all(|time| time.at != next) {
+            return false;
+        }
         let (from, to) = (self.around().0 - self.skew, next + self.skew + job.world.precision);
 
         let earlier: Spans =
