@@ -107,6 +107,17 @@ impl<'a> View<'a> {
         runs.map(|(_, run)| run)
     }
 
+    /// The last scheduled run before the manual run at this position, unless a success has made up for it.
+    pub(super) fn overtaken_by(&self, known: Position) -> Option<&'a Run> {
+        // Among older entries, that success may be gone.
+        let runs = in_order(self.history.runs.iter().take(History::KEPT).rev());
+        let found = runs.iter().position(|(position, run)| run.manual && position.is_same_run(known))?;
+
+        let is_cleared_by = |run: &Run| run.outcome == RunOutcome::Succeeded && !run.backfill;
+        let (_, run) = *runs[..=found].iter().rfind(|(_, run)| !run.manual || is_cleared_by(run))?;
+        (!run.manual && self.history.repairs().all(|time| time < run.scheduled)).then_some(run)
+    }
+
     pub(super) fn last_position(&self, is_meant: impl Fn(&Run) -> bool) -> Position {
         let runs = self.runs.iter().filter(|(_, run)| is_meant(run));
         runs.map(|(position, _)| *position).next_back().unwrap_or_default()

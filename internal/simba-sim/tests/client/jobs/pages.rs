@@ -387,3 +387,50 @@ fn a_run_that_a_deploy_has_interrupted_is_no_outage() {
         assert_eq!(pager.kinds(), [Failing]);
     });
 }
+
+#[test]
+fn a_manual_failure_does_not_mute_a_run_whose_inherited_retry_is_given_up() {
+    run(async |site| {
+        let pager = Pager::default();
+        let start = |simba: &Simba, takes| {
+            let schedule = job(simba, "every 100s at 10s").retries(1).retry_delay(ms(60_000));
+            Runs::default().start(schedule, takes, |tick| tick.planned_instant() < at(110))
+        };
+        let first = start(&node(site), 1);
+        until(site, 15).await;
+        first.stop().await;
+
+        // The manual run lasts until the next time has come, which leaves no room for the retry.
+        let simba = pager.node(site);
+        let _job = start(&simba, 95);
+        until(site, 20).await;
+        simba.trigger("payroll").unwrap().start(ms(20_000)).await.unwrap();
+
+        until(site, 250).await;
+        assert_eq!(pager.kinds(), [Failing, Failing, Recovered]);
+    });
+}
+
+#[test]
+fn a_manual_failure_does_not_repeat_one_that_was_cleared_or_repaired() {
+    for is_repaired in [false, true] {
+        run(async |site| {
+            let pager = Pager::default();
+            let simba = pager.node(site);
+            let fails = |tick: &Tick| !tick.is_manual() || tick.planned_instant() > at(50);
+            let _job = Runs::default().start(job(&simba, "every 3600s at 10s"), 1, fails);
+
+            until(site, 20).await;
+            if is_repaired {
+                run_for_past_time(&simba, 10).await;
+            } else {
+                simba.trigger("payroll").unwrap().start(ms(20_000)).await.unwrap();
+            }
+            until(site, 100).await;
+            simba.trigger("payroll").unwrap().start(ms(20_000)).await.unwrap();
+
+            until(site, 500).await;
+            assert_eq!(pager.kinds(), [Failing, Recovered, Failing], "repaired: {is_repaired}");
+        });
+    }
+}
