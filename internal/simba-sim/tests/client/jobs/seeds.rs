@@ -136,6 +136,20 @@ pub(super) const EXCUSED: &[Excused] = &[
         cause: "excused: a stalled node has delivered an old recovery, and could not correct it",
         script: None,
     },
+    // The store loses a timeout, and the next leader restores it as a failure of its own term.
+    Excused { seed: 7_005_158, cause: "excused: the store lost a write about it", script: None },
+    // An outage interrupts the run of a fixed delay, and its node records that after the next success.
+    Excused {
+        seed: 2_000_007_002_861,
+        cause: "excused: the run of a fixed delay had not reached the history yet",
+        script: None,
+    },
+    // The expression changes before a long run has blocked a time, and the run ends before the next check.
+    Excused {
+        seed: 2_000_007_005_087,
+        cause: "excused: after an edit, only a check could find the hang",
+        script: None,
+    },
     // A slower clock claims a missed time again, but cannot start it. The faster one restarts it.
     Excused {
         seed: 6_000_669,

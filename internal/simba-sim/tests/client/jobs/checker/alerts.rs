@@ -53,6 +53,14 @@ pub(super) fn failures_are_delivered(job: &Inbox<'_>) -> Verdict {
         let is_unrecorded = job.health[attempt.node].unrecorded.touches(attempt.start, attempt.end)
             && (!job.entries.iter().any(|entry| entry.scheduled == attempt.scheduled) || !is_listed);
 
+        // A fixed delay has no ledger, so the next leader has succeeded without knowing of the run.
+        let next_success =
+            job.scheduled().find(|run| run.start >= attempt.end && run.outcome == Outcome::Succeeded);
+        let is_recorded_late = job.settings_of(attempt).when.delay().is_some()
+            && attempt.outcome == Outcome::Stopped
+            && next_success
+                .is_some_and(|next| job.health[attempt.node].unrecorded.covers(attempt.start, next.start));
+
         // A route that was down gets only the latest problem.
         let was_down = job.failed_deliveries.iter().any(|failed| failed.end >= began);
         let is_new_spell = |alert: &Alert| alert.kind != "recovered" && job.is_made_up_for(attempt, alert.at);
@@ -65,6 +73,7 @@ pub(super) fn failures_are_delivered(job: &Inbox<'_>) -> Verdict {
 
         let exemptions = [
             (Exemption::UNRECORDED, is_unrecorded),
+            (Exemption::UNRECORDED_DELAY, is_recorded_late),
             (Exemption::SUPERSEDED, was_down && job.alerts.iter().any(is_new_spell)),
             (Exemption::LATER_LOSS, was_down && job.of_kind("store_up").any(names_later_loss)),
         ];

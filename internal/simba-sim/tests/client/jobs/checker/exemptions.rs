@@ -67,6 +67,8 @@ impl Exemption {
     pub(super) const NO_SENDER: Self = Self("excused: no node could send the alert");
     pub(super) const DELAYED_ALERT: Self = Self("excused: a fault of its sender delayed the alert");
     pub(super) const CRASHED_SENDER: Self = Self("excused: the nodes waited for a sender that had crashed");
+    pub(super) const EDIT_DURING_HANG: Self =
+        Self("excused: after an edit, only a check could find the hang");
     pub(super) const UNRECORDED_ALERT: Self = Self("excused: its sender could not record an alert");
     pub(super) const RETIRED: Self = Self("excused: the alert was on its way when the job was retired");
     pub(super) const SUPERSEDED: Self = Self("excused: new trouble has replaced an undelivered recovery");

@@ -3,7 +3,7 @@
 use super::{
     Exemption, GRACE, LAG, Verdict, ensure,
     evidence::{Attempt, Outcome},
-    inbox::{Inbox, MAX_DELIVERY},
+    inbox::{Inbox, LONGEST_CHECK_INTERVAL, MAX_DELIVERY},
     millis,
     timeline::Job,
 };
@@ -26,6 +26,16 @@ impl Job<'_> {
         let longest = successes.map(|other| self.noticed_end(other) - other.start).max().unwrap_or(0);
         let second_blocked = settings.next_after(settings.next_after(run.start + self.skew)?)?;
         Some(second_blocked.max(run.start + MIN_HANG.max(2 * longest)) + 2 * self.skew + LAG)
+    }
+
+    /// Whether its node had another expression when this run would have blocked its first time.
+    fn is_edited_before_blocking(&self, run: &Attempt) -> bool {
+        let settings = self.settings_of(run);
+        let Some(blocked) = settings.next_after(run.start + self.skew) else { return false };
+
+        let load = self.loads.iter().rfind(|load| load.node == run.node && load.at <= blocked + self.skew);
+        let edited = load.and_then(|load| load.settings.as_ref());
+        edited.is_some_and(|edited| edited.when.to_string() != settings.when.to_string())
     }
 
     /// Until when a run was in progress under a leader that was to stay.
@@ -77,9 +87,13 @@ pub(super) fn hung_runs_are_delivered(job: &Inbox<'_>) -> Verdict {
             wait.start < deadline && from < resumed && (job.led_until(run) < resumed || is_reported_later)
         });
 
+        let awaits_check = job.is_edited_before_blocking(run)
+            && (job.led_until(run) < noticed + LONGEST_CHECK_INTERVAL || is_reported_later);
+
         let exemptions = [
             (Exemption::DELAYED_ALERT, !job.is_delivery_smooth(run.start - GRACE, run.start, deadline)),
             (Exemption::CRASHED_SENDER, awaits_sender),
+            (Exemption::EDIT_DURING_HANG, awaits_check),
         ];
         ensure!(
             job.is_excused(from, &exemptions)

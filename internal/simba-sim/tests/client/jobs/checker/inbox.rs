@@ -25,7 +25,7 @@ const WAIT_FOR_SENDER: u64 = 85_000 + LAG;
 const NEXT_CHECK: u64 = 20_000 + MAX_DELIVERY;
 
 /// A node reads the alert record of a quiet job at least this often.
-const LONGEST_CHECK_INTERVAL: u64 = 300_000;
+pub(super) const LONGEST_CHECK_INTERVAL: u64 = 300_000;
 
 /// The names of two counts.
 pub(super) const DELIVERED_ALERTS: &str = "alerts that were delivered";

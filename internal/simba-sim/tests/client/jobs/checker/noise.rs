@@ -295,7 +295,7 @@ pub(super) fn failures_are_true(job: &Inbox<'_>) -> Verdict {
 
         // When the store has lost a failure, a later leader restores it under its own token.
         let is_restored = last.is_some_and(|run| {
-            run.outcome == Outcome::Failed
+            run.has_failed()
                 && alert.run.is_some_and(|(token, _)| run.token < token)
                 && job.has_lost_write(run.end, run.end + LAG)
         });
