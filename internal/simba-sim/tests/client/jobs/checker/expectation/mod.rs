@@ -377,7 +377,8 @@ impl<'a> Course<'a> {
         let is_blocking = |run: &Attempt| {
             let node = &job.world.nodes[run.node];
             let has_no_end = node.has_crashed && node.life.end <= run.end;
-            run.scheduled < self.time.at && run.span().contains(&self.arrival.start) && !has_no_end
+            let is_during = run.start <= self.arrival.end && self.arrival.start < run.end;
+            run.scheduled < self.time.at && is_during && !has_no_end
         };
         let own_spread = if follows_frozen_run || job.scheduled().any(is_blocking) { 0 } else { own_spread };
         let min = lateness(earliest).saturating_sub(precision);
