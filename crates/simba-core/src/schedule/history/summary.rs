@@ -38,7 +38,11 @@ impl History {
     /// The last manual run that has succeeded for the present, and so for all past times.
     #[must_use]
     pub fn last_trigger(&self) -> Option<&Run> {
-        self.runs.iter().find(|run| run.manual && !run.backfill && run.outcome == RunOutcome::Succeeded)
+        self.triggers().next()
+    }
+
+    pub(super) fn triggers(&self) -> impl Iterator<Item = &Run> {
+        self.runs.iter().filter(|run| run.manual && !run.backfill && run.outcome == RunOutcome::Succeeded)
     }
 
     /// The [failures](Self::failures) that make the schedule failing. There are none if all of them are first

@@ -1,5 +1,7 @@
 //! The commands that alerts print: worlds in which operators follow them, and single situations.
 
+use std::sync::Arc;
+
 use simba::{
     Simba,
     schedule::{CancelError, PauseOptions, Refusal, RunOutcome, TriggerError, TriggeredRun},
@@ -9,6 +11,7 @@ use super::{
     examples::{Runs, at, job, node, run, until},
     judge_fresh_worlds, judge_worlds,
     pages::Pager,
+    scene::HostClock,
     world::readers::FIRST_SEED_WITH_READERS as FIRST,
 };
 use crate::{fresh_seeds, site::ms};
@@ -94,6 +97,28 @@ fn an_advised_repair_runs_nothing_during_or_after_run_now() {
             assert_eq!((refused.reason, runs.seconds().len()), (Refusal::Cleared, 2));
         });
     }
+}
+
+#[test]
+fn a_run_stays_cleared_after_run_now_on_a_clock_that_was_set_back() {
+    run(async |site| {
+        let clock = Arc::new(HostClock::new(site.time, 0));
+        let leader = site.add_node().1.clock(Arc::<HostClock>::clone(&clock)).build().unwrap();
+        let runs = Runs::default();
+        let _job = runs.start(job(&leader, "every 3600s at 100s"), 1, |tick| !tick.is_manual());
+        let operator = node(site);
+
+        for (second, ahead) in [(120, 0), (150, -90_000)] {
+            until(site, second).await;
+            clock.set_ahead(ahead);
+            let manual = operator.trigger("payroll").unwrap().start(ms(20_000)).await.unwrap();
+            assert!(manual.end().await.unwrap().is_success());
+        }
+
+        until(site, 250).await;
+        let Err(TriggerError::Refused(refused)) = repair(&operator, 100).await else { panic!("not refused") };
+        assert_eq!((refused.reason, runs.seconds().len()), (Refusal::Cleared, 3));
+    });
 }
 
 #[test]

@@ -157,6 +157,7 @@ fn more_worlds_with_rare_races_lose_no_run() {
         (2_000_007_004_249, "a job that has only a mark becomes less frequent while its leader is dead"),
         (2_092_601_173_290, "a past time of a new expression is handed over, and the next one stands for it"),
         (2_346_140_253_311, "a term ends in a freeze, and passes on a time that has come since"),
+        (3_013_552_250_776, "a clock is set back between two manual runs, and a repair follows"),
     ] {
         assert_eq!(world::simulate(seed, false).violation, None, "seed {seed}: {race}");
     }
