@@ -69,7 +69,9 @@ impl Course<'_> {
                 off = off.and(&own.within(&(0..until.saturating_add(ahead.min(job.world.precision)))));
 
                 let working = Spans::of(next.span.clone()).without(&job.health[next.term.node].unrecorded);
-                if working.first_stretch(0, job.world.precision).is_some() {
+                let recorded_at = working.first_stretch(0, job.world.precision);
+                // So does one whose plan the store has lost.
+                if recorded_at.is_some_and(|at| !job.has_lost_write(next.span.start, at)) {
                     break;
                 }
             }
