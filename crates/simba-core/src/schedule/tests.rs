@@ -101,6 +101,22 @@ fn what_a_clock_ahead_has_passed_over_is_not_lost() {
 }
 
 #[test]
+fn a_restart_opens_no_later_time_that_was_given_up() {
+    let mut history = History::default();
+    history.runs.push(Run::new(minute(2), FencingToken::FIRST, RunOutcome::Missed));
+
+    let policy = Policy { missed: Missed::Once, repeat: Repeat::Unfinished };
+    let last = Claim { planned: minute(1), token: FencingToken::FIRST, finished: false };
+    let mut agenda = Agenda::new(Minutes, policy, FencingToken::new(2).expect("a token"), Some(last));
+    agenda.account_mut().read_history(&history, minute(2));
+
+    assert_eq!(agenda.step(minute(2)), Step::Claim { planned: minute(1), missed: 0 });
+    assert_eq!(agenda.claimed(minute(1), Claimed::Granted, true), Verdict::Run);
+    agenda.finished(minute(1));
+    assert_eq!(agenda.step(minute(2)), Step::Wait(minute(3)));
+}
+
+#[test]
 fn the_report_of_a_hang_covers_no_time_after_its_end() {
     let mut history = History::default();
     history.block(minute(2), minute(4));

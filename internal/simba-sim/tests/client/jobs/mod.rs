@@ -138,6 +138,7 @@ fn more_worlds_with_rare_races_lose_no_run() {
         (813_433_019_914, "a power cut hides the success of a restart"),
         (846_393_799_007, "a run waits behind a retry that a slow clock gives up late"),
         (912_000_000_101, "a node wins the lease back after its move, and fails before it records its plan"),
+        (1_013_552_252_406, "a run restarts after another expression has given up a later time"),
         (1_100_000_000_002, "a restart cannot record its success"),
         (1_100_000_000_005, "a success reaches the store after a later run has become overdue"),
         (
@@ -158,6 +159,7 @@ fn more_worlds_with_rare_races_lose_no_run() {
         (2_092_601_173_290, "a past time of a new expression is handed over, and the next one stands for it"),
         (2_346_140_253_311, "a term ends in a freeze, and passes on a time that has come since"),
         (3_013_552_250_776, "a clock is set back between two manual runs, and a repair follows"),
+        (3_013_552_250_940, "the store loses a plan, and the host of the leader before disables the job"),
     ] {
         assert_eq!(world::simulate(seed, false).violation, None, "seed {seed}: {race}");
     }
