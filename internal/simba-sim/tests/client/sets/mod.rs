@@ -66,6 +66,14 @@ fn more_worlds_of_replicas_that_disagree_repeat_and_lose_no_time() {
 }
 
 #[test]
+fn more_worlds_skip_a_time_while_the_only_replica_has_stepped_down() {
+    let seed = 584_045_945_067;
+    let sweep = crate::Sweep::run(seed..seed + 1, simulate);
+    sweep.assert_no_violation("sets");
+    sweep.assert_reached(checker::COOLDOWN);
+}
+
+#[test]
 fn thorough_fresh_sets_repeat_and_lose_no_time() {
     run_worlds("sets", crate::fresh_seeds(2_000), EVENTS, simulate).assert_few_skips(SKIPS);
 }
