@@ -19,4 +19,4 @@ jobs:
       - uses: EmbarkStudios/cargo-deny-action@v2
         with:
           command: check advisories
-          rust-version: "1.95"
+          rust-version: "1.100"

@@ -28,7 +28,7 @@ jobs:
     runs-on: ubuntu-latest
     timeout-minutes: 60
     container:
-      image: rust:1.95-bookworm
+      image: rust:1.100-bookworm
       options: --init --privileged
     steps:
       - uses: actions/checkout@v5
@@ -41,7 +41,7 @@ jobs:
     runs-on: ubuntu-latest
     # The static binaries run in namespaces of their own.
     container:
-      image: rust:1.95-bookworm
+      image: rust:1.100-bookworm
       options: --init --privileged
     steps:
       - uses: actions/checkout@v5
@@ -61,7 +61,7 @@ jobs:
     continue-on-error: true
     runs-on: ubuntu-24.04-arm
     container:
-      image: rust:1.95-bookworm
+      image: rust:1.100-bookworm
       options: --init
     steps:
       - uses: actions/checkout@v5
@@ -82,7 +82,7 @@ jobs:
     runs-on: ${{ matrix.system }}
     steps:
       - uses: actions/checkout@v5
-      - run: rustup default 1.95 && rustup target add "$(uname -m)-unknown-linux-musl"
+      - run: rustup default 1.100 && rustup target add "$(uname -m)-unknown-linux-musl"
       - run: cargo xtask dist --musl
         timeout-minutes: 90
       - uses: actions/upload-artifact@v4
@@ -96,7 +96,7 @@ jobs:
     steps:
       - uses: actions/checkout@v5
       - run: brew install bash coreutils gnu-sed gnu-tar
-      - run: rustup default 1.95
+      - run: rustup default 1.100
       - run: cargo xtask dist
         timeout-minutes: 90
       - uses: actions/upload-artifact@v4
@@ -116,7 +116,7 @@ jobs:
       - uses: actions/download-artifact@v5
         with:
           path: target/files
-      - run: rustup default 1.95
+      - run: rustup default 1.100
       - uses: docker/setup-buildx-action@v3
       - run: cargo xtask publish "$GITHUB_REF_NAME" target/files
         env:

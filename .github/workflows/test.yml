@@ -15,13 +15,13 @@ jobs:
     timeout-minutes: 120
     # The tests install Debian's servers as root, create namespaces, and need a first process that reaps orphans.
     container:
-      image: rust:1.95-bookworm
+      image: rust:1.100-bookworm
       options: --init --privileged
     steps:
       - uses: actions/checkout@v5
       - uses: actions/setup-node@v5
         with:
-          node-version: 20
+          node-version: 26
       - uses: mamba-org/setup-micromamba@v2
       - run: git config --system --add safe.directory "$PWD"
       - run: rustup component add clippy rustfmt
@@ -42,7 +42,7 @@ jobs:
     runs-on: ${{ matrix.system }}
     steps:
       - uses: actions/checkout@v5
-      - run: rustup default 1.95
+      - run: rustup default 1.100
       - uses: Swatinem/rust-cache@v2
       - run: cargo xtask test
         timeout-minutes: 60

@@ -32,13 +32,13 @@ jobs:
     timeout-minutes: 240
     # The tests install Debian's servers as root, create namespaces, and need a first process that reaps orphans.
     container:
-      image: rust:1.95-bookworm
+      image: rust:1.100-bookworm
       options: --init --privileged
     steps:
       - uses: actions/checkout@v5
       - uses: actions/setup-node@v5
         with:
-          node-version: 20
+          node-version: 26
       - uses: mamba-org/setup-micromamba@v2
       - run: git config --system --add safe.directory "$PWD"
       - run: rustup component add clippy rustfmt

@@ -1,4 +1,4 @@
-FROM rust:1.95-bookworm AS build
+FROM rust:1.100-bookworm AS build
 WORKDIR /simba
 COPY . .
 RUN cargo build --release --locked --package simba-cli --no-default-features --features sqlite,postgres

@@ -1,4 +1,4 @@
-// A distributed lock for Node.js 18 or later. A child `simba run` holds it until its input is closed.
+// A distributed lock for Node.js 26 or later. A child `simba run` holds it until its input is closed.
 // See docs/guides/other-languages.md.
 
 import { spawn, spawnSync } from "node:child_process";

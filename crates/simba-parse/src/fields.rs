@@ -122,11 +122,6 @@ impl Field {
             Some(_) | None => both.to_owned() + &parts.join(","),
         };
 
-        // The library fills a table of 5,000 years for each pattern, so it is spared the usual fields.
-        if read == "*" || is_number(&read) && read.parse::<u32>().is_ok() {
-            return Ok(read);
-        }
-
         // Letters beyond crontab(5) are judged by the library that searches the pattern.
         let alone: Vec<&str> =
             FIELDS.iter().map(|field| if field.name == self.name { read.as_str() } else { "*" }).collect();

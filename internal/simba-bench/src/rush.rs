@@ -62,7 +62,7 @@ async fn rush(locks: Vec<Lock>) -> String {
 }
 
 async fn take_turns(lock: Lock, served: Arc<Semaphore>) {
-    for turn in 0_u64.. {
+    for turn in 0..=u64::MAX {
         let held = Rival::acquire(&lock).await;
         served.add_permits(usize::from(turn == 0));
         tokio::time::sleep(HOLD).await;

@@ -13,8 +13,7 @@ use crate::{
     wait_until,
 };
 
-/// Version 3.37 needs Node.js 22.
-const PACKAGE: &str = "azurite@3.35.0";
+const PACKAGE: &str = "azurite@3.38.0";
 
 /// The dummy account and its key.
 const LOGIN: &str = "simba:canary5e11aa";
@@ -49,7 +48,7 @@ impl Azurite {
     /// If Node.js or npm is missing, or the server does not start.
     #[must_use]
     pub fn start() -> Self {
-        let node: String = find("node").expect("Azurite needs nodejs and npm").display().to_string();
+        let node: String = find("node").expect("Azurite needs Node.js 26").display().to_string();
         let installed = made_once(PACKAGE, |to: &Path| {
             let to: String = to.display().to_string();
             try_run(

@@ -8,8 +8,8 @@ use rcgen::{
     IsCa, Issuer, KeyPair, KeyUsagePurpose, NameConstraints, SigningKey, date_time_ymd,
 };
 use x509_cert::{
-    Certificate, Version,
-    der::{Decode, Encode, asn1::BitString},
+    Version,
+    der::{Any, Decode, Encode, Tagged, asn1::BitString},
 };
 
 /// The form of a server's certificate.
@@ -117,11 +117,14 @@ impl Subject {
         if version == Version::V3 {
             return made.pem();
         }
-        let mut old = Certificate::from_der(made.der()).expect("a certificate");
-        old.tbs_certificate.version = version;
-        old.tbs_certificate.extensions = None;
-        let signature = ca.key.sign(&old.tbs_certificate.to_der().expect("DER")).expect("a signature");
-        old.signature = BitString::from_bytes(&signature).expect("a signature");
+
+        // The libraries build only version 3. Version 1 lacks its tagged fields: version and extensions.
+        let mut old: Vec<Any> = Vec::from_der(made.der()).expect("the fields, an algorithm and a signature");
+        let fields: Vec<Any> = old[0].decode_as().expect("the fields");
+        let fields = fields.into_iter().filter(|field| !field.tag().is_context_specific());
+        old[0] = Any::encode_from(&Vec::from_iter(fields)).expect("DER");
+        let signature = ca.key.sign(&old[0].to_der().expect("DER")).expect("a signature");
+        old[2] = Any::encode_from(&BitString::from_bytes(&signature).expect("a signature")).expect("DER");
         let text = STANDARD.encode(old.to_der().expect("DER"));
         let lines: Vec<_> = text.as_bytes().chunks(64).map(String::from_utf8_lossy).collect();
         format!("-----BEGIN CERTIFICATE-----\n{}\n-----END CERTIFICATE-----\n", lines.join("\n"))

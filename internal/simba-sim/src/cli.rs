@@ -40,7 +40,6 @@ const HOUR: u128 = 3_600_000_000_000;
 const NIGHTLY: u128 = 10_000 * HOUR;
 
 /// Runs one command line, without the program's name.
-#[must_use]
 pub fn command(arguments: &[String]) -> ExitCode {
     let mut words = arguments.iter().map(String::as_str);
     let command = words.next().unwrap_or("run");

@@ -79,7 +79,7 @@ pub(crate) fn install(tier: Tier) -> Skips {
     }
 
     if matches!(tier, Tier::Thorough(_)) && crate::toolchain::is_missing("npm") {
-        let reason = "the tests on Azurite; run: sudo apt-get install nodejs npm";
+        let reason = "the tests on Azurite; install Node.js 26 with npm";
         skips.add(&["azurite"], reason.into());
     }
     if tier.covers("sqlite") && !rustix::process::geteuid().is_root() {

@@ -15,7 +15,7 @@ use crate::{
 const MACOS: &str = "aarch64-apple-darwin";
 const WINDOWS: &str = "x86_64-pc-windows-msvc";
 
-/// conda-forge has no standard library for macOS in our own version of Rust.
+/// For a machine without rustup's targets: the newest Rust for which conda-forge has them.
 const RUST: &str = "1.96.0";
 
 /// The library's features that need no server.
@@ -51,6 +51,7 @@ fn clippy(target: &str, args: &[&str]) -> Result<Command, String> {
         .args([
             "check",
             "--locked",
+            "--ignore-rust-version",
             "--quiet",
             "--keep-going",
             "--target-dir=target/cross",
@@ -112,13 +113,12 @@ fn with_readme(mut library: Command) -> Result<(), String> {
     };
     let mut rustc = with_toolchain("rustc", &[MACOS, WINDOWS])?;
     rustc.args([EXAMPLE, "--edition=2024", "--emit=metadata", "--out-dir=target/cross", "--target", WINDOWS]);
-    rustc.args([".", WINDOWS].map(|target| format!("-Ldependency=target/cross/{target}/debug/deps")));
     for message in
         serde_json::Deserializer::from_slice(&run(&mut library)?).into_iter::<serde_json::Value>().flatten()
     {
-        if let (Some(name @ ("simba" | "tokio")), Some(file)) =
-            (message["target"]["name"].as_str(), message["filenames"][0].as_str())
-        {
+        let Some(file) = message["filenames"][0].as_str() else { continue };
+        rustc.arg(format!("-Ldependency={}", Path::new(file).with_file_name("").display()));
+        if let Some(name @ ("simba" | "tokio")) = message["target"]["name"].as_str() {
             rustc.arg(format!("--extern={name}={file}"));
         }
     }

@@ -94,7 +94,7 @@ pub fn identities(alive: &[Sighted<'_>]) -> BTreeMap<SessionId, Identity> {
         let label = key_hash(label.as_bytes());
         for bearer in bearers.iter().rev() {
             let session = bearer.session;
-            let own = Identity { label, process: Some(session).filter(|_| !alone) };
+            let own = Identity { label, process: (!alone).then_some(session) };
             let inherited = successors.get(&session).and_then(|successor| ids.get(successor)).copied();
             ids.insert(session, inherited.unwrap_or(own));
         }

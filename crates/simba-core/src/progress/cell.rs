@@ -39,6 +39,6 @@ impl ProgressCell {
     pub(crate) fn expire(&self, now: Instant, timeout: Duration) -> Result<(), Instant> {
         let due = |last| Instant::from_nanos(last).saturating_add(timeout);
         let stall = |last| (due(last) <= now).then_some(last | STALLED);
-        self.0.fetch_update(Ordering::AcqRel, Ordering::Acquire, stall).map(drop).map_err(due)
+        self.0.try_update(Ordering::AcqRel, Ordering::Acquire, stall).map(drop).map_err(due)
     }
 }

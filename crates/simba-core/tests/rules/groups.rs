@@ -180,7 +180,7 @@ fn a_member_that_is_known_by_another_name_has_not_gone() {
     let alone = known(&[1]);
     let both = known(&[1, 2]);
     let members: BTreeSet<_> = both.values().copied().collect();
-    let given_up: Vec<_> = (0..8).map(|index| Some(both[&one]).filter(|_| index < 4)).collect();
+    let given_up: Vec<_> = (0..8).map(|index| (index < 4).then_some(both[&one])).collect();
     for me in [one, two] {
         let mut roster = Roster::new(Duration::from_secs(600), HANDOVER_TIMEOUT);
         // The second one took itself for the first: until its first renewal nothing tells them apart.

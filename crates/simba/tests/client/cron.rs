@@ -208,6 +208,13 @@ fn days_are_chosen_as_cron_chooses_them() {
     assert_eq!(days("0 0 * * MON#2"), [8]);
     assert_eq!(days("0 0 1-7 * +MON"), [1]);
 
+    // January 2026 ends on a Saturday.
+    let ends = runs("0 0 L,LW * *", "UTC", "2026-01-01T00:00:00Z", "2026-02-01T00:00:00Z");
+    assert_eq!(ends, ["30 00:00+00:00", "31 00:00+00:00"]);
+    for mistyped in ["0 0 15W5 * *", "0 0 LW5 * *", "0 0 * * 5#2L", "0 0 1 * L"] {
+        assert!(When::cron(mistyped, "UTC").is_err(), "{mistyped}");
+    }
+
     for (name, same) in [
         ("@midnight", "0 0 * * *"),
         ("@Daily", "0 0 * * *"),

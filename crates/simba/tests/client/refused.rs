@@ -16,27 +16,39 @@ fn has_macros(library: &Path) -> bool {
     fs::read(library).is_ok_and(|bytes| String::from_utf8_lossy(&bytes).contains("simba_macros"))
 }
 
-/// The newest library of this name beside the test program that has the macros.
-fn library(directory: &Path, name: &str) -> PathBuf {
-    let entries = fs::read_dir(directory).expect("the directory of the test program").flatten();
-    let libraries = entries.filter(|entry| {
-        let file = entry.file_name().into_string().unwrap_or_default();
-        file.strip_prefix(name).is_some_and(|rest| rest.starts_with('-')) && file.ends_with(".rlib")
-    });
-    let mut libraries: Vec<PathBuf> = libraries.map(|entry| entry.path()).collect();
+fn entries(directory: PathBuf) -> impl Iterator<Item = PathBuf> {
+    fs::read_dir(directory).into_iter().flatten().flatten().map(|entry| entry.path())
+}
+
+/// Cargo writes each build of a package, also this test, to `build/PACKAGE/HASH/out`.
+fn outputs() -> Vec<PathBuf> {
+    let test = env::current_exe().expect("the test program");
+    let build = test.ancestors().nth(4).expect("cargo's directory");
+    entries(build.to_owned()).flat_map(entries).map(|unit| unit.join("out")).collect()
+}
+
+/// The newest build of the library that has the macros.
+fn library() -> PathBuf {
+    let is_library = |path: &PathBuf| {
+        let file = path.file_name().unwrap_or_default().to_string_lossy();
+        file.starts_with("libsimba-") && file.ends_with(".rlib")
+    };
+    let mut libraries: Vec<PathBuf> = outputs().into_iter().flat_map(entries).filter(is_library).collect();
     libraries.sort_by_key(|path| path.metadata().and_then(|found| found.modified()).ok());
     libraries.into_iter().rfind(|path| has_macros(path)).expect("cargo has built the library")
 }
 
 /// What the compiler says of a program, without the count at the end.
 fn compile(program: &Path) -> String {
-    let test = env::current_exe().expect("the test program");
-    let directory = test.parent().expect("its directory");
+    // Too many for a command line on Windows.
+    let search = Path::new(env!("CARGO_TARGET_TMPDIR")).join(format!("refused-{}", std::process::id()));
+    let lines = outputs().into_iter().map(|directory| format!("-Ldependency={}\n", directory.display()));
+    fs::write(&search, String::from_iter(lines)).expect("the search path is written");
+
     let output = Command::new(env::var_os("RUSTC").unwrap_or_else(|| "rustc".into()))
-        .args(["--edition=2024", "--crate-type=bin", "--emit=metadata", "--diagnostic-width=140", "-L"])
-        .arg(format!("dependency={}", directory.display()))
-        .arg("--extern")
-        .arg(format!("simba={}", library(directory, "libsimba").display()))
+        .args(["--edition=2024", "--crate-type=bin", "--emit=metadata", "--diagnostic-width=140"])
+        .arg(format!("@{}", search.display()))
+        .arg(format!("--extern=simba={}", library().display()))
         .arg("--out-dir")
         .arg(env!("CARGO_TARGET_TMPDIR"))
         // The messages quote this path, and must be the same on Windows.

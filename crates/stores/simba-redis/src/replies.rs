@@ -42,12 +42,13 @@ pub(crate) fn keep_alive(reply: Option<Vec<String>>) -> Parsed<KeepAlive> {
     let owned = match rest {
         [] => Owned::Unchanged,
         [known, leases @ ..] => {
-            let pairs = leases.chunks_exact(2);
-            if !pairs.remainder().is_empty() {
-                return Err("a lease has no token");
+            let (pairs, []) = leases.as_chunks() else { return Err("a lease has no token") };
+            let grant =
+                |[lease, granted]: &[String; 2]| Ok(Grant { name: name(lease)?, token: token(granted)? });
+            Owned::Listed {
+                version: version(known)?,
+                leases: pairs.iter().map(grant).collect::<Parsed<_>>()?,
             }
-            let grant = |pair: &[String]| Ok(Grant { name: name(&pair[0])?, token: token(&pair[1])? });
-            Owned::Listed { version: version(known)?, leases: pairs.map(grant).collect::<Parsed<_>>()? }
         }
     };
     Ok(KeepAlive::Alive { remaining: micros(lease)?, owned })

@@ -46,7 +46,7 @@ impl Call<'_> {
             let paths =
                 part.iter().flat_map(|name| [self.shared.layout.lease(name), self.shared.layout.held(name)]);
             let found = self.stats(paths.collect()).await?;
-            all.extend(found.chunks_exact(2).map(|pair| [pair[0], pair[1]]));
+            all.extend_from_slice(found.as_chunks::<2>().0);
         }
         Ok(all)
     }
@@ -74,7 +74,7 @@ impl Call<'_> {
         let reads: Vec<_> = ids.iter().flat_map(both).collect();
         let found = self.connection.read(&reads, Effect::None, self.deadline).await?;
         let mut owners = BTreeMap::new();
-        for (id, nodes) in ids.into_iter().zip(found.chunks_exact(2)) {
+        for (id, nodes) in ids.into_iter().zip(found.as_chunks::<2>().0) {
             let [session @ Found { stat: Some(_), .. }, Found { stat: Some(beat), .. }] = nodes else {
                 continue;
             };

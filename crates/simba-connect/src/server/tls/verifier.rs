@@ -110,15 +110,16 @@ impl ServerCertVerifier for Verifier {
 
 /// rustls checks these only together with the chain.
 fn verify_dates_and_purpose(der: &CertificateDer<'_>, now: UnixTime) -> Result<(), CertificateError> {
-    let fields = Certificate::from_der(der).map_err(|_| CertificateError::BadEncoding)?.tbs_certificate;
+    let certificate = Certificate::from_der(der).map_err(|_| CertificateError::BadEncoding)?;
+    let (fields, validity) = (certificate.tbs_certificate(), certificate.tbs_certificate().validity());
 
     let [from, until] =
-        [fields.validity.not_before, fields.validity.not_after].map(|time| time.to_unix_duration().as_secs());
+        [validity.not_before, validity.not_after].map(|time| time.to_unix_duration().as_secs());
     if !(from..=until).contains(&now.as_secs()) {
         return Err(CertificateError::Expired);
     }
 
-    let mut usages = fields.filter::<ExtendedKeyUsage>();
+    let mut usages = fields.filter_extensions::<ExtendedKeyUsage>();
     let is_for_servers =
         usages.all(|usage| usage.is_ok_and(|(_, usage)| usage.0.contains(&ID_KP_SERVER_AUTH)));
     if is_for_servers { Ok(()) } else { Err(CertificateError::InvalidPurpose) }
@@ -127,8 +128,8 @@ fn verify_dates_and_purpose(der: &CertificateDer<'_>, now: UnixTime) -> Result<(
 /// The key in a certificate of any version.
 pub(super) fn public_key(der: &CertificateDer<'_>) -> Result<SubjectPublicKeyInfoDer<'static>, Error> {
     ParsedCertificate::try_from(der).map(|parsed| parsed.subject_public_key_info()).or_else(|refusal| {
-        let key =
-            Certificate::from_der(der).and_then(|old| old.tbs_certificate.subject_public_key_info.to_der());
+        let key = Certificate::from_der(der)
+            .and_then(|old| old.tbs_certificate().subject_public_key_info().to_der());
         key.map(Into::into).map_err(|_| refusal)
     })
 }

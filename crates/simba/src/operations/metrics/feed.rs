@@ -49,10 +49,10 @@ impl Feed {
             if let Err(panic) = caught_sync(|| self.hand_over()) {
                 // Users' filters name this target.
                 tracing::error!(
-                target: "simba::metrics::feed",
-                                    "the metrics recorder panicked and will receive no more metrics: {}",
-                                    panic_text(&panic)
-                                );
+                    target: "simba::metrics::feed",
+                    "the metrics recorder panicked and will receive no more metrics: {}",
+                    panic_text(&panic)
+                );
                 return;
             }
 

@@ -226,7 +226,7 @@ fn a_process_whose_log_was_taken_away_goes_on_with_the_new_one() {
 
 fn write_until_killed(directory: &Path) {
     let store = store(directory);
-    for round in 0_u64.. {
+    for round in 0..=u64::MAX {
         let node = Node::open(store.clone(), Duration::from_millis(300)).unwrap();
         for lease in ["a", "b", "c"] {
             let token = node.take(lease);
@@ -301,8 +301,9 @@ fn grow_until_refused(directory: &Path) {
         match node.acquire(&[&lease]) {
             Ok(_) => say(&lease),
             Err(failure) => {
-                assert!(
-                    matches!(failure.kind, FailureKind::Busy | FailureKind::Unreachable),
+                std::assert_matches!(
+                    failure.kind,
+                    FailureKind::Busy | FailureKind::Unreachable,
                     "{:?}: {failure}",
                     failure.kind
                 );
