@@ -114,11 +114,11 @@ macro_rules! on {
                 let table = $fence::FencedTable::new("ledger", "id");
                 ledger.call(async |db| {
                     let absent = table.write(db, &"other", token(1), &[]).await;
-                    assert!(matches!(absent, Err(FenceError::NoRow { .. })), "{absent:?}");
+                    std::assert_matches!(absent, Err(FenceError::NoRow { .. }));
                     let reserved = table.write(db, &"main", token(1), &[("fencing_token", &7)]).await;
-                    assert!(matches!(reserved, Err(FenceError::Reserved { .. })), "{reserved:?}");
+                    std::assert_matches!(reserved, Err(FenceError::Reserved { .. }));
                     let rounded = table.clone().token_column("rough").write(db, &"main", token(1), &[]).await;
-                    assert!(matches!(rounded, Err(FenceError::TokenColumn { .. })), "{rounded:?}");
+                    std::assert_matches!(rounded, Err(FenceError::TokenColumn { .. }));
                     table.ensure(db, &"other").await.expect("a row");
                     table.ensure(db, &"other").await.expect("the same row");
 

@@ -43,7 +43,7 @@ fn hear(client: &mut TcpStream, text: &[u8]) {
 fn is_silent(client: &mut TcpStream) {
     client.set_read_timeout(Some(SHORT)).unwrap();
     let error = client.read(&mut [0; 64]).unwrap_err();
-    assert!(matches!(error.kind(), ErrorKind::WouldBlock | ErrorKind::TimedOut), "{error}");
+    std::assert_matches!(error.kind(), ErrorKind::WouldBlock | ErrorKind::TimedOut, "{error}");
     client.set_read_timeout(Some(LONG)).unwrap();
 }
 
@@ -297,8 +297,8 @@ fn dropping_it_ends_everything() {
     let mut mute = connect(&proxy);
     let addr = proxy.addr();
     drop(proxy);
-    assert!(matches!(client.read(&mut [0]), Ok(0)));
-    assert!(matches!(mute.read(&mut [0]), Ok(0) | Err(_)));
+    std::assert_matches!(client.read(&mut [0]), Ok(0));
+    std::assert_matches!(mute.read(&mut [0]), Ok(0) | Err(_));
     assert_eq!(TcpStream::connect(addr).unwrap_err().kind(), ErrorKind::ConnectionRefused);
     drop(server);
 }

@@ -86,7 +86,7 @@ mod tests {
         let ended = next_work(&mut signals, &election, &mut queue);
         // The lease lasts longer.
         let ended = tokio::time::timeout(client.timing().lease() / 2, ended).await?;
-        assert!(matches!(ended, Ok(ControlFlow::Break(_))));
+        std::assert_matches!(ended, Ok(ControlFlow::Break(_)));
         client.close().await;
         Ok(())
     }

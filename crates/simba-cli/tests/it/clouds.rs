@@ -152,7 +152,7 @@ fn a_new_pod_waits_for_its_containers_credentials(cloud: &Cloud) {
     leader.until_it_says("found no credentials");
     agent.heal();
     cloud.still_leads(&leader);
-    assert!(matches!(&role.requests()[..], [only] if only.contains("authorization: canary")));
+    std::assert_matches!(&role.requests()[..], [only] if only.contains("authorization: canary"));
 }
 
 fn a_profile_is_read_again_after_a_refusal(cloud: &Cloud) {

@@ -149,7 +149,7 @@ fn a_run_that_is_refused_says_that_nothing_has_run() {
         assert_eq!(run(&[]).code, Some(0));
 
         let refused = run(wrong);
-        assert!(matches!(refused.code, Some(64 | 78)), "{refused:?}");
+        std::assert_matches!(refused.code, Some(64 | 78), "{refused:?}");
         let result = fs::read_to_string(sandbox.path("result")).expect("a result");
         assert!(result.contains("\"not_run\""), "{wrong:?}: {result}");
     }

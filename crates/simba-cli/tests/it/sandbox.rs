@@ -379,7 +379,7 @@ fn text(file: &File) -> String {
 pub(crate) fn send(pid: u32, signal: Signal) {
     let pid = Pid::from_raw(i32::try_from(pid).expect("a pid")).expect("a pid");
     let sent = kill_process(pid, signal);
-    assert!(matches!(sent, Ok(()) | Err(rustix::io::Errno::SRCH)), "it may have ended already: {sent:?}");
+    std::assert_matches!(sent, Ok(()) | Err(rustix::io::Errno::SRCH), "it may have ended already: {sent:?}");
 }
 
 /// Looks until there is an answer; fails after a generous time.

@@ -73,7 +73,7 @@ fn other_calls_go_out_at_once() {
     let (mut batches, _) = one_under_way(&mut rig, &["a", "b"]);
     rig.advance(5_000);
     let (id, request, patience) = rig.calls.pop().expect("a renewal");
-    assert!(matches!(request, Request::KeepAlive { .. }));
+    std::assert_matches!(request, Request::KeepAlive { .. });
     let renewal = Call { id, request, patience };
     batches.add(at(5), renewal.clone());
     assert_eq!(batches.next_call(at(5)), Some(renewal));

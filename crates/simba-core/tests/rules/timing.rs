@@ -78,7 +78,7 @@ fn values_out_of_range_are_refused_with_a_reason() {
         (Timing::builder().spread(huge), "spread"),
     ] {
         let error = builder.build().expect_err(what);
-        assert!(matches!(&error, TimingError::OutOfRange { what: named, .. } if *named == what), "{error}");
+        std::assert_matches!(&error, TimingError::OutOfRange { what: named, .. } if *named == what);
         assert!(error.to_string().contains("365 days"), "{error}");
     }
     let eaten =

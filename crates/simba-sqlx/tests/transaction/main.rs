@@ -175,7 +175,7 @@ mod on_postgres {
             Ok(())
         });
 
-        assert!(matches!(outcome.await, Err(TransactionError::Database(_))));
+        std::assert_matches!(outcome.await, Err(TransactionError::Database(_)));
         assert_eq!(bank.deposit().await.unwrap(), 1);
     }
 
@@ -189,7 +189,7 @@ mod on_postgres {
                 tx.execute(end).await
             });
 
-            assert!(matches!(outcome.await, Err(TransactionError::Unknown(_))), "{end}");
+            std::assert_matches!(outcome.await, Err(TransactionError::Unknown(_)), "{end}");
         }
         assert_eq!(bank.deposit().await.unwrap(), 1);
     }
@@ -226,7 +226,7 @@ mod on_postgres {
             tx.execute("insert into payment values (1), (1)").await
         });
 
-        assert!(matches!(outcome.await, Err(TransactionError::Database(_))));
+        std::assert_matches!(outcome.await, Err(TransactionError::Database(_)));
         assert_eq!(bank.deposit().await.unwrap(), 1);
     }
 
@@ -266,7 +266,7 @@ mod on_mariadb {
             Ok(())
         });
 
-        assert!(matches!(outcome.await, Err(TransactionError::Unknown(_))));
+        std::assert_matches!(outcome.await, Err(TransactionError::Unknown(_)));
         rival.rollback().await.unwrap();
         assert_eq!(bank.deposit().await.unwrap(), 1);
     }
@@ -290,7 +290,7 @@ mod on_sqlite {
             Ok(())
         });
 
-        assert!(matches!(outcome.await, Err(TransactionError::Unknown(_))));
+        std::assert_matches!(outcome.await, Err(TransactionError::Unknown(_)));
         assert_eq!(bank.deposit().await.unwrap(), 1);
     }
 
@@ -304,7 +304,7 @@ mod on_sqlite {
 
         let outcome = Bank { pool, ..bank.clone() }.deposit().await;
 
-        assert!(matches!(outcome, Err(TransactionError::Database(_))), "{outcome:?}");
+        std::assert_matches!(outcome, Err(TransactionError::Database(_)));
         reader.rollback().await.unwrap();
         assert_eq!(bank.deposit().await.unwrap(), 1);
     }

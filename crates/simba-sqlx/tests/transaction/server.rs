@@ -76,7 +76,7 @@ macro_rules! on_server {
 
             let outcome = bank.deposit_without_reply(Reply::Reset, async || ()).await;
 
-            assert!(matches!(outcome, Err(TransactionError::Unknown(_))), "{outcome:?}");
+            std::assert_matches!(outcome, Err(TransactionError::Unknown(_)));
             assert_eq!(bank.deposit().await.unwrap(), 2);
         }
 
@@ -100,7 +100,7 @@ macro_rules! on_server {
             let broken =
                 node.run(async |tx, _| deposit(tx).await.inspect(|_| proxy.lose_reply(Reply::Reset))).await;
 
-            assert!(matches!(broken, Err(TransactionError::Database(_))), "{broken:?}");
+            std::assert_matches!(broken, Err(TransactionError::Database(_)));
             assert_eq!(bank.deposit().await.unwrap(), 1);
         }
 
@@ -136,7 +136,7 @@ macro_rules! on_server {
 
             assert_eq!(run(fence(), &bank.pool).await.unwrap(), 1);
             let elsewhere = run(LeaseFence::new(), &bank.pool).await;
-            assert!(matches!(elsewhere, Err(TransactionError::LeaseOver(_))), "{elsewhere:?}");
+            std::assert_matches!(elsewhere, Err(TransactionError::LeaseOver(_)));
 
             // The call waits for the only connection, while one of its locks is taken away.
             let (node, _proxy) = bank.behind_proxy().await;

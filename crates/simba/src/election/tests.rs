@@ -123,13 +123,13 @@ async fn an_election_leads_before_its_term_is_delivered() {
     let mut watched = contender.subscribe();
 
     let running = tokio::spawn(driver.run());
-    assert!(matches!(watched.recv().await, Some(TermEvent::Elected(_))));
+    std::assert_matches!(watched.recv().await, Some(TermEvent::Elected(_)));
     let (leads, mut stream) = asks.1.lock().unwrap().pop().unwrap();
     assert!(leads);
-    assert!(matches!(stream.recv().await, Some(TermEvent::Elected(_))));
+    std::assert_matches!(stream.recv().await, Some(TermEvent::Elected(_)));
 
     contender.stop();
-    assert!(matches!(stream.recv().await, Some(TermEvent::Revoked { .. })), "told of the beginning once");
+    std::assert_matches!(stream.recv().await, Some(TermEvent::Revoked { .. }), "told of the beginning once");
     drop(queue);
     shared.close();
     running.await.unwrap();
@@ -198,7 +198,7 @@ async fn a_step_down_and_a_stop_do_not_wait_for_a_caller_that_reads_no_messages(
     let wait = simba_core::Wait::Standby;
     let contender =
         Reporter::start(&shared, name, Some(mailbox), Reader::Caller, HandoverWait::Nothing, wait).unwrap();
-    assert!(matches!(contender.subscribe().recv().await, Some(TermEvent::Elected(_))));
+    std::assert_matches!(contender.subscribe().recv().await, Some(TermEvent::Elected(_)));
 
     let hour = Duration::from_secs(3_600);
     tokio::time::timeout(hour, contender.step_down(hour)).await.expect("the step-down");

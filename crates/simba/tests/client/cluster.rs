@@ -15,7 +15,7 @@ async fn in_a_paused_cluster_timers_timeouts_and_leases_share_one_time() {
 
     let begun = Instant::now();
     let error = b.lock("x").unwrap().acquire().wait(secs(600)).await.unwrap_err();
-    assert!(matches!(error, simba::LockError::TimedOut { waited, .. } if waited == secs(600)), "{error}");
+    std::assert_matches!(error, simba::LockError::TimedOut { waited, .. } if waited == secs(600));
     assert_eq!(begun.elapsed(), secs(600));
     assert!(held.is_valid());
 

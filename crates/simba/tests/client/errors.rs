@@ -14,7 +14,7 @@ async fn the_errors_of_leads_and_locks_have_causes() {
     let (result, took) = lab.timed("timed out", wait).await;
     assert_eq!(took, millis(300));
     let timed_out = result.unwrap_err();
-    assert!(matches!(&timed_out, LockError::TimedOut { failure: Some(_), .. }), "{timed_out:?}");
+    std::assert_matches!(&timed_out, LockError::TimedOut { failure: Some(_), .. });
     assert!(timed_out.source().unwrap().is::<Failure>());
 
     let lead = simba.election("job").unwrap();

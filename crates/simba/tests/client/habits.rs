@@ -62,7 +62,7 @@ async fn work_with_several_locks_fails_if_any_is_lost() {
         });
 
         let error = lab.run("the loss", work).await.unwrap_err();
-        assert!(matches!(&error, LockError::Lost { name, .. } if name.as_str() == ["from", "to"][lost]));
+        std::assert_matches!(&error, LockError::Lost { name, .. } if name.as_str() == ["from", "to"][lost]);
         assert!(!lab.is_held("from") && !lab.is_held("to"));
     }
 }
@@ -85,7 +85,7 @@ async fn work_with_several_locks_takes_no_step_after_a_process_pause() {
     };
     let (result, ()) = tokio::join!(work, pause);
 
-    assert!(matches!(result, Err(LockError::Lost { reason: RevokeReason::DeadlinePassed, .. })));
+    std::assert_matches!(result, Err(LockError::Lost { reason: RevokeReason::DeadlinePassed, .. }));
     assert!(!has_stepped.get());
 }
 

@@ -203,8 +203,9 @@ async fn an_unreadable_object_blocks_only_its_own_name() {
     let Acquired::Judged { outcomes, .. } = store.try_acquire(session, &names, secs(5)).await.unwrap() else {
         panic!("expired")
     };
-    assert!(
-        matches!(outcomes[..], [Outcome::Held(_), Outcome::Held(_), Outcome::Won { .. }]),
+    std::assert_matches!(
+        outcomes[..],
+        [Outcome::Held(_), Outcome::Held(_), Outcome::Won { .. }],
         "{outcomes:?}"
     );
     assert!(

@@ -104,7 +104,7 @@ async fn a_leader_reports_once_what_it_can_still_read() {
 #[tokio::test(start_paused = true)]
 async fn a_history_without_a_readable_entry_is_reported_and_a_sound_one_is_not() {
     let reports = reports_after(|_| "secret\u{1b}".to_owned()).await;
-    assert!(matches!(&reports[..], [report] if report.ends_with("still readable: none")), "{reports:?}");
+    std::assert_matches!(&reports[..], [report] if report.ends_with("still readable: none"), "{reports:?}");
 
     assert_eq!(reports_after(str::to_owned).await, [""; 0]);
 }

@@ -96,6 +96,6 @@ fn a_failure_does_not_wait_behind_the_checks_of_other_jobs() {
 
         site.time.sleep_until(DUE).await;
         let pages = pages.lock().unwrap();
-        assert!(matches!(pages[..], [(..24_000, AlertKind::Failing)]), "{pages:?}");
+        std::assert_matches!(pages[..], [(..24_000, AlertKind::Failing)], "{pages:?}");
     });
 }

@@ -324,10 +324,7 @@ fn the_count_behind_an_acquire_shows_a_resize() {
         node(site).await.semaphore("pool", 2).unwrap().resize().await.unwrap();
 
         let refused = pool.acquire().await;
-        assert!(
-            matches!(refused, Err(LockError::Simba(Error::SlotsDiffer { recorded: 2, .. }))),
-            "{refused:?}"
-        );
+        std::assert_matches!(refused, Err(LockError::Simba(Error::SlotsDiffer { recorded: 2, .. })));
     });
 }
 

@@ -214,7 +214,7 @@ fn every_simba_command_runs_or_is_parsed() {
                     }
                     // "No" and "busy" are answers too.
                     let ran = sandbox.run(&own);
-                    assert!(matches!(ran.code, Some(0 | 1 | 75)), "{block}: {written:?}: {ran:?}");
+                    std::assert_matches!(ran.code, Some(0 | 1 | 75), "{block}: {written:?}: {ran:?}");
                 }
             }
         }

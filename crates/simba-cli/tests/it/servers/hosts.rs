@@ -40,7 +40,7 @@ fn about(report: &Value, port: u16) -> Vec<String> {
 fn assert_warns(url: &str, port: u16, why: &str) {
     let found = findings(url, port);
     let is_warning = |line: &String| line.starts_with("warn cannot use the host HOST") && line.contains(why);
-    assert!(matches!(&found[..], [line] if is_warning(line)), "{found:?}");
+    std::assert_matches!(&found[..], [line] if is_warning(line), "{found:?}");
 }
 
 #[test]
@@ -374,10 +374,8 @@ fn no_sentinel_is_blamed_for_the_password() {
 
     for port in servers.ports() {
         let found = findings(&url, port);
-        assert!(
-            matches!(&found[..], [line] if line.starts_with("note cannot check the host HOST")),
-            "{found:?}"
-        );
+        std::assert_matches!(&found[..], [line] if line.starts_with("note cannot check the host HOST"),
+            "{found:?}");
     }
 }
 
@@ -394,7 +392,7 @@ fn each_host_is_reported_without_a_quorum(url: &str, servers: &[impl Server], su
 
     for (server, why) in servers[1..].iter().zip(["refused", "no answer in time"]) {
         let found = about(&report, server.port());
-        assert!(matches!(&found[..], [line] if line.starts_with("warn") && line.contains(why)), "{report}");
+        std::assert_matches!(&found[..], [line] if line.starts_with("warn") && line.contains(why), "{report}");
     }
 }
 

@@ -118,7 +118,7 @@ fn wait_returns_when_the_lease_is_in_the_wanted_state() {
     let endless = sandbox.spawn(&["wait", "job", "--held"]);
     endless.signal(Signal::TERM);
     // If it comes before anybody listens, the system itself ends the command; a shell says 143 for both.
-    assert!(matches!(endless.wait().code, None | Some(143)));
+    std::assert_matches!(endless.wait().code, None | Some(143));
 }
 
 /// What happens is printed a line each, and the end of the reader is no error.

@@ -439,7 +439,7 @@ mod tests {
         second.release().await.unwrap();
         assert!(lock("third").try_acquire().await.unwrap().is_none());
         let refused = lock("third").acquire().wait(Duration::from_millis(20)).await.unwrap_err();
-        assert!(matches!(refused, LockError::TimedOut { in_the_way: InTheWay::Drain(_), .. }), "{refused:?}");
+        std::assert_matches!(refused, LockError::TimedOut { in_the_way: InTheWay::Drain(_), .. });
 
         let waiting = lock("third").acquire().wait(limit);
         let (held, _) = tokio::join!(waiting, async {

@@ -209,7 +209,7 @@ mod tests {
         assert_eq!(serde_json::to_string(&read).unwrap(), old);
         let old = r#"{"ask":"drain","for_ms":1}"#;
         let read: Request = serde_json::from_str(old).unwrap();
-        assert!(matches!(&read, Request::Drain { wait, .. } if wait.limit().is_none()));
+        std::assert_matches!(&read, Request::Drain { wait, .. } if wait.limit().is_none());
         assert_eq!(serde_json::to_string(&read).unwrap(), old);
         assert_eq!(serde_json::to_string(&Request::Resume).unwrap(), r#"{"ask":"resume"}"#);
         let reply = Reply::HandedOver { name: "job".into(), token: None };

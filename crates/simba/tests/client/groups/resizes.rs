@@ -193,5 +193,5 @@ async fn a_store_that_cannot_raise_tokens_resizes_with_a_warning() {
 
     let log = log.0.lock().unwrap();
     let warnings: Vec<_> = log.iter().filter(|line| line.contains("cannot raise tokens")).collect();
-    assert!(matches!(warnings[..], [line] if line.starts_with("WARN") && line.contains("1000")), "{log:#?}");
+    std::assert_matches!(warnings[..], [line] if line.starts_with("WARN") && line.contains("1000"), "{log:#?}");
 }

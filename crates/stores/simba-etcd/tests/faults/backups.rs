@@ -26,7 +26,7 @@ fn a_restored_backup_is_seen_by_the_next_keep_alive() {
     wait(node.store.try_acquire(node.session, &names, PLENTY)).unwrap();
     let known = Some(Version(21));
     let kept = wait(node.store.keep_alive(node.session, known, PLENTY)).unwrap();
-    assert!(matches!(kept, KeepAlive::Alive { owned: Owned::Unchanged, .. }), "{kept:?}");
+    std::assert_matches!(kept, KeepAlive::Alive { owned: Owned::Unchanged, .. });
 
     server.start_from_backup();
     let kept = again("a keep-alive", |limit| wait(node.store.keep_alive(node.session, known, limit)));
@@ -58,7 +58,7 @@ fn a_restored_backup_whose_revisions_were_raised_is_seen_too() {
     node.release("a", token, PLENTY).unwrap();
     let known = Some(Version(2));
     let kept = wait(node.store.keep_alive(node.session, known, PLENTY)).unwrap();
-    assert!(matches!(kept, KeepAlive::Alive { owned: Owned::Unchanged, .. }), "{kept:?}");
+    std::assert_matches!(kept, KeepAlive::Alive { owned: Owned::Unchanged, .. });
     server.start_from_backup();
     raise_revisions(&server);
     let kept = again("a keep-alive", |limit| wait(node.store.keep_alive(node.session, known, limit)));
@@ -81,14 +81,11 @@ fn the_same_version_after_a_restored_backup_is_no_proof() {
         |known| again("a keep-alive", |limit| wait(node.store.keep_alive(node.session, known, limit)));
     force("a", tokens[0]);
     let heard = renew(Some(Version(2)));
-    assert!(
-        matches!(heard, KeepAlive::Alive { owned: Owned::Listed { version: Version(3), .. }, .. }),
-        "{heard:?}"
-    );
+    std::assert_matches!(heard, KeepAlive::Alive { owned: Owned::Listed { version: Version(3), .. }, .. });
 
     server.start_from_backup();
     raise_revisions(&server);
     force("b", tokens[1]);
     let KeepAlive::Alive { owned, .. } = renew(Some(Version(3))) else { panic!("the session lives") };
-    assert!(matches!(&owned, Owned::Listed { leases, .. } if leases.len() == 1), "{owned:?}");
+    std::assert_matches!(&owned, Owned::Listed { leases, .. } if leases.len() == 1);
 }

@@ -100,7 +100,7 @@ fn a_renewal_renews_all_leases_of_a_session() {
     // Only a renewal raises the remaining time.
     wait_until("all are renewed", || {
         let kept = node.keep_alive(PLENTY).unwrap();
-        assert!(matches!(kept, KeepAlive::Alive { .. }), "{kept:?}");
+        std::assert_matches!(kept, KeepAlive::Alive { .. });
         before.retain(|id, left| remaining(id) <= *left);
         before.is_empty()
     });

@@ -126,8 +126,9 @@ fn without_a_majority_nothing_is_answered_and_with_it_all_goes_on() {
 
     for _ in 0..4 {
         let failure = fails(SHORT, |limit| node.keep_alive(limit));
-        assert!(
-            matches!(failure.kind, FailureKind::TimedOut | FailureKind::Unreachable | FailureKind::Busy),
+        std::assert_matches!(
+            failure.kind,
+            FailureKind::TimedOut | FailureKind::Unreachable | FailureKind::Busy,
             "{failure:?}"
         );
     }

@@ -59,7 +59,7 @@ fn a_forced_release_is_reported_to_a_session_whose_counters_were_deleted() {
     assert_eq!(listed(&node, 1), Some((0, vec![("a".to_owned(), token)])));
     let term = FencingToken::new(token).unwrap();
     let forced = wait(node.store.force_release(&name("a"), term, PLENTY));
-    assert!(matches!(forced, Ok(Forced::Freed { .. })), "{forced:?}");
+    std::assert_matches!(forced, Ok(Forced::Freed { .. }));
     assert_eq!(listed(&node, 1), Some((1, Vec::new())), "the version is the known one by chance");
 }
 

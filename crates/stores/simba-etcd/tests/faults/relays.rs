@@ -60,7 +60,7 @@ fn a_proxy_before_a_cluster_renews_sessions_and_reports_releases() {
     let token = won(&node, "a");
     for _ in 0..5 {
         let kept = again("a keep-alive", |limit| node.keep_alive(limit));
-        assert!(matches!(kept, KeepAlive::Alive { .. }), "{kept:?}");
+        std::assert_matches!(kept, KeepAlive::Alive { .. });
     }
     node.release("a", token, PLENTY).unwrap();
     watcher.waits_for(&Hint::Freed(name("a")), "by way of the proxy");

@@ -202,7 +202,7 @@ async fn only_renewals_are_sent_before_a_retry_after_has_passed() {
 
     let retry_at = Instant::now() + seconds(8);
     world.faults.lock().unwrap().retry_at = Some((retry_at, RequestKind::Object));
-    assert!(matches!(store.keep_alive(session, None, seconds(5)).await, Ok(KeepAlive::Alive { .. })));
+    std::assert_matches!(store.keep_alive(session, None, seconds(5)).await, Ok(KeepAlive::Alive { .. }));
     assert_eq!(
         store.try_acquire(session, &[name("job")], seconds(5)).await.unwrap_err().kind,
         FailureKind::Busy
@@ -230,7 +230,7 @@ async fn no_renewal_or_claim_waits_for_the_pause_of_another_kind_of_request() {
         store.try_acquire(session, &[name("~account=7")], limit).await.unwrap();
 
         throttle();
-        assert!(matches!(store.keep_alive(session, None, limit).await, Ok(KeepAlive::Alive { .. })));
+        std::assert_matches!(store.keep_alive(session, None, limit).await, Ok(KeepAlive::Alive { .. }));
 
         throttle();
         let grant = Grant { name: name("job"), token };

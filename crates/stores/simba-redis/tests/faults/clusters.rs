@@ -110,7 +110,7 @@ fn a_server_that_becomes_a_replica_is_refused_and_serves_again_when_it_is_master
     assert_eq!(server.cli(&["replicaof", "127.0.0.1", &other.port().to_string()]), "OK");
     for _ in 0..3 {
         let failure = node.take("b", PLENTY).unwrap_err();
-        assert!(matches!(failure.kind, FailureKind::Denied | FailureKind::Busy), "{failure:?}");
+        std::assert_matches!(failure.kind, FailureKind::Denied | FailureKind::Busy, "{failure:?}");
         assert_eq!(failure.effect, Effect::None, "{failure:?}");
     }
     assert_eq!(server.cli(&["replicaof", "no", "one"]), "OK");

@@ -51,7 +51,7 @@ pub(crate) fn uses_everything(url: &str) {
     let page = wait(node.store.inspect(&query, PLENTY)).unwrap();
     let token = page.leases[0].token;
     let forced = wait(node.store.force_release(&name("a"), token, PLENTY)).unwrap();
-    assert!(matches!(forced, Forced::Freed { .. }), "{forced:?}");
+    std::assert_matches!(forced, Forced::Freed { .. });
     assert_eq!(wait(node.store.evict(other.session, PLENTY)), Ok(true));
 
     if url.ends_with("tokens=clock") {
@@ -199,7 +199,7 @@ fn a_certificate_of_an_unknown_ca_is_refused() {
         format!("redis://127.0.0.1:{port}"),
     ] {
         let failure = refusal(&url);
-        assert!(matches!(failure.kind, FailureKind::Unreachable | FailureKind::Unsuitable), "{failure:?}");
+        std::assert_matches!(failure.kind, FailureKind::Unreachable | FailureKind::Unsuitable, "{failure:?}");
     }
     assert_eq!(server.cli(&["dbsize"]).parse::<u32>(), Ok(4), "the session, its index, terms, names");
 }

@@ -113,8 +113,9 @@ fn a_server_without_a_free_connection_is_busy() {
         let url = format!("redis://{login}127.0.0.1:{}/1", server.port());
         for _ in 0..5 {
             let failure = wait(store(&url).open(LEASE, &owner(), PLENTY)).unwrap_err();
-            assert!(
-                matches!(failure.kind, FailureKind::Busy | FailureKind::Unreachable),
+            std::assert_matches!(
+                failure.kind,
+                FailureKind::Busy | FailureKind::Unreachable,
                 "{url}: this can pass: {failure:?}"
             );
         }
@@ -276,7 +277,7 @@ fn somebody_elses_endless_script_makes_the_server_busy() {
         eventually("the script runs", || match node.keep_alive(SHORT) {
             Ok(_) => false,
             Err(failure) => {
-                assert!(matches!(failure.kind, FailureKind::Busy | FailureKind::TimedOut), "{failure:?}");
+                std::assert_matches!(failure.kind, FailureKind::Busy | FailureKind::TimedOut, "{failure:?}");
                 failure.kind == FailureKind::Busy && failure.effect == Effect::None
             }
         });
@@ -352,7 +353,7 @@ fn owners_of_terms_that_the_server_has_lost_learn_of_it_at_the_next_renewal() {
     learns(&b, 1, &["x"]);
     // Each is told once; then nothing has changed.
     let unchanged = wait(a.store.keep_alive(a.session, Some(Version(4)), PLENTY)).unwrap();
-    assert!(matches!(unchanged, KeepAlive::Alive { owned: Owned::Unchanged, .. }), "{unchanged:?}");
+    std::assert_matches!(unchanged, KeepAlive::Alive { owned: Owned::Unchanged, .. });
 
     // All of them are gone, twice, and somebody else is the first to come.
     assert_eq!(server.cli(&["del", "simba:terms"]), "1");

@@ -93,7 +93,7 @@ fn a_command_that_is_queued_while_its_connection_closes_does_not_wait_for_the_ti
     let attempts = || {
         for _ in 0..1_500 {
             let failure = wait(store(&url).open(LEASE, &owner(), PLENTY)).unwrap_err();
-            assert!(matches!(failure.kind, FailureKind::Busy | FailureKind::Unreachable), "{failure:?}");
+            std::assert_matches!(failure.kind, FailureKind::Busy | FailureKind::Unreachable, "{failure:?}");
         }
     };
     thread::scope(|threads| {

@@ -479,7 +479,7 @@ mod tests {
             assert_eq!(with(&[], url).map(|config| config.place()).as_deref(), Ok(place), "{url}");
         }
         let local = with(&[], "postgres:///db").unwrap();
-        assert!(matches!(&local.hosts[..], [one] if is_socket(one)), "{local:?}");
+        std::assert_matches!(&local.hosts[..], [one] if is_socket(one), "{local:?}");
         assert!(local.server.get_user().is_some_and(|user| !user.is_empty()));
     }
 

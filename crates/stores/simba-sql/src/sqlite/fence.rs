@@ -182,8 +182,9 @@ mod tests {
         // Without a default there is no value that shows the type.
         for kind in ["text", "Varchar(20)", "double"] {
             let (db, t) = table(&format!("id integer primary key, v integer, fencing_token {kind}"));
-            assert!(
-                matches!(t.write(&db, &1, token(10), &[]), Err(FenceError::TokenColumn { .. })),
+            std::assert_matches!(
+                t.write(&db, &1, token(10), &[]),
+                Err(FenceError::TokenColumn { .. }),
                 "{kind}"
             );
         }
@@ -196,17 +197,20 @@ mod tests {
     #[test]
     fn a_write_that_cannot_be_checked_is_an_error_and_not_a_stale_token() {
         let (db, t) = table("id integer, v integer, fencing_token integer");
-        assert!(matches!(t.write(&db, &2, token(1), &[]), Err(FenceError::NoRow { .. })));
+        std::assert_matches!(t.write(&db, &2, token(1), &[]), Err(FenceError::NoRow { .. }));
         for column in ["fencing_token", "FENCING_TOKEN", "id"] {
-            assert!(matches!(t.write(&db, &1, token(1), &[(column, &7)]), Err(FenceError::Reserved { .. })));
+            std::assert_matches!(
+                t.write(&db, &1, token(1), &[(column, &7)]),
+                Err(FenceError::Reserved { .. })
+            );
         }
-        assert!(matches!(t.admit(&db, &1, token(1)), Err(FenceError::NoTransaction)));
+        std::assert_matches!(t.admit(&db, &1, token(1)), Err(FenceError::NoTransaction));
         let misspelt = FencedTable::new("t", "id").token_column("fencin_token");
-        assert!(matches!(misspelt.write(&db, &1, token(1), &[]), Err(FenceError::Database(_))));
+        std::assert_matches!(misspelt.write(&db, &1, token(1), &[]), Err(FenceError::Database(_)));
         let misspelt = FencedTable::new("t", "di");
-        assert!(matches!(misspelt.write(&db, &"di", token(1), &[]), Err(FenceError::Database(_))));
+        std::assert_matches!(misspelt.write(&db, &"di", token(1), &[]), Err(FenceError::Database(_)));
         db.execute_batch("insert into t (id, v) values (1, 5)").unwrap();
-        assert!(matches!(t.write(&db, &1, token(1), &[("v", &7)]), Err(FenceError::ManyRows { .. })));
+        std::assert_matches!(t.write(&db, &1, token(1), &[("v", &7)]), Err(FenceError::ManyRows { .. }));
         assert_eq!(value(&db), None);
     }
 

@@ -403,8 +403,9 @@ fn a_file_replaced_while_it_is_opened_makes_no_second_owner() {
     }
     let a = first.or_else(|_| Node::open(store, FOREVER)).unwrap();
     let taken = a.acquire(&["x"]);
-    assert!(
-        matches!(taken, Ok(Acquired::Judged { .. })),
+    std::assert_matches!(
+        taken,
+        Ok(Acquired::Judged { .. }),
         "the session is not in the file that is there: {taken:?}"
     );
     assert!(rig.node(FOREVER).take("x") == 0, "two owners");

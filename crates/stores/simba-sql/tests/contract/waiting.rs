@@ -56,7 +56,7 @@ fn a_keep_alive_does_not_queue_behind_an_acquire() {
         // It meets the same lock. Behind the acquire it would fail only after that has failed too.
         a.store.keep_alive(a.session, None, SHORT).await.unwrap_err();
         other.execute_batch("rollback").unwrap();
-        assert!(matches!(acquire.await, Ok(Acquired::Judged { .. })));
+        std::assert_matches!(acquire.await, Ok(Acquired::Judged { .. }));
     });
 }
 

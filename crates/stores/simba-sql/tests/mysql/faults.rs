@@ -144,7 +144,7 @@ pub(crate) fn locked_rows_block_no_other_session<B: Brand>() {
     let lock = format!("select * from simba_session where id = x'{}' for update", a.session);
     wait(person.query_drop(lock)).expect("a lock");
     let failure = fails(SHORT, |limit| a.keep_alive(limit));
-    assert!(matches!(failure.kind, FailureKind::Busy | FailureKind::TimedOut), "{failure:?}");
+    std::assert_matches!(failure.kind, FailureKind::Busy | FailureKind::TimedOut, "{failure:?}");
     assert_eq!(b.owned(PLENTY), Ok(Some(vec![grant("b", 1)])), "others go on");
 
     wait(person.query_drop("commit")).expect("a commit");

@@ -94,7 +94,7 @@ pub(crate) fn a_write_that_cannot_be_checked_is_an_error_and_not_a_stale_token<B
             db.query_drop(make).await.expect("a table");
             let written =
                 FencedTable::new("t", "id").write(&mut db, 1.into(), token(10), vec![("v", 9.into())]).await;
-            assert!(matches!(written, Err(FenceError::TokenColumn { .. })), "{kind}: {written:?}");
+            std::assert_matches!(written, Err(FenceError::TokenColumn { .. }), "{kind}: {written:?}");
         }
 
         db.query_drop("drop table t; create table t (id int, v int, fencing_token bigint)")
@@ -102,15 +102,15 @@ pub(crate) fn a_write_that_cannot_be_checked_is_an_error_and_not_a_stale_token<B
             .expect("a table");
         let table = FencedTable::new("t", "id");
         let absent = table.write(&mut db, 1.into(), token(1), Vec::new()).await;
-        assert!(matches!(absent, Err(FenceError::NoRow { .. })));
+        std::assert_matches!(absent, Err(FenceError::NoRow { .. }));
         db.query_drop("insert into t values (1, 0, null), (1, 0, null)").await.expect("rows");
         let many = table.write(&mut db, 1.into(), token(1), Vec::new()).await;
-        assert!(matches!(many, Err(FenceError::ManyRows { .. })));
+        std::assert_matches!(many, Err(FenceError::ManyRows { .. }));
 
         db.query_drop("truncate t; insert into t values (1, 0, null)").await.expect("a row");
         for column in ["id", "FENCING_TOKEN"] {
             let reserved = table.write(&mut db, 1.into(), token(1), vec![(column, 7.into())]).await;
-            assert!(matches!(reserved, Err(FenceError::Reserved { .. })));
+            std::assert_matches!(reserved, Err(FenceError::Reserved { .. }));
         }
 
         let odd = "create table `drop table t; --` (`a ``b` int primary key, `set` text, `to ken` bigint)";
@@ -150,10 +150,8 @@ pub(crate) fn a_stale_owner_is_rejected_in_an_older_transaction<B: Brand>() {
             assert_eq!(written, fence::Written::Accepted);
 
             let stale = table.admit(&mut work, key.into(), token(7)).await;
-            assert!(
-                matches!(stale, Ok(fence::Written::Stale { highest }) if highest == token(9)),
-                "{seen:?}: {stale:?}"
-            );
+            std::assert_matches!(stale, Ok(fence::Written::Stale { highest }) if highest == token(9),
+                "{seen:?}: {stale:?}");
             work.rollback().await.expect("an end");
         }
     });

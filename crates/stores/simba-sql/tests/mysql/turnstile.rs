@@ -75,7 +75,7 @@ pub(crate) fn a_client_waits_at_two_turnstiles_at_most<B: Brand>() {
     let client = client(&database.url());
     let [first, second] = ["a", "b"].map(|lease| enter(&*client, lease));
     assert!(!first.has_waited && !second.has_waited, "each name has its own");
-    assert!(matches!(wait(client.enter(&name("c"), PLENTY)), Ok(None)));
+    std::assert_matches!(wait(client.enter(&name("c"), PLENTY)), Ok(None));
     wait(first.leave);
     enter(&*client, "c");
 }

@@ -151,7 +151,7 @@ fn a_promoted_standby_serves_the_same_session() {
 
     primary.kill();
     let failure = fails(PLENTY, |limit| node.keep_alive(limit));
-    assert!(matches!(failure.kind, FailureKind::Unreachable | FailureKind::Busy), "{failure:?}");
+    std::assert_matches!(failure.kind, FailureKind::Unreachable | FailureKind::Busy, "{failure:?}");
 
     let _promoted = standby.promote();
     assert_eq!(again("a keep-alive", |limit| node.owned(limit)), Some(vec![grant("a", 1)]));
@@ -178,7 +178,7 @@ fn locked_rows_block_no_other_session() {
     let lock = format!("select from simba_session where id = '{}' for update", a.session);
     wait(person.batch_execute(&lock)).expect("a lock");
     let failure = fails(SHORT, |limit| a.keep_alive(limit));
-    assert!(matches!(failure.kind, FailureKind::Busy | FailureKind::TimedOut), "{failure:?}");
+    std::assert_matches!(failure.kind, FailureKind::Busy | FailureKind::TimedOut, "{failure:?}");
     assert_eq!(b.owned(PLENTY), Ok(Some(vec![grant("b", 1)])), "others go on");
 
     // The lost call waits no longer than its limit was.

@@ -93,14 +93,14 @@ fn a_write_that_cannot_be_checked_is_an_error_and_not_a_stale_token() {
             .await
             .expect("a table");
         let table = FencedTable::new("t", "id");
-        assert!(matches!(table.write(&db, &1, token(1), &[]).await, Err(FenceError::NoRow { .. })));
+        std::assert_matches!(table.write(&db, &1, token(1), &[]).await, Err(FenceError::NoRow { .. }));
         db.batch_execute("insert into t values (1, 0), (1, 0)").await.expect("rows");
-        assert!(matches!(table.write(&db, &1, token(1), &[]).await, Err(FenceError::ManyRows { .. })));
+        std::assert_matches!(table.write(&db, &1, token(1), &[]).await, Err(FenceError::ManyRows { .. }));
         for column in ["id", "fencing_token"] {
-            assert!(matches!(
+            std::assert_matches!(
                 table.write(&db, &1, token(1), &[(column, &7)]).await,
                 Err(FenceError::Reserved { .. })
-            ));
+            );
         }
 
         let odd = "create table \"drop table t; --\" (\"a \"\"b\" int primary key, \"set\" text, \"to ken\" bigint)";

@@ -27,7 +27,7 @@ impl Waiter {
     fn waits(&self) {
         let Node { store, session } = &self.node;
         let answer = wait(store.acquire_or_queue(*session, &[name("job")], &[], PLENTY));
-        assert!(matches!(outcomes(answer)[..], [Outcome::Held(_)]));
+        std::assert_matches!(outcomes(answer)[..], [Outcome::Held(_)]);
     }
 
     fn is_called(&self, when: &str) {
@@ -118,7 +118,7 @@ fn assert_waiters_are_served_in_order(database: &Database) {
     let [dead, newcomer]: [Node; 2] = [(); 2].map(|()| node(&database.url()));
     let names: [LeaseName; 2] = [name("job"), name("other")];
     let won: Vec<Outcome> = outcomes(wait(dead.store.try_acquire(dead.session, &names, PLENTY)));
-    assert!(matches!(won[..], [Outcome::Won { .. }, Outcome::Won { .. }]), "{won:?}");
+    std::assert_matches!(won[..], [Outcome::Won { .. }, Outcome::Won { .. }], "{won:?}");
     let waiter = Waiter::new(&database.url());
     waiter.waits();
     waiter.hears.forget();
@@ -126,7 +126,7 @@ fn assert_waiters_are_served_in_order(database: &Database) {
         "update simba_session set expires_us = simba_now() - 1 where id in (select session from simba_lease)";
     assert_eq!(database.sql(expire), "");
     let got = outcomes(wait(newcomer.store.try_acquire(newcomer.session, &names, PLENTY)));
-    assert!(matches!(got[..], [Outcome::Held(_), Outcome::Won { .. }]), "{got:?}");
+    std::assert_matches!(got[..], [Outcome::Held(_), Outcome::Won { .. }], "{got:?}");
     waiter.is_called("after the end of the owner");
 }
 

@@ -138,9 +138,17 @@ fn thorough_without_a_majority_nothing_is_granted_and_with_it_everything_goes_on
         eventually("the last one has noticed", || all.servers()[2].mode().is_none());
         for _ in 0..3 {
             let failure = fails(SHORT, |limit| node.keep_alive(limit));
-            assert!(matches!(failure.kind, FailureKind::Unreachable | FailureKind::TimedOut), "{failure:?}");
+            std::assert_matches!(
+                failure.kind,
+                FailureKind::Unreachable | FailureKind::TimedOut,
+                "{failure:?}"
+            );
             let failure = fails(SHORT, |limit| node.take("b", limit));
-            assert!(matches!(failure.kind, FailureKind::Unreachable | FailureKind::TimedOut), "{failure:?}");
+            std::assert_matches!(
+                failure.kind,
+                FailureKind::Unreachable | FailureKind::TimedOut,
+                "{failure:?}"
+            );
         }
 
         for number in [0, 1] {

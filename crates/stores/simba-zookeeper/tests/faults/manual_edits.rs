@@ -107,7 +107,7 @@ fn a_forced_release_between_two_transactions_of_a_call_is_reported() {
             }
         }
         let forced = person.force_release(&name("z"), first, PLENTY).await.unwrap();
-        assert!(matches!(forced, Forced::Freed { .. }), "{forced:?}");
+        std::assert_matches!(forced, Forced::Freed { .. });
         assert!(!is_held(&more[400]).await, "the last transaction is still to come");
         proxy.pass(Direction::ToServer);
         proxy.pass(Direction::ToClient);

@@ -122,7 +122,7 @@ fn a_server_that_does_not_say_what_it_grants_is_asked_again() {
     eventually("the client has come back", || server.ask("cons").is_some_and(|all| all.contains(&id)));
     proxy.mute();
     let kept = again("a keep-alive", |limit| node.keep_alive(limit));
-    assert!(matches!(kept, KeepAlive::Alive { .. }), "a term is not given up for a guess: {kept:?}");
+    std::assert_matches!(kept, KeepAlive::Alive { .. }, "a term is not given up for a guess: {kept:?}");
     proxy.welcome();
     assert_eq!(node.keep_alive(PLENTY), Ok(KeepAlive::Expired));
 }

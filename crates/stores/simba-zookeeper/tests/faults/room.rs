@@ -79,7 +79,7 @@ fn a_standby_for_too_many_leases_takes_as_many_as_fit() {
     // What others have needs no room here.
     let refused = take(&node, HALF..2 * HALF + 1).unwrap();
     assert_eq!(won(&refused), 1, "the last one is free");
-    assert!(matches!(&refused[0], Outcome::Held(Held { holder: Some(_), .. })), "{:?}", refused[0]);
+    std::assert_matches!(&refused[0], Outcome::Held(Held { holder: Some(_), .. }));
     wait(other.store.close(other.session, PLENTY)).unwrap();
     let taken = take(&node, HALF..2 * HALF).unwrap();
     assert_eq!(won(&taken), ROOM - HALF - 1);

@@ -137,7 +137,7 @@ fn no_call_to_a_frozen_server_outlives_its_limit() {
         fails(SHORT, |limit| wait(stranger.open(LEASE, &owner(), limit))),
         fails(SHORT, |limit| wait(other.store.close(other.session, limit))),
     ] {
-        assert!(matches!(failure.kind, FailureKind::TimedOut | FailureKind::Unreachable), "{failure:?}");
+        std::assert_matches!(failure.kind, FailureKind::TimedOut | FailureKind::Unreachable, "{failure:?}");
     }
 
     server.process().thaw();
@@ -164,7 +164,7 @@ fn connections_that_fell_silent_are_replaced() {
     for _ in 0..2 {
         proxy.freeze();
         let failure = fails(SHORT, |limit| node.keep_alive(limit));
-        assert!(matches!(failure.kind, FailureKind::TimedOut | FailureKind::Unreachable), "{failure:?}");
+        std::assert_matches!(failure.kind, FailureKind::TimedOut | FailureKind::Unreachable, "{failure:?}");
         assert_eq!(again("a keep-alive", |limit| node.owned(limit)), Some(vec![grant("a", token)]));
         assert_eq!(again("an acquire", |limit| node.take("a", limit)), token, "the same term");
     }
@@ -201,7 +201,7 @@ fn a_keep_alive_costs_the_same_for_a_thousand_leases() {
         let min = (0..20).map(|_| {
             let before = proxy.counts();
             let kept = wait(node.store.keep_alive(node.session, known, PLENTY)).unwrap();
-            assert!(matches!(kept, KeepAlive::Alive { owned: Owned::Unchanged, .. }), "{kept:?}");
+            std::assert_matches!(kept, KeepAlive::Alive { owned: Owned::Unchanged, .. });
             let cost = proxy.counts().since(&before);
             (cost.calls, cost.to_server + cost.to_client)
         });
@@ -391,7 +391,7 @@ fn a_call_to_a_distant_server_costs_few_round_trips() {
 
     let version = Version(1);
     let unchanged = || wait(node.store.keep_alive(node.session, Some(version), PLENTY)).unwrap();
-    assert!(matches!(unchanged(), KeepAlive::Alive { owned: Owned::Unchanged, .. }));
+    std::assert_matches!(unchanged(), KeepAlive::Alive { owned: Owned::Unchanged, .. });
     costs(1, "a keep-alive", &|| drop(unchanged()));
     costs(1, "a list", &|| drop(node.owned(PLENTY).unwrap()));
     costs(1, "a refusal by the same owner", &|| assert_eq!(node.take("held", PLENTY), Ok(0)));

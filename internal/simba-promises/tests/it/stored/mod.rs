@@ -131,7 +131,7 @@ async fn opens_whole(commit: &str, kind: &str, url: &str, is_queued: impl AsyncF
     assert!(simba.lock("held")?.try_acquire().await?.is_none());
     assert_eq!(is_queued().await, stored["queued"] == true, "the waiter keeps its place");
     let forced = inspector.force_release("held", FencingToken::new(last("held")).ok_or("a token")?).await?;
-    assert!(matches!(forced, Forced::Freed { .. }), "{forced:?}");
+    std::assert_matches!(forced, Forced::Freed { .. });
     let forgotten = stored["forgotten"].as_u64().map(|token| ("forgotten", token));
     for (name, last) in
         ["free", "held", "nightly"].map(|name| (name, last(name))).into_iter().chain(forgotten)
@@ -238,7 +238,7 @@ async fn keeps_the_keyed_lock(simba: &Simba, token: FencingToken) -> Done {
     let (ada, inspector) = (ada?, simba.inspect().limit(LIMIT));
     assert!(ada.try_acquire().await?.is_none());
     let forced = inspector.force_release("~account=ada@example.com", token).await?;
-    assert!(matches!(forced, Forced::Freed { .. }), "{forced:?}");
+    std::assert_matches!(forced, Forced::Freed { .. });
     for (lock, last) in [(bob?, 9_007_199_254_740_993), (ada, token.get())] {
         let term = lock.acquire().wait(LIMIT).await?;
         assert!(term.token().get() > last, "{}: {} after {last}", term.name(), term.token());

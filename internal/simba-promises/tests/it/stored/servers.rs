@@ -67,10 +67,10 @@ async fn many_names_are_acquired_by_the_functions_of_postgres() -> Done {
     let session = store.open(LIMIT, &owner, LIMIT).await?.session;
     let names: Vec<_> =
         (0..10_000).map(|n| LeaseName::new(&format!("many-{n}"))).collect::<Result<_, _>>()?;
-    assert!(matches!(
+    std::assert_matches!(
         store.acquire(session, &names, &names, &[], LIMIT).await?.acquired,
         Acquired::Judged { .. }
-    ));
+    );
     let log = server.sql("simba", "select pg_read_file('plans/all')");
     let compared = log.split("Rows Removed by Join Filter: ").skip(1);
     let max = compared.filter_map(|rest| rest.lines().next()?.trim().parse::<u32>().ok()).max();

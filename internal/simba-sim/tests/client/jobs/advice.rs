@@ -133,7 +133,7 @@ fn a_late_cancel_spares_the_retry() {
         for second in [35, 45] {
             until(site, second).await;
             let late = store.cancel_attempt("payroll", Some(at(10)), Some(at(10)), "ops", ms(20_000)).await;
-            assert!(matches!(late, Err(CancelError::OtherAttempt(_))), "{late:?}");
+            std::assert_matches!(late, Err(CancelError::OtherAttempt(_)));
         }
 
         until(site, 100).await;

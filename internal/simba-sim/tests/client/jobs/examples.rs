@@ -207,7 +207,7 @@ fn an_alert_names_the_holder_of_the_lock_and_a_pause_names_the_waiting_run() {
 
         let sent = alerts(site, &simba, Rules::default(), 200, true).await;
         assert_eq!(conditions(&sent), [Condition::Overdue]);
-        assert!(matches!(sent[0].advice, Advice::Waits(_, None)));
+        std::assert_matches!(sent[0].advice, Advice::Waits(_, None));
         assert_eq!(sent[0].holders[0].node.as_str(), "n0");
 
         let paused = simba.inspect().pause_schedule("payroll", PauseOptions::default()).await.unwrap();

@@ -473,7 +473,7 @@ fn a_mark_is_refused_while_its_counterpart_runs_or_is_requested() {
         assert_eq!(runs.seconds(), [20]);
         for second in [20, 10] {
             let result = mark(second).await;
-            assert!(matches!(result, Err(MarkDoneError::Running(_))), "{second}: {result:?}");
+            std::assert_matches!(result, Err(MarkDoneError::Running(_)), "{second}: {result:?}");
         }
         assert!(!mark(15).await.unwrap().was_owed);
 
@@ -484,7 +484,7 @@ fn a_mark_is_refused_while_its_counterpart_runs_or_is_requested() {
             until(site, 110).await;
             mark(10).await
         });
-        assert!(matches!(result, Err(MarkDoneError::Requested(_))), "{result:?}");
+        std::assert_matches!(result, Err(MarkDoneError::Requested(_)));
         ledger.release().await.unwrap();
 
         until(site, 200).await;
