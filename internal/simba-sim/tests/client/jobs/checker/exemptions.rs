@@ -8,8 +8,8 @@
 //!
 //! Each sweep prints how often these applied, and in which rules. To keep the exemptions from growing
 //! unnoticed, a sweep of 25 worlds or more fails if fewer than 90% of the times before the calm get a
-//! verdict, or if more than 10 alerts are excused for each 100 delivered ones. A sample of under 5,000
-//! alerts, as in CI, varies more and may have 15. A sweep also fails if more than one repair in 200 worlds is
+//! verdict, or if more than 9 alerts are excused for each 100 delivered ones. A sample of under 5,000
+//! alerts, as in CI, varies more and may have 12. A sweep also fails if more than one repair in 200 worlds is
 //! stuck after a lost write.
 //!
 //! A rule *skips* a case if the checker lacks the evidence or the model to judge it. Unlike an excuse, a

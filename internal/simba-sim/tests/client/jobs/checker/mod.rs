@@ -73,7 +73,7 @@ const MIN_JUDGED: u64 = 90;
 /// For a hundred delivered alerts, so many may be excused as missing, late, repeated or untrue. A few
 /// worlds with a long outage can dominate a small sample.
 const fn max_excused(delivered: u64) -> u64 {
-    if delivered < 5_000 { 15 } else { 10 }
+    if delivered < 5_000 { 12 } else { 9 }
 }
 
 /// The first violation of a rule.
@@ -202,6 +202,11 @@ pub(crate) fn judge(evidence: &Evidence, names: &[&str]) -> Judgement {
 
     let health: Vec<_> = evidence.nodes.iter().map(|node| Health::of(node, evidence)).collect();
     let judgement = RefCell::<Judgement>::default();
+
+    // Rules can excuse these too. The summary of an outage counts with the jobs that it names.
+    let outages =
+        evidence.nodes.iter().flat_map(|node| &node.alerts).filter(|alert| alert.kind == "store_down");
+    judgement.borrow_mut().counts.insert(DELIVERED_ALERTS, outages.count() as u64);
 
     for index in 0..evidence.jobs.len() {
         let job = Job::new(evidence, &health, index, &judgement);
