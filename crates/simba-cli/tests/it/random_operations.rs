@@ -481,7 +481,14 @@ impl<'a> Trial<'a> {
 
         for (name, mut attempt) in self.attempts() {
             let job = self.job(&name);
-            attempt.node = job.terms.iter().find(|term| term.token == attempt.token).unwrap().node;
+            let term = job.terms.iter_mut().find(|term| term.token == attempt.token).unwrap();
+            attempt.node = term.node;
+
+            // A stopping node releases the lease as soon as its run ends, between two looks of the observer.
+            if term.end == TermEnd::Graceful && (term.span.end..term.span.end + 500).contains(&attempt.end) {
+                term.span.end = attempt.end;
+            }
+
             let is_in_force = |load: &Load| load.node == attempt.node && load.at <= attempt.start;
             attempt.load = job.loads.iter().rposition(is_in_force).unwrap();
             job.attempts.push(attempt);
@@ -503,7 +510,10 @@ impl<'a> Trial<'a> {
         if is_crash {
             span.end = known.life.end;
         }
-        let is_outage = self.outages.iter().any(|outage| outage.contains(&(span.end + 1_000)));
+        // An outage cannot end a term that began after the server was back.
+        let ends_it =
+            |outage: &Span| outage.contains(&(span.end + 1_000)) && span.start < outage.end - RECOVERY;
+        let is_outage = self.outages.iter().any(ends_it);
         let end = if is_crash || is_outage { TermEnd::Lost } else { TermEnd::Graceful };
 
         job.terms.push(Term { node, token, span, end });
