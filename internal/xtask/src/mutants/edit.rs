@@ -14,7 +14,7 @@ use super::list::Change;
 pub(super) const SWITCH_CRATE: &str = "internal/simba-mutant";
 pub(super) const SWITCH_VARIABLE: &str = "MUTANT";
 pub(super) const SWITCH_MANIFEST: &str =
-    "[package]\nname = \"simba-mutant\"\nversion = \"0.1.0\"\nedition = \"2024\"\npublish = false\n";
+    "[package]\nname = \"simba-mutant\"\nversion = \"0.1.0\"\nedition = \"2024\"\npublish = false\n[lints]\n";
 pub(super) const SWITCH_SOURCE: &str = r#"//! Tells whether a mutant is switched on in this process.
 use std::sync::LazyLock;
 
