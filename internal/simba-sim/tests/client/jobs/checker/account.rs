@@ -233,6 +233,12 @@ pub(super) fn waits_name_the_retry_ahead(job: &Job<'_>) -> Verdict {
             continue;
         }
 
+        // By a leader's slow clock, the time has not come yet.
+        let open = view.owed.iter().filter(|(_, is_final)| !is_final).map(|(time, _)| *time).min();
+        if open.is_some_and(|time| (job.clock_of(node, since)..since).contains(&time)) {
+            continue;
+        }
+
         let is_unclear = !job.world.nodes[node].limits.is_empty()
             || job.has_faulty_leader(since, view.at)
             || job.has_lost_write(0, view.at);

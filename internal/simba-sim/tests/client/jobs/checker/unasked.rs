@@ -295,7 +295,12 @@ pub(super) fn moved_times_stay_settled(job: &Job<'_>) -> Verdict {
             let decided = entries.chain(job.scheduled().map(|other| other.scheduled));
             let has_begun =
                 decided.filter(|other| *other <= counterpart).max().is_some_and(|last| former.has_time(last));
-            let counts_from_edit = is_more_frequent || !(is_pair || has_begun);
+            // After a time of an even earlier expression, the last run says nothing about the former one.
+            let is_second_edit = job
+                .times
+                .iter()
+                .any(|other| (counterpart..time).contains(&other.at) && !former.has_time(other.at));
+            let counts_from_edit = is_more_frequent || is_second_edit || !(is_pair || has_begun);
             if counts_from_edit && job.loads[run.load].at < time + job.skew {
                 continue;
             }

@@ -441,7 +441,9 @@ impl<'a> Course<'a> {
         }
 
         let earlier = self.job.reigns.iter().filter(|other| other.span.start <= reign.span.start);
-        (reign.settings.spread(), earlier.map(|other| other.settings.spread()).max().unwrap_or(0))
+        // A reload is no takeover, however soon it follows one.
+        let own = if reign.span.start > reign.term.span.start { 0 } else { reign.settings.spread() };
+        (own, earlier.map(|other| other.settings.spread()).max().unwrap_or(0))
     }
 
     /// An owed time passes to the next leader, unless the term is lost.
