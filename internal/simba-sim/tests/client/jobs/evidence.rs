@@ -66,6 +66,7 @@ impl Evidence {
                     job.reports.as_ref().is_none_or(|reports| reports.iter().any(is_its_failure));
                 if next.map_or(is_last && !is_reported, |next| next.retry == 0) {
                     job.attempts[index].outcome = Outcome::Stopped;
+                    job.doubtful_failures.extend((!is_last).then_some(index));
                 }
             }
         }
@@ -106,6 +107,8 @@ pub(crate) struct JobEvidence {
     pub(crate) loads: Vec<Load>,
     pub(crate) terms: Vec<Term>,
     pub(crate) attempts: Vec<Attempt>,
+    /// The indices of attempts that failed in a fault, and restarted. Their retry may have expired first.
+    pub(crate) doubtful_failures: Vec<usize>,
     pub(crate) views: Vec<View>,
     pub(crate) alerts: Vec<Alert>,
     /// `None` in the trial with real processes.

@@ -255,6 +255,14 @@ pub(super) const EXCUSED: &[Excused] = &[
             events: &[(8, Partition(220)), (10, Edit("every 86400s at 120s"))],
         }),
     },
+    // The run gets the new leader's time, which looks like that of a manual run, and does not restart.
+    Excused {
+        seed: 2_035_514_858_576,
+        cause: "excused: by a slower clock, a time that an edit handed over was still to come",
+        script: None,
+    },
+    // A frozen leader wakes up after its term, and takes a backfill. The requester learns that it was lost.
+    Excused { seed: 91_461_025_223, cause: "excused: a trigger was taken, and its term ended", script: None },
 ];
 
 /// Worlds that a fault of the product or the checker once made red. The rare races in `mod.rs` name them.

@@ -49,6 +49,8 @@ impl Exemption {
         Self("excused: the run of a fixed delay had not reached the history yet");
     pub(super) const LATE_HANDOVER: Self =
         Self("excused: a retry was handed over after its lease had expired");
+    pub(super) const EARLY_HANDOVER: Self =
+        Self("excused: by a slower clock, a time that an edit handed over was still to come");
     pub(super) const ADMITTED_BEFORE: Self =
         Self("excused: admitted before the command, and delayed by a fault");
     pub(super) const TAKEN_AND_LOST: Self = Self("excused: a trigger was taken, and its term ended");

@@ -35,7 +35,7 @@ impl Health {
         let expiry = world.lease + 2 * world.renew + LAG;
         let mut absent =
             Spans::prolonged(&node.store_faults, expiry).and(&Spans::prolonged(&node.freezes, expiry));
-        let mut unrecorded = disturbed.and(&with_backoff(&node.denied_writes, world));
+        let mut unrecorded = disturbed.and(&writes_in_backoff(node, world));
         if node.has_crashed {
             absent = absent.and(&Spans::of(node.life.end..node.life.end + expiry));
             unrecorded = unrecorded.and(&Spans::of(node.life.end - world.precision..u64::MAX));
@@ -45,6 +45,16 @@ impl Health {
         let unready = disturbed.iter().chain(steps).chain(node.missing_programs.iter().cloned()).collect();
         Self { absent: absent.and(&disturbed), disturbed, unrecorded, unready }
     }
+}
+
+/// A write that was denied fails again if another fault follows, and its backoff keeps growing.
+fn writes_in_backoff(node: &NodeEvidence, world: &Evidence) -> Spans {
+    let denied = with_backoff(&node.denied_writes, world);
+    let later = node.store_faults.iter().filter(|fault| denied.touches(fault.start, fault.start));
+
+    let mut failing: Vec<Span> = node.denied_writes.iter().chain(later).cloned().collect();
+    failing.sort_by_key(|span| span.start);
+    denied.and(&with_backoff(&failing, world))
 }
 
 /// These denied calls, each with the pause before the node next tries to write. That doubles each time.

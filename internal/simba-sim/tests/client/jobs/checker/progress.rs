@@ -146,8 +146,17 @@ pub(super) fn restarts_happen(job: &Job<'_>) -> Verdict {
 
     for run in job.scheduled().filter(is_interrupted) {
         let successors = || job.reigns.iter().filter(|reign| reign.term.token > run.token);
+        let may_retry = job.doubtful_failures.iter().any(|index| job.attempts[*index].start == run.start);
+        let due = run.end + if may_retry { job.settings_of(run).retry_delay() } else { 0 };
+
         let deadline = successors().find_map(|reign| {
-            job.chances_to_run(reign).first_stretch(run.end, reign.reaction + reign.settings.spread())
+            // Earlier times of other jobs go first, also those that a slow clock has not reached yet.
+            let node = reign.term.node;
+            let is_in_line =
+                reign.settings.options.lock.is_some() || !job.world.nodes[node].limits.is_empty();
+            let early = run.scheduled.saturating_sub(job.clock_of(node, reign.span.start));
+            let from = if is_in_line { due.max(reign.span.start + early) } else { due };
+            job.chances_to_run(reign).first_stretch(from, reign.reaction + reign.settings.spread())
         });
         let Some(by) = deadline else { continue };
 
@@ -182,8 +191,12 @@ pub(super) fn restarts_happen(job: &Job<'_>) -> Verdict {
             continue;
         }
 
+        let has_no_time = !run.scheduled.is_multiple_of(1_000)
+            && !job.settings_of(run).has_time(run.scheduled)
+            && job.skew > 0;
         let exemptions = [
             (Exemption::STORE_FORGOT, job.has_lost_write(run.start - LAG, by)),
+            (Exemption::EARLY_HANDOVER, has_no_time),
             (Exemption::UNRECORDED_ABANDONMENT, is_abandoned_without_record(job, run, by)),
         ];
         ensure!(job.is_excused(run.end, &exemptions), "{run:?} has not restarted by {by}");
@@ -227,8 +240,14 @@ pub(super) fn triggers_run(job: &Job<'_>) -> Verdict {
                 end <= command.end + LAG
                     || job.health[reign.term.node].disturbed.covers(command.end + LAG, end)
             });
+            // A leader that was frozen just before it took a request takes the one that it finds.
+            let wakes_up = job.terms.iter().any(|term| {
+                let mut freezes = job.world.nodes[term.node].freezes.iter();
+                freezes.any(|freeze| freeze.contains(&term.span.end) && command.contains(&freeze.end))
+            });
+            let is_taken = (Exemption::TAKEN_AND_LOST, is_cut_off || wakes_up);
             ensure!(
-                has_run || job.is_excused(command.end, &[(Exemption::TAKEN_AND_LOST, is_cut_off), is_lost]),
+                has_run || job.is_excused(command.end, &[is_taken, is_lost]),
                 "nothing has run for {trigger:?}"
             );
         }

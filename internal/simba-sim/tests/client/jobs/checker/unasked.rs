@@ -240,14 +240,11 @@ pub(super) fn given_up_times_stay_settled(job: &Job<'_>) -> Verdict {
             job.reigns_between(earlier.end, run.start).filter(|reign| reign.term.token > earlier.token);
         // A run is not interrupted while its retry is still pending.
         let pending = job.retry_wait(earlier).filter(|_| job.may_hand_over_retry(earlier));
+        let pending_until = pending.map_or(0, |wait| wait.end);
         let finder = finders.find(|reign| {
-            if pending.as_ref().is_some_and(|wait| reign.span.end <= wait.end) {
-                return false;
-            }
-
             let working = Spans::of(reign.span.clone()).without(&job.health[reign.term.node].unrecorded);
             let is_calendar = reign.settings.when.delay().is_none();
-            is_calendar && !reign.settings.restarts() && working.first_stretch(0, LAG).is_some()
+            is_calendar && !reign.settings.restarts() && working.first_stretch(pending_until, LAG).is_some()
         });
         let is_lost = job.has_lost_write(earlier.start - LAG, run.start)
             || finder.is_some_and(|reign| job.has_lost_run(earlier, reign.span.start));

@@ -66,7 +66,11 @@ impl Course<'_> {
             reign.span.contains(&step) && step <= to && from <= noticed && is_far
         };
 
-        if node.freezes.iter().any(is_long) {
+        // A paused job reads its pause before it goes on, so an outage holds it up like a freeze.
+        let mut outages = self.job.health[reign.term.node].disturbed.iter();
+        let is_stuck = outages.any(|outage| is_long(&outage) && self.job.is_paused_between(outage.start, to));
+
+        if is_stuck || node.freezes.iter().any(is_long) {
             Branches::either(Exemption::FAULTY_LEADER)
         } else if node.clock.windows(2).any(passes_over) {
             Branches::either(Exemption::CLOCKS)
