@@ -88,8 +88,8 @@ const RENEW: u64 = 5_000;
 
 /// The time that each backfill names.
 const LONG_AGO: u64 = 1_577_836_800_000;
-/// How long a fault may have consequences: the lease duration, a step-down, and a login.
-const RECOVERY: u64 = 45_000;
+/// How long a node may take to log in again. The checker knows the other consequences of an outage.
+const LOGIN: u64 = 10_000;
 
 /// Takes a duration in seconds, and the share of failures. It leaves a line each second, so that a killed
 /// run has an end too.
@@ -381,7 +381,7 @@ impl<'a> Trial<'a> {
             self.server.stop();
             thread::sleep(Duration::from_millis(time));
             self.server.start_again();
-            self.outages.push(began..now() + RECOVERY);
+            self.outages.push(began..now() + LOGIN);
         }
 
         if event != "outage" {
@@ -511,8 +511,10 @@ impl<'a> Trial<'a> {
             span.end = known.life.end;
         }
         // An outage cannot end a term that began after the server was back.
-        let ends_it =
-            |outage: &Span| outage.contains(&(span.end + 1_000)) && span.start < outage.end - RECOVERY;
+        let ends_it = |outage: &Span| {
+            (outage.start..outage.end + LEASE).contains(&(span.end + 1_000))
+                && span.start < outage.end - LOGIN
+        };
         let is_outage = self.outages.iter().any(ends_it);
         let end = if is_crash || is_outage { TermEnd::Lost } else { TermEnd::Graceful };
 
