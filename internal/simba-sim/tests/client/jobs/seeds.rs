@@ -263,6 +263,12 @@ pub(super) const EXCUSED: &[Excused] = &[
     },
     // A frozen leader wakes up after its term, and takes a backfill. The requester learns that it was lost.
     Excused { seed: 91_461_025_223, cause: "excused: a trigger was taken, and its term ended", script: None },
+    // A stopping leader hands over two times, and all hosts have disabled the job between them.
+    Excused {
+        seed: 1_037_084_135_452,
+        cause: "exempt time: the job was switched off before it could run",
+        script: None,
+    },
 ];
 
 /// Worlds that a fault of the product or the checker once made red. The rare races in `mod.rs` name them.

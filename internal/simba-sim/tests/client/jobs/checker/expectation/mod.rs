@@ -469,6 +469,8 @@ impl<'a> Course<'a> {
                 Branches { is_skipped: branches.is_skipped, doubt: branches.doubt, ..Branches::MISSED };
         } else if self.is_faulty_handover(reign) {
             branches.may_be_missed(Exemption::FAULTY_HANDOVER);
+        } else if self.follows_discarded_wait(reign) {
+            branches.may_be_missed(Exemption::SWITCHED_OFF);
         } else if is_too_short {
             branches.may_be_missed(self.race());
         } else if branches.was_missed && self.is_behind_retry(reign) {

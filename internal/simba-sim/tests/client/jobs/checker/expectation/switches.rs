@@ -49,6 +49,15 @@ impl Course<'_> {
             && !job.has_lost_write(from, next.map_or(to, |next| next.span.start))
     }
 
+    /// A handover names only the first waiting time. This one is missed if a switch has discarded that.
+    pub(super) fn follows_discarded_wait(&self, reign: &Reign<'_>) -> bool {
+        let job = self.job;
+        self.may_be_off().within(&(reign.span.start..self.arrival.start)).iter().any(|off| {
+            let first = reign.settings.last_until(off.end);
+            first.is_some_and(|first| job.busy.covers(first, self.arrival.start))
+        })
+    }
+
     /// Simba takes a job for off while neither the last leader's host nor the next one's is known to have it.
     pub(super) fn may_be_off(&self) -> Spans {
         let job = self.job;
