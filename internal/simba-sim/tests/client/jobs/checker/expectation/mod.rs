@@ -441,7 +441,7 @@ impl<'a> Course<'a> {
         }
 
         let earlier = self.job.reigns.iter().filter(|other| other.span.start <= reign.span.start);
-        // A reload is no takeover, however soon it follows one.
+        // A reload is not a takeover, however soon it follows one.
         let own = if reign.span.start > reign.term.span.start { 0 } else { reign.settings.spread() };
         (own, earlier.map(|other| other.settings.spread()).max().unwrap_or(0))
     }
