@@ -189,7 +189,7 @@ impl<C: Calendar> Account<C> {
     pub fn advance(&mut self, now: PlannedInstant) {
         // A clock that was ahead must neither use up times, nor prolong a pause.
         self.given_up.take_if(|time| time.saturating_since(now) > TOLERATED_SKEW);
-        self.pending.take_if(|(_, last)| *last > now);
+        self.pending.take_if(|(_, last)| *last > now && has_time(&self.calendar, *last));
         for limit in
             [&mut self.given_up, &mut self.installed, &mut self.pause.skips_until, &mut self.attended_since]
         {

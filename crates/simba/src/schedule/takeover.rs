@@ -252,6 +252,12 @@ impl Takeover<'_> {
             }
         }
 
+        // A leader with a slow clock cannot hand over an inherited time that it has not reached.
+        let early = self.history.plan.as_ref().and_then(|plan| plan.inherited.filter(|at| *at > plan.since));
+        if let Some(time) = early.filter(|time| Some(*time) > self.switched_off_until()) {
+            self.enter_handed_over(agenda, time);
+        }
+
         if matches!(self.predecessor, Predecessor::Definition(_)) {
             return agenda.account_mut().attend(earlier(self.began_at, REPLACEMENT_TIME), self.now);
         }
@@ -274,11 +280,11 @@ impl Takeover<'_> {
     }
 
     /// If the last leader's clock was ahead, a time of this expression is still to come, and runs then. Any
-    /// other time would never come, so it runs now.
+    /// other time would never come, so it runs now, as if that leader had started it.
     fn enter_handed_over(&self, agenda: &mut Agenda<When>, time: PlannedInstant) {
         let is_to_come = time > self.now && has_time(self.when, time);
         if !is_to_come {
-            agenda.account_mut().owe(time.min(self.now));
+            agenda.account_mut().owe(time);
         }
     }
 
