@@ -158,7 +158,7 @@ fn thorough_no_run_vanishes_on_postgres() {
     });
 
     let mut evidence = trial.into_evidence(observed);
-    evidence.settle_failures_in_outages();
+    evidence.settle_doubtful_outcomes();
     let attempts: usize = evidence.jobs.iter().map(|job| job.attempts.len()).sum();
     let alerts: usize = evidence.jobs.iter().map(|job| job.alerts.len()).sum();
     let judgement = checker::judge(&evidence, RULES);
@@ -507,7 +507,8 @@ impl<'a> Trial<'a> {
 
         // The lease of a dead node stays in the store until it expires.
         let is_crash = known.has_crashed && known.life.end <= span.end + 1_000;
-        if is_crash {
+        // A node that is told to stop releases an idle job before the observer looks again.
+        if is_crash || (span.end..span.end + 500).contains(&known.life.end) {
             span.end = known.life.end;
         }
         // An outage cannot end a term that began after the server was back.
