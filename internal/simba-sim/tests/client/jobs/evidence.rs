@@ -35,10 +35,16 @@ pub(crate) struct Evidence {
 }
 
 impl Evidence {
+    /// Gives each attempt the outcome that Simba has chosen, where two are right.
+    pub(crate) fn settle_doubtful_outcomes(&mut self) {
+        self.settle_failures_in_outages();
+        self.jobs.iter_mut().for_each(JobEvidence::settle_timeouts);
+    }
+
     /// `at_least_once` takes a failure for an interruption if a renewal fails at that time. A user cannot see
     /// whether a fault has hit a renewal, so the node's report or the restart decides, but only during a
     /// fault.
-    pub(crate) fn settle_failures_in_outages(&mut self) {
+    fn settle_failures_in_outages(&mut self) {
         for job in &mut self.jobs {
             for index in 0..job.attempts.len() {
                 let run = &job.attempts[index];
@@ -137,6 +143,22 @@ pub(crate) struct JobEvidence {
     pub(crate) retirements: Vec<u64>,
     /// The views from before the last of them. They still explain what became of the runs of that time.
     pub(crate) retired_views: Vec<View>,
+}
+
+impl JobEvidence {
+    /// An attempt whose time limit and term end together has timed out if a retry follows.
+    fn settle_timeouts(&mut self) {
+        for index in 0..self.attempts.len() {
+            let run = &self.attempts[index];
+            let limit = self.settings_of(run).options.timeout;
+            let is_over = limit.is_some_and(|limit| u128::from(run.end - run.start) >= limit.as_millis());
+            let is_retried = self.next_attempt(run).is_some_and(|next| next.retry == run.retry + 1);
+
+            if run.outcome == Outcome::Stopped && is_over && is_retried {
+                self.attempts[index].outcome = Outcome::TimedOut;
+            }
+        }
+    }
 }
 
 /// A job's entry in the jobs file.

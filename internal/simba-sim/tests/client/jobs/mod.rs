@@ -143,6 +143,7 @@ fn more_worlds_with_rare_races_lose_no_run() {
         (846_393_799_007, "a run waits behind a retry that a slow clock gives up late"),
         (912_000_000_101, "a node wins the lease back after its move, and fails before it records its plan"),
         (1_013_552_252_406, "a run restarts after another expression has given up a later time"),
+        (1_037_084_136_678, "the store loses the record that a job was enabled again"),
         (1_100_000_000_002, "a restart cannot record its success"),
         (1_100_000_000_005, "a success reaches the store after a later run has become overdue"),
         (
@@ -161,13 +162,17 @@ fn more_worlds_with_rare_races_lose_no_run() {
         (2_000_007_002_971, "the last time before an edit stands for one that waits behind a restart"),
         (2_000_007_004_249, "a job that has only a mark becomes less frequent while its leader is dead"),
         (2_035_514_858_546, "a run fails after a brief outage, and restarts when its retry has expired"),
+        (2_035_514_858_576, "a slower clock inherits a time of another expression, whose run is interrupted"),
         (2_092_601_173_290, "a past time of a new expression is handed over, and the next one stands for it"),
         (2_133_373_355_049, "a second edit has a time that passes before a leader records it"),
         (2_133_373_355_063, "a reload cancels a restart, and finds a missed time too old"),
         (2_152_532_716_246, "a restart waits for another job's time, which a slow clock has not reached"),
+        (2_232_021_727_264, "a waiting time goes to a slower clock with another expression, and back"),
+        (2_232_021_727_714, "a cancel loses its reply, and the leader cannot record it"),
         (2_346_140_253_311, "a term ends in a freeze, and passes on a time that has come since"),
         (3_013_552_250_776, "a clock is set back between two manual runs, and a repair follows"),
         (3_013_552_250_940, "the store loses a plan, and the host of the leader before disables the job"),
+        (3_037_084_136_173, "a time limit and a term end together, and the retry is handed over"),
     ] {
         assert_eq!(world::simulate(seed, false).violation, None, "seed {seed}: {race}");
     }

@@ -255,10 +255,10 @@ pub(super) const EXCUSED: &[Excused] = &[
             events: &[(8, Partition(220)), (10, Edit("every 86400s at 120s"))],
         }),
     },
-    // The run gets the new leader's time, which looks like that of a manual run, and does not restart.
+    // The records do not say that a host without the job's program has dropped the time behind the restart.
     Excused {
-        seed: 2_035_514_858_576,
-        cause: "excused: by a slower clock, a time that an edit handed over was still to come",
+        seed: 2_232_021_727_412,
+        cause: "excused: a plan was made while a restart waited",
         script: None,
     },
     // A frozen leader wakes up after its term, and takes a backfill. The requester learns that it was lost.

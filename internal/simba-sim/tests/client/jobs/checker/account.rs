@@ -194,7 +194,16 @@ pub(super) fn plans_come_true(job: &Job<'_>) -> Verdict {
             let is_withdrawn = job.is_paused_between(at, by)
                 || job.is_cancelled(time)
                 || job.repairs_from(time).any(|repair| (at - LAG..=by).contains(&repair.at));
-            ensure!(has_run || is_withdrawn, "{plan:?} names {time}, which has not started by {by}");
+
+            let last = job.scheduled().rfind(|run| run.start < at);
+            let is_behind_restart = job.has_entry(time, "missed")
+                && last.is_some_and(|run| run.outcome == Outcome::Stopped && job.settings_of(run).restarts());
+            ensure!(
+                has_run
+                    || is_withdrawn
+                    || job.is_excused(at, &[(Exemption::PLAN_BEHIND_RESTART, is_behind_restart)]),
+                "{plan:?} names {time}, which has not started by {by}"
+            );
         }
     }
     Ok(())

@@ -156,7 +156,11 @@ pub(super) fn no_backlog_runs(job: &Job<'_>) -> Verdict {
 
         // A restart does not wait for a time that a leader with a faster clock has claimed.
         let (_, has_come) = job.has_come_again(run);
-        let is_clock_wrong = is_stepped || (has_come && job.restarts_a_claim(run));
+        // Nor does a time of another expression that such a leader has handed over.
+        let is_inherited = !settings.has_time(run.scheduled);
+        let is_clock_wrong = is_stepped
+            || (has_come && job.restarts_a_claim(run))
+            || (is_inherited && run.scheduled <= run.start + job.skew);
         ensure!(
             run.scheduled <= now
                 || job.is_excused(run.start, &[(Exemption::CLOCK_WAS_WRONG, is_clock_wrong)]),
@@ -188,8 +192,7 @@ pub(super) fn no_backlog_runs(job: &Job<'_>) -> Verdict {
             job.end_of_handover(run) + GRACE + LAG > run.start && now < run.scheduled + GRACE + LAG;
         let is_restart = job.restarts_a_claim(run);
         let is_delayed = job.health[run.node].unready.touches(run.start - LAG, run.start);
-        let is_inherited =
-            !settings.has_time(run.scheduled) && job.has_faulty_leader(run.scheduled, run.scheduled);
+        let is_unrecorded = is_inherited && job.has_faulty_leader(run.scheduled, run.scheduled);
         // For a minute, the policy counts the times before one that a handover has delayed by themselves.
         let is_divided = job.delayed_by_handover(run).is_some_and(|delayed| {
             let earlier =
@@ -203,7 +206,7 @@ pub(super) fn no_backlog_runs(job: &Job<'_>) -> Verdict {
         let exemptions = [
             (Exemption::ADMITTED_BEFORE, is_delayed),
             (Exemption::JUMP_IN_SPREAD, has_jumped),
-            (Exemption::UNRECORDED_EXPRESSION, is_inherited),
+            (Exemption::UNRECORDED_EXPRESSION, is_unrecorded),
             (Exemption::DIVIDED_BACKLOG, is_divided),
         ];
         ensure!(

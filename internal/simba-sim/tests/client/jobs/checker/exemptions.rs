@@ -49,8 +49,6 @@ impl Exemption {
         Self("excused: the run of a fixed delay had not reached the history yet");
     pub(super) const LATE_HANDOVER: Self =
         Self("excused: a retry was handed over after its lease had expired");
-    pub(super) const EARLY_HANDOVER: Self =
-        Self("excused: by a slower clock, a time that an edit handed over was still to come");
     pub(super) const ADMITTED_BEFORE: Self =
         Self("excused: admitted before the command, and delayed by a fault");
     pub(super) const TAKEN_AND_LOST: Self = Self("excused: a trigger was taken, and its term ended");
@@ -60,6 +58,7 @@ impl Exemption {
     pub(super) const CAME_AGAIN: Self = Self("excused: by a slower clock, a given-up time came again");
     pub(super) const DIVIDED_BACKLOG: Self = Self("excused: a handover divided the backlog");
     pub(super) const OVERTAKEN_PLAN: Self = Self("excused: another time came while a planned run waited");
+    pub(super) const PLAN_BEHIND_RESTART: Self = Self("excused: a plan was made while a restart waited");
     pub(super) const ENDED_WAIT: Self = Self("excused: the state still showed a wait that was handed over");
     pub(super) const NEW_TIMES: Self = Self("excused: the times of a new expression stand for it");
     pub(super) const UNRECORDED_EXPRESSION: Self =

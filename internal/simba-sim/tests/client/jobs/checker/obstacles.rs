@@ -79,9 +79,13 @@ impl Job<'_> {
         let leading = self.enabled_on(node, self.world).within(&reign.span).without(&leaving.collect());
 
         // It polls its lock, and lets the node's other jobs catch up first.
-        let may_wait = reign.settings.options.lock.is_some() || !known.limits.is_empty();
-        let reaction = if may_wait { LAG + 2 * self.world.renew } else { LAG };
+        let reaction = if self.may_wait(reign) { LAG + 2 * self.world.renew } else { LAG };
         (leading.without(&self.hindrances(reign)), reaction)
+    }
+
+    /// Whether the runs of this reign queue with those of other jobs.
+    pub(super) fn may_wait(&self, reign: &Reign<'_>) -> bool {
+        reign.settings.options.lock.is_some() || !self.world.nodes[reign.term.node].limits.is_empty()
     }
 
     pub(super) fn hindrances(&self, reign: &Reign<'_>) -> Spans {

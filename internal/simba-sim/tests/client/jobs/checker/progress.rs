@@ -151,11 +151,8 @@ pub(super) fn restarts_happen(job: &Job<'_>) -> Verdict {
 
         let deadline = successors().find_map(|reign| {
             // Earlier times of other jobs go first, also those that a slow clock has not reached yet.
-            let node = reign.term.node;
-            let is_in_line =
-                reign.settings.options.lock.is_some() || !job.world.nodes[node].limits.is_empty();
-            let early = run.scheduled.saturating_sub(job.clock_of(node, reign.span.start));
-            let from = if is_in_line { due.max(reign.span.start + early) } else { due };
+            let early = run.scheduled.saturating_sub(job.clock_of(reign.term.node, reign.span.start));
+            let from = if job.may_wait(reign) { due.max(reign.span.start + early) } else { due };
             job.chances_to_run(reign).first_stretch(from, reign.reaction + reign.settings.spread())
         });
         let Some(by) = deadline else { continue };
@@ -191,12 +188,8 @@ pub(super) fn restarts_happen(job: &Job<'_>) -> Verdict {
             continue;
         }
 
-        let has_no_time = !run.scheduled.is_multiple_of(1_000)
-            && !job.settings_of(run).has_time(run.scheduled)
-            && job.skew > 0;
         let exemptions = [
             (Exemption::STORE_FORGOT, job.has_lost_write(run.start - LAG, by)),
-            (Exemption::EARLY_HANDOVER, has_no_time),
             (Exemption::UNRECORDED_ABANDONMENT, is_abandoned_without_record(job, run, by)),
         ];
         ensure!(job.is_excused(run.end, &exemptions), "{run:?} has not restarted by {by}");

@@ -4,7 +4,7 @@ use std::{cell::RefCell, collections::BTreeSet, iter::successors, ops::Deref};
 
 use simba::{
     PlannedInstant,
-    schedule::{Calendar, Missed},
+    schedule::{Calendar, Missed, RunOutcome},
 };
 
 use super::{
@@ -227,7 +227,13 @@ impl<'a> Job<'a> {
     }
 
     pub(super) fn is_cancelled(&self, time: u64) -> bool {
-        self.cancels.iter().any(|(scheduled, _)| *scheduled == time) || self.has_entry(time, "cancelled")
+        // The command may lose its reply, and the leader its write to the history.
+        let is_reported = self.reports.iter().flatten().any(|report| {
+            (report.run.scheduled.as_millis(), report.run.outcome) == (time, RunOutcome::Cancelled)
+        });
+        is_reported
+            || self.cancels.iter().any(|(scheduled, _)| *scheduled == time)
+            || self.has_entry(time, "cancelled")
     }
 
     pub(super) fn has_entry(&self, time: u64, outcome: &str) -> bool {
@@ -297,7 +303,7 @@ impl JobEvidence {
     }
 
     /// The retry or restart of an attempt.
-    pub(super) fn next_attempt(&self, attempt: &Attempt) -> Option<&Attempt> {
+    pub(crate) fn next_attempt(&self, attempt: &Attempt) -> Option<&Attempt> {
         let is_same_run = |next: &Attempt| match attempt.cause {
             Cause::Schedule => true,
             _ => next.token == attempt.token && next.retry == attempt.retry + 1,
@@ -308,7 +314,7 @@ impl JobEvidence {
         later.find(is_same_time).filter(|next| is_same_run(next))
     }
 
-    pub(super) fn settings_of(&self, attempt: &Attempt) -> &Settings {
+    pub(crate) fn settings_of(&self, attempt: &Attempt) -> &Settings {
         self.loads[attempt.load].settings.as_ref().unwrap()
     }
 

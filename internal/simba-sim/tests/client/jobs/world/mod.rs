@@ -363,7 +363,7 @@ impl World {
             }
         }
 
-        evidence.settle_failures_in_outages();
+        evidence.settle_doubtful_outcomes();
         let judgement = judge(&evidence, &rule_names().collect::<Vec<_>>());
         for line in &judgement.log {
             state.log(format_args!("* {line}"));

@@ -118,6 +118,11 @@ impl Job<'_> {
             recording = recording.and(&self.enabled_on(other, self.world).without(&faults));
         }
 
+        // If the store loses that write, only another load repeats it.
+        let next_load = |at| self.loads_on_host(host).map(|(load, _)| load.at).find(|load| *load > at);
+        let lost = self.lost_writes.iter().map(|lost| lost.start..next_load(lost.end).unwrap_or(u64::MAX));
+        let recording = recording.without(&lost.collect());
+
         let back_at = |end| recording.first_stretch(end, precision).map_or(u64::MAX, |at| at - precision);
         let switches = self.loads_on_host(host).filter(|(load, _)| load.settings.is_none());
         switches.map(|(load, end)| load.at..back_at(end)).collect()
