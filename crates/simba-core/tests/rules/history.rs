@@ -178,6 +178,29 @@ fn a_long_backfill_does_not_turn_a_cancelled_run_into_a_failure() {
 }
 
 #[test]
+fn a_repair_does_not_get_the_result_of_a_manual_run_from_the_second_of_its_time() {
+    for outcome in [RunOutcome::Succeeded, RunOutcome::Failed] {
+        let mut claimed = run(60, 1, outcome);
+        claimed.manual = true;
+        claimed.started = None;
+        let mut triggered = claimed.clone();
+        triggered.started = Some(at(60));
+        let mut repair = run(60, 1, RunOutcome::Running);
+        repair.manual = true;
+        repair.backfill = true;
+        repair.started = Some(at(100));
+
+        let mut history = History::default();
+        history.record(triggered);
+        history.record(repair);
+        history.settle(Some(claimed), |_| true);
+
+        let outcomes: Vec<_> = history.runs.iter().map(|run| run.outcome).collect();
+        assert_eq!(outcomes, [RunOutcome::Running, outcome]);
+    }
+}
+
+#[test]
 fn the_last_failure_and_the_last_success_stay() {
     for (rare, usual) in
         [(RunOutcome::Failed, RunOutcome::Succeeded), (RunOutcome::Succeeded, RunOutcome::Failed)]
