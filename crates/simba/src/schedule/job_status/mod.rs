@@ -291,9 +291,13 @@ impl Facts<'_> {
             }
         };
 
-        // Times that passed during a successful run are not late, unless one is still to be caught up.
-        let failed = failing_since.filter(|failed| Some(*failed) >= settled);
+        // Times that passed during a successful run are not late, unless one is still to be caught up, or has
+        // failed since. It is late from the end of that run.
+        let has_failed_since =
+            |time| runs.iter().any(|run| run.scheduled == time && run.has_failed() && run.started >= settled);
+        let failed = failing_since.filter(|failed| Some(*failed) >= settled || has_failed_since(*failed));
         let failed = failed.and_then(|since| self.first_unrepaired(since, account));
+        let failed = failed.and_then(|time| settled.max(Some(time)));
         let triggered = self.history.last_trigger().map(end);
         let overtaken = account.first_open().filter(|time| Some(*time) <= settled && Some(*time) > triggered);
         let waiting = account.owed().or(overtaken).map(|time| time.max(settled.unwrap_or(time)));

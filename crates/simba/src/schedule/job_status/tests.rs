@@ -73,9 +73,9 @@ impl Job {
 
     fn owe(&mut self, failed: u64) {
         self.debt.1 = Some(failed);
-        if failed >= self.succeeded {
-            self.debt.0 = self.debt.0.min((failed + self.spread).max(self.resumed));
-        }
+        let from = failed.max(self.succeeded);
+        let late = (from + self.spread).min(self.after(from));
+        self.debt.0 = self.debt.0.min(late.max(self.resumed));
     }
 
     fn plan_next(&mut self, now: u64) {
@@ -315,6 +315,18 @@ fn a_run_whose_end_the_store_has_lost_does_not_hang() {
 
     job.history.settle(None, |_| true);
     assert_eq!(job.status(620).state, State::Ok);
+}
+
+#[test]
+fn a_run_that_has_waited_for_a_success_is_late_after_its_interruption() {
+    for (earlier, is_manual) in [(250, true), (0, false)] {
+        let mut job = Job::new(When::every(secs(PERIOD)).expect("a schedule"), 0, 1, 0);
+        job.start(earlier, 250, is_manual);
+        job.finish(320, RunOutcome::Succeeded);
+        job.start(300, 320, false);
+        job.finish(330, RunOutcome::Interrupted);
+        assert_eq!(job.status(400).overdue, secs(80), "manual: {is_manual}");
+    }
 }
 
 #[test]
