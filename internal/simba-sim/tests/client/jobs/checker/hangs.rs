@@ -28,14 +28,11 @@ impl Job<'_> {
         Some(second_blocked.max(run.start + MIN_HANG.max(2 * longest)) + 2 * self.skew + LAG)
     }
 
-    /// Whether its node had another expression when this run would have blocked its first time.
-    fn is_edited_before_blocking(&self, run: &Attempt) -> bool {
-        let settings = self.settings_of(run);
-        let Some(blocked) = settings.next_after(run.start + self.skew) else { return false };
-
-        let load = self.loads.iter().rfind(|load| load.node == run.node && load.at <= blocked + self.skew);
-        let edited = load.and_then(|load| load.settings.as_ref());
-        edited.is_some_and(|edited| edited.when.to_string() != settings.when.to_string())
+    /// Whether the node of this run has loaded another expression by then.
+    fn is_edited_during(&self, run: &Attempt, by: u64) -> bool {
+        let own = self.settings_of(run).when.to_string();
+        let loads = self.loads[run.load..].iter().filter(|load| load.node == run.node && load.at <= by);
+        loads.filter_map(|load| load.settings.as_ref()).any(|edited| edited.when.to_string() != own)
     }
 
     /// Until when a run was in progress under a leader that was to stay.
@@ -87,7 +84,7 @@ pub(super) fn hung_runs_are_delivered(job: &Inbox<'_>) -> Verdict {
             wait.start < deadline && from < resumed && (job.led_until(run) < resumed || is_reported_later)
         });
 
-        let awaits_check = job.is_edited_before_blocking(run)
+        let awaits_check = job.is_edited_during(run, from)
             && (job.led_until(run) < noticed + LONGEST_CHECK_INTERVAL || is_reported_later);
 
         let exemptions = [

@@ -283,7 +283,14 @@ impl Inbox<'_> {
 
     pub(super) fn is_reported_since(&self, began: u64, time: u64, is_meant: impl Fn(&Alert) -> bool) -> bool {
         let mut alerts = self.alerts.iter().filter(|alert| alert.at >= began && is_meant(alert));
-        let Some(first) = alerts.next() else { return false };
+        let Some(first) = alerts.next() else {
+            // If the store has lost the recovery, Simba takes this incident for the one before.
+            let (before, after) = self.alerts.split_at(self.alerts.partition_point(|alert| alert.at < time));
+            let mut nearest = before.last().into_iter().chain(after.first());
+            let is_continued =
+                self.has_lost_write(began, began) && nearest.any(|alert| alert.kind != "recovered");
+            return self.is_excused(time, &[(Exemption::STORE_FORGOT, is_continued)]);
+        };
 
         let prompt = time + PROMPT_ALERT + self.skew;
         let exemptions = [

@@ -146,8 +146,15 @@ pub(super) fn every_time_is_accounted_for(job: &Job<'_>) -> Verdict {
         let is_edit_lost =
             job.lost_writes.iter().any(|lost| job.has_new_expression(lost.start - LAG, lost.end))
                 && view.expression.as_ref().is_some_and(|(_, since)| time <= *since);
+        // Only the ledger has this run, and a fixed delay does not read that.
+        let is_behind_delay = attempt.is_some_and(|run| {
+            let leader = job.reigns.iter().rfind(|reign| reign.span.start <= view.at);
+            job.health[run.node].unrecorded.covers(run.start + LAG, run.end)
+                && leader.is_some_and(|reign| reign.settings.when.delay().is_some())
+                && view.history.iter().all(|entry| entry.scheduled != time)
+        });
         let exemptions = [
-            (Exemption::UNRECORDED, is_unrecorded),
+            (Exemption::UNRECORDED, is_unrecorded || is_behind_delay),
             (Exemption::UNRECORDED_DELAY, is_recorded_late),
             (Exemption::STORE_FORGOT, is_unstarted && is_edit_lost),
             (Exemption::NEW_TIMES, is_unstarted && job.has_new_expression(from, found_at.max(view.at))),

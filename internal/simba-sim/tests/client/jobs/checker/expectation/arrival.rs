@@ -160,7 +160,13 @@ impl Course<'_> {
         let is_denied = Spans::prolonged(&node.denied_writes, LAG).touches(from, to);
         let is_unready = Spans::prolonged(&node.missing_programs, 0).touches(from, to);
         let catches_up = matches!(reign.settings.options.missed, Missed::Once | Missed::UpTo(_));
-        (unrecorded.touches(from, to) && (!is_brief || catches_up)) || is_denied || is_unready
+        // The next time is passed on in the term's plan.
+        let has_lost_plan = self.job.has_lost_write(reign.term.span.start, reign.term.span.start + LAG)
+            && self.arrival.end > reign.span.end;
+        (unrecorded.touches(from, to) && (!is_brief || catches_up))
+            || is_denied
+            || is_unready
+            || has_lost_plan
     }
 }
 
