@@ -41,6 +41,20 @@ def elsewhere(function, *arguments):
         return pool.submit(function, *arguments).result()
 
 
+@contextmanager
+def listening_once(target, event, listener):
+    """Simba may refuse a request before its listener has run. That must not run in the next request."""
+
+    def receiver(*_):
+        listener()
+
+    sa.event.listen(target, event, receiver, once=True)
+    try:
+        yield
+    finally:
+        sa.event.remove(target, event, receiver)
+
+
 def hold(lock, is_decorator, db, body):
     if is_decorator:
         return lock(lambda db: body(lock.term))(db)
@@ -117,9 +131,9 @@ class WithSession:
         self.db.add(Entry())
 
     def insert_with_listener(self, listener):
-        sa.event.listen(self.db, "before_flush", lambda *_: listener(), once=True)
-        self.insert()
-        self.flush()
+        with listening_once(self.db, "before_flush", listener):
+            self.insert()
+            self.flush()
 
     def close(self):
         self.db.close()
@@ -158,8 +172,8 @@ class WithConnection(WithSession):
         self.db.execute(sa.insert(Entry))
 
     def insert_with_listener(self, listener):
-        sa.event.listen(self.db, "before_cursor_execute", lambda *_: listener(), once=True)
-        self.insert()
+        with listening_once(self.db, "before_cursor_execute", listener):
+            self.insert()
 
 
 class WithAsyncSession(WithSession):
