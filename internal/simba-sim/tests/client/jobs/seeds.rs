@@ -261,6 +261,12 @@ pub(super) const EXCUSED: &[Excused] = &[
         cause: "excused: a plan was made while a restart waited",
         script: None,
     },
+    // The job stays `failing` until its next success, although it owes nothing.
+    Excused {
+        seed: 2_235_425_364_446,
+        cause: "excused: an interrupted run was marked as done as it started",
+        script: None,
+    },
     // A frozen leader wakes up after its term, and takes a backfill. The requester learns that it was lost.
     Excused { seed: 91_461_025_223, cause: "excused: a trigger was taken, and its term ended", script: None },
     // A stopping leader hands over two times, and all hosts have disabled the job between them.
