@@ -264,6 +264,23 @@ fn a_long_outage_and_a_long_backfill_say_that_they_cut_the_list() {
 }
 
 #[test]
+fn a_mark_counts_for_a_time_that_is_recorded_after_later_ones() {
+    for later in [1, 10 * History::KEPT as u64] {
+        let mut history = History::default();
+        history.add_repair(at(120));
+        for minute in 4..4 + later {
+            history.record(Run::new(at(minute * 60), token(1), RunOutcome::Succeeded));
+        }
+
+        let missed = Span::of(&Minutes, at(60), at(180)).unwrap();
+        history.record(Run::skipped(missed, token(2), RunOutcome::Missed));
+
+        let owed: Vec<_> = owed_at(&history, 3 + later).times.iter().map(|time| time.scheduled).collect();
+        assert_eq!(owed, [at(60), at(180)], "after {later} runs");
+    }
+}
+
+#[test]
 fn a_time_whose_restart_has_ended_does_not_return_to_the_list() {
     for outcome in [RunOutcome::Succeeded, RunOutcome::Ended] {
         let mut history = History::default();
