@@ -160,6 +160,47 @@ fn a_cancel_before_the_history_has_the_run_spares_its_repair() {
 }
 
 #[test]
+fn a_cancel_spares_the_next_repair_on_a_clock_that_was_set_back() {
+    for is_repair in [false, true] {
+        run(async |site| {
+            let clock = Arc::new(HostClock::new(site.time, 0));
+            let leader = site.add_node().1.clock(Arc::<HostClock>::clone(&clock)).build().unwrap();
+            let schedule = job(&leader, "every 3600s at 10s").initial_delay(ms(100_000));
+            let _job = Runs::default().start(schedule, 20, |tick| !tick.is_manual());
+            let operator = node(site);
+
+            until(site, 110).await;
+            if is_repair {
+                until(site, 125).await;
+                repair(&operator, 10).await.unwrap();
+            }
+            let cancelled = operator.inspect().cancel_run("payroll", "ops", ms(20_000)).await.unwrap();
+            assert_eq!((cancelled.outcome, cancelled.manual), (RunOutcome::Cancelled, is_repair));
+
+            clock.set_ahead(-60_000);
+            let end = repair(&operator, 10).await.unwrap().end().await.unwrap();
+            assert!(end.is_success(), "{end:?}, after a cancelled repair: {is_repair}");
+        });
+    }
+}
+
+#[test]
+fn a_cancel_of_a_repair_reaches_its_retry() {
+    run(async |site| {
+        let runs = Runs::default();
+        let schedule = job(&node(site), "every 3600s at 10s").retries(1).retry_delay(ms(1_000));
+        let _job = runs.start(schedule, 3, |_| true);
+        let operator = node(site);
+
+        // The attempt ends before its leader looks for a request.
+        until(site, 30).await;
+        repair(&operator, 10).await.unwrap();
+        let cancelled = operator.inspect().cancel_run("payroll", "ops", ms(20_000)).await.unwrap();
+        assert_eq!((cancelled.outcome, runs.seconds().len()), (RunOutcome::Cancelled, 3));
+    });
+}
+
+#[test]
 fn a_bulk_repair_leaves_out_what_an_operator_has_stopped() {
     run(async |site| {
         let simba = node(site);
