@@ -38,7 +38,7 @@ impl Evidence {
     /// Gives each attempt the outcome that Simba has chosen, where two are right.
     pub(crate) fn settle_doubtful_outcomes(&mut self) {
         self.settle_failures_in_outages();
-        self.jobs.iter_mut().for_each(JobEvidence::settle_timeouts);
+        self.jobs.iter_mut().for_each(|job| job.settle_timeouts(&self.nodes));
     }
 
     /// `at_least_once` takes a failure for an interruption if a renewal fails at that time. A user cannot see
@@ -48,7 +48,7 @@ impl Evidence {
         for job in &mut self.jobs {
             for index in 0..job.attempts.len() {
                 let run = &job.attempts[index];
-                let settings = job.loads[run.load].settings.as_ref().unwrap();
+                let settings = job.settings_of(run);
                 let is_last = run.retry >= settings.options.retries.unwrap_or(0);
                 let restarts = settings.options.at_least_once && settings.when.delay().is_none();
 
@@ -106,6 +106,13 @@ pub(crate) struct NodeEvidence {
     pub(crate) missing_programs: Vec<Span>,
 }
 
+impl NodeEvidence {
+    /// When it learned what happened at this time. It notices nothing while it is frozen.
+    pub(crate) fn noticed_at(&self, at: u64) -> u64 {
+        self.freezes.iter().find(|freeze| freeze.contains(&at)).map_or(at, |freeze| freeze.end)
+    }
+}
+
 #[derive(Debug, Default)]
 pub(crate) struct JobEvidence {
     pub(crate) name: String,
@@ -146,18 +153,50 @@ pub(crate) struct JobEvidence {
 }
 
 impl JobEvidence {
-    /// An attempt whose time limit and term end together has timed out if a retry follows.
-    fn settle_timeouts(&mut self) {
+    /// The retry or restart of an attempt.
+    pub(crate) fn next_attempt(&self, attempt: &Attempt) -> Option<&Attempt> {
+        let is_same_run = |next: &Attempt| match attempt.cause {
+            Cause::Schedule => true,
+            _ => next.token == attempt.token && next.retry == attempt.retry + 1,
+        };
+        let mut later = self.attempts.iter().skip_while(|other| !std::ptr::eq(*other, attempt)).skip(1);
+        let is_same_time =
+            |next: &&Attempt| (next.cause, next.scheduled) == (attempt.cause, attempt.scheduled);
+        later.find(is_same_time).filter(|next| is_same_run(next))
+    }
+
+    pub(crate) fn settings_of(&self, attempt: &Attempt) -> &Settings {
+        self.loads[attempt.load].settings.as_ref().unwrap()
+    }
+
+    /// A time limit and a term can end together, or during the same freeze. The attempt has timed out if a
+    /// retry follows, or if the history says so.
+    fn settle_timeouts(&mut self, nodes: &[NodeEvidence]) {
         for index in 0..self.attempts.len() {
             let run = &self.attempts[index];
+            let lasted = nodes[run.node].noticed_at(run.end) - run.start;
             let limit = self.settings_of(run).options.timeout;
-            let is_over = limit.is_some_and(|limit| u128::from(run.end - run.start) >= limit.as_millis());
-            let is_retried = self.next_attempt(run).is_some_and(|next| next.retry == run.retry + 1);
+            if run.outcome != Outcome::Stopped
+                || limit.is_none_or(|limit| u128::from(lasted) < limit.as_millis())
+            {
+                continue;
+            }
 
-            if run.outcome == Outcome::Stopped && is_over && is_retried {
+            let has_timed_out = match self.next_attempt(run) {
+                Some(next) => next.retry == run.retry + 1,
+                None => run.cause == Cause::Schedule && self.has_ended_as(run.scheduled, "timed_out"),
+            };
+            if has_timed_out {
                 self.attempts[index].outcome = Outcome::TimedOut;
             }
         }
+    }
+
+    /// Whether the last view of a scheduled time has shown this outcome for its latest attempt.
+    fn has_ended_as(&self, time: u64, outcome: &str) -> bool {
+        let mut views = self.retired_views.iter().chain(&self.views).rev();
+        let latest = views.find_map(|view| view.history.iter().find(|entry| entry.scheduled == time));
+        latest.is_some_and(|entry| entry.outcome == outcome)
     }
 }
 

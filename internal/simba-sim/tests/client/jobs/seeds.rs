@@ -267,6 +267,12 @@ pub(super) const EXCUSED: &[Excused] = &[
         cause: "excused: an interrupted run was marked as done as it started",
         script: None,
     },
+    // The run is interrupted while the history cannot be written, and a fixed delay does not read the ledger.
+    Excused {
+        seed: 941_760_994_108,
+        cause: "excused: only the ledger had the run, and the job changed to a fixed delay",
+        script: None,
+    },
     // A frozen leader wakes up after its term, and takes a backfill. The requester learns that it was lost.
     Excused { seed: 91_461_025_223, cause: "excused: a trigger was taken, and its term ended", script: None },
     // A stopping leader hands over two times, and all hosts have disabled the job between them.

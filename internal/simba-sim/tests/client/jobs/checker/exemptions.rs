@@ -47,6 +47,8 @@ impl Exemption {
         Self("excused: abandoned by a leader that could not write the history");
     pub(super) const UNRECORDED_DELAY: Self =
         Self("excused: the run of a fixed delay had not reached the history yet");
+    pub(super) const BEHIND_DELAY: Self =
+        Self("excused: only the ledger had the run, and the job changed to a fixed delay");
     pub(super) const LATE_HANDOVER: Self =
         Self("excused: a retry was handed over after its lease had expired");
     pub(super) const ADMITTED_BEFORE: Self =

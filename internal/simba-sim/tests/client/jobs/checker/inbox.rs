@@ -218,10 +218,12 @@ impl Inbox<'_> {
     pub(super) fn waits_for_crashed_senders(&self) -> Spans {
         // A node stays the sender until it has recorded its delivery, or has noticed the loss of that write.
         let seems_sending = |node: usize, at: u64| {
-            self.job.alerts.iter().filter(|alert| alert.node == node && alert.at < at).any(|alert| {
-                self.health[node].unrecorded.covers(alert.at + LAG, at)
-                    || (self.has_lost_write(alert.at, alert.at) && at < alert.at + LONGEST_CHECK_INTERVAL)
-            })
+            let is_lost =
+                |end: u64| self.has_lost_write(end, end) && (end..end + LONGEST_CHECK_INTERVAL).contains(&at);
+            let mut own = self.job.alerts.iter().filter(|alert| alert.node == node && alert.at < at);
+
+            own.any(|alert| self.health[node].unrecorded.covers(alert.at + LAG, at) || is_lost(alert.at))
+                || self.job.failed_deliveries.iter().any(|(_, span)| is_lost(span.end))
         };
         let was_sending = |node: usize, at: u64| {
             let is_recent = |alert: &Alert| alert.node == node && at < alert.at + LAG;
@@ -277,20 +279,26 @@ impl Inbox<'_> {
 
     /// Whether an alert of these kinds belongs to the incident at this time, and came soon enough.
     pub(super) fn is_reported(&self, time: u64, kinds: &[&str]) -> bool {
-        let is_meant = |alert: &Alert| kinds.contains(&alert.kind.as_str());
-        self.is_reported_since(self.last_recovery(time), time, is_meant)
+        self.is_incident_reported(time, |alert| kinds.contains(&alert.kind.as_str()))
+    }
+
+    fn is_incident_reported(&self, time: u64, is_meant: impl Fn(&Alert) -> bool) -> bool {
+        let began = self.last_recovery(time);
+        self.is_reported_since(began, time, is_meant) || self.continues_former_incident(began, time)
+    }
+
+    /// If the store has lost the recovery, Simba takes the incident at this time for the one before.
+    fn continues_former_incident(&self, recovery: u64, time: u64) -> bool {
+        let (before, after) = self.alerts.split_at(self.alerts.partition_point(|alert| alert.at < time));
+        let mut nearest = before.last().into_iter().chain(after.first());
+        let is_continued =
+            self.has_lost_write(recovery, recovery) && nearest.any(|alert| alert.kind != "recovered");
+        self.is_excused(time, &[(Exemption::STORE_FORGOT, is_continued)])
     }
 
     pub(super) fn is_reported_since(&self, began: u64, time: u64, is_meant: impl Fn(&Alert) -> bool) -> bool {
         let mut alerts = self.alerts.iter().filter(|alert| alert.at >= began && is_meant(alert));
-        let Some(first) = alerts.next() else {
-            // If the store has lost the recovery, Simba takes this incident for the one before.
-            let (before, after) = self.alerts.split_at(self.alerts.partition_point(|alert| alert.at < time));
-            let mut nearest = before.last().into_iter().chain(after.first());
-            let is_continued =
-                self.has_lost_write(began, began) && nearest.any(|alert| alert.kind != "recovered");
-            return self.is_excused(time, &[(Exemption::STORE_FORGOT, is_continued)]);
-        };
+        let Some(first) = alerts.next() else { return false };
 
         let prompt = time + PROMPT_ALERT + self.skew;
         let exemptions = [
@@ -308,7 +316,7 @@ impl Inbox<'_> {
             "failing" => !self.is_about_manual_run(alert),
             kind => kind != "recovered",
         };
-        self.is_reported_since(self.last_recovery(time), time, is_meant)
+        self.is_incident_reported(time, is_meant)
     }
 
     /// What can make an alert about this span disappear, or come twice.

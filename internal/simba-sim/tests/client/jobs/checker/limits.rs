@@ -79,7 +79,8 @@ pub(super) fn time_limits_hold(job: &Job<'_>) -> Verdict {
     for attempt in job.attempts.iter().filter(|attempt| attempt.end != Attempt::UNFINISHED) {
         let limit = job.settings_of(attempt).options.timeout.map_or(u64::MAX, millis);
         let lasted = attempt.end - attempt.start;
-        let is_early = attempt.outcome == Outcome::TimedOut && lasted + job.world.precision < limit;
+        let noticed = job.noticed_end(attempt) - attempt.start;
+        let is_early = attempt.outcome == Outcome::TimedOut && noticed + job.world.precision < limit;
         ensure!(!is_early, "{attempt:?} is stopped before its time limit");
 
         let freezes = &job.world.nodes[attempt.node].freezes;

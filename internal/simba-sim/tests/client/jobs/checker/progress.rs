@@ -174,15 +174,10 @@ pub(super) fn restarts_happen(job: &Job<'_>) -> Verdict {
             || job.is_retired_between(run.start, by)
             || job.repairs_for(run.scheduled).any(|repair| repair.began <= by)
             || job.scheduled().any(has_finished_it);
-        // Its time limit and its term may end together, or during the same freeze.
-        let limit = job.settings_of(run).options.timeout.map_or(u64::MAX, millis);
-        let has_timed_out =
-            job.noticed_end(run) - run.start >= limit && job.has_entry(run.scheduled, "timed_out");
         // Another rule checks the count.
         let is_abandoned = job.has_entry(run.scheduled, "abandoned");
         if !is_wanted
             || is_settled
-            || has_timed_out
             || is_abandoned
             || job.next_attempt(run).is_some_and(|next| next.start <= by)
         {

@@ -302,22 +302,6 @@ impl JobEvidence {
         self.scheduled().find(is_same_run).unwrap_or(attempt).start
     }
 
-    /// The retry or restart of an attempt.
-    pub(crate) fn next_attempt(&self, attempt: &Attempt) -> Option<&Attempt> {
-        let is_same_run = |next: &Attempt| match attempt.cause {
-            Cause::Schedule => true,
-            _ => next.token == attempt.token && next.retry == attempt.retry + 1,
-        };
-        let mut later = self.attempts.iter().skip_while(|other| !std::ptr::eq(*other, attempt)).skip(1);
-        let is_same_time =
-            |next: &&Attempt| (next.cause, next.scheduled) == (attempt.cause, attempt.scheduled);
-        later.find(is_same_time).filter(|next| is_same_run(next))
-    }
-
-    pub(crate) fn settings_of(&self, attempt: &Attempt) -> &Settings {
-        self.loads[attempt.load].settings.as_ref().unwrap()
-    }
-
     pub(super) fn term_of(&self, attempt: &Attempt) -> &Term {
         self.terms.iter().find(|term| term.token == attempt.token).unwrap()
     }

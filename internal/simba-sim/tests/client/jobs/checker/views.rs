@@ -58,15 +58,9 @@ impl Job<'_> {
             && entries.all(|entry| entry.scheduled != time)
     }
 
-    /// When a node learned what happened at this time. It notices nothing while it is frozen.
-    pub(super) fn noticed_at(&self, node: usize, at: u64) -> u64 {
-        let mut freezes = self.world.nodes[node].freezes.iter();
-        freezes.find(|freeze| freeze.contains(&at)).map_or(at, |freeze| freeze.end)
-    }
-
     /// When an attempt ended for its node.
     pub(super) fn noticed_end(&self, run: &Attempt) -> u64 {
-        self.noticed_at(run.node, run.end)
+        self.world.nodes[run.node].noticed_at(run.end)
     }
 
     /// How long after its time a run may be waiting for its spread or for the initial delay.
@@ -154,7 +148,8 @@ pub(super) fn every_time_is_accounted_for(job: &Job<'_>) -> Verdict {
                 && view.history.iter().all(|entry| entry.scheduled != time)
         });
         let exemptions = [
-            (Exemption::UNRECORDED, is_unrecorded || is_behind_delay),
+            (Exemption::UNRECORDED, is_unrecorded),
+            (Exemption::BEHIND_DELAY, is_behind_delay),
             (Exemption::UNRECORDED_DELAY, is_recorded_late),
             (Exemption::STORE_FORGOT, is_unstarted && is_edit_lost),
             (Exemption::NEW_TIMES, is_unstarted && job.has_new_expression(from, found_at.max(view.at))),

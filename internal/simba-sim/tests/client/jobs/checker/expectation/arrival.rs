@@ -105,7 +105,7 @@ impl Course<'_> {
         let first = pauses.filter_map(|pause| pause.discarded).fold(first, u64::min);
         let still_tries = job.health[last.term.node].unrecorded.covers(last.span.end + LAG, from);
         let passed_on = if still_tries { first } else { self.time.at };
-        let first_try = job.noticed_at(last.term.node, last.span.end);
+        let first_try = job.world.nodes[last.term.node].noticed_at(last.span.end);
         // A manual run lasts until its end is recorded, and then the handover looks at the next time again.
         let follows_manual_run = job.attempts.iter().any(|run| {
             run.token == last.term.token
