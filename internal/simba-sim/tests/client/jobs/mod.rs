@@ -147,6 +147,7 @@ fn more_worlds_with_rare_races_lose_no_run() {
         (912_000_000_101, "a node wins the lease back after its move, and fails before it records its plan"),
         (1_013_552_252_406, "a run restarts after another expression has given up a later time"),
         (1_037_084_136_678, "the store loses the record that a job was enabled again"),
+        (1_041_096_082_249, "the store loses the claim of an inherited retry, and its leader crashes"),
         (1_100_000_000_002, "a restart cannot record its success"),
         (1_100_000_000_005, "a success reaches the store after a later run has become overdue"),
         (

@@ -24,10 +24,17 @@ impl Job<'_> {
 
     /// Whether the store has lost the claim of this run, and the history may lack it too at a `takeover`.
     fn has_lost_run(&self, run: &Attempt, takeover: u64) -> bool {
-        let is_its_entry =
-            |entry: &Entry| entry.scheduled == run.scheduled && !matches!(entry.outcome, "missed" | "paused");
+        let is_its_entry = |entry: &&Entry| {
+            entry.scheduled == run.scheduled && !matches!(entry.outcome, "missed" | "paused")
+        };
+        // A retry that was handed over has a claim of its own.
+        let inherited = self
+            .scheduled()
+            .filter(|it| run.retry > 0 && it.scheduled == run.scheduled && it.token < run.token)
+            .count();
         let is_listed = self.views.iter().rfind(|view| view.at <= takeover).is_some_and(|view| {
-            view.history.iter().any(is_its_entry) && !self.has_lost_write(view.at, takeover)
+            view.history.iter().filter(is_its_entry).count() > inherited
+                && !self.has_lost_write(view.at, takeover)
         });
 
         let claimed = self.claimed_at(run);
