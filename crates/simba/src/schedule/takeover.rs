@@ -98,7 +98,7 @@ impl Takeover<'_> {
         self.install(&mut start, behind.as_ref());
         let installed = start.installed;
         self.skip_while_off(&mut start);
-        self.enter_pending_runs(&mut start.agenda);
+        self.enter_pending_runs(&mut start.agenda, pause);
 
         let is_own = |time| has_time(self.when, time) && Some(time) > start.installed;
         start.inherited = start.agenda.account().owed().filter(|time| !is_own(*time));
@@ -242,19 +242,25 @@ impl Takeover<'_> {
     }
 
     /// Enters the run that waited, and the times that only the handover or this takeover has made late.
-    fn enter_pending_runs(&self, agenda: &mut Agenda<When>) {
+    fn enter_pending_runs(&self, agenda: &mut Agenda<When>, pause: &PauseRead) {
+        // Later times would stand in for a run that a pause has discarded.
+        let mut paused = agenda.clone();
+        paused.read_pause(pause.version, pause.pause.as_ref(), pause.asked_at, self.now);
+        let is_kept = |time: &PlannedInstant| !paused.account().is_paused_at(*time);
+
         if let Some((waiting, handover)) = self.waiting_run().zip(self.handover()) {
             // Later times have collapsed into it. A fixed delay has none, and nothing that could be claimed.
             let former = self.former_plan().and_then(|plan| plan.pattern.parse::<When>().ok());
             if let Some(latest) = former.as_ref().unwrap_or(self.when).last_until(handover.at) {
-                self.enter_handed_over(agenda, waiting);
-                self.enter_handed_over(agenda, latest);
+                for time in [waiting, latest].into_iter().filter(is_kept) {
+                    self.enter_handed_over(agenda, time);
+                }
             }
         }
 
         // A leader with a slow clock cannot hand over an inherited time that it has not reached.
         let early = self.history.plan.as_ref().and_then(|plan| plan.inherited.filter(|at| *at > plan.since));
-        if let Some(time) = early.filter(|time| Some(*time) > self.switched_off_until()) {
+        if let Some(time) = early.filter(|time| Some(*time) > self.switched_off_until() && is_kept(time)) {
             self.enter_handed_over(agenda, time);
         }
 

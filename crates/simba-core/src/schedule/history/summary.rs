@@ -59,8 +59,9 @@ impl History {
         if has_entries && failed.all(|run| self.is_excused(run)) { 0 } else { self.failures }
     }
 
-    /// Whether the restart of this first interruption was cancelled, has an unknown result, or waits for its
-    /// turn. No alert reports such an interruption, and no success may be about to follow it.
+    /// Whether the restart of this first interruption was cancelled, has an unknown result, waits for its
+    /// turn, or is needless after a mark. No alert reports such an interruption, and no success may be about
+    /// to follow it.
     fn is_excused(&self, run: &Run) -> bool {
         if run.outcome != RunOutcome::Interrupted || run.manual || run.attempt > 1 {
             return false;
@@ -69,6 +70,9 @@ impl History {
         let is_attempt = |other: &Run| other.scheduled == run.scheduled && other.is_scheduled_attempt();
         match self.entries().into_iter().rfind(is_attempt).map(|last| last.outcome) {
             Some(RunOutcome::Cancelled | RunOutcome::Ended) => true,
+            Some(RunOutcome::Interrupted) if self.repairs().any(|time| time == run.scheduled) => {
+                self.restart_of(run, false) != Restart::Never
+            }
             // The run that waits may also be a manual one, which goes first.
             Some(RunOutcome::Interrupted) => self.waiting().is_some_and(|waiting| {
                 self.restart_of(run, waiting.scheduled == Some(run.scheduled)) != Restart::Never

@@ -43,7 +43,7 @@ pub enum State {
     /// Its last run failed, timed out or was interrupted. It stays failing during the next run.
     ///
     /// A first interruption does not count while its restart waits for its turn, or once that restart was
-    /// cancelled or has ended with an unknown result.
+    /// cancelled, has ended with an unknown result, or is needless because of a mark.
     Failing,
     /// A run is [too late](crate::schedule::Schedule::overdue_after), or [seems to hang](Status::is_hung).
     Overdue,

@@ -514,3 +514,59 @@ fn a_run_that_is_recorded_after_its_retirement_does_not_fail_the_job_that_return
         });
     }
 }
+
+#[test]
+fn no_time_stands_in_for_a_handed_over_run_that_a_pause_has_discarded() {
+    run(async |site| {
+        let runs = Runs::default();
+        let start = || {
+            let schedule = job(&node(site), "every 60s at 10s").missed(Missed::Skip).jitter(ms(40_000));
+            runs.start(schedule.lock("db").unwrap(), 1, |_| false)
+        };
+        let operator = node(site);
+        let held = operator.lock("db").unwrap().acquire().await.unwrap();
+        let first = start();
+        until(site, 55).await;
+        first.stop().await;
+        drop(held);
+
+        let store = operator.inspect();
+        let paused = store.pause_schedule("payroll", PauseOptions::default()).await.unwrap();
+        assert_eq!(paused.discarded, Some(at(10)));
+        store.resume_schedule("payroll").await.unwrap();
+
+        // The time 190 is within the spread of the next leader, but 70 and 130 are missed.
+        until(site, 200).await;
+        store.mark_done("payroll", at(190), "paid", "ops").await.unwrap();
+        let _job = start();
+        until(site, 300).await;
+        assert_eq!(runs.seconds(), [250]);
+    });
+}
+
+#[test]
+fn an_interruption_that_is_recorded_after_its_mark_fails_the_job_only_with_an_alert() {
+    for (restarts, expected, sent) in
+        [(true, State::Ok, &[][..]), (false, State::Failing, &[Condition::Failing])]
+    {
+        run(async |site| {
+            let runs = Runs::default();
+            let start = |simba: &simba::Simba, when| {
+                let schedule = job(simba, when);
+                runs.start(if restarts { schedule.at_least_once() } else { schedule }, 60, |_| false)
+            };
+            let _dead = start(&node(site), "every 3600s at 20s");
+            until(site, 25).await;
+            site.state().nodes[0].is_dead = true;
+
+            // No leader has recorded yet that the job has moved to this time.
+            let simba = node(site);
+            simba.inspect().mark_done("payroll", at(10), "paid", "ops").await.unwrap();
+            let _job = start(&simba, "every 3600s at 10s");
+
+            until(site, 50).await;
+            assert_eq!(conditions(&alerts(site, &simba, Rules::default(), 100, true).await), sent);
+            assert_eq!((state(site, &simba).await, runs.seconds()), (expected, vec![20]));
+        });
+    }
+}

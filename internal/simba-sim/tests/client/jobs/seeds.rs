@@ -261,12 +261,6 @@ pub(super) const EXCUSED: &[Excused] = &[
         cause: "excused: a plan was made while a restart waited",
         script: None,
     },
-    // The job stays `failing` until its next success, although it owes nothing.
-    Excused {
-        seed: 2_235_425_364_446,
-        cause: "excused: an interrupted run was marked as done as it started",
-        script: None,
-    },
     // The run is interrupted while the history cannot be written, and a fixed delay does not read the ledger.
     Excused {
         seed: 941_760_994_108,

@@ -184,18 +184,8 @@ pub(super) fn shown_trouble_is_delivered(job: &Inbox<'_>) -> Verdict {
 
         // A job that has caught up needs no alert from nodes that could not send one in time.
         let has_sender = job.could_send_during(&(late_from..last.at));
-
-        // A first interruption does not alert, and the mark has made its restart needless.
-        let is_marked = job.scheduled().rfind(|run| run.start < first.at).is_some_and(|run| {
-            let is_interrupted =
-                |entry: &Entry| (entry.scheduled, entry.outcome) == (run.scheduled, "interrupted");
-            job.settings_of(run).restarts()
-                && last.history.first().is_some_and(is_interrupted)
-                && job.marks.iter().any(|mark| mark.time == run.scheduled && mark.is_done.is_none())
-        });
-        let exemptions = [(Exemption::NO_SENDER, !has_sender), (Exemption::MARKED_RESTART, is_marked)];
         ensure!(
-            job.is_excused(first.at, &exemptions)
+            job.is_excused(first.at, &[(Exemption::NO_SENDER, !has_sender)])
                 || job.is_excused(first.at, &job.alert_exemptions(first.at - GRACE, last.at)),
             "no alert, although the job is {} from {} to {}",
             first.state,

@@ -61,8 +61,6 @@ impl Exemption {
     pub(super) const DIVIDED_BACKLOG: Self = Self("excused: a handover divided the backlog");
     pub(super) const OVERTAKEN_PLAN: Self = Self("excused: another time came while a planned run waited");
     pub(super) const PLAN_BEHIND_RESTART: Self = Self("excused: a plan was made while a restart waited");
-    pub(super) const MARKED_RESTART: Self =
-        Self("excused: an interrupted run was marked as done as it started");
     pub(super) const ENDED_WAIT: Self = Self("excused: the state still showed a wait that was handed over");
     pub(super) const NEW_TIMES: Self = Self("excused: the times of a new expression stand for it");
     pub(super) const UNRECORDED_EXPRESSION: Self =
