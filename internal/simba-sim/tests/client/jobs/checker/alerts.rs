@@ -238,7 +238,16 @@ pub(super) fn missed_times_are_delivered(job: &Inbox<'_>) -> Verdict {
 
         let runs_at_once =
             job.attempts.iter().any(|run| (before.at - LAG..view.at + LAG).contains(&run.start));
+        // "Run now" has served these times. The view may be late for one that a slow leader has not reached.
+        let last_missed =
+            job.times.iter().filter(|time| time.at >= missed.scheduled).take(missed.count).last();
+        let is_served = job.attempts.iter().any(|run| {
+            (run.cause, run.outcome) == (Cause::Trigger, Outcome::Succeeded)
+                && run.end < view.at
+                && last_missed.is_some_and(|time| time.at <= job.clock_of(run.node, run.start))
+        });
         if runs_at_once
+            || (is_served && job.skew > 0)
             || job.is_paused_between(missed.scheduled, view.at + LAG)
             || job.is_reported_late(view.at)
         {

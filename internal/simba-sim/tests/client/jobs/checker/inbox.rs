@@ -108,15 +108,15 @@ impl Inbox<'_> {
             .filter(|run| run.outcome == Outcome::Succeeded && run.cause != Cause::Backfill);
 
         // A crash can lose a success, and an outage can hold it back. The earlier spell continues then.
-        let seems_interrupted = |run: &Attempt| {
+        let lacks_result = |run: &Attempt| {
             let before = self.views_between(run.end, time).last();
             let nearest = before.into_iter().chain(self.views_between(time, u64::MAX).next());
             nearest
                 .filter_map(|view| view.history.iter().find(|entry| entry.scheduled == run.scheduled))
-                .any(|entry| entry.outcome == "interrupted")
+                .any(|entry| matches!(entry.outcome, "interrupted" | "ended"))
         };
         let is_recorded = |run: &&Attempt| {
-            (self.has_entry(run.scheduled, "succeeded") && !seems_interrupted(run))
+            (self.has_entry(run.scheduled, "succeeded") && !lacks_result(run))
                 || self.views_between(run.end, time).any(|view| view.state == "ok")
         };
         successes.filter(|run| run.end < time).rfind(is_recorded).map_or(0, |run| run.end)

@@ -13,7 +13,7 @@ use simba::schedule::Missed;
 
 use super::{
     Exemption, GRACE, LAG,
-    evidence::{Attempt, Span, TermEnd},
+    evidence::{Attempt, Span, TermEnd, View},
     millis,
     spans::Spans,
     timeline::{Job, Reign, Time},
@@ -414,9 +414,23 @@ impl<'a> Course<'a> {
             Some(at) if may_skip && health.unrecorded.touches(earliest, at + LAG) => {
                 branches.may_be_missed(branches.doubt.unwrap_or(Exemption::FAULTY_LEADER));
             }
+            Some(at) if may_skip && self.is_left_open(reign, at) => {
+                branches.may_be_missed(branches.doubt.unwrap_or(Exemption::NO_CHANCE));
+            }
             Some(_) => {}
         }
         latest
+    }
+
+    /// A skipped time is recorded with the claim of a later one that is due, and this reign has made none.
+    fn is_left_open(&self, reign: &Reign<'_>, decided_at: u64) -> bool {
+        let job = self.job;
+        let now = job.clock_of(reign.term.node, decided_at);
+        let is_open = |view: &View| view.owed.contains(&(self.time.at, false));
+
+        reign.settings.next_after(self.time.at).is_some_and(|next| next <= now)
+            && self.served_at > reign.span.end
+            && job.views_between(decided_at + LAG, reign.span.end).last().is_some_and(is_open)
     }
 
     /// A new leader restarts an interrupted run before it looks at the missed times. Only those within the
