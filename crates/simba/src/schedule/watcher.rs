@@ -51,6 +51,7 @@ pub(super) struct Watcher {
     /// The lease of the pattern, if the schedule's name leaves room for one.
     lease: Option<LeaseName>,
     definition_hash: Option<String>,
+    /// The nodes of a set load each edit at different times, so another pattern on the leader is no news.
     is_in_set: bool,
     ending: CancellationToken,
     /// The leader's token and pattern when this standby last read the history.
@@ -127,7 +128,7 @@ impl Watcher {
             pattern,
             started_at: plan.started_at,
             definition_hash: plan.extras.definition_hash.clone(),
-            is_in_set: plan.extras.is_in_set,
+            is_in_set: plan.extras.set_stop.is_some(),
             ending: plan.ending.clone(),
             last_read: None,
             agreed_history: None,

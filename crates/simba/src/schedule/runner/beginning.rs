@@ -231,7 +231,7 @@ impl TermRunner<'_> {
             initial_delay: self.options.initial_delay,
             spread: self.options.jitter,
             node: Some(&self.shared.node),
-            is_in_set: self.plan.extras.is_in_set,
+            is_in_set: self.plan.extras.set_stop.is_some(),
             token: self.term.token(),
             candidate_since: self.context.started_at,
             defined_at: self.plan.started_at,

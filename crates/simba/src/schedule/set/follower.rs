@@ -79,6 +79,7 @@ pub(super) struct Template<K> {
     client: Simba,
     configure: Box<Configure>,
     work: Arc<Work<K>>,
+    stopped: CancellationToken,
     /// Each returns the name of a job when that has ended.
     ends: FuturesUnordered<BoxFuture<'static, LeaseName>>,
 }
@@ -89,8 +90,13 @@ pub(super) struct Handle {
 }
 
 impl<K: Clone + Send + Sync + 'static> Template<K> {
-    pub(super) fn new(client: Simba, configure: Box<Configure>, work: Arc<Work<K>>) -> Self {
-        Self { client, configure, work, ends: FuturesUnordered::new() }
+    pub(super) fn new(
+        client: Simba,
+        configure: Box<Configure>,
+        work: Arc<Work<K>>,
+        stopped: CancellationToken,
+    ) -> Self {
+        Self { client, configure, work, stopped, ends: FuturesUnordered::new() }
     }
 
     /// Passes the job's schedule and work to `begin`. `configure` and a key's `clone` may panic.
@@ -100,7 +106,8 @@ impl<K: Clone + Send + Sync + 'static> Template<K> {
         begin: impl FnOnce(Schedule, (Arc<Work<K>>, K)) -> Result<T, Error>,
     ) -> Result<T, String> {
         let define = || {
-            let schedule = self.client.schedule(job.name.as_str(), job.when.clone())?.in_set();
+            let schedule =
+                self.client.schedule(job.name.as_str(), job.when.clone())?.in_set(self.stopped.clone());
             let schedule = (self.configure)(schedule.options(job.options.clone()))?;
             begin(schedule, (Arc::clone(&self.work), job.key.clone()))
         };

@@ -193,9 +193,10 @@ impl<K: Clone + Send + Sync + 'static> ScheduleEach<K> {
         let loader = Loader { shared: Arc::clone(&shared), executor, load, refresh, timeout: load_timeout };
 
         let work = move |tick, key| work(tick, key, state.clone()).map(WorkOutput::into_flow).boxed();
-        let follower = Follower::new(&name, Template::new(client, configure, Arc::new(work)));
-
         let stopped = shared.closed.child_token();
+        let follower =
+            Follower::new(&name, Template::new(client, configure, Arc::new(work), stopped.clone()));
+
         let set = ScheduleSet {
             name,
             client: shared.id,

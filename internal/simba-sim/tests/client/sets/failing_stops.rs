@@ -32,6 +32,12 @@ fn work_that_fails_because_of_a_stop_is_repeated() {
     run_worlds("failing-stops", 0..24, EVENTS, simulate);
 }
 
+/// The run fails after the call of `stop`, and before the set has told its jobs.
+#[test]
+fn work_that_fails_in_the_moment_of_its_sets_stop_is_repeated() {
+    assert_eq!(simulate(352_751_052_484, false).violation, None);
+}
+
 #[test]
 fn thorough_fresh_work_that_fails_because_of_a_stop_is_repeated() {
     run_worlds("failing-stops", crate::fresh_seeds(300), EVENTS, simulate);
