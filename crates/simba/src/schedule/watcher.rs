@@ -51,7 +51,7 @@ pub(super) struct Watcher {
     /// The lease of the pattern, if the schedule's name leaves room for one.
     lease: Option<LeaseName>,
     definition_hash: Option<String>,
-    /// The nodes of a set load each edit at different times, so another pattern on the leader is no news.
+    /// The nodes of a set load each edit at different times, so their expressions often differ for a while.
     is_in_set: bool,
     ending: CancellationToken,
     /// The leader's token and pattern when this standby last read the history.
