@@ -52,7 +52,7 @@ impl TermRunner<'_> {
 
         // The journal reports a failure.
         drop(self.journal.saved().await);
-        let has_moved = self.journal.stored_move() == Some(moved) && begin_move(contender);
+        let has_moved = self.journal.stored_history().moved() == Some(moved) && begin_move(contender);
         if has_moved {
             return Err(RunnerExit(Flow::Again));
         }

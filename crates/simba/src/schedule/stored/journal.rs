@@ -335,9 +335,9 @@ impl Journal {
         may_succeed && !state.pending.is_empty()
     }
 
-    /// The move that the next leader would read.
-    pub(crate) fn stored_move(&self) -> Option<Moved> {
-        history::parse(lock(&self.state).stored.as_ref()).moved()
+    /// The history that the next leader would read.
+    pub(crate) fn stored_history(&self) -> History {
+        history::parse(lock(&self.state).stored.as_ref())
     }
 
     /// Reads one of the schedule's records.

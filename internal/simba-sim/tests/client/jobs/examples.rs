@@ -43,7 +43,7 @@ pub(super) async fn state(site: &SimulatedSite, simba: &Simba) -> State {
 }
 
 #[derive(Clone, Default)]
-pub(super) struct Runs(Arc<Mutex<Vec<Tick>>>);
+pub(super) struct Runs(pub(super) Arc<Mutex<Vec<Tick>>>);
 
 impl Runs {
     /// Each attempt takes so many seconds.

@@ -145,6 +145,7 @@ fn more_worlds_with_rare_races_lose_no_run() {
         (778_848_363_198, "the store loses the end of a failed delivery, and its sender crashes"),
         (813_433_019_914, "a power cut hides the success of a restart"),
         (846_393_799_007, "a run waits behind a retry that a slow clock gives up late"),
+        (114_522_428_176, "a leader that inherits the retry of a fixed delay cannot write the history"),
         (882_534_724_554, "a success has no result in the history until the next run has failed"),
         (882_534_726_210, "a manual run serves a missed time, and a slow clock has not reached the next"),
         (882_534_726_229, "a missed time waits behind a later one, and new options catch up on both"),

@@ -570,3 +570,37 @@ fn an_interruption_that_is_recorded_after_its_mark_fails_the_job_only_with_an_al
         });
     }
 }
+
+#[test]
+fn a_leader_that_cannot_record_an_inherited_retry_of_a_fixed_delay_does_not_start_it() {
+    // The node and the retry of each attempt after the first.
+    for (has_successor, expected) in [(true, [(2, 1), (2, 0)].as_slice()), (false, &[(1, 0)])] {
+        run(async |site| {
+            let runs = [(); 3].map(|()| Runs::default());
+            let start = |index: usize, simba: &simba::Simba, fails| {
+                let schedule = job(simba, "100s after each run").retries(1).retry_delay(ms(20_000));
+                runs[index].start(schedule, 1, fails)
+            };
+            let first = start(0, &node(site), |_| true);
+            until(site, 110).await;
+            first.stop().await;
+            assert_eq!(runs[0].seconds().len(), 1);
+
+            let simba = node(site);
+            site.state().nodes[1].failing_call = Some(("write", u64::MAX));
+            let second = start(1, &simba, |_| false);
+            until(site, 140).await;
+
+            let _third = has_successor.then(|| {
+                drop(second.stop());
+                start(2, &node(site), |_| false)
+            });
+            until(site, 300).await;
+
+            let retries = |index: usize| {
+                runs[index].0.lock().unwrap().iter().map(|tick| (index, tick.retry())).collect::<Vec<_>>()
+            };
+            assert_eq!([retries(1), retries(2)].concat(), expected);
+        });
+    }
+}

@@ -267,12 +267,6 @@ pub(super) const EXCUSED: &[Excused] = &[
         cause: "excused: only the ledger had the run, and the job changed to a fixed delay",
         script: None,
     },
-    // Two leaders in a row start that retry, because the first can write nothing until its term ends.
-    Excused {
-        seed: 114_522_428_176,
-        cause: "excused: the history lacked the start of an inherited retry under a fixed delay",
-        script: None,
-    },
     // A frozen leader wakes up after its term, and takes a backfill. The requester learns that it was lost.
     Excused { seed: 91_461_025_223, cause: "excused: a trigger was taken, and its term ended", script: None },
     // A stopping leader hands over two times, and all hosts have disabled the job between them.

@@ -49,8 +49,6 @@ impl Exemption {
         Self("excused: the run of a fixed delay had not reached the history yet");
     pub(super) const BEHIND_DELAY: Self =
         Self("excused: only the ledger had the run, and the job changed to a fixed delay");
-    pub(super) const UNRECORDED_RETRY: Self =
-        Self("excused: the history lacked the start of an inherited retry under a fixed delay");
     pub(super) const LATE_HANDOVER: Self =
         Self("excused: a retry was handed over after its lease had expired");
     pub(super) const ADMITTED_BEFORE: Self =

@@ -146,17 +146,7 @@ pub(super) fn no_time_runs_twice(job: &Job<'_>) -> Verdict {
             is_unfinished || job.excuses_ignorance(attempt, next)
         } else {
             let is_lost = job.has_lost_run(attempt, job.term_of(next).span.start);
-            // A fixed delay has no ledger, so only the history says that an inherited retry has started.
-            let is_unrecorded = job.settings_of(attempt).when.delay().is_some()
-                && attempt.retry > 0
-                && next.retry > 0
-                && job.health[attempt.node]
-                    .unrecorded
-                    .covers(job.claimed_at(attempt), job.term_of(attempt).span.end.min(next.start));
-            job.is_excused(
-                next.start,
-                &[(Exemption::STORE_FORGOT, is_lost), (Exemption::UNRECORDED_RETRY, is_unrecorded)],
-            )
+            job.is_excused(next.start, &[(Exemption::STORE_FORGOT, is_lost)])
         };
         ensure!(is_allowed, "{next:?} repeats {attempt:?}");
     }
