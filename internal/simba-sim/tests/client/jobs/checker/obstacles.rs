@@ -140,9 +140,13 @@ impl Job<'_> {
             initial_delay.end += self.world.renew;
         }
 
-        // A leader notices the end of a pause when it next reads its clock.
-        let pauses =
-            self.pauses.iter().map(|pause| pause.command.start..pause.until + self.skew + CLOCK_CHECK);
+        // A leader notices the end of a pause when it next reads its clock. A read that a fault has held up
+        // counts from its first try, so it still finds the pause.
+        let pauses = self.pauses.iter().map(|pause| {
+            let end = pause.until + self.skew;
+            let fault = self.health[reign.term.node].disturbed.iter().find(|fault| fault.contains(&end));
+            pause.command.start..fault.map_or(end, |fault| fault.end) + CLOCK_CHECK
+        });
 
         // A restart waits for its spread before the leader abandons it. The next run then has its own spread.
         let reports = self.reports.iter().flatten();
