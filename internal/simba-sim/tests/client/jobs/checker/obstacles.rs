@@ -144,7 +144,7 @@ impl Job<'_> {
         // counts from its first try, so it still finds the pause.
         let pauses = self.pauses.iter().map(|pause| {
             let end = pause.until + self.skew;
-            let fault = self.health[reign.term.node].disturbed.iter().find(|fault| fault.contains(&end));
+            let fault = self.health[reign.term.node].disturbed.containing(end);
             pause.command.start..fault.map_or(end, |fault| fault.end) + CLOCK_CHECK
         });
 

@@ -19,7 +19,7 @@ impl Job<'_> {
 
         // A fault may come between the start that the leader records and the call of the work.
         let called = self.claimed_at(failed);
-        let fault = self.health[failed.node].unrecorded.iter().find(|span| span.contains(&called));
+        let fault = self.health[failed.node].unrecorded.containing(called);
         let recorded = fault.map_or(called, |fault| fault.start);
         let longest = self.noticed_end(failed) - failed.start + called - recorded;
 
@@ -53,7 +53,7 @@ impl Job<'_> {
             // The last attempt may have waited for a retry in vain, and a fault prolongs that wait.
             let wait = self.retry_wait(attempt);
             let end = wait.as_ref().map_or(attempt.end, |wait| attempt.end.max(wait.end + self.skew));
-            let fault = self.health[run.node].disturbed.iter().find(|span| span.contains(&end));
+            let fault = self.health[run.node].disturbed.containing(end);
             let end = fault.map_or(end, |fault| fault.end);
             if wait.is_some() {
                 max += end - attempt.end;

@@ -47,6 +47,10 @@ impl Spans {
         self.0.iter().cloned()
     }
 
+    pub(super) fn containing(&self, moment: u64) -> Option<Span> {
+        self.iter().find(|span| span.contains(&moment))
+    }
+
     pub(super) fn and(&self, other: &Self) -> Self {
         self.iter().chain(other.iter()).collect()
     }
