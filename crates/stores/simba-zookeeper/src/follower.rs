@@ -143,8 +143,8 @@ impl Queues for ZooKeeperQueues {
                     sink.send(Hint::Freed(name));
                 }
                 (EventType::NodeCreated, Some(name)) => self.free.reported(&name, false),
-                // Whatever its documentation says, the library does not register a watch of this kind with
-                // the next server. So the watch ends with its connection.
+                // A watch of this kind misses the events during a reconnection, and zookeeper-client before
+                // 0.11.3 does not register it again. So the watch ends with its connection.
                 (EventType::Session, _) if event.session_state != SessionState::SyncConnected => {
                     return Err(Fault::Over);
                 }
