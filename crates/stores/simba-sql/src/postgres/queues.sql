@@ -199,10 +199,12 @@ create or replace function simba_leave_queues(p_session uuid, p_names text[], p_
 declare
     begun text := simba_begin(p_limit_ms) || simba_steady();
     hurried text := simba_hurry();
+    called text[] := simba_leave(p_session, p_names);
 begin
-    -- Another session may have got the lease meanwhile.
+    -- Another session may have got the lease meanwhile. This statement needs a snapshot from after the leave:
+    -- an older one can miss the release that has called this session.
     perform simba_call(array(
-        select g.name from unnest(simba_leave(p_session, p_names)) as g (name)
+        select g.name from unnest(called) as g (name)
         where (select s.id from simba_session s where s.id = (select l.session from simba_lease l where l.name = g.name)) is null
     ));
 end $$;

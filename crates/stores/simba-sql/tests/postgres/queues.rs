@@ -1,6 +1,9 @@
 //! Queues: what only PostgreSQL can get wrong, also beside clients that do not use them.
 
+use std::thread;
+
 use simba_backend::{Acquired, Grant, Hint, LeaseName, Outcome};
+use simba_services::wait_until;
 use simba_sql::postgres::schema;
 use simba_tck::{
     Shortcuts,
@@ -111,6 +114,33 @@ fn a_waiter_that_joins_during_the_release_of_a_key_tries_again() {
     let Node { store, session } = &waiter.node;
     wait(store.acquire_or_queue(*session, std::slice::from_ref(&name), &[], PLENTY)).expect("a refusal");
     waiter.hears.waits_for(&Hint::Freed(name), "because the release has not seen it");
+}
+
+/// The leave begins while the lease is held, and finds its place called.
+#[test]
+fn a_waiter_that_leaves_during_a_release_passes_its_turn_on() {
+    let database = Database::new();
+    let holder = node(&database.url());
+    let token = holder.take("job", PLENTY).expect("the lease");
+    let [first, second] = [(); 2].map(|()| Waiter::new(&database.url()));
+    first.waits();
+    second.waits();
+
+    let person = connect(&database.url());
+    let release = format!(
+        "begin; lock table simba_queue; select simba_queue_release_one('{}', 'job', {token}, 9000)",
+        holder.session
+    );
+    wait(person.batch_execute(&release)).expect("a release that has not committed");
+
+    let Node { store, session } = first.node;
+    let leave = thread::spawn(move || wait(store.leave_queues(session, &[name("job")], PLENTY * 10)));
+    let blocked = "select count(*) from pg_stat_activity where datname = current_database() and wait_event_type = 'Lock'";
+    wait_until("the leave waits for the release", || database.sql(blocked) == "1");
+    wait(person.batch_execute("commit")).expect("a commit");
+
+    assert_eq!(leave.join().expect("no panic"), Ok(()));
+    second.is_called("in place of the first");
 }
 
 /// The first one to notice ends the session. That one stands behind those who came before.
