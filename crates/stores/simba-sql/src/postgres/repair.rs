@@ -22,8 +22,8 @@ use crate::{
     server::{needs_owner, not_made},
 };
 
-/// The only function that a complete store of 0.1.10 has in another form, which is a little slower.
-const CHANGED_SINCE_0_1_10: &str = "simba_queue_release_one";
+/// The functions that a complete store of 0.1.10 has in another form, which only costs time.
+const CHANGED_SINCE_0_1_10: [&str; 2] = ["simba_queue_release_one", "simba_leave_queues"];
 
 /// What the database has of the schema, and what it lacks.
 pub(crate) struct Survey {
@@ -64,7 +64,8 @@ impl Survey {
         let mut missing = describe(&self.lost);
 
         let mut outdated = self.found.outdated(schema::sql());
-        outdated.retain(|function| self.found.revision() > 0 || function.name != CHANGED_SINCE_0_1_10);
+        outdated
+            .retain(|function| self.found.revision() > 0 || !CHANGED_SINCE_0_1_10.contains(&function.name));
         if !self.is_other_version() {
             missing.extend(describe_outdated(&outdated));
         }
