@@ -1,6 +1,6 @@
 //! Exit codes, and errors that end the process.
 
-use std::{io::ErrorKind, process::ExitCode};
+use std::{io::ErrorKind, process::ExitCode, sync::OnceLock};
 
 use rustix::process::Signal;
 use simba::backend::{Failure, FailureKind};
@@ -32,6 +32,9 @@ pub(crate) const TIMED_OUT: u8 = 124;
 pub(crate) const NOT_EXECUTABLE: u8 = 126;
 /// The command does not exist.
 pub(crate) const MISSING: u8 = 127;
+
+/// Replaces the library's refusal of a store with another ID, if the user has not set `store_id`.
+pub(crate) static OTHER_STORE: OnceLock<Exit> = OnceLock::new();
 
 /// The exit code of a shell for a command that cannot be started.
 pub(crate) fn unstarted(error: ErrorKind) -> u8 {
@@ -76,6 +79,10 @@ impl From<Exit> for ExitCode {
 
 impl From<&Failure> for Exit {
     fn from(failure: &Failure) -> Self {
+        if let Some(exit) = OTHER_STORE.get().filter(|_| failure.is_other_store()) {
+            return exit.clone();
+        }
+
         let code = match failure.kind {
             FailureKind::Denied => DENIED,
             FailureKind::Unreachable

@@ -6,7 +6,7 @@ use std::{
 };
 
 /// A program, and the system's package that holds it.
-const PROGRAMS: [(&str, &str); 17] = [
+const PROGRAMS: [(&str, &str); 21] = [
     ("sqlite3", "sqlite3"),
     ("postgres", "postgresql"),
     ("pgbouncer", "pgbouncer"),
@@ -22,6 +22,10 @@ const PROGRAMS: [(&str, &str); 17] = [
     ("curl", "curl"),
     ("jq", "jq"),
     ("openssl", "openssl"),
+    ("sshd", "ssh"),
+    ("sudo", "sudo"),
+    ("tmux", "tmux"),
+    ("gpg-agent", "gnupg"),
     ("java", "default-jre-headless"),
     ("zookeeper.jar", "libzookeeper-java"),
 ];

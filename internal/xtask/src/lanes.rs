@@ -67,6 +67,7 @@ pub(crate) const ALONE: &[(&str, &str)] = &[
     // They fork or write as fast as they can.
     ("simba-cli:it", "a_job_that_hangs_floods_or_cannot_start_leaves_the_others_alone"),
     ("simba-cli:it", "escapes"),
+    ("simba-cli:it", "idioms"),
     ("simba-cli:it", "shortage"),
 ];
 

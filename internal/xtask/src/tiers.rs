@@ -48,7 +48,8 @@ pub(crate) const PARTS: &[Part] = &[
 ];
 
 /// The Debian packages of no part. A test that needs one has its name in its path.
-pub(crate) const TOOLS: &[&str] = &["haproxy", "nodejs", "curl", "jq", "openssl"];
+pub(crate) const TOOLS: &[&str] =
+    &["haproxy", "nodejs", "curl", "jq", "openssl", "ssh", "sudo", "tmux", "gnupg"];
 
 /// Tests that only the last tier runs have this word in their path.
 pub(crate) const THOROUGH: &str = "thorough";

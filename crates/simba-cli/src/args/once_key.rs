@@ -24,6 +24,9 @@ const UNCHANGING: &[&str] = &[
     "undefined",
 ];
 
+/// What Git puts before the name of a branch or a tag.
+const GIT_PREFIXES: [&str; 5] = ["refs/", "heads/", "tags/", "remotes/", "origin/"];
+
 /// How many characters of the key its record quotes.
 const QUOTED: usize = 512;
 
@@ -49,7 +52,11 @@ impl FromStr for OnceKey {
 
         // An image is judged by its last part: the digest if it has one, or else the tag.
         let last = text.rsplit([':', '@']).next().unwrap_or_default();
-        if UNCHANGING.iter().any(|word| last.eq_ignore_ascii_case(word)) {
+        let name = GIT_PREFIXES.iter().fold(last, |rest, prefix| rest.strip_prefix(prefix).unwrap_or(rest));
+        let name = name.to_ascii_lowercase();
+
+        // Maven gives every build of an unreleased version the same name.
+        if UNCHANGING.contains(&name.as_str()) || name.ends_with("-snapshot") {
             return Err("the key looks as if it never changes, so later releases would be skipped; pass a version such as \
                         v1.2.3, a commit, or an image with its digest"
                 .to_owned());

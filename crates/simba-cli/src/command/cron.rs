@@ -20,8 +20,9 @@ use crate::{
         Roster,
         file::{self, JobsFile},
         report::{self, Outages},
+        report_late,
     },
-    keeper::{Node, Start},
+    keeper::{Node, Start, deliver_output},
     output::{
         self, Format, log,
         shorten::{list, shorten},
@@ -67,6 +68,7 @@ pub(crate) fn cron(mut settings: Settings, args: &CronArgs) -> Result<ExitCode, 
         let stopped = stop(roster, signal, args.grace, &mut signals).await;
         outages.finish(Some(&exit), &mut signals).await;
         node.client.close().await;
+        deliver_output(args.grace, &mut signals).await;
         stopped.and(Err(exit))
     }))
 }
@@ -198,7 +200,7 @@ async fn stop(
                 is_in_grace_period = false;
                 let names = list(&roster.unfinished());
                 if !names.is_empty() {
-                    log::warn(format!("terminating {names}; increase --grace to allow more time"));
+                    report_late(&names);
                     roster.interrupt(signal.into());
                 }
             }

@@ -21,7 +21,7 @@ pub(crate) fn resize(settings: &Settings, args: &ResizeArgs, format: Format) -> 
         NameTooLong::check(name, count).map_err(simba::Error::from)?;
     }
 
-    let had = block_on(client::with(settings, async |client| {
+    let had = block_on(client::with(settings, None, async |client| {
         let resized = if is_group {
             client.group(name, count)?.resize().await
         } else {

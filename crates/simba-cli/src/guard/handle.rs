@@ -51,6 +51,8 @@ pub(crate) struct CommandSpec {
     pub(crate) notify: bool,
     /// Keep the command in this process's group, as a shell's job.
     pub(crate) foreground: bool,
+    /// Keep this process's terminal from the command.
+    pub(crate) hides_terminal: bool,
     pub(crate) stdin: Stdin,
     pub(crate) launch: Option<Launch>,
     pub(crate) children: Children,
@@ -177,7 +179,10 @@ impl GuardHandle {
         if spec.foreground {
             command.arg("--foreground");
         }
-        if !(spec.foreground && SHARES_JOB) {
+        if spec.hides_terminal {
+            // The guard starts a session, which the leader of a process group cannot.
+            command.arg("--hide-terminal");
+        } else if !(spec.foreground && SHARES_JOB) {
             // This process passes on the signals to its group.
             command.process_group(0);
         }

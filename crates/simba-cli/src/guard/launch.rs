@@ -29,6 +29,9 @@ use super::Shortage;
 /// Carries a [`Launch`] to `__exec`. Arguments would show the job's environment to all users.
 const VARIABLE: &str = "SIMBA_INTERNAL_LAUNCH";
 
+/// Linux starts no program with an argument or an environment variable of this size.
+const MAX_STRING_BYTES: usize = 128 * 1_024;
+
 /// The limit on open files before this process raised it.
 static FILE_LIMIT: OnceLock<Option<u64>> = OnceLock::new();
 
@@ -71,6 +74,26 @@ impl Launch {
         self.directory.clone().or_else(|| user.map(home))
     }
 
+    /// Fails if a command with these arguments could never start. Its environment travels as one variable.
+    pub(crate) fn check_size(&self, mut arguments: impl Iterator<Item = OsString>) -> Result<(), String> {
+        let size = self.encode(Some(u64::MAX)).map_or(0, |value| format!("{VARIABLE}={value}").len());
+        let what = if size >= MAX_STRING_BYTES {
+            "\"env\""
+        } else if arguments.any(|argument| argument.len() >= MAX_STRING_BYTES) {
+            "a command or one of its arguments"
+        } else {
+            return Ok(());
+        };
+
+        Err(format!(
+            "{what} is too large to start a program with; the limit is 128 KiB, so move the data into a file"
+        ))
+    }
+
+    fn encode(&self, file_limit: Option<u64>) -> serde_json::Result<String> {
+        serde_json::to_string(&(self, file_limit))
+    }
+
     /// Passes this to a guard. Any environment variable may hold a credential of the store, so a job with a
     /// user inherits only a few.
     pub(super) fn send(&self, guard: &mut Command) -> io::Result<()> {
@@ -81,7 +104,7 @@ impl Launch {
             };
             guard.env_clear().envs(env::vars_os().filter(is_harmless));
         }
-        guard.env(VARIABLE, serde_json::to_string(&(self, FILE_LIMIT.get()))?);
+        guard.env(VARIABLE, self.encode(FILE_LIMIT.get().copied().flatten())?);
         Ok(())
     }
 

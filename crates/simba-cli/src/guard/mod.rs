@@ -27,7 +27,7 @@
 //! | keeper killed | the control socket closes, and the guard kills the tree at once |
 //! | guard frozen | the keeper kills the guard and the tree before the deadline |
 //! | guard killed | the command dies by the parent-death signal; the keeper, a subreaper too, inherits and kills the rest |
-//! | command exits | the guard [waits for its other processes, or terminates them](children); only then does the keeper release the lease |
+//! | command exits | the guard [waits for its other processes, leaves or terminates them](children); only then does the keeper release the lease |
 //!
 //! The guard finds the tree through `/proc` by parentage: a process that left its group or its session is
 //! still a descendant of its subreaper. It kills until it has no child any more, which alone proves that none
@@ -41,7 +41,7 @@
 //! # Limits
 //! * This describes Linux. On macOS the [platform](crate::platform) supervises a process group, which a
 //!   daemon can leave.
-//! * A job may ask to leave its [daemons](children) running.
+//! * [Daemons, and background work past its time limit,](children) outlive a command that has exited.
 //! * A process in an uninterruptible wait in the kernel dies only when that wait ends.
 //! * A suspended machine suspends the command too. After waking the command runs until the guard looks at the
 //!   clock, a fraction of a second.

@@ -17,7 +17,7 @@ use simba::{
     schedule::When,
 };
 
-use super::{Job, ownership::trusted};
+use super::{Job, offset, ownership::trusted};
 use crate::{
     args::{CommandArgs, OnLoss, PlacementArgs},
     duration,
@@ -346,6 +346,35 @@ impl Reader<'_> {
         self.calendars.entry(key).or_insert(when).clone()
     }
 
+    /// An offset is in UTC, which a default time zone makes easy to overlook.
+    fn check_offset(&mut self, table: &mut Table<'_>, defaults: &Table<'_>) {
+        if table.text("every").is_some() && table.text("tz").is_some_and(offset::is_utc) {
+            // It changes nothing, so hosts must not take it for another definition.
+            table.values.remove("tz");
+            return;
+        }
+
+        let Some(zone) = defaults.text("tz").filter(|zone| !offset::is_utc(zone)) else { return };
+        let parse = |key| duration::parse(table.text(key)?).ok();
+        let Some((interval, at)) = parse("every").zip(parse("at")) else { return };
+
+        let origin = table.values["at"].1;
+        let problem = format!("an offset is in UTC, not in {zone}");
+        match offset::as_cron(interval, at) {
+            Some(cron) => self.fault(
+                origin,
+                format!(
+                    "{problem}; for that time in {zone}, replace \"every\" and the offset with cron = \"{cron}\", \
+                     or add tz = \"UTC\" to the job to keep its times"
+                ),
+            ),
+            None if interval > offset::HOUR => {
+                log::warn(format!("{origin}: {problem}; if you mean that, add tz = \"UTC\" to the job"));
+            }
+            None => {}
+        }
+    }
+
     fn job(&mut self, entry: &TomlEntry, defaults: &Table<'_>, all: &[TomlEntry]) -> Option<Job> {
         let name = LeaseName::new(&entry.key).map_err(|why| self.fault(&entry.origin, why));
         let before = self.faults.len();
@@ -364,11 +393,7 @@ impl Reader<'_> {
                 entry.key
             ));
         }
-        if let (Some(zone), Some((_, origin))) = (defaults.text("tz"), table.values.get("at")) {
-            log::warn(format!(
-                "{origin}: an interval's offset counts in UTC; for a time in {zone}, use \"cron\""
-            ));
-        }
+        self.check_offset(&mut table, defaults);
 
         let said: Vec<_> = SCHEDULED.iter().filter_map(|key| Some((*key, table.text(key)?))).collect();
         let schedule = Scheduled::read_with_options(&said);
@@ -437,6 +462,11 @@ impl Reader<'_> {
             directory: table.text("directory").map(|path| self.directory.join(path)),
             env: table.env.clone(),
         };
+        let hooks = ["on_failure", "on_success", "on_alert"].into_iter().filter_map(|key| table.command(key));
+        if let Err(why) = launch.check_size(hooks.flatten().chain(command.command.iter().cloned())) {
+            self.fault(&entry.origin, format!("job {:?}: {why}", entry.key));
+        }
+
         let plan = Plan::new(&self.settings, command).map(|plan| plan.among_others(launch));
         plan.map_err(|exit| self.fault(&entry.origin, format!("job {:?}: {}", entry.key, exit.message))).ok()
     }

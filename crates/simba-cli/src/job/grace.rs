@@ -53,7 +53,7 @@ async fn delay_stop_signal(
 ) -> Infallible {
     let mut stop = relay_until_stop(signals, relay).await;
 
-    // The terminal sends Ctrl-C to the command too, and that must count as an interruption.
+    // Whoever presses Ctrl-C does not want to wait. With --pass-stdin, the command has got that signal too.
     if !stop.from_terminal {
         log::info(format!("stopping; a run in progress has {} to finish", show(grace)));
         sd_notify::status("stopping");
@@ -62,7 +62,7 @@ async fn delay_stop_signal(
 
         match timeout(grace, relay_until_stop(signals, relay)).await {
             Ok(second) => stop = second,
-            Err(_) => log::warn(format!("terminating {}; increase --grace to allow more time", job.name)),
+            Err(_) => report_late(job.name.as_str()),
         }
     }
 
@@ -70,6 +70,11 @@ async fn delay_stop_signal(
         relay.send(stop).ok();
         stop = relay_until_stop(signals, relay).await;
     }
+}
+
+/// Logs that the grace period of these jobs is over.
+pub(crate) fn report_late(names: &str) {
+    log::warn(format!("{names} did not finish within the grace period; increase --grace to allow more time"));
 }
 
 /// Returns the next stop signal, and passes on all others.

@@ -4,12 +4,14 @@ mod attempt;
 pub(crate) mod file;
 mod grace;
 pub(crate) mod mail;
+mod offset;
 mod outlook;
 mod ownership;
 pub(crate) mod report;
 mod roster;
 mod runner;
 
+pub(crate) use grace::report_late;
 pub(crate) use roster::Roster;
 pub(crate) use runner::Runner;
 

@@ -2,10 +2,13 @@
 //!
 //! Each stream has a thread. A command that writes faster than this process's output is read waits, as it
 //! would without simba, so a flood costs no memory.
+//!
+//! A process that outlives its run may keep a pipe open. The run's output ends with what is in the pipe when
+//! the run finishes. Later output is passed on, but it is not retained, and does not delay an exit.
 
 use std::{
     collections::VecDeque,
-    io::{self, BufRead, BufReader, PipeReader, PipeWriter, Read, Write},
+    io::{self, PipeReader, PipeWriter, Read},
     sync::{Arc, Weak},
     thread,
     time::Duration,
@@ -14,12 +17,12 @@ use std::{
 use nix::sys::signal::{SigSet, Signal};
 use parking_lot::Mutex;
 use rustix::{
-    event::{PollFd, PollFlags, poll},
-    io::ioctl_fionread,
+    event::{PollFd, PollFlags, Timespec, poll},
+    io::{ioctl_fionread, retry_on_intr},
 };
-use serde::Serialize;
 use tokio::sync::oneshot;
 
+use super::delivery::{Stream, copy_lines, delay_exit};
 use crate::{guard::Pipes, output::log};
 
 /// How much of the end is kept. It is more than the history keeps, so that the history can cut at a line.
@@ -28,11 +31,11 @@ const TAIL_BYTES: usize = 16 * 1_024;
 /// How much of the beginning is kept for a mail. Mail servers commonly refuse ten times as much.
 const HEAD_BYTES: usize = 1_024 * 1_024;
 
-/// Longer lines are split if they get a label.
-const MAX_LINE: u64 = 16 * 1_024;
+/// How often a thread looks whether its run has finished, while the pipe is open and empty.
+const LOOK_INTERVAL: Timespec = Timespec { tv_sec: 0, tv_nsec: 250_000_000 };
 
 /// How long to wait for the rest to be passed on after the command has exited. Only a slow reader of this
-/// process's output takes longer.
+/// process's output takes longer, or a process that has outlived the run.
 const DRAIN_TIMEOUT: Duration = Duration::from_millis(500);
 
 /// Which streams pass through this process. The command inherits the others.
@@ -47,13 +50,6 @@ pub(crate) enum Streams {
         job: String,
         hook: Option<&'static str>,
     },
-}
-
-#[derive(Clone, Copy, PartialEq, Eq, Serialize)]
-#[serde(rename_all = "lowercase")]
-enum Stream {
-    Stdout,
-    Stderr,
 }
 
 /// The retained part of a command's output.
@@ -159,19 +155,23 @@ impl Capture {
         let (reader, writer) = io::pipe()?;
         let (open, closed) = oneshot::channel();
         let output = Arc::clone(&self.output);
-        let tap = Arc::new(Tap { reader, backlog: Mutex::default(), stream, output });
+        let tap = Arc::new(Tap { reader, rest: Mutex::default(), stream, output });
         self.taps.push(Arc::downgrade(&tap));
         let streams = self.streams.clone();
+        let undelivered = delay_exit();
 
         thread::Builder::new().name("simba-output".to_owned()).spawn(move || {
             // As for the log: a write from a background job must not stop this process.
             SigSet::from_iter([Signal::SIGTTOU]).thread_block().ok();
 
-            let copied = match streams {
-                Streams::Labelled { job, hook } => copy_lines(&tap, &job, hook),
-                _ => io::copy(&mut tap.as_ref(), &mut { stream }).map(drop),
+            let copy = |from: &mut dyn Read| match &streams {
+                Streams::Labelled { job, hook } => copy_lines(from, stream, job, *hook),
+                _ => io::copy(from, &mut { stream }).map(drop),
             };
-            if let Err(error) = copied {
+            let copied = copy(&mut tap.as_ref());
+            drop(undelivered);
+
+            if let Err(error) = copied.and_then(|()| copy(&mut &tap.reader)) {
                 log::warn(format!("cannot read a command's output: {error}"));
             }
             drop(open);
@@ -195,105 +195,58 @@ impl Capture {
     }
 
     /// Retains the rest of the output, after the command has exited.
-    pub(crate) async fn finish(self) {
-        for closed in self.closed {
-            drop(tokio::time::timeout(DRAIN_TIMEOUT, closed).await);
-        }
-
+    pub(crate) async fn finish(mut self) {
         for tap in self.taps.iter().filter_map(Weak::upgrade) {
-            if let Err(error) = tap.read_ahead() {
+            if let Err(error) = tap.read_rest() {
                 log::warn(format!("cannot read a command's output: {error}"));
             }
         }
+
+        // The log should have the output before the result.
+        drop(tokio::time::timeout(DRAIN_TIMEOUT, self.closed()).await);
     }
 }
 
-/// Keeps the end of what is read from a pipe.
+/// Reads the output of a run from a pipe, and keeps its end.
 struct Tap {
     reader: PipeReader,
-    /// What was read ahead, and is not passed on yet. It is locked during each read.
-    backlog: Mutex<VecDeque<u8>>,
+    /// Once the run has finished: what is not passed on yet. It is locked during each read.
+    rest: Mutex<Option<VecDeque<u8>>>,
     stream: Stream,
     output: Arc<Mutex<Output>>,
 }
 
 impl Tap {
     /// Empties the pipe without waiting, while its thread may be blocked by the log.
-    fn read_ahead(&self) -> io::Result<()> {
-        let mut backlog = self.backlog.lock();
-        let mut rest = Vec::new();
-        (&self.reader).take(ioctl_fionread(&self.reader)?).read_to_end(&mut rest)?;
+    fn read_rest(&self) -> io::Result<()> {
+        let mut rest = self.rest.lock();
+        let mut bytes = Vec::new();
+        (&self.reader).take(ioctl_fionread(&self.reader)?).read_to_end(&mut bytes)?;
 
-        self.output.lock().push(self.stream, &rest);
-        backlog.extend(rest);
+        self.output.lock().push(self.stream, &bytes);
+        *rest = Some(bytes.into());
         Ok(())
     }
 }
 
 impl Read for &Tap {
     fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
-        // The wait must not hold the lock. Afterwards the pipe is readable, or the backlog has its content.
-        if self.backlog.lock().is_empty() {
-            poll(&mut [PollFd::new(&self.reader, PollFlags::IN)], None)?;
+        let mut is_readable = false;
+        loop {
+            let mut rest = self.rest.lock();
+            if let Some(rest) = &mut *rest {
+                return rest.read(buffer);
+            }
+            if is_readable {
+                let length = (&self.reader).read(buffer)?;
+                self.output.lock().push(self.stream, &buffer[..length]);
+                return Ok(length);
+            }
+
+            // The wait must not hold the lock. Afterwards the pipe is readable, or `rest` has its content.
+            drop(rest);
+            let mut pipe = [PollFd::new(&self.reader, PollFlags::IN)];
+            is_readable = retry_on_intr(|| poll(&mut pipe, Some(&LOOK_INTERVAL)))? > 0;
         }
-
-        let mut backlog = self.backlog.lock();
-        if !backlog.is_empty() {
-            return backlog.read(buffer);
-        }
-
-        let length = (&self.reader).read(buffer)?;
-        self.output.lock().push(self.stream, &buffer[..length]);
-        Ok(length)
     }
-}
-
-impl Write for Stream {
-    fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
-        /// Fair, unlike the locks of the streams: a job that floods its output takes turns with the others.
-        static TURNS: [tokio::sync::Mutex<()>; 2] = [const { tokio::sync::Mutex::const_new(()) }; 2];
-        let _turn = TURNS[*self as usize].blocking_lock();
-
-        // The command continues if nobody reads any more.
-        drop(match self {
-            Self::Stdout => io::stdout().write_all(bytes).and_then(|()| io::stdout().flush()),
-            Self::Stderr => io::stderr().write_all(bytes),
-        });
-        Ok(bytes.len())
-    }
-
-    fn flush(&mut self) -> io::Result<()> {
-        Ok(())
-    }
-}
-
-#[derive(Serialize)]
-struct LineJson<'a> {
-    v: u8,
-    job: &'a str,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    hook: Option<&'a str>,
-    stream: Stream,
-    line: &'a str,
-}
-
-fn copy_lines(tap: &Tap, job: &str, hook: Option<&str>) -> io::Result<()> {
-    let label = hook.map_or_else(|| format!("[{job}] "), |hook| format!("[{job} {hook}] "));
-    let mut stream = tap.stream;
-    let mut reader = BufReader::new(tap);
-    let mut read = Vec::new();
-
-    while reader.by_ref().take(MAX_LINE).read_until(b'\n', &mut read)? > 0 {
-        let line = read.strip_suffix(b"\n").unwrap_or(&read);
-        let mut labelled = if log::style().json {
-            serde_json::to_vec(&LineJson { v: 1, job, hook, stream, line: &String::from_utf8_lossy(line) })?
-        } else {
-            [label.as_bytes(), line].concat()
-        };
-        labelled.push(b'\n');
-
-        stream.write_all(&labelled)?;
-        read.clear();
-    }
-    Ok(())
 }

@@ -1,17 +1,39 @@
 //! What a `simba` tells a `simba` in its command about the store.
 //!
 //! The URL may hold a password, and the command may run as another user. So the parent passes only marks:
-//! hashes of facts, which the command can compare with its own.
+//! hashes of facts, which the command can compare with its own. The store's ID needs no hash.
 
 use std::env;
 
-use simba::{Destination, group::key_hash};
+use parking_lot::Mutex;
+use simba::{
+    Destination,
+    connecting::{ClientSettings, StoreId},
+    group::key_hash,
+};
 
 use super::{
     keys::PARENT_MARKS,
     sources::{Kind, Sources},
 };
-use crate::output::log;
+use crate::{
+    exit::{Exit, OTHER_STORE, USAGE},
+    output::log,
+};
+
+const ADVICE: &str =
+    "give the outer simba --keep-url, or choose this one's store with --url, --config or SIMBA_CONFIG";
+
+/// Precedes the store's ID among the marks.
+const ID_PREFIX: &str = "id=";
+
+/// The ID of the store that this process uses, once it has learned it.
+static STORE_ID: Mutex<Option<StoreId>> = Mutex::new(None);
+
+/// Later commands and hooks get this ID.
+pub(crate) fn note_store_id(id: StoreId) {
+    *STORE_ID.lock() = Some(id);
+}
 
 /// The fact that the store is on a server.
 const SHARED: &str = "shared";
@@ -44,38 +66,59 @@ impl Parent {
     }
 
     /// A nested command can find other files than its parent did, and must change the store only by an
-    /// explicit choice. Two URLs may lead to one server, so only a SQLite file under a shared store is surely
-    /// wrong.
-    pub(super) fn compare(&self, url: &str, destination: Option<&Destination>, sources: &mut Sources) {
+    /// explicit choice. Two URLs may lead to one store, so `client` gets the parent's ID as its `store_id`.
+    pub(super) fn compare(
+        &self,
+        url: &str,
+        destination: Option<&Destination>,
+        client: &mut ClientSettings,
+        sources: &mut Sources,
+    ) {
         let origin_if_found = |key| {
             let source = sources.source_of(key).filter(|source| source.kind == Kind::Found)?;
             Some(source.value(key)?.origin.clone())
         };
-        let advice = "give the outer simba --keep-url, or choose this one's store with --url, --config or SIMBA_CONFIG";
+        let is_same_place = destination.map(keys).unwrap_or_default().iter().any(|key| self.has(key));
 
-        if destination.map(keys).unwrap_or_default().iter().any(|key| self.has(key)) {
-            // A parent's namespace is in a variable, which overrides every file.
-            let has_none = env::var_os("SIMBA_NAMESPACE").is_some_and(|name| name.is_empty());
-            if let Some(origin) = origin_if_found("namespace").filter(|_| has_none) {
-                sources.refuse(format!(
-                    "{origin}: this sets a namespace, but the simba under which the command runs has none, so their leases \
-                     would not exclude each other; if you mean that, pass --namespace, and otherwise set SIMBA_CONFIG to \
-                     the settings file of the outer simba"
-                ));
-            }
-        } else if let Some(origin) = origin_if_found("url") {
-            if self.has(SHARED) && url.starts_with("sqlite:") {
-                sources.refuse(format!(
-                    "{origin}: this names a SQLite store, but the command runs under another simba with a shared store, whose \
-                     nodes it would not exclude; {advice}"
-                ));
-            } else {
-                log::warn(format!(
-                    "{origin}: this seems to name another store than that of the simba under which the command runs, so their \
-                     leases may not exclude each other; {advice}"
-                ));
-            }
+        // A parent's namespace is in a variable, which overrides every file.
+        let has_none = env::var_os("SIMBA_NAMESPACE").is_some_and(|name| name.is_empty());
+        if let Some(origin) = origin_if_found("namespace").filter(|_| is_same_place && has_none) {
+            return sources.refuse(format!(
+                "{origin}: this sets a namespace, but the simba under which the command runs has none, so their leases \
+                 would not exclude each other; if you mean that, pass --namespace, and otherwise set SIMBA_CONFIG to \
+                 the settings file of the outer simba"
+            ));
         }
+
+        let Some(origin) = origin_if_found("url") else { return };
+        let refusal = format!(
+            "{origin}: this names another store than that of the simba under which the command runs, so their leases \
+             would not exclude each other; {ADVICE}"
+        );
+
+        // Each namespace has its own ID.
+        let keeps_namespace = self.has(&namespace(client)) || origin_if_found("namespace").is_some();
+        match (self.store_id().filter(|_| keeps_namespace), client.store_id) {
+            (Some(id), None) => {
+                client.store_id = Some(id);
+                OTHER_STORE.get_or_init(|| Exit::new(USAGE, refusal));
+            }
+            (Some(id), Some(own)) if own != id && origin_if_found("store_id").is_some() => {
+                sources.refuse(refusal)
+            }
+            (Some(_), Some(_)) => {}
+            // Without an ID, only a SQLite file in place of a server is surely another store.
+            (None, _) if is_same_place => {}
+            (None, _) if self.has(SHARED) && url.starts_with("sqlite:") => sources.refuse(refusal),
+            (None, _) => log::warn(format!(
+                "{origin}: this may name another store than that of the simba under which the command runs, and their \
+                 IDs cannot be compared; {ADVICE}"
+            )),
+        }
+    }
+
+    fn store_id(&self) -> Option<StoreId> {
+        self.marks.split(',').find_map(|mark| mark.strip_prefix(ID_PREFIX)?.parse().ok())
     }
 
     fn has(&self, fact: &str) -> bool {
@@ -85,8 +128,14 @@ impl Parent {
 }
 
 /// The value of [`PARENT_MARKS`] for a command of this process.
-pub(super) fn marks(destination: Option<&Destination>, is_sqlite: bool, passes_url: bool) -> String {
+pub(super) fn marks(
+    destination: Option<&Destination>,
+    client: &ClientSettings,
+    is_sqlite: bool,
+    passes_url: bool,
+) -> String {
     let mut facts = destination.map(keys).unwrap_or_default();
+    facts.push(namespace(client));
     facts.extend(assignment("SIMBA_CONFIG"));
     if !is_sqlite {
         facts.push(SHARED.to_owned());
@@ -97,7 +146,12 @@ pub(super) fn marks(destination: Option<&Destination>, is_sqlite: bool, passes_u
         facts.extend(assignment("SIMBA_URL_FILE"));
     }
 
-    facts.iter().map(|fact| mark(fact)).collect::<Vec<_>>().join(",")
+    let id = STORE_ID.lock().or(client.store_id).map(|id| format!("{ID_PREFIX}{id}"));
+    facts.iter().map(|fact| mark(fact)).chain(id).collect::<Vec<_>>().join(",")
+}
+
+fn namespace(client: &ClientSettings) -> String {
+    format!("namespace={}", client.namespace.as_ref().map_or_else(String::new, ToString::to_string))
 }
 
 fn keys(destination: &Destination) -> Vec<String> {

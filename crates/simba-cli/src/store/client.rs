@@ -12,7 +12,7 @@ use crate::{
     exit::{Exit, UNAVAILABLE},
     http,
     output::{library_log, log, secret::hide_in_url},
-    settings::Settings,
+    settings::{Settings, note_store_id},
     store::{
         self,
         events::{Reporter, is_lasting, report_cause},
@@ -42,15 +42,30 @@ pub(crate) enum Drainable {
     Yes,
 }
 
-/// Connects for one short task, and closes the client after it.
+/// Waits until a store that has restarted grants leases again, but no longer than the user has allowed.
+pub(crate) async fn after_restart_wait(client: &Simba, limit: Option<Duration>) -> Result<(), Exit> {
+    let Some(limit) = limit else { return Ok(client.after_restart_wait().await?) };
+
+    client.ready(limit).await.map_err(|error| match error {
+        simba::Error::NotReady { last: Some(failure), .. } => {
+            Exit::new(UNAVAILABLE, format!("timed out: {}", failure.message))
+        }
+        error => error.into(),
+    })
+}
+
+/// Connects for one short task, and closes the client after it. `limit` is for [`after_restart_wait`].
 pub(crate) async fn with<T>(
     settings: &Settings,
+    limit: Option<Duration>,
     task: impl AsyncFnOnce(&Simba) -> Result<T, Exit>,
 ) -> Result<T, Exit> {
     let client =
         connect(settings, ConnectWait::AtMost(settings.connect_timeout), Drainable::No, None).await?;
-    client.after_restart_wait().await?;
-    let result = task(&client).await;
+    let result = match after_restart_wait(&client, limit).await {
+        Ok(()) => task(&client).await,
+        Err(exit) => Err(exit),
+    };
     client.close().await;
     result
 }
@@ -87,6 +102,7 @@ pub(crate) async fn connect(
 
     let connected = session(&client, settings, connect_wait).await;
     identity::report_birth(&client);
+    client.store().and_then(|found| found.id()).into_iter().for_each(note_store_id);
     match connected {
         Ok(()) => Ok(client),
         Err(exit) => {

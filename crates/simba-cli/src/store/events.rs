@@ -11,7 +11,7 @@ use simba::{
     backend::{Failure, FailureKind},
 };
 
-use crate::{duration::show, output::log, systemd::sd_notify};
+use crate::{duration::show, output::log, settings::note_store_id, systemd::sd_notify};
 
 /// The events that the CLI reports itself: here, in `keeper`, or as the result of a command. The
 /// library's warnings about them would be duplicates.
@@ -72,6 +72,9 @@ impl Reporter {
             log::notice(format!("{event:?}"));
         }
         self.report_outage(event);
+        if let Event::StoreChanged { id, .. } = event {
+            note_store_id(*id);
+        }
 
         match event {
             Event::StoreChanged { .. }

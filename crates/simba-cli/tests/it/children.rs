@@ -7,7 +7,7 @@ use rustix::process::Signal;
 use crate::sandbox::{CliSandbox, LONG_LEASE, NO_WAIT, Running, like, send, side_by_side, until};
 
 /// Outlives its command, and finishes once the test has made the file `go`.
-const UPLOAD: &str = "(until [ -e go ]; do sleep 0.05; done; touch uploaded) &";
+pub(crate) const UPLOAD: &str = "(until [ -e go ]; do sleep 0.05; done; touch uploaded) &";
 
 /// `simba run`, in the place of a shell that has run this line before. The command has begun.
 fn behind(sandbox: &CliSandbox, line: &str) -> Running {
@@ -73,7 +73,7 @@ fn an_inherited_orphan_is_reaped_when_it_exits() {
     until("its end", || stat(orphan).is_empty().then_some(()));
 }
 
-// Guarantee: `simba` releases the lease only when nothing of the command is left.
+// Guarantee: `simba` releases the lease of a stopped command only when nothing of it is left.
 /// A child in a session of its own gets the polite signal too: otherwise the lease would be kept until it is
 /// killed at the deadline.
 #[cfg(not(simba_portable))]
@@ -155,7 +155,8 @@ fn a_job_waits_for_its_background_work_after_any_code_that_is_a_success() {
 #[test]
 fn background_work_that_is_cut_short_is_no_success() {
     let sandbox = CliSandbox::new();
-    let late = sandbox.run(&["run", "job", LONG_LEASE, "--max-run=5s", "-c", "sleep 600 & echo $! > pid"]);
+    let work = "sleep 600 & echo $! > pid";
+    let late = sandbox.run(&["run", "job", LONG_LEASE, "--wait-for-children", "--max-run=5s", "-c", work]);
     assert_eq!(late.code, Some(124), "{late:?}");
     if cfg!(not(simba_portable)) {
         assert!(
@@ -163,17 +164,13 @@ fn background_work_that_is_cut_short_is_no_success() {
             "{late:?}"
         );
     }
-
-    let stopped = sandbox.spawn(&["run", "job", LONG_LEASE, "--verbose", "-c", UPLOAD]);
-    stopped.until_it_says("has exited; waiting for ");
-    assert_eq!(stopped.end().code, Some(143));
     assert_eq!(sandbox.processes_of("job"), [0_u32; 0]);
 }
 
 #[test]
 fn nothing_waits_after_a_failure_under_a_leader_or_against_the_flag() {
     let cases = [
-        (&["run", "job", "-c", "sleep 600 & exit 3"][..], 3),
+        (&["run", "job", "-c", "(sleep 600; true) & exit 3"][..], 3),
         (&["run", "job", NO_WAIT, "-c", "sleep 600 &"], 0),
         (&["lead", "job", "--on-exit=quit", "-c", "sleep 600 &"], 0),
     ];
@@ -187,12 +184,12 @@ fn nothing_waits_after_a_failure_under_a_leader_or_against_the_flag() {
 
 #[cfg(not(simba_portable))]
 #[test]
-fn a_daemon_is_terminated_only_after_the_work_that_may_need_it() {
+fn under_once_a_daemon_is_terminated_only_after_the_work_that_may_need_it() {
     let sandbox = CliSandbox::new();
     let work = "setsid sleep 600 & agent=$!; (sleep 1; kill -0 $agent && touch uploaded) &";
-    let ran = sandbox.run(&["run", "job", LONG_LEASE, "-c", work]);
+    let ran = sandbox.run(&["run", "job", "--once=v1", "-c", work]);
 
-    assert_eq!(ran.code, Some(0), "{ran:?}");
+    assert_eq!(ran.code, Some(79), "{ran:?}");
     assert!(sandbox.path("uploaded").exists());
     assert_eq!(sandbox.processes_of("job"), [0_u32; 0]);
 }

@@ -60,6 +60,55 @@ fn a_file_works_as_editors_save_it() {
 }
 
 #[test]
+fn a_daily_or_weekly_offset_under_another_time_zone_must_say_that_it_is_in_utc() {
+    let sandbox = CliSandbox::new();
+    let check = |zone: &str, keys: &str| {
+        write(&sandbox, &format!("[defaults]\ntz = '{zone}'\n[jobs.a]\ncommand = 'true'\n{keys}"));
+        sandbox.run(&["cron", "jobs.toml", "--check", "--json"])
+    };
+
+    for (keys, cron) in
+        [("every = '1d'\nat = '3h'", "0 3 * * *"), ("every = '168h'\noffset = '4d9h30m'", "30 9 * * 1")]
+    {
+        let refused = check("Asia/Tokyo", keys);
+        assert_eq!(refused.code, Some(64), "{refused:?}");
+        for part in ["jobs.toml:6: ", &format!("cron = \"{cron}\""), "tz = \"UTC\""] {
+            assert!(refused.err.contains(part), "{part}: {refused:?}");
+        }
+
+        let in_utc = check("Etc/UTC", keys);
+        let explicit = check("Asia/Tokyo", &format!("{keys}\ntz = 'UTC'"));
+        assert_eq!((in_utc.err.as_str(), explicit.err.as_str()), ("", ""));
+        assert_eq!(explicit.json(), in_utc.json());
+    }
+
+    assert_eq!(check("Asia/Tokyo", "every = '15m'\nat = '5m'").err, "");
+    assert_eq!(check("UTC", "every = '1d'\nat = '3h'\ntz = 'Asia/Tokyo'").code, Some(64));
+}
+
+#[test]
+fn a_job_that_is_too_large_to_start_is_refused_and_the_largest_one_starts() {
+    let sandbox = CliSandbox::new();
+    let job = |keys: &str| write(&sandbox, &format!("[jobs.a]\ncron = '@yearly'\n{keys}"));
+    let text = |bytes: usize| "x".repeat(bytes);
+
+    for keys in [
+        format!("command = 'true'\nenv.A = '{}'", text(131_072)),
+        format!("command = 'true'\nenv = {{ A = '{0}', B = '{0}' }}", text(70_000)),
+        format!("command = ['true', '{}']", text(131_072)),
+        format!("command = 'true'\non_failure = '{}'", text(131_072)),
+    ] {
+        job(&keys);
+        let refused = sandbox.run(&["cron", "jobs.toml", "--check"]);
+        assert!(refused.code == Some(64) && refused.err.contains("128 KiB"), "{refused:?}");
+    }
+
+    job(&format!("command = ['true', '{}']\nenv.A = '{}'", text(131_071), text(130_950)));
+    let _cron = start(&sandbox, &[]);
+    assert_eq!(trigger(&sandbox, "a"), 0);
+}
+
+#[test]
 fn a_check_prints_the_next_runs_or_every_error_with_its_line() {
     let sandbox = CliSandbox::new();
     let check = |text| {
@@ -91,10 +140,10 @@ fn a_check_prints_the_next_runs_or_every_error_with_its_line() {
     }
 
     let doubtful = check(
-        "[defaults]\ntz = 'Asia/Tokyo'\n[jobs.a]\nevery = '1d'\nat = '3h'\ncommand = 'x'\nenv.PATH = '$PATH:/x'",
+        "[defaults]\ntz = 'Asia/Tokyo'\n[jobs.a]\nevery = '12h'\nat = '3h'\ncommand = 'x'\nenv.PATH = '$PATH:/x'",
     );
     assert!(
-        doubtful.err.contains(":5: an interval's offset") && doubtful.err.contains(":7: \"env\""),
+        doubtful.err.contains(":5: an offset is in UTC") && doubtful.err.contains(":7: \"env\""),
         "{doubtful:?}"
     );
     assert!(check("").err.contains("there are no jobs"));

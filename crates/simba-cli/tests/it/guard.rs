@@ -6,7 +6,7 @@ use std::{fs, time::Duration};
 use rustix::process::Signal;
 
 use crate::sandbox::{
-    CliSandbox, LONG_LEASE, OFTEN, Running, SHORT_LEASE, like, now_ns, send, side_by_side, until,
+    CliSandbox, LONG_LEASE, NO_WAIT, OFTEN, Running, SHORT_LEASE, like, now_ns, send, side_by_side, until,
 };
 
 /// A term that is valid for 3 s after a renewal, under a lease that the store keeps for the whole test. So
@@ -398,7 +398,7 @@ fn processes_that_a_command_leaves_behind_are_terminated() {
     let line = format!(
         "({detach} sh -c 'trap \"\" TERM; {STAMPS}' &) ; until test -s log; do sleep 0.02; done; exit 6"
     );
-    let ran = sandbox.run(&["run", "left", LONG_LEASE, "--kill-after", "300ms", "-q", "-c", &line]);
+    let ran = sandbox.run(&["run", "left", LONG_LEASE, NO_WAIT, "--kill-after", "300ms", "-q", "-c", &line]);
     assert_eq!(ran.code, Some(6), "{ran:?}");
     for said in
         [&format!("processes it left running: {left}"), "killed the remaining", "increase --kill-after"]

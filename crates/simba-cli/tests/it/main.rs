@@ -37,12 +37,16 @@ mod guard_search;
 mod hand_over;
 mod history;
 mod identity;
+#[cfg(all(feature = "server-tests", not(simba_portable)))]
+mod idioms;
+mod input;
 mod job_checks;
 mod jobs;
 mod join;
 mod keyed;
 #[cfg(feature = "server-tests")]
 mod kubectl;
+mod leftovers;
 #[cfg(feature = "postgres")]
 mod local_file;
 #[cfg(feature = "server-tests")]
@@ -55,6 +59,7 @@ mod native_clients;
 mod observed;
 mod once;
 mod one_run;
+mod output;
 mod page;
 mod password_command;
 mod past;

@@ -109,14 +109,62 @@ fn an_explicit_choice_of_a_nested_command_always_works() {
 fn a_nested_command_compares_a_store_or_namespace_that_it_has_only_found() {
     let sandbox = CliSandbox::new();
     write(&sandbox, "outer.toml", 0o644, "url = 'sqlite:outer.db'");
+    expect(&sandbox, "$S -q --url sqlite:other.db run job -- true", 0, "");
 
     for (found, code, text) in [
         ("url = 'sqlite:../../outer.db'", 0, ""),
-        ("url = 'sqlite:other.db'", 0, "config.toml:1: this seems to name another store"),
+        ("url = 'sqlite:../../other.db'", 64, "config.toml:1: this names another store"),
+        ("url = 'sqlite:missing.db'", 64, "config.toml:1: this names another store"),
+        (&format!("url = 'sqlite:missing.db'\nstore_id = '{:032}'", 7), 64, "this names another store"),
         ("url = 'sqlite:../../outer.db'\nnamespace = 'trial'", 64, "config.toml:2: this sets a namespace"),
     ] {
         write(&sandbox, ".config/simba/config.toml", 0o644, found);
         expect(&sandbox, "$S -q --config outer.toml run outer -c '$S -q run inner -- true'", code, text);
+    }
+}
+
+#[test]
+fn every_nested_command_refuses_another_store_and_so_does_a_hook() {
+    let sandbox = CliSandbox::new();
+    write(&sandbox, "outer.toml", 0o644, "url = 'sqlite:outer.db'");
+    write(&sandbox, ".config/simba/config.toml", 0o644, "url = 'sqlite:other.db'");
+    expect(&sandbox, "$S -q run job -- true", 0, "");
+
+    for inner in
+        ["status", "run job --wait 1m -- true", "lead job -- true", "pause job", "schema apply --yes"]
+    {
+        expect(
+            &sandbox,
+            &format!("$S -q --config outer.toml run outer -c '$S {inner}'"),
+            64,
+            "another store",
+        );
+    }
+
+    let hook = format!("{} run job -- true; echo $? > code", env!("CARGO_BIN_EXE_simba"));
+    let job = ["--config=outer.toml", "every", "job", "--every=1s", "--on-success", &hook, "--", "true"];
+    let _job = Running::of(&mut sandbox.simba_without_url(&job));
+    crate::cron::until_in(&sandbox, "code", "64");
+}
+
+#[cfg(all(feature = "server-tests", feature = "postgres"))]
+#[test]
+fn a_nested_command_may_reach_the_same_store_through_pgbouncer() {
+    let server = simba_services::Postgres::start();
+    let pooler = simba_services::PgBouncer::start(&server);
+    server.create_database("staging");
+    let sandbox = CliSandbox::new();
+    write(&sandbox, "outer.toml", 0o644, &format!("url = '{}'", server.url("postgres")));
+
+    for (url, inner, code, text) in [
+        (pooler.url("postgres"), "run inner --wait 1m", 0, ""),
+        (pooler.url("postgres"), "run outer", 75, "is held"),
+        (server.url("postgres"), "run outer --wait 1m --namespace trial", 0, ""),
+        (server.url("staging"), "run inner --wait 1m", 64, "this names another store"),
+    ] {
+        write(&sandbox, ".config/simba/config.toml", 0o644, &format!("url = '{url}'"));
+        let line = format!("$S -q --config outer.toml run outer --wait 1m -c '$S -q {inner} -- true'");
+        expect(&sandbox, &line, code, text);
     }
 }
 
@@ -129,7 +177,7 @@ fn under_a_parent_on_postgres_a_sqlite_store_that_was_only_found_is_refused() {
     write(&sandbox, ".config/simba/config.toml", 0o644, "url = 'sqlite:development.db'");
 
     for (inner, code, text) in [
-        ("$S -q run inner -- true", 64, "config.toml:1: this names a SQLite store"),
+        ("$S -q run inner -- true", 64, "config.toml:1: this names another store"),
         ("SIMBA_CONFIG=.config/simba/config.toml $S -q run inner -- true", 0, ""),
         ("$S -q config check", 0, ""),
     ] {

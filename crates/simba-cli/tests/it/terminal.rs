@@ -4,7 +4,10 @@ use std::{fs, io::Write, process::ChildStdin};
 
 use rustix::process::Signal;
 
-use crate::sandbox::{CliSandbox, Running, like, send, until};
+use crate::{
+    cron::{until_in, write},
+    sandbox::{CliSandbox, Running, like, send, side_by_side, until},
+};
 
 /// Runs a line of the shell on a terminal of its own, and returns its keyboard.
 fn at_a_terminal(sandbox: &CliSandbox, line: &str) -> (Running, ChildStdin) {
@@ -48,14 +51,89 @@ fn a_script_has_its_terminal_again_after_a_command_that_has_asked() {
 
 #[cfg(not(simba_portable))]
 #[test]
-fn an_interactive_shell_ends_its_run_although_it_has_background_jobs() {
+fn the_background_job_of_an_interactive_shell_keeps_the_lease_until_ctrl_c() {
     let sandbox = CliSandbox::new();
-    let line = format!("exec {} run job -q -- bash --norc", env!("CARGO_BIN_EXE_simba"));
-    let (shell, mut keyboard) = at_a_terminal(&sandbox, &line);
-    keyboard.write_all(b"sleep 600 & disown; exit 0\n").expect("a keyboard");
+    let line = format!("{} run job -- bash --norc; sleep 600", env!("CARGO_BIN_EXE_simba"));
+    let (_shell, mut keyboard) = at_a_terminal(&sandbox, &format!("trap : INT; {line}"));
+    keyboard
+        .write_all(format!("{} disown; exit 0\n", crate::children::UPLOAD).as_bytes())
+        .expect("a keyboard");
+    until_in(&sandbox, "screen", "has exited; waiting for");
+    assert_eq!(sandbox.run(&["who", "job"]).code, Some(0));
 
-    assert_eq!(shell.wait().code, Some(0));
-    assert_eq!(sandbox.processes_of("job"), [0_u32; 0]);
+    keyboard.write_all(&[3]).expect("a keyboard");
+    until_in(&sandbox, "screen", "running without the lease");
+    fs::write(sandbox.path("go"), "").expect("a file");
+    sandbox.until_there("uploaded");
+}
+
+#[test]
+fn a_program_that_handles_ctrl_c_keeps_its_lease_and_its_exit_code() {
+    let sandbox = CliSandbox::new();
+    let simba = env!("CARGO_BIN_EXE_simba");
+    let line = run(&format!(
+        "trap \"echo x >> heard\" INT; touch ready; until [ -e go ]; do sleep 0.05; done; {simba} check && exit 7"
+    ));
+    let (program, mut keyboard) = at_a_terminal(&sandbox, &format!("exec {line}"));
+    sandbox.until_there("ready");
+
+    for heard in ["x\n", "x\nx\n", "x\nx\nx\n"] {
+        keyboard.write_all(&[3]).expect("a keyboard");
+        until_in(&sandbox, "heard", heard);
+    }
+    fs::write(sandbox.path("go"), "").expect("a file");
+    assert_eq!(program.wait().code, Some(7));
+}
+
+#[test]
+fn ctrl_c_that_kills_the_command_also_ends_the_hold() {
+    let sandbox = CliSandbox::new();
+    let line = run("touch ready; exec sleep 600");
+    let (program, mut keyboard) = at_a_terminal(&sandbox, &format!("exec {line} --hold-at-least=1h"));
+    sandbox.until_there("ready");
+
+    keyboard.write_all(&[3]).expect("a keyboard");
+    assert_eq!(program.wait().code, Some(130));
+}
+
+/// A prompt from outside the terminal's foreground would stop the run for ever.
+#[test]
+fn a_job_cannot_ask_at_the_terminal_unless_it_gets_the_input() {
+    let every = "every job --after=1h --initial-delay=1ms -- sh ask";
+    let cases = [
+        (every, "ended with code 3"),
+        ("cron jobs.toml", "ended with code 3"),
+        (&every.replace(" -- ", " --pass-stdin -- "), "succeeded in"),
+    ];
+    side_by_side(cases, |(args, result)| {
+        let sandbox = CliSandbox::new();
+        fs::write(sandbox.path("ask"), "head -n 1 /dev/tty || exit 3").expect("a script");
+        write(&sandbox, "[jobs.job]\nafter = '1h'\ninitial_delay = '1ms'\ncommand = 'sh ask'");
+        let (job, mut keyboard) =
+            at_a_terminal(&sandbox, &format!("exec {} {args}", env!("CARGO_BIN_EXE_simba")));
+        keyboard.write_all(b"secret\n").expect("a keyboard");
+
+        until_in(&sandbox, "screen", result);
+        keyboard.write_all(&[3]).expect("a keyboard");
+        job.wait();
+    });
+}
+
+/// The init of a container with a terminal signals the whole foreground group.
+#[test]
+fn a_signal_for_the_foreground_group_leaves_a_job_its_grace_period() {
+    let sandbox = CliSandbox::new();
+    let work = "touch ready; until [ -e go ]; do sleep 0.05; done";
+    let line =
+        format!("{} every job --after=1h --initial-delay=1ms -c '{work}'", env!("CARGO_BIN_EXE_simba"));
+    let (job, _keyboard) = at_a_terminal(&sandbox, &format!("echo $$ > keeper; exec {line}"));
+    sandbox.until_there("ready");
+
+    let group = rustix::process::Pid::from_raw(sandbox.read("keeper").trim().parse().expect("a pid"));
+    rustix::process::kill_process_group(group.expect("a pid"), Signal::TERM).expect("a group");
+    until_in(&sandbox, "screen", "to finish");
+    fs::write(sandbox.path("go"), "").expect("a file");
+    assert!(job.wait().out.contains("succeeded in"));
 }
 
 #[test]

@@ -58,7 +58,7 @@ pub(crate) fn repair(settings: &Settings, args: &TriggerArgs, format: Format) ->
         show(&owing, format);
         Confirm::new(settings, args.yes).ask(&format!("Repair {}?", count_jobs(owing.len())))?;
 
-        client::with(settings, async |client| {
+        client::with(settings, Some(args.timeout), async |client| {
             let relay = broadcast::Sender::new(4);
             Repairs { client, args, format, relay, stopped_by: Cell::new(None) }.run(&owing, failures).await
         })

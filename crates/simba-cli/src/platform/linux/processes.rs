@@ -11,7 +11,8 @@ use std::{
 use rustix::{
     io::Errno,
     process::{
-        Pid, PidfdFlags, Signal, WaitId, WaitIdOptions, kill_process, pidfd_open, pidfd_send_signal, waitid,
+        Pid, PidfdFlags, Signal, WaitId, WaitIdOptions, kill_process, pidfd_open, pidfd_send_signal,
+        test_kill_process_group, waitid,
     },
 };
 
@@ -142,6 +143,26 @@ pub(super) fn field(stat: &[u8], at: usize) -> Option<&str> {
 
 fn parent(stat: &[u8]) -> Option<u32> {
     field(stat, 1)?.parse().ok()
+}
+
+/// Where a process belongs.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Family {
+    pub(super) parent: u32,
+    pub(super) group: u32,
+    pub(super) session: u32,
+}
+
+impl Family {
+    pub(super) fn of(stat: &[u8]) -> Option<Self> {
+        let number = |at| field(stat, at)?.parse().ok();
+        Some(Self { parent: parent(stat)?, group: number(2)?, session: number(3)? })
+    }
+}
+
+/// Whether this process group has a member. Until it has none, no new process gets its number.
+pub(super) fn has_member(group: u32) -> bool {
+    as_pid(group).is_some_and(|group| test_kill_process_group(group) != Err(Errno::SRCH))
 }
 
 pub(super) fn as_pid(pid: u32) -> Option<Pid> {

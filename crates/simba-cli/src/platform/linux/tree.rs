@@ -8,7 +8,6 @@
 
 use std::{collections::BTreeSet, fs, io, sync::OnceLock, thread, time::Duration};
 
-use parking_lot::Mutex;
 use rustix::{
     io::Errno,
     process::{
@@ -17,8 +16,13 @@ use rustix::{
     },
 };
 
-use super::processes::{
-    Process, as_pid, children, children_of, descendants, field, has_child, scan_descendants, stat,
+use super::{
+    processes::{
+        Process, as_pid, children, children_of, descendants, field, has_child, has_member, scan_descendants,
+        stat,
+    },
+    spared,
+    work::is_any_work,
 };
 use crate::process::clock::boot_nanos as now;
 
@@ -35,28 +39,19 @@ const BEFORE_A_SIGNAL: u64 = 20_000_000;
 /// since.
 static BEFORE: OnceLock<Vec<Process>> = OnceLock::new();
 
-/// The daemons that this process has inherited from finished runs.
-static DAEMONS: Mutex<Vec<Process>> = Mutex::new(Vec::new());
-
-/// Keeps a daemon from being mistaken for the command of a dead guard.
-pub(crate) fn spare_daemon(pid: u32) {
-    let mut daemons = DAEMONS.lock();
-    daemons.retain(Process::exists);
-    daemons.extend(Process::of(pid));
-}
-
 /// Makes this process the parent of all its descendants that lose theirs.
 pub(crate) fn adopt_orphans() -> io::Result<()> {
     fs::metadata("/proc/self")
         .map_err(|error| io::Error::other(format!("/proc is not mounted ({error}); mount it")))?;
     BEFORE.get_or_init(|| steady_descendants(KILL_TIMEOUT_NANOS));
+    spared::forget_exited();
     Ok(set_child_subreaper(Some(getpid()))?)
 }
 
 /// Kills what the keeper has inherited from a dead guard. The other guards are `spared`.
 pub(crate) fn kill_abandoned(mut spared: BTreeSet<u32>, _main: impl FnOnce() -> Option<u32>) {
     spared.extend(BEFORE.get().into_iter().flat_map(|before| existing(before)));
-    spared.extend(existing(&DAEMONS.lock()));
+    spared.extend(spared::pids());
     kill_tree(&spared, |_, _| {});
 }
 
@@ -65,11 +60,13 @@ pub(crate) struct Tree {
     main: Pid,
     /// The command shares the keeper's group.
     foreground: bool,
+    /// The processes for which no parent has waited, while their groups keep their pids from being reused.
+    reaped_orphans: BTreeSet<u32>,
 }
 
 impl Tree {
     pub(crate) const fn new(main: Pid, foreground: bool) -> Self {
-        Self { main, foreground }
+        Self { main, foreground, reaped_orphans: BTreeSet::new() }
     }
 
     /// Signals the command's group. Its first process must not be reaped yet.
@@ -117,6 +114,24 @@ impl Tree {
         (!all.is_empty() && all.iter().all(has_left) && children() == children_before).then_some(all)
     }
 
+    /// Whether a descendant may be [work](super::work).
+    pub(crate) fn has_work(&self) -> bool {
+        // This reading is cheap, and usually decides.
+        let children_before = children();
+        if !hidden_children().is_empty() || is_any_work(&self.pids(), &self.reaped_orphans) {
+            return true;
+        }
+
+        // A process that the reading has missed, because its parent exited, is a new child.
+        let all: Vec<_> = scan_descendants(&BTreeSet::new()).iter().map(|process| process.pid).collect();
+        all.is_empty() || is_any_work(&all, &self.reaped_orphans) || children() != children_before
+    }
+
+    /// The descendants, each after its parent.
+    pub(crate) fn pids(&self) -> Vec<u32> {
+        descendants(&BTreeSet::new()).iter().map(|process| process.pid).collect()
+    }
+
     /// The descendants that have not ended, for people.
     pub(crate) fn running(&self) -> Vec<String> {
         let name = |Process { pid, .. }| {
@@ -125,12 +140,21 @@ impl Tree {
                 ..stat.iter().rposition(|byte| *byte == b')')?;
             Some(format!("{} (process {pid})", String::from_utf8_lossy(stat.get(name)?)))
         };
-        descendants(&BTreeSet::new()).into_iter().filter_map(name).collect()
+        let hidden = hidden_children().into_iter().map(|pid| format!("process {pid} of another user"));
+        descendants(&BTreeSet::new()).into_iter().filter_map(name).chain(hidden).collect()
     }
 
     /// Reaps what has exited. Returns whether no process is left.
-    pub(crate) fn reap(&self, reaped: &mut impl FnMut(u32, WaitStatus)) -> bool {
-        nothing_is_left(&BTreeSet::new(), reaped)
+    pub(crate) fn reap(&mut self, reaped: &mut impl FnMut(u32, WaitStatus)) -> bool {
+        let is_empty = nothing_is_left(&BTreeSet::new(), &mut |pid, status| {
+            if as_pid(pid) != Some(self.main) {
+                self.reaped_orphans.insert(pid);
+            }
+            reaped(pid, status);
+        });
+
+        self.reaped_orphans.retain(|pid| has_member(*pid));
+        is_empty
     }
 
     pub(crate) fn kill(&self, reaped: impl FnMut(u32, WaitStatus)) {
@@ -144,6 +168,11 @@ impl Tree {
 
         kill_tree(&BTreeSet::new(), reaped);
     }
+}
+
+/// The children that `/proc` does not show to this user, because it is mounted with `hidepid`.
+fn hidden_children() -> Vec<u32> {
+    children().into_iter().flatten().filter(|pid| stat(*pid).is_none()).collect()
 }
 
 fn existing(processes: &[Process]) -> impl Iterator<Item = u32> {

@@ -16,7 +16,7 @@ use std::{
 use rustix::process::{Signal, getpgrp};
 use signal_hook::low_level::siginfo::Origin;
 use terminal::Terminal;
-pub(crate) use tree::{Tree, adopt_orphans, kill_abandoned, needs_waking, spare_daemon, take_statuses};
+pub(crate) use tree::{Tree, adopt_orphans, kill_abandoned, needs_waking, spare, take_statuses};
 
 /// The command needs a group of its own. So does the guard, which has to survive a kill of the shell's job.
 pub(crate) const SHARES_JOB: bool = false;

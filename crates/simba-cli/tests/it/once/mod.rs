@@ -288,11 +288,21 @@ fn each_leftover_process_is_named_whether_it_is_terminated_or_awaited() {
 #[test]
 fn a_key_that_never_changes_is_refused() {
     let site = MigrationCallers::new();
-    for key in ["latest", "null", "HEAD", "app:latest", "app:stable", "app:", "host:5000/app:None", "app@"] {
+    let images = ["app:latest", "app:stable", "app:", "host:5000/app:None", "app@", "app:1.0-snapshot"];
+    let branches = ["refs/heads/main", "origin/master", "refs/remotes/origin/HEAD", "refs/tags/nightly"];
+    for key in [&["latest", "null", "HEAD", "1.4-SNAPSHOT"][..], &images, &branches].concat() {
         assert_exit(site.call(key, &[], WORK), 64, "never changes");
     }
 
-    let changing = ["v1", "latest-3", "app:latest@sha256:0f", "main:v1"];
+    let changing = [
+        "v1",
+        "latest-3",
+        "app:latest@sha256:0f",
+        "main:v1",
+        "refs/tags/v1",
+        "refs/heads/main-0f3c",
+        "1.4-SNAPSHOT-0f3c",
+    ];
     for key in changing {
         assert_exit(site.call(key, &[], WORK), 0, "");
     }
