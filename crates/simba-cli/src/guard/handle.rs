@@ -28,7 +28,7 @@ use tokio::{
 use super::{
     Children, Launch, own_program,
     stdin::{Stdin, send_descriptor, send_stdin},
-    wire::{Order, Report},
+    wire::{self, Order, Report},
 };
 use crate::{
     duration::millis,
@@ -222,7 +222,7 @@ impl GuardHandle {
     /// too late.
     pub(crate) fn order(&self, order: Order) {
         // If the guard is gone, `next` reports it.
-        send(&self.control, &order.frame(), SendFlags::DONTWAIT).ok();
+        send(&self.control, &wire::encode(&order), SendFlags::DONTWAIT).ok();
     }
 
     /// Wakes a guard that somebody has stopped, once its command has ended: otherwise the lease would stay
@@ -258,12 +258,13 @@ impl Drop for GuardHandle {
 }
 
 fn read_reports(
-    mut control: UnixStream,
+    control: UnixStream,
     main: Arc<OnceLock<Option<u32>>>,
 ) -> io::Result<mpsc::UnboundedReceiver<Report>> {
     let (sender, reports) = mpsc::unbounded_channel();
     thread::Builder::new().name("simba-guard-reports".to_owned()).spawn(move || {
-        while let Ok(report) = Report::read(&mut control) {
+        let mut control = io::BufReader::new(control);
+        while let Ok(report) = wire::read(&mut control) {
             main.get_or_init(|| if let Report::Started(pid) = report { Some(pid) } else { None });
             if sender.send(report).is_err() {
                 return;

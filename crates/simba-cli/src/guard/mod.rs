@@ -66,7 +66,7 @@ pub(crate) use launch::{Launch, raise_file_limit};
 pub(crate) use notice::flags_as_keys;
 pub(crate) use shortage::Shortage;
 pub(crate) use stdin::Stdin;
-pub(crate) use wire::{Ended, Order, Report, signal_from_name};
+pub(crate) use wire::{Ended, LeftRunning, Order, Report, signal_from_name};
 
 use std::{os::unix::process::CommandExt, process::Command};
 

@@ -3,10 +3,11 @@
 use std::{fmt, io};
 
 use rustix::io::Errno;
+use serde::{Deserialize, Serialize};
 
 /// An error that may pass when other processes exit.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct Shortage(Errno);
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Shortage(u8);
 
 impl Shortage {
     pub(crate) fn of(error: &io::Error) -> Option<Self> {
@@ -15,17 +16,21 @@ impl Shortage {
 
     pub(super) fn from_number(number: u8) -> Option<Self> {
         let all = [Errno::AGAIN, Errno::MFILE, Errno::NFILE, Errno::TOOMANYREFS, Errno::NOMEM, Errno::NOBUFS];
-        all.into_iter().map(Self).find(|shortage| shortage.number() == number)
+        all.iter().any(|errno| errno.raw_os_error() == i32::from(number)).then_some(Self(number))
     }
 
     /// The error's number, as it travels between processes.
-    pub(super) fn number(self) -> u8 {
-        u8::try_from(self.0.raw_os_error()).unwrap_or(u8::MAX)
+    pub(super) const fn number(self) -> u8 {
+        self.0
+    }
+
+    const fn errno(self) -> Errno {
+        Errno::from_raw_os_error(self.0 as i32)
     }
 
     /// What the host is short of.
     pub(crate) const fn resource(self) -> &'static str {
-        match self.0 {
+        match self.errno() {
             Errno::AGAIN => "processes or threads",
             Errno::NOMEM | Errno::NOBUFS => "memory",
             _ => "file descriptors",
@@ -33,7 +38,7 @@ impl Shortage {
     }
 
     const fn remedy(self) -> &'static str {
-        match self.0 {
+        match self.errno() {
             Errno::AGAIN => "raise the limit (ulimit -u, systemd's TasksMax=, or the container's PID limit)",
             Errno::NOMEM | Errno::NOBUFS => {
                 "free some, or raise the limit (ulimit -v, or systemd's LimitAS=)"
@@ -46,6 +51,6 @@ impl Shortage {
 
 impl fmt::Display for Shortage {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{}; this host is short of {}: {}", self.0, self.resource(), self.remedy())
+        write!(f, "{}; this host is short of {}: {}", self.errno(), self.resource(), self.remedy())
     }
 }
