@@ -176,7 +176,7 @@ def test_a_snapshot_follows_the_session_and_its_elections():
 
 
 @pytest.mark.parametrize("kind", ["client", "async_client"])
-@pytest.mark.parametrize("grace", [0, 600])
+@pytest.mark.parametrize("grace", [0, 600, None])
 def test_a_client_of_a_cluster_takes_a_grace_period(kind, grace):
     async def main(client):
         seen = []
@@ -184,11 +184,11 @@ def test_a_client_of_a_cluster_takes_a_grace_period(kind, grace):
         @client.schedule("job", every=0.05)
         def job(tick):
             client.unschedule("job")
-            tick.term.wait(0.2 if grace else None)
+            tick.term.wait(None if grace == 0 else 0.2)
             seen.append(tick.term.is_valid)
 
         client.start()
         return await asyncio.to_thread(until, lambda: seen)
 
     with simba.testing.Cluster() as cluster:
-        assert asyncio.run(main(getattr(cluster, kind)(grace=grace))) == [bool(grace)]
+        assert asyncio.run(main(getattr(cluster, kind)(**{} if grace is None else {"grace": grace}))) == [grace != 0]

@@ -9,17 +9,15 @@ use futures_channel::mpsc;
 use rustix::process::Signal;
 use simba::{
     Interrupt,
-    group::{GroupTask, NameTooLong, Partition, groups},
+    group::{GroupTask, NameTooLong, Partition},
 };
 use tokio::{
     sync::{broadcast, oneshot},
     task::{JoinSet, LocalSet},
 };
 
-use super::absence::RejoinBackoff;
 use crate::{
     args::JoinArgs,
-    duration::show,
     exit::{Exit, INTERNAL},
     keeper::{self, Handoff, Keeper, Outcome},
     output::log,
@@ -35,8 +33,9 @@ use crate::{
 /// this delay.
 const PROGRAM_POLL: Duration = Duration::from_secs(5);
 
-/// How often a member that has left the group checks whether other members remain.
-const MEMBERS_POLL: Duration = Duration::from_secs(20);
+/// A member whose program has vanished stops its other commands after so many failed starts in a row. A deploy
+/// may cause fewer.
+const MAX_UNSTARTED: u32 = 3;
 
 pub(crate) fn join(settings: Settings, args: &JoinArgs) -> Result<ExitCode, Exit> {
     NameTooLong::check(args.group.as_str(), args.partitions).map_err(simba::Error::from)?;
@@ -47,18 +46,13 @@ pub(crate) fn join(settings: Settings, args: &JoinArgs) -> Result<ExitCode, Exit
 
 /// Stays a member until a signal asks to end.
 async fn member(keeper: &Rc<Keeper>, args: &JoinArgs, signals: &mut Signals) -> Result<ExitCode, Exit> {
-    let mut absences = RejoinBackoff::default();
     loop {
         if let Some(signal) = until_startable(keeper, signals).await {
             return Ok(Exit::by_signal(signal).into());
         }
         let (to, queue) = mpsc::unbounded();
         let task = start(keeper, args, to)?;
-        let ended_by = match stand_by(keeper, &task, signals, queue, &mut absences).await? {
-            LeaveReason::Signal(signal) => Some(signal),
-            LeaveReason::Failures(long) => leave_to_others(keeper, args.group.as_str(), long, signals).await,
-        };
-        if let Some(signal) = ended_by {
+        if let LeaveReason::Signal(signal) = stand_by(keeper, &task, signals, queue).await? {
             return Ok(Exit::by_signal(signal).into());
         }
     }
@@ -97,33 +91,6 @@ async fn until_startable(keeper: &Keeper, signals: &mut Signals) -> Option<Signa
     None
 }
 
-/// Stays out of the group for `absence`, or until it has no other member. Returns early with a signal that
-/// stops this process.
-async fn leave_to_others(
-    keeper: &Keeper,
-    group: &str,
-    absence: Duration,
-    signals: &mut Signals,
-) -> Option<Signal> {
-    let inspector = keeper.client.inspect();
-    let mut left = absence;
-    while !left.is_zero() {
-        let pause = left.min(MEMBERS_POLL);
-        if let Some(signal) = stay_out(pause, signals).await {
-            return Some(signal);
-        }
-        left -= pause;
-
-        // If the store does not answer, rejoining would fail anyway.
-        if let Ok(leases) = inspector.leases(group).await
-            && !groups(&leases).iter().any(|found| found.name == group)
-        {
-            break;
-        }
-    }
-    None
-}
-
 /// Waits for the end of a pause. Returns the signal if one ends this process before that.
 async fn stay_out(pause: Duration, signals: &mut Signals) -> Option<Signal> {
     tokio::select! {
@@ -136,8 +103,8 @@ async fn stay_out(pause: Duration, signals: &mut Signals) -> Option<Signal> {
 /// Why this member has left the group.
 enum LeaveReason {
     Signal(Signal),
-    /// The commands fail on this host.
-    Failures(Duration),
+    /// The command's program is gone. The library leaves by itself if all commands keep failing.
+    NoProgram,
 }
 
 async fn stand_by(
@@ -145,10 +112,10 @@ async fn stand_by(
     task: &GroupTask,
     signals: &mut Signals,
     mut queue: mpsc::UnboundedReceiver<Handoff<Partition>>,
-    absences: &mut RejoinBackoff,
 ) -> Result<LeaveReason, Exit> {
     let (relay, _) = broadcast::channel::<Caught>(64);
-    let mut commands: JoinSet<(Outcome, Duration)> = JoinSet::new();
+    let mut commands: JoinSet<Outcome> = JoinSet::new();
+    let mut unstarted = 0;
     let mut leaving: Option<LeaveReason> = None;
     ready("a member of the group");
 
@@ -173,18 +140,15 @@ async fn stand_by(
                 drop(relay.send(caught));
             }
             Some(ended) = commands.join_next() => {
-                let (outcome, lasted) =
+                let outcome =
                     ended.map_err(|error| Exit::new(INTERNAL, format!("a partition's task failed: {error}")))?;
-                if leaving.is_none()
-                    && let Some(absence) = absences.after(outcome, lasted, commands.is_empty())
-                {
-                    log::warn(format!(
-                        "the command keeps failing on this host; leaving its partitions to other members for up to {}",
-                        show(absence)
-                    ));
+                unstarted = if matches!(outcome, Outcome::NotStarted(_)) { unstarted + 1 } else { 0 };
+
+                let has_given_up = unstarted > MAX_UNSTARTED || unstarted > 0 && commands.is_empty();
+                if leaving.is_none() && has_given_up && keeper.program().check().is_err() {
                     keeper::refuse_all(&mut queue);
                     drop(task.stop());
-                    leaving = Some(LeaveReason::Failures(absence));
+                    leaving = Some(LeaveReason::NoProgram);
                 }
             }
             work = queue.recv(), if leaving.is_none() => {
@@ -202,7 +166,7 @@ async fn run(
     partition: Partition,
     mut signals: Signals,
     done: oneshot::Sender<Result<(), String>>,
-) -> (Outcome, Duration) {
+) -> Outcome {
     let name = partition.term().name().clone();
     let index = partition.index();
     let of = partition.of();
@@ -216,7 +180,7 @@ async fn run(
     ];
 
     let begun = boot_nanos();
-    let mut outcome = keeper.run(partition.term(), variables, &mut signals).await.outcome;
+    let outcome = keeper.run(partition.term(), variables, &mut signals).await.outcome;
     let lasted = Duration::from_nanos(boot_nanos().saturating_sub(begun));
 
     let mut result = outcome.result();
@@ -236,12 +200,9 @@ async fn run(
         // The command has not failed. After several failures its partition would pause for longer each time.
         keeper.outlast(partition.term()).await;
         result = Ok(());
-    } else if !partition.term().is_valid() && matches!(outcome, Outcome::Exited(_)) {
-        // The command was stopped because the term ended, whatever its exit code.
-        outcome = Outcome::Lost;
     }
 
     // The receiver may have ended with the term.
     drop(done.send(result));
-    (outcome, lasted)
+    outcome
 }

@@ -17,7 +17,6 @@
 //! | `serve` | `serve.rs`, and `http` for the server |
 //! | `completions`, `man` | `manual.rs` |
 
-mod absence;
 pub(crate) mod check;
 pub(crate) mod config;
 mod confirm;

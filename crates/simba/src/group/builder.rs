@@ -2,11 +2,16 @@
 
 use simba_backend::LeaseName;
 use simba_core::group::{MOST_PARTITIONS, NameTooLong, partition_name, record_name};
-use std::{future::Future, sync::Arc, time::Duration};
+use std::{
+    future::Future,
+    sync::{Arc, Mutex},
+    time::Duration,
+};
 use tokio::sync::watch;
 use tokio_util::sync::{CancellationToken, DropGuard};
 
 use super::{
+    absence::{Failures, RecordedRun},
     assignment::{Assignment, GroupTask, Partition},
     gate::Gate,
     member::{Member, MemberSettings, Start},
@@ -70,6 +75,9 @@ pub struct Group {
     on_error: OnError,
     progress_timeout: Option<Duration>,
 }
+
+/// What the partitions of a member share.
+type Context<S, F> = (S, F, Gate, Option<Stalls>, Arc<Mutex<Failures>>);
 
 impl Simba {
     /// Returns a group with this number of partitions, from 1 to [`MOST_PARTITIONS`]. Its name must differ
@@ -207,15 +215,21 @@ impl Group {
 
         let gate = Gate::default();
         let stalls = progress_timeout.map(Stalls::new);
-        let context = Arc::new((state, work, gate.clone(), stalls.clone()));
-        let run = move |index, term: Term, context: Arc<(S, F, Gate, Option<Stalls>)>| async move {
-            let (state, work, gate, stalls) = &*context;
+        let failures = Arc::<Mutex<Failures>>::default();
+        let context = Arc::new((state, work, gate.clone(), stalls.clone(), Arc::clone(&failures)));
+        let run = move |index, term: Term, context: Arc<Context<S, F>>| async move {
+            let (state, work, gate, stalls, failures) = &*context;
             if !gate.reaches(&term).await {
                 return Ok(Flow::StepDown(renew));
             }
+
             let _run = stalls.as_ref().map(|stalls| stalls.begin(index, &term));
+            let mut run = RecordedRun::begin(failures, index, &term);
             // Cloned here, where a panic is one of this partition's work.
-            match work(Partition { index, of: partitions, term }, state.clone()).await.into_flow() {
+            let result = work(Partition { index, of: partitions, term }, state.clone()).await.into_flow();
+            run.has_succeeded = result.is_ok();
+
+            match result {
                 Ok(Flow::Stop(())) => Ok(Flow::StepDown(renew)),
                 other => other,
             }
@@ -240,7 +254,7 @@ impl Group {
 
         let Self { client, name: group, grace, moves, .. } = self;
         let settings = MemberSettings { client, group, partitions, grace, moves };
-        let member = Member::new(settings, start, gate, stalls, assignment, membership);
+        let member = Member::new(settings, start, gate, stalls, failures, assignment, membership);
         let task = Box::pin(async move {
             member.run().await;
             drop(joined);

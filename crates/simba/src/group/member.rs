@@ -8,7 +8,7 @@
 //! give one up too early. A later poll corrects both.
 
 use futures_util::future::try_join_all;
-use simba_backend::{FencingToken, LeaseName, SessionId};
+use simba_backend::{FencingToken, LeaseName, Roughly, SessionId};
 use simba_core::{
     Instant, Role,
     group::{Identity, Roster, partition_name, record_name, slot_name},
@@ -17,12 +17,15 @@ use simba_core::{
 use std::{
     cell::LazyCell,
     collections::{BTreeMap, BTreeSet},
-    sync::Arc,
+    sync::{Arc, Mutex},
     time::Duration,
 };
 use tokio::sync::watch;
 
-use super::{assignment::Assignment, floor, gate::Gate, membership::Membership, stalls::Stalls, view::View};
+use super::{
+    absence::Failures, assignment::Assignment, floor, gate::Gate, membership::Membership, stalls::Stalls,
+    view::View,
+};
 use crate::{
     client::{Inspector, Simba},
     driver::Event,
@@ -58,6 +61,7 @@ pub(super) struct Member {
     gate: Gate,
     /// Only with a progress timeout.
     stalls: Option<Stalls>,
+    failures: Arc<Mutex<Failures>>,
     assignment: watch::Sender<Assignment>,
     roster: Roster<Identity>,
     slot: Option<LockTerm>,
@@ -97,6 +101,7 @@ impl Member {
         start: Start,
         gate: Gate,
         stalls: Option<Stalls>,
+        failures: Arc<Mutex<Failures>>,
         assignment: watch::Sender<Assignment>,
         membership: Arc<Membership>,
     ) -> Self {
@@ -113,6 +118,7 @@ impl Member {
             start,
             gate,
             stalls,
+            failures,
             assignment,
             roster,
             slot: None,
@@ -191,17 +197,39 @@ impl Member {
         }
     }
 
-    /// Leaves the group for a while if its partitions stall here and there is another member. Returns whether
-    /// it has left.
+    /// Why this member must leave its partitions to the others, and for how long.
+    fn reason_to_leave(&self) -> Option<(String, Duration)> {
+        let timing = self.client.timing();
+        let mine: Vec<u32> = self.elections.keys().copied().collect();
+        let has_peers = self.assignment.borrow().members > 1;
+
+        let stalled = self.stalls.as_ref().and_then(|stalls| stalls.verdict(&mine, timing.lease()));
+        if let Some(why) = stalled.filter(|_| has_peers) {
+            let why =
+                format!("{why}; this member leaves the group temporarily, so that the others take over");
+            return Some((why, timing.lease() * 4));
+        }
+
+        // A group with one partition has one slot, so its other nodes stand by unseen.
+        if !has_peers && self.partitions > 1 {
+            return None;
+        }
+        let absence = lock(&self.failures).absence(&mine, self.client.now(), timing.renew())?;
+        let why = format!(
+            "the work keeps failing on this node; leaving its partitions to other members for up to {}",
+            Roughly(absence)
+        );
+        Some((why, absence))
+    }
+
+    /// Leaves the group for a while if its partitions stall or keep failing here. Returns whether it has left.
     async fn make_way(&mut self) -> bool {
-        let Some(stalls) = self.stalls.clone() else { return false };
+        let Some((why, absence)) = self.reason_to_leave() else { return false };
         let client = self.client.clone();
         let lease = self.client.timing().lease();
-        let mine: Vec<u32> = self.elections.keys().copied().collect();
-        let verdict = stalls.verdict(&mine, lease);
-        let Some(why) = verdict.filter(|_| self.assignment.borrow().members > 1) else { return false };
+        let stalls = self.stalls.clone();
 
-        self.report(format!("{why}; this member leaves the group temporarily, so that the others take over"));
+        self.report(why);
         self.end_all();
         // Work that blocks its task completes no stop. Its lease is released after one lease duration all the
         // same.
@@ -214,7 +242,8 @@ impl Member {
         self.assign(Assignment::default());
         self.slot = None;
 
-        while (stalls.any_hung() || passed() < lease * 4) && client.shared().check().is_ok() {
+        let any_hung = || stalls.as_ref().is_some_and(Stalls::any_hung);
+        while (any_hung() || passed() < absence) && client.shared().check().is_ok() {
             client.shared().sleep_on_clock(client.timing().renew()).await;
             let view = self.look(&record_name(self.group.as_str())).await;
             if view.is_some_and(|view| view.ids(self.partitions).is_empty()) {

@@ -12,8 +12,10 @@
 //! * If the test's runtime has paused time, use [`Cluster::paused`], to which these limits do not apply.
 //! * [`Cluster::advance`] takes two to three real seconds for each minute. To jump to a scheduled time, set
 //!   the wall clock with [`Cluster::clock`].
-//! * A close or a stop waits for held locks and running work until their deadline at most. That deadline
-//!   comes only when you advance the clock. So drop the locks first, or advance the clock meanwhile.
+//! * The nodes have the defaults of production. A close gives a running job its
+//!   [grace period](crate::Simba::set_grace), and waits for held locks and running work until their deadline
+//!   at most. Unless the cluster is paused, that time passes only when you advance the clock. So drop the
+//!   locks first and let the runs finish, or advance the clock meanwhile.
 //!
 //! ```
 //! use simba::testing::Cluster;
@@ -136,13 +138,9 @@ impl Cluster {
 
     /// Returns a builder for a node with this label. Nodes with the same label share their connection to the
     /// store.
-    ///
-    /// The node has no [grace period](Simba::set_grace) unless you set one, because a close would wait for
-    /// it on a clock that nobody advances.
     pub fn node(&self, label: &str) -> Builder {
         let wire = Wire { store: self.store.clone(), cut: self.wire(label).subscribe() };
-        let mut builder = Simba::builder(wire).node(label).clock(Arc::new(self.clock.clone()));
-        builder.grace = Some(Duration::ZERO);
+        let builder = Simba::builder(wire).node(label).clock(Arc::new(self.clock.clone()));
 
         if self.is_paused() { builder.ambient_runtime() } else { builder }
     }

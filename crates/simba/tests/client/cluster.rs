@@ -67,3 +67,21 @@ async fn nodes_that_first_use_a_semaphore_together_need_no_advance_of_the_clock(
         drop([one, two, three].map(Result::unwrap));
     }
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_close_gives_a_run_the_grace_period_of_production() {
+    let cluster = Cluster::paused();
+    let a = cluster.node("a").build().unwrap();
+    let (sender, mut steps) = tokio::sync::mpsc::unbounded_channel();
+    let job = a.schedule("payouts", When::every(secs(60)).unwrap()).unwrap();
+    let started = job.run(sender, async |_tick, sender| {
+        sender.send("started")?;
+        sleep(secs(14)).await;
+        sender.send("finished")
+    });
+    started.unwrap().detach();
+
+    assert_eq!(steps.recv().await, Some("started"));
+    a.close().await;
+    assert_eq!(steps.try_recv(), Ok("finished"));
+}
