@@ -51,8 +51,8 @@ pub struct Roster<M> {
 impl<M: Copy + Ord> Roster<M> {
     /// Creates the memory of a member that starts.
     ///
-    /// A member that returns within `grace` gets its partitions back. A free partition stays with the other
-    /// member of the last target for `handover_timeout`: the time that this member needs to look and to
+    /// A member that returns within `grace` gets its partitions back. A free partition stays with its
+    /// member of the last target for `handover_timeout`: the time that a member needs to look and to
     /// acquire the lease.
     #[must_use]
     pub const fn new(grace: Duration, handover_timeout: Duration) -> Self {
@@ -104,8 +104,9 @@ impl<M: Copy + Ord> Roster<M> {
             let since = &mut self.vacant[index];
             *since = if owner.is_some() { None } else { since.or(Some(now)) };
             let waits = since.is_some_and(|since| now.saturating_since(since) < self.handover_timeout);
-            // Only the claims of other members expire. This one knows that it still competes for its own.
-            let wish = self.target[index].filter(|wish| owner.is_none() && (*wish == me || waits));
+            // This member's own claim expires too. Otherwise two members could both count a failing partition
+            // toward their shares, and each leave another one to the other for ever.
+            let wish = self.target[index].filter(|_| waits);
             wished.push(wish);
         }
 

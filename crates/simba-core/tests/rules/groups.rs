@@ -313,6 +313,23 @@ fn members_with_different_memories_agree_in_the_end() {
     }
 }
 
+/// Work that fails at once releases its partition before anybody sees an owner.
+#[test]
+fn two_members_that_claim_one_failing_partition_leave_no_other_without_an_owner() {
+    let both = [0, 1].into();
+    let owners = [None, Some(0), Some(1), None];
+    let mut claimed = BTreeSet::new();
+
+    for me in [0, 1] {
+        let mut roster = Roster::new(Duration::ZERO, HANDOVER_TIMEOUT);
+        roster.look(at(1), me, &both, &[Some(me), Some(0), Some(1), Some(1 - me)]);
+        roster.look(at(2), me, &both, &owners);
+        roster.look(at(600), me, &both, &owners);
+        claimed.extend(roster.moves(Some(me), &BTreeSet::new(), &BTreeSet::new(), 4).begin);
+    }
+    assert_eq!(claimed, [0, 1, 2, 3].into());
+}
+
 // Guarantee: A key belongs to the same partition in every version.
 #[test]
 fn the_partition_of_a_key_never_changes() {
