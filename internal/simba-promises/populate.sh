@@ -1,14 +1,16 @@
 #!/usr/bin/env bash
 # `populate.sh SIMBA URL` fills an empty store with what tests/it/stored expects, for the data of a new commit. It prints "ready" when
 # the store can be dumped, and keeps the owners of leases and the waiter for `held` alive until its standard input closes.
-# It needs faketime.
+# It needs faketime, and that commit's Python package in PYTHONPATH. Give a Redis URL the parameter restart_wait=off.
 set -euo pipefail
 program=$1
 export SIMBA_URL=$2
 simba() { "$program" --quiet "$@"; }
-await() { until simba "${@:2}" --json | grep -q "$1"; do sleep 0.2; done; }
+await() { until simba "${@:2}" --json | grep -q "$1"; do sleep 0.5; done; }
 files=$(mktemp -d)
 await_file() { until grep -qs "$1" "$files/$2"; do sleep 0.1; done; }
+# The offset of a yearly job that is due soon.
+soon() { echo $((($(date +%s) + 20) % (365 * 24 * 3600))); }
 trap 'kill $(jobs -p); kill -CONT $(jobs -p); wait; rm -r "$files"' EXIT
 
 simba schema apply --yes
@@ -20,7 +22,7 @@ simba run free --namespace staging -- true
 simba resize billing --partitions 4
 if [[ $SIMBA_URL == redis:* ]]; then
     simba tokens raise forgotten --above 1700000000000000
-    simba tokens forget forgotten --yes --url "$SIMBA_URL?tokens=clock"
+    simba tokens forget forgotten --yes
 fi
 
 # A changed schedule, which has an installation time. Its last run failed both attempts.
@@ -71,8 +73,7 @@ kill $! && wait $! || true
 "$program" run books --lease 1h -- sleep 3600 &
 owner=$!
 simba wait books --held
-soon=$((($(date +%s) + 20) % (365 * 24 * 3600)))
-"$program" every ledger --every 365d --offset ${soon}s --missed skip --lock books --lease 1h --renew 2s --node old-1 -- true &
+"$program" every ledger --every 365d --offset "$(soon)s" --missed skip --lock books --lease 1h --renew 2s --node old-1 -- true &
 await '"waiting":{' jobs ledger
 kill $! && wait $! || true
 kill $owner && wait $owner || true
@@ -106,7 +107,7 @@ case $(wc -l < "$0.times") in
 esac
 END
 time_of_run() { sed -n "$1p" "$files/invoices.times"; }
-invoices=(every invoices --every 2s --missed skip --lease 1h --renew 2s --node old-1 -- sh "$files/invoices")
+invoices=(every invoices --every 2s --missed skip --grace 0s --lease 1h --renew 2s --node old-1 -- sh "$files/invoices")
 "$program" "${invoices[@]}" &
 await_file hangs invoices.state
 kill $! && wait $! || true
@@ -174,6 +175,72 @@ await '"outcome":"succeeded"' history skewed
 kill $! && wait $! || true
 "$program" "${skewed[@]}" &
 await '"held_up_since_ms":[0-9]' jobs skewed
+kill $! && wait $! || true
+
+# A run that has failed, and whose leader has left its retry to the next one.
+"$program" every payouts --every 365d --offset "$(soon)s" --retries 2 --retry-delay 30s --lease 1h --renew 2s --node old-1 \
+    -c 'exit 3' 2> "$files/payouts" &
+await_file 'retry 1 of 2' payouts
+kill $! && wait $! || true
+
+# A job that was reloaded with another schedule during its run, which the stop then interrupted.
+printf '[jobs.edited]\nevery = "365d"\ncommand = "sleep 3600"\noffset = "%ss"\n' "$(soon)" > "$files/edited.toml"
+"$program" cron "$files/edited.toml" --grace 0s --lease 1h --renew 2s --node old-1 &
+await '"outcome":"running"' history edited
+sed -i 's/365d/366d/' "$files/edited.toml"
+kill -HUP $!
+sleep 5
+kill $! && wait $! || true
+
+# A retired job that has returned, and is paused for a limited time.
+"$program" every returned --every 365d -- true &
+await '"leader":{' jobs returned
+kill $! && wait $! || true
+simba retire returned
+"$program" every returned --every 365d -- true &
+simba wait returned --held
+simba trigger returned --wait
+kill $! && wait $! || true
+simba pause returned --for 3650d --reason 'contract suspended'
+
+# A run whose process crashed after `complete()`.
+python3 - > "$files/receipts" << 'END' &
+import time, simba_lease
+client = simba_lease.Client(lease=20, node="old-1")
+@client.schedule("receipts", every=5, missed="skip", at_least_once=True)
+def receipts(tick):
+    tick.complete()
+    print("completed", flush=True)
+    time.sleep(3600)
+client.run()
+END
+await_file completed receipts
+sleep 3
+kill -KILL $! && wait $! || true
+simba run receipts --wait -- true
+
+# So many runs fail that the archive has a span. A mark then covers all runs up to the third.
+"$program" every sync --every 1s --missed last=100 --lease 1h --renew 2s --node old-1 \
+    -c "echo \$SIMBA_SCHEDULED_AT >> $files/sync; wc -l < $files/sync >> $files/syncs; exit 3" &
+await_file '^30$' syncs
+kill $! && wait $! || true
+simba mark-done sync --until "$(sed -n 3p "$files/sync")" --yes --reason 'synced manually'
+
+# A history that has replaced an unreadable one, of which the store has a copy.
+if [[ $SIMBA_URL == sqlite:* ]]; then
+    for leader in first second; do
+        "$program" every damaged --every 365d -- true &
+        simba wait damaged --held
+        simba trigger damaged --wait
+        kill $! && wait $! || true
+        [[ $leader == second ]] || python3 -c 'import sqlite3, sys; sqlite3.connect(sys.argv[1]).executescript(sys.argv[2])' \
+            "${SIMBA_URL#sqlite:}" "update simba_record set content = content || '~' where kind = 'history' and name = 'damaged'"
+    done
+fi
+
+# A leader whose work has failed.
+"$program" lead crashing --lease 1h --renew 2s --node old-1 -c "echo >> $files/crash; wc -l < $files/crash >> $files/crashes; exit 3" &
+await_file '^2$' crashes
 kill $! && wait $! || true
 
 # A key of --once that is done, and one whose command has failed.

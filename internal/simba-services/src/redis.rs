@@ -132,7 +132,7 @@ impl Redis {
         format!("{}{separator}restart_wait=off", self.default_url())
     }
 
-    /// The URL as a newcomer writes it. Older releases and other clients accept only this one.
+    /// The URL as a newcomer writes it. Other clients accept only this one.
     #[must_use]
     pub fn default_url(&self) -> String {
         match &self.tls {

@@ -13,12 +13,12 @@
 //! | `python.txt` | the output of `tests/python/interface.py` with its Python package. Delete that of the release before |
 //! | a dump of each store, in `stores.tar.gz` | what its command wrote under `populate.sh`. On ZooKeeper, begin above zxid 100 |
 //! | `stored.json`, in the same archive | what it reports about each of these stores, and the highest resource version on Kubernetes |
+//! | `reports.json`, in the same archive | its JSON about each job, as `stored/reports.rs` describes |
 //!
 //! The new release has all breaks up to then. Apply their edits to `data`, and delete their files.
 
 mod breaks;
 mod command;
-mod new_records;
 mod old;
 mod python_nodes;
 mod rolling_upgrade;

@@ -27,6 +27,9 @@ pub(crate) fn last() -> String {
 /// The first commit with Kubernetes and buckets.
 pub(crate) const V0_1_1: &str = "738f9b85";
 
+/// The first commit whose dumps come with its reports.
+pub(crate) const V0_2_0: &str = "6677cf54";
+
 /// The commits whose stores were dumped.
 pub(crate) fn dumped() -> Vec<String> {
     commits().into_iter().filter(|commit| path(&format!("data/{commit}/stores.tar.gz")).exists()).collect()

@@ -8,7 +8,7 @@ use simba_services::{Postgres, Redis};
 use crate::{
     breaks::promised,
     old::{last, package, path, recorded},
-    shell::{Shell, for_old_versions, today},
+    shell::{Shell, today},
     side_by_side::{contend, contend_for_a_slot},
 };
 
@@ -70,8 +70,7 @@ fn a_name_that_is_missing_or_takes_other_arguments_is_seen() {
 fn share(url: &str) {
     let [old, new] = [Some(package()), None]
         .map(|package| format!("{} {}", python(package.as_deref()), path("tests/python/run.py").display()));
-    let hosts =
-        [("old", for_old_versions(url)), ("new", url)].map(|(name, url)| (name, Shell::on(today(), url)));
+    let hosts = ["old", "new"].map(|name| (name, Shell::on(today(), url)));
 
     // The old package creates the tables.
     hosts[0].1.succeed(&format!("{old} -c true"));

@@ -381,11 +381,11 @@ fn thorough_no_run_is_lost_or_repeated_on_redis() {
     upgrade_and_return(&server.url());
 }
 
-/// 0.1.10 counts tokens by default, and this version takes them from the clock.
+/// Both versions take their tokens from the server's clock, so not even a restart lowers them.
 #[test]
 fn thorough_tokens_rise_through_an_upgrade_on_redis() {
     let mut server = Redis::start();
-    let [old, new] = [&old::command(), today()].map(|simba| Shell::on(simba, &server.default_url()));
+    let [old, new] = [&old::command(), today()].map(|simba| Shell::on(simba, &server.url()));
     let tokens = |shell: &Shell| {
         ["nightly", "account --key ada", "export --slots 1"].map(|lock| {
             let token = shell.succeed(&format!("simba run {lock} -c 'echo $SIMBA_TOKEN'"));

@@ -15,11 +15,6 @@ pub(crate) fn today() -> &'static Path {
     Path::new(env!("CARGO_BIN_EXE_simba-of-today"))
 }
 
-/// Old versions refuse the parameter that turns off the wait of a new Redis.
-pub(crate) fn for_old_versions(url: &str) -> &str {
-    url.split_once("?restart_wait=off").map_or(url, |(url, _)| url)
-}
-
 pub(crate) struct Shell {
     directory: tempfile::TempDir,
     url: String,
@@ -45,7 +40,7 @@ impl Shell {
         let directory = tempfile::tempdir().expect("a temporary directory");
         fs::create_dir(directory.path().join("bin")).expect("a directory of ours");
         symlink(simba, directory.path().join("bin/simba")).expect("a directory of ours");
-        Self { directory, url: if simba == today() { url } else { for_old_versions(url) }.to_owned() }
+        Self { directory, url: url.to_owned() }
     }
 
     pub(crate) fn path(&self, name: &str) -> PathBuf {

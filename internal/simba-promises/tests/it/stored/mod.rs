@@ -1,12 +1,13 @@
 //! What the command of an earlier commit stored opens whole: held and free leases with their tokens, the last
 //! claim of a schedule, the size of a partition group and, where the commit has them, the identity, schedule
 //! notes, a queue, records, alerts, a move, a run that was handed over, owed and repaired times, a keyed
-//! lock, a semaphore and the keys of `--once`.
+//! lock, a semaphore, the keys of `--once`, a pending retry and a completed run.
 
 mod alerts;
 mod clockless;
 mod operations;
 mod owed;
+mod reports;
 mod schema;
 mod servers;
 
@@ -26,7 +27,7 @@ use simba::{
     schedule::{RunEnd, ScheduleRecord},
 };
 
-use crate::old::{data, dumped};
+use crate::old::{V0_2_0, data, dumped, since};
 
 const LIMIT: Duration = Duration::from_secs(60);
 
@@ -64,6 +65,9 @@ async fn opens_whole(commit: &str, kind: &str, url: &str, is_queued: impl AsyncF
     let simba = connect(url, &StoreOptions::default(), &stored["identity"]).await?;
     let inspector = simba.inspect().limit(LIMIT);
     has_leases(&inspector, stored).await?;
+    if since(V0_2_0).iter().any(|later| later == commit) {
+        reports::are_the_same(commit, kind, url)?;
+    }
 
     let store = open_store(url, &StoreOptions::default())?;
     let claim = store
@@ -112,6 +116,12 @@ async fn opens_whole(commit: &str, kind: &str, url: &str, is_queued: impl AsyncF
     }
     if let Some(expected) = stored["held_up_since_ms"].as_u64() {
         owed::stays_held_up(&inspector, url, expected).await?;
+    }
+    if let Some(failed) = stored["pending_retry_ms"].as_u64() {
+        operations::starts_the_pending_retry(url, failed);
+    }
+    if let Some(completed) = stored["completed_ms"].as_u64() {
+        operations::does_not_restart_the_completed_run(url, completed);
     }
     if stored["tokens"].get("migrate").is_some() {
         operations::runs_only_the_unfinished_key(url);

@@ -1,4 +1,4 @@
-//! The records of alerts, cancellations, runs for past times, handovers, resizes, moves and `--once`.
+//! The records of alerts, cancellations, runs for past times, handovers, retries, resizes, moves and `--once`.
 //!
 //! The yearly jobs with alerts get `latest_only`. Otherwise they would rightly report lost days, once a dump
 //! is old enough to have missed two runs.
@@ -13,6 +13,8 @@ use simba::{
 
 use super::Done;
 use crate::shell::{Shell, today};
+
+const YEAR: u64 = 365 * 24 * 3_600_000;
 
 /// `payroll` ran for a past time, was cancelled, and then failed. The warning about its hook has expired.
 pub(super) async fn has_the_runs(inspector: &Inspector, expected: &Value) -> Done {
@@ -65,7 +67,6 @@ command = "true"
 /// `waiting` when its leader stopped starts now, against its policy. And `seasonal` was switched off, so it
 /// has missed nothing.
 pub(super) fn continues_what_was_left_open(url: &str, waiting: u64) {
-    const YEAR: u64 = 365 * 24 * 3_600_000;
     let shell = Shell::on(today(), url);
     let jobs = OPEN_JOBS.replace("{offset}", &(waiting % YEAR / 1_000).to_string());
     fs::write(shell.path("jobs.toml"), jobs).expect("a directory of ours");
@@ -96,6 +97,29 @@ pub(super) fn continues_the_alert_of_each_route(url: &str) {
     assert_eq!(shell.succeed("cat alerts"), "failing\nrecovered\n");
     let mail = shell.succeed("cat mail");
     assert_eq!(mail.matches("\nSubject: ").count(), 1, "{mail}");
+}
+
+/// The run of `payouts` has `failed`, and its leader stopped before the retry.
+pub(super) fn starts_the_pending_retry(url: &str, failed: u64) {
+    let shell = Shell::on(today(), url);
+    shell.succeed(&format!(
+        "simba every payouts --every 365d --offset {}s --retries 2 --retry-delay 30s --lease 5m --renew 1s \
+           -c 'echo $SIMBA_RUN_ID $SIMBA_RETRY >> runs' & await test -s runs && kill $! && wait",
+        failed % YEAR / 1_000
+    ));
+
+    // No retry starts after the next scheduled time.
+    let latest = failed + (BootClock.unix_millis() - failed) / YEAR * YEAR;
+    assert_eq!(shell.succeed("cat runs"), format!("payouts@{latest} {}\n", u8::from(latest == failed)));
+}
+
+/// The process of `receipts` crashed after `complete()`. A restart would come before any later run.
+pub(super) fn does_not_restart_the_completed_run(url: &str, completed: u64) {
+    let first = Shell::on(today(), url).succeed(
+        "simba every receipts --every 5s --missed skip --at-least-once --lease 5m --renew 1s \
+           -c 'echo ${SIMBA_RUN_ID#*@} >> runs' & await test -s runs && kill $! && wait && head -1 runs",
+    );
+    assert!(first.trim().parse::<u64>().expect("a time") > completed, "{first}");
 }
 
 /// `shards` has a token floor. A member works on each partition, with a token above its `last` one.
