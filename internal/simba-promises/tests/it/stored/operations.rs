@@ -1,4 +1,4 @@
-//! The records of alerts, cancellations, runs for past times, handovers, retries, resizes, moves and `--once`.
+//! The records of alerts, cancellations, backfills, handovers, retries, resizes, moves and `--once`.
 //!
 //! The yearly jobs with alerts get `latest_only`. Otherwise they would rightly report lost days, once a dump
 //! is old enough to have missed two runs.
