@@ -2,7 +2,11 @@
 
 use std::process::Command;
 
-use crate::{platforms::with_toolchain, steps::Report, suites, tiers::FULL_BUILD};
+use crate::{
+    steps::{Report, builder},
+    suites,
+    tiers::FULL_BUILD,
+};
 
 /// The oldest glibc on which the files for Linux run: that of RHEL 8 and Debian 10.
 const GLIBC: &str = "2.28";
@@ -28,12 +32,10 @@ pub(crate) fn release(report: &mut Report) {
 /// Builds the CLI for x86-64 and Arm without shared libraries. `build` replaces the arguments for cargo.
 pub(crate) fn static_binaries(report: &mut Report, build: &[String]) {
     for target in ["x86_64-unknown-linux-musl", "aarch64-unknown-linux-musl"] {
-        let script = with_toolchain("packaging/static", &[target]).map(|mut script| {
-            script.args(["target/dist-static", target]).args(build);
-            suites::lean(script.args(build.is_empty().then_some("--profile=wheel")));
-            script
-        });
-        report.try_run(target, script);
+        let mut script = builder("packaging/static");
+        script.args(["target/dist-static", target]).args(build);
+        suites::lean(script.args(build.is_empty().then_some("--profile=wheel")));
+        report.run(target, script);
     }
 }
 

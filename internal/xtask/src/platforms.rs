@@ -1,7 +1,7 @@
 //! macOS and Windows: what Linux can check for them, and what they can test themselves.
 
 use std::{
-    env, fs,
+    fs,
     path::Path,
     process::{Command, Stdio},
 };
@@ -9,66 +9,33 @@ use std::{
 use crate::{
     install::conda_programs,
     steps::{Report, builder, cargo},
-    suites,
+    suites, toolchain,
 };
 
 const MACOS: &str = "aarch64-apple-darwin";
 const WINDOWS: &str = "x86_64-pc-windows-msvc";
 
-/// For a machine without rustup's targets: the newest Rust for which conda-forge has them.
-const RUST: &str = "1.96.0";
-
 /// The library's features that need no server.
 const WITHOUT_STORES: &str = "--features=memory,cron,macros,metrics,serde";
 
-/// A call of a program with a toolchain for `targets`: the installed one, or else conda-forge's, which has
-/// the sources of what it lacks.
-pub(crate) fn with_toolchain(program: &str, targets: &[&str]) -> Result<Command, String> {
-    let is_installed = |target: &&str| {
-        let output = Command::new("rustc").args(["--print=target-libdir", "--target", target]).output();
-        output.is_ok_and(|output| Path::new(String::from_utf8_lossy(&output.stdout).trim()).exists())
-    };
-    let mut command = builder(program);
-    if targets.iter().all(is_installed) {
-        return Ok(command);
-    }
-    // Its dependencies are a second C compiler.
-    let packages = format!(
-        "--no-deps rust={RUST} rust-src={RUST} rust-std-{}-unknown-linux-gnu={RUST} \
-         rust-std-{MACOS}={RUST} rust-std-{WINDOWS}={RUST}",
-        env::consts::ARCH
-    );
-    let programs = conda_programs(&format!("rust-{RUST}"), &Vec::from_iter(packages.split(' ')))
-        .map_err(|why| format!("no toolchain ({why}); run: rustup target add {}", targets.join(" ")))?;
-    command.env("PATH", format!("{}:{}", programs.display(), env::var("PATH").unwrap_or_default()));
-    command.env("CARGO", programs.join("cargo")).env_remove("RUSTUP_TOOLCHAIN").env_remove("LD_LIBRARY_PATH");
-    Ok(command)
-}
-
-fn clippy(target: &str, args: &[&str]) -> Result<Command, String> {
-    let mut command = with_toolchain("cargo", &[MACOS, WINDOWS])?;
-    command
-        .args([
-            "check",
-            "--locked",
-            "--ignore-rust-version",
-            "--quiet",
-            "--keep-going",
-            "--target-dir=target/cross",
-            "--target",
-            target,
-        ])
-        .args(args);
-    suites::lint(&mut command);
-    // Behind the usual script, a compiler cache such as sccache does not find the other toolchain's targets.
-    command.env("RUSTC_WORKSPACE_WRAPPER", "clippy-driver");
+fn clippy(target: &str, args: &[&str]) -> Command {
+    let mut command = cargo(&[
+        "check",
+        "--locked",
+        "--quiet",
+        "--keep-going",
+        "--target-dir=target/cross",
+        "--target",
+        target,
+    ]);
+    suites::lint(command.args(args));
 
     // Nothing is linked, so the C code of the dependencies needs neither a compiler nor an SDK.
     for tool in ["TARGET_CC", "TARGET_AR"] {
         command.env(tool, concat!(env!("CARGO_MANIFEST_DIR"), "/no-cc"));
     }
     command.env("CRATE_CC_NO_DEFAULTS", "1").env("PYO3_NO_PYTHON", "1");
-    Ok(command)
+    command
 }
 
 /// Lints everything that macOS and Windows can build, and the workflows that test it there.
@@ -83,16 +50,17 @@ pub(crate) fn check(report: &mut Report) {
         "--test=history",
     ];
     let macos = ["--package=simba-cli", "--package=simba-python", "--all-features"];
-    report.try_run("macOS", clippy(MACOS, &[&library[..], &macos].concat()));
+    if toolchain::has_target(report, MACOS) {
+        report.run("macOS", clippy(MACOS, &[&library[..], &macos].concat()));
+    }
 
     let stores = "--features=postgres,mysql,redis,etcd,zookeeper,kubernetes-standalone,bucket";
     let windows = |more| clippy(WINDOWS, &[&library[..], &[WITHOUT_STORES, stores, more]].concat());
-    report.check("Windows", || {
-        Vec::from_iter(windows("--message-format=json-render-diagnostics").and_then(with_readme).err())
-    });
-    report.check("Windows, SQLite", || {
-        Vec::from_iter(windows("--features=sqlite").and_then(points_to_wsl).err())
-    });
+    if toolchain::has_target(report, WINDOWS) {
+        let messages = "--message-format=json-render-diagnostics";
+        report.check("Windows", || Vec::from_iter(with_readme(windows(messages)).err()));
+        report.check("Windows, SQLite", || Vec::from_iter(points_to_wsl(windows("--features=sqlite")).err()));
+    }
 
     let actionlint = conda_programs("actionlint", &["actionlint"]).map(|programs| {
         let mut command = Command::new(programs.join("actionlint"));
@@ -111,7 +79,7 @@ fn with_readme(mut library: Command) -> Result<(), String> {
         Ok(_) => Err("the compiler's errors are above".to_owned()),
         Err(error) => Err(format!("cannot run the compiler: {error}")),
     };
-    let mut rustc = with_toolchain("rustc", &[MACOS, WINDOWS])?;
+    let mut rustc = builder("rustc");
     rustc.args([EXAMPLE, "--edition=2024", "--emit=metadata", "--out-dir=target/cross", "--target", WINDOWS]);
     for message in
         serde_json::Deserializer::from_slice(&run(&mut library)?).into_iter::<serde_json::Value>().flatten()

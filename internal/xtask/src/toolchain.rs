@@ -1,6 +1,8 @@
 //! Which tools this machine has, and whether their warnings count.
 
-use std::{env, process::Command};
+use std::{env, path::Path, process::Command};
+
+use crate::steps::Report;
 
 /// The version of Rust whose lints and formatting the code satisfies.
 pub(crate) const OUR_RUST: &str = env!("CARGO_PKG_RUST_VERSION");
@@ -27,6 +29,23 @@ fn version_of(program: &str) -> Option<String> {
 
 pub(crate) fn is_missing(program: &str) -> bool {
     version_of(program).is_none()
+}
+
+/// Whether Rust has the standard library of this target. If it does not, the report says that the target was
+/// skipped, or in CI that it has failed.
+pub(crate) fn has_target(report: &mut Report, target: &str) -> bool {
+    let output = Command::new("rustc").args(["--print=target-libdir", "--target", target]).output();
+    if output.is_ok_and(|output| Path::new(String::from_utf8_lossy(&output.stdout).trim()).exists()) {
+        return true;
+    }
+
+    let advice = format!("{target}, which needs `rustup target add {target}`");
+    if is_strict() || env::var_os("CI").is_some() {
+        report.check(target, || vec![format!("cannot build for {advice}")]);
+    } else {
+        report.leave_out(advice);
+    }
+    false
 }
 
 #[cfg(test)]
