@@ -18,7 +18,7 @@ jobs:
     if: github.event_name == 'push'
     runs-on: ubuntu-latest
     steps:
-      - uses: actions/checkout@v5
+      - uses: actions/checkout@v7
       - run: packaging/publish "$GITHUB_REF_NAME"
 
   test:
@@ -31,10 +31,11 @@ jobs:
       image: rust:1.100-bookworm
       options: --init --privileged
     steps:
-      - uses: actions/checkout@v5
-      - uses: mamba-org/setup-micromamba@v2
+      - uses: actions/checkout@v7
+      - uses: mamba-org/setup-micromamba@v3
       - run: git config --system --add safe.directory "$PWD"
       - run: rustup component add clippy
+      - run: rustup target add aarch64-apple-darwin x86_64-pc-windows-msvc
       - run: cargo xtask all crates cross portable
 
   linux:
@@ -44,12 +45,12 @@ jobs:
       image: rust:1.100-bookworm
       options: --init --privileged
     steps:
-      - uses: actions/checkout@v5
+      - uses: actions/checkout@v7
       - run: git config --system --add safe.directory "$PWD"
       - run: rustup target add x86_64-unknown-linux-musl aarch64-unknown-linux-musl
       - run: cargo xtask dist
       - run: cargo xtask dist --static
-      - uses: actions/upload-artifact@v4
+      - uses: actions/upload-artifact@v7
         with:
           name: linux
           path: |
@@ -64,11 +65,11 @@ jobs:
       image: rust:1.100-bookworm
       options: --init
     steps:
-      - uses: actions/checkout@v5
+      - uses: actions/checkout@v7
       - run: git config --system --add safe.directory "$PWD"
       - run: cargo xtask dist
         timeout-minutes: 90
-      - uses: actions/upload-artifact@v4
+      - uses: actions/upload-artifact@v7
         with:
           name: arm
           path: target/dist
@@ -81,11 +82,11 @@ jobs:
         system: [ubuntu-24.04, ubuntu-24.04-arm]
     runs-on: ${{ matrix.system }}
     steps:
-      - uses: actions/checkout@v5
+      - uses: actions/checkout@v7
       - run: rustup default 1.100 && rustup target add "$(uname -m)-unknown-linux-musl"
       - run: cargo xtask dist --musl
         timeout-minutes: 90
-      - uses: actions/upload-artifact@v4
+      - uses: actions/upload-artifact@v7
         with:
           name: musl-${{ runner.arch }}
           path: target/dist-musl
@@ -94,12 +95,12 @@ jobs:
     continue-on-error: true
     runs-on: macos-latest
     steps:
-      - uses: actions/checkout@v5
+      - uses: actions/checkout@v7
       - run: brew install bash coreutils gnu-sed gnu-tar
       - run: rustup default 1.100
       - run: cargo xtask dist
         timeout-minutes: 90
-      - uses: actions/upload-artifact@v4
+      - uses: actions/upload-artifact@v7
         with:
           name: macos
           path: target/dist
@@ -112,12 +113,12 @@ jobs:
     permissions:
       contents: write
     steps:
-      - uses: actions/checkout@v5
-      - uses: actions/download-artifact@v5
+      - uses: actions/checkout@v7
+      - uses: actions/download-artifact@v8
         with:
           path: target/files
       - run: rustup default 1.100
-      - uses: docker/setup-buildx-action@v3
+      - uses: docker/setup-buildx-action@v4
       - run: cargo xtask publish "$GITHUB_REF_NAME" target/files
         env:
           GH_TOKEN: ${{ github.token }}

@@ -18,11 +18,11 @@ jobs:
       image: rust:1.100-bookworm
       options: --init --privileged
     steps:
-      - uses: actions/checkout@v5
-      - uses: actions/setup-node@v5
+      - uses: actions/checkout@v7
+      - uses: actions/setup-node@v7
         with:
           node-version: 26
-      - uses: mamba-org/setup-micromamba@v2
+      - uses: mamba-org/setup-micromamba@v3
       - run: git config --system --add safe.directory "$PWD"
       - run: rustup component add clippy rustfmt
       # It keeps the compiled dependencies. The servers are outside `target`, and are installed each time.
@@ -41,7 +41,7 @@ jobs:
         system: [macos-latest, windows-latest]
     runs-on: ${{ matrix.system }}
     steps:
-      - uses: actions/checkout@v5
+      - uses: actions/checkout@v7
       - run: rustup default 1.100
       - uses: Swatinem/rust-cache@v2
       - run: cargo xtask test

@@ -35,11 +35,11 @@ jobs:
       image: rust:1.100-bookworm
       options: --init --privileged
     steps:
-      - uses: actions/checkout@v5
-      - uses: actions/setup-node@v5
+      - uses: actions/checkout@v7
+      - uses: actions/setup-node@v7
         with:
           node-version: 26
-      - uses: mamba-org/setup-micromamba@v2
+      - uses: mamba-org/setup-micromamba@v3
       - run: git config --system --add safe.directory "$PWD"
       - run: rustup component add clippy rustfmt
       # The dependencies that the last push has compiled. The servers are not cached, or they would not be the newest.
