@@ -17,12 +17,12 @@ x-simba: &simba
 
 services:
   db:
-    image: postgres:17
+    image: postgres:19
     environment:
       POSTGRES_USER: app
       POSTGRES_PASSWORD: example-password
     volumes:
-      - data:/var/lib/postgresql/data
+      - data:/var/lib/postgresql
     healthcheck:
       test: [CMD, pg_isready, --host=127.0.0.1, --username=app]
       interval: 2s
