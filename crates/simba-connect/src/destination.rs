@@ -52,6 +52,22 @@ impl Destination {
         one.scope == other.scope && !one.servers.is_disjoint(&other.servers)
     }
 
+    /// The names of its servers. Empty unless DNS must resolve all of them.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn host_names(&self) -> Vec<String> {
+        // These have a file, a namespace or a bucket in place of a server.
+        if ["sqlite", "kubernetes", "s3", "gs", "az"].contains(&self.scope[0].as_str()) {
+            return Vec::new();
+        }
+
+        let name = |server: &String| {
+            let (host, _port) = server.rsplit_once(':')?;
+            (!host.starts_with(['/', '['])).then(|| host.to_owned())
+        };
+        self.servers.iter().map(name).collect::<Option<_>>().unwrap_or_default()
+    }
+
     /// Like [`keys`](Self::keys), for the [resolved](Self::resolved) place. Empty if there is none.
     pub fn resolved_keys(&self) -> impl Iterator<Item = String> {
         self.resolved.iter().flat_map(|place| place.keys())

@@ -9,7 +9,6 @@ use std::{fs, net::ToSocketAddrs, path::PathBuf, sync::Arc, thread};
 use simba::{
     Builder, Inspector, Simba, StoreOptions,
     backend::{DynBackend, Owner},
-    control::location,
     inspecting::{Identity, IdentityState},
 };
 use tokio::sync::oneshot;
@@ -101,18 +100,8 @@ pub(crate) fn file_at(url: &str) -> Option<PathBuf> {
 
 /// Whether none of the URL's host names resolves. Waiting does not help then.
 pub(crate) async fn has_unknown_servers(url: &str) -> bool {
-    let location = location(url);
-    let (kind, rest) = location.split_once(':').unwrap_or_default();
-    let servers = rest.split('/').next().unwrap_or_default();
-    // Strip the ports, and skip IPv6 addresses.
-    let name = |server: &str| server.split(':').next().unwrap_or_default().to_owned();
-    let names: Vec<_> = servers.split(',').filter(|server| !server.starts_with('[')).map(name).collect();
-
-    // A namespace or a bucket is no host. A socket is a path, in the URL with `%2F`.
-    if ["sqlite", "k8s", "s3", "gs", "az"].contains(&kind)
-        || names.is_empty()
-        || names.iter().any(|name| name.is_empty() || name.contains('%'))
-    {
+    let names = simba::destination(url, None).map(|found| found.host_names()).unwrap_or_default();
+    if names.is_empty() {
         return false;
     }
 

@@ -152,7 +152,7 @@ fn mysql(parameters: &mut Parameters, driver: &str) -> Result<(), Error> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::store::canonical_url;
+    use crate::store::url::canonical_url;
 
     fn usual(url: &str) -> Option<String> {
         without_driver(url, |_| None).unwrap()

@@ -14,6 +14,5 @@ pub use destination::destination;
 pub use open::{open_store, store_schema};
 pub use options::StoreOptions;
 pub use servers::{ServerStore, register_store};
-pub(crate) use url::canonical_url;
 pub use url::plain_url;
 pub use usual_url::usual_url;
