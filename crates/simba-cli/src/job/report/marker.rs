@@ -53,7 +53,7 @@ impl Attempt {
     }
 }
 
-/// Two files. 0.1.10 knows only the first, which says when the outage began.
+/// A JSON file in the run directory.
 pub(super) struct Marker {
     name: String,
 }
@@ -74,20 +74,13 @@ impl Marker {
     }
 
     fn read(&self) -> Option<Outage> {
-        let path = self.path().ok()?;
-        let began_ms = fs::read_to_string(&path).ok()?.split_once(' ')?.0.parse().ok()?;
-
-        let details = fs::read(path.with_extension("json")).unwrap_or_default();
-        match serde_json::from_slice::<Outage>(&details) {
-            Ok(outage) if outage.began_ms == began_ms => Some(outage),
-            _ => Some(Outage { began_ms, ..Outage::default() }),
-        }
+        serde_json::from_slice(&fs::read(self.path().ok()?.with_extension("json")).ok()?).ok()
     }
 
     fn write(&self, outage: &Outage) {
         let written = self.path().and_then(|path| {
             fs::write(path.with_extension("json"), serde_json::to_vec(outage)?)?;
-            // 0.1.10 takes the second number for the time of an alert that every route has.
+            // Without this second file, 0.2.0 would not send `store_up` after a downgrade.
             fs::write(path, format!("{} 0", outage.began_ms))
         });
 
