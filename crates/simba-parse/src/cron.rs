@@ -96,7 +96,7 @@ impl Cron {
         self.combines_days.then(|| {
             format!(
                 "{:?} runs only on days that match both the day of the month and the day of the week, because one of them begins with \
-                 *, as in cron; older versions of simba ran it on days that match either",
+                 *, as in cron; to run it on days that match either, write a range such as 1-31 in place of the *",
                 self.pattern.as_str()
             )
         })

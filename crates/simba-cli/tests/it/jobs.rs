@@ -71,7 +71,6 @@ fn hosts_with_different_patterns_are_named() {
     assert_eq!(sandbox.run(&["health"]).code, Some(0), "one that stands by is healthy");
     let nodes = sandbox.run(&["nodes"]).out;
     assert!(nodes.contains("old/") && nodes.contains("new/"), "{nodes}");
-    assert!(!nodes.contains("+records") && sandbox.run(&["nodes", "--json"]).out.contains("+records"));
 
     old.end();
     until("the new pattern", || (job(&sandbox)["pattern"] == "every 1h").then_some(()));

@@ -21,9 +21,8 @@
 //! succeeds.
 //!
 //! # Limits
-//! The history is written in the background, and 0.1.10 drops the fields that it does not know. So
-//! what was given up just before a crash can be open again. The claim still keeps a scheduled run from
-//! starting twice.
+//! The history is written in the background, so what was given up just before a crash can be open again. The
+//! claim still keeps a scheduled run from starting twice.
 //!
 //! The history also forgets its oldest repairs. Any time before those that it remembers may have been one, so
 //! all of them are settled.

@@ -28,8 +28,7 @@ pub struct PendingRetry {
     pub due: PlannedInstant,
     /// How many retries came before it.
     pub done: u32,
-    /// How the attempt has ended. Its entry is still `Running`, which version 0.1.10 reads as an
-    /// interruption.
+    /// How the attempt has ended. Its entry is still `Running`.
     pub after: RunOutcome,
 }
 

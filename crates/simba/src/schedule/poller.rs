@@ -5,7 +5,7 @@
 //! them make two thousand calls a second.
 //!
 //! # Wrong answers
-//! * *Poll one counter of changes.* Version 0.1.10 would not raise it.
+//! * *Poll one counter of changes.* All requests would contend for it, and each would wake every schedule.
 //! * *Merge the reads of one tick.* Each schedule would still wake at each tick.
 //!
 //! # The idea

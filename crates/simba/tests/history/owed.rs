@@ -177,7 +177,7 @@ async fn a_full_list_of_version_0_1_5_counts_as_cut() {
     assert_eq!((list.count(), list.cut_until.map(second_of)), (20, Some(119)));
 }
 
-/// Version 0.1.10 reads only these two forms, and takes the whole history for unreadable otherwise.
+/// Version 0.2.0 reads only these two forms, and takes the whole history for unreadable otherwise.
 #[tokio::test(start_paused = true)]
 async fn spans_and_uncertain_runs_are_stored_in_the_form_of_missed_times() {
     let lab = Lab::new();

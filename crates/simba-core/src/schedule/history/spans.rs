@@ -4,13 +4,12 @@
 //! A job that fails every five minutes fills the archive in one night, and pushes out runs that are owed.
 //!
 //! # Wrong answers
-//! * *Join the entries of the log.* Version 0.1.10 would archive only the first time of such an entry.
 //! * *Join any neighbours.* A time between them may have succeeded, and a repair would run it again.
 //! * *Leave a repaired time in its span.* The history would have to remember that repair for ever.
 //!
 //! # The idea
-//! A span has the form of missed times, which version 0.1.10 reads and keeps with any outcome. It has every
-//! time of one calendar between its ends, and only times that nothing but an operator will start again.
+//! A span has the form of missed times. It has every time of one calendar between its ends, and only times
+//! that nothing but an operator will start again.
 //!
 //! # Limits
 //! A span has no starts. Its times are known while the history remembers its expression; after that the list

@@ -29,10 +29,9 @@ fn is_misspelled(variable: &str) -> bool {
         end == key || key.len() > 3 && is_slip(&end, key)
     };
 
-    // Programs may have a variable such as `SIMBA_JOB_TIMEOUT` from before these became keys.
-    let older_keys = SCHEDULED.iter().take_while(|key| **key != "progress_timeout");
-    !is_of_a_service(variable)
-        && (rest.contains("__") || older_keys.chain(PARTITIONED).any(|key| ends_with(key)))
+    // The later keys do not count, because programs may have a variable such as `SIMBA_JOB_TIMEOUT`.
+    let keys = SCHEDULED.iter().take_while(|key| **key != "progress_timeout");
+    !is_of_a_service(variable) && (rest.contains("__") || keys.chain(PARTITIONED).any(|key| ends_with(key)))
 }
 
 /// Settings that override the attributes of jobs. If a key is set twice, the last setting wins.
