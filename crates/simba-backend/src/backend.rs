@@ -1,11 +1,11 @@
 //! The calls that a backend implements.
 
 use crate::{
-    AcquireReport, ClaimRequest, Claimed, Claims, Effect, Examination, Failure, FailureKind, FencingToken,
-    Forced, ForgetQuery, Forgotten, Grant, HintSink, Identity, KeepAlive, LeaseName, LeaseQuery, Listing,
-    MissingObjects, Opened, Owner, PlannedInstant, Profile, RecordKind, RecordPage, RecordQuery,
-    RecordVersion, RecordWrite, ReleaseReport, Schema, SchemaFindings, SchemaState, SessionId, StoreId,
-    Turnstile, Version,
+    AcquireReport, ClaimRequest, Claimed, Claims, ConnectionUse, Effect, Examination, Failure, FailureKind,
+    FencingToken, Forced, ForgetQuery, Forgotten, Grant, HintSink, Identity, KeepAlive, LeaseName,
+    LeaseQuery, Listing, MissingObjects, Opened, Owner, PlannedInstant, Profile, RecordKind, RecordPage,
+    RecordQuery, RecordVersion, RecordWrite, ReleaseReport, Schema, SchemaFindings, SchemaState, SessionId,
+    StoreId, Turnstile, Version,
 };
 use alloc::sync::Arc;
 use core::{fmt, future::Future, time::Duration};
@@ -58,6 +58,41 @@ pub trait Backend: fmt::Debug + Send + Sync + 'static {
     /// # Errors
     /// A [`Failure`], which the client ignores.
     fn redial(&self, limit: Duration) -> impl Future<Output = Result<(), Failure>> + Send {
+        let _unused = limit;
+        core::future::ready(Ok(()))
+    }
+
+    /// Returns when the server or the network has closed the connection of the keep-alives, however long
+    /// that takes. Called only if the profile has a [`max_renew_interval`](Profile::max_renew_interval).
+    ///
+    /// # Errors
+    /// A [`Failure`], after which the client does not ask again.
+    fn connection_lost(&self, limit: Duration) -> impl Future<Output = Result<(), Failure>> + Send {
+        let _unused = limit;
+        core::future::pending()
+    }
+
+    /// Returns how full the server is, for a session that waits for a lease. Called only if the backend
+    /// [keeps connections](Profile::keeps_connections).
+    ///
+    /// # Errors
+    /// A [`Failure`], which the client ignores.
+    fn connection_use(
+        &self,
+        session: SessionId,
+        awaited: &LeaseName,
+        limit: Duration,
+    ) -> impl Future<Output = Result<ConnectionUse, Failure>> + Send {
+        let _unused = (session, awaited, limit);
+        core::future::ready(Ok(ConnectionUse::default()))
+    }
+
+    /// Closes the idle connections as their protocol requires. Sessions continue, and the next call connects
+    /// again. Called only if the backend [keeps connections](Profile::keeps_connections).
+    ///
+    /// # Errors
+    /// A [`Failure`], which the client ignores.
+    fn disconnect(&self, limit: Duration) -> impl Future<Output = Result<(), Failure>> + Send {
         let _unused = limit;
         core::future::ready(Ok(()))
     }

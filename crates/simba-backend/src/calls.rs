@@ -14,6 +14,9 @@ macro_rules! with_calls {
             open(lease: ::core::time::Duration, owner: &$a $crate::Owner) -> $crate::Opened;
             keep_alive(session: $crate::SessionId, known: Option<$crate::Version>) -> $crate::KeepAlive;
             redial() -> ();
+            connection_lost() -> ();
+            connection_use(session: $crate::SessionId, awaited: &$a $crate::LeaseName) -> $crate::ConnectionUse;
+            disconnect() -> ();
             acquire(
                 session: $crate::SessionId,
                 names: &$a [$crate::LeaseName],

@@ -79,13 +79,15 @@ pub struct Identity {
     pub state: IdentityState,
     /// The last such wait, which may be long over. `None` if the store never waits.
     pub restart_wait: Option<RestartWait>,
+    /// Why a crash of the server would lose the records of many minutes, and what to do about it.
+    pub volatility: Option<String>,
 }
 
 impl Identity {
     /// Creates a reply.
     #[must_use]
     pub fn new(place: impl Into<String>, state: IdentityState) -> Self {
-        Self { place: place.into(), state, restart_wait: None }
+        Self { place: place.into(), state, restart_wait: None, volatility: None }
     }
 
     /// The store's identity, if it has one.

@@ -84,6 +84,7 @@ extern crate std;
 
 mod backend;
 mod calls;
+mod connection_use;
 #[cfg(feature = "serde")]
 mod data;
 mod doctor;
@@ -112,6 +113,7 @@ mod turnstile;
 mod url;
 
 pub use backend::{Backend, Blockers};
+pub use connection_use::ConnectionUse;
 pub use doctor::{Examination, Finding, Level, Survives, TokenPromise};
 pub use duration::{Exactly, Roughly};
 pub use dynamic::{BoxFuture, DynBackend};

@@ -70,6 +70,12 @@ pub struct Profile {
     /// [`records_of`](crate::Backend::records_of), if that costs far less than a call for each. With `None`,
     /// each schedule polls by itself.
     pub read_batch: Option<NonZeroUsize>,
+    /// The store can forget a session, and grants its leases to others after a fixed wait. So the default
+    /// renew interval is at most this long, as is the pause after a failed keep-alive. The client also renews
+    /// after a [lost connection](crate::Backend::connection_lost).
+    pub max_renew_interval: Option<Duration>,
+    /// The backend keeps connections open between calls, and can [close them](crate::Backend::disconnect).
+    pub keeps_connections: bool,
 }
 
 impl Profile {

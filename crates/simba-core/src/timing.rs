@@ -1,9 +1,14 @@
 //! The timing of a client: its builder checks the values once, and the engine trusts them from then on.
 
 use alloc::{format, string::String, vec::Vec};
-use core::{fmt, str::FromStr, time::Duration};
+use core::{
+    fmt,
+    hash::{Hash, Hasher},
+    str::FromStr,
+    time::Duration,
+};
 
-use simba_backend::Exactly;
+use simba_backend::{Exactly, Profile};
 
 use crate::time::nanos;
 
@@ -116,7 +121,7 @@ impl core::error::Error for DriftError {}
 /// | | default | meaning |
 /// |---|---|---|
 /// | lease | 15 s | the lease duration (TTL): a session expires this long after its last keep-alive |
-/// | renew | lease / 3 | the interval between keep-alives |
+/// | renew | lease / 3, on Redis at most 5 s | the interval between keep-alives |
 /// | drift | 0.01 | the maximum difference between clock rates, in [0, 0.5) |
 /// | margin | 50 ms | shortens every deadline |
 /// | retry jitter | renew / 2 | candidates retry after renew / 2 plus a random part of this |
@@ -146,7 +151,7 @@ impl core::error::Error for DriftError {}
 /// );
 /// # Ok::<(), simba_core::TimingError>(())
 /// ```
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+#[derive(Clone, Copy, Debug)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "serde", serde(into = "crate::data::TimingForm", try_from = "crate::data::TimingForm"))]
 pub struct Timing {
@@ -157,6 +162,22 @@ pub struct Timing {
     retry_jitter: Duration,
     min_backoff: Duration,
     spread: Duration,
+    /// A store may lower the default interval. Two timings with the same values are equal either way.
+    is_renew_set: bool,
+}
+
+impl PartialEq for Timing {
+    fn eq(&self, other: &Self) -> bool {
+        self.values() == other.values()
+    }
+}
+
+impl Eq for Timing {}
+
+impl Hash for Timing {
+    fn hash<H: Hasher>(&self, state: &mut H) {
+        self.values().hash(state);
+    }
 }
 
 impl Default for Timing {
@@ -171,6 +192,7 @@ impl Default for Timing {
             retry_jitter: renew / 2,
             min_backoff: Duration::from_millis(100),
             spread: Duration::from_millis(4),
+            is_renew_set: false,
         }
     }
 }
@@ -192,6 +214,21 @@ impl Timing {
             min_backoff: Some(self.min_backoff),
             spread: Some(self.spread),
         }
+    }
+
+    /// Limits a default renew interval to the store's [`max_renew_interval`](Profile::max_renew_interval).
+    #[doc(hidden)]
+    #[must_use]
+    pub fn for_store(self, profile: &Profile) -> Self {
+        let Some(max) = profile.max_renew_interval.filter(|_| !self.is_renew_set) else { return self };
+
+        let renew = self.renew.min(max);
+        let retry_jitter = if self.retry_jitter == self.renew / 2 { renew / 2 } else { self.retry_jitter };
+        Self { renew, retry_jitter, ..self }
+    }
+
+    const fn values(&self) -> ([Duration; 6], Drift) {
+        ([self.lease, self.renew, self.margin, self.retry_jitter, self.min_backoff, self.spread], self.drift)
     }
 
     /// The lease duration (TTL): a session expires this long after its last keep-alive. It bounds the
@@ -344,6 +381,7 @@ impl TimingBuilder {
             retry_jitter: self.retry_jitter.unwrap_or(renew / 2),
             min_backoff: self.min_backoff.unwrap_or(plain.min_backoff),
             spread: self.spread.unwrap_or(plain.spread),
+            is_renew_set: self.renew.is_some(),
         };
 
         for (what, value, least) in [

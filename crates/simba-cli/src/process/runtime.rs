@@ -14,5 +14,9 @@ pub(crate) fn block_on<T>(act: impl Future<Output = Result<T, Exit>>) -> Result<
 
     // Such threads stay, because the system may refuse a new one later, while many commands run.
     let runtime = Builder::new_current_thread().enable_all().thread_keep_alive(Duration::MAX).build();
-    runtime.map_err(|error| Exit::new(INTERNAL, format!("cannot start a runtime: {error}")))?.block_on(act)
+    let runtime = runtime.map_err(|error| Exit::new(INTERNAL, format!("cannot start a runtime: {error}")))?;
+
+    let result = runtime.block_on(act);
+    runtime.block_on(crate::store::disconnect());
+    result
 }

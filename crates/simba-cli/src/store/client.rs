@@ -82,6 +82,9 @@ pub(crate) async fn connect(
     let client = library_log::follow(|| builder.build())?;
     // `--grace` has passed before the CLI stops a job, so the library must not wait again.
     client.set_grace(Duration::ZERO);
+    if matches!(connect_wait, ConnectWait::Waiting(_)) {
+        client.spare_connections();
+    }
     watchdog::follow(&client);
     http::follow(&client);
 

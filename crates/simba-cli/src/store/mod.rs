@@ -4,7 +4,15 @@ pub(crate) mod client;
 pub(crate) mod events;
 pub(crate) mod identity;
 
-use std::{fs, net::ToSocketAddrs, path::PathBuf, sync::Arc, thread};
+use std::{
+    cell::RefCell,
+    fs,
+    net::ToSocketAddrs,
+    path::PathBuf,
+    sync::{Arc, Weak},
+    thread,
+    time::Duration,
+};
 
 use simba::{
     Builder, Inspector, Simba, StoreOptions,
@@ -46,7 +54,26 @@ pub(crate) fn check_id(settings: &Settings, must_answer: bool) -> Result<(), Exi
 /// Opens the store that the settings name, for direct calls. The caller compares `store_id`.
 pub(crate) fn open_unchecked(settings: &Settings, how: Open) -> Result<Arc<dyn DynBackend>, Exit> {
     let options = options(settings, how)?;
-    simba::connecting::open_store(&settings.url, &options).map_err(Exit::from)
+    let store = simba::connecting::open_store(&settings.url, &options)?;
+
+    OPENED.with_borrow_mut(|opened| opened.push(Arc::downgrade(&store)));
+    Ok(store)
+}
+
+thread_local! {
+    /// The stores without a client, whose connections belong to this thread's runtime.
+    static OPENED: RefCell<Vec<Weak<dyn DynBackend>>> = RefCell::default();
+}
+
+/// Closes their connections before that runtime stops. A server logs each one that just breaks.
+pub(crate) async fn disconnect() {
+    let stores: Vec<_> = OPENED.with_borrow(|opened| opened.iter().filter_map(Weak::upgrade).collect());
+    for store in stores {
+        store.disconnect(Duration::from_secs(1)).await.ok();
+    }
+
+    // The connections of the stores that were dropped are still closing.
+    tokio::task::yield_now().await;
 }
 
 /// This process, as the owner of a session that it opens without a client.

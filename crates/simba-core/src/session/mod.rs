@@ -234,6 +234,24 @@ impl Engine {
 
 /// The keep-alive.
 impl Engine {
+    /// Renews now, because the store may have restarted and forgotten the terms. A suspended session keeps
+    /// its backoff.
+    pub fn handle_connection_lost(&mut self, now: Instant) {
+        self.advance(now);
+
+        let has_terms = self.has_terms();
+        if let Some(live) = self.live_mut().filter(|live| has_terms && !live.suspended) {
+            live.next_at = Some(now);
+        }
+        self.settle();
+    }
+
+    /// Whether the client holds any lease.
+    #[must_use]
+    pub fn has_terms(&self) -> bool {
+        self.elections.term_count() > 0
+    }
+
     fn send_keep_alive(&mut self) {
         let call_timeout = self.call_timeout();
         let later_terms = self.next_serial;
@@ -335,10 +353,11 @@ impl Engine {
     fn keep_alive_failed(&mut self, failed: &KeepAliveInFlight, failure: Failure) {
         let now = self.now;
         let min_backoff = self.timing.min_backoff();
+        let max_pause = self.profile.max_renew_interval.unwrap_or(Duration::MAX);
         let Some(live) = self.live_mut() else { return };
 
         let time_left = live.deadline.saturating_since(now);
-        let at = now.saturating_add((time_left / 2).min(live.period).max(min_backoff));
+        let at = now.saturating_add((time_left / 2).min(live.period).min(max_pause).max(min_backoff));
         let at = if failed.retries_at_once { now } else { at };
         live.next_at = (at < live.deadline).then_some(at);
 

@@ -102,6 +102,8 @@ pub(crate) struct Waiting {
     pub(crate) contention: Option<Contention>,
     /// Whether the driver has described its store. Otherwise the engine does not poll, and has no actions.
     pub(crate) knows_store: bool,
+    /// Whether the client disconnects between its attempts.
+    pub(crate) is_disconnected: bool,
     pub(crate) watch: Watch,
     /// When the last acquire call went out.
     pub(crate) last_attempt: Option<Instant>,

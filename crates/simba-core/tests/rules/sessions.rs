@@ -383,3 +383,20 @@ fn late_answers_of_an_ended_session_change_nothing() {
         "what it won is released, with the old session"
     );
 }
+
+#[test]
+fn a_lost_connection_makes_an_owner_renew_and_keeps_the_backoff_of_an_outage() {
+    let renews_after_a_loss = |rig: &mut EngineRig| {
+        rig.take();
+        rig.engine.handle_connection_lost(rig.now());
+        rig.advance(1);
+        rig.take().iter().any(|event| matches!(event, Event::KeepAlive(_)))
+    };
+    assert!(!renews_after_a_loss(&mut EngineRig::live()), "it has nothing to lose");
+
+    let (mut rig, ..) = EngineRig::leading(false);
+    assert!(renews_after_a_loss(&mut rig));
+
+    rig.answer(rig.keep_alive(), Err(failed()));
+    assert!(!renews_after_a_loss(&mut rig));
+}

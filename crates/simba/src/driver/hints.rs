@@ -25,9 +25,14 @@ pub(super) fn watch(shared: &Arc<Shared>, backend: &Arc<dyn DynBackend>) -> Abor
     let backend = Arc::clone(backend);
 
     let watches = async move {
-        loop {
+        let mut is_disconnected = shared.waiting_command.is_disconnected.subscribe();
+        while is_disconnected.wait_for(|is| !is).await.is_ok() {
             shared.report(Input::Watch(WatchEvent::Started));
-            let failure = one_watch(&shared, &*backend).await;
+            let failure = tokio::select! {
+                biased;
+                _ = is_disconnected.wait_for(|is| *is) => continue,
+                failure = one_watch(&shared, &*backend) => failure,
+            };
 
             // As a message, so that the engine has seen all events of this watch before.
             let (reply, pause) = tokio::sync::oneshot::channel();

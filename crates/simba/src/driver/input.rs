@@ -72,6 +72,9 @@ pub(crate) enum Input {
     },
     /// The store on which a session has opened. It precedes that reply.
     StoreIdentity(Option<StoreId>),
+    ConnectionLost,
+    /// From now on the client disconnects while it waits on a crowded server.
+    SpareConnections,
     Hint(Hint),
     Watch(WatchEvent),
     /// The reply is the pause before the next watch.

@@ -15,11 +15,13 @@ use std::{
 };
 use tokio::{
     sync::{mpsc, oneshot, watch},
+    task::JoinSet,
     time::{Instant as TimerInstant, sleep_until},
 };
 use tokio_util::sync::{CancellationToken, DropGuard};
 
 use super::{
+    connections::{self, WaitingCommand},
     events::{Event, Publisher, RoutinePublisher},
     identity::KnownStore,
     input::{DirectCall, ElectionObserver, Input, LateId},
@@ -89,6 +91,8 @@ pub(crate) struct Driver {
     /// Empty between turns, and kept for its capacity.
     wakers: Vec<Waker>,
     waits: Waits,
+    /// Those that follow the store's connections.
+    tasks: JoinSet<()>,
     gather: PollBackoff,
     low_tokens: LowTokens,
     lockout: Lockout,
@@ -113,6 +117,7 @@ impl Driver {
         let closed = CancellationToken::new();
 
         let profile = backend.profile();
+        let timing = timing.for_store(&profile);
         let engine =
             Engine::new(timing, seed, clock.now()).with_store(&profile, backend.turnstile().is_some());
 
@@ -141,6 +146,7 @@ impl Driver {
             has_warned_of_long_step: AtomicBool::new(false),
             counters: Counters::default(),
             renewals: Renewals::default(),
+            waiting_command: WaitingCommand::default(),
             ended: EndedTerms::default(),
             shutdown: Shutdown::default(),
             inputs,
@@ -160,6 +166,7 @@ impl Driver {
             queue,
             backlog: Vec::new(),
             waits: Waits::new(&backend),
+            tasks: JoinSet::new(),
             backend,
             owner: Arc::new(owner),
             batches: Batches::new(&profile),
@@ -185,6 +192,9 @@ impl Driver {
     /// Runs until the client has closed. Must be called on a runtime whose timers are enabled.
     pub(crate) async fn run(mut self) {
         let open = lock(&self.shared.open).clone();
+        if self.shared.store.profile.max_renew_interval.is_some() {
+            self.tasks.spawn(connections::report_losses(Arc::clone(&self.shared), Arc::clone(&self.backend)));
+        }
 
         while !self.is_closed() {
             let woken: usize = self.turn();
@@ -203,6 +213,7 @@ impl Driver {
 
         let has_closed_session = self.shared.session.borrow().status == SessionStatus::Closed;
         self.mark_closed();
+        self.tasks.abort_all();
         let until = self.shared.clock.now().saturating_add(self.shared.timing.renew());
 
         // The program may exit when its close resolves. The last writes share the time limit of the session's
@@ -210,6 +221,7 @@ impl Driver {
         if has_closed_session {
             self.settle(self.close_limit, Shared::has_unfinished_tasks).await;
         }
+        connections::disconnect(&*self.backend).await;
         drop(open);
 
         // Replies may still come to calls that were given up: a session that was opened late is closed again.
@@ -423,6 +435,10 @@ impl Driver {
                 }
             }
             Input::StoreIdentity(id) => self.with_engine(|engine, now| engine.handle_store_identity(now, id)),
+            Input::ConnectionLost => self.with_engine(Engine::handle_connection_lost),
+            Input::SpareConnections => {
+                self.tasks.spawn(connections::spare(Arc::clone(&self.shared), Arc::clone(&self.backend)));
+            }
             Input::Hint(hint) => self.with_engine(|engine, now| engine.handle_hint(now, &hint)),
             Input::Watch(event) => self.with_engine(|engine, now| engine.handle_watch(now, event)),
             Input::WatchFailed(kind, reply) => {
@@ -570,6 +586,8 @@ impl Driver {
     fn notice(&mut self, notice: Notice, routine: &RoutinePublisher) {
         let locked_out = self.lockout.after(&notice, self.shared.clock.now());
         self.shared.renewals.follow(&notice, self.shared.clock.now(), self.shared.timing.renew());
+
+        self.shared.waiting_command.follow(&notice);
 
         let session = &self.shared.session;
         let status = |status| session.send_modify(|now| now.status = status);

@@ -8,7 +8,7 @@ use std::{
 use parking_lot::Mutex;
 use simba_backend::{Effect, Failure, FailureKind};
 use tokio::{
-    sync::Notify,
+    sync::{Notify, watch},
     time::{Instant, sleep_until, timeout},
 };
 
@@ -160,15 +160,25 @@ impl<C: Connector> Connections<C> {
 
     pub(super) fn add(self: &Arc<Self>, open: Open<C>, epoch: u64, heard_at: Instant) {
         let slot = self.change(|routing| routing.add(open, epoch, heard_at, now()));
-        tokio::spawn(close_when_idle(Arc::downgrade(self), slot));
+        let disconnects = self.connector.link().disconnects.subscribe();
+        tokio::spawn(close_when_idle(Arc::downgrade(self), slot, disconnects));
     }
 }
 
-async fn close_when_idle<C: Connector>(connections: Weak<Connections<C>>, slot: Id) {
+async fn close_when_idle<C: Connector>(
+    connections: Weak<Connections<C>>,
+    slot: Id,
+    mut disconnects: watch::Receiver<()>,
+) {
+    let mut at_once = false;
     loop {
-        let next =
-            connections.upgrade().and_then(|all| all.change(|routing| routing.close_if_idle(slot, now())));
-        let Some(next) = next else { return };
-        sleep_until(next).await;
+        let close = |routing: &mut Routing<_>| routing.close_if_idle(slot, at_once, now());
+        let Some(next) = connections.upgrade().and_then(|all| all.change(close)) else { return };
+
+        at_once = tokio::select! {
+            biased;
+            Ok(()) = disconnects.changed() => true,
+            () = sleep_until(next) => false,
+        };
     }
 }

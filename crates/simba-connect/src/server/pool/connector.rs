@@ -7,6 +7,10 @@ use std::{
 };
 
 use simba_backend::{Effect, Failure, FailureKind};
+use tokio::{
+    sync::{Notify, watch},
+    task::yield_now,
+};
 
 use crate::server::{
     dial::{Counted, Demand, Dialer},
@@ -25,6 +29,10 @@ pub struct Link {
     pub hosts: Hosts,
     /// Which server the connections lead to.
     pub primary: Primary,
+    /// Notified by a store that [reports lost connections](simba_backend::Backend::connection_lost).
+    pub lost: Notify,
+    /// Tells all pools to close their idle connections.
+    pub(super) disconnects: watch::Sender<()>,
 }
 
 impl Link {
@@ -39,6 +47,17 @@ impl Link {
     #[must_use]
     pub fn dialer(&self) -> &Dialer {
         &self.line.dialer
+    }
+
+    /// Closes the idle connections of all pools. It implements
+    /// [`Backend::disconnect`](simba_backend::Backend::disconnect).
+    pub async fn disconnect(&self) {
+        self.disconnects.send_replace(());
+
+        // A few tasks wake one another to send the goodbye, and none waits for a reply.
+        for _ in 0..4 {
+            yield_now().await;
+        }
     }
 }
 
