@@ -228,6 +228,18 @@ impl Standby {
         wait_until("the standby has caught up", || self.0.sql("postgres", &seen) == "t");
     }
 
+    /// Makes it miss all further writes of its primary.
+    ///
+    /// # Panics
+    /// If it keeps following.
+    pub fn fall_behind(&self) {
+        assert_eq!(self.0.sql("postgres", "alter system set primary_conninfo = ''"), "");
+        assert_eq!(self.0.sql("postgres", "select pg_reload_conf()"), "t");
+        wait_until("the standby has stopped following", || {
+            self.0.sql("postgres", "select count(*) from pg_stat_wal_receiver") == "0"
+        });
+    }
+
     /// Makes it the primary.
     ///
     /// # Panics

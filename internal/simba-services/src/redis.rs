@@ -148,6 +148,23 @@ impl Redis {
         self.try_cli(&["role"]).is_ok_and(|role| role.starts_with("master"))
     }
 
+    /// Makes this replica miss all further writes of its master, until [`catch_up`](Self::catch_up).
+    ///
+    /// # Panics
+    /// If it refuses.
+    pub fn fall_behind(&self) {
+        assert_eq!(self.cli(&["config", "set", "masterauth", "wrong"]), "OK");
+        drop(self.cli(&["client", "kill", "type", "master"]));
+    }
+
+    /// Lets it follow a master again.
+    ///
+    /// # Panics
+    /// If it refuses.
+    pub fn catch_up(&self) {
+        assert_eq!(self.cli(&["config", "set", "masterauth", ""]), "OK");
+    }
+
     /// The output of `INFO replication`, if it answers.
     #[must_use]
     pub fn replication(&self) -> Option<String> {

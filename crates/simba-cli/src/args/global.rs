@@ -40,7 +40,8 @@ pub(crate) struct Global {
     /// SIMBA_SESSION__LEASE_DURATION] [default: 15s]
     #[arg(long, global = true, value_name = "DURATION")]
     pub(crate) lease: Option<String>,
-    /// Renew interval: the time between lease renewals (heartbeats). [default: a third of the lease duration]
+    /// Renew interval: the time between lease renewals (heartbeats). [default: a third of the lease duration,
+    /// on Redis at most 5s]
     #[arg(long, global = true, value_name = "DURATION")]
     pub(crate) renew: Option<String>,
     /// Maximum clock drift rate between this host and the store, from 0 to below 0.5. [default: 0.01]

@@ -36,7 +36,7 @@ fn a_server_that_is_emptied_ends_every_session_and_serves_new_ones() {
 #[test]
 fn a_flushed_redis_gives_a_running_node_no_lock_that_is_held() {
     let server = Redis::start();
-    let timing = simba::Timing::builder().lease(secs(3_600)).build().unwrap();
+    let timing = simba::Timing::builder().lease(secs(3_600)).renew(secs(1_200)).build().unwrap();
     let start = || Simba::builder_from_url(&server.url()).unwrap().timing(timing).build().unwrap();
     let owner = start();
     let other = start();
@@ -117,4 +117,26 @@ async fn many_short_locks_get_rising_tokens_and_end_free() {
         assert!(other.lock(&format!("order-{number}")).unwrap().try_acquire().await.unwrap().is_some());
     }
     tokio::join!(simba.close(), other.close());
+}
+
+// Guarantee: On Redis, an owner renews when its connection breaks, and by default at least every 5 s.
+#[test]
+fn an_owner_that_renews_rarely_learns_of_a_restart() {
+    let mut server = Redis::start();
+    let timing = simba::Timing::builder().lease(secs(7_200));
+    let start = |timing: simba::TimingBuilder| {
+        Simba::builder_from_url(&server.url()).unwrap().timing(timing.build().unwrap()).build().unwrap()
+    };
+    assert_eq!(start(timing).timing().renew(), secs(5));
+
+    let owner = start(timing.renew(secs(2_400)));
+    assert_eq!(owner.timing().renew(), secs(2_400));
+    let held = wait(async { owner.lock("deploy").unwrap().acquire().await }).unwrap();
+
+    server.0.kill();
+    crate::machine::until("the renewal has failed", || {
+        owner.status() == simba::observing::SessionStatus::Suspended
+    });
+    server.0.start_again();
+    crate::machine::until("the term is revoked", || !held.is_valid());
 }

@@ -9,10 +9,10 @@ use std::{
     time::Duration,
 };
 
-use redis::{FromRedisValue, ToRedisArgs, Value};
+use redis::{FromRedisValue, InfoDict, ToRedisArgs, Value};
 use simba_backend::{
-    AcquireReport, Acquired, Backend, ClaimRequest, Claimed, Claims, Effect, Examination, Failure,
-    FailureKind, FencingToken, Finding, Forced, ForgetQuery, Forgotten, Grant, HintSink, Identity,
+    AcquireReport, Acquired, Backend, ClaimRequest, Claimed, Claims, ConnectionUse, Effect, Examination,
+    Failure, FailureKind, FencingToken, Finding, Forced, ForgetQuery, Forgotten, Grant, HintSink, Identity,
     IdentityState, InspectQuery, KeepAlive, LeaseName, LeaseQuery, Listing, Opened, Owner, PlannedInstant,
     Profile, RecordKind, RecordPage, RecordQuery, RecordVersion, RecordWrite, ReleaseReport, Repeat,
     RestartWait, Schema, SessionId, StoreId, Version,
@@ -37,6 +37,9 @@ use crate::{
 
 /// The most names in one read. The server serves nobody else for about a millisecond.
 const READ_BATCH: usize = 500;
+
+/// A third of the wait after a restart, for a caller with the default lease duration.
+const MAX_RENEW_INTERVAL: Duration = Duration::from_secs(5);
 
 /// Leases on Redis. Clones share the connections, which belong to the Tokio runtime of the first call.
 #[derive(Clone)]
@@ -134,7 +137,7 @@ impl RedisBackend {
     /// The failure of each acquire during the wait of `restart.lua`.
     fn restart_wait(&self) -> Failure {
         let text = format!(
-            "{} has just been started or flushed, and grants no lease for one lease duration, because owners that it \
+            "{} has just been started, promoted or flushed, and grants no lease for one lease duration, because owners that it \
              has forgotten may still be working; for a test server, or one that syncs every write, add \
              restart_wait=off to the URL's parameters",
             self.0.config.display_name()
@@ -174,6 +177,8 @@ impl Backend for RedisBackend {
         profile.has_unqueued_waiters = true;
         // `VERIFIED` in keep_alive.lua.
         profile.verifies_leases_above = Some(1_000);
+        profile.max_renew_interval = Some(MAX_RENEW_INTERVAL);
+        profile.keeps_connections = true;
         profile
     }
 
@@ -181,7 +186,15 @@ impl Backend for RedisBackend {
         let micros = lease_micros(lease)?;
         let session = new_session_id()?;
         let Owner { node, host, pid, version } = owner;
-        let args = (session.to_string(), micros, node.as_str(), host.as_str(), pid, version);
+        let args = (
+            session.to_string(),
+            micros,
+            node.as_str(),
+            host.as_str(),
+            pid,
+            version,
+            self.0.config.restart_wait,
+        );
         if let Some(policy) = self.run::<Option<String>>(&self.0.scripts.open, args, limit).await? {
             let Finding { text, advice, .. } = cache::evicts(&policy);
             let text = format!("{}: {text}; {advice}", self.0.config.display_name());
@@ -199,7 +212,7 @@ impl Backend for RedisBackend {
         limit: Duration,
     ) -> Result<KeepAlive, Failure> {
         let script = &self.0.scripts.keep_alive;
-        let args = (session.to_string(), known.map(|version| version.0));
+        let args = (session.to_string(), self.0.config.restart_wait, known.map(|version| version.0));
 
         let was_redirected = AtomicBool::new(false);
         let note = |error: &_| was_redirected.store(is_redirection(error), Ordering::Relaxed);
@@ -220,6 +233,31 @@ impl Backend for RedisBackend {
 
     async fn redial(&self, _limit: Duration) -> Result<(), Failure> {
         self.0.link.dialer().redial();
+        Ok(())
+    }
+
+    async fn connection_lost(&self, _limit: Duration) -> Result<(), Failure> {
+        self.0.link.lost.notified().await;
+        Ok(())
+    }
+
+    /// A server has thousands of connections, so only its last ones matter, and the position does not.
+    async fn connection_use(
+        &self,
+        _: SessionId,
+        _: &LeaseName,
+        limit: Duration,
+    ) -> Result<ConnectionUse, Failure> {
+        let ask = |mut open| async move { redis::cmd("INFO").arg("clients").query_async(&mut open).await };
+        let info: InfoDict = connection::call(&self.0.pool, limit, ask).await?;
+
+        let [used, max] = ["connected_clients", "maxclients"].map(|name| info.get::<u64>(name).unwrap_or(0));
+        let percent = (100 * used).checked_div(max).unwrap_or(0);
+        Ok(ConnectionUse::new(percent, self.0.config.broadcast.then_some(0)))
+    }
+
+    async fn disconnect(&self, _limit: Duration) -> Result<(), Failure> {
+        self.0.link.disconnect().await;
         Ok(())
     }
 
@@ -432,7 +470,7 @@ impl Backend for RedisBackend {
     async fn identify(&self, new: Option<StoreId>, limit: Duration) -> Result<Identity, Failure> {
         let deadline = Deadline::after(limit);
         let args = (new.map_or_else(String::new, |id| id.to_string()), self.0.config.restart_wait);
-        let (found, is_empty, since_restart): (_, _, Option<i64>) =
+        let (found, is_empty, since_restart, is_volatile): (_, _, Option<i64>, bool) =
             self.run(&self.0.scripts.identify, args, limit).await?;
         let state = IdentityState::of(self.parsed(identity::parse(found))?, new, is_empty);
         let split = identity::compare_hosts(
@@ -445,6 +483,10 @@ impl Backend for RedisBackend {
 
         let mut identity = simba_connect::identity(identity::place(&self.0.config), state, split);
         identity.restart_wait = since_restart.map(|micros| RestartWait::new(micros, self.restart_wait()));
+        identity.volatility = is_volatile.then(|| {
+            let at = self.0.config.display_name();
+            format!("{at} has neither an append-only file nor a replica; set `appendonly yes` in its configuration")
+        });
         Ok(identity)
     }
 

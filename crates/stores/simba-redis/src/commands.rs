@@ -36,10 +36,17 @@ impl Commands {
                 () = must_close.notified() => {}
                 () = driver => {}
             }
-            drop(running);
+            // A task that is aborted only drops the sender.
+            running.send_replace(());
         };
 
         (commands, task)
+    }
+
+    /// Resolves at the end of the connection, to whether it was lost and not just dropped.
+    pub(crate) fn is_lost(&self) -> impl Future<Output = bool> + use<> {
+        let mut io_task = self.io_task.clone();
+        async move { io_task.changed().await.is_ok() }
     }
 
     /// Closes the connection for all its handles, and fails the commands in flight.

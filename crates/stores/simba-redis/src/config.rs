@@ -84,8 +84,8 @@ impl RedisConfig {
         self
     }
 
-    /// Sets whether the store grants no lease for one lease duration after a restart or a flush of the
-    /// server. It is on by default. Turn it off only for a test server, or one that syncs every write.
+    /// Sets whether the store grants no lease for one lease duration after a restart, a failover or a flush
+    /// of the server. It is on by default. Turn it off only for a test server, or one that syncs every write.
     pub const fn restart_wait(mut self, on: bool) -> Self {
         self.restart_wait = on;
         self

@@ -109,6 +109,16 @@ impl RedisConnector {
             return busy("has just been replaced");
         }
 
+        let is_lost = connection.commands.is_lost();
+        let link = Arc::downgrade(&self.link);
+        tokio::spawn(async move {
+            if is_lost.await
+                && let Some(link) = link.upgrade()
+            {
+                link.lost.notify_waiters();
+            }
+        });
+
         Ok((connection.clone(), master.id.clone()))
     }
 }

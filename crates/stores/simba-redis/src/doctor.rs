@@ -11,6 +11,7 @@ use crate::{
     commands::Commands,
     config::{RedisConfig, Tokens, Topology},
     connection::{ConnectionPool, RedisConnector, call},
+    failure::NEEDS_INFO,
     identity::{behind, compare_hosts},
     locate,
 };
@@ -65,13 +66,20 @@ async fn examine_store(
     ))];
 
     let facts = call(pool, deadline.left(), facts).await.unwrap_or_else(|failure| {
+        let text = format!("cannot read the server's settings, or notice its restarts: {}", failure.message);
         findings.push(Finding::new(
             Level::Warn,
-            format!("cannot read the server's settings, or notice its restarts: {}", failure.message),
+            text,
             "grant the user the ACL permissions +info and +config|get",
         ));
         Facts::default()
     });
+    if config.restart_wait && facts.get("uptime_in_seconds").is_empty() {
+        findings.push(Finding::fail(
+            "this user cannot read the uptime with INFO, and gets no session",
+            NEEDS_INFO,
+        ));
+    }
     if !facts.0.is_empty() {
         findings.extend(judge(config, &facts));
     }

@@ -25,6 +25,10 @@ pub(crate) fn of_auth(config: &RedisConfig, error: &RedisError) -> Failure {
 const LOGIN: &str =
     "check the user and password in the URL; a password without a user is written :PASSWORD@HOST";
 
+pub(crate) const NEEDS_INFO: &str = "Simba needs INFO to notice a restart or a failover, so grant it with `ACL SETUSER USER +info`; \
+    where a service cannot grant it, add restart_wait=off to the URL's parameters, and accept that a restart or a failover \
+    can then give a lease two owners";
+
 /// An error of a call.
 pub(crate) fn during(config: &RedisConfig, error: &RedisError) -> Failure {
     let at = config.display_name();
@@ -198,6 +202,7 @@ const fn of_code(code: Option<&str>) -> (FailureKind, &'static str) {
             FailureKind::Unsuitable,
             "the server forbids TIME in scripts, and leases expire by that clock: allow the command, or use a server that does",
         ),
+        b"NOINFO" => (FailureKind::Denied, NEEDS_INFO),
         b"WRONGTYPE" => (
             FailureKind::Unsuitable,
             "another program uses a key of this name: choose another prefix in the URL",
@@ -210,7 +215,7 @@ const fn of_code(code: Option<&str>) -> (FailureKind, &'static str) {
 /// that misses its replicas, or cannot serve for another reason, may have been replaced.
 pub(crate) fn keeps_connection(config: &RedisConfig, error: &RedisError) -> bool {
     match error.code() {
-        Some("OOM" | "WRONGTYPE" | "NOPERM") => return true,
+        Some("OOM" | "WRONGTYPE" | "NOPERM" | "NOINFO") => return true,
         // Sentinels and Clusters replace a master in such a state.
         Some("BUSY" | "MISCONF" | "NOREPLICAS") => return config.topology == Topology::Alone,
         _ => {}

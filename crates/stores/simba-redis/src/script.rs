@@ -53,8 +53,8 @@ impl Scripts {
         let keyed = |text: &str| make(&link(keys, text));
 
         Self {
-            open: keyed(include_str!("scripts/open.lua")),
-            keep_alive: keyed(include_str!("scripts/keep_alive.lua")),
+            open: keyed(&link(restart, include_str!("scripts/open.lua"))),
+            keep_alive: keyed(&link(restart, include_str!("scripts/keep_alive.lua"))),
             acquire: keyed(&format!("{token}\n{restart}\n{acquire}")),
             acquire_and_read: keyed(&format!(
                 "{token}\n{restart}\nlocal function acquire()\n{acquire}\nend\n{and_read}"

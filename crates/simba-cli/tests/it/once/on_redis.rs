@@ -247,3 +247,27 @@ fn the_advice_for_lost_tokens_works() {
     assert_exit(rig.site.simba(&advice[1..]), 0, "");
     rig.site.assert_runs("v1");
 }
+
+// Guarantee: `--once` starts no command on a Redis that has neither an append-only file nor a replica.
+#[test]
+fn a_server_that_would_forget_the_key_is_refused() {
+    let server = Redis::start();
+    let site = MigrationCallers { sandbox: CliSandbox::new(), url: server.url() };
+    let by_default = format!("--url={}", server.default_url());
+    let call = |key| site.call(key, &[&by_default, SHORT_LEASE, "--wait"], "true");
+
+    let refused = call("v1").wait();
+    assert_eq!(refused.code, Some(69), "{refused:?}");
+    assert!(refused.err.contains("appendonly yes"), "{refused:?}");
+
+    assert_exit(site.call("v1", &[], "true"), 0, "");
+    assert_exit(call("v1"), 0, "");
+
+    let replica = Redis::start_with(&["--save", "", "--replicaof", "127.0.0.1", &server.port().to_string()]);
+    until("the replica", || server.cli(&["info", "replication"]).contains("state=online").then_some(()));
+    assert_exit(call("v2"), 0, "");
+
+    drop(replica);
+    assert_eq!(server.cli(&["config", "set", "appendonly", "yes"]), "OK");
+    assert_exit(call("v3"), 0, "");
+}

@@ -28,6 +28,22 @@ fn a_failover_by_sentinels() {
     contenders.recovers();
 }
 
+/// The replica has missed the last term. With the default URL the witness sees neither its token again, nor
+/// a second owner.
+#[test]
+fn a_failover_by_sentinels_to_a_replica_that_lags() {
+    let Sentinels(servers) = Sentinels::start();
+    let [master, replica] = servers.servers();
+    replica.fall_behind();
+    let contenders = Contenders::start(&servers.url().replace("?restart_wait=off", ""), expiring());
+
+    master.kill();
+    until("the replica is the master", || {
+        replica.is_master() && servers.master_port() == Some(replica.port())
+    });
+    contenders.recovers();
+}
+
 /// The master is only frozen, and wakes as one that believes in itself.
 #[test]
 fn a_failover_by_sentinels_from_a_master_that_comes_back() {

@@ -10,8 +10,13 @@ if not mine then
 end
 
 -- A session can outlast a restart, but not a flush. So one that has won a lease is past the wait for that.
-if ARGV[5] == '1' and (since_start() < lease or won == 0 and since_flush(lease) < lease) then
-  return 0
+if ARGV[5] == '1' then
+  local age = since_takeover(true)
+  if not age then
+    return no_info()
+  elseif age < lease or won == 0 and since_flush(lease) < lease then
+    return 0
+  end
 end
 
 local skipped = 5 + ARGV[4]

@@ -1,4 +1,4 @@
--- ARGV: session, known version (none if it is unknown)
+-- ARGV: session, 1 to wait after a restart, known version (none if it is unknown)
 -- Returns nothing if the session is over. Otherwise the lease duration, and if the caller's version is not
 -- the present one, the version and the name and token of each lease.
 local mine, version, life, lease, left = live(ARGV[1])
@@ -8,6 +8,11 @@ end
 
 allow_when_full()
 redis.call('HSET', mine, 'life', string.format('%.0f', now + lease) .. string.sub(life, 17), 'ren', now)
+
+-- The wait after a failover then begins now, and not with the next acquire.
+if ARGV[2] == '1' then
+  since_takeover(true)
+end
 
 local terms = P .. 'terms'
 local stamp, has_families = unpack(redis.call('HMGET', terms, '', '=keyed'))
@@ -60,9 +65,9 @@ local function verify_next_part()
 end
 
 -- Another stamp means that records were evicted or deleted, so others may own the session's leases.
-if stamp == seen and ARGV[2] then
+if stamp == seen and ARGV[3] then
   verify_next_part()
-  if version == tonumber(ARGV[2]) then
+  if version == tonumber(ARGV[3]) then
     return { lease }
   end
 else

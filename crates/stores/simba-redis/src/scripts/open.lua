@@ -1,9 +1,13 @@
--- ARGV: session, lease in microseconds, node, host, pid, client
+-- ARGV: session, lease in microseconds, node, host, pid, client, 1 to wait after a restart
 -- Returns nothing, or the server's policy if that can evict any key. Without a limit it evicts none.
 local memory = redis.pcall('INFO', 'memory')
 local policy = type(memory) == 'string' and string.match(memory, 'maxmemory_policy:(allkeys%S*)')
 if policy and not string.find(memory, '\nmaxmemory:0\r', 1, true) then
   return policy
+end
+
+if ARGV[7] == '1' and not since_takeover(true) then
+  return no_info()
 end
 
 local key = P .. 's:' .. ARGV[1]

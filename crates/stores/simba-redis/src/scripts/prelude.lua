@@ -11,7 +11,8 @@
 --                               so no token repeats. The field with the empty name is a stamp: a new one
 --                               means that records were lost. The field `=store`, which is no name, is the
 --                               identity of the store: it is lost with the tokens, and only with them. The
---                               field `=forgotten` is above all tokens that forget.lua has deleted
+--                               field `=forgotten` is above all tokens that forget.lua has deleted. The field
+--                               `=master` says which server has the store, and since when: see restart.lua
 --   <prefix>n            zset   all names, in their order
 --   <prefix>f:<name>     hash   at, tok, done: the last claim of a schedule. Never deleted
 --   <prefix>r:<kind>     hash   the records of one kind, by name: `<version> <token> <text>`. Never deleted

@@ -1,6 +1,7 @@
 //! What happens to a server, and what the next calls make of it: they work again by themselves.
 
 mod clusters;
+mod failovers;
 
 #[path = "../fixture/mod.rs"]
 mod fixture;

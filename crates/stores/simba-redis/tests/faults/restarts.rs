@@ -9,15 +9,15 @@ use simba_tck::rig::now;
 
 use crate::rig::{LEASE, Node, PLENTY, again, grant, open, owner, store, wait};
 
-const BRIEF: Duration = Duration::from_secs(2);
+pub(crate) const BRIEF: Duration = Duration::from_secs(2);
 
-fn by_default(server: &Redis) -> Arc<dyn DynBackend> {
-    Arc::new(RedisBackend::new(RedisConfig::from_url(&server.default_url()).unwrap()).unwrap())
+pub(crate) fn by_default(url: &str) -> Arc<dyn DynBackend> {
+    Arc::new(RedisBackend::new(RedisConfig::from_url(url).unwrap()).unwrap())
 }
 
 /// Returns the token of a new process, which tries until it gets the lease.
-fn next_token(server: &Redis) -> u64 {
-    let store = by_default(server);
+pub(crate) fn next_token(url: &str) -> u64 {
+    let store = by_default(url);
     let mut token = 0;
     simba_services::wait_until("a grant", || {
         let session = again("a session", |limit| wait(store.open(BRIEF, &owner(), limit))).session;
@@ -29,11 +29,11 @@ fn next_token(server: &Redis) -> u64 {
 
 fn waits_for_the_forgotten_owner(forget: impl FnOnce(&mut Redis)) {
     let mut server = Redis::start();
-    let before = next_token(&server);
+    let before = next_token(&server.default_url());
 
     let forgotten = now();
     forget(&mut server);
-    let after = next_token(&server);
+    let after = next_token(&server.default_url());
 
     assert!(forgotten.elapsed() >= BRIEF, "the former owner may still work");
     assert!(after > before, "{after} is not above {before}");
@@ -56,7 +56,7 @@ fn a_flushed_server_waits_for_the_owner_that_it_has_forgotten() {
 #[test]
 fn the_wait_is_a_failure_that_names_its_parameter() {
     let server = Redis::start();
-    let failure = Node::open(by_default(&server)).unwrap().take("a", PLENTY).unwrap_err();
+    let failure = Node::open(by_default(&server.default_url())).unwrap().take("a", PLENTY).unwrap_err();
     assert_eq!(failure.effect, Effect::None);
     assert!(failure.message.contains("restart_wait=off"), "{failure}");
 }
